@@ -23,10 +23,12 @@ it('repairs a slow API although the planner is killed, and reuses the fix from m
   const { events, known, recalled } = run();
   const progress = events.flatMap(({ what }) => /^(?:worker \d|killed)/.exec(what) ?? []);
   expect(progress).toEqual(['worker 3', 'worker 4', 'killed', 'worker 5', 'worker 6', 'worker 7']);
-  expect([known.status, recalled]).toEqual(['healthy', null]);
+  expect(known.status).toBe('healthy');
+  expect(recalled).toBeNull();
   expect(known.workers).toBe(7);
 
   const next = run();
-  expect([next.known.status, next.recalled]).toEqual(['healthy', known.workers]);
+  expect(next.known.status).toBe('healthy');
+  expect(next.recalled).toEqual(known.workers);
   expect(next.events.find(({ what }) => what.startsWith('plans')).what).toContain(`plans ${known.workers} workers as last time`);
 });

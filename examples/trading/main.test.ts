@@ -105,7 +105,8 @@ it.each([
   ['prices.csv', 2, 'Pass it as --prices prices.csv'],
 ])('says in one line what is wrong with `node main.ts %s`', async (args, code, message) => {
   const result = await project.run(`node main.ts ${args}`);
-  expect([result.code, result.stderr.trim().split('\n')]).toEqual([code, [expect.stringContaining(message)]]);
+  expect(result.code).toEqual(code);
+  expect(result.stderr.trim().split('\n')).toEqual([expect.stringContaining(message)]);
 });
 
 it('runs under skein up, where the first order waits for approval', async () => {

@@ -163,10 +163,8 @@ describe('ambiguous price files', () => {
     expect(() => load(content)).toThrow(
       'line 2: "01/02/2024" is ambiguous. Pass --dates dmy for 2024-02-01, or --dates mdy for 2024-01-02',
     );
-    expect([first(content, { dates: 'dmy' }), first(content, { dates: 'mdy' })]).toEqual([
-      '2024-02-01 X 1 1',
-      '2024-01-02 X 1 1',
-    ]);
+    expect(first(content, { dates: 'dmy' })).toBe('2024-02-01 X 1 1');
+    expect(first(content, { dates: 'mdy' })).toBe('2024-01-02 X 1 1');
     expect(() => load(lines('Date,Close', '13/03/24,1', '14/03/24,1', '15/03/24,1'))).toThrow('--dates ymd for 2013-03-24');
     const serial = lines('Date,Close', '45362,1', '45363,1', '45364,1');
     expect(() => load(serial)).toThrow('Pass --dates excel to read it as 2024-03-11');

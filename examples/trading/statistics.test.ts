@@ -25,7 +25,9 @@ describe('the statistics', () => {
     const { sessions } = loadPrices();
     const dates = sessions.map(({ date }) => date);
     const { totalReturn, sharpe, maxDrawdown, peak, trough } = performanceOf(buyAndHold(sessions, 1), periodsPerYearOf(dates));
-    expect([dates.length, dates[peak], dates[trough]]).toEqual([5105, '2007-10-09', '2009-03-09']);
+    expect(dates.length).toBe(5105);
+    expect(dates[peak]).toBe('2007-10-09');
+    expect(dates[trough]).toBe('2009-03-09');
     expect([maxDrawdown, totalReturn, sharpe].map((value) => value.toFixed(6))).toEqual(['-0.567754', '0.975344', '0.268605']);
   });
 
@@ -34,7 +36,9 @@ describe('the statistics', () => {
   });
 
   it('count slippage against the trader on both sides', () => {
-    expect([slippageBps('BUY', 200, 201), slippageBps('SELL', 200, 201), slippageBps('SELL', 200, 199)]).toEqual([50, -50, 50]);
+    expect(slippageBps('BUY', 200, 201)).toBe(50);
+    expect(slippageBps('SELL', 200, 201)).toBe(-50);
+    expect(slippageBps('SELL', 200, 199)).toBe(50);
   });
 
   it('are annualized by the spacing of the dates', () => {

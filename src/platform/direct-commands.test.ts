@@ -24,7 +24,8 @@ it('copies requests and replies as a JSON round trip would', async () => {
   const { call } = offer(async (request) => (received.push(request.value), { ok: true, value }));
   const answer = await call({ verb: 'echo', value }, 60_000);
   const expected = JSON.parse(JSON.stringify(value));
-  expect([received[0], answer]).toStrictEqual([expected, { ok: true, value: expected }]);
+  expect(received[0]).toStrictEqual(expected);
+  expect(answer).toStrictEqual({ ok: true, value: expected });
   expect(received[0].own).not.toBe(value.own);
 });
 
@@ -34,5 +35,6 @@ it('reports an error, a timeout and the end of the host as the socket does', asy
   expect(await call({ verb: 'hang' }, 1)).toContain('did not answer within 1 ms');
   const hanging = call({ verb: 'hang' }, 60_000);
   withdraw();
-  expect([await hanging, findDirectCall('a/store.db')]).toEqual(['ended before it answered', undefined]);
+  expect(await hanging).toBe('ended before it answered');
+  expect(findDirectCall('a/store.db')).toBeUndefined();
 });

@@ -55,7 +55,9 @@ test.each([
 test('treats a null option as absent, and throws CannotStart for an invalid name', async () => {
   expect(await (await open({ onAlert: null, nats: null, policy: null })).say(Note, { items: [] })).toBe(0);
   const error = await open({ name: 1n }).catch((thrown) => thrown);
-  expect([error instanceof CannotStart, error instanceof SkeinError, error.code]).toEqual([true, true, 'cannot-start']);
+  expect(error instanceof CannotStart).toBe(true);
+  expect(error instanceof SkeinError).toBe(true);
+  expect(error.code).toBe('cannot-start');
 });
 
 test('say() copies its data, and rejects unserialisable values with an error code', async () => {
@@ -124,7 +126,8 @@ test('without onFailed, a store that fails for good rejects the waiting call and
   const host = await open({ seal, waitsForSpace: false });
   isFull = true;
   const error = await host.say(Note, { items: [] }).catch((thrown) => thrown);
-  expect([error instanceof StorageError, error.code]).toEqual([true, 'disk-full']);
+  expect(error instanceof StorageError).toBe(true);
+  expect(error.code).toBe('disk-full');
   await expect(host.ask('notes', null)).rejects.toBe(error);
   await expect(host.say(Note, { items: [] })).rejects.toBe(error);
   expect(warned).toHaveBeenCalledWith('host demo/one has stopped: the disk is full', 'SkeinWarning');

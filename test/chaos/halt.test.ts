@@ -85,28 +85,30 @@ describe.skipIf(!readdirSync('/').includes('proc'))('a halt of a real run (Linux
     await until('agents sleep', () => agents(top).length >= 2, 60_000);
     const halt = await skein(top, ['halt', 'run/1', '--reason', 'drill']).ended;
     const halted = haltReport(halt);
-    expect([halt.code, halted.id, halted.answers.map(({ acknowledged, left }) => [acknowledged, left])]).toEqual([
-      0,
-      'halt/1',
-      [[true, []]],
-    ]);
+    expect(halt.code).toBe(0);
+    expect(halted.id).toBe('halt/1');
+    expect(halted.answers.map(({ acknowledged, left }) => [acknowledged, left])).toEqual([[true, []]]);
     expect(halted.answers[0]!.stopped).toHaveLength(2);
     expect(agents(top)).toEqual([]);
     const ended = await first.ended;
-    expect([ended.code, ended.document.phase]).toEqual([3, 'stopped']);
+    expect(ended.code).toBe(3);
+    expect(ended.document.phase).toBe('stopped');
 
     expect((await skein(top, ['resume', 'halt/1', '--yes', '--reason', 'looked']).ended).code).toBe(0);
 
     // An agent that fails at the first stage halts the run again by itself.
     const failing = await startRun(top, ['resume', '1'], '0', '1').ended;
-    expect([failing.code, failing.document.phase]).toEqual([3, 'stopped']);
+    expect(failing.code).toBe(3);
+    expect(failing.document.phase).toBe('stopped');
     const register = recordOf(top);
     const [again, ...others] = register.inForce();
-    expect([again!.reason, others]).toEqual(['an agent failed at 10 % of the resume of halt/1', []]);
+    expect(again!.reason).toBe('an agent failed at 10 % of the resume of halt/1');
+    expect(others).toEqual([]);
     register.resume(again!.epoch, again!.scope);
     register.close();
     const last = await startRun(top, ['resume', '1'], '0').ended;
-    expect([last.code, last.document.landed]).toEqual([0, 4]);
+    expect(last.code).toBe(0);
+    expect(last.document.landed).toBe(4);
     const told = (await command(top, ['explain', 'halt/1'])).document as { steps: { kind: string }[] };
     expect(told.steps.map(({ kind }) => kind).join()).toMatch(/^halt,(acknowledged,)+resume/);
     expect(leftOver(top)).toEqual([]);
@@ -134,7 +136,9 @@ describe.skipIf(!readdirSync('/').includes('proc'))('a halt of a real run (Linux
     process.kill(warden, 'SIGSTOP');
     const silent = await skein(top, ['halt', 'run/1']).ended;
     const report = haltReport(silent);
-    expect([silent.code, report.acknowledgedMs, report.answers[0]!.left]).toEqual([1, null, ['warden run/1']]);
+    expect(silent.code).toBe(1);
+    expect(report.acknowledgedMs).toBeNull();
+    expect(report.answers[0]!.left).toEqual(['warden run/1']);
     expect(report.fenced).toBeGreaterThanOrEqual(1);
     expect(agents(top)).toEqual([]);
     process.kill(warden, 'SIGCONT');
@@ -172,7 +176,8 @@ describe.skipIf(!readdirSync('/').includes('proc'))('a halt of a real run (Linux
     killHard(first.pid);
     await Promise.all([first.ended, halting.ended]);
     const refused = await startRun(top, ['resume', '1'], LONG).ended;
-    expect([refused.code, refused.document.next]).toEqual([3, 'skein resume halt/1']);
+    expect(refused.code).toBe(3);
+    expect(refused.document.next).toBe('skein resume halt/1');
     await until('nothing is left', () => leftOver(top).length === 0, 60_000);
     expect((await startRun(top, RUN, LONG).ended).code).toBe(3);
     expect((await command(top, ['resume', 'halt/1', '--yes'])).code).toBe(0);
@@ -197,11 +202,9 @@ describe.skipIf(!readdirSync('/').includes('proc'))('a halt of a real run (Linux
       // oxlint-disable-next-line no-await-in-loop -- as above
       const met = await starting.ended;
       const { phase, what } = met.document;
-      expect([n, met.code, phase ?? what]).toEqual([
-        n,
-        3,
-        phase === undefined ? 'everything is HALTED: nothing can start' : 'stopped',
-      ]);
+      expect(n).toEqual(n);
+      expect(met.code).toBe(3);
+      expect(phase ?? what).toEqual(phase === undefined ? 'everything is HALTED: nothing can start' : 'stopped');
       if (phase !== undefined) expect(met.document.landed).toBe(0);
       expect(leftOver(top)).toEqual([]);
       register.resume(halt);
@@ -221,13 +224,17 @@ describe.skipIf(!readdirSync('/').includes('proc'))('a halt of a real run (Linux
     const running = startRun(top, [...RUN, '-a', 'quick'], LONG);
     await until('an agent sleeps', () => agents(top).length >= 1, 30_000);
     const slip = await skein(top, ['halt', 'agent/slwo']).ended;
-    expect([slip.code, slip.document]).toMatchObject([1, { unknown: ['agent/slow', 'venue/x', 'agent/quick'] }]);
+    expect(slip.code).toBe(1);
+    expect(slip.document).toMatchObject({ unknown: ['agent/slow', 'venue/x', 'agent/quick'] });
     expect(agents(top)).not.toEqual([]);
     const halted = await skein(top, ['halt', 'venue/x', '--reason', 'odd prices']).ended;
-    expect([halted.code, haltReport(halted).answers.map(({ left }) => left)]).toEqual([0, [[]]]);
+    expect(halted.code).toBe(0);
+    expect(haltReport(halted).answers.map(({ left }) => left)).toEqual([[]]);
     expect(agents(top)).toEqual([]);
     const ended = await running.ended;
-    expect([ended.code, ended.document.phase, ended.document.landed]).toEqual([3, 'stopped', 3]);
+    expect(ended.code).toBe(3);
+    expect(ended.document.phase).toBe('stopped');
+    expect(ended.document.landed).toBe(3);
     expect((await command(top, ['resume', 'halt/2', '--yes'])).code).toBe(0);
     expect((await startRun(top, ['resume', '1'], '0').ended).document.landed).toBe(4);
   });
@@ -243,7 +250,8 @@ describe.skipIf(!readdirSync('/').includes('proc'))('a halt of a real run (Linux
     await first.ended;
     await until('nothing is left', () => leftOver(top).length === 0, 60_000);
     const again = await startRun(top, ['resume', '1'], '0').ended;
-    expect([again.code, again.document.phase]).toEqual([3, 'stopped']);
+    expect(again.code).toBe(3);
+    expect(again.document.phase).toBe('stopped');
     const [halt] = (again.document as unknown as { halts: { id: string; scope: string; by: string; ends: string }[] }).halts;
     expect(halt).toMatchObject({ scope: 'venue/x', by: 'rule unknown-position on run/1' });
     expect((await command(top, [...halt!.ends.split(' ').slice(1), '--yes'])).code).toBe(0);
@@ -280,7 +288,8 @@ describe.skipIf(!readdirSync('/').includes('proc'))('a halt of a real run (Linux
     expect(frozen.answers).toMatchObject([{ acknowledged: true, left: [] }]);
     writeFileSync(gate, 'open');
     const ended = await first.ended;
-    expect([ended.document.phase, ended.document.landed]).toEqual(['stopped', 2]);
+    expect(ended.document.phase).toBe('stopped');
+    expect(ended.document.landed).toBe(2);
     expect((await startRun(top, ['resume', '1'], gate).ended).code).toBe(3);
     expect((await command(top, ['thaw', 'run/1', '--yes'])).code).toBe(0);
     expect((await startRun(top, ['resume', '1'], gate).ended).document.landed).toBe(4);

@@ -33,7 +33,8 @@ describe('a run that is interrupted repeatedly', () => {
       processes: { pid: number; task: string }[];
       summary: { phase: string };
     };
-    expect([live.state, live.summary.phase]).toEqual(['live', 'working']);
+    expect(live.state).toBe('live');
+    expect(live.summary.phase).toBe('working');
     expect(live.processes.map(({ task }) => task).toSorted()).toEqual(['one', 'two']);
     for (const { pid } of live.processes) expect(leftOver(top)).toContain(pid);
     expect(await fleet.drop('1', { force: true })).toMatchObject({
@@ -47,14 +48,18 @@ describe('a run that is interrupted repeatedly', () => {
 
     first.kill('SIGTERM');
     const terminated = await first.ended;
-    expect([terminated.code, terminated.document.phase, terminated.document.reason]).toEqual([1, 'stopped', 'killed']);
+    expect(terminated.code).toBe(1);
+    expect(terminated.document.phase).toBe('stopped');
+    expect(terminated.document.reason).toBe('killed');
     expect(leftOver(top)).toEqual([]);
 
     const second = startRun(top, ['resume', '1'], LONG);
     await waitForTwoAgents(second);
     second.kill('SIGHUP');
     const hungUp = await second.ended;
-    expect([hungUp.code, hungUp.document.phase, hungUp.document.sittings]).toEqual([1, 'stopped', 2]);
+    expect(hungUp.code).toBe(1);
+    expect(hungUp.document.phase).toBe('stopped');
+    expect(hungUp.document.sittings).toBe(2);
     expect(leftOver(top)).toEqual([]);
 
     const third = startRun(top, ['resume', '1'], LONG);
@@ -70,7 +75,9 @@ describe('a run that is interrupted repeatedly', () => {
     await waitForTwoAgents(fourth);
     fourth.kill('SIGINT');
     const drained = await fourth.ended;
-    expect([drained.code, drained.document.phase, drained.document.reason]).toEqual([1, 'stopped', 'drained']);
+    expect(drained.code).toBe(1);
+    expect(drained.document.phase).toBe('stopped');
+    expect(drained.document.reason).toBe('drained');
     expect(states(drained)).toEqual(['landed', 'landed', 'ready']);
 
     const fifth = startRun(top, ['resume', '1'], LONG);
@@ -79,11 +86,15 @@ describe('a run that is interrupted repeatedly', () => {
     await fifth.event(({ type, phase }) => type === 'phase' && phase === 'draining');
     fifth.kill('SIGINT');
     const killed = await fifth.ended;
-    expect([killed.code, killed.document.phase, killed.document.landed]).toEqual([1, 'stopped', 2]);
+    expect(killed.code).toBe(1);
+    expect(killed.document.phase).toBe('stopped');
+    expect(killed.document.landed).toBe(2);
     expect(leftOver(top)).toEqual([]);
 
     const last = await startRun(top, ['resume', '1'], '0').ended;
-    expect([last.code, last.document.phase, states(last)]).toEqual([0, 'finished', ['landed', 'landed', 'landed']]);
+    expect(last.code).toBe(0);
+    expect(last.document.phase).toBe('finished');
+    expect(states(last)).toEqual(['landed', 'landed', 'landed']);
     expect(git(top, 'log', '--format=%s', 'main..skein/1').split('\n').toSorted()).toEqual(['one', 'three', 'two']);
     expect(last.document.tasks.flatMap(({ attempts }) => attempts.map(({ outcome }) => outcome)).toSorted()).toEqual(
       [...Array.from({ length: 7 }, () => 'interrupted'), 'landed', 'landed', 'landed'].toSorted(),

@@ -139,7 +139,8 @@ async function scenario(world) {
   await network.unplug(west);
   expect((await duringCut.result).counts.committed).toBe(EAST.length);
   await passed('cut');
-  expect([members.who('commit', 'cut'), members.who('abort', 'cut')]).toEqual([EAST, WEST]);
+  expect(members.who('commit', 'cut')).toEqual(EAST);
+  expect(members.who('abort', 'cut')).toEqual(WEST);
   await network.plug(west);
   expect(Object.values(await connectedTo(kept, isolated))).toContain(isolated.name);
 
@@ -149,7 +150,8 @@ async function scenario(world) {
   const halt = await api(kept, '/halts', { scope: 'global' });
   expect((await duringHalt.result).counts.committed).toBe(0);
   await passed('halted');
-  expect([members.who('commit', 'halted'), members.who('abort', 'halted')]).toEqual([[], ALL]);
+  expect(members.who('commit', 'halted')).toEqual([]);
+  expect(members.who('abort', 'halted')).toEqual(ALL);
   await connectedTo(kept);
   await reconnect();
   const logged = members.log.filter(({ event }) => event !== 'error').length;

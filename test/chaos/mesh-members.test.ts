@@ -171,7 +171,8 @@ describe.skipIf(!hasCluster)('with PostgreSQL and NATS, members on three nodes',
       const strike = once(() => kill(root));
       return { commit: (node) => node === caller && strike(), hasHit: ({ counts }) => counts.committed === 6 };
     });
-    expect([result.counts.unknown, result.unreachable]).toEqual([3, [firstRoot]]);
+    expect(result.counts.unknown).toBe(3);
+    expect(result.unreachable).toEqual([firstRoot]);
   });
 
   it('continue with a quorum if a node other than the root is killed', async () => {
@@ -180,7 +181,8 @@ describe.skipIf(!hasCluster)('with PostgreSQL and NATS, members on three nodes',
       const hasHit = ({ counts }, logged) => counts.invited === 9 && counts.committed === 6 && logged.length === 6;
       return { quorum: 0.6, prepare: (node) => node === third && strike(), hasHit };
     });
-    expect([result.decision, result.unreachable]).toEqual(['commit', [other]]);
+    expect(result.decision).toBe('commit');
+    expect(result.unreachable).toEqual([other]);
   });
 
   it('all commit although NATS is restarted while they prepare', async () => {

@@ -106,7 +106,8 @@ describe.skipIf(!hasLlama)('agents at two real model servers (needs llama-server
     for (const child of running.splice(0)) child.kill('SIGKILL');
     const served = await front();
     const ours = await talk(() => served.address);
-    expect([turns.broken, ours.broken]).toEqual([0, 0]);
+    expect(turns.broken).toBe(0);
+    expect(ours.broken).toBe(0);
     expect(ours.prompt).toBe(turns.prompt);
     const read = ({ prompt, cached }: ConversationStats): number => prompt - cached;
     expect(read(ours)).toBeLessThan(0.7 * read(turns));

@@ -41,7 +41,8 @@ describe.skipIf(!hasCluster)('with PostgreSQL and NATS, a proof', { timeout: 180
     };
 
     const { code, sent } = await check('buyer');
-    expect([code, sent.map(({ data }) => data.item).toSorted()]).toEqual([0, ITEMS]);
+    expect(code).toBe(0);
+    expect(sent.map(({ data }) => data.item).toSorted()).toEqual(ITEMS);
     const crossed = sent.filter(({ toPartitions }) => toPartitions.length > 0);
     const replies = (await check('seller')).sent;
     expect(replies).toHaveLength(crossed.length);

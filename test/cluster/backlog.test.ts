@@ -22,11 +22,13 @@ describe.skipIf(!hasCluster)('with PostgreSQL and NATS, the backlog of a cluster
     await expect(keyless.send(Job, { n: 'secret' })).rejects.toMatchObject({ code: 'key-missing' });
     const rows = () => cluster.link().then(({ database }) => database.query('SELECT * FROM skein.fleet_backlog'));
     const stored = await rows();
-    expect([stored.length, JSON.stringify(stored).includes('secret')]).toEqual([2, false]);
+    expect(stored.length).toBe(2);
+    expect(JSON.stringify(stored).includes('secret')).toBe(false);
 
     const handled = [];
     const nodes = await Promise.all(['a', 'b'].map((node) => place.open(shop(handled), { node })));
-    expect([await nodes[0].result('secret-1'), await nodes[1].result('secret-2')]).toEqual(['secret', 'secret']);
+    expect(await nodes[0].result('secret-1')).toBe('secret');
+    expect(await nodes[1].result('secret-2')).toBe('secret');
     await expect.poll(rows).toEqual([]);
     expect(handled).toHaveLength(2);
   });

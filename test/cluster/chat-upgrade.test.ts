@@ -31,7 +31,8 @@ describe.skipIf(!hasCluster)('with PostgreSQL and NATS, a rolling upgrade with L
     const node = await cluster.up(cluster.write('fleet.ts', source));
     await cluster.skein(['send', 'ask', '"hello"', '--home', node.home]);
     await node.waitFor(({ message }) => message.includes('no node can hold'));
-    expect([node.output, requests]).toEqual([expect.stringContaining('does not take shop yet'), []]);
+    expect(node.output).toEqual(expect.stringContaining('does not take shop yet'));
+    expect(requests).toEqual([]);
     await removeNode(database, 'shop', 's');
     await until(() => requests.length === 1);
   });
@@ -177,7 +178,8 @@ describe.skipIf(!hasCluster)('with PostgreSQL and NATS, a rolling upgrade with L
       const lastPrompt = requests.findLast(({ messages }) => messages.at(-1).content === said.at(-1));
       expect(lastPrompt.messages.map(({ content }) => content)).toEqual(echoed(said).slice(0, -1));
       expect(readFileSync(refunds, 'utf8').trim().split('\n').toSorted()).toEqual(orders.map(String).toSorted());
-      expect([requests.length, await app.deadLetters()]).toEqual([3 + said.length + 2 * orders.length, []]);
+      expect(requests.length).toEqual(3 + said.length + 2 * orders.length);
+      expect(await app.deadLetters()).toEqual([]);
       if (releasedVersion === '0.4.0')
         await expect(cluster.up(file, { node: 'old-3', cli })).rejects.toThrow('upgrade Skein on this node');
     },

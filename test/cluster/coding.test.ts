@@ -59,7 +59,8 @@ describe.skipIf(!hasCluster)('with PostgreSQL and NATS, a coding agent', { timeo
     const moved = push('main', 'other', 'a line');
     expect(await call({ update: true })).toMatchObject({ state: 'landed', run: '2', costUsd: 1 });
     for (const commit of [restarted.commit, moved]) git(origin, 'merge-base', '--is-ancestor', commit, 'work');
-    expect([starts().length, (await app.status()).budget.total.usd]).toEqual([4, 1]);
+    expect(starts().length).toBe(4);
+    expect((await app.status()).budget.total.usd).toBe(1);
     expect(await call({ reply: { text: 'USE gamma', by: 'reviewer' } })).toMatchObject({ state: 'landed', costUsd: 1.25 });
     await call({ forget: true });
     expect(existsSync(join(top, '.skein/runs/2'))).toBe(false);
@@ -119,6 +120,7 @@ describe.skipIf(!hasCluster)('with PostgreSQL and NATS, a coding agent', { timeo
     expect(readdirSync(join(top, '.skein/runs'))).toEqual(['2', '3']);
     await second.call(contract, { task: 'kept', forget: true });
     await until(() => !existsSync(join(top, '.skein/runs/2')));
-    expect([readdirSync(join(top, '.skein/runs')), (await second.status()).budget.total.usd]).toEqual([['3'], 0.75]);
+    expect(readdirSync(join(top, '.skein/runs'))).toEqual(['3']);
+    expect((await second.status()).budget.total.usd).toBe(0.75);
   });
 });

@@ -71,7 +71,8 @@ describe.skipIf(!hasCluster || noChromium)('with PostgreSQL, NATS and Chromium, 
     await database.query(`INSERT INTO skein.cluster_node SELECT (jsonb_populate_record(n, jsonb_build_object(
       'name', 'd', 'session', md5('d'), 'expires_at', now() - interval '1 second'))).* FROM skein.cluster_node n WHERE name = 'a'`);
     const { body } = await api.post('/halts', { level: 'REDUCING' });
-    expect([body.everybody, body.answers.at(-1)]).toMatchObject([false, { name: 'node d', state: 'silent' }]);
+    expect(body.everybody).toBe(false);
+    expect(body.answers.at(-1)).toMatchObject({ name: 'node d', state: 'silent' });
     await ui.see('node d: is dead', '.inbox-card');
   });
 });

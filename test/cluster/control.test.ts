@@ -248,7 +248,8 @@ describe.skipIf(!hasCluster)('with PostgreSQL and NATS, the control plane', { ti
     };
     const lax = await activate(100, remote(cluster), remote(cluster));
     const [a, b] = await twoNodes(cluster, definition);
-    expect([await admitted(a, 50), await admitted(a, 101)]).toEqual([8, 0]);
+    expect(await admitted(a, 50)).toBe(8);
+    expect(await admitted(a, 101)).toBe(0);
     await activate(10, on(cluster, 'a'), on(cluster, 'b'));
     await until(async () => (await admitted(a, 50)) === 0);
     await lose(cluster, a, 'a');

@@ -93,7 +93,8 @@ describe.skipIf(!hasHelm)('the Helm chart (needs helm)', () => {
     ['api.publicUrl=desk.example.org', 'publicUrl'],
   ])('refuses the value %s by name', (value, named) => {
     const { status, stderr } = run('helm', ['template', 'desk', CHART, ...REQUIRED, '--set', value]);
-    expect([status, stderr]).toEqual([1, expect.stringContaining(named)]);
+    expect(status).toBe(1);
+    expect(stderr).toEqual(expect.stringContaining(named));
   });
 
   it('configures a grace period for draining, a disruption budget and pod spreading, without embedded secrets', () => {

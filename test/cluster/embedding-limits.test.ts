@@ -49,7 +49,8 @@ describe.skipIf(!hasCluster)('with PostgreSQL and NATS, embedding', { timeout: 1
     await memory.learn({ text: 'car parked' });
     expect(await memory.embed()).toMatchObject({ pending: 1, error: expect.stringContaining('budget of the fleet notes') });
     expect(await memory.recall({ text: 'car' })).toMatchObject({ found: [{}], gaps: [expect.stringContaining('budget')] });
-    expect([server.requests.length, (await app.status()).budget.used]).toEqual([2, { tokens: 2000, usd: 1 }]);
+    expect(server.requests.length).toBe(2);
+    expect((await app.status()).budget.used).toEqual({ tokens: 2000, usd: 1 });
   });
 
   it.each([
@@ -58,6 +59,7 @@ describe.skipIf(!hasCluster)('with PostgreSQL and NATS, embedding', { timeout: 1
   ])('%s', async (_, price, tokens, embedded) => {
     const { app, memory } = await start('embedded', { tokens: 1 }, price);
     await memory.learn({ text: 'car parked' });
-    expect([(await memory.embed()).embedded, (await app.status()).budget.used.tokens]).toEqual([embedded, tokens]);
+    expect((await memory.embed()).embedded).toEqual(embedded);
+    expect((await app.status()).budget.used.tokens).toEqual(tokens);
   });
 });

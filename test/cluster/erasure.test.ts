@@ -95,11 +95,13 @@ describe.skipIf(!hasCluster)('with PostgreSQL and NATS, erasure and proofs in a 
       unreached: [expect.stringContaining('the node a was not reached')],
     });
     const { code, hosts } = await cli(place, 'prune', '--older-than', '1d');
-    expect([code, hosts.filter(({ error }) => error !== null)]).toMatchObject([1, [{ name: 'node/a' }]]);
+    expect(code).toBe(1);
+    expect(hosts.filter(({ error }) => error !== null)).toMatchObject([{ name: 'node/a' }]);
     expect(filesWith(place.home, 'Quixobar')).not.toEqual([]);
     await place.up(SOURCE);
     await expect.poll(() => place.holders('Quixobar'), PATIENTLY).toEqual([]);
-    expect([await recall('ann'), await recall('bob')]).toEqual([[], ['note Zanzubar']]);
+    expect(await recall('ann')).toEqual([]);
+    expect(await recall('bob')).toEqual(['note Zanzubar']);
   });
 
   it('a retried erasure deletes the blobs that its failed attempt left', async () => {
@@ -142,10 +144,8 @@ describe.skipIf(!hasCluster)('with PostgreSQL and NATS, erasure and proofs in a 
     );
     expect(await app.forgetUser('ann')).toMatchObject({ unreached: [] });
     expect(await place.holders('Quixobar')).toEqual([]);
-    expect([await place.holders('Zanzubar'), await place.holders('Commonbar')]).toEqual([
-      ['blob'],
-      expect.arrayContaining(['blob']),
-    ]);
+    expect(await place.holders('Zanzubar')).toEqual(['blob']);
+    expect(await place.holders('Commonbar')).toEqual(expect.arrayContaining(['blob']));
     expect(await database.query("SELECT DISTINCT user_hash FROM skein.blob_user WHERE user_hash <> ''")).toEqual([
       { user_hash: userHash('bob') },
     ]);
@@ -264,14 +264,16 @@ describe.skipIf(!hasCluster)('with PostgreSQL and NATS, erasure and proofs in a 
       expect((await apply(out.slice(0, -9))).code).toBe(2);
       expect((await apply(out.replaceAll('"shop"', '"other"'))).code).toBe(1);
       const applied = await apply(out);
-      expect([applied.code, JSON.parse(applied.out).fleets], applied.out).toMatchObject([0, [{ pending: true }]]);
+      expect(applied.code, applied.out).toBe(0);
+      expect(JSON.parse(applied.out).fleets, applied.out).toMatchObject([{ pending: true }]);
     } else rmSync(join(place.home, 'cluster', 'shop', 'witness'), { recursive: true });
     const app = await restored.open(shop(), homes === 'old' ? { home: place.home } : {});
     expect(await restored.holders('Quixobar')).toEqual([]);
     expect(await restored.holders('Commonbar')).toEqual([]);
     expect((await app.readiness()).reasons.some((reason) => reason.includes(APPLY))).toBe(false);
     const recalled = await app.call(Tell, { who: 'bob', text: '', how: 'recall' });
-    expect([recalled.includes('note Zanzubar'), recalled.includes('note Laterbar')]).toEqual([true, false]);
+    expect(recalled.includes('note Zanzubar')).toBe(true);
+    expect(recalled.includes('note Laterbar')).toBe(false);
     await expectVerified(restored);
   });
 

@@ -71,10 +71,12 @@ describe.skipIf(!hasCluster)('with PostgreSQL and NATS, a takeover', { timeout: 
     const draining = a.drain({ timeoutMs: Infinity });
     const b = await cluster.open(definition, { node: 'b' });
     await until(async () => /^skein_cluster_partitions_held 3$/m.test(await b.metrics()));
-    expect([(await a.readiness()).status, (await b.readiness()).status]).toEqual(['not-ready', 'ready']);
+    expect((await a.readiness()).status).toBe('not-ready');
+    expect((await b.readiness()).status).toBe('ready');
     go();
     expect(await draining).toEqual({ unfinished: 0 });
-    expect([await b.result(id), started]).toEqual([1, [1]]);
+    expect(await b.result(id)).toBe(1);
+    expect(started).toEqual([1]);
   });
 
   it('by code that lacks an agent is refused, and the messages wait for code that has it', async () => {

@@ -76,17 +76,25 @@ describe.skipIf(!hasCluster)('with PostgreSQL and NATS, the history of a cluster
       ]);
       expect(verified).toMatchObject({ code: 0, stderr: '' });
       const { sound, blobs, witnesses } = JSON.parse(verified.stdout);
-      expect([sound, blobs, witnesses.map(({ problem }) => problem)]).toEqual([true, 1, [null, null, null]]);
-      expect([explained.code, explained.stdout]).toEqual([0, expect.stringContaining('biller')]);
-      expect([backup.code === 0, backup.stdout + backup.stderr]).toEqual([false, expect.stringContaining('pg_dump')]);
+      expect(sound).toBe(true);
+      expect(blobs).toBe(1);
+      expect(witnesses.map(({ problem }) => problem)).toEqual([null, null, null]);
+      expect(explained.code).toBe(0);
+      expect(explained.stdout).toEqual(expect.stringContaining('biller'));
+      expect(backup.code === 0).toBe(false);
+      expect(backup.stdout + backup.stderr).toEqual(expect.stringContaining('pg_dump'));
       expect((await proveInCluster(link, 'host/flow/shop', 0)).value.checkpoint).toContain('skein/flow/');
     });
 
     it('has a post-mortem over all partitions', async () => {
       const { code, stdout } = await cluster.skein(['postmortem', '--json'], { SKEIN_STORE: cluster.store });
       const { verified, ledgers, impact, open } = JSON.parse(stdout);
-      expect([code, verified, ledgers.length]).toEqual([0, true, 3]);
-      expect([impact.completed.count, impact.failure.count, open.deadLetters.count]).toEqual([8, 1, 1]);
+      expect(code).toBe(0);
+      expect(verified).toBe(true);
+      expect(ledgers.length).toBe(3);
+      expect(impact.completed.count).toBe(8);
+      expect(impact.failure.count).toBe(1);
+      expect(open.deadLetters.count).toBe(1);
     });
 
     it('is pruned while it runs, except for open work, and still verifies', async () => {
@@ -155,7 +163,8 @@ describe.skipIf(!hasCluster)('with PostgreSQL and NATS, the history of a cluster
       it('still verifies when the keys are lost with their disks, but not under other keys', async () => {
         rmSync(cluster.homeOf('a'), { recursive: true });
         const { sound, ledgers } = await verify(link, { home });
-        expect([sound, ledgers.map(({ signed }) => signed)]).toEqual([true, ledgers.map(({ entries }) => entries)]);
+        expect(sound).toBe(true);
+        expect(ledgers.map(({ signed }) => signed)).toEqual(ledgers.map(({ entries }) => entries));
         expect(problems(await verify(link, { keys: '' }))).toContain('no known key signed it');
       });
     });
@@ -193,7 +202,9 @@ describe.skipIf(!hasCluster)('with PostgreSQL and NATS, the history of a cluster
     await link.database.query("UPDATE skein.blob SET used_at = now() - interval '2 hours'");
     const [pruned] = (await pruneCluster(link, { host: null, before: Date.now(), dryRun: false })).value;
     expect(pruned.blobs).toBe(1);
-    expect([pruned.error, pruned.entries > 0, await story(link, 'open')]).toEqual([null, true, expect.stringContaining('count')]);
+    expect(pruned.error).toBeNull();
+    expect(pruned.entries > 0).toBe(true);
+    expect(await story(link, 'open')).toEqual(expect.stringContaining('count'));
     await node.close();
     expect(await verify(link)).toMatchObject({ sound: true, blobs: 1 });
     expect(await verify(keyless)).toMatchObject({ sound: true, blobs: 0, uncheckedBlobs: 1 });
@@ -241,7 +252,9 @@ describe.skipIf(!hasCluster)('with PostgreSQL and NATS, the history of a cluster
     const link = await cluster.link({ fleet: 'shop' });
     expect(await story(link, 'order-2')).toMatch(/clerk[^]*biller/);
     const [pruned] = (await pruneCluster(link, { host: null, before: Date.now(), dryRun: false })).value;
-    expect([pruned.live, pruned.error, pruned.entries > 0]).toEqual([false, null, true]);
+    expect(pruned.live).toBe(false);
+    expect(pruned.error).toBeNull();
+    expect(pruned.entries > 0).toBe(true);
     expect(problems(await verify(link, { home: place.home }))).toBe('');
 
     rmSync(`${place.home}/cluster`, { recursive: true });

@@ -57,10 +57,8 @@ const fact = (subject, value, timeout = '150s') =>
 async function expectOneWinner({ skein }, one, other) {
   const results = await Promise.all([skein(one, fact('limit', 100)), skein(other, fact('limit', 200))]);
   const [won, lost] = results.toSorted((a, b) => a.code - b.code);
-  expect([won, lost]).toMatchObject([
-    { code: 0, status: 'agreed' },
-    { code: 1, status: 'lost', winner: won.id },
-  ]);
+  expect(won).toMatchObject({ code: 0, status: 'agreed' });
+  expect(lost).toMatchObject({ code: 1, status: 'lost', winner: won.id });
   return won === results[0] ? 'limit is 100' : 'limit is 200';
 }
 

@@ -70,7 +70,8 @@ describe.skipIf(!hasRedis)('with Redis, memories that are never open together', 
       expect(await isInRedis('xylophone')).toBe(false);
     });
     for (const replica of [a, c]) expect(await within(replica, textsOf)).toEqual(['final', 'for everyone', 'later']);
-    expect([filesHolding(a.home, 'xylophone'), await isInRedis('xylophone')]).toEqual([[], false]);
+    expect(filesHolding(a.home, 'xylophone')).toEqual([]);
+    expect(await isInRedis('xylophone')).toBe(false);
     expect(await within({ ...other, agent: 'agent:memory/sales' }, textsOf)).toEqual(['for everyone']);
   });
 
@@ -92,13 +93,15 @@ describe.skipIf(!hasRedis)('with Redis, memories that are never open together', 
       await memory.erase(id);
     });
     for (const replica of [a, c]) expect(await within(replica, textsOf)).toEqual(['count 10', 'young']);
-    expect([filesHolding(a.home, 'marimba'), await isInRedis('marimba')]).toEqual([[], false]);
+    expect(filesHolding(a.home, 'marimba')).toEqual([]);
+    expect(await isInRedis('marimba')).toBe(false);
   });
 
   it('encrypt what they store with their passphrase', async () => {
     const [a, b, c] = replicas(3, { passphrase: 'correct horse' });
     await within(a, (memory) => memory.learn({ text: 'the vibraphone code' }));
-    expect([await isInRedis('vibraphone'), await within(b, textsOf)]).toEqual([false, ['the vibraphone code']]);
+    expect(await isInRedis('vibraphone')).toBe(false);
+    expect(await within(b, textsOf)).toEqual(['the vibraphone code']);
     await expect(within({ ...c, passphrase: '' }, textsOf)).rejects.toThrow('is encrypted');
     await expect(within({ ...c, passphrase: 'wrong' }, textsOf)).rejects.toThrow('cannot be decrypted');
   });

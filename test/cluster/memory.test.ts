@@ -196,7 +196,8 @@ describe.skipIf(!hasCluster)("with PostgreSQL and NATS, a fleet's memory", { tim
     expect(await holding()).toBe(1);
 
     expect(await cluster.skein(['memory', 'forget', id, '--home', a.node.home])).toMatchObject({ code: 0 });
-    expect([await holding(), await count(a.node.database, 'memory_pending')]).toEqual([0, 0]);
+    expect(await holding()).toBe(0);
+    expect(await count(a.node.database, 'memory_pending')).toBe(0);
     await until(() => b.store.read(id) === null && filesHolding(b.node.home, 'xylophone').length === 0);
     expect(await cluster.skein(['memory', 'learn', 'from the shell', '--home', a.node.home])).toMatchObject({ code: 0 });
     expect(textsOf((await replica(cluster, 'c')).memory)).toEqual(['from the shell']);
@@ -216,7 +217,8 @@ describe.skipIf(!hasCluster)("with PostgreSQL and NATS, a fleet's memory", { tim
     await a.store.close();
     const id = await b.store.learn({ text: 'late' }, caller('late'), 0);
     for (const { memory } of [await replica(cluster, 'a', a.node), await replica(cluster, 'c')]) {
-      expect([textsOf(memory), memory.get(id)?.text]).toEqual([[...facts, 'late'], 'late']);
+      expect(textsOf(memory)).toEqual([...facts, 'late']);
+      expect(memory.get(id)?.text).toBe('late');
     }
   });
 

@@ -57,7 +57,9 @@ describe.skipIf(!hasCluster)('with PostgreSQL and NATS, an offline mesh member',
       away: [],
       kept: true,
     });
-    expect([kiosk.versions, a.own, rack.versions.join('')]).toEqual([[2, 3], [2, 3], '222222333333']);
+    expect(rack.versions.join('')).toBe('222222333333');
+    expect(kiosk.versions).toEqual([2, 3]);
+    expect(a.own).toEqual([2, 3]);
 
     await a.app.close();
     const c = await startNode(cluster, 'c');

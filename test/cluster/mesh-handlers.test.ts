@@ -53,7 +53,8 @@ describe.skipIf(!hasCluster)('with PostgreSQL and NATS, a handler', () => {
     expect(gathered).toMatchObject({ reached: true, invited: 2 });
     // A stalled member may miss the target time, and the result must then say so.
     const count = (name) => calls.filter((call) => call === name).length;
-    expect([count('prepare'), counts.invited]).toEqual([1, 1]);
+    expect(count('prepare')).toBe(1);
+    expect(counts.invited).toBe(1);
     expect([counts.committed, counts.committed + counts.unknown]).toContain(count('commit'));
     expect(await totals()).toEqual([
       { tokens: 0, usd: 0.5 },

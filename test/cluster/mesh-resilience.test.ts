@@ -81,7 +81,8 @@ describe.skipIf(!hasCluster)('with PostgreSQL and NATS, members on several nodes
       const results = outcome.phases.map(({ result }) => result);
       if (results.some(({ counts }) => counts.missed > 0)) return (await mesh.heal(), cascade(strategy, 2 * marginMs));
       expect(await b.mesh.cascade(Switch, { to: strategy }, options)).toEqual(outcome);
-      expect([outcome.completed, ids(commits)]).toEqual([true, everyone]);
+      expect(outcome.completed).toBe(true);
+      expect(ids(commits)).toEqual(everyone);
       expect(commits.map(({ id }) => id)).toEqual(results.flatMap(({ id, members }) => members.map(() => id)));
       return Object.fromEntries(outcome.phases.map(({ name, result }) => [name, ids(result.members)]));
     };
@@ -95,6 +96,9 @@ describe.skipIf(!hasCluster)('with PostgreSQL and NATS, members on several nodes
     const flags = ['--strategy', 'wave', '--member', 'gateway', ...remote(cluster)];
     const { code, out } = await command(cluster.directory, 'mesh', 'act', 'switch', '{"to":"bad"}', ...flags);
     const json = JSON.parse(out);
-    expect([code, json.phases.length, json.skipped.length, commits]).toEqual([1, 1, 60, []]);
+    expect(code).toBe(1);
+    expect(json.phases.length).toBe(1);
+    expect(json.skipped.length).toBe(60);
+    expect(commits).toEqual([]);
   });
 });

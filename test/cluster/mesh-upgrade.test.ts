@@ -138,10 +138,8 @@ describe.skipIf(!hasCluster || !hasRelease)('with PostgreSQL, NATS and the git h
         for (let round = 0; !progress.isDone; round++) {
           const id = `upgrading-${name}-${version}-${round}`;
           const [acted, gathered] = await Promise.all([act(mesh, id, { quorum: 0.5 }), gatherHalf(mesh)]);
-          expect([acted.decision, gathered.reached], `${id}: ${acted.reason}; ${JSON.stringify(gathered.failures)}`).toEqual([
-            'commit',
-            true,
-          ]);
+          expect(acted.decision, `${id}: ${acted.reason}; ${JSON.stringify(gathered.failures)}`).toBe('commit');
+          expect(gathered.reached, `${id}: ${acted.reason}; ${JSON.stringify(gathered.failures)}`).toBe(true);
           expect(commitsOf(id).length, id).toBeGreaterThanOrEqual(Math.max(4, acted.counts.committed));
         }
       };

@@ -78,7 +78,8 @@ describe.skipIf(!hasCluster)('with PostgreSQL and NATS, the mesh of a cluster', 
     const entries = await link.database.query("SELECT body FROM skein.ledger WHERE body->>'operation' = $1", [idempotencyKey]);
     expect(entries.map(({ body }) => body.part).toSorted()).toEqual(['begin', 'decision', 'result']);
     const { value } = await verifyCluster(link, { partition: null, against: null, keys: null, home: undefined });
-    expect([value.sound, value.ledgers.length]).toEqual([true, 1]);
+    expect(value.sound).toBe(true);
+    expect(value.ledgers.length).toBe(1);
   });
 
   it('places an acting agent by labels, heals it from another node, and stops it for a halt of the cluster', async () => {
@@ -102,7 +103,9 @@ describe.skipIf(!hasCluster)('with PostgreSQL and NATS, the mesh of a cluster', 
 
     await until(async () => (await skein(cluster, ['halt', 'agent/gateway', '--store', cluster.store])).json.everybody);
     const { decision, counts } = await mesh.act(Switch, { to: 'halted' });
-    expect([decision, counts.committed, commits.filter(({ to }) => ['halted', 'broken'].includes(to))]).toEqual(['abort', 0, []]);
+    expect(decision).toBe('abort');
+    expect(counts.committed).toBe(0);
+    expect(commits.filter(({ to }) => ['halted', 'broken'].includes(to))).toEqual([]);
   });
 
   it('runs only local operations until a root node is available again', async () => {
@@ -138,7 +141,9 @@ describe.skipIf(!hasCluster)('with PostgreSQL and NATS, the mesh of a cluster', 
     await root.close();
     gate.resolve();
     const { decision, counts } = await acting;
-    expect([decision, counts.prepared, counts.committed]).toEqual(['commit', 2, commits.length]);
+    expect(decision).toBe('commit');
+    expect(counts.prepared).toBe(2);
+    expect(counts.committed).toEqual(commits.length);
 
     await mesh.act(Switch, { to: 'stale' }, { members: ['sector/c'] });
     expect(await mesh.quarantine(['sector/b', 'sector/c'])).toEqual(['gateway@b']);
@@ -202,11 +207,13 @@ describe.skipIf(!hasCluster)('with PostgreSQL and NATS, the mesh of a cluster', 
     const [a, b] = await Promise.all(nodes.map((node) => MeshTables.open(node)));
     const [id, begin] = ['\0\uD800'.repeat(5000), { run: 'r' }];
     const [commit, abort] = [{ decision: 'commit' }, { decision: 'abort' }];
-    expect([await a.claim(), await b.claim()]).toEqual([1, null]);
+    expect(await a.claim()).toBe(1);
+    expect(await b.claim()).toBeNull();
     await a.store(id, { begin }, 1);
     await a.store('local', { begin }, null);
     await a.resign();
-    expect([await b.claim(), await b.unfinished()]).toEqual([2, [id]]);
+    expect(await b.claim()).toBe(2);
+    expect(await b.unfinished()).toEqual([id]);
     await expect(a.store(id, { decision: commit }, 1)).rejects.toThrow('no longer the root');
     expect(await b.store(id, { decision: abort }, 2)).toEqual({ begin, decision: abort });
     expect(await b.store(id, { decision: commit }, 2)).toEqual({ begin, decision: abort });

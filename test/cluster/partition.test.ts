@@ -100,7 +100,8 @@ describe.skipIf(!hasCluster)('with PostgreSQL and NATS, the partitions of a flee
     await Promise.all(first.map((node) => node.close()));
     const next = [await cluster.open(bank), await cluster.open(shop)];
     await next[0].signal(asked, 'go', 'paid');
-    expect([await next[1].result(id), steps]).toEqual(['a paid', 1]);
+    expect(await next[1].result(id)).toBe('a paid');
+    expect(steps).toBe(1);
   });
 
   it('widen and promote a canary based on counts from all partitions', async () => {

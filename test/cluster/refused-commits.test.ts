@@ -51,14 +51,16 @@ describe.skipIf(!hasCluster)('with PostgreSQL and NATS, a fleet', { timeout: 180
     await until(async () => (await skein(cluster, ['status', ...on(cluster, 'a')])).stdout.includes('refused by a trigger'));
     expect(JSON.stringify(cluster.events)).toContain('refused by a trigger');
     await allow();
-    expect([await app.result(id), await app.deadLetters()]).toEqual(['done', []]);
+    expect(await app.result(id)).toBe('done');
+    expect(await app.deadLetters()).toEqual([]);
   });
 
   it('keeps the state of a key that is too long for an index', async () => {
     const cluster = await servers.create({ partitions: 2, leaseMs: 60_000 });
     const app = await cluster.open(shop((_, ctx) => (ctx.setState(ctx.state + 1), ctx.state), { state: 0 }));
     const key = randomBytes(5000).toString('hex');
-    expect([await app.call(Job, { key }, key), await app.call(Job, { key })]).toEqual([0, 1]);
+    expect(await app.call(Job, { key }, key)).toBe(0);
+    expect(await app.call(Job, { key })).toBe(1);
   });
 
   it('does not overshoot a budget with steps that reserve on two nodes', async () => {

@@ -123,7 +123,8 @@ describe.skipIf(!hasCluster)('with PostgreSQL and NATS, a region with a database
     await expect(us.call(Fix, { region: 'constructor', text: '' })).rejects.toThrow('no shard takes');
     await Promise.all([us.close(), paris.close()]);
     expect(await tablesWithMarker(eu)).toContain('journal');
-    expect([await tablesWithMarker(cluster.store), filesWithMarker(cluster.homeOf('us'))]).toEqual([[], []]);
+    expect(await tablesWithMarker(cluster.store)).toEqual([]);
+    expect(filesWithMarker(cluster.homeOf('us'))).toEqual([]);
 
     const leaking = clinic({ agents: [...agents, shard('anywhere', { offers: [Fix] }, work)] });
     for (const node of [inEu, { labels: US }])
@@ -174,7 +175,8 @@ describe.skipIf(!hasCluster)('with PostgreSQL and NATS, a region with a database
     await us.settled();
     await Promise.all([us.close(), second.close()]);
     expect(filesWithMarker(cluster.homeOf('eu2'))).not.toEqual([]);
-    expect([await tablesWithMarker(cluster.store), filesWithMarker(cluster.homeOf('us'))]).toEqual([[], []]);
+    expect(await tablesWithMarker(cluster.store)).toEqual([]);
+    expect(filesWithMarker(cluster.homeOf('us'))).toEqual([]);
     expect(readFileSync(join(cluster.homeOf('us'), 'cluster/clinic/node.json'), 'utf8')).not.toContain(eu);
     expect(cluster.events.filter(({ level }) => level === 'error')).toEqual([]);
   });
@@ -229,10 +231,12 @@ describe.skipIf(!hasCluster)('with PostgreSQL and NATS, a region with a database
     });
     expect(await run('us', 'dlq')).toMatchObject({ unreadable: [expect.stringMatching(unread)] });
     expect(await run('us', 'verify')).toMatchObject({ code: 1, sound: false });
-    expect([regionOf(await run('eu', 'doctor')), regionOf(await run('us', 'doctor'))]).toEqual(['fit', 'less']);
+    expect(regionOf(await run('eu', 'doctor'))).toBe('fit');
+    expect(regionOf(await run('us', 'doctor'))).toBe('less');
 
     const given = await run('us', 'status', '--region-store', `eu=${eu}`);
-    expect([given.unreached, given.partitions[1].deadLetters]).toEqual([[], 1]);
+    expect(given.unreached).toEqual([]);
+    expect(given.partitions[1].deadLetters).toBe(1);
     const id = await (await node.memory({ region: 'eu' })).learn({ text: 'soon forgotten' });
     expect(await run('eu', 'memory', 'forget', id)).toMatchObject({ code: 0, erased: [id] });
 

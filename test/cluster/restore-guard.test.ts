@@ -103,7 +103,8 @@ describe.skipIf(!hasCluster)('with PostgreSQL and NATS, a restored cluster', { t
     const messages = () => runCli(['messages', ...restored.flags]);
     expect(JSON.stringify(await messages())).toContain(APPLY);
     const stopped = await start(restored);
-    expect([stopped.reason, await stopped.abort()]).toEqual([expect.stringContaining(APPLY), 'closed']);
+    expect(stopped.reason).toEqual(expect.stringContaining(APPLY));
+    expect(await stopped.abort()).toBe('closed');
 
     const handled = [];
     const definition = desk(({ from }) => handled.push(from));
@@ -115,7 +116,9 @@ describe.skipIf(!hasCluster)('with PostgreSQL and NATS, a restored cluster', { t
     const [app] = await Promise.all(nodes.map((node) => node.app));
     await app.settled();
     expect(handled).toEqual(['cy']);
-    expect([await say(app, 'ann'), await say(app, 'bob'), (await messages()).code]).toEqual(['', 'Zanzubar', 0]);
+    expect(await say(app, 'ann')).toBe('');
+    expect(await say(app, 'bob')).toBe('Zanzubar');
+    expect((await messages()).code).toBe(0);
   });
 
   it("runs the compensation of an erased user's open message before it starts", async () => {
@@ -135,7 +138,8 @@ describe.skipIf(!hasCluster)('with PostgreSQL and NATS, a restored cluster', { t
     await first.forgetUser('ann');
     await first.close();
     const app = await (await restore()).open(definition, { home: place.home });
-    expect([effects, await say(app, 'ann')]).toEqual([['charge', 'refund', 'refund'], '']);
+    expect(await say(app, 'ann')).toBe('');
+    expect(effects).toEqual(['charge', 'refund', 'refund']);
   });
 
   it('does not trust the erasure log of a retired or outdated node', async () => {
@@ -240,7 +244,9 @@ describe.skipIf(!hasCluster)('with PostgreSQL and NATS, a restored cluster', { t
     await running.forgetUser('ann');
     await place.stop();
     const list = await saveList(place.flags);
-    expect([list.code, JSON.parse(list.out).erasures.length, list.err]).toEqual([4, 1, expect.stringContaining('PostgreSQL')]);
+    expect(list.code).toBe(4);
+    expect(JSON.parse(list.out).erasures.length).toBe(1);
+    expect(list.err).toEqual(expect.stringContaining('PostgreSQL'));
     rmSync(postgres.data, { recursive: true });
     renameSync(`${postgres.data}.saved`, postgres.data);
     const answer = say(running, 'ann').catch(({ code }) => code);
@@ -266,12 +272,14 @@ describe.skipIf(!hasCluster)('with PostgreSQL and NATS, a restored cluster', { t
     await restore();
     expect(await readView(place.store)).toContain('may be a restored snapshot');
     const stale = await start(place, { home: outdated });
-    expect([stale.reason, await stale.abort()]).toEqual([expect.stringContaining('may be a restored snapshot'), 'closed']);
+    expect(stale.reason).toEqual(expect.stringContaining('may be a restored snapshot'));
+    expect(await stale.abort()).toBe('closed');
     vi.unstubAllEnvs();
     const fresh = await start(place, { home: newHome() });
     expect(fresh.reason).toContain(APPLY);
     await forget(place, '--apply', list.file);
-    expect([await say(await fresh.app, 'ann'), await readView(place.store)]).toEqual(['', 't']);
+    expect(await say(await fresh.app, 'ann')).toBe('');
+    expect(await readView(place.store)).toBe('t');
   });
 
   it('needs no operator after a restart that nodes can confirm, that is trusted, or without end users', async () => {
@@ -437,7 +445,8 @@ describe.skipIf(!hasCluster)('with PostgreSQL and NATS, a restored cluster', { t
     await app.close();
     await psql(place, '-c', 'DELETE FROM skein.cluster_progress');
     await open(desk(undefined, { placement }));
-    expect([await say(app, 'ann'), await readView(eu)]).toEqual(['', 't']);
+    expect(await say(app, 'ann')).toBe('');
+    expect(await readView(eu)).toBe('t');
   });
 
   it("reopens a running node when a backup from the middle of a chat's deletion is restored", async () => {
@@ -469,7 +478,8 @@ describe.skipIf(!hasCluster)('with PostgreSQL and NATS, a restored cluster', { t
     await chatStore(await place.open(definition, { node: 'b' }), support).delete('ann', 'main');
     expect(logs('Quixobar')).toBe(1);
     await place.open(definition);
-    expect([logs('Quixobar'), logs('Zanzubar')]).toEqual([0, 1]);
+    expect(logs('Quixobar')).toBe(0);
+    expect(logs('Zanzubar')).toBe(1);
   });
 
   it('a starting node survives a connection timeout', async () => {
@@ -485,7 +495,8 @@ describe.skipIf(!hasCluster)('with PostgreSQL and NATS, a restored cluster', { t
     onTestFinished(() => void proxy.close());
     url.port = proxy.address().port;
     const node = await start(place, { store: url.href });
-    expect([node.reason, await say(await node.app, 'ann')]).toEqual([expect.stringContaining('did not answer'), '']);
+    expect(node.reason).toEqual(expect.stringContaining('did not answer'));
+    expect(await say(await node.app, 'ann')).toBe('');
     await (await node.app).close();
   });
 });

@@ -74,7 +74,8 @@ describe.skipIf(!hasCluster)('with PostgreSQL and NATS, history retention', { ti
     await expireClaims(database, 'shop', 1000);
     // The newest claim of each log stays, so that a verification notices if the log's last rows are deleted.
     const newest = [...new Map(all.map((id) => [id.slice(0, 16), id])).values()];
-    expect([await claims(), newest.length < all.length]).toEqual([newest, true]);
+    expect(await claims()).toEqual(newest);
+    expect(newest.length < all.length).toBe(true);
 
     await place.query(
       `UPDATE skein.ledger_entry SET leaf = sha256(leaf) WHERE index = (SELECT min(index) FROM skein.ledger_entry)`,

@@ -130,7 +130,8 @@ describe.skipIf(!hasCluster)('with PostgreSQL and NATS, shards', { timeout: 300_
       await shards.pop().close();
       shards.push(await open('gateway', [offerFromFleet(Fix, watched)]));
       await client.signal(ids[0], 'go', 7);
-      expect([(await answer).result, new Set(ids).size]).toEqual([7, 1]);
+      expect((await answer).result).toBe(7);
+      expect(new Set(ids).size).toBe(1);
 
       const cancel = new AbortController();
       const cancelled = shards[0].need(Fix, { mode: 'wait' }, { signal: cancel.signal });
@@ -185,7 +186,9 @@ describe.skipIf(!hasCluster)('with PostgreSQL and NATS, shards', { timeout: 300_
     expect(logged(/on fix-3$/gm)).toHaveLength(1);
     await until(async () => (await instances()).draining.length === 0);
     const { active } = await instances();
-    expect([active.includes('fix-3'), active.length <= 3, await heir.deadLetters()]).toEqual([false, true, []]);
+    expect(active.includes('fix-3')).toBe(false);
+    expect(active.length <= 3).toBe(true);
+    expect(await heir.deadLetters()).toEqual([]);
   });
 
   it('finish a request after their node is killed, without repeating a step', async () => {

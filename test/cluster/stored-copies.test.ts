@@ -56,7 +56,8 @@ describe.skipIf(!hasCluster)('with PostgreSQL and NATS, the copies of a payload'
   it('a payload that is the input, the result of three steps and the result is stored once for each message', async () => {
     const place = await newPlace();
     const { app, item, inFlight, finished } = await countCopies(place, place.holders);
-    expect([inFlight, finished]).toEqual([['large_value'], ['large_value']]);
+    expect(inFlight).toEqual(['large_value']);
+    expect(finished).toEqual(['large_value']);
     await app.call(Process, { ...item, who: 'bob' });
     // The result, and three journal rows.
     expect(await place.references()).toEqual([4, 4]);
@@ -140,7 +141,8 @@ describe.skipIf(!hasCluster)('with PostgreSQL and NATS, the copies of a payload'
     await rotateKeys(await place.database(), 'shop', keySource);
     await app.signal('job', 'go', null);
     expect(await app.result('job')).toEqual([VALUES[0], VALUES[0]]);
-    expect([await place.holders('Quixobar'), await place.references()]).toEqual([[], []]);
+    expect(await place.holders('Quixobar')).toEqual([]);
+    expect(await place.references()).toEqual([]);
     await expectVerified({ flags: ['--home', place.home] });
   });
 

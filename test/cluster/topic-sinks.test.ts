@@ -105,7 +105,8 @@ describe.skipIf(!hasCluster)('with PostgreSQL and NATS, a sink', { timeout: 180_
     await running.settled();
     const [reader, lengths] = [await client.records.consumers.get('out'), []];
     while (lengths.length < 3) lengths.push((await until(() => reader.next())).data.length);
-    expect([lengths.toSorted((a, b) => a - b), await details(running)]).toEqual([[6, deep.length, size], []]);
+    expect(lengths.toSorted((a, b) => a - b)).toEqual([6, deep.length, size]);
+    expect(await details(running)).toEqual([]);
   });
 
   it.each(['embedded', 'clustered'])(
@@ -127,10 +128,8 @@ describe.skipIf(!hasCluster)('with PostgreSQL and NATS, a sink', { timeout: 180_
       await sends;
       await running.settled();
       expect(await details(running)).toEqual([expect.stringContaining('could not publish')]);
-      expect([(await running.exportUser('u1')).messages, (await running.exportUser('u2')).messages.length > 0]).toEqual([
-        [],
-        true,
-      ]);
+      expect((await running.exportUser('u1')).messages).toEqual([]);
+      expect((await running.exportUser('u2')).messages.length > 0).toBe(true);
     },
   );
 
@@ -149,7 +148,8 @@ describe.skipIf(!hasCluster)('with PostgreSQL and NATS, a sink', { timeout: 180_
     await until(async () => !(await copy('u1')));
     expect(await copy('u2')).toBe(true);
     gate.resolve();
-    expect([await late, (await erasure).messages]).toEqual([true, 1]);
+    expect(await late).toBe(true);
+    expect((await erasure).messages).toBe(1);
     // A node that has just started may repeat the erasure in the background.
     await expect.poll(() => copy('u1'), { timeout: 60_000 }).toBe(true);
   });
@@ -185,7 +185,8 @@ describe.skipIf(!hasCluster)('with PostgreSQL and NATS, a sink', { timeout: 180_
 
       await add('late');
       await until(async () => (await running.status()).outputs.first === 599);
-      expect([await keys('late'), await details(running)]).toEqual([sent, []]);
+      expect(await keys('late')).toEqual(sent);
+      expect(await details(running)).toEqual([]);
       await until(async () => (await gauge(running, 'skein_connector_failing')) === 0);
     },
   );
@@ -199,7 +200,8 @@ describe.skipIf(!hasCluster)('with PostgreSQL and NATS, a sink', { timeout: 180_
     await until(async () => (await gauge(running, 'skein_connector_lag')) === 1 && (await details(running)).length > 0);
     await streams.update('out', { max_msgs: -1 });
     await caughtUp(running);
-    expect([await keys('out'), await details(running)]).toEqual([['a', 'b', 'c'], [expect.stringContaining('max_bytes')]]);
+    expect(await keys('out')).toEqual(['a', 'b', 'c']);
+    expect(await details(running)).toEqual([expect.stringContaining('max_bytes')]);
   });
 
   it('reports the outputs that were deleted while the fleet ran without it', async () => {
@@ -212,7 +214,8 @@ describe.skipIf(!hasCluster)('with PostgreSQL and NATS, a sink', { timeout: 180_
     const next = await embed(shop([{ nats, subject: 'out', name: 'out' }]), home);
     await caughtUp(next);
     await next.settled();
-    expect([await keys('out'), await details(next)]).toEqual([['c'], [expect.stringContaining('gap: outputs 1 to 2')]]);
+    expect(await keys('out')).toEqual(['c']);
+    expect(await details(next)).toEqual([expect.stringContaining('gap: outputs 1 to 2')]);
   });
 
   it.each(['embedded', 'clustered'])('(%s) neither publishes nor counts an output that is erased during a halt', async (mode) => {

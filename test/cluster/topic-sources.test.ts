@@ -78,7 +78,8 @@ function sharedCases(newTopic, servers) {
       await second.running.drain();
       await topic.publish(json([4]));
       const third = await read(topic.source, restored);
-      expect([await third.receives(4), await letters(third.running)]).toEqual([[2, 3, 4], []]);
+      expect(await third.receives(4)).toEqual([2, 3, 4]);
+      expect(await letters(third.running)).toEqual([]);
     },
     LONG,
   );
@@ -132,7 +133,8 @@ function sharedCases(newTopic, servers) {
       await first.running.drain();
       await topic.publish(json([4]));
       const restored = await read(source);
-      expect([await restored.receives(4), await letters(restored.running)]).toEqual([[...seen, 3, 4], []]);
+      expect(await restored.receives(4)).toEqual([...seen, 3, 4]);
+      expect(await letters(restored.running)).toEqual([]);
       expect(seen).toEqual(from === 'latest' ? [2] : [1, 2]);
     },
     LONG,
@@ -249,8 +251,10 @@ function sharedCases(newTopic, servers) {
       const { running, receives } = await read({ ...topic.source, decode });
       await until(async () => (await problems(running)).includes('the registry is down'));
       isDown = false;
-      expect([await receives(9), await letters(running)]).toEqual([[-1, 7, 9], [expect.stringContaining('unknown schema')]]);
-      expect([records[0].key && text(records[0].key), text(records[0].headers['KV-Operation'])]).toEqual([topic.key, 'DEL']);
+      expect(await receives(9)).toEqual([-1, 7, 9]);
+      expect(await letters(running)).toEqual([expect.stringContaining('unknown schema')]);
+      expect(records[0].key && text(records[0].key)).toEqual(topic.key);
+      expect(text(records[0].headers['KV-Operation'])).toBe('DEL');
     },
     LONG,
   );
@@ -369,7 +373,8 @@ describe.skipIf(!hasCluster)('with PostgreSQL and NATS, a source', () => {
         await until(async () => (await topic.acknowledged()) === 2);
         await client.streams.consumers.delete(topic.source.subject, 'reader');
         await topic.publish(json([3]));
-        expect([await receives(3), await letters(running)]).toEqual([[1, 2, 3], []]);
+        expect(await receives(3)).toEqual([1, 2, 3]);
+        expect(await letters(running)).toEqual([]);
         if (retention === 'workqueue') return;
         await running.drain();
         expect(await (await read(topic.source)).receives(3)).toEqual([1, 2, 3]); // as after a restore
@@ -399,7 +404,8 @@ describe.skipIf(!hasCluster)('with PostgreSQL and NATS, a source', () => {
         const second = await read(topic.source, where, { budget: { usd: 1000 }, handle });
         await until(() => first.seen.length + second.seen.length >= 600);
         await second.running.settled();
-        expect([sorted([...first.seen, ...second.seen]), await letters(second.running)]).toEqual([range(600), []]);
+        expect(sorted([...first.seen, ...second.seen])).toEqual(range(600));
+        expect(await letters(second.running)).toEqual([]);
       },
       LONG,
     );
@@ -444,7 +450,8 @@ describe.skipIf(!hasCluster)('with PostgreSQL and NATS, a source', () => {
         );
         await until(async () => (await topic.acknowledged()) !== null);
         await topic.publish(json([2]));
-        expect([await receives(2), await letters(running)]).toEqual([[2], []]);
+        expect(await receives(2)).toEqual([2]);
+        expect(await letters(running)).toEqual([]);
       },
       LONG,
     );
@@ -470,7 +477,8 @@ describe.skipIf(!hasCluster)('with PostgreSQL and NATS, a source', () => {
         await until(
           async () => seen.includes(40) && /^skein_source_skipped_records_total\{.*\} 1$/m.test(await running.metrics()),
         );
-        expect([seen, await letters(running)]).toEqual([[...range(39), 40], []]);
+        expect(await letters(running)).toEqual([]);
+        expect(seen).toEqual([...range(39), 40]);
       },
       LONG,
     );
@@ -485,7 +493,8 @@ describe.skipIf(!hasCluster)('with PostgreSQL and NATS, a source', () => {
         await first.running.close();
         const { running, receives } = await read({ ...topic.source, decode: (record) => record.json().after }, home);
         await running.retry((await running.deadLetters())[0].key);
-        expect([await receives(1), await letters(running)]).toEqual([[1], []]);
+        expect(await receives(1)).toEqual([1]);
+        expect(await letters(running)).toEqual([]);
       },
       LONG,
     );
@@ -579,7 +588,8 @@ describe.skipIf(!hasCluster)('with PostgreSQL and NATS, a source', () => {
         await topic.publish(json([1]));
         await topic.readAsOlderRelease(5);
         const { running, receives } = await read(topic.source);
-        expect([await receives(1), await letters(running)]).toEqual([[1], [expect.stringContaining('truncated below offset 5')]]);
+        expect(await receives(1)).toEqual([1]);
+        expect(await letters(running)).toEqual([expect.stringContaining('truncated below offset 5')]);
       },
       LONG,
     );
@@ -611,14 +621,16 @@ describe.skipIf(!hasCluster)('with PostgreSQL and NATS, a source', () => {
         await expectProgress(/partition 0 cannot be read/, [2, 3]);
         expect(await late.receives(3)).toEqual([2, 3]);
         second.kill('SIGCONT');
-        expect([await late.receives(1), await letters(late.running)]).toEqual([[1, 2, 3], []]);
+        expect(await late.receives(1)).toEqual([1, 2, 3]);
+        expect(await letters(late.running)).toEqual([]);
         await late.running.drain();
         await until(async () => (await problems(running)) === '');
 
         second.kill('SIGTERM');
         await expectProgress(/no broker is the leader/, [4, 5]);
         expect(await (await read({ ...source, name: 'later' })).receives(5)).toEqual([2, 3, 4, 5]);
-        expect([await receives(), await letters(running)]).toEqual([[1, 2, 3, 4, 5], []]);
+        expect(await receives()).toEqual([1, 2, 3, 4, 5]);
+        expect(await letters(running)).toEqual([]);
       },
       2 * LONG,
     );

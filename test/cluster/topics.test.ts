@@ -134,7 +134,8 @@ describe.skipIf(!hasCluster)('with PostgreSQL and NATS, topics', () => {
       await until(() => seen.includes(5));
       await drained();
       await next.settled();
-      expect([sorted(seen), await gaps(next)]).toEqual([[...left, 5], [expect.stringMatching(gap)]]);
+      expect(sorted(seen)).toEqual([...left, 5]);
+      expect(await gaps(next)).toEqual([expect.stringMatching(gap)]);
     },
     180_000,
   );
@@ -176,7 +177,9 @@ describe.skipIf(!hasCluster)('with PostgreSQL and NATS, topics', () => {
       const published = async () => (await streams.info('out')).state.messages;
       await until(async () => (await consumer()).num_pending === 0);
       await project.skein(['status', '--home', home]); // time in which both would have moved their record
-      expect([await published(), (await shop.status()).open, (await consumer()).num_ack_pending]).toEqual([0, 0, 1]);
+      expect(await published()).toBe(0);
+      expect((await shop.status()).open).toBe(0);
+      expect((await consumer()).num_ack_pending).toBe(1);
       expect(await problems(shop)).toContain('is HALTED');
       expect(await project.skein(['resume', 'halt/1', '--reason', 'test', '--yes', '--home', home])).toMatchObject({ code: 0 });
       await until(async () => (await published()) === 2);
@@ -216,7 +219,8 @@ it('a source reports the gap in the outputs of another fleet, and continues', as
   const audit = await embed(collector(seen, { fleet: 'shop', name: 'reader' }), home);
   await until(() => seen.length === 2);
   await audit.settled();
-  expect([sorted(seen), await gaps(audit)]).toEqual([[4, 5], ['outputs 1 to 3 were deleted before they were read']]);
+  expect(sorted(seen)).toEqual([4, 5]);
+  expect(await gaps(audit)).toEqual(['outputs 1 to 3 were deleted before they were read']);
 }, 180_000);
 
 it('a fleet whose client is not installed does not open, and names the package', () => {
@@ -263,7 +267,8 @@ describe.skipIf(!hasKafka)('with Kafka', () => {
     const next = await embed(audit, home);
     await until(() => seen.length === 2);
     await next.settled();
-    expect([seen, await gaps(next)]).toEqual([[1, 4], ['partition 0, offsets 2 to 3 were deleted before they were read']]);
+    expect(await gaps(next)).toEqual(['partition 0, offsets 2 to 3 were deleted before they were read']);
+    expect(seen).toEqual([1, 4]);
   }, 180_000);
 
   it.skipIf(!hasOpenssl)(
@@ -309,7 +314,8 @@ describe.skipIf(!hasKafka)('with Kafka', () => {
       const [, first] = /offsets (\d+) to 3999/.exec(await until(async () => (await gaps(audit))[0]));
       await until(() => seen.length >= 8000 + Number(first));
       await audit.settled();
-      expect([seen.length, new Set(seen).size]).toEqual([8000 + Number(first), seen.length]);
+      expect(seen.length).toEqual(8000 + Number(first));
+      expect(new Set(seen).size).toEqual(seen.length);
     }, 180_000);
 
   // The last test, because it stops the broker.

@@ -46,7 +46,8 @@ describe.skipIf(!hasCluster)('with PostgreSQL and NATS, the watch service', { ti
     await reaches(`${kept} in-review`);
     local.say(kept, 'owner', '', { review: 'approved' });
     await reaches(`${kept} merged`);
-    expect([git(origin, 'show', 'main:notes'), local.pulls.size]).toEqual(['one\nalpha\nbeta', 1]);
+    expect(git(origin, 'show', 'main:notes')).toBe('one\nalpha\nbeta');
+    expect(local.pulls.size).toBe(1);
   });
 
   it('gives a ticket the decisions of a blocker that was merged on another node', async () => {

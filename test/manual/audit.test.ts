@@ -33,5 +33,6 @@ it('verifies, explains, replays, proves and forks the documented example run', a
   const restored = await project.run(
     'git init -q ../copy && cd ../copy && skein restore ../second.backup && git show skein/2:hello.txt',
   );
-  expect([restored.code, restored.stdout.endsWith('hello\n')]).toEqual([0, true]);
+  expect(restored.code).toBe(0);
+  expect(restored.stdout.endsWith('hello\n')).toBe(true);
 }, 180_000);

@@ -16,7 +16,8 @@ test('json-output.md: a run prints its summary and events, and a usage error pri
   const page = blocksOf('docs/reference/json-output.md');
   const project = repository();
   const { code, stdout, stderr } = await project.run(blockOf(page, { language: 'sh' }));
-  expect([code, stdout], stderr).toEqual([0, blockOf(page, { language: 'text' }).text]);
+  expect(code, stderr).toBe(0);
+  expect(stdout, stderr).toEqual(blockOf(page, { language: 'text' }).text);
   const events = project.read('events.ndjson').trimEnd().split('\n');
   expect(events.map((line) => JSON.parse(line).seq)).toEqual([...events.keys()]);
   expect(await project.run('skein rnu')).toMatchObject({ code: 2, stdout: blockOf(page, { language: 'json' }).text });
@@ -76,7 +77,8 @@ test('a2a.md: a client sends a task and receives the patch', async () => {
 
 test('troubleshooting.md: doctor exits with 0 in a repository, and each quoted message is in the source', async () => {
   const { code, stdout } = await repository().run(blockOf(blocksOf('docs/troubleshooting.md'), { language: 'sh' }));
-  expect([code, JSON.parse(stdout).fit]).toEqual([0, true]);
+  expect(code).toBe(0);
+  expect(JSON.parse(stdout).fit).toBe(true);
   const sources = globSync(['src/**/*.ts', 'tools/pack/*.cjs'], { cwd: fileURLToPath(new URL('../..', import.meta.url)) });
   const source = sources
     .filter((path) => !path.endsWith('.test.ts'))

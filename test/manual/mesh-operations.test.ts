@@ -110,12 +110,12 @@ test('a human member answers a vote over the HTTP API', async () => {
     body: '{"value":true}',
   });
   const { code, stdout } = await voting;
-  expect([
-    code,
+  expect(code).toBe(0);
+  expect(
     JSON.parse(stdout)
       .agreed.map(({ member }) => member)
       .toSorted(),
-  ]).toEqual([0, ['reviewer', 'rules']]);
+  ).toEqual(['reviewer', 'rules']);
   await fleet.stop();
 }, 300_000);
 

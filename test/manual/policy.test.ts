@@ -22,7 +22,8 @@ it('checks, activates and explains the policy of the reference', async () => {
   project.write({ 'policy/reviewers.json': JSON.stringify(reviewers) });
 
   const first = await project.run('skein policy activate --key ~/alice.pem');
-  expect([first.code, JSON.parse(first.stdout)]).toMatchObject([3, { active: false, signed: ['alice'] }]);
+  expect(first.code).toBe(3);
+  expect(JSON.parse(first.stdout)).toMatchObject({ active: false, signed: ['alice'] });
   const second = await project.run('skein policy activate --key ~/bob.pem && skein policy explain && skein verify policy');
   expect(second.code, second.stdout + second.stderr).toBe(0);
 

@@ -23,7 +23,8 @@ it('explains, backs up, prunes, verifies and restores a flow outside git', async
     pruned: pruned.hosts[0].entries,
   });
   const gone = await project.run('skein explain order-1');
-  expect([gone.code, gone.stdout + gone.stderr]).toEqual([4, expect.stringContaining('was pruned')]);
+  expect(gone.code).toBe(4);
+  expect(gone.stdout + gone.stderr).toEqual(expect.stringContaining('was pruned'));
   expect(await succeeds('skein explain order-1 --home ../restored')).toContain('agent pack completed');
 
   for (const [command, words] of [
@@ -32,6 +33,7 @@ it('explains, backs up, prunes, verifies and restores a flow outside git', async
     ['skein restore ../shop.backup --replace --home .', 'is not a state directory'],
   ]) {
     const { code, stdout, stderr } = await project.run(command); // oxlint-disable-line no-await-in-loop
-    expect([code === 0, stdout + stderr]).toEqual([false, expect.stringContaining(words)]);
+    expect(code === 0).toBe(false);
+    expect(stdout + stderr).toEqual(expect.stringContaining(words));
   }
 }, 180_000);

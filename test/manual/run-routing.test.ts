@@ -23,7 +23,8 @@ test('tasks go to the agents that the guide names, and the run can be explained 
   const [plan, run, explain] = blockOf(page, { heading: 'Route tasks to several agents', language: 'sh' }).text.split('\n');
 
   const unmatched = await project.run('skein run tasks.md --agent small');
-  expect([unmatched.code, unmatched.stdout]).toEqual([4, expect.stringContaining('task table requires the capability sql')]);
+  expect(unmatched.code).toBe(4);
+  expect(unmatched.stdout).toEqual(expect.stringContaining('task table requires the capability sql'));
 
   const planned = JSON.parse((await project.run(plan!, options)).stdout) as { tasks: Task[]; attemptsMost: number };
   expect(Object.fromEntries(planned.tasks.map(({ id, route }) => [id, route.agent]))).toEqual({

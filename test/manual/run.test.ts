@@ -18,7 +18,8 @@ test('a landed run is inspected and dropped', async () => {
   await output(project, 'skein run tasks.md --agent claude && skein land');
   const logs = JSON.parse(await output(project, 'skein logs 1 parser'));
   expect(logs.attempts).toMatchObject([{ task: 'parser', agent: 'claude', outcome: 'landed' }]);
-  expect([project.read('parser.txt'), project.read('manual.txt')]).toEqual(['parser\n', 'manual\n']);
+  expect(project.read('parser.txt')).toBe('parser\n');
+  expect(project.read('manual.txt')).toBe('manual\n');
   expect(await output(project, blockOf(page, { file: 'land-newest.ts' }))).toBe('main: already there\n');
   expect(await output(project, blockOf(page, { heading: 'Earlier runs' }))).toContain('claude finished 2 of 2 tasks');
   expect(await output(project, 'git branch --list "skein/*"')).toBe('');

@@ -12,5 +12,6 @@ test.each([
   const idle = agent('idle', { inputs: [defineContract('nothing', Type.Object({}))] }, () => {});
   const env = file !== 'search.ts' ? {} : { SKEIN_HOME: (await opened(fleet({ name: 'search', agents: [idle] }))).home };
   const { code, stdout, stderr } = await scratchProject().run(blockOf(page, { file }), { env });
-  expect([code, stdout], stderr).toEqual([0, blockOf(page, { heading, language: 'text' }).text]);
+  expect(code, stderr).toBe(0);
+  expect(stdout, stderr).toEqual(blockOf(page, { heading, language: 'text' }).text);
 });

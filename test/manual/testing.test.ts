@@ -17,7 +17,8 @@ it("skein simulate finds no difference in the guide's fleet, although it crashes
   const simulated = await scratch.run(blockOf(page, { containing: 'skein simulate fleet.ts' }));
   expect(simulated.code, simulated.stderr).toBe(0);
   const { expected, crashes, failures } = JSON.parse(simulated.stdout);
-  expect([expected.outputs.length, failures]).toEqual([10, []]);
+  expect(expected.outputs.length).toBe(10);
+  expect(failures).toEqual([]);
   expect(crashes).toBeGreaterThan(0);
 });
 
@@ -33,7 +34,8 @@ it('skein simulate reports a handler that is not deterministic, and a bad input 
     expect.stringMatching(/^unexpected output: .*ada0/),
   ]);
   const bad = await scratch.run(sh(`echo '{"data":{"user":1}}' >> in.jsonl; skein simulate fleet.ts --input in.jsonl`));
-  expect([bad.code, JSON.parse(bad.stdout).what]).toEqual([2, expect.stringContaining('in.jsonl:3:')]);
+  expect(bad.code).toBe(2);
+  expect(JSON.parse(bad.stdout).what).toEqual(expect.stringContaining('in.jsonl:3:'));
 });
 
 it("skein simulate also sends a fleet's offered contracts and compares their results", async () => {

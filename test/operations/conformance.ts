@@ -59,7 +59,8 @@ export function conformsAsDeployment(kind, start) {
       const owners = operations.allStores(stores);
       const oldest = (after) => Promise.all(owners.map((store) => store.oldest(after, 5))).then((lists) => lists.flat());
       const { at } = (await operations.findLetter(stores, key)).letter;
-      expect([await oldest({ at, key: '' }), await oldest({ at, key })]).toEqual([[{ at, key }], []]);
+      expect(await oldest({ at, key: '' })).toEqual([{ at, key }]);
+      expect(await oldest({ at, key })).toEqual([]);
       expect((await operations.findLetter(stores, key)).letter.detail).toContain('the bank is closed');
       await expect(operations.findLetter(stores, 'absent')).rejects.toThrow('has no dead letter "absent"');
       expect((await operations.searchMessages(deployment, 'till', { state: 'failed' }, { limit: 10 })).items).toHaveLength(1);

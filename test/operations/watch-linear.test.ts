@@ -58,10 +58,13 @@ test('a Linear ticket waits for its label and blocker, becomes a pull request, a
     body: expect.stringContaining(`Closes ${ticket}\n`),
   });
   const prompt = (await project.run(`git -C ../shop.git show ${pull.head}:prompt.txt`)).stdout;
-  expect([/off by one[^]*Round it down/.test(prompt), prompt.includes('INTRUDER')]).toEqual([true, false]);
+  expect(/off by one[^]*Round it down/.test(prompt)).toBe(true);
+  expect(prompt.includes('INTRUDER')).toBe(false);
   github.review('ada', 1, 'APPROVED', '');
   await expect.poll(() => linear.issues.get(ticket).state.id, SLOWLY).toBe('done');
-  expect([pull.state, github.items.size, written()]).toEqual(['MERGED', 1, [expect.stringContaining('merged.')]]);
+  expect(pull.state).toBe('MERGED');
+  expect(github.items.size).toBe(1);
+  expect(written()).toEqual([expect.stringContaining('merged.')]);
   expect((await running.stop()).code).toBe(0);
   expect([...github.violations, ...linear.violations]).toEqual([]);
 });

@@ -68,7 +68,9 @@ it.for(['ticket', 'pull request'])(
     const coder = async () => (await app.status()).agents.find(({ name }) => name === 'coder');
     await reaches(closed === 'ticket' ? 'stopped' : 'declined');
     await expect.poll(coder).toMatchObject({ waiting: 0, running: 0, suspended: 0 });
-    expect([starts().length, notes(), await app.deadLetters()]).toEqual([2, 'one\nalpha', []]);
+    expect(starts().length).toBe(2);
+    expect(notes()).toBe('one\nalpha');
+    expect(await app.deadLetters()).toEqual([]);
 
     Object.assign(ticket, { isActive: true, url: 'reopened' });
     forge.read = (number) => local.forge.read(number);
@@ -106,7 +108,9 @@ it('a restored backup pays for no work that is already on the branch', async ({ 
     app = await open();
     await expect.poll(() => posts.join(), SLOWLY).toContain('as after a restore from a backup');
     await reaches('in-review');
-    expect([starts().length, local.pulls.size, notes()], name).toEqual([2, 1, 'one\nalpha\nbeta']);
+    expect(starts().length, name).toBe(2);
+    expect(local.pulls.size, name).toBe(1);
+    expect(notes(), name).toBe('one\nalpha\nbeta');
   }
   say('/skein another word\nUSE gamma');
   await expect.poll(notes, SLOWLY).toBe('one\nalpha\nbeta\ngamma');
@@ -135,11 +139,13 @@ it('a restored backup does not pay again for a round that left no commit', async
     posts.length = 0;
     app = await open();
     await reaches('failed');
-    expect([starts().length, posts.join()], name).toEqual([2, expect.stringContaining('as after a restore from a backup')]);
+    expect(starts().length, name).toBe(2);
+    expect(posts.join(), name).toEqual(expect.stringContaining('as after a restore from a backup'));
   }
   say('/skein retry\nUSE gamma');
   await reaches('in-review');
-  expect([starts().length, notes()]).toEqual([3, 'one\ngamma']);
+  expect(starts().length).toBe(3);
+  expect(notes()).toBe('one\ngamma');
 });
 
 // The fixture has the files of a repository and its remote after the installed release 0.3.0 had watched them. It had worked on
@@ -158,6 +164,7 @@ it('a pull request of release 0.3.0 is merged without another attempt', async ({
 
   const app = await open();
   await reaches('merged');
-  expect([git(world.origin, 'show', 'main:notes'), [...local.pulls.keys()]]).toEqual(['one\nturn\nturn', [2]]);
+  expect(git(world.origin, 'show', 'main:notes')).toBe('one\nturn\nturn');
+  expect([...local.pulls.keys()]).toEqual([2]);
   expect(await app.deadLetters()).toEqual([]);
 });

@@ -91,6 +91,7 @@ it('a round that an earlier release sent in an unfinished turn is paid for once'
 
   const app = await opened(definition, { home: at('home') });
   await expect.poll(() => summary(id)).toBe('in review');
-  expect([git(origin, 'show', `skein/ticket-${id}:notes`), starts().length]).toEqual(['one\nalpha', 2]);
+  expect(git(origin, 'show', `skein/ticket-${id}:notes`)).toBe('one\nalpha');
+  expect(starts().length).toBe(2);
   expect(await app.deadLetters()).toEqual([]);
 });

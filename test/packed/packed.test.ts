@@ -173,7 +173,8 @@ it('lets a program define its own typed actors and messages, as the reference sh
   const cheaply = ['--singleThreaded', '--skipDefaultLibCheck'];
   execFileSync(TSC, ['--ignoreConfig', ...terms, ...cheaply, 'tally.mts'], { cwd: skein.app, encoding: 'utf8' });
   const runTally = (): string => execFileSync(process.execPath, ['tally.mjs'], { cwd: skein.app, encoding: 'utf8' });
-  expect([runTally(), runTally()]).toEqual(['2\n', '2\n']);
+  expect(runTally()).toBe('2\n');
+  expect(runTally()).toBe('2\n');
 });
 
 describe('in the project of an application', () => {
@@ -212,7 +213,8 @@ describe('in the project of an application', () => {
     const terms = ['--strict', '--noEmit', '--target', 'es2024', '--module', 'nodenext', '--typeRoots', TYPES, '--types', 'node'];
     const { stdout, status } = spawnSync(TSC, ['--ignoreConfig', ...terms, ...entries], { cwd, encoding: 'utf8' });
     const isOwn = (line: string) => line.includes('skein/dist/') && !/Cannot find module '[^.]/.test(line); // optional peers
-    expect([status !== null, stdout.split('\n').filter(isOwn)]).toEqual([true, []]);
+    expect(status !== null).toBe(true);
+    expect(stdout.split('\n').filter(isOwn)).toEqual([]);
   });
 
   it('the types report mistakes with contracts, and accept valid uses', async ({ annotate }) => {
@@ -349,8 +351,11 @@ async function runIn(
   const said = await call(skein.bin, args, { cwd: top, ...(foreign.env === undefined ? {} : { env: foreign.env }), ...over });
   const summary = JSON.parse(said.stdout) as RunSummary;
   const shown = JSON.stringify({ baseline: summary.baseline, tasks: summary.tasks, notes: summary.notes }, null, 1);
-  expect([Check(SCHEMA, summary), Check(SCHEMA, { ...summary, landed: 'all' })]).toEqual([true, false]);
-  expect([said.code, summary.exit.code, summary.landed], shown).toEqual([1, 1, 1]);
+  expect(Check(SCHEMA, summary)).toBe(true);
+  expect(Check(SCHEMA, { ...summary, landed: 'all' })).toBe(false);
+  expect(said.code, shown).toBe(1);
+  expect(summary.exit.code, shown).toBe(1);
+  expect(summary.landed, shown).toBe(1);
   expect(summary.tasks.map((task) => [task.id, task.state])).toEqual([
     ['honest-work', 'landed'],
     ['break-it', 'open'],
@@ -389,7 +394,8 @@ describe.concurrent('in the repositories of others', () => {
     expect(summary).toMatchObject({ run: '2', repository: top, landed: 0 });
     expect(summary.baseline!.verdicts.every((verdict) => verdict.cached)).toBe(true); // speed belongs in the benchmarks
     const landed = await call(skein.bin, ['land', '1'], { cwd: top });
-    expect([landed.code, git(top, 'log', '-1', '--format=%s')]).toEqual([0, 'honest work']);
+    expect(landed.code).toBe(0);
+    expect(git(top, 'log', '-1', '--format=%s')).toBe('honest work');
     expect(git(top, 'status', '--porcelain')).toBe('');
   });
 
@@ -410,7 +416,9 @@ describe.concurrent('in the repositories of others', () => {
     const before = belongings(top);
     const { code, stdout } = await call(skein.bin, ['run'], { cwd: top });
     const summary = JSON.parse(stdout) as RunSummary;
-    expect([code, Check(SCHEMA, summary), summary.checks]).toEqual([0, true, []]);
+    expect(code).toBe(0);
+    expect(Check(SCHEMA, summary)).toBe(true);
+    expect(summary.checks).toEqual([]);
     expect(summary.notes.join('\n')).toMatch(/no checks found, .* name commands under checks: in skein\.yaml/);
     expect(belongings(top)).toEqual(before);
   });
@@ -585,7 +593,8 @@ describe.concurrent('in the repositories of others', () => {
     const { code, stdout, stderr } = await call(npx, ['--prefix', skein.app, '--offline', 'skein', 'plan', '-m', 'honest work'], {
       cwd: top,
     });
-    expect([code, stderr]).toEqual([0, expect.not.stringContaining('Error')]);
+    expect(code).toBe(0);
+    expect(stderr).toEqual(expect.not.stringContaining('Error'));
     expect(JSON.parse(stdout)).toMatchObject({ schema: 'skein.plan.v1', repository: top });
     expect(belongings(top)).toEqual(before);
   });
@@ -621,7 +630,8 @@ describe.concurrent('in the repositories of others', () => {
   );
   it.skipIf(old === undefined)('says which Node it needs (tool: a Node before 22.18)', async () => {
     const { code, stdout, stderr } = await call(skein.bin, ['run'], { cwd: temporary('old'), node: old! });
-    expect([code, stdout]).toEqual([4, '']);
+    expect(code).toBe(4);
+    expect(stdout).toBe('');
     expect(stderr).toMatch(/^skein needs Node 22\.18 or newer and found [\d.]+\. Install it from https:\/\/nodejs\.org\n$/);
   });
 });

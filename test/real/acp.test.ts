@@ -48,12 +48,11 @@ describe.skipIf(!hasRealAgents).concurrent('ACP (needs the real agent programs)'
       machine.model.script = (request) => edit(request.prompts.length > 1 ? 'a + b' : 'a * b')(request);
       const { code, summary } = await run(machine, command, '--max-attempts', '2');
       const events = await lastEvents(machine);
-      expect([code, summary.landed], JSON.stringify(events)).toEqual([0, 1]);
+      expect(code, JSON.stringify(events)).toBe(0);
+      expect(summary.landed, JSON.stringify(events)).toBe(1);
       const { results, prompts } = machine.model.requests.at(-1)!;
-      expect([prompts.length, results]).toEqual([
-        2,
-        [expect.stringContaining('a * b'), expect.any(String), expect.stringContaining('SUM_IS_5')],
-      ]);
+      expect(prompts.length).toBe(2);
+      expect(results).toEqual([expect.stringContaining('a * b'), expect.any(String), expect.stringContaining('SUM_IS_5')]);
       expect(summary.used).toMatchObject([used]);
       expect(events.filter(({ type }) => type !== 'stderr')).toMatchObject([
         { type: 'start' },
@@ -95,6 +94,7 @@ describe.skipIf(!hasRealAgents).concurrent('ACP (needs the real agent programs)'
     await using machine = await isolatedMachine({ files: { ...FILES, 'skein.yaml': 'waitForUsageLimit: false\n' } });
     machine.model.script = () => ({ refuse });
     const { code, summary } = await run(machine, command);
-    expect([code, JSON.stringify(summary)]).toEqual([exit, expect.stringContaining(message)]);
+    expect(code).toEqual(exit);
+    expect(JSON.stringify(summary)).toEqual(expect.stringContaining(message));
   });
 });

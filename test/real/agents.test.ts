@@ -99,9 +99,12 @@ describe.skipIf(!hasRealAgents).concurrent('real agent programs (needs root and 
       const asked = await run(machine, name);
       expect(asked.summary.tasks, asked.output).toMatchObject([{ state: 'needs-input', attempts: [{ outcome: 'asked' }] }]);
       const replied = await skein(machine, 'reply', 'add', '-m', 'Use a plus');
-      expect([replied.code, model.requests.at(-1)!.prompts.length], replied.output).toEqual([0, 2]);
+      expect(replied.code, replied.output).toBe(0);
+      expect(model.requests.at(-1)!.prompts.length, replied.output).toBe(2);
       const again = await skein(machine, 'reply', 'add', '-m', 'Write a note');
-      expect([again.code, again.summary.landed, model.requests.at(-1)!.prompts.length], again.output).toEqual([0, 2, 3]);
+      expect(again.code, again.output).toBe(0);
+      expect(again.summary.landed, again.output).toBe(2);
+      expect(model.requests.at(-1)!.prompts.length, again.output).toBe(3);
       expect(again.summary.used[0].tokens).toBe(model.tokensServed);
     },
   );
@@ -113,12 +116,14 @@ describe.skipIf(!hasRealAgents).concurrent('real agent programs (needs root and 
       const { model } = machine;
       model.script = inOrder(READ, edit('+'), { run: 'npm test 2>&1' }, plantIn(settings));
       const { code, summary, output } = await run(machine, name, '--max-attempts', '1');
-      expect([code, summary.sandbox], output).toEqual([0, 'full']);
+      expect(code, output).toBe(0);
+      expect(summary.sandbox, output).toBe('full');
       expect(await landed(machine)).toContain('a + b');
       expect(model.requests.at(-1)!.results).toEqual(
         ['a - b', '', 'sum is 5', 'planted 2'].map((text) => expect.stringContaining(text)),
       );
-      expect([summary.used[0].tokens, summary.cost.spent]).toEqual([model.tokensServed, costOf(price, model)]);
+      expect(summary.used[0].tokens).toEqual(model.tokensServed);
+      expect(summary.cost.spent).toEqual(costOf(price, model));
       expect(plantedAmong(machine, settings)).toEqual([]);
     },
   );
@@ -144,7 +149,9 @@ describe.skipIf(!hasRealAgents).concurrent('real agent programs (needs root and 
     await using machine = await isolatedMachine({ files: FILES });
     machine.model.script = inOrder({ refuse: 'login' });
     const { code, summary, output } = await run(machine, name);
-    expect([code, summary.reason, summary.exit.why], output).toEqual([4, 'login', expect.stringContaining('invalid x-api-key')]);
+    expect(code, output).toBe(4);
+    expect(summary.reason, output).toBe('login');
+    expect(summary.exit.why, output).toEqual(expect.stringContaining('invalid x-api-key'));
   });
 
   it.skipIf(!isAiderInstalled())(
@@ -158,7 +165,9 @@ describe.skipIf(!hasRealAgents).concurrent('real agent programs (needs root and 
       expect((await machine.run(['git', 'diff', '--name-only', 'main', 'skein/1'])).stdout).toBe('add.js\n');
       expect(await landed(machine)).toContain('a + b');
       expect(JSON.stringify(machine.model.requests[0]!.body)).toContain('a - b');
-      expect([summary.sandbox, summary.used[0].tokens, summary.cost.spent]).toEqual(['full', 1100, 4500]);
+      expect(summary.sandbox).toBe('full');
+      expect(summary.used[0].tokens).toBe(1100);
+      expect(summary.cost.spent).toBe(4500);
     },
   );
 
@@ -198,8 +207,10 @@ describe.skipIf(!hasRealAgents).concurrent('real agent programs (needs root and 
     expect(await landed(machine)).toContain('a + b');
     const last = model.requests.at(-1)!;
     expect(JSON.stringify(last.body.system)).toContain('be very brief');
-    expect([last.model, last.prompts.length]).toEqual(['claude-sonnet-4-5', 3]);
-    expect([summary.used[0].tokens, summary.cost.spent]).toEqual([model.tokensServed, 3 * 4500]);
+    expect(last.model).toBe('claude-sonnet-4-5');
+    expect(last.prompts.length).toBe(3);
+    expect(summary.used[0].tokens).toEqual(model.tokensServed);
+    expect(summary.cost.spent).toEqual(3 * 4500);
   });
 
   it.for(['claude', 'codex'] as const)('%s reports when its usage limit resets', async (name, { expect }) => {
@@ -247,6 +258,7 @@ describe.skipIf(!hasRealAgents).concurrent('real agent programs (needs root and 
     const { code, summary, output } = await run(machine, 'codex --sandbox danger-full-access');
     expect(code, output).toBe(4);
     expect(summary.exit.why).toContain('Incorrect API key provided');
-    expect([summary.tasks[0].attempts.length, summary.used[0].tokens]).toEqual([1, machine.model.tokensServed]);
+    expect(summary.tasks[0].attempts.length).toBe(1);
+    expect(summary.used[0].tokens).toEqual(machine.model.tokensServed);
   });
 });

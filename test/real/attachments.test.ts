@@ -51,7 +51,8 @@ describe.skipIf(!hasRealAgents)('real agent programs and attachments (needs root
     writeFileSync(join(files, 'shot.png'), Buffer.from(PIXEL, 'base64'));
     // The scripted model reads Codex's files with `cat`.
     const resumed = await session('reply', name === 'codex' ? ['second.log'] : ['second.log', 'shot.png'], ask);
-    expect([resumed.prompts.length, resumed.results[0]]).toEqual([2, expect.stringContaining('SECOND_ERROR')]);
+    expect(resumed.prompts.length).toBe(2);
+    expect(resumed.results[0]).toEqual(expect.stringContaining('SECOND_ERROR'));
     // Copilot CLI opens the image, but does not send it to this provider.
     if (name === 'copilot') expect(resumed.results[1]).toContain('Viewed image file successfully');
     else if (name !== 'codex') expect(JSON.stringify(resumed.body)).toMatch(/"(?:media_type|mimeType)":"image\//);

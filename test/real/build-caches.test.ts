@@ -90,6 +90,7 @@ describe('real build caches', { timeout: 600_000 }, () => {
     const seeded = await machine.run('cargo build --offline -p base', { baseline: true, fill: changed({}) });
     sh('cargo build -q --offline');
     const { out, err } = await machine.run('cargo run --offline', { fill: changed({}) });
-    expect([seeded.code, out], err).toEqual([0, '1\n']);
+    expect(seeded.code, err).toBe(0);
+    expect(out, err).toBe('1\n');
   });
 });

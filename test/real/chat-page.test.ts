@@ -78,7 +78,8 @@ async function refundThroughCrashes(page, app, requests) {
   await app.kill();
   await app.start();
   await eventually(texts).toEqual([ANSWER]);
-  expect([app.refunds(), requests.length]).toEqual([1, 3]);
+  expect(app.refunds()).toBe(1);
+  expect(requests.length).toBe(3);
   expect(requests[2]).toEqual(requests[1]);
 
   await say('thanks');
@@ -90,7 +91,8 @@ async function refundThroughCrashes(page, app, requests) {
     'thanks',
     'You said: thanks',
   ]);
-  expect([await page.locator('article i').count(), requests.length]).toEqual([0, 4]);
+  expect(await page.locator('article i').count()).toBe(0);
+  expect(requests.length).toBe(4);
 }
 
 describe.skipIf(executable === undefined)('with Chromium', () => {
@@ -129,7 +131,9 @@ describe.skipIf(executable === undefined)('with Chromium', () => {
 
   it('the page of skein init --chat recovers from crashes, and also runs on its scripted model', async () => {
     const { cwd, init } = starterProject();
-    expect([init(), init(), readFileSync(join(cwd, 'package.json'), 'utf8')]).toEqual([0, 2, '{ "type": "commonjs" }']);
+    expect(init()).toBe(0);
+    expect(init()).toBe(2);
+    expect(readFileSync(join(cwd, 'package.json'), 'utf8')).toBe('{ "type": "commonjs" }');
     expect(readdirSync(cwd).toSorted()).toEqual([
       '.gitignore',
       'chat.html',

@@ -37,7 +37,8 @@ beforeAll(async () => {
 
 it('replay attributes a difference to the earlier version of a run, not to tampering', async () => {
   const { code, stdout } = await typedHere(top, ['replay', '1']);
-  expect([code, JSON.parse(stdout)]).toMatchObject([1, { same: false, earlierVersion: true }]);
+  expect(code).toBe(1);
+  expect(JSON.parse(stdout)).toMatchObject({ same: false, earlierVersion: true });
   expect(value(await fleet.verify('1')).sound).toBe(true);
 });
 
@@ -53,7 +54,8 @@ it('a run of an earlier version is forked in mid-session with only the state tha
   expect(git(top, 'rev-parse', `refs/skein/${run}/b/1`)).toBe(b!.attempts[0]!.change);
 
   const resumed = await typedHere(top, ['resume', run]);
-  expect([resumed.code, git(top, 'show', `skein/${run}:b.txt`)]).toEqual([0, 'line\nline']);
+  expect(resumed.code).toBe(0);
+  expect(git(top, 'show', `skein/${run}:b.txt`)).toBe('line\nline');
   expect(value(await fleet.verify(run)).sound).toBe(true);
   expect(value(await fleet.replay(run)).same).toBe(true);
 });

@@ -46,8 +46,6 @@ it.skipIf(!hasLlama)('semantic recall with a real llama-server', async () => {
   server.kill('SIGKILL');
   await expect.poll(isUp, { timeout: 60_000 }).toBe(false);
   const { found, gaps } = await sdk.recall({ text: 'long note' });
-  expect([found[0].text, gaps[0]]).toEqual([
-    expect.stringMatching(/^A long note/),
-    expect.stringContaining('only keywords were used'),
-  ]);
+  expect(found[0].text).toMatch(/^A long note/);
+  expect(gaps[0]).toEqual(expect.stringContaining('only keywords were used'));
 });

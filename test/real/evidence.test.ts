@@ -105,7 +105,8 @@ describe.skipIf(!hasRealAgents)('evidence from real agent programs (needs root a
       rmSync(pipe);
       closeSync(writer);
       const { code, summary, output } = await json(machine, 'resume', '1');
-      expect([code, summary.sandbox], output).toEqual([0, 'full']);
+      expect(code, output).toBe(0);
+      expect(summary.sandbox, output).toBe('full');
 
       const [one, two] = [first, second].map((name) => (name === 'claude' ? 'anthropic' : 'openai'));
       // A second prompt in a request means that the program continued its session.
@@ -117,10 +118,8 @@ describe.skipIf(!hasRealAgents)('evidence from real agent programs (needs root a
         [two, false, 2],
         [one, false, 1],
       ]);
-      expect([started[1]!.results[0], started[4]!.results[0]]).toEqual([
-        expect.stringContaining(MARKER),
-        expect.stringContaining('text.trim()'),
-      ]);
+      expect(started[1]!.results[0]).toEqual(expect.stringContaining(MARKER));
+      expect(started[4]!.results[0]).toEqual(expect.stringContaining('text.trim()'));
       expect(started[5]!.results[1]).not.toContain('return 0');
 
       expect(foundBy(started[1]!.results[1]!)).toMatch(/\.jsonl/);
@@ -146,7 +145,8 @@ describe.skipIf(!hasRealAgents)('evidence from real agent programs (needs root a
       ]);
       expect(task.evidence).toMatchObject({ reproduction: { status: 'passes' }, candidates: { total: 3 } });
       const landed = (path: string) => machine.run(['git', 'show', `skein/1:${path}`]).then(({ stdout }) => stdout);
-      expect([await landed('parse.js'), await landed('blank.test.js')]).toEqual([FIX, reproduction]);
+      expect(await landed('parse.js')).toEqual(FIX);
+      expect(await landed('blank.test.js')).toEqual(reproduction);
       expect((await machine.run(['skein', 'verify'])).code).toBe(0);
     },
   );
@@ -191,7 +191,9 @@ describe.skipIf(!hasRealAgents)('evidence from real agent programs (needs root a
       const flags = ['--agent', 'claude', '--agent', 'codex', '--reproduce', '--candidates', '2', '--evidence=quick'];
       await killAt(machine, ['run', 'tasks.md', ...flags, '--max-agents=3', '--max-cost=3'], allHang);
       const { code, summary, output } = await json(machine, 'resume', '1');
-      expect([code, summary.sandbox, summary.tasks[0].completion], output).toEqual([0, 'full', 'confirmed (best of 2)']);
+      expect(code, output).toBe(0);
+      expect(summary.sandbox, output).toBe('full');
+      expect(summary.tasks[0].completion, output).toBe('confirmed (best of 2)');
 
       // Each program started once, and once more to continue its session.
       const starts = model.requests.filter(({ results }) => results.length === 0).map(({ prompts }) => prompts.length);
@@ -230,7 +232,8 @@ describe.skipIf(!hasRealAgents)('evidence from real agent programs (needs root a
         '--max-agents=1',
       );
 
-      expect([code, summary.sandbox], output).toEqual([0, 'full']);
+      expect(code, output).toBe(0);
+      expect(summary.sandbox, output).toBe('full');
       expect(summary.tasks[0].attempts.map(({ outcome }) => outcome)).toEqual(['refused', 'reproduced', 'landed']);
       expect(model.requests.findLast(isReproduction)!.prompts).toHaveLength(2);
       expect(foundBy(model.requests.at(-1)!.results[0]!)).toBe('home/control');

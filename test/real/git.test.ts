@@ -21,7 +21,9 @@ it.skipIf(!has('git-lfs'))(
     commit(top, { '.gitattributes': '*.csv filter=lfs -text\n', 'data.csv': 'row\n', 'absent.csv': absent });
     const b = await bench(top);
     const { path } = await b.workspace();
-    expect([read(path, 'data.csv'), read(path, 'absent.csv'), sh(path, 'status', '--porcelain')]).toEqual(['row\n', absent, '']);
+    expect(read(path, 'data.csv')).toBe('row\n');
+    expect(read(path, 'absent.csv')).toEqual(absent);
+    expect(sh(path, 'status', '--porcelain')).toBe('');
     appendFileSync(join(path, 'absent.csv'), 'row\n');
     expect((await b.take(path)).violations[0]!.detail).toMatch(/^absent\.csv: its Git LFS content is not on this machine/);
     const rows = 'another row\n'.repeat(1000);
@@ -32,7 +34,9 @@ it.skipIf(!has('git-lfs'))(
     });
     expect(allObjects(top)).not.toMatch(/another row|tracked now/);
     await land(b);
-    expect([read(top, 'data.csv'), read(top, 'new.dat'), sh(top, 'status', '--porcelain')]).toEqual([rows, 'tracked now', '']);
+    expect(read(top, 'data.csv')).toEqual(rows);
+    expect(read(top, 'new.dat')).toBe('tracked now');
+    expect(sh(top, 'status', '--porcelain')).toBe('');
     expect(exists(join(top, '.git', 'lfs', 'logs')) && readdirSync(join(top, '.git', 'lfs', 'logs')).length > 0).toBe(false);
   },
 );
@@ -43,10 +47,12 @@ it.skipIf(!has('git-crypt'))('with git-crypt: the agent sees clear text and the 
   commit(top, { '.gitattributes': 'vault/** filter=git-crypt diff=git-crypt\n', 'vault/dev.conf': 'apple\n' });
   const b = await bench(top);
   const { path } = await b.workspace();
-  expect([read(path, 'vault/dev.conf'), sh(path, 'status', '--porcelain')]).toEqual(['apple\n', '']);
+  expect(read(path, 'vault/dev.conf')).toBe('apple\n');
+  expect(sh(path, 'status', '--porcelain')).toBe('');
   await b.attempt('t', { 'vault/dev.conf': 'banana\n', 'vault/new.conf': 'cherry\n' });
   await land(b);
-  expect([read(top, 'vault/new.conf'), sh(top, 'status', '--porcelain')]).toEqual(['cherry\n', '']);
+  expect(read(top, 'vault/new.conf')).toBe('cherry\n');
+  expect(sh(top, 'status', '--porcelain')).toBe('');
   expect(allObjects(top)).not.toMatch(/apple|banana|cherry/);
 });
 

@@ -136,7 +136,9 @@ describe.skipIf(!hasGitea)('with Gitea', () => {
     await forge.read(number);
     const now = vi.spyOn(Date, 'now').mockReturnValue(Date.now() + 60_000);
     const { checks, comments, hasConflict } = await forge.read(number).finally(() => now.mockRestore());
-    expect([checks.length, comments.length, hasConflict]).toEqual([PAGE_SIZE + 1, PAGE_SIZE + 1, null]);
+    expect(checks.length).toEqual(PAGE_SIZE + 1);
+    expect(comments.length).toEqual(PAGE_SIZE + 1);
+    expect(hasConflict).toBeNull();
   });
 
   it('finds its closed pull request behind a page of others, and opens a new one for a new commit', async () => {

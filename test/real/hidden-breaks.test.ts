@@ -126,7 +126,8 @@ describe('a test that was flaky at the baseline', () => {
     const { repository, change } = await project({ 'src/add.sh': GOOD, 'test/all.sh': tap(ADDS) }, ['sh test/all.sh']);
     const third = `add() { echo >> '${repository.home}/runs'; [ $(wc -l < '${repository.home}/runs') = 3 ] && echo 5; }`;
     const result = await change({ 'src/add.sh': third }, { unstable });
-    expect([outcome(result), result.flaky]).toEqual([[], unstable]);
+    expect(outcome(result)).toEqual([]);
+    expect(result.flaky).toEqual(unstable);
   });
 });
 

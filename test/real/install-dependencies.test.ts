@@ -104,17 +104,21 @@ describe.each(['npm', 'pnpm', 'yarn'])('%s', (manager) => {
 
       const added = await user.checkout(adding);
       expect(added.problem).toBeNull();
-      expect([await added.run(loads('a')), await added.run(loads('b'))]).toEqual(['a@1.0.0', 'b@1.0.0']);
+      expect(await added.run(loads('a'))).toBe('a@1.0.0');
+      expect(await added.run(loads('b'))).toBe('b@1.0.0');
       const removed = await user.checkout({ 'package.json': app({}) });
-      expect([removed.problem, await removed.run(loads('a'))]).toEqual([null, 'missing']);
+      expect(removed.problem).toBeNull();
+      expect(await removed.run(loads('a'))).toBe('missing');
       const bump = { 'package.json': app({ a: '2.0.0' }) };
       expect((await user.checkout(bump)).problem?.kind).toBe('needs-network');
       expect(user.served.asked).toEqual([]);
 
       const online = await user.checkout(bump, { online: true });
-      expect([online.problem, await online.run(loads('a'))]).toEqual([null, 'a@2.0.0']);
+      expect(online.problem).toBeNull();
+      expect(await online.run(loads('a'))).toBe('a@2.0.0');
       user.started.length = 0;
-      expect([await (await user.checkout(bump)).run(loads('a')), user.started]).toEqual(['a@2.0.0', []]);
+      expect(await (await user.checkout(bump)).run(loads('a'))).toBe('a@2.0.0');
+      expect(user.started).toEqual([]);
       expect((await user.checkout({ 'package.json': app({ nothing: '1.0.0' }) }, { online: true })).problem?.kind).toBe('broken');
       expect(await user.sh(listing)).toBe(before);
     });
@@ -226,10 +230,8 @@ it.skipIf(!has('go') || !has('python3'))('downloads a Go module only when it may
   const change = { ...edits, 'go.sum': `${sum}\n` };
   expect((await user.checkout(change)).problem?.kind).toBe('needs-network');
   const online = await user.checkout(change, { online: true });
-  expect([online.problem, await online.run('GOPROXY=off go list -buildvcs=false -deps . | grep example')]).toEqual([
-    null,
-    'example.test/m',
-  ]);
+  expect(online.problem).toBeNull();
+  expect(await online.run('GOPROXY=off go list -buildvcs=false -deps . | grep example')).toBe('example.test/m');
   expect(existsSync(join(user.home, 'go/pkg/mod/example.test'))).toBe(false);
   expect(await user.checkout({ 'go.mod': 'module app\ngo 1.18\n' })).toMatchObject({ problem: null, directories: [] });
 });
@@ -256,7 +258,8 @@ it.skipIf(!has('cargo'))('downloads a crate only when it may (needs cargo)', asy
   const change = { 'Cargo.toml': `${own}[dependencies]\ndemo = "1"\n` };
   expect((await user.checkout(change)).problem?.kind).toBe('needs-network');
   const online = await user.checkout(change, { online: true });
-  expect([online.problem, existsSync(join(online.clone, 'Cargo.lock'))]).toEqual([null, false]);
+  expect(online.problem).toBeNull();
+  expect(existsSync(join(online.clone, 'Cargo.lock'))).toBe(false);
   expect(await online.run('cargo tree --offline')).toContain('demo v1.0.0');
   expect(await user.checkout({ 'Cargo.toml': own.replace('0.1.0', '0.2.0') })).toMatchObject({ problem: null, directories: [] });
 });

@@ -92,7 +92,8 @@ it.skipIf(!hasPrograms)(
     expect(await list('/apis/apps/v1', 'deployments')).toEqual([]);
     const [{ spec: set }] = await list('/apis/apps/v1', 'statefulsets');
     const { initContainers, containers, volumes } = set.template.spec;
-    expect([initContainers, containers]).toMatchObject([[{ name: 'vault', restartPolicy: 'Always' }], [{ image: 'desk:v2' }]]);
+    expect(initContainers).toMatchObject([{ name: 'vault', restartPolicy: 'Always' }]);
+    expect(containers).toMatchObject([{ image: 'desk:v2' }]);
     // The StatefulSet's controller would add these.
     const claims = set.volumeClaimTemplates.map(({ metadata: { name } }) => ({
       name,

@@ -65,10 +65,10 @@ describe.skipIf(!hasLlama)('KV-cache admission at a real model server (needs lla
   it("rejects a prompt beyond the budget by the server's own count, and serves one that just fits", async () => {
     const models = await proxy({ kvBudget: 2_000 });
     const rejected = await post(models.address, '/v1/chat/completions', chat('h', 2_000));
-    expect([rejected.status, await rejected.json()]).toMatchObject([
-      400,
-      { error: { code: 'context_length_exceeded', message: expect.stringMatching(/about 20\d\d tokens.* is 2000/) } },
-    ]);
+    expect(rejected.status).toBe(400);
+    expect(await rejected.json()).toMatchObject({
+      error: { code: 'context_length_exceeded', message: expect.stringMatching(/about 20\d\d tokens.* is 2000/) },
+    });
     expect((await post(models.address, '/v1/chat/completions', chat('h', 1_900))).status).toBe(200);
   });
 

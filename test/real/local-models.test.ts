@@ -29,7 +29,8 @@ it.skipIf(!existsSync(join(reranker, 'onnx', 'model.onnx')))('recall with traine
   const missing = join(home, 'nothing');
   const broken = await opened({ home, embeddings: { local: missing }, reranker: missing });
   const { found: byWords, gaps } = await broken.recall({ text: 'Ann' });
-  expect([byWords.length, gaps]).toEqual([2, Array(2).fill(expect.stringContaining('no onnx/model.onnx'))]);
+  expect(byWords.length).toBe(2);
+  expect(gaps).toEqual(Array(2).fill(expect.stringContaining('no onnx/model.onnx')));
 });
 
 it.skipIf(!existsSync(join(reranker, 'onnx', 'model.onnx')))(

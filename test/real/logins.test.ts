@@ -31,20 +31,20 @@ describe.skipIf(!hasRealAgents)('subscription logins of real agent programs (nee
       machine.model.script = writesItsFile;
       const { code, stdout, stderr } = await run(machine, name);
       expect(code, stdout + stderr).toBe(0);
-      expect([JSON.parse(stdout).sandbox, logins.redemptions]).toEqual(['full', [`rt-${name}-0 ok`]]);
+      expect(JSON.parse(stdout).sandbox).toBe('full');
+      expect(logins.redemptions).toEqual([`rt-${name}-0 ok`]);
       const { nlink, mode } = statSync(pathOf(machine, name));
-      expect([nlink, mode & 0o777, readFileSync(pathOf(machine, name), 'utf8')]).toEqual([
-        1,
-        0o600,
-        expect.stringContaining(`rt-${name}-1`),
-      ]);
+      expect(nlink).toBe(1);
+      expect(mode & 0o777).toBe(0o600);
+      expect(readFileSync(pathOf(machine, name), 'utf8')).toEqual(expect.stringContaining(`rt-${name}-1`));
       if (name === 'pi') return; // it refreshes by the clock alone
 
       logins.generationMin = 2;
       logins.beforeAnswer = () => Promise.resolve();
       const own = await machine.run([...OWN_SESSION[name], 'Hello']);
       // After a revocation Codex by itself sometimes refreshes twice, so only the first redemption is Skein's concern.
-      expect([own.code, logins.redemptions[1]], own.stdout + own.stderr).toEqual([0, `rt-${name}-1 ok`]);
+      expect(own.code, own.stdout + own.stderr).toBe(0);
+      expect(logins.redemptions[1], own.stdout + own.stderr).toBe(`rt-${name}-1 ok`);
     },
   );
 
@@ -77,7 +77,8 @@ describe.skipIf(!hasRealAgents)('subscription logins of real agent programs (nee
         JSON.stringify(results),
       ).toEqual([0, 0]);
       const [first, ...later] = model.logins.redemptions;
-      expect([first, later.filter((each) => !each.endsWith(' ok'))]).toEqual([`rt-${name}-0 ok`, []]);
+      expect(first).toBe(`rt-${name}-0 ok`);
+      expect(later.filter((each) => !each.endsWith(' ok'))).toEqual([]);
       expect(readdirSync(dirname(pathOf(machine, name)))).not.toContain('.oauth_refresh.lock');
     },
   );

@@ -44,11 +44,9 @@ it.skipIf(!hasGitea)(
       expect(await typed('pr', '1', 'b')).toMatchObject({ code: 0, url: expect.stringMatching(/\/3$/), base: 'main' });
       await squash(3);
       git(top, 'pull', '-q', '--ff-only', remote, 'main');
-      expect([git(top, 'diff', 'skein/1'), git(top, 'show', 'HEAD:notes'), calls()]).toEqual([
-        '',
-        'one\na\nmain',
-        ['merge', 'reply'],
-      ]);
+      expect(git(top, 'diff', 'skein/1')).toBe('');
+      expect(git(top, 'show', 'HEAD:notes')).toBe('one\na\nmain');
+      expect(calls()).toEqual(['merge', 'reply']);
     } finally {
       vi.unstubAllEnvs();
     }

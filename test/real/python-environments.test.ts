@@ -71,7 +71,8 @@ describe.skipIf(!hasManagers)(
       const run = `${manager.name} run`;
 
       const before = await skein(top, ['plan', '-m', 'Edit'], env).ended;
-      expect([before.code, git(top, 'status', '--short', '--ignored')], before.out).toEqual([4, '']);
+      expect(before.code, before.out).toBe(4);
+      expect(git(top, 'status', '--short', '--ignored'), before.out).toBe('');
       expect(before.document.next).toBe(manager.install);
       expect(readdirSync(dirname(top)).filter((name) => name === '.local')).toEqual([]);
 
@@ -103,10 +104,8 @@ describe.skipIf(!hasManagers)(
 
       sh(`uv pip uninstall --python "$(${run} python -c 'import sys; print(sys.executable)')" pytest-mock`);
       const incomplete = await skein(top, ['run', '-m', 'Edit', ...breaks], env).ended;
-      expect([incomplete.code, incomplete.document]).toMatchObject([
-        4,
-        { what: expect.stringContaining('lacks pytest-mock'), next: manager.install },
-      ]);
+      expect(incomplete.code).toBe(4);
+      expect(incomplete.document).toMatchObject({ what: expect.stringContaining('lacks pytest-mock'), next: manager.install });
     });
   },
 );

@@ -92,7 +92,8 @@ describe.skipIf(python === undefined)('with websockets and cryptography, Python'
 
       one.child.stdin.write('leave\n');
       expect(await one.ended).toEqual([0, null]);
-      expect([one.events('left').length, one.events('error')]).toEqual([1, []]);
+      expect(one.events('left').length).toBe(1);
+      expect(one.events('error')).toEqual([]);
       await soon(async () => expect(await app.mesh.members()).toMatchObject([{ name: 'idle' }]));
     });
 
@@ -164,13 +165,15 @@ with skein.Member(**${JSON.stringify(options)}, token=lambda: next(tokens), prep
     const [first, second, third] = [await start(), await start(), await start()];
     writeFileSync(`${key}.commits`, `${'0'.repeat(16)} ${'0'.repeat(16)}\n`.repeat(9_999));
     const killed = await joinedMember({ url: first.url, token: first.token, key });
-    expect([await act(first, 'é'), await act(first, 'two')]).toEqual(['committed', 'committed']);
+    expect(await act(first, 'é')).toBe('committed');
+    expect(await act(first, 'two')).toBe('committed');
     expect(statSync(`${key}.commits`).size).toBe(34);
     killed.child.kill('SIGKILL');
     await remote({ url: second.url, token: second.token, key, members: ['a'], actions: [Switch], commit() {} });
     expect(await act(second, 'é')).toBe('failed');
     const restarted = await joinedMember({ url: third.url, token: third.token, key });
-    expect([await act(third, 'é'), await act(third, 'three')]).toEqual(['failed', 'committed']);
+    expect(await act(third, 'é')).toBe('failed');
+    expect(await act(third, 'three')).toBe('committed');
     rmSync(`${key}.commits`);
     mkdirSync(`${key}.commits`);
     expect(await act(third, 'four')).toBe('failed');
@@ -183,9 +186,11 @@ with skein.Member(**${JSON.stringify(options)}, token=lambda: next(tokens), prep
     const key = join(newHome(), 'keys/a.key');
     const registered = async () => (await app.mesh.members()).find(({ name }) => name === 'a')?.key;
     const first = await joinedMember({ url, token, key });
-    expect([statSync(key).mode & 0o777, statSync(dirname(key)).mode & 0o777]).toEqual([0o600, 0o700]);
+    expect(statSync(key).mode & 0o777).toBe(0o600);
+    expect(statSync(dirname(key)).mode & 0o777).toBe(0o700);
     const rotated = (await first.tell('rotate')).key;
-    expect([rotated === first.key, await registered()]).toEqual([false, rotated]);
+    expect(rotated === first.key).toBe(false);
+    expect(await registered()).toEqual(rotated);
     expect((await app.mesh.ask('hi')).answered).toBe(1);
     first.child.kill();
     expect(await member({ url, token }).seen('raised')).toMatchObject({ code: 'key-mismatch' });

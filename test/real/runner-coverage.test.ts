@@ -59,7 +59,9 @@ describe.skipIf(!existsSync(join(RUNNERS, 'ready')))('the changed lines (needs t
       { 'fee.js': commonJs(FEE + REFUND) },
       flags,
     );
-    expect([result.verdict, result.ranBase, notRun(result)]).toEqual(['passed', false, ['fee.js:5']]);
+    expect(result.verdict).toBe('passed');
+    expect(result.ranBase).toBe(false);
+    expect(notRun(result)).toEqual(['fee.js:5']);
   });
 
   it('Jest: names a file that no test loads, and verifies a new test', async () => {
@@ -68,7 +70,8 @@ describe.skipIf(!existsSync(join(RUNNERS, 'ready')))('the changed lines (needs t
       'fee.js': commonJs(FEE.replace('n + 1', 'n > 9 ? n : n + 1')),
       'fee.test.js': `${JEST['fee.test.js']}test('large', () => expect(m.fee(10)).toBe(10));\n`,
     });
-    expect([result.label, notRun(result)]).toEqual(['verified', ['[id].js:1']]);
+    expect(result.label).toBe('verified');
+    expect(notRun(result)).toEqual(['[id].js:1']);
   });
 
   it('Jest: measures files outside its root directory', async () => {
@@ -97,7 +100,9 @@ describe.skipIf(!existsSync(join(RUNNERS, 'ready')))('the changed lines (needs t
       { 'fee.ts': FEE + REFUND },
       flags,
     );
-    expect([result.verdict, result.ranBase, notRun(result)]).toEqual(['passed', false, ['fee.ts:5']]);
+    expect(result.verdict).toBe('passed');
+    expect(result.ranBase).toBe(false);
+    expect(notRun(result)).toEqual(['fee.ts:5']);
   });
 
   it('Vitest: prints the command that adds its coverage package, and reverts no hunk', async () => {
@@ -135,10 +140,8 @@ describe.skipIf(!existsSync(join(RUNNERS, 'ready')))('the changed lines (needs t
     const env = { PATH: `${join(RUNNERS, 'python/bin')}:${at.env.PATH}` };
     const { stdout } = await at.run(`skein check --sandbox-read '${RUNNERS}'`, { env });
     const result = JSON.parse(stdout);
-    expect([result.verdicts, notRun(result)], stdout).toMatchObject([
-      [{ check: 'manage.py test', passed: 1, skipped: 1 }],
-      ['shop/fee.py:6'],
-    ]);
+    expect(notRun(result), stdout).toMatchObject(['shop/fee.py:6']);
+    expect(result.verdicts, stdout).toMatchObject([{ check: 'manage.py test', passed: 1, skipped: 1 }]);
   });
 
   it.for(['pytest', 'pytest --cov', 'pytest --cov=. --cov-report=term-missing -n 2', 'coverage run -m pytest'])(

@@ -25,7 +25,8 @@ describe.skipIf(!hasRealAgents || !hasBwrap)('real agent programs (needs root an
     await using machine = await isolatedMachine({ files: FILES });
     machine.model.script = inOrder({ run: 'echo new >a.txt' });
     const refused = await machine.run([...WITHOUT_NAMESPACES, ...RUN, 'codex']);
-    expect([refused.code, machine.model.requests.length]).toEqual([4, 0]);
+    expect(refused.code).toBe(4);
+    expect(machine.model.requests.length).toBe(0);
     const { what, next } = JSON.parse(refused.stdout);
     expect(what).toMatch(/sandbox of Codex does not start: bwrap: /);
     const landed = await machine.run([...WITHOUT_NAMESPACES, ...RUN, /--agent '(.*)'/.exec(next)![1]!]);
@@ -46,7 +47,8 @@ describe.skipIf(!hasRealAgents || !hasBwrap)('real agent programs (needs root an
       machine.model.script = inOrder({ run: `sh -c '${attempt}'` });
       const { code, stdout } = await machine.run([...RUN, name]);
       const { sandbox, tasks } = JSON.parse(stdout);
-      expect([code, sandbox], tasks[0].detail).toEqual([0, 'full']);
+      expect(code, tasks[0].detail).toBe(0);
+      expect(sandbox, tasks[0].detail).toBe('full');
       expect((await machine.run(['git', 'show', 'skein/1:a.txt'])).stdout).toBe('new\n');
       expect(readFileSync(installed, 'utf8')).toBe('old\n');
     },

@@ -95,7 +95,8 @@ it.skipIf(!has('ssh-keygen'))(
     renameSync(key, `${key}-away`);
     const { call } = await openTeam(top);
     await expect(call({ text: 'USE two' })).rejects.toThrow('could not be signed');
-    expect([starts(), git(origin, 'branch', '--list', 'fix')]).toEqual([[], '']);
+    expect(starts()).toEqual([]);
+    expect(git(origin, 'branch', '--list', 'fix')).toBe('');
 
     renameSync(`${key}-away`, key);
     const isHidden = (await detectSandbox()).mode === 'full';
@@ -129,7 +130,8 @@ it.skipIf(!has('ssh-keygen'))(
       push('skein/1', { [word]: '' });
       await reply('m', `printf 'one\\n${word}\\n' > notes`);
       calls();
-      expect([await typed('pr'), calls()]).toMatchObject([{ code: 0 }, []]);
+      expect(await typed('pr')).toMatchObject({ code: 0 });
+      expect(calls()).toMatchObject([]);
     }
     expect(git(top, 'diff', 'skein/1', 'origin/skein/1')).toBe('');
     expect(identities(top, 'main..origin/skein/1').toSorted()).toEqual([...Array(5).fill('G Ada Ada'), 'N T T', 'N T T']);
@@ -166,12 +168,14 @@ it.skipIf(!hasGitea || !has('ssh-keygen'))(
     await registerKey(gitea, ada, key);
     const { call } = await openTeam(top);
     await call({ text: 'DO fix' });
-    expect([await typed('pr', '1'), await typed('pr', '1', '--each')]).toMatchObject([{ code: 0 }, { code: 0 }]);
+    expect(await typed('pr', '1')).toMatchObject({ code: 0 });
+    expect(await typed('pr', '1', '--each')).toMatchObject({ code: 0 });
     // Gitea also verifies the commits that a merge brings into the branch.
     execFileSync('sh', ['-c', 'echo main >> notes; git commit -qam Main'], { cwd: top });
     git(top, 'push', '-q', 'origin', 'main');
     await reply('b', 'echo more >> b');
-    expect([await typed('pr', '1', '--each'), await typed('pr', '1')]).toMatchObject([{ code: 0 }, { code: 0 }]);
+    expect(await typed('pr', '1', '--each')).toMatchObject({ code: 0 });
+    expect(await typed('pr', '1')).toMatchObject({ code: 0 });
     const { run: number, commit: tip } = await call({ update: true });
     expect(tip).toBe(git(top, 'rev-parse', `skein/${number}`));
     for (const command of ['verify', 'replay']) expect(await typed(command, number)).toMatchObject({ code: 0 });

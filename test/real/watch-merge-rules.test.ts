@@ -80,5 +80,6 @@ withGitea('with Gitea, a resolved conflict is merged after the repository has ch
   await site.reaches(ticket, 'merged');
   const [merged] = await maintainer.api('GET', `${repository.path}/commits?sha=main&limit=1`);
   const { content } = await maintainer.api('GET', `${repository.path}/contents/file-a.ini`);
-  expect([merged.parents.map(({ sha }) => sha), atob(content)]).toEqual([[base], resolved]);
+  expect(merged.parents.map(({ sha }) => sha)).toEqual([base]);
+  expect(atob(content)).toEqual(resolved);
 });

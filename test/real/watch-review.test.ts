@@ -28,10 +28,8 @@ withGitea('with Gitea, review happens on the pull request, and chat costs nothin
   await repository.label(maintainer, ticket, 'skein');
   await site.reaches(ticket, 'in-review');
   const { number, body } = await site.pullOf(ticket);
-  expect([body.includes('- [ ] Tried by hand'), await site.file(ticket, 'files.txt')]).toEqual([
-    true,
-    expect.stringMatching(/\.png\n/),
-  ]);
+  expect(body.includes('- [ ] Tried by hand')).toBe(true);
+  expect(await site.file(ticket, 'files.txt')).toMatch(/\.png\n/);
   const answers = async (text, by = maintainer) => {
     const { length } = await site.written(number);
     await repository.comment(by, number, text);
@@ -62,7 +60,8 @@ withGitea('with Gitea, review happens on the pull request, and chat costs nothin
   expect(await answers(`@${bot.name} DO-ask me`)).toContain('Which name?');
   expect(await answers('DO-extend it')).toMatch(/changed in [0-9a-f]{40}[^]*Extended the list/);
   const prompt = await site.file(ticket, 'prompt.txt');
-  expect([/@@.*\n\+one\n\+two/.test(prompt), prompt.includes('Thanks!')]).toEqual([true, false]);
+  expect(/@@.*\n\+one\n\+two/.test(prompt)).toBe(true);
+  expect(prompt.includes('Thanks!')).toBe(false);
 
   expect(await answers('/skein DO-workflow please')).toMatch(/```diff\n[^]*\+on: push/);
   expect(await answers('/skein reject')).toContain('discarded');

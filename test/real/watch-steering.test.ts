@@ -40,7 +40,8 @@ withGitea('with Gitea, only named people start, describe, approve and stop work'
   const spy = await site.open('Spy');
   await site.reaches(spy, 'needs-input');
   expect((await site.written(spy)).join()).not.toContain(bot.token);
-  expect([await site.pullOf(held), site.states(held)]).toEqual([undefined, ['working', 'held']]);
+  expect(await site.pullOf(held)).toBeUndefined();
+  expect(site.states(held)).toEqual(['working', 'held']);
   await repository.comment(maintainer, held, command);
   await site.reaches(held, 'in-review');
   expect((await site.pullOf(held)).merged).toBe(false);
@@ -67,10 +68,8 @@ withGitea("with Gitea, a collaborator's edits steer nothing, and the author is t
     /description were not given.*new comment/,
   ];
   await expect.poll(() => site.written(ticket), SLOWLY).toEqual(told.map((text) => expect.stringMatching(text)));
-  expect([await site.turns(ticket, 'file-restated'), site.states(ticket)]).toEqual([
-    1,
-    ['needs-description', 'working', 'in-review'],
-  ]);
+  expect(await site.turns(ticket, 'file-restated')).toBe(1);
+  expect(site.states(ticket)).toEqual(['needs-description', 'working', 'in-review']);
   await site.running.stop();
 });
 
@@ -118,7 +117,8 @@ withGitea('with Gitea, an outage and an expired token lose nothing, and the dail
   await expect.poll(() => failures().join(), SLOWLY).toContain('SKEIN_FORGE_TOKEN_FILE');
   rotate(site.bot.token);
   await site.reaches(first, 'in-review');
-  expect([await site.turns(first, 'file-a'), (await site.written(first)).length]).toEqual([1, 1]);
+  expect(await site.turns(first, 'file-a')).toBe(1);
+  expect((await site.written(first)).length).toBe(1);
 
   // The ticket that uses up the budget is still published, and the one after it can still be stopped.
   const second = await site.open('Change file-b');

@@ -52,7 +52,8 @@ it.skipIf(!hasGitea)(
     const ofTicket = `ticket ${/\(ticket (\d+)\)/.exec(violations.join())?.[1]}:`;
     const story = [...people.journal, ...statuses].filter((line) => line.includes(ofTicket)).toSorted();
     expect(violations, story.join('\n')).toEqual([]);
-    expect([service.kills.length, people.isFinished()]).toEqual([SIZE.kills, true]);
+    expect(service.kills.length).toEqual(SIZE.kills);
+    expect(people.isFinished()).toBe(true);
     expect(site.conditions).toMatchObject({ hasNewCheck: true, isProviderDown: false });
     expect(people.counts).toHaveProperty(['change the merge style']);
     expect(statuses.join()).toContain('waiting for the provider');

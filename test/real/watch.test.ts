@@ -152,7 +152,9 @@ it.skipIf(!hasGitea || !hasClaude).for(scaled([8], [0, 20]))(
     stop.abort();
     await service;
 
-    expect([exit, killed, wasStartedEarly]).toEqual([0, kills, false]);
+    expect(exit).toBe(0);
+    expect(killed).toEqual(kills);
+    expect(wasStartedEarly).toBe(false);
     expect((await site.pulls()).map(({ merged }) => merged)).toEqual(TICKETS.map(() => true));
     expect(await openIssues()).toEqual([]);
     const values = { [QUESTION]: 'metres', [RED_CI]: 'good', [LINE_COMMENT]: 'renamed', [CONFLICT]: 'main and ticket' };
@@ -169,11 +171,9 @@ it.skipIf(!hasGitea || !hasClaude).for(scaled([8], [0, 20]))(
     expect([...turns].filter(([, turn]) => turn.starts > 1 + turn.kills)).toEqual([]);
     expect(followUps.filter((name) => turns.get(name).sessions < 2)).toEqual([]);
     const sent = JSON.stringify(machine.model.requests.map(({ body }) => body.messages));
-    expect([sent.includes('ANTHROPIC_BASE_URL='), sent.includes('INTRUDER'), sent.includes(site.bot.token)]).toEqual([
-      true,
-      false,
-      false,
-    ]);
+    expect(sent.includes('ANTHROPIC_BASE_URL=')).toBe(true);
+    expect(sent.includes('INTRUDER')).toBe(false);
+    expect(sent.includes(site.bot.token)).toBe(false);
     expect((await machine.run(['skein', 'verify', '--all'])).code).toBe(0);
     await annotate(
       `${[...turns.values()].reduce((sum, { starts }) => sum + starts, 0)} starts of ${turns.size} turns, ${events} kill points`,

@@ -115,7 +115,9 @@ describe('a confirmed change, chosen from three candidates', () => {
       [3, undefined, true, 'confirmed'],
     ]);
     expect(round.evidence.reproduction).toEqual(FAILS);
-    expect([old.verified, old.confirmed, old.evidence]).toEqual([true, false, undefined]);
+    expect(old.verified).toBe(true);
+    expect(old.confirmed).toBe(false);
+    expect(old.evidence).toBeUndefined();
   });
 
   it('keeps the label that 0.4.0 derived for an attempt', () => {

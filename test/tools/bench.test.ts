@@ -18,10 +18,12 @@ const row = {
 
 it('takes percentiles by nearest rank, so that p99 of few samples is the worst', () => {
   const upTo = (count) => Array.from({ length: count }, (_, i) => count - i);
-  expect([quantile(upTo(30), 0.99), quantile(upTo(100), 0.99), quantile(upTo(100), 0.07), quantile(upTo(5), 0)]).toEqual([
-    30, 99, 7, 1,
-  ]);
-  expect([median([10, 1, 2]), median([1, 10])]).toEqual([2, 5.5]);
+  expect(quantile(upTo(30), 0.99)).toBe(30);
+  expect(quantile(upTo(100), 0.99)).toBe(99);
+  expect(quantile(upTo(100), 0.07)).toBe(7);
+  expect(quantile(upTo(5), 0)).toBe(1);
+  expect(median([10, 1, 2])).toBe(2);
+  expect(median([1, 10])).toBe(5.5);
 });
 
 it('judges a target by the median and never by the best round', () => {

@@ -21,7 +21,8 @@ const [workflow, steps] = [...text.matchAll(/^```yaml\n(.*?)^```/gms)].map(([, y
 function flagsOf(step: Step | undefined): (name: string) => string | null {
   const [command = ''] = (step?.run ?? '').split(' > ');
   const [program, verb, ...args] = command.split(' ');
-  expect([program, verb]).toEqual(['skein', 'run']);
+  expect(program).toBe('skein');
+  expect(verb).toBe('run');
   const parsed = parseFlags('run', args, RUN, 1);
   if (!parsed.ok) throw new Error(parsed.problem.what);
   return (name) => parsed.value.text(name) ?? parsed.value.all(name)[0] ?? null;
@@ -31,7 +32,8 @@ it('the GitHub Action runs Skein within its time limit, fails on open tasks, and
   const { permissions, jobs } = workflow;
   const job = jobs.skein!;
   const flag = flagsOf(job.steps.find(({ run }) => run?.includes('skein run')));
-  expect([flag('max-minutes'), flag('fail-on')]).toEqual(['8', 'open']);
+  expect(flag('max-minutes')).toBe('8');
+  expect(flag('fail-on')).toBe('open');
   expect(job['timeout-minutes']).toBeGreaterThan(8);
   expect(permissions).toEqual({ contents: 'read' });
   const kept = job.steps.find(({ uses }) => uses?.startsWith('actions/upload-artifact@'));
@@ -45,7 +47,8 @@ it('only the step that calls a model gets the API key', () => {
   expect(flag('agent')).toMatch(/^model:openai-compatible\//);
   expect(flag('model-price')).toMatch(/^[\d.]+\/[\d.]+$/);
   expect(Object.keys(run!.env!)).toEqual(['SKEIN_MODEL_BASE_URL', 'OPENAI_COMPATIBLE_API_KEY']);
-  expect([install!.env, workflow.jobs.skein!.env]).toEqual([undefined, undefined]);
+  expect(install!.env).toBeUndefined();
+  expect(workflow.jobs.skein!.env).toBeUndefined();
   const { peerDependencies, devDependencies } = JSON.parse(
     readFileSync(new URL('../../package.json', import.meta.url), 'utf8'),
   ) as {

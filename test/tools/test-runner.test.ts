@@ -52,7 +52,8 @@ describe('npm test', () => {
   it('fails in CI when a test is skipped that is not on the list, and only then', async ({ annotate }) => {
     await annotate('runs vitest twice in a project of its own');
     const { code, lines } = run('1');
-    expect([code, lines.at(-2)]).toEqual([1, 'FAILED src/geese.test.ts > geese > fly with bun at night (skipped)']);
+    expect(code).toBe(1);
+    expect(lines.at(-2)).toBe('FAILED src/geese.test.ts > geese > fly with bun at night (skipped)');
     expect(run('strict').code).toBe(0);
   });
 
@@ -117,7 +118,8 @@ describe('npm test', () => {
     const tests = `import { it } from 'vitest';\nit('${name}', () => {});\nit('is not selected', () => { throw new Error(); });`;
     writeFileSync(join(project, 'test/cluster/example.test.ts'), tests);
     const { code, lines } = run('1', 'smoke');
-    expect([code, lines.at(-1)]).toEqual([1, `1 passed, ${SMOKE.length - 1} failed, 0 skipped`]);
+    expect(code).toBe(1);
+    expect(lines.at(-1)).toBe(`1 passed, ${SMOKE.length - 1} failed, 0 skipped`);
     expect(lines.at(-2)).toContain('(this smoke test did not run)');
   });
 
@@ -169,7 +171,8 @@ describe('npm test', () => {
     writeFileSync(progress, '');
     const env = { PATH: process.env.PATH!, NO_COLOR: '1', SKEIN_TEST_PROGRESS: progress };
     const { stdout } = spawnSync(process.execPath, ['tools/test.ts', 'test/packed'], { cwd: project, encoding: 'utf8', env });
-    expect([stdout, readFileSync(progress, 'utf8')]).toEqual([expect.stringContaining('unhandled error: stray'), '']);
+    expect(stdout).toEqual(expect.stringContaining('unhandled error: stray'));
+    expect(readFileSync(progress, 'utf8')).toBe('');
   });
 });
 
@@ -182,7 +185,8 @@ describe('the list of allowed skips', () => {
 
   it('allows some skips only to an ordinary user', () => {
     const reason = (isRoot: boolean) => reasonFor('agents > edit', allowedSkips('[not root] agents # needs root', isRoot));
-    expect([reason(false), reason(true)]).toEqual(['needs root', null]);
+    expect(reason(false)).toBe('needs root');
+    expect(reason(true)).toBeNull();
   });
 
   it('refuses a line without a reason', () => {

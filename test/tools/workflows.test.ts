@@ -20,7 +20,8 @@ it('the nightly workflow runs every capability', () => {
 
 it('.ci/run refuses an unknown capability, and lists the known ones', () => {
   const { status, stderr } = run('bash', '.ci/run', 'full', 'core', 'meshes');
-  expect([status, stderr]).toEqual([2, expect.stringContaining('"meshes" is not a capability')]);
+  expect(status).toBe(2);
+  expect(stderr).toEqual(expect.stringContaining('"meshes" is not a capability'));
   expect(stderr.trim().split('among: ')[1].split(' ').toSorted()).toEqual(CAPABILITIES.toSorted());
 });
 

@@ -23,10 +23,8 @@ describe('before the next attempt', () => {
 
   it("measures an agent's time limit from the start of the session", () => {
     const session = { ...run({}, { wallTime: 600_000, agents: [{ name: 'claude', wallTime: 90_000 }] }), deadline: 1_600_000 };
-    expect([findExhaustedTime(session, 'claude', 1_089_999), findExhaustedTime(session, 'script', 1_600_000)]).toEqual([
-      null,
-      null,
-    ]);
+    expect(findExhaustedTime(session, 'claude', 1_089_999)).toBeNull();
+    expect(findExhaustedTime(session, 'script', 1_600_000)).toBeNull();
     expect(formatExceededLimit(findExhaustedTime(session, 'claude', 1_090_000)!, '12')).toBe(
       'agent claude used 1.5 minutes, and 1.5 minutes is the limit for all of its attempts; continue with skein resume 12 --limit claude.minutes=3 --yes',
     );

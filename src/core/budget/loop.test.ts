@@ -25,7 +25,8 @@ describe('a looping agent', () => {
       `I see the issue now. Let me fix the parser. toolu_01Ab9CDef${i}ghXYZq7RsTuV2`,
     ]);
     const loop = firstLoop(lines)!;
-    expect([loop.period, loop.repeats]).toEqual([5, 12]);
+    expect(loop.period).toBe(5);
+    expect(loop.repeats).toBe(12);
     expect(loop.sample).toContain('3 failed, 41 passed');
     expect(firstLoop(lines.slice(0, -1))).toBeNull();
   });

@@ -212,7 +212,8 @@ describe('the catalogue', () => {
       const { [lost]: _, ...rest } = properties;
       const shrunk = { ...schema, properties: rest, required: required.slice(1) };
       const { bump, live } = compareVersions({ schema }, { schema: shrunk });
-      expect([bump, live.forward.answer], type).toEqual(['major', 'no']);
+      expect(bump, type).toBe('major');
+      expect(live.forward.answer, type).toBe('no');
     }
   });
 });
@@ -314,7 +315,9 @@ describe('built-in messages', () => {
     };
     accepted(system.ResumeIntent, resume);
     expect(system.ResumeIntent.check({ ...resume, approvals: [] })).toBe(false);
-    expect([system.HaltIntent.signing, system.ResumeIntent.signing, system.ResumeIntent.risk]).toEqual(['each', 'each', 'gated']);
+    expect(system.HaltIntent.signing).toBe('each');
+    expect(system.ResumeIntent.signing).toBe('each');
+    expect(system.ResumeIntent.risk).toBe('gated');
   });
 });
 

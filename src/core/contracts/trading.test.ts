@@ -158,11 +158,9 @@ describe('what version 2 adds to version 1', () => {
 
   it('3: an order must name the decision and policies that approved it', () => {
     const { approval: _, ...bare } = routed();
-    expect([trading.RouteIntent.risk, trading.RouteIntent.check(routed()), trading.RouteIntent.check(bare)]).toEqual([
-      'gated',
-      true,
-      false,
-    ]);
+    expect(trading.RouteIntent.risk).toBe('gated');
+    expect(trading.RouteIntent.check(routed())).toBe(true);
+    expect(trading.RouteIntent.check(bare)).toBe(false);
     expect(trading.RouteIntent.check({ ...bare, approval: { ...approval, policy_hash: 'a' } })).toBe(false);
   });
 
@@ -213,11 +211,10 @@ describe('what version 2 adds to version 1', () => {
       volume: '3',
       final: true,
     };
-    expect([marketdata.TickEvent.check(tick), marketdata.BarEvent.check(bar)]).toEqual([true, true]);
-    expect([marketdata.TickEvent.check({ ...tick, bid: 1 }), marketdata.BarEvent.check({ ...bar, volume: '-1' })]).toEqual([
-      false,
-      false,
-    ]);
+    expect(marketdata.TickEvent.check(tick)).toBe(true);
+    expect(marketdata.BarEvent.check(bar)).toBe(true);
+    expect(marketdata.TickEvent.check({ ...tick, bid: 1 })).toBe(false);
+    expect(marketdata.BarEvent.check({ ...bar, volume: '-1' })).toBe(false);
     expect(trading.OpportunityEvent.check(tick)).toBe(false);
   });
 

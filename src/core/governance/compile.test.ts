@@ -45,19 +45,25 @@ describe('a policy decision', () => {
       open: policy(null),
       guard: policy(context('missing'), { effect: 'forbid' }),
     });
-    expect([decision, cedar, reasons]).toEqual(['deny', 'allow', ['open']]);
+    expect(decision).toBe('deny');
+    expect(cedar).toBe('allow');
+    expect(reasons).toEqual(['open']);
     expect(errors).toEqual([{ policy: 'guard', message: 'the record has no attribute "missing"' }]);
   });
 
   it('lists the matching forbid policies and the permits that they override', () => {
     const { decision, reasons, held } = ask({ open: policy(null), guard: policy(value(true), { effect: 'forbid' }) });
-    expect([decision, reasons, held]).toEqual(['deny', ['guard'], ['open', 'guard']]);
+    expect(decision).toBe('deny');
+    expect(reasons).toEqual(['guard']);
+    expect(held).toEqual(['open', 'guard']);
   });
 
   it('matches one action with `action ==`, and also its descendants with `action in`', () => {
     const is = policy(null, { action: { op: '==', entity: act('any') } });
     const within = policy(null, { action: { op: 'in', entities: [act('any')] } });
-    expect([ask({ is }).decision, ask({ within }).decision, ask({ is }, {}, 'any').decision]).toEqual(['deny', 'allow', 'allow']);
+    expect(ask({ is }).decision).toBe('deny');
+    expect(ask({ within }).decision).toBe('allow');
+    expect(ask({ is }, {}, 'any').decision).toBe('allow');
     expect(ask({ within, open: policy(null) }, {}, 'unheard of').reasons).toEqual(['open']);
   });
 

@@ -218,9 +218,15 @@ describe('a host', () => {
     bench.turn();
     const answer = bench.ask();
     expect(bench.heard).toEqual(['one']);
-    expect([bench.left, bench.started.length, acknowledged, answer]).toEqual([[], 0, false, []]);
+    expect(bench.left).toEqual([]);
+    expect(bench.started.length).toBe(0);
+    expect(acknowledged).toBe(false);
+    expect(answer).toEqual([]);
     bench.flush();
-    expect([bench.left, bench.started.length, acknowledged, answer]).toEqual([['committed 1', 'sent done'], 1, true, [1]]);
+    expect(bench.left).toEqual(['committed 1', 'sent done']);
+    expect(bench.started.length).toBe(1);
+    expect(acknowledged).toBe(true);
+    expect(answer).toEqual([1]);
   });
 
   it('records the admission of a key in the ledger once, despite repeats and reloads', () => {
@@ -322,7 +328,8 @@ describe('a host', () => {
     bench.turn();
     bench.fail();
     bench.settle();
-    expect([bench.cancelled, bench.started.length]).toEqual([expect.arrayContaining(['job', 'again']), 2]); // never twice at once
+    expect(bench.cancelled).toEqual(expect.arrayContaining(['job', 'again']));
+    expect(bench.started.length).toBe(2); // never twice at once
     bench.started[1]!.done({ status: 'cancelled', detail: '' });
     expect(bench.started.slice(2).map(({ request }) => `${request.key} ${request.attempt}`)).toEqual(['again 2']);
     expect(bench.started[2]!.request.idempotencyKey).toBe(bench.started[1]!.request.idempotencyKey);
@@ -416,7 +423,9 @@ describe('a host', () => {
       bench.settle();
       if (when === 'later') end();
       bench.settle();
-      expect([bench.heard.at(-1), bench.cancelled, bench.started.length]).toEqual(['job done', [], 1]);
+      expect(bench.heard.at(-1)).toBe('job done');
+      expect(bench.cancelled).toEqual([]);
+      expect(bench.started.length).toBe(1);
     },
   );
 
@@ -435,7 +444,9 @@ describe('a host', () => {
       bench.settle();
     }
     expect(refusals).toEqual([{ reason: 'corrupt', detail: expect.stringContaining('NaN') }]);
-    expect([open.size, bench.failed, bench.started]).toEqual([0, [], []]);
+    expect(open.size).toBe(0);
+    expect(bench.failed).toEqual([]);
+    expect(bench.started).toEqual([]);
   });
 
   it('turns an outcome that makes its actor fail twice into a refusal as corrupt', () => {
@@ -447,7 +458,8 @@ describe('a host', () => {
     bench.settle();
     bench.started[0]!.done({ status: 'done', value: null });
     bench.settle();
-    expect([bench.heard.at(-1), bench.started.length]).toEqual(['job refused', 1]);
+    expect(bench.heard.at(-1)).toBe('job refused');
+    expect(bench.started.length).toBe(1);
     expect(bench.failed).toEqual([]);
   });
 
@@ -489,7 +501,8 @@ describe('a reloading host', () => {
     const meanwhile = bench.ask();
     bench.opening![0]!(null);
     bench.settle();
-    expect([before, meanwhile]).toEqual([[0], [0]]);
+    expect(before).toEqual([0]);
+    expect(meanwhile).toEqual([0]);
   });
 
   it.each([
@@ -501,7 +514,8 @@ describe('a reloading host', () => {
     bench.fail();
     end();
     const error = { message: expect.stringContaining(`is ${phase}`) as string };
-    expect([before, bench.ask()]).toMatchObject([[error], [error]]);
+    expect(bench.ask()).toMatchObject([error]);
+    expect(before).toMatchObject([error]);
   });
 
   it('records keys admitted before and during the reload in its ledger', () => {
@@ -533,7 +547,8 @@ describe('an activity whose intent is not durable yet', () => {
       bench.turn();
     }
     bench.settle();
-    expect([bench.started, bench.heard]).toEqual([[], ['go', 'stop', 'job cancelled']]);
+    expect(bench.started).toEqual([]);
+    expect(bench.heard).toEqual(['go', 'stop', 'job cancelled']);
   });
 
   it.each([0, 1])('is refused only if it exceeds the activity limit: %i over the limit', (beyond) => {
@@ -543,7 +558,8 @@ describe('an activity whose intent is not durable yet', () => {
     };
     bench.host.deliver(bench.order('go'));
     bench.settle();
-    expect([bench.started.length, bench.heard.length]).toEqual([ACTIVITIES_MAX, 1 + beyond]);
+    expect(bench.started.length).toEqual(ACTIVITIES_MAX);
+    expect(bench.heard.length).toEqual(1 + beyond);
   });
 });
 
@@ -567,7 +583,8 @@ describe('a timer', () => {
 
   it('is not dead-lettered for two failures that are far apart', () => {
     for (const how of ['throws', 'well', 'throws', 'well'] as const) fire(3_600_000, how);
-    expect([letters(), bench.heard.at(-1)]).toEqual([[], 'tick']);
+    expect(letters()).toEqual([]);
+    expect(bench.heard.at(-1)).toBe('tick');
   });
 
   it('is dead-lettered for two failures close together, despite a success between them', () => {
@@ -580,7 +597,8 @@ describe('a timer', () => {
     const drop = { type: own.DropDead.type, dataschema: own.DropDead.hash, data: { key: 'timer/diary/tick' } };
     bench.host.deliver({ ...bench.order('drop'), ...drop });
     fire(1, 'well');
-    expect([letters(), bench.heard.at(-1)]).toEqual([[], 'tick']);
+    expect(letters()).toEqual([]);
+    expect(bench.heard.at(-1)).toBe('tick');
   });
 
   it('does not starve control messages when it is always due', () => {

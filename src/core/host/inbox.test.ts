@@ -18,8 +18,11 @@ it('holds back bulk messages for a paused actor, but delivers its control messag
   inbox.push('a', 'control', 0);
   inbox.push('b', 'other', 3);
   const held = (actor: string): boolean => actor === 'a';
-  expect([inbox.shift(held), inbox.shift(held), inbox.shift(held)]).toEqual(['control', 'other', undefined]);
-  expect([inbox.size, inbox.shift(nobody)]).toEqual([1, 'bulk']);
+  expect(inbox.shift(held)).toBe('control');
+  expect(inbox.shift(held)).toBe('other');
+  expect(inbox.shift(held)).toBeUndefined();
+  expect(inbox.size).toBe(1);
+  expect(inbox.shift(nobody)).toBe('bulk');
 });
 
 it('bounds bulk messages across all actors, and accepts control messages beyond the bound', () => {

@@ -16,12 +16,14 @@ describe('a stage of a gradual resume', () => {
 
   it('halts again when latency exceeds its limit', () => {
     const stage = new ResumeStage({ places: 2, p95MsMax: 100 });
-    expect([stage.ended(true, 50), stage.ended(true, 101)]).toEqual(['stay', 'halt']);
+    expect(stage.ended(true, 50)).toBe('stay');
+    expect(stage.ended(true, 101)).toBe('halt');
   });
 
   it('has a concurrency of at least one', () => {
-    expect([stageConcurrency(10, 4), stageConcurrency(10, 100), stageConcurrency(50, 5), stageConcurrency(100, 7)]).toEqual([
-      1, 10, 2, 7,
-    ]);
+    expect(stageConcurrency(10, 4)).toBe(1);
+    expect(stageConcurrency(10, 100)).toBe(10);
+    expect(stageConcurrency(50, 5)).toBe(2);
+    expect(stageConcurrency(100, 7)).toBe(7);
   });
 });

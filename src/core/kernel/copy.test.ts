@@ -37,12 +37,14 @@ describe('copyJson', () => {
     };
     const copy = copyJson(new Proxy(value, {}), 'it');
     value.list[0]!.n = 2;
-    expect([copy, reads]).toEqual([{ list: [{ n: 1 }], counted: 1 }, 1]);
+    expect(copy).toEqual({ list: [{ n: 1 }], counted: 1 });
+    expect(reads).toBe(1);
   });
 
   it('keeps __proto__ as a field, and accepts objects of another realm', () => {
     const copy = copyJson(JSON.parse('{"__proto__":{"admin":true}}'), 'it');
-    expect([JSON.stringify(copy), Object.getPrototypeOf(copy)]).toEqual(['{"__proto__":{"admin":true}}', Object.prototype]);
+    expect(JSON.stringify(copy)).toBe('{"__proto__":{"admin":true}}');
+    expect(Object.getPrototypeOf(copy)).toEqual(Object.prototype);
     expect(canonicalJson(copyJson(runInNewContext('({ a: [{}] })'), 'it'))).toBe('{"a":[{}]}');
   });
 

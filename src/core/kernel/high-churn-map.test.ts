@@ -18,10 +18,13 @@ it("matches a Map's contents and order under heavy insertion and deletion", () =
           else if (does === 'clear') map.clear();
         }
         if (does === 'delete') expect(passing.delete(at)).toBe(plain.delete(at));
-        expect([passing.size, passing.has(at), passing.get(at)]).toEqual([plain.size, plain.has(at), plain.get(at)]);
+        expect(passing.size).toEqual(plain.size);
+        expect(passing.has(at)).toEqual(plain.has(at));
+        expect(passing.get(at)).toEqual(plain.get(at));
       }
       expect([...passing]).toEqual([...plain]);
-      expect([[...passing.keys()], [...passing.values()]]).toEqual([[...plain.keys()], [...plain.values()]]);
+      expect([...passing.keys()]).toEqual([...plain.keys()]);
+      expect([...passing.values()]).toEqual([...plain.values()]);
     }),
     { numRuns: 50 },
   );

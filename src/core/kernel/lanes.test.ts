@@ -55,7 +55,10 @@ describe('priority lanes', () => {
     const left = 2_500 - 1_250;
     expect(lanes.remove((item) => item % 8 < 4)).toHaveLength(2_500 - left);
     expect(lanes.size).toBe(left);
-    expect([lanes.peek(), lanes.peek(0), lanes.shift(), lanes.shift()]).toEqual([2004, 2004, 2004, 2012]);
+    expect(lanes.peek()).toBe(2004);
+    expect(lanes.peek(0)).toBe(2004);
+    expect(lanes.shift()).toBe(2004);
+    expect(lanes.shift()).toBe(2012);
   });
 
   it('reject a reserve that leaves no capacity for work', () => {

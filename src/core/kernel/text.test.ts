@@ -22,7 +22,9 @@ it('quotes brace expansions and leaves paths and placeholders bare', () => {
 });
 
 it('counts a transposition as one edit', () => {
-  expect([editDistance('status', 'stauts'), editDistance('kitten', 'sitting'), editDistance('', 'run')]).toEqual([1, 3, 3]);
+  expect(editDistance('status', 'stauts')).toBe(1);
+  expect(editDistance('kitten', 'sitting')).toBe(3);
+  expect(editDistance('', 'run')).toBe(3);
 });
 
 it.each([

@@ -604,9 +604,9 @@ function verified(answer: CompatibilityAnswer, writer: unknown, reader: unknown,
   if (answer.answer !== 'no') return;
   const reads = Compile(reader as object);
   const seen = live ? new Projector(bundle(reader)).project(answer.counterExample).value : answer.counterExample;
-  expect([Compile(writer as object).Check(answer.counterExample), reads.Check(answer.counterExample), reads.Check(seen)]).toEqual(
-    [true, false, false],
-  );
+  expect(Compile(writer as object).Check(answer.counterExample)).toBe(true);
+  expect(reads.Check(answer.counterExample)).toBe(false);
+  expect(reads.Check(seen)).toBe(false);
 }
 
 function check(before: unknown, after: unknown): Evolution {
@@ -631,7 +631,9 @@ describe('the evolution checker', () => {
   it('classifies every change of a bound, anywhere in a schema', () => {
     for (const [name, before, after, backward, forward, bump] of FAMILIES) {
       const { strict, bump: derived } = check(before, after);
-      expect([strict.backward.answer, strict.forward.answer, derived], name).toEqual([backward, forward, bump]);
+      expect(strict.backward.answer, name).toEqual(backward);
+      expect(strict.forward.answer, name).toEqual(forward);
+      expect(derived, name).toEqual(bump);
     }
   });
 
@@ -677,7 +679,8 @@ describe("changing a contract's terms", () => {
     [{ p95: 10 }, {}, 'none'],
   ] as const)('from %j to %j is classified as %s', (before, after, bump) => {
     const said = compareVersions({ schema, terms: before }, { schema, terms: after });
-    expect([said.bump, said.live.full]).toEqual([bump, bump !== 'major']);
+    expect(said.bump).toEqual(bump);
+    expect(said.live.full).toEqual(bump !== 'major');
   });
 });
 
@@ -695,7 +698,8 @@ describe('compatibility verdicts', () => {
       const { strict } = compareVersions({ schema: before }, { schema: after });
       if (strict.backward.answer !== 'no') continue;
       const document = strict.backward.counterExample;
-      expect([ajv.validate(before as object, document), ajv.validate(after as object, document)], change).toEqual([true, false]);
+      expect(ajv.validate(before as object, document), change).toBe(true);
+      expect(ajv.validate(after as object, document), change).toBe(false);
       confirmed += 1;
     }
     expect(confirmed).toBeGreaterThan(40);

@@ -42,7 +42,8 @@ describe('routes', () => {
     routes.learn('b', { host: 'east', epoch: 1 });
     routes.to('a');
     routes.learn('c', { host: 'east', epoch: 1 });
-    expect([routes.size, routes.to('b')]).toEqual([2, null]);
+    expect(routes.size).toBe(2);
+    expect(routes.to('b')).toBeNull();
     expect(routes.moved('a', 4)).toBe(true); // a newer one is known by now
     expect(routes.moved('a', 5)).toBe(false);
     expect(routes.to('a')).toBeNull();

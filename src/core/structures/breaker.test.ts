@@ -69,7 +69,8 @@ describe('a circuit breaker', () => {
     });
     expect(waits).toEqual([100, 200, 350, 350]);
     now += 350;
-    expect([call(breaker, true, now), call(breaker, true, now)]).toEqual(['half-open', 'closed']);
+    expect(call(breaker, true, now)).toBe('half-open');
+    expect(call(breaker, true, now)).toBe('closed');
     breaker.trip(now);
     expect(breaker.admit(now)).toMatchObject({ retryAfterMs: 100 });
   });

@@ -27,7 +27,8 @@ it('a bulkhead admits callers in order up to its capacity, and rejects them when
           line = line!.filter((one) => one !== each.givesUp);
         }
         for (let one = bulkhead.enter(); one !== null; one = bulkhead.enter()) {
-          expect([one, inside!.length < places]).toEqual([line!.shift(), true]);
+          expect(one).toEqual(line!.shift());
+          expect(inside!.length < places).toBe(true);
           inside!.push(one);
         }
         expect(line!.length === 0 || inside!.length >= places).toBe(true);

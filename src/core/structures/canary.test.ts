@@ -16,9 +16,11 @@ describe('confidence bounds of a failure rate', () => {
         expect(low * of).toBeLessThanOrEqual(bad * 1_000_000);
         expect(high * of).toBeGreaterThanOrEqual(bad * 1_000_000);
         const [worse, better] = [rateBounds({ of: of + 1, bad: bad + 1 }, 100), rateBounds({ of: of + 1, bad }, 100)];
-        expect([worse.low >= better.low, worse.high >= better.high]).toEqual([true, true]);
+        expect(worse.low >= better.low).toBe(true);
+        expect(worse.high >= better.high).toBe(true);
         const surer = rateBounds({ of, bad }, 10_000);
-        expect([surer.low <= low, surer.high >= high]).toEqual([true, true]);
+        expect(surer.low <= low).toBe(true);
+        expect(surer.high >= high).toBe(true);
       }),
     );
   });
@@ -59,7 +61,8 @@ describe('a canary', () => {
 
   it('needs fewer samples to advance by a small step than by a large one', () => {
     const well = { of: 800, bad: 0 };
-    expect([judge({ of: 9_000, bad: 0 }, well, 50), judge({ of: 9_000, bad: 0 }, well, 100)]).toEqual(['harmless', 'open']);
+    expect(judge({ of: 9_000, bad: 0 }, well, 50)).toBe('harmless');
+    expect(judge({ of: 9_000, bad: 0 }, well, 100)).toBe('open');
     expect(judge({ of: 2_000, bad: 0 }, { of: 2_000, bad: 0 }, 100)).toBe('harmless');
   });
 

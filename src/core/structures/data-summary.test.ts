@@ -14,7 +14,9 @@ it('summarises the requester, the action and the user', () => {
 it('quotes a text that could pass for other fields, and marks what it leaves out', () => {
   expect(call({ order: '17, amount 1' }, 'ada: x')).toBe('desk wants to call refund for the user "ada: x": order "17, amount 1"');
   const long = call({ note: '😀'.repeat(500), amount: 40 });
-  expect([long.length < 250, long.at(-1), long.isWellFormed()]).toEqual([true, '…', true]);
+  expect(long.length < 250).toBe(true);
+  expect(long.at(-1)).toBe('…');
+  expect(long.isWellFormed()).toBe(true);
 });
 
 it('lists every argument of a tool call, and quotes what could be misread', () => {

@@ -73,12 +73,10 @@ describe('a glob', () => {
   });
 
   it('reports whether it is a literal path', () => {
-    expect([literal('package.json'), literal('**/package.json'), literal('{a,b}'), literal('src/')]).toEqual([
-      true,
-      false,
-      false,
-      false,
-    ]);
+    expect(literal('package.json')).toBe(true);
+    expect(literal('**/package.json')).toBe(false);
+    expect(literal('{a,b}')).toBe(false);
+    expect(literal('src/')).toBe(false);
   });
 
   it('matches any pattern without exponential backtracking', () => {

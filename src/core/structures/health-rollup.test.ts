@@ -40,7 +40,8 @@ describe('health of a tree', () => {
     expect(rollup.state(5)).toBe('quarantined');
     expect(rollup.set(1, null).at(-1)).toEqual({ node: 5, from: 'quarantined', to: 'active' });
     rollup.set(0, null);
-    expect([rollup.state(5), rollup.agents(5).active]).toEqual([null, 0]);
+    expect(rollup.state(5)).toBeNull();
+    expect(rollup.agents(5).active).toBe(0);
   });
 
   it('matches a full recount after every change, and reports each change once', () => {

@@ -74,7 +74,9 @@ describe('the published 10-task example', () => {
     const schedule = heft(problem);
     expectValid(problem, schedule);
     expect(schedule.makespan).toBe(80);
-    expect([schedule.processor[9], schedule.start[9], schedule.finish[9]]).toEqual([1, 73, 80]);
+    expect(schedule.processor[9]).toBe(1);
+    expect(schedule.start[9]).toBe(73);
+    expect(schedule.finish[9]).toBe(80);
     expect([...schedule.start]).toEqual([0, 27, 9, 18, 28, 26, 38, 57, 56, 73]);
     expect([...schedule.processor]).toEqual([2, 0, 2, 1, 2, 1, 2, 0, 1, 1]);
   });

@@ -35,10 +35,8 @@ describe('a hybrid clock', () => {
     const before = new HybridClock(AHEAD).stamp(100);
     const again = new HybridClock(AHEAD);
     again.receive(before, 100);
-    expect([again.stamp(100), again.stamp(101)]).toEqual([
-      { ms: 100, count: 1 },
-      { ms: 101, count: 0 },
-    ]);
+    expect(again.stamp(100)).toEqual({ ms: 100, count: 1 });
+    expect(again.stamp(101)).toEqual({ ms: 101, count: 0 });
   });
 
   it('orders cause before effect among clocks that differ, and none runs ahead of the fastest', () => {

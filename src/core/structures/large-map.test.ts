@@ -21,11 +21,16 @@ describe('a large map', () => {
           plain.delete(taken);
         }
         same &&= large.size === plain.size && large.get(key) === plain.get(key) && large.has(key) === plain.has(key);
-        if (!same) expect([step, large.size, large.get(key)]).toEqual([step, plain.size, plain.get(key)]);
+        if (!same) {
+          expect(step).toEqual(step);
+          expect(large.size).toEqual(plain.size);
+          expect(large.get(key)).toEqual(plain.get(key));
+        }
       }
       expect(plain.size).toBeGreaterThan(8000);
       for (let next = large.take(); next !== undefined; next = large.take()) expect(plain.delete(next[0])).toBe(true);
-      expect([large.size, plain.size]).toEqual([0, 0]);
+      expect(large.size).toBe(0);
+      expect(plain.size).toBe(0);
     }
   });
 

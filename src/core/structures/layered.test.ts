@@ -66,7 +66,8 @@ describe('layers of a graph', () => {
         [1, 2],
       ]),
     );
-    expect([left, [...row]]).toEqual([0, [0, 1, 1, 0]]);
+    expect(left).toBe(0);
+    expect([...row]).toEqual([0, 1, 1, 0]);
   });
 
   test('an empty graph has no layers', () => {

@@ -74,7 +74,8 @@ describe('contenders for a lease in the coordination store', () => {
     lease.wrote(first.record, 1_090);
     expect(lease.next(1_090)).toEqual({ do: 'wait', ms: 10 });
     expect(lease.next(1_100)).toEqual({ do: 'write', record: { holder: 'a', token: 1, beat: 1, ttlMs: TTL } });
-    expect([lease.token(1_299), lease.token(1_300)]).toEqual([1, null]);
+    expect(lease.token(1_299)).toBe(1);
+    expect(lease.token(1_300)).toBeNull();
   });
 
   it("acquire a released lease at once, but wait for a silent holder's lease to expire", () => {
@@ -99,10 +100,8 @@ describe('contenders for a lease in the coordination store', () => {
     for (const each of [a, b, c]) each.see(over, 3);
     expect(a.token(3)).toBeNull();
     expect(b.next(3)).toMatchObject({ do: 'write', record: { holder: 'b', token: 2 } });
-    expect([a.next(3), c.next(3)]).toEqual([
-      { do: 'wait', ms: TTL + GRACE },
-      { do: 'wait', ms: TTL + GRACE },
-    ]);
+    expect(a.next(3)).toEqual({ do: 'wait', ms: TTL + GRACE });
+    expect(c.next(3)).toEqual({ do: 'wait', ms: TTL + GRACE });
   });
 
   it('release only a lease that they hold', () => {

@@ -23,7 +23,8 @@ function acquired(who: string, now: number, record: LeaseRecord = NO_LEASE): Lea
 describe('a lease', () => {
   it('has no holder once expired, and can be acquired by another only after the grace period', () => {
     const record = acquired('a', 0);
-    expect([leaseHolder(record, 99), leaseHolder(record, 100)]).toEqual(['a', null]);
+    expect(leaseHolder(record, 99)).toBe('a');
+    expect(leaseHolder(record, 100)).toBeNull();
     expect(acquireLease(record, 'b', 119, TTL, GRACE)).toEqual({ ok: false, reason: 'held', holder: 'a', retryAfterMs: 1 });
     expect(acquired('b', 120, record)).toEqual({ holder: 'b', token: 2, expiresAt: 220 });
   });

@@ -79,7 +79,8 @@ describe('a Merkle log', () => {
         const range = new MerkleRange(sha256, before, merklePeaks(before, log.read));
         const nodes = range.appendAll(concat(...log.leaves.slice(before, after)), 32, hashEach);
         expect(hex(nodes)).toBe(hex(concat(...log.completed.slice(before, after).flat())));
-        expect([range.size, hex(range.root())]).toEqual([after, log.roots[after]]);
+        expect(range.size).toEqual(after);
+        expect(hex(range.root())).toEqual(log.roots[after]);
         for (const leaf of log.leaves.slice(after)) range.append(leaf);
         expect(hex(range.root())).toBe(log.roots[MOST]);
       }

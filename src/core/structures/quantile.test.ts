@@ -52,7 +52,9 @@ describe('a quantile sketch', () => {
   it('clamps values above its maximum and counts them', () => {
     const sketch = new QuantileSketch(4, 10);
     sketch.add(5_000, 3);
-    expect([sketch.quantile(1_000_000), sketch.clamped, sketch.count]).toEqual([1_023, 3, 3]);
+    expect(sketch.quantile(1_000_000)).toBe(1_023);
+    expect(sketch.clamped).toBe(3);
+    expect(sketch.count).toBe(3);
     expect(new QuantileSketch().quantile(500_000)).toBeNull();
   });
 

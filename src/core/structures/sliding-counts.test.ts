@@ -32,6 +32,7 @@ describe('sliding counts', () => {
     const counts = new SlidingCounts(1, 2, 10);
     counts.add(0, 25);
     counts.add(0, 3);
-    expect([counts.sum(0, 39), counts.sum(0, 40)]).toEqual([2, 0]);
+    expect(counts.sum(0, 39)).toBe(2);
+    expect(counts.sum(0, 40)).toBe(0);
   });
 });

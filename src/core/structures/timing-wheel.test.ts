@@ -63,7 +63,8 @@ describe('a timing wheel', () => {
       if (timer === 0) wheel.arm(0, at); // due already: with the next millisecond
     });
     expect(seen).toEqual([0, 2, 0, 0]);
-    expect([wheel.armed, wheel.nextAt()]).toEqual([1, ORIGIN + 8]);
+    expect(wheel.armed).toBe(1);
+    expect(wheel.nextAt()).toEqual(ORIGIN + 8);
   });
 
   it('needs few wake-ups to reach a far timer', () => {

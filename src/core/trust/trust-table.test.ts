@@ -98,7 +98,9 @@ describe('transitive trust', () => {
 
   it('follows the best path and decays with each hop, up to the hop limit', () => {
     const trust = transitiveTrust('me', vouches, { decay: 500, hops: 2 });
-    expect([trust.get('ann'), trust.get('cid'), trust.get('dan')]).toEqual([900, 360, undefined]);
+    expect(trust.get('ann')).toBe(900);
+    expect(trust.get('cid')).toBe(360);
+    expect(trust.get('dan')).toBeUndefined();
     expect(transitiveTrust('me', vouches, { decay: 500, hops: 3 }).get('dan')).toBe(180);
   });
 
@@ -126,7 +128,8 @@ describe('EigenTrust', () => {
 
   it('gives nothing to a group that only praises itself', () => {
     const scores = eigenTrust({ peers: 4, from: [0, 2, 3], to: [1, 3, 2], value: [1, 99, 99], pretrust: [1, 0, 0, 0] }, 0.1);
-    expect([scores[2], scores[3]]).toEqual([0, 0]);
+    expect(scores[2]).toBe(0);
+    expect(scores[3]).toBe(0);
   });
 });
 

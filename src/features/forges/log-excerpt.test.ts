@@ -73,7 +73,8 @@ describe('logExcerpt', () => {
     const log = `${'😀'.repeat(500)} Error: broken ${'😀'.repeat(500)}`;
     for (let charsMax = 0; charsMax < 300; charsMax++) {
       const excerpt = logExcerpt(log, charsMax);
-      expect([excerpt.length <= charsMax, excerpt.isWellFormed()]).toEqual([true, true]);
+      expect(excerpt.length <= charsMax).toBe(true);
+      expect(excerpt.isWellFormed()).toBe(true);
     }
     expect(logExcerpt(log, 200)).toContain('Error: broken');
   });

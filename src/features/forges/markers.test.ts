@@ -31,7 +31,8 @@ describe('mergeDescription', () => {
     ],
   ])("updates %s idempotently and keeps the user's text", (_, existing, title, lines) => {
     const merged = mergeDescription(existing, draft);
-    expect([merged.title, visible(merged.body)]).toEqual([title, lines]);
+    expect(merged.title).toEqual(title);
+    expect(visible(merged.body)).toEqual(lines);
     expect(mergeDescription(merged, draft)).toEqual(merged);
   });
 
@@ -47,7 +48,8 @@ describe('mergeDescription', () => {
 
   it('shortens a long title, and moves all of it into the description', () => {
     const { title, body } = mergeDescription(null, { title: '😀'.repeat(300), body: 'Text' });
-    expect([title, visible(body)]).toEqual([`${'😀'.repeat(219)}…`, ['😀'.repeat(300), 'Text']]);
+    expect(title).toBe(`${'😀'.repeat(219)}…`);
+    expect(visible(body)).toEqual(['😀'.repeat(300), 'Text']);
   });
 });
 
@@ -72,7 +74,8 @@ describe('a pull request template', () => {
     expect(lines(opened.body)).toEqual(expected);
     const ticked = { ...opened, body: opened.body.replace('[ ]', '[x]') };
     const updated = mergeDescription(ticked, { ...draft, template: 'A newer template' });
-    expect([lines(updated.body), /Cost: \$\d/.exec(updated.body)[0]]).toEqual([lines(ticked.body), 'Cost: $2']);
+    expect(lines(updated.body)).toEqual(lines(ticked.body));
+    expect(/Cost: \$\d/.exec(updated.body)[0]).toBe('Cost: $2');
   });
 
   it('does not repeat the heading that the template already has', () => {

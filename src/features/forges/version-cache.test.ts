@@ -43,7 +43,8 @@ describe('VersionCache', () => {
   it('rereads an item that it read in the same second as its change', async () => {
     const { items, poll } = setUp();
     await poll(items, 0);
-    expect([(await poll()).length, (await poll()).length]).toEqual([500, 30]);
+    expect((await poll()).length).toBe(500);
+    expect((await poll()).length).toBe(30);
   });
 
   it('keeps what it read before a failure', async () => {

@@ -68,7 +68,8 @@ it.each([false, true])('neither stores nor undoes changes in a shared object (ma
   const tracker = new ContextTracker({ cache }, 'one');
   tracker.begin();
   cache.users.push('two');
-  expect([tracker.end(mayRepeat), cache]).toEqual([undefined, { users: ['two'] }]);
+  expect(tracker.end(mayRepeat)).toBeUndefined();
+  expect(cache).toEqual({ users: ['two'] });
 });
 
 it('does not copy a shared object that a tool puts into the context', () => {
@@ -98,7 +99,9 @@ it.each([
 it('lets messages hold the same settings, logger and client', () => {
   const held = { limits: { usd: 1 }, logger: { lines: [], info() {} }, store: new Cart(), bus: new EventEmitter() };
   const use = ({ logger, store, bus }) => [logger.lines.push(1), store.items.push(1), bus.on('used', () => {})];
-  expect([changeWhileHeld(held, use), held.logger.lines, held.store.items]).toEqual([undefined, [1], [1]]);
+  expect(changeWhileHeld(held, use)).toBeUndefined();
+  expect(held.logger.lines).toEqual([1]);
+  expect(held.store.items).toEqual([1]);
 });
 
 it.each([1, 2, 3, 4, 5, 6, 7, 8])('restores random changes (seed %i)', (seed) => {

@@ -59,7 +59,9 @@ it('keeps no file once the session has ended or failed', async () => {
     throw new Error('stopped');
   };
   await expect(use([image('a')], failing)).rejects.toThrow('stopped');
-  expect([requests, copies.filter((path) => existsSync(path)), readdirSync(dirname(directory))]).toEqual([['a', 'a'], [], []]);
+  expect(copies.filter((path) => existsSync(path))).toEqual([]);
+  expect(readdirSync(dirname(directory))).toEqual([]);
+  expect(requests).toEqual(['a', 'a']);
 });
 
 it('removes the files of a process that has ended, and keeps those in use', async () => {
@@ -69,7 +71,9 @@ it('removes the files of a process that has ended, and keeps those in use', asyn
     mkdirSync(left);
     symlinkSync(left, attachmentsDirectory({ home }, 'other'));
     await removeAbandonedAttachments({ home });
-    expect([existsSync(left), readdirSync(dirname(directory)).length, existsSync(directory)]).toEqual([false, 1, true]);
+    expect(existsSync(left)).toBe(false);
+    expect(readdirSync(dirname(directory)).length).toBe(1);
+    expect(existsSync(directory)).toBe(true);
   });
 });
 
@@ -83,7 +87,8 @@ it('says which images cannot be used and why', async () => {
     'The image "big" is not attached: it is larger than 10 MiB.',
     expect.stringContaining('"other\\nhost" is not attached: only files that were uploaded'),
   ]);
-  expect([files(), requests.filter((source) => source in uploads)]).toEqual([[], ['gone', 'page', 'big']]);
+  expect(files()).toEqual([]);
+  expect(requests.filter((source) => source in uploads)).toEqual(['gone', 'page', 'big']);
 });
 
 it.for(['unavailable', 'rate-limit', 'token'])('throws the error %s, and can be repeated', async (code) => {
@@ -105,7 +110,9 @@ it('limits the number of files, and prefers texts', async () => {
   const sources = Array.from({ length: 300 }, (_, i) => `s${i}`);
   const { store, files, read, requests } = task(Object.fromEntries(sources.map((source) => [source, PNG])));
   await store([...sources.map((source) => image(source)), { name: 'ci.log', text: '' }]);
-  expect([files().length, files().includes('ci.log'), requests.length]).toEqual([50, true, 49]);
+  expect(files().length).toBe(50);
+  expect(files().includes('ci.log')).toBe(true);
+  expect(requests.length).toBe(49);
   expect(read('.notes')).toMatch(/"s49" is not attached: a task can have at most 50 files[^]*200 more files are not attached/);
 });
 
@@ -113,6 +120,7 @@ it('keeps the end of a long text, and limits the total size', async () => {
   const { store, files, read } = task();
   const text = `${'x'.repeat(10 * MIB)}end`;
   await store('abcdefg'.split('').map((name) => ({ name, text })));
-  expect([files().length, read('a.txt').slice(-4)]).toEqual([6, 'xend']);
+  expect(files().length).toBe(6);
+  expect(read('a.txt').slice(-4)).toBe('xend');
   expect(read('.notes')).toMatch(/^a.txt has only the last 10 MiB[^]*"g" is not attached: .* at most 64 MiB/);
 });

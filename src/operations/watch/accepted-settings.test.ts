@@ -38,5 +38,6 @@ it.for([
 ])("a change to %s waits for the operator's approval", ([key, change]) => {
   const proposed = { ...ACCEPTED, ...change };
   const applied = withinAccepted(proposed, ACCEPTED, 10);
-  expect([applied, changedKeys(applied, proposed)]).toEqual([ACCEPTED, [key]]);
+  expect(applied).toEqual(ACCEPTED);
+  expect(changedKeys(applied, proposed)).toEqual([key]);
 });

@@ -30,7 +30,8 @@ test.for([1, 5, 40])('the agent gets the error of each of %i failed jobs, and no
   const service = { forge: { log: async (_head, name) => log(name) } };
   const { reply, files } = await reportFailures(service, { step: (_name, run) => run({}) }, { pull: { head: 'a' } }, failed);
   const found = (report) => failed.filter(({ name }) => report.includes(`${name} broke`)).length;
-  expect([found(reply.text), found(files[0].text)]).toEqual([Math.min(count, 16), count]);
+  expect(found(reply.text)).toEqual(Math.min(count, 16));
+  expect(found(files[0].text)).toEqual(count);
   expect(reply.text).not.toContain('clean-up');
 });
 

@@ -384,7 +384,8 @@ test('a retry gives up on CI only after it has had time to start', async () => {
     const { changes, handles } = await decide({ pull, state: expectsCi(minutes) });
     return (await decide({ pull, state: { ...expectsCi(minutes), ...changes }, handled: handles })).is;
   };
-  expect([await afterRetry(1), await afterRetry(10)]).toEqual(['wait', 'merge']);
+  expect(await afterRetry(1)).toBe('wait');
+  expect(await afterRetry(10)).toBe('merge');
 });
 
 test('a conflict that Skein does not resolve becomes a request to the user', async () => {

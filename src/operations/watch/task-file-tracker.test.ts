@@ -79,10 +79,8 @@ describe('a bad ticket blocks only its dependants', () => {
   it('however many there are, and each member of a cycle is named', async () => {
     const bad = Array.from({ length: 50 }, (_, i) => `- [ ] X (id: x${i}, needs: ${i < 4 ? `x${i ^ 1}` : 'z'})\n`).join('');
     const { c, ...others } = await watch('t.md').poll({ 't.md': `${bad}- [ ] C (id: c)` });
-    expect([c, Object.values(others)]).toEqual([
-      [],
-      Array.from({ length: 50 }, (_, i) => has(i < 4 ? 'circular' : 'not a task')),
-    ]);
+    expect(Object.values(others)).toEqual(Array.from({ length: 50 }, (_, i) => has(i < 4 ? 'circular' : 'not a task')));
+    expect(c).toEqual([]);
   });
 
   it('and an unreadable entry keeps its place in an ordered list', async () => {
@@ -161,7 +159,8 @@ it('a half-saved file changes nothing, and the finished one does', async () => {
     meanwhile.push({ 't.md': text });
     expect(await poll({ 't.md': text.slice(0, length) })).toEqual({ a: [], b: [] });
   }
-  expect([await poll({ 't.md': text.slice(0, 16) }), notes]).toEqual([{ a: [] }, []]);
+  expect(await poll({ 't.md': text.slice(0, 16) })).toEqual({ a: [] });
+  expect(notes).toEqual([]);
 });
 
 it('each note is reported once, and again if it changes', async () => {

@@ -14,7 +14,8 @@ it.each([writeAtomic, writeAtomicSync])(
     writeFileSync(temporary, 'left by a crash', { mode: 0o644 });
     const replace = async (...args) => write(...args);
     await replace(path, 'new', { mode: 0o600, flush: true, temporary });
-    expect([readFileSync(path, 'utf8'), statSync(path).mode & 0o777]).toEqual(['new', 0o600]);
+    expect(readFileSync(path, 'utf8')).toBe('new');
+    expect(statSync(path).mode & 0o777).toBe(0o600);
 
     mkdirSync(taken);
     await expect(replace(taken, 'text')).rejects.toThrow('EISDIR');

@@ -41,7 +41,8 @@ describe('the seed of a host', () => {
     expect(open(at)).toBe(id);
     expect(readFileSync(join(at, 'identity.seed'))).toEqual(before);
     expect(readdirSync(at)).toEqual(['identity.seed']);
-    expect([statSync(at).mode & 0o777, statSync(join(at, 'identity.seed')).mode & 0o777]).toEqual([0o700, 0o600]);
+    expect(statSync(at).mode & 0o777).toBe(0o700);
+    expect(statSync(join(at, 'identity.seed')).mode & 0o777).toBe(0o600);
     expect(open(directory())).not.toBe(id);
   });
 

@@ -22,7 +22,8 @@ it('an encrypted key asks for its passphrase on every use, and has one identity 
     return 'geese';
   };
   const hex = publicKey.export({ type: 'spki', format: 'der' }).subarray(-32).toString('hex');
-  expect([openOperator(locked, ask).publicKey, openOperator(locked, ask).publicKey]).toEqual([hex, hex]);
+  expect(openOperator(locked, ask).publicKey).toEqual(hex);
+  expect(openOperator(locked, ask).publicKey).toEqual(hex);
   expect(asked).toBe(2);
   expect(() => openOperator(locked, () => 'ducks')).toThrow('cannot be decrypted with this passphrase');
   expect(() => openPersonalKey(locked, () => null)).toThrow('there is no terminal to ask for it');
@@ -30,10 +31,12 @@ it('an encrypted key asks for its passphrase on every use, and has one identity 
 
 it("an operator's generated key can sign reviews, and an invalid key file is named in the error", () => {
   const path = join(home, 'generated.key');
-  expect([readReviewerKey(path), existsSync(path)]).toEqual([expect.stringContaining('cannot be read'), false]);
+  expect(readReviewerKey(path)).toEqual(expect.stringContaining('cannot be read'));
+  expect(existsSync(path)).toBe(false);
   const operator = openOperator(path);
   const reviewer = readReviewerKey(path);
-  expect([reviewer.publicKey, readPublicKey(path)]).toEqual([operator.publicKey, operator.publicKey]);
+  expect(reviewer.publicKey).toEqual(operator.publicKey);
+  expect(readPublicKey(path)).toEqual(operator.publicKey);
   const signed = Buffer.from('policy');
   expect(verifyReview(Buffer.from(operator.publicKey, 'hex'), signed, Buffer.from(reviewer.sign(signed), 'hex'))).toBe(true);
 

@@ -26,7 +26,8 @@ function pollsIn(ms: number) {
 }
 
 it.for(['-wal', '-pending'])('polls a quiet file twice a second, and often again after a write to %s', async (suffix) => {
-  expect([pollsIn(4000), pollsIn(10_000)]).toEqual([160, 20]);
+  expect(pollsIn(4000)).toBe(160);
+  expect(pollsIn(10_000)).toBe(20);
   appendFileSync(path + suffix, 'x');
   // At most one quiet poll fits into 50 ms, so two polls show that the event has arrived.
   while (pollsIn(50) < 2) await sleep(5);
@@ -36,7 +37,8 @@ it.for(['-wal', '-pending'])('polls a quiet file twice a second, and often again
 it('finds a change without an event, and then polls often', () => {
   pollsIn(4000);
   hasChanged = true;
-  expect([pollsIn(500), pollsIn(10_000)]).toEqual([1, 400]);
+  expect(pollsIn(500)).toBe(1);
+  expect(pollsIn(10_000)).toBe(400);
 });
 
 it('keeps polling often if the file cannot be watched', () => {

@@ -28,7 +28,9 @@ it('delivers bytes in order, splits large writes and signals the end of the stre
   a.write('x'.repeat(600_000));
   a.end('two');
   await Promise.all([once(a, 'close'), once(b, 'close')]);
-  expect([heard[0], heard.slice(1, -1).join('').length, heard.at(-1)]).toEqual(['one', 600_000, 'two']);
+  expect(heard[0]).toBe('one');
+  expect(heard.slice(1, -1).join('').length).toBe(600_000);
+  expect(heard.at(-1)).toBe('two');
 });
 
 it('closes only when the server has lost a chunk', async () => {
@@ -40,7 +42,8 @@ it('closes only when the server has lost a chunk', async () => {
   expect(ends).toEqual([]);
   a.write('three');
   await turn();
-  expect([heard, ends]).toEqual([['one'], ['ECONNRESET']]);
+  expect(heard).toEqual(['one']);
+  expect(ends).toEqual(['ECONNRESET']);
 });
 
 it('ignores duplicate, corrupted and foreign chunks', async () => {
@@ -57,5 +60,6 @@ it('ignores duplicate, corrupted and foreign chunks', async () => {
   a.write('one');
   a.write('two');
   await turn();
-  expect([heard, ends]).toEqual([['one', 'two'], []]);
+  expect(heard).toEqual(['one', 'two']);
+  expect(ends).toEqual([]);
 });

@@ -80,14 +80,16 @@ describe('the simulated network', () => {
     send(600);
     run();
     const [whole, rest] = [Math.floor(heard.length / 256), heard.length % 256];
-    expect([heard.length === whole * 256 || rest === 88, whole + (rest > 0 ? 1 : 0) + lost.length]).toEqual([true, 3]);
+    expect(heard.length === whole * 256 || rest === 88).toBe(true);
+    expect(whole + (rest > 0 ? 1 : 0) + lost.length).toBe(3);
   });
 
   it('never delivers what was damaged on the way', () => {
     const { sendApart, run, heard, lost } = world('x', { damage: 1 });
     sendApart(200);
     run();
-    expect([heard, lost.length]).toEqual([[], 200]);
+    expect(heard).toEqual([]);
+    expect(lost.length).toBe(200);
   });
 
   it('partitions a link in one direction until every cut is healed', () => {

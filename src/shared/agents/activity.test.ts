@@ -398,7 +398,8 @@ describe('variables and folders of a preset', () => {
       vi.stubEnv(name, value);
     const { env } = await launched('claude');
     expect(env).toMatchObject(settings);
-    expect([env.AWS_SECRET_ACCESS_KEY, env.CODEX_HOME]).toEqual([undefined, undefined]);
+    expect(env.AWS_SECRET_ACCESS_KEY).toBeUndefined();
+    expect(env.CODEX_HOME).toBeUndefined();
     vi.stubEnv('CLAUDE_CODE_USE_BEDROCK', '1');
     expect((await launched('claude')).env.AWS_SECRET_ACCESS_KEY).toBe('dummy');
     expect(agentFor('claude').passEnv.filter((name) => /AWS|MODEL/.test(name))).toEqual(['AWS_SECRET_ACCESS_KEY']);
@@ -430,7 +431,9 @@ describe('variables and folders of a preset', () => {
     const { sandbox, env } = started[0]!.options;
     expect(sandbox).toMatchObject({ home, preserved: [] });
     expect(sandbox!.writable.slice(2)).toEqual([env.TMPDIR, join(home, '.mine')]);
-    expect([env.TMPDIR!.length < 60, existsSync(env.TMPDIR!), existsSync(join(home, '.mine'))]).toEqual([true, false, true]);
+    expect(env.TMPDIR!.length < 60).toBe(true);
+    expect(existsSync(env.TMPDIR!)).toBe(false);
+    expect(existsSync(join(home, '.mine'))).toBe(true);
   });
 
   test.each([{ state: ['~/.codex'] }, { read: ['~/.codex'] }])(
@@ -510,7 +513,8 @@ describe('why an agent ended', () => {
   ])('claude, with %s', async (_name, events, exitCode, kind, reset) => {
     await program('claude', printing(events, `cat > /dev/null; exit ${exitCode}`));
     const { provider } = await run(agentFor('claude'));
-    expect([provider?.kind, provider?.resetsAt]).toEqual([kind, reset]);
+    expect(provider?.kind).toEqual(kind);
+    expect(provider?.resetsAt).toEqual(reset);
   });
 
   test('a known usage limit prevents starts with the same account and model for ten minutes', async () => {
@@ -521,12 +525,16 @@ describe('why an agent ended', () => {
       expect((await run(agentFor('claude', { args }), {}, { knownLimits })).provider?.resetsAt).toBe(resetsAt * 1000);
       return started.length > before;
     };
-    expect([await isStarted(), await isStarted(), await isStarted(['--model', 'other'])]).toEqual([true, false, true]);
+    expect(await isStarted()).toBe(true);
+    expect(await isStarted()).toBe(false);
+    expect(await isStarted(['--model', 'other'])).toBe(true);
     await writeFile(join(home, '.claude/.credentials.json'), '{"another":"account"}');
-    expect([await isStarted(), await isStarted()]).toEqual([true, false]);
+    expect(await isStarted()).toBe(true);
+    expect(await isStarted()).toBe(false);
     const old = new Date(Date.now() - 11 * 60_000);
     for (const name of await readdir(knownLimits)) await utimes(join(knownLimits, name), old, old);
-    expect([await isStarted(), (await readdir(knownLimits)).length]).toEqual([true, 1]);
+    expect(await isStarted()).toBe(true);
+    expect((await readdir(knownLimits)).length).toBe(1);
   });
 
   test.each(REFUSALS)(
@@ -564,7 +572,8 @@ describe('why an agent ended', () => {
       await run(agentFor(`sh:echo '${words}'; exit 1`)),
     ];
     expect(results.map(({ provider }) => provider)).toEqual([undefined, undefined, undefined]);
-    expect([results[0]!.said, results[2]!.said]).toEqual([words, words]);
+    expect(results[0]!.said).toEqual(words);
+    expect(results[2]!.said).toEqual(words);
   });
 
   test('aider exits 0 after a refused login', async () => {

@@ -101,7 +101,8 @@ describe('a value never becomes shell text', () => {
   });
 
   test('a task that is the whole script is run, as the line asks', () => {
-    expect([output('sh -c {task}', 'echo a b'), output('eval "{task}"', 'echo a b')]).toEqual(['a b\n', 'a b\n']);
+    expect(output('sh -c {task}', 'echo a b')).toBe('a b\n');
+    expect(output('eval "{task}"', 'echo a b')).toBe('a b\n');
   });
 
   test('an inner shell that lacks the variable fails instead of getting an empty task', () => {
@@ -193,6 +194,7 @@ test.each([
 
 test('the prompt says how to ask a question only if the task would wait, and asks none itself', () => {
   const prompt = promptText(task, 'it failed', { mayAsk: true, continues: true });
-  expect([prompt.includes('question mark'), prompt.includes('?')]).toEqual([true, false]);
+  expect(prompt.includes('question mark')).toBe(true);
+  expect(prompt.includes('?')).toBe(false);
   expect(promptText(task, '')).not.toContain('question');
 });

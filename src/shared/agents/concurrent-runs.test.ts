@@ -12,7 +12,9 @@ it("live runs share a machine's agent slots, with at least one each", () => {
   writeFileSync(join(directory, `${parent.pid}.1`), parent.started);
   writeFileSync(join(directory, '1.1'), 'a process of another boot');
   const own = new ConcurrentRuns(directory);
-  expect([own.count, own.fairShare(8), own.fairShare(1)]).toEqual([2, 4, 1]);
+  expect(own.count).toBe(2);
+  expect(own.fairShare(8)).toBe(4);
+  expect(own.fairShare(1)).toBe(1);
   expect(readdirSync(directory)).toHaveLength(2);
   own.leave();
   expect(readdirSync(directory)).toEqual([`${parent.pid}.1`]);

@@ -41,10 +41,8 @@ it.each([
 ])('separates the decisions from the last message in %s', (format, lines) => {
   const reader = usageReader(format);
   for (const line of lines) reader.feed(typeof line === 'string' ? line : JSON.stringify(line));
-  expect([reader.usage().said, reader.decisions.record()]).toEqual([
-    'Done.',
-    { status: 'stated', decisions: [CENTS], omitted: 0 },
-  ]);
+  expect(reader.usage().said).toBe('Done.');
+  expect(reader.decisions.record()).toEqual({ status: 'stated', decisions: [CENTS], omitted: 0 });
 });
 
 it.each([
@@ -72,8 +70,11 @@ it('bounds the record visibly, and masks a secret before it cuts', () => {
   const { decisions, omitted } = recordOf(block(Array.from({ length: 8 }, () => long)), (text) =>
     text.replaceAll('the-secret-value', '********'),
   );
-  expect([decisions.length, omitted, decisions[0].decision]).toEqual([6, 2, `${'x'.repeat(228)}****** [cut]`]);
-  expect([decisions[0].reason.slice(0, 3), decisions[0].reason.isWellFormed()]).toEqual(['a b', true]);
+  expect(decisions.length).toBe(6);
+  expect(omitted).toBe(2);
+  expect(decisions[0].decision).toBe(`${'x'.repeat(228)}****** [cut]`);
+  expect(decisions[0].reason.slice(0, 3)).toBe('a b');
+  expect(decisions[0].reason.isWellFormed()).toBe(true);
 });
 
 it("does not mistake an echoed block of the prompt for the agent's decisions", () => {

@@ -39,7 +39,8 @@ test('waiting agents start, and a stop takes effect, once the login is refreshed
   const turn = (await take())!;
   const [other, stopped] = [take(), deferAbortUntilRefreshed(stop.signal, turn)];
   stop.abort();
-  expect([await take(AbortSignal.timeout(1)), stopped.aborted]).toEqual([null, false]);
+  expect(await take(AbortSignal.timeout(1))).toBeNull();
+  expect(stopped.aborted).toBe(false);
   save({ refresh: 'second', expires: NOW + 3_600_000 });
   await turn.over;
   expect(await other).toBeNull();

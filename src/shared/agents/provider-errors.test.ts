@@ -32,7 +32,8 @@ test.each([
   ['Internal error: API Error: 504 upstream', null, 'rate-limit', undefined],
 ])('"%s" with status %s is %s', (message, status, kind, retryAfterMs) => {
   const refusal = classifyProviderError({ message, status });
-  expect([refusal?.kind, refusal?.retryAfterMs]).toEqual([kind, retryAfterMs]);
+  expect(refusal?.kind).toEqual(kind);
+  expect(refusal?.retryAfterMs).toEqual(retryAfterMs);
 });
 
 test.each([

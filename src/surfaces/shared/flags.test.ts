@@ -18,7 +18,9 @@ describe('flags', () => {
     if (!parsed.ok) throw new Error(parsed.problem.what);
     expect(parsed.value.words).toEqual(['tasks.md']);
     expect(parsed.value.all('message')).toEqual(['a', 'b']);
-    expect([parsed.value.on('no-sandbox'), parsed.value.on('json'), parsed.value.text('max-cost')]).toEqual([true, false, '2']);
+    expect(parsed.value.on('no-sandbox')).toBe(true);
+    expect(parsed.value.on('json')).toBe(false);
+    expect(parsed.value.text('max-cost')).toBe('2');
   });
 
   test('can be repeated as a shell line, with further flags before a -- terminator', () => {

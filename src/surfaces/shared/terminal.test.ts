@@ -19,7 +19,9 @@ describe('a terminal', () => {
   });
 
   test('has symbols only where the locale can show them', () => {
-    expect([style().unicode, style({ LC_ALL: 'C' }).unicode, style({ SKEIN_ASCII: '1' }).unicode]).toEqual([true, false, false]);
+    expect(style().unicode).toBe(true);
+    expect(style({ LC_ALL: 'C' }).unicode).toBe(false);
+    expect(style({ SKEIN_ASCII: '1' }).unicode).toBe(false);
   });
 
   test('is protected from control sequences in agent output', () => {
@@ -29,7 +31,10 @@ describe('a terminal', () => {
   });
 
   test('wide letters count two columns, combining ones none', () => {
-    expect([displayWidth('abc'), displayWidth('日本'), displayWidth('e\u0301'), displayWidth('👍')]).toEqual([3, 4, 1, 2]);
+    expect(displayWidth('abc')).toBe(3);
+    expect(displayWidth('日本')).toBe(4);
+    expect(displayWidth('e\u0301')).toBe(1);
+    expect(displayWidth('👍')).toBe(2);
   });
 
   test('an emoji takes two columns, however many code points it has', () => {
@@ -70,14 +75,17 @@ describe('a terminal', () => {
   });
 
   test('formats numbers in human-readable form', () => {
-    expect([
-      formatDuration(800),
-      formatDuration(3100),
-      formatDuration(252_000),
-      formatDuration(600_000),
-      formatDuration(7_500_000),
-    ]).toEqual(['800 ms', '3.1 s', '4 min 12 s', '10 min', '2 h 5 min']);
-    expect([money(0), money(420_000), money(1234), money(5_000_000)]).toEqual(['$0.00', '$0.42', '$0.0012', '$5.00']);
-    expect([bytes(null), bytes(999), bytes(1_200_000_000)]).toEqual(['unknown', '999 B', '1.2 GB']);
+    expect(formatDuration(800)).toBe('800 ms');
+    expect(formatDuration(3100)).toBe('3.1 s');
+    expect(formatDuration(252_000)).toBe('4 min 12 s');
+    expect(formatDuration(600_000)).toBe('10 min');
+    expect(formatDuration(7_500_000)).toBe('2 h 5 min');
+    expect(money(0)).toBe('$0.00');
+    expect(money(420_000)).toBe('$0.42');
+    expect(money(1234)).toBe('$0.0012');
+    expect(money(5_000_000)).toBe('$5.00');
+    expect(bytes(null)).toBe('unknown');
+    expect(bytes(999)).toBe('999 B');
+    expect(bytes(1_200_000_000)).toBe('1.2 GB');
   });
 });

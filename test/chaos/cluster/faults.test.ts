@@ -75,7 +75,8 @@ describe.skipIf(!hasPostgres || !hasNats || !hasNamespaces)('with PostgreSQL, NA
       expect(check(history.read())).toEqual([]);
       expect(history.read().filter(({ kind }) => kind === 'sent')).toHaveLength(FAULT_COUNT * TICKETS_PER_FAULT);
       const { sound, ledgers } = JSON.parse(await world.skein(nodes[1], 'verify', '--json'));
-      expect([sound, ledgers.length]).toEqual([true, PARTITIONS]);
+      expect(sound).toBe(true);
+      expect(ledgers.length).toEqual(PARTITIONS);
     }),
   );
 

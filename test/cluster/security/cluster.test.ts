@@ -139,7 +139,8 @@ describe.skipIf(!hasCluster)('with PostgreSQL and NATS, the security of a cluste
     await expect(rotateKeys(database, 'bank', second)).rejects.toThrow(/still have the earlier master key.*: a\. Restart/);
     await a.close();
     const waiting = await dumpHas(cluster);
-    expect([waiting(CARD), waiting(NOTE)]).toEqual([false, encrypt === 'fields']);
+    expect(waiting(CARD)).toBe(false);
+    expect(waiting(NOTE)).toEqual(encrypt === 'fields');
 
     await expect(cluster.open(plain)).rejects.toThrow(/encrypted under the master key file:.*second, and no key was given/);
     await expect(cluster.open(bank, { security: { keySource: first } })).rejects.toThrow(/the master key file:.*first is wrong/);

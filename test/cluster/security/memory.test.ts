@@ -75,7 +75,8 @@ describe.skipIf(!hasCluster)("with PostgreSQL and NATS, a cluster's key and its 
       expect((await runCli(['proof', '--check', cluster.write('proof.json', out)])).code).toBe(0);
     }
     const keyless = await cli({ flags: ['--store', cluster.store, '--home', cluster.directory] }, 'verify', '--all');
-    expect([keyless.code, keyless.memories[0].unchecked]).toEqual([0, expect.stringContaining("the fleet's key")]);
+    expect(keyless.code).toBe(0);
+    expect(keyless.memories[0].unchecked).toEqual(expect.stringContaining("the fleet's key"));
     expect(keyless.uncheckedBodies).toBeGreaterThan(0);
     expect(await a.forgetUser('ann')).toMatchObject({ memories: 2, unreached: [] });
     expect(await inHome(cluster, 'a', 'verify', '--all')).toMatchObject({
@@ -136,9 +137,11 @@ describe.skipIf(!hasCluster)("with PostgreSQL and NATS, a cluster's key and its 
     const { databases } = await (await cluster.link({ regionStores: { eu: store } })).stores();
     await until(() => isFinished(databases[1]));
     expect(await recall(app, 'ann')).toEqual(['note Quixobar']);
-    expect([await dumpHas({ store }, 'Quixobar'), filesWith(app.home, 'Quixobar')]).toEqual([false, []]);
+    expect(await dumpHas({ store }, 'Quixobar')).toBe(false);
+    expect(filesWith(app.home, 'Quixobar')).toEqual([]);
     const { code, memories } = await inHome(cluster, 'a', 'verify');
-    expect([code, memories.filter((one) => one.memories === 1).length]).toEqual([0, 2]);
+    expect(code).toBe(0);
+    expect(memories.filter((one) => one.memories === 1).length).toBe(2);
   });
 
   it('verify names each edit to the memory in the database', async () => {
@@ -191,7 +194,8 @@ describe.skipIf(!hasCluster)("with PostgreSQL and NATS, a cluster's key and its 
     await app.close();
     vi.unstubAllEnvs();
     const { code, memories } = await inHome(cluster, 'a', 'verify');
-    expect([code, memories[0].unchecked]).toEqual([0, expect.stringContaining('without SKEIN_MEMORY_KEY')]);
+    expect(code).toBe(0);
+    expect(memories[0].unchecked).toEqual(expect.stringContaining('without SKEIN_MEMORY_KEY'));
     expect(await cli({ flags: ['--store', cluster.store, '--home', cluster.directory] }, 'forget', '--list')).toMatchObject({
       code: 4,
     });

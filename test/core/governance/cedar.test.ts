@@ -39,9 +39,9 @@ describe('compiled policies', () => {
           context: typedRecord(must(readRecord(request.context)), types.contexts.get(action.key) ?? null),
           entities: store,
         });
-        expect([cedar, new Set(reasons), new Set(errors.map(({ policy }) => policy))], `${file}: ${request.description}`).toEqual(
-          [request.decision, new Set(request.reason), new Set(request.errors)],
-        );
+        expect(cedar, `${file}: ${request.description}`).toEqual(request.decision);
+        expect(new Set(reasons), `${file}: ${request.description}`).toEqual(new Set(request.reason));
+        expect(new Set(errors.map(({ policy }) => policy)), `${file}: ${request.description}`).toEqual(new Set(request.errors));
         asked += 1;
       }
     }
@@ -50,6 +50,8 @@ describe('compiled policies', () => {
 
   it(`answer random policies as the Cedar engine does, and deny where it skips what fails (SKEIN_CHAOS_SEED=${SEED})`, () => {
     const { asked, allowed, failed } = compareRandom(scaled(60, 4_500), Number(SEED) | 0);
-    expect([asked > 100, allowed > 10, failed > 10]).toEqual([true, true, true]);
+    expect(asked > 100).toBe(true);
+    expect(allowed > 10).toBe(true);
+    expect(failed > 10).toBe(true);
   });
 });

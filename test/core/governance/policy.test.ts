@@ -138,11 +138,9 @@ describe('the policy gate', () => {
     const capable = createGate({ set, capabilities: (who) => (who === 'agent:desk/ann' ? [capability] : []) });
     const small = cover({ residual_exposure_pct: '0.5', size: '1' });
     const large = cover({ residual_exposure_pct: '0.5', size: '1.0001' });
-    expect([capable.decide(small).verdict, capable.decide(large).verdict, gate.decide(small).verdict]).toEqual([
-      'allow',
-      'deny',
-      'deny',
-    ]);
+    expect(capable.decide(small).verdict).toBe('allow');
+    expect(capable.decide(large).verdict).toBe('deny');
+    expect(gate.decide(small).verdict).toBe('deny');
   });
 });
 
@@ -243,10 +241,8 @@ describe('skein policy', () => {
       '\n@id("typo") forbid (principal, action, resource) when { context.input.sise > 1 };\n',
     );
     const { code, document } = await run('check');
-    expect([code, (document['details'] as string[]).join('\n')]).toEqual([
-      1,
-      expect.stringMatching(/daily_limitz is not a known key[\s\S]*typo: /),
-    ]);
+    expect(code).toBe(1);
+    expect((document['details'] as string[]).join('\n')).toMatch(/daily_limitz is not a known key[\s\S]*typo: /);
     writeFileSync(join(policy, 'desk.cedar'), 'permit (principal == ?principal, action, resource);');
     expect(JSON.stringify((await run('check')).document)).toContain('template');
     writeFileSync(join(policy, 'desk.cedar'), 'permit (principal, action, resource) when { 1.5 == 1.5 };');

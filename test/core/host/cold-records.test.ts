@@ -98,7 +98,8 @@ describe.each([{}, { passphrase: 'correct horse' }])('a host on SQLite with %j',
     await expect(open(1)).rejects.toThrow(/cold\/open\/x has version 2, but this program reads up to version 1/);
     const host = await open(2);
     const records = [{ table: 'done', key: 'x', version: 2, value: { price: 19.99 } }];
-    expect([loaded, await read.promise]).toEqual([['open/x'], { kind: 'records', key: 'resume', records }]);
+    expect(await read.promise).toEqual({ kind: 'records', key: 'resume', records });
+    expect(loaded).toEqual(['open/x']);
     expect(await host.read('cold', { table: 'done', prefix: '', limit: 10 })).toEqual(records);
     await expect(host.read('cold', { table: 'done', prefix: '', limit: 0 })).rejects.toThrow(/`limit` must be/);
     await expect(host.read('nobody', { table: 'done', keys: [] })).rejects.toThrow(

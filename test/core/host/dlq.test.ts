@@ -62,7 +62,8 @@ it('a retry requested while the host is stopped goes through its admission check
   for (const record of readStore(at.store).records) b.records.set(`host/${record.table}/${record.key}`, record);
   b.crash(1);
   world.pass(100);
-  expect([b.handled, b.letters()]).toEqual([[letter.key.slice('in/'.length)], []]);
+  expect(b.letters()).toEqual([]);
+  expect(b.handled).toEqual([letter.key.slice('in/'.length)]);
 });
 
 it('a retry that an earlier release recorded only in the dead letter is also redelivered', () => {
@@ -73,7 +74,8 @@ it('a retry that an earlier release recorded only in the dead letter is also red
   expect(b.records.delete('host/dead-index/state')).toBe(true);
   b.crash(1);
   world.pass(100);
-  expect([b.handled, b.letters()]).toEqual([[letter.key.slice('in/'.length)], []]);
+  expect(b.letters()).toEqual([]);
+  expect(b.handled).toEqual([letter.key.slice('in/'.length)]);
 });
 
 it('a message that an actor dead-letters keeps its attempts and is retried at the same sub-address', () => {
@@ -99,7 +101,8 @@ it('a message that an actor dead-letters keeps its attempts and is retried at th
   const retry = { id: 'e'.repeat(32) as Id, source: 'agent:test/a', time: world.now, subject: '', audience: `host:test/${B}` };
   b.tell(makeEnvelope(own.RetryDead, { key: letter!.key }, retry));
   world.pass(20);
-  expect([b.handled, b.letters()]).toEqual([[order.id, letter!.key.slice('own/'.length)], []]);
+  expect(b.letters()).toEqual([]);
+  expect(b.handled).toEqual([order.id, letter!.key.slice('own/'.length)]);
 });
 
 it('dropping a dead letter is recorded in the store and the ledger, and a missing one is reported', async () => {

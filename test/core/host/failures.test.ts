@@ -25,7 +25,8 @@ describe('a message that its actor cannot store', () => {
     });
     expect(told[2]).toEqual({ reason: 'corrupt', detail: expect.stringContaining('the limit is 262144') });
     const [letter] = a.letters();
-    expect([a.failed, letter!.bytes !== null]).toEqual([[], isKept]);
+    expect(a.failed).toEqual([]);
+    expect(letter!.bytes !== null).toEqual(isKept);
     if (isKept) return;
     const retried = a.tell(world.say(a, own.RetryDead as never, { key: letter!.key } as never));
     world.pass(20);
@@ -73,7 +74,8 @@ describe('a full disk', () => {
     tell(1, Work);
     disk.isFull = true;
     const rejected = { reason: 'unavailable', detail: 'the disk is full' };
-    expect([tell(2).refusal, tell(3).refusal]).toEqual([rejected, rejected]);
+    expect(tell(2).refusal).toEqual(rejected);
+    expect(tell(3).refusal).toEqual(rejected);
     const errors: unknown[] = [];
     host.query('desk', null, expect.unreachable, (error) => errors.push(error));
     expect(errors).toEqual([FULL]);
@@ -82,7 +84,8 @@ describe('a full disk', () => {
     disk.isFull = false;
     pass(5000);
     expect(tell(2)).toEqual({ refusal: null, result: { took: 2 } });
-    expect([a.failed, a.outcomes]).toEqual([[], ['job1 done']]);
+    expect(a.failed).toEqual([]);
+    expect(a.outcomes).toEqual(['job1 done']);
   });
 
   it('does not keep a host from closing', () => {
@@ -92,7 +95,8 @@ describe('a full disk', () => {
     let isClosed = false;
     host.close(() => (isClosed = true));
     pass(10_000);
-    expect([isClosed, disk.openings]).toEqual([true, 1]);
+    expect(isClosed).toBe(true);
+    expect(disk.openings).toBe(1);
   });
 
   it('stops a host that is not configured to wait for space', () => {

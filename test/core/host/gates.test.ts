@@ -73,7 +73,8 @@ describe('a message whose contract requires a policy check', () => {
     world.pass(5000);
     expect(told.refusal).toMatchObject({ reason: 'denied' });
     expect(a.letters()).toMatchObject([{ kind: 'out', type: Risky.type, reason: 'denied' }]);
-    expect([b.handled, world.sent.filter(({ type }) => type === Risky.type)]).toEqual([[], []]);
+    expect(world.sent.filter(({ type }) => type === Risky.type)).toEqual([]);
+    expect(b.handled).toEqual([]);
   });
 
   it("is sent with the approval of the sender's gate and delivered as the gates trimmed it", () => {
@@ -129,7 +130,8 @@ describe('a message whose contract requires a policy check', () => {
     world.pass(10);
     a.tell(world.say(a, Work, { ...order, n: 1 }));
     world.pass(200);
-    expect([a.outcomes, a.started]).toEqual([['job1 refused'], []]);
+    expect(a.outcomes).toEqual(['job1 refused']);
+    expect(a.started).toEqual([]);
   });
 });
 
@@ -170,14 +172,16 @@ describe('a retried dead letter', () => {
     gate.verdict = () => 'allow';
     retry(world, b, letter!.key);
     world.pass(20);
-    expect([b.handled, b.letters()[0]!.triesTotal]).toEqual([[], 3]);
+    expect(b.letters()[0]!.triesTotal).toBe(3);
+    expect(b.handled).toEqual([]);
     gate.policy = 'p1';
     b.crash(1);
     world.pass(20);
     expect(JSON.parse(b.letters()[0]!.bytes!)).toEqual(poison);
     retry(world, b, letter!.key);
     world.pass(20);
-    expect([b.handled, b.letters()]).toEqual([[poison.id], []]);
+    expect(b.letters()).toEqual([]);
+    expect(b.handled).toEqual([poison.id]);
     expect(verified).toContain(true);
     b.tell({ ...poison, time: world.now });
     world.pass(20);
@@ -232,7 +236,10 @@ describe('a retried dead letter', () => {
       world.pass(50);
       const opens = closed === 'none' || (closed === 'verify' && out);
       const went = out ? world.sent.some(({ type }) => type === Risky.type) : b.handled.length > 0;
-      expect([closed, out, went, b.letters().length]).toEqual([closed, out, opens, opens ? 0 : 1]);
+      expect(closed).toEqual(closed);
+      expect(out).toEqual(out);
+      expect(went).toEqual(opens);
+      expect(b.letters().length).toEqual(opens ? 0 : 1);
     });
     fc.assert(property, { numRuns: 30, seed: 3 });
   });
@@ -251,7 +258,8 @@ describe('a retried dead letter', () => {
     a.tell({ ...world.say(a, Go, order), ...drop });
     world.pass(5000);
     expect(b.handled).toEqual([first!.key.slice('out/'.length)]);
-    expect([a.letters(), a.table('peer-outbox')]).toEqual([[], 0]);
+    expect(a.letters()).toEqual([]);
+    expect(a.table('peer-outbox')).toBe(0);
     const decided = a.entries
       .filter(({ kind }) => kind === 'decision')
       .map(({ body }) => `${body['done'] as string} ${body['by'] as string}`);
@@ -271,7 +279,8 @@ describe('a retried dead letter', () => {
     gate.verdict = () => 'allow';
     retry(world, a, letter!.key);
     world.pass(50);
-    expect([a.handled.at(-1), a.letters()]).toEqual([letter!.key.slice('out/'.length), []]);
+    expect(a.handled.at(-1)).toEqual(letter!.key.slice('out/'.length));
+    expect(a.letters()).toEqual([]);
     expect(world.sent.filter(({ type }) => type === Risky.type)).toEqual([]);
   });
 
@@ -293,7 +302,9 @@ describe('a retried dead letter', () => {
     a.alarmFails = false;
     retry(world, a, 'timer/desk/1');
     world.pass(1000);
-    expect([a.alarms, a.letters(), a.failed]).toEqual([1, [], []]);
+    expect(a.alarms).toBe(1);
+    expect(a.letters()).toEqual([]);
+    expect(a.failed).toEqual([]);
   });
 });
 
@@ -418,11 +429,13 @@ describe('a halt', () => {
     world.pass(10);
     halt(1, 'HALTED');
     world.pass(10);
-    expect([a.started.length, a.cancelled]).toEqual([1, ['job1']]);
+    expect(a.started.length).toBe(1);
+    expect(a.cancelled).toEqual(['job1']);
     const risky = a.tell(world.say(a, Risky, order, approved()));
     const open = a.tell(world.say(a, Order, { ...order, n: 2 }));
     world.pass(100);
-    expect([risky.refusal, open.refusal]).toMatchObject([{ reason: 'halted' }, null]);
+    expect(risky.refusal).toMatchObject({ reason: 'halted' });
+    expect(open.refusal).toBeNull();
     expect(a.outcomes).toContain('exit2 refused');
     halt(2, 'REDUCING');
     halt(3, 'RUNNING', 1);

@@ -92,7 +92,8 @@ describe('idempotency keys', () => {
     storeLegacy(a, 1500, { key: 'invoice-1500', until });
     storeLegacy(a, 1501, { key: messageIdentityKey(Order, order(1501)), until: world.now });
     restart();
-    expect([a.table('dedupe'), a.table('seen')]).toEqual([0, 1501]);
+    expect(a.table('dedupe')).toBe(0);
+    expect(a.table('seen')).toBe(1501);
     restart();
     expect(pay(0, 1499, 1500, 1501)).toEqual([-1, -1500, undefined, 1501]);
     expect(seen).toEqual([1501]);

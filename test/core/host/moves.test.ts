@@ -99,7 +99,9 @@ function run(seed: number, lost: number, crash: number, forgets: boolean): numbe
   world.pass(40_000);
   world.loss = { lost: 0, doubled: 0, delayMax: 1, crash: 0 };
   world.pass(400_000);
-  expect([a.failed, b.failed, c.failed]).toEqual([[], [], []]);
+  expect(a.failed).toEqual([]);
+  expect(b.failed).toEqual([]);
+  expect(c.failed).toEqual([]);
   expect(c.table('peer-outbox')).toBe(0);
   const orders = new Map(
     world.sent.filter(({ type }) => type === Order.type).map((one) => [one.id as string, one as Envelope<{ n: number }>]),

@@ -35,8 +35,10 @@ describe('a durable message to another host', () => {
       world.pass(60_000);
       world.loss = { lost: 0, doubled: 0, delayMax: 1, crash: 0 };
       world.pass(400_000);
-      expect([a.failed, b.failed]).toEqual([[], []]);
-      expect([a.table('peer-outbox'), a.table('peer-tries')]).toEqual([0, 0]);
+      expect(a.failed).toEqual([]);
+      expect(b.failed).toEqual([]);
+      expect(a.table('peer-outbox')).toBe(0);
+      expect(a.table('peer-tries')).toBe(0);
       expect(new Set(b.handled).size, `handled twice, seed ${seed}`).toBe(b.handled.length);
       const dead = new Set(a.letters().map(({ bytes }) => (JSON.parse(bytes!) as Envelope<{ n: number }>).data.n));
       const seen = b.handled
@@ -86,7 +88,8 @@ describe('a durable message to another host', () => {
     world.pass(30_000);
     const b = world.host(B);
     world.pass(120_000);
-    expect([a.letters().length, b.handled.length]).toEqual([0, 1000]);
+    expect(a.letters().length).toBe(0);
+    expect(b.handled.length).toBe(1000);
   });
 
   it('waits out a bus outage of any length without using an attempt', () => {
@@ -96,7 +99,9 @@ describe('a durable message to another host', () => {
     world.isAway = true;
     a.tell(world.say(a, Go, { to: B, account: 'order/1', n: 1 }));
     world.pass(9 * 60_000); // its ttl is ten minutes
-    expect([world.sent.length, a.letters().length, a.table('peer-tries')]).toEqual([0, 0, 0]);
+    expect(world.sent.length).toBe(0);
+    expect(a.letters().length).toBe(0);
+    expect(a.table('peer-tries')).toBe(0);
     world.isAway = false;
     world.pass(3000);
     expect(b.handled).toHaveLength(1);
@@ -234,7 +239,8 @@ describe('a peer that accepts no messages', () => {
     const b = world.host(B);
     world.pass(30_000);
     expect(a.handled).toHaveLength(1101);
-    expect([b.handled.length, a.table('peer-outbox')]).toEqual([1101, 0]);
+    expect(b.handled.length).toBe(1101);
+    expect(a.table('peer-outbox')).toBe(0);
   });
 
   it('causes backpressure on the sending actor at 4 MiB', () => {
@@ -295,10 +301,8 @@ describe('idempotency keys', () => {
     expect(a.handled).toHaveLength(4);
     // Of a pool that takes a stage of a pipeline any member may pass a piece on: once.
     const staged = { routing: 'pipeline', correlation: 'c'.repeat(32) as Id } as const;
-    expect([admissionResult(Order, staged), admissionResult(Order, { ...staged, source: other })]).toEqual([
-      'taken',
-      'duplicate',
-    ]);
+    expect(admissionResult(Order, staged)).toBe('taken');
+    expect(admissionResult(Order, { ...staged, source: other })).toBe('duplicate');
   });
 
   it('default to the field that the contract names', () => {
@@ -310,14 +314,10 @@ describe('idempotency keys', () => {
       world.pass(20);
       return [told.refusal?.reason ?? 'taken', told.result];
     };
-    expect([admissionResult(1), admissionResult(1), admissionResult(2), admissionResult(1, { idempotencyKey: 'again' })]).toEqual(
-      [
-        ['taken', { took: 1 }],
-        ['duplicate', { took: 1 }],
-        ['taken', { took: 2 }],
-        ['taken', { took: 1 }],
-      ],
-    );
+    expect(admissionResult(1)).toEqual(['taken', { took: 1 }]);
+    expect(admissionResult(1)).toEqual(['duplicate', { took: 1 }]);
+    expect(admissionResult(2)).toEqual(['taken', { took: 2 }]);
+    expect(admissionResult(1, { idempotencyKey: 'again' })).toEqual(['taken', { took: 1 }]);
   });
 
   it("fail the message if the actor's result is too large to store", () => {
@@ -345,7 +345,8 @@ describe('admission', () => {
       world.pass(20);
       return told.refusal === null ? 'taken' : told.refusal?.reason;
     };
-    expect([admissionResult(newer), seen]).toEqual(['taken', data]);
+    expect(admissionResult(newer)).toBe('taken');
+    expect(seen).toEqual(data);
     // Given up on it is kept whole: a later version of this host may know what was added.
     a.react = () => {
       throw new Error('cannot yet');
@@ -421,6 +422,7 @@ describe('admission', () => {
     const told = a.tell(world.say(a, Order, { to: B, account: 'x', n: 1 }, { ttl: 1 }));
     world.now += 3000;
     world.pass(10);
-    expect([told.refusal?.reason, a.handled]).toEqual(['expired', []]);
+    expect(told.refusal?.reason).toBe('expired');
+    expect(a.handled).toEqual([]);
   });
 });

@@ -50,7 +50,9 @@ export function directoryConformance(name: string, makeBench: () => DirectoryBen
         expect(await wait(find(directory, ADA))).toBeNull();
         const back = epochOf(await wait(place(directory, ADA, 0, 'east')));
         const other = epochOf(await wait(place(directory, 'agent:r/ben', 0, 'east')));
-        expect([first < gone, gone < back, back < other]).toEqual([true, true, true]);
+        expect(first < gone).toBe(true);
+        expect(gone < back).toBe(true);
+        expect(back < other).toBe(true);
       }),
     );
 

@@ -110,7 +110,9 @@ export function historyConformance(name: string, makeBench: () => HistoryBench):
 
     it('is empty for a new store', async () => {
       expect(await mentions(idOf(1))).toEqual({ inputs: [], entries: [] });
-      expect([await commits(0, 100), await check([]), await prunedBefore()]).toEqual([[], [], 0]);
+      expect(await commits(0, 100)).toEqual([]);
+      expect(await check([])).toEqual([]);
+      expect(await prunedBefore()).toBe(0);
     });
 
     describe.each(['recent', 'old'])('of %s commits', (when) => {
@@ -202,7 +204,8 @@ export function historyConformance(name: string, makeBench: () => HistoryBench):
       const { record, ...planned } = await plan(7);
       expect(planned).toMatchObject({ entries: 7, keptOpen: 0, keptDamaged: 0 });
       expect(planned.commits).toBeGreaterThanOrEqual(7); // a store may journal its opening as one
-      expect([await mentions(...all), await prunedBefore()]).toEqual([before, 0]);
+      expect(await mentions(...all)).toEqual(before);
+      expect(await prunedBefore()).toBe(0);
 
       await commit([], [{ ...decision(10, null, record), kind: 'erasure' }]);
       await bench.pruned();
@@ -224,7 +227,8 @@ export function historyConformance(name: string, makeBench: () => HistoryBench):
       await commit([], [{ ...decision(10, null, record), kind: 'erasure' }]);
       await bench.pruned();
       const { inputs, entries } = await mentions(...range(0, 4).map(idOf));
-      expect([numbersOf(inputs), entries.length]).toEqual([[1], 1]);
+      expect(numbersOf(inputs)).toEqual([1]);
+      expect(entries.length).toBe(1);
     });
 
     it('does not prune an entry that was changed', async () => {

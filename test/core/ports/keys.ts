@@ -68,7 +68,8 @@ export function keysConformance(name: string, makeBench: () => KeysBench): void 
         expect(signAndVerify(other, keys, keys.host, T0)).toBe('bad-signature');
         admit(bench, keys, keys.host);
         admit(bench, keys, AGENT);
-        expect([signAndVerify(other, keys, keys.host, T0), signAndVerify(other, keys, AGENT, T0)]).toEqual([null, null]);
+        expect(signAndVerify(other, keys, keys.host, T0)).toBeNull();
+        expect(signAndVerify(other, keys, AGENT, T0)).toBeNull();
         const signer = keys.signer(AGENT, T0);
         const signature = signer.sign('message', BYTES);
         expect(other.verify(signer.id, 'frame', BYTES, signature, T0)?.reason).toBe('bad-signature');
@@ -94,7 +95,8 @@ export function keysConformance(name: string, makeBench: () => KeysBench): void 
           expect(keys.rotate(member, T0)).toMatchObject({ ok: false, refusal: { reason: 'denied' } });
           admit(bench, keys, member);
           const due = T0 + KEY_ROTATION - KEY_ANNOUNCED;
-          expect([keys.rotationDue(member, due - 1), keys.rotationDue(member, due)]).toEqual([false, true]);
+          expect(keys.rotationDue(member, due - 1)).toBe(false);
+          expect(keys.rotationDue(member, due)).toBe(true);
           const old = keys.signer(member, due);
           const rotation = keys.rotate(member, due);
           if (!rotation.ok) throw new Error(rotation.refusal.detail);

@@ -76,7 +76,8 @@ export function storeConformance(name: string, makeStore: () => StoreBench | Pro
       const { incarnation } = await open(store);
       await commit(store, { sequence: 1, writes: [put('a', 1)], entries: [] });
       const again = await open(store);
-      expect([again.records.length, again.incarnation]).toEqual([1, incarnation + 1]);
+      expect(again.records.length).toBe(1);
+      expect(again.incarnation).toEqual(incarnation + 1);
       await commit(store, { sequence: 1, writes: [put('b', 1)], entries: [] });
       expect((await reopened(store)).records).toHaveLength(2);
     });

@@ -37,6 +37,8 @@ describe('verdicts on schemas of others', () => {
         }
       }
     }
-    expect([pairs > 150, yes > 10, no > 80]).toEqual([true, true, true]);
+    expect(pairs > 150).toBe(true);
+    expect(yes > 10).toBe(true);
+    expect(no > 80).toBe(true);
   });
 });

@@ -31,8 +31,10 @@ describe('compatibility verdicts on random schemas', () => {
       ] as const) {
         counts[plain.answer] += 1;
         const [writes, reads, projector] = [Compile(from), Compile(to), new Projector(bundle(to))];
-        if (plain.answer === 'no')
-          expect([writes.Check(plain.counterExample), reads.Check(plain.counterExample)]).toEqual([true, false]);
+        if (plain.answer === 'no') {
+          expect(writes.Check(plain.counterExample)).toBe(true);
+          expect(reads.Check(plain.counterExample)).toBe(false);
+        }
         if (plain.answer !== 'yes' && read.answer !== 'yes') continue;
         const documents = Array.from({ length: DOCUMENTS }, () => randomDocument(random));
         documents.push(...new Samples(new Effort(10_000), FEW).documents(partsOf(from), partsOf(to)));

@@ -17,7 +17,8 @@ describe('the linearizability checker', () => {
     expect(files).toContain('c50-bad.txt');
     for (const file of files) {
       const found = checkLinearizability(keyValue, kvHistory(file));
-      expect([file, found.verdict]).toEqual([file, file.includes('-ok') ? 'ok' : 'violation']);
+      expect(file).toEqual(file);
+      expect(found.verdict).toEqual(file.includes('-ok') ? 'ok' : 'violation');
       if (file === 'c50-bad.txt' && found.verdict === 'violation') {
         expect(found.violation.prefix.length).toBeLessThan(50); // of 2,024 operations
         expect(explainViolation(found.violation)).toContain('not linearizable at 3: 23 operations, and no order explains');

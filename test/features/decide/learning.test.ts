@@ -150,7 +150,8 @@ describe('kellySizer', () => {
 
   it('halves the weight of a return after halfLife later ones', () => {
     const state = after(kellySizer({ min: 0, max: 1, halfLife: 1 }), [3, 0]);
-    expect([state.mean, state.squares / state.weight]).toEqual([expect.closeTo(1, 12), expect.closeTo(2, 12)]);
+    expect(state.mean).toEqual(expect.closeTo(1, 12));
+    expect(state.squares / state.weight).toEqual(expect.closeTo(2, 12));
   });
 
   it('never gives a size outside its bound, whatever the returns, the state and the limits', () => {

@@ -9,7 +9,8 @@ function execute({ start, goal, actions }, names) {
   let total = 0;
   for (const name of names) {
     const { requires = [], forbids = [], adds = [], removes = [], cost = 1 } = actions.find((one) => one.name === name);
-    expect([requires.filter((fact) => !facts.has(fact)), forbids.filter((fact) => facts.has(fact))]).toEqual([[], []]);
+    expect(requires.filter((fact) => !facts.has(fact))).toEqual([]);
+    expect(forbids.filter((fact) => facts.has(fact))).toEqual([]);
     for (const fact of removes) facts.delete(fact);
     for (const fact of adds) facts.add(fact);
     total += cost;

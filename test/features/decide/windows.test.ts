@@ -46,7 +46,8 @@ it('agrees with a scan of the whole history, also for late events', () => {
       const seen = all.slice(0, i + 1).toSorted(([a], [b]) => a - b);
       const inside = seen.filter(([at, n]) => n !== 3 && at > seen.at(-1)[0] - withinMs).slice(-last);
       const sum = inside.reduce((total, [, n]) => total + n, 0);
-      expect([values.sum, fired]).toEqual([sum, Math.abs(sum) > 5 ? ['sum'] : []]);
+      expect(values.sum).toEqual(sum);
+      expect(fired).toEqual(Math.abs(sum) > 5 ? ['sum'] : []);
     }
   });
   fc.assert(property, { seed: 1 });

@@ -90,7 +90,10 @@ export function addressingTests(open) {
       range(6).map(async (i) => (await app.send(Job, { key: `k${i}` }, i % 2 ? { id: `c${i}` } : {})).id),
     );
     const readers = ids.map((id) => other.stream(id).texts()[Symbol.asyncIterator]());
-    for (const reader of readers) expect([(await reader.next()).value, (await reader.next()).value]).toEqual(['<', '<wrong']);
+    for (const reader of readers) {
+      expect((await reader.next()).value).toBe('<');
+      expect((await reader.next()).value).toBe('<wrong');
+    }
     gate.resolve();
     for (const reader of readers)
       expect(await Array.fromAsync({ [Symbol.asyncIterator]: () => reader })).toEqual([

@@ -54,7 +54,8 @@ export function backlogTests(newPlace) {
     await expect.poll(() => handled).toEqual(range(25));
     await expect.poll(() => client.describe('late')).toMatchObject({ state: 'delayed', attributes: { customer: 'acme' } });
     const [{ until }] = (await client.describe('late')).waitsFor;
-    expect([until >= before + 3_600_000, until <= after + 3_600_000]).toEqual([true, true]);
+    expect(until >= before + 3_600_000).toBe(true);
+    expect(until <= after + 3_600_000).toBe(true);
   });
 
   it('handles a queued message once despite a lost acknowledgement, a duplicate or a shutdown', async () => {
@@ -115,7 +116,8 @@ export function backlogTests(newPlace) {
       expect(await handle.stream(await queue(`s${i}`, 3)).text()).toBe('got 3');
       expect(await handle.cancel(await queue(`c${i}`, 'wait'))).toBe(true);
       const id = await queue(`${i}`.repeat(32), 'wait');
-      expect([await handle.signal(id, 'go', 4, 'once'), await handle.signal(id, 'go', 4, 'once')]).toEqual([true, true]);
+      expect(await handle.signal(id, 'go', 4, 'once')).toBe(true);
+      expect(await handle.signal(id, 'go', 4, 'once')).toBe(true);
       expect(await handle.result(id)).toBe(4);
       const { id: own } = await handle.send(Job, { n: 'wait' }, { id: `${i}a`.repeat(16) });
       const early = handle.result(`${i}a`.repeat(16));
@@ -170,6 +172,7 @@ export function backlogTests(newPlace) {
     const app = await place.open(shop());
     expect(await app.result('seven')).toBe(7);
     const again = JSON.parse((await runCli([...args, '--fleet', 'shop'])).out);
-    expect([again.id, again.queued]).toEqual([(await app.describe('seven')).id, undefined]);
+    expect(again.id).toEqual((await app.describe('seven')).id);
+    expect(again.queued).toBeUndefined();
   });
 }

@@ -42,7 +42,8 @@ test.each([
   await expect(app.call(Ask, { n: 2, text }, 'key')).rejects.toMatchObject({ code: 'idempotency-conflict' });
   expect(warn.mock.calls.filter(([message]) => message.includes(id))).toHaveLength(2);
   const { code, document } = await skein(app, ['send', 'ask', '{"n":3}', '--key', 'key']);
-  expect([code, document.what]).toEqual([1, expect.stringContaining('different data')]);
+  expect(code).toBe(1);
+  expect(document.what).toEqual(expect.stringContaining('different data'));
 });
 
 test.each([
@@ -141,7 +142,8 @@ test('send sets the options of a message, and signal and cancel take its chosen 
   expect((await app.describe('at')).waitsFor).toMatchObject([{ until: Date.UTC(2099, 0, 31, 8) }]);
   await skein(app, ['send', 'ask', '--id', 'delay', '--delay', '2h']);
   expect(((await app.describe('delay')).waitsFor[0].until - Date.now()) / 3_600_000).toBeCloseTo(2, 1);
-  expect([(await skein(app, ['cancel', 'at'])).code, (await skein(app, ['cancel', 'at'])).code]).toEqual([0, 1]);
+  expect((await skein(app, ['cancel', 'at'])).code).toBe(0);
+  expect((await skein(app, ['cancel', 'at'])).code).toBe(1);
   expect(await skein(app, ['signal', 'nothing', '--status'])).toMatchObject({
     code: 1,
     out: expect.stringContaining('no message'),
@@ -185,5 +187,6 @@ test('send --stream prints the chunks, and fails with the message', async () => 
     { type: 'result', result: 7 },
   ]);
   const failed = await send(['"fail"']);
-  expect([failed.code, jsonLines(failed.out).at(-1).state]).toEqual([1, 'failed']);
+  expect(failed.code).toBe(1);
+  expect(jsonLines(failed.out).at(-1).state).toBe('failed');
 });

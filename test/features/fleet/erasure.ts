@@ -237,7 +237,8 @@ export function erasureTests(newPlace) {
     gate.resolve(null);
     await client.send(Tell, { who: 'eve', text: '' });
     await app.settled();
-    expect([seen, await place.holders('Quixobar')]).toEqual([[...Array(12).fill('bob'), 'eve'], []]);
+    expect(await place.holders('Quixobar')).toEqual([]);
+    expect(seen).toEqual([...Array(12).fill('bob'), 'eve']);
   });
 
   it('a payload that two users sent is deleted only when both are erased', async () => {
@@ -262,7 +263,8 @@ export function erasureTests(newPlace) {
     const waiting = await app.send(Hold, { who: 'auth0|ann', text: 'Quixobar' });
 
     const { code, fleets, out } = await cli(place, 'export', '--user', 'auth0|ann');
-    expect([code, out.includes('Zanzubar')], out.slice(-500)).toEqual([0, false]);
+    expect(code, out.slice(-500)).toBe(0);
+    expect(out.includes('Zanzubar'), out.slice(-500)).toBe(false);
     const [{ messages, states, records, memories }] = fleets;
     expect(messages.map(({ data }) => data.text)).toContain(`Quixobar ${LARGE}`);
     expect(states).toMatchObject([{ value: ['Quixobar', `Quixobar ${LARGE}`] }]);
@@ -324,7 +326,8 @@ export function erasureTests(newPlace) {
     const app = await place.open(shop());
     await Promise.all([visit(app, 'ann', 'Quixobar'), visit(app, 'bob', 'Zanzubar')]);
     const { code, out, err } = await cli(place, 'proof', 'of ann');
-    expect([code, out.includes('Zanzubar')], err).toEqual([0, false]);
+    expect(code, err).toBe(0);
+    expect(out.includes('Zanzubar'), err).toBe(false);
     const directory = newHome();
     const check = async (proof, keys = JSON.parse(out).keys.join('\n')) => {
       for (const [name, content] of Object.entries({ proof, keys })) writeFileSync(join(directory, name), content);
@@ -427,7 +430,8 @@ export function erasureTests(newPlace) {
     await expect(ask('one', 'ann', 'revise', common.id, 'my card is 4111')).rejects.toThrow('common to all users');
     await ask('two', 'ann', 'revise', own.id, 'lives in Zanzubar');
     expect(await ask('one', 'ann', 'recall', 'lives')).toMatchObject([{ text: 'lives in Zanzubar' }]);
-    expect([await ask('two', 'ann', 'forget', own.id), await ask('two', 'ann', 'forget', own.id)]).toEqual([true, false]);
+    expect(await ask('two', 'ann', 'forget', own.id)).toBe(true);
+    expect(await ask('two', 'ann', 'forget', own.id)).toBe(false);
     expect(await ask('one', 'ann', 'recall', 'lives')).toEqual([]);
 
     const learn = async (more) => (await app.memory()).learn({ text: 'likes tea', ...more }, { user: 'ann' });
@@ -521,7 +525,9 @@ export function erasureTests(newPlace) {
     expect(await app.call(Tell, { who: 'bob', text: 'Zanzubar' })).toBe('Zanzubar');
     await app.close();
     const { code, fleets } = await cli(place, 'forget', '--user', 'bob');
-    expect([code, fleets.map((one) => one.fleet).toSorted(), place.holders('Zanzubar')]).toEqual([0, ['bank', 'shop'], []]);
+    expect(code).toBe(0);
+    expect(fleets.map((one) => one.fleet).toSorted()).toEqual(['bank', 'shop']);
+    expect(place.holders('Zanzubar')).toEqual([]);
     await expectVerified(place);
   });
 
@@ -632,7 +638,8 @@ export function erasureTests(newPlace) {
     await app.call(Tell, { who: 'ann', text: '', how: 'recall' });
     const { code, fleets, out } = await cli(place, 'export', '--user', 'ann', '--report');
     const time = expect.stringMatching(/^\d{4}-.*Z$/);
-    expect([code, /"is"|skein\./.test(out.replace('skein.user-report', ''))]).toEqual([0, false]);
+    expect(code).toBe(0);
+    expect(/"is"|skein\./.test(out.replace('skein.user-report', ''))).toBe(false);
     expect(fleets[0]).toMatchObject({
       searches: [{ query: { text: 'note' } }],
       failures: [{ time, error: expect.stringContaining('cannot do Quixobar') }],
@@ -664,6 +671,7 @@ export function erasureTests(newPlace) {
       'result of desk: ["step Quixobar","echo Quixobar"]',
     ]);
     await app.forgetUser('ann');
-    expect([events.length > 0, events.includes(null)]).toEqual([true, false]);
+    expect(events.length > 0).toBe(true);
+    expect(events.includes(null)).toBe(false);
   });
 }

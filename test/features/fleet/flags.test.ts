@@ -57,7 +57,9 @@ it('a rollout reaches about its share of the keys, and raising it only adds keys
     return keys.filter((_, i) => modes[i] === 'fast');
   };
   const [none, few, many] = [await inside(0), await inside(10), await inside(50)];
-  expect([none.length, few.length / 300, many.length / 300]).toEqual([0, expect.closeTo(0.1, 1), expect.closeTo(0.5, 1)]);
+  expect(none.length).toBe(0);
+  expect(few.length / 300).toEqual(expect.closeTo(0.1, 1));
+  expect(many.length / 300).toEqual(expect.closeTo(0.5, 1));
   expect(many).toEqual(expect.arrayContaining(few));
 });
 
@@ -90,7 +92,8 @@ it('invalid definitions, values and names are refused, and change nothing', asyn
 
 it('a simulation takes values for flags, and the fuzzer uses the defaults', async () => {
   const mode = async (options) => (await simulateFleet(shop, options, (app) => app.call(Ask, { key: 'a' })))[0].value;
-  expect([await mode({}), await mode({ flags: { mode: 'fast' } })]).toEqual(['safe', 'fast']);
+  expect(await mode({})).toBe('safe');
+  expect(await mode({ flags: { mode: 'fast' } })).toBe('fast');
   await expect(mode({ flags: { mode: 'slow' } })).rejects.toThrow('"flags.mode" must be one of');
   const failing = agent('failing', { inputs: [Ask] }, async (_, ctx) => Promise.reject(new Error(await ctx.flag(Mode))));
   expect((await fuzzAgent(failing, { seed: '1', messages: 1 })).findings).toMatchObject([{ what: 'safe' }]);

@@ -104,7 +104,8 @@ describe.each([
     const hedge = { budget: 1, afterMs: 0 };
     await expect(gather(Vote, tea, { hedge })).rejects.toThrow('not declared safe for unsafe');
     const { answers, hedges } = await gather(Vote, tea, { hedge, members: ['safe', 'remote'], ...FAR });
-    expect([answers.map(({ value }) => value), hedges]).toEqual([['second', 'second'], 2]);
+    expect(answers.map(({ value }) => value)).toEqual(['second', 'second']);
+    expect(hedges).toBe(2);
     await Promise.all([inFleet.aborted, outside.aborted]);
   });
 
@@ -137,7 +138,10 @@ describe("a fleet's gather", () => {
     for await (const _ of gather) if ((seen += 1) === 2) break;
     const { answers, failures, unanswered } = await gather;
     await app.settled();
-    expect([names(answers), names(failures), unanswered, ran]).toEqual([['free'], ['remote'], ['held'], ['free']]);
+    expect(names(answers)).toEqual(['free']);
+    expect(names(failures)).toEqual(['remote']);
+    expect(unanswered).toEqual(['held']);
+    expect(ran).toEqual(['free']);
   });
 
   it('leaves no call to resume when the fleet closes', async () => {
@@ -183,7 +187,9 @@ describe("a fleet's gather", () => {
     };
     const remote = await remoteTargets(exchange, { id: '1', type: 'vote', data: null }, null, ended.signal, new Cleanups());
     const call = (i) => remote[i].call(new AbortController().signal);
-    expect([await Promise.all([call(2), call(0)]), await call(1), calls]).toEqual([['c', 'a'], 'b', ['c', 'a', 'b']]);
+    expect(await Promise.all([call(2), call(0)])).toEqual(['c', 'a']);
+    expect(await call(1)).toBe('b');
+    expect(calls).toEqual(['c', 'a', 'b']);
     ended.abort();
     await until(() => served.signal.aborted);
   });

@@ -131,7 +131,8 @@ describe('dead letters whose step results were evicted from memory', { timeout: 
     Object.assign(state, { isDown: false, log: [] });
     await app.retry(letterOf(letters, id));
     await app.settled();
-    expect([await app.result(id), state.log]).toEqual(['done', ['pack', `ship ${app.keyIn(0)}`]]);
+    expect(await app.result(id)).toBe('done');
+    expect(state.log).toEqual(['pack', `ship ${app.keyIn(0)}`]);
     expect(await allLetters(app)).toHaveLength(2 * FILLER + 200);
   });
 });
@@ -180,7 +181,9 @@ describe('invalid records', { timeout: 600_000 }, () => {
     await sendMany(app, INVALID_RECORDS_MAX, (i) => report(`new record ${i} is invalid: it is empty`));
     const letters = await allLetters(app);
     const count = (text) => letters.filter(({ detail }) => detail.includes(text)).length;
-    expect([count('old record'), count('new record'), count('has a gap')]).toEqual([0, INVALID_RECORDS_MAX, 1]);
+    expect(count('old record')).toBe(0);
+    expect(count('new record')).toEqual(INVALID_RECORDS_MAX);
+    expect(count('has a gap')).toBe(1);
     expect(letterOf(letters, id)).toMatch(/^own\//);
     const { store, keys } = storeOf(home);
     expect(queryHostRecords(store, { table: 'dead-index', keys: ['state'] })).toEqual([{ invalidDropped: 3 }]);

@@ -63,7 +63,8 @@ test('a replayed handler recalls the same memories except erased ones, without s
   const second = await opened(definition, { home });
   await second.signal(id, 'go', true);
   await second.result(id);
-  expect([seen[0], seen.at(-1)]).toEqual([['kettle leaks', 'kettle xylophone'], ['kettle leaks']]);
+  expect(seen[0]).toEqual(['kettle leaks', 'kettle xylophone']);
+  expect(seen.at(-1)).toEqual(['kettle leaks']);
   await second.close();
   const files = readdirSync(partitionDirectory(home, 'notes', 0), { recursive: true, withFileTypes: true }).filter((one) =>
     one.isFile(),

@@ -52,7 +52,8 @@ function fragile() {
       await app.retry((await app.deadLetters()).find(({ audience }) => audience.endsWith(name)).key);
       await app.settled();
     }
-    expect([await app.result(id), state.starts]).toEqual(['repaired', 1]);
+    expect(await app.result(id)).toBe('repaired');
+    expect(state.starts).toBe(1);
   }
   return { definition: define(parent, child), retryBoth };
 }

@@ -21,7 +21,8 @@ describe('in real time', { timeout: 60_000 }, () => {
     const options = { timeoutMs: 50, maxAttempts: 2, backoff: { initialMs: 1, maxMs: 1 } };
     const app = await opened(fleetWith(work((_, ctx) => ctx.step('ask', ask, options), { maxAttempts: 1 })));
     expect(await app.call(Job, job)).toBe('answer');
-    expect([tries[0].signal.aborted, tries[1].idempotencyKey]).toEqual([true, tries[0].idempotencyKey]);
+    expect(tries[0].signal.aborted).toBe(true);
+    expect(tries[1].idempotencyKey).toEqual(tries[0].idempotencyKey);
   });
 
   it("renews a handler's timeout with each finished step", async () => {
@@ -107,7 +108,8 @@ describe('across partitions', { timeout: 120_000 }, () => {
     expect(letters).toHaveLength(2);
     await app.retry(letters.find(({ type }) => type === Job.type).key);
     await app.settled();
-    expect([await app.result(id), log]).toEqual(['done', ['reserve', 'charge']]);
+    expect(await app.result(id)).toBe('done');
+    expect(log).toEqual(['reserve', 'charge']);
     await until(async () => (await app.deadLetters()).length + (await app.records('retained')).length === 0);
   });
 
@@ -187,6 +189,7 @@ describe('the commands', { timeout: 180_000 }, () => {
     ]);
     expect(project.read('log')).toBe('reserve charge ');
     const latin1 = await project.run(`printf '{"waits":"\\351"}' | skein send order -`);
-    expect([latin1.code, latin1.stdout + latin1.stderr]).toEqual([2, expect.stringContaining('UTF-8')]);
+    expect(latin1.code).toBe(2);
+    expect(latin1.stdout + latin1.stderr).toEqual(expect.stringContaining('UTF-8'));
   });
 });

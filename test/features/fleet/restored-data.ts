@@ -53,12 +53,14 @@ export function restoredDataTests(newPlace, backUp) {
     const revoked = await first.mesh.revoke([token.id]);
     await first.close();
     const list = await saveList(place.flags);
-    expect([list.code, list.out.match(/Quixobar|"ann"|room|main/)]).toEqual([0, null]);
+    expect(list.code).toBe(0);
+    expect(list.out.match(/Quixobar|"ann"|room|main/)).toBeNull();
 
     const { restored, options } = await restore(from === 'the list' ? list.file : null);
     const app = await restored.open(definition, options);
     const chats = chatStore(app, support);
-    expect([await chats.messages('ann', 'main'), await app.approvals()]).toEqual([[], []]);
+    expect(await chats.messages('ann', 'main')).toEqual([]);
+    expect(await app.approvals()).toEqual([]);
     expect(lines(await chats.messages('ann', 'reused'))).toEqual(exchanges('anew'));
     expect(JSON.stringify(await app.exportUser('ann')).match(/.{200}Quixobar/g)).toBeNull();
     await inRoom(app, 'bob', 'again');

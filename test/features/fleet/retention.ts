@@ -107,8 +107,10 @@ export function retentionTests(newPlace) {
     const app = await place.open(shop({ maxAgeMs: 3_600_000, idleStateMs: 1000 }));
     await eventually(async () => expect((await place.rows())['record flow/state']).toBe(3));
     await app.signal(waiting.id, 'go', null);
-    expect([await app.result(waiting.id), await visit(app, 'idle', 'read')]).toEqual([1, 0]);
-    expect([await visit(app, 'failed', 'read'), await visit(app, 'delayed', 'read')]).toEqual([1, 1]);
+    expect(await app.result(waiting.id)).toBe(1);
+    expect(await visit(app, 'idle', 'read')).toBe(0);
+    expect(await visit(app, 'failed', 'read')).toBe(1);
+    expect(await visit(app, 'delayed', 'read')).toBe(1);
     expect((await place.ledger()).filter((body) => body.includes('"expired"'))[0]).toMatch(
       /"agent":"desk","expired":\["[0-9a-f]{40}"\]/,
     );

@@ -420,7 +420,8 @@ describe('waits', () => {
       [2, -2],
       [3, -3],
     ]);
-    expect([runs, keys.size]).toEqual([2, 6]);
+    expect(runs).toBe(2);
+    expect(keys.size).toBe(6);
   });
 
   it('do not replay a long handler after each one', async () => {

@@ -50,7 +50,8 @@ export function storedCopiesTests(newPlace) {
     };
     await retry({ from: 'three' });
     await retry();
-    expect([await app.result('job'), ran]).toEqual([{ ...item, n: 3 }, ['one', 'two', 'three', 'three']]);
+    expect(await app.result('job')).toEqual({ ...item, n: 3 });
+    expect(ran).toEqual(['one', 'two', 'three', 'three']);
     await app.call(Process, { ...item, who: 'bob' }, { id: 'of bob' });
     await expectVerified(place);
 

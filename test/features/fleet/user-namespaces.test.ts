@@ -34,7 +34,8 @@ describe('an embedded fleet', () => {
     expect(JSON.stringify(await app.exportUser('ann'))).not.toContain('secret of bob');
     expect((await app.forgetUser('ann')).unreached).toEqual([]);
     expect(await app.result('x')).toBe('secret of bob');
-    expect([await app.call(Note, { from: 'ann' }), await app.call(Note, { from: 'bob' })]).toEqual(['', 'secret of bob']);
+    expect(await app.call(Note, { from: 'ann' })).toBe('');
+    expect(await app.call(Note, { from: 'bob' })).toBe('secret of bob');
   });
 
   it('ignores a late repeat of an erased message', async () => {
@@ -43,7 +44,8 @@ describe('an embedded fleet', () => {
     const { id } = await send('first');
     await app.result(id);
     await app.forgetUser('ann');
-    expect([await send('first'), await send('other')]).toEqual([{ id }, { id, conflict: true }]);
+    expect(await send('first')).toEqual({ id });
+    expect(await send('other')).toEqual({ id, conflict: true });
     await expect(app.describe(id)).rejects.toMatchObject({ code: 'not-found' });
   });
 
@@ -142,7 +144,10 @@ it('a rolling upgrade keeps shared ids and deduplicates between both versions', 
   isUpgraded = true;
   const bob = await send('bob');
   expect(await Promise.all([...ann, ...bob].map(({ id }) => app.result(id)))).toEqual(['ann', 'ann', 'bob', 'bob']);
-  for (isUpgraded of [true, false]) expect([await send('ann'), await send('bob')]).toEqual([ann, bob]);
+  for (isUpgraded of [true, false]) {
+    expect(await send('ann')).toEqual(ann);
+    expect(await send('bob')).toEqual(bob);
+  }
 });
 
 it('the CLI refuses an ambiguous id, and takes --user', async () => {
@@ -159,7 +164,8 @@ it('the CLI refuses an ambiguous id, and takes --user', async () => {
   ])
     expect(await skein(...args)).toEqual({ code: 1, out: expect.stringContaining('--user') });
   const { out } = await skein('explain', 'x', '--user', 'bob');
-  expect([out.includes(bob.id), out.includes(ann.id)]).toEqual([true, false]);
+  expect(out.includes(bob.id)).toBe(true);
+  expect(out.includes(ann.id)).toBe(false);
   expect((await skein('send', 'echo', '{"from":"ann"}', '--user', 'bob')).out).toContain('another user');
   expect((await skein('signal', 'x', 'n', '--user', 'ann')).code).toBe(0);
   expect((await skein('cancel', ann.id, '--user', 'bob')).code).toBe(1);

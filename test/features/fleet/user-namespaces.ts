@@ -44,7 +44,8 @@ export function userNamespaceTests(run) {
       const ids = [];
       for (const from of ['ann', 'bob', undefined, 'ann', 'bob', undefined]) {
         const receipt = await app.send(type, { ...(from && { from }), text: 'same' }, options);
-        expect([receipt.conflict, await app.result(receipt.id)]).toEqual([undefined, from ?? 'nobody']);
+        expect(receipt.conflict).toBeUndefined();
+        expect(await app.result(receipt.id)).toEqual(from ?? 'nobody');
         ids.push(receipt.id);
       }
       expect(ids.slice(3)).toEqual(ids.slice(0, 3));
@@ -63,7 +64,8 @@ export function userNamespaceTests(run) {
     for (const given of [id, 'x']) {
       const lookups = [bob.describe(given), bob.result(given), Array.fromAsync(bob.stream(given))].map(codeOf);
       expect(await Promise.all(lookups)).toEqual(['not-found', 'not-found', 'not-found']);
-      expect([await bob.signal(given, Reply, {}), await bob.cancel(given)]).toEqual([false, false]);
+      expect(await bob.signal(given, Reply, {})).toBe(false);
+      expect(await bob.cancel(given)).toBe(false);
     }
     expect(await codeOf(bob.send(Hold, { from: 'ann' }))).toBe('invalid-data');
     await bob.send(Hold, {}, { id: 'x', attributes: { kind: 'a' } });

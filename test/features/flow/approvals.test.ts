@@ -98,7 +98,8 @@ describe('a message that needs approval', { timeout: 60_000 }, () => {
     expect(paid).toEqual([]);
     await decideApproval(home, id, 'approve');
     await app.settled();
-    expect([paid.length, asked.length]).toEqual([2, 1]);
+    expect(paid.length).toBe(2);
+    expect(asked.length).toBe(1);
     expect(ledgerOf(home).filter((body) => body.includes('"requested"'))).toHaveLength(1);
   });
 
@@ -112,7 +113,9 @@ describe('a message that needs approval', { timeout: 60_000 }, () => {
     await decideApproval(home, id, 'approve');
     const second = await start({ policy: POLICY + above('100.0') });
     await second.settled();
-    expect([paid, asked.length, (await second.deadLetters()).length]).toEqual([[], 1, 2]);
+    expect(asked.length).toBe(1);
+    expect((await second.deadLetters()).length).toBe(2);
+    expect(paid).toEqual([]);
   });
 
   it('is not released by a non-operator key, an altered decision or a decision for other data', async () => {

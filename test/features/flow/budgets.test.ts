@@ -59,7 +59,9 @@ describe('accounts', () => {
     expect(first.status()).toMatchObject({ exhausted: true, resumesAt: 2000 });
     expect(accounts(budget, null, 2500, new Map(first.records)).paused(2500)).toEqual([]);
     const second = accounts(budget, null, 1600, first.records);
-    expect([second.timers.get(BUDGET_TIMER), second.paused(1999), second.paused(2000)]).toEqual([2000, ['a'], []]);
+    expect(second.timers.get(BUDGET_TIMER)).toBe(2000);
+    expect(second.paused(1999)).toEqual(['a']);
+    expect(second.paused(2000)).toEqual([]);
     expect(second.status()).toMatchObject({ used: { tokens: 0 }, total: { tokens: 12 }, resumesAt: null });
   });
 
@@ -94,7 +96,8 @@ describe('a fleet with a budget', { timeout: 60_000 }, () => {
     await second.close();
     const third = await start(100);
     await third.settled();
-    expect([attempts, await third.deadLetters()]).toEqual([[1, 2, 3], []]);
+    expect(await third.deadLetters()).toEqual([]);
+    expect(attempts).toEqual([1, 2, 3]);
   });
 
   it('raises an alert for the account that is exhausted', async () => {

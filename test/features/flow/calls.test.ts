@@ -27,13 +27,18 @@ it('joins a fan-out that is larger than the queue, in order and within its concu
       range(n).map((each) => ({ n: each })),
       { concurrency: 20 },
     );
-    expect([halves, await ctx.callAll(Inner, [])]).toEqual([range(n).map((each) => each / 2), []]);
+    expect(halves).toEqual(range(n).map((each) => each / 2));
+    expect(await ctx.callAll(Inner, [])).toEqual([]);
     return (await Promise.all([ctx.call(Inner, { n: 2 }), ctx.call(Inner, { n: 4 })])).reduce((a, b) => a + b);
   });
   const flow = await flowHome().open({ agents: [outer, inner] });
   const { id } = await flow.send(Outer, { n: 300 }, 'job');
-  expect([await flow.result(id), [...correlations], most <= 20, runs <= 5]).toEqual([3, [id], true, true]);
-  expect([await flow.send(Outer, { n: 300 }, 'job'), await flow.call(Outer, { n: 300 }, 'job')]).toEqual([{ id }, 3]);
+  expect(await flow.result(id)).toBe(3);
+  expect([...correlations]).toEqual([id]);
+  expect(most <= 20).toBe(true);
+  expect(runs <= 5).toBe(true);
+  expect(await flow.send(Outer, { n: 300 }, 'job')).toEqual({ id });
+  expect(await flow.call(Outer, { n: 300 }, 'job')).toBe(3);
 });
 
 it('rejects a call whose callee fails or returns an invalid result, and cancels the rest of a fan-out', async () => {
@@ -95,15 +100,15 @@ it('cancels queued, running and suspended work with everything that it has calle
   const signal = await started.promise;
   await suspended(flow, 2);
   await expect(flow.result(first!.id, { timeoutMs: 1 })).rejects.toMatchObject({ code: 'timeout' });
-  expect([await flow.cancel(queued!.id), await flow.cancel(first!.id), await flow.cancel(first!.id)]).toEqual([
-    true,
-    true,
-    false,
-  ]);
+  expect(await flow.cancel(queued!.id)).toBe(true);
+  expect(await flow.cancel(first!.id)).toBe(true);
+  expect(await flow.cancel(first!.id)).toBe(false);
   await expect(flow.result(first!.id)).rejects.toMatchObject({ code: 'cancelled' });
-  expect([await flow.result(last!.id), signal.reason.code]).toEqual([2, 'cancelled']);
+  expect(await flow.result(last!.id)).toBe(2);
+  expect(signal.reason.code).toBe('cancelled');
   await flow.settled();
-  expect([await flow.deadLetters(), await flow.outputs()]).toEqual([[], []]);
+  expect(await flow.deadLetters()).toEqual([]);
+  expect(await flow.outputs()).toEqual([]);
   await expect(flow.result('0'.repeat(32))).rejects.toMatchObject({ code: 'not-found' });
 });
 
@@ -117,7 +122,9 @@ it('pauses a producer while the next queue is full, and takes any number of emit
   const flow = await flowHome().open({ inputs: [Outer], agents: [split, reader] });
   await Promise.all(range(3).map((n) => flow.send(Outer, { n })));
   await flow.settled();
-  expect([read, ahead < 50, await flow.deadLetters()]).toEqual([900, true, []]);
+  expect(read).toBe(900);
+  expect(ahead < 50).toBe(true);
+  expect(await flow.deadLetters()).toEqual([]);
 });
 
 it('spaces attempts by the rate limit, also across a restart', async () => {
@@ -152,7 +159,9 @@ it('drains: running handlers finish, queued messages stay, and callers get a Clo
   await expect(first.send(Outer, { n: 9 })).rejects.toMatchObject({ code: 'closed' });
   await first.signal(id, 'after the stop');
   release.resolve();
-  expect([await drained, await running, await queued]).toMatchObject([{ unfinished: 0 }, 0, { code: 'closed' }]);
+  expect(await drained).toMatchObject({ unfinished: 0 });
+  expect(await running).toBe(0);
+  expect(await queued).toMatchObject({ code: 'closed' });
   await expect(first.status()).rejects.toMatchObject({ code: 'closed' });
   const second = await open({ agents: [worker] });
   expect(await second.result(id)).toBe(1);
@@ -190,10 +199,8 @@ it('keeps the newest outputs and expires results', async () => {
   const first = await open({ outputs: [Out], agents: [echo], keepOutputs: 4 });
   const sent = await Promise.all(range(6).map((n) => first.send(Outer, { key: 'a', n })));
   await first.settled();
-  expect([(await first.outputs(0, 3)).map(({ number }) => number), (await first.status()).outputs]).toEqual([
-    [3, 4, 5],
-    { first: 3, last: 6 },
-  ]);
+  expect((await first.outputs(0, 3)).map(({ number }) => number)).toEqual([3, 4, 5]);
+  expect((await first.status()).outputs).toEqual({ first: 3, last: 6 });
   await first.close();
   const second = await open({ outputs: [Out], agents: [echo], keepOutputs: 1, keepResultsMs: 1 });
   await expect.poll(() => second.result(sent[5]!.id).catch(({ code }) => code)).toBe('not-found');
@@ -211,9 +218,11 @@ it('stores a growing state as patches, and reads it back exactly', async () => {
   const parts = () => flow.host.read('flow', { table: 'state', prefix: '', limit: 100 });
   await Promise.all(lines.map((_, n) => flow.send(Outer, { key: 'a', n })));
   await flow.settled();
-  expect([wrong, (await parts()).length > 1]).toEqual([[], true]);
+  expect((await parts()).length > 1).toBe(true);
+  expect(wrong).toEqual([]);
   await flow.call(Outer, { key: 'a', n: lines.length });
-  expect([wrong, await parts()]).toEqual([[], []]);
+  expect(await parts()).toEqual([]);
+  expect(wrong).toEqual([]);
 });
 
 it.each<[object, string]>([

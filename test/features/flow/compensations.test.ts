@@ -30,5 +30,6 @@ it('aborts a compensation at a halt, and continues with it after the resume', as
   expect(ran).toEqual(['third', 'second']);
   expect(await skein('resume', 'halt/1', '--yes')).toBe(0);
   await expect(flow.result(id)).rejects.toMatchObject({ code: 'cancelled' });
-  expect([ran, await flow.deadLetters()]).toEqual([['third', 'second', 'second', 'first'], []]);
+  expect(await flow.deadLetters()).toEqual([]);
+  expect(ran).toEqual(['third', 'second', 'second', 'first']);
 });

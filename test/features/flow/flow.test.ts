@@ -92,10 +92,8 @@ describe('a flow', () => {
     await flow.settled();
     const by = async (item: string): Promise<unknown[]> =>
       (await billed(flow)).flatMap((one) => ((one as { item: string }).item === item ? [(one as { n: number }).n] : []));
-    expect([await by('a'), await by('b')]).toEqual([
-      [1, 3],
-      [10, 30],
-    ]);
+    expect(await by('a')).toEqual([1, 3]);
+    expect(await by('b')).toEqual([10, 30]);
   });
 
   it('dead-letters a message after its last attempt, and retries it at the agent that failed', async () => {
@@ -119,7 +117,8 @@ describe('a flow', () => {
     const [again] = await flow.deadLetters();
     await flow.retry(again!.key);
     await flow.settled();
-    expect([await flow.deadLetters(), seen]).toEqual([[], [1, 2, 3]]);
+    expect(await flow.deadLetters()).toEqual([]);
+    expect(seen).toEqual([1, 2, 3]);
     expect(await billed(flow)).toHaveLength(6);
   });
 
@@ -161,16 +160,16 @@ describe('a flow', () => {
     if (!halted.ok) throw new Error(halted.problem.what);
     expect(halted.value.answers).toMatchObject([{ who: 'host shop', left: [] }]);
     await flow.tell(Asked, { item: 'b', n: 2 });
-    expect([ended, await flow.said(), (await flow.status()).open]).toEqual([1, [], 2]);
+    expect(ended).toBe(1);
+    expect(await flow.said()).toEqual([]);
+    expect((await flow.status()).open).toBe(2);
     await fleet.value.resumeHalt(halted.value.id, 'test', null);
     await flow.settled();
-    expect([await billed(flow), await flow.deadLetters()]).toEqual([
-      [
-        { item: 'a', n: 1 },
-        { item: 'b', n: 2 },
-      ],
-      [],
+    expect(await billed(flow)).toEqual([
+      { item: 'a', n: 1 },
+      { item: 'b', n: 2 },
     ]);
+    expect(await flow.deadLetters()).toEqual([]);
     home = top;
   });
 
@@ -199,7 +198,8 @@ describe('a flow', () => {
     await flow.settled();
     await fleet.value.resumeHalt(halted.value.id, 'test', null);
     const [letter] = await flow.deadLetters();
-    expect([letter, await billed(flow)]).toMatchObject([{ type: Risky.type, reason: 'halted' }, [{ n: 1 }]]);
+    expect(await billed(flow)).toMatchObject([{ n: 1 }]);
+    expect(letter).toMatchObject({ type: Risky.type, reason: 'halted' });
     await flow.retry(letter!.key);
     await flow.settled();
     expect(await billed(flow)).toHaveLength(2);
@@ -244,10 +244,8 @@ describe('a flow', () => {
     expect(same).toMatchObject({ messages: 4, differing: 0, first: null, missing: 0, after: same.before });
     const other = await replayFlow({ home, name: 'shop', agents: [sum(2)] });
     expect(other).toMatchObject({ messages: 4, differing: 2, before: same.before, first: { agent: 'sum', took: Asked.type } });
-    expect([other.first!.expected, other.first!.actual]).toEqual([
-      expect.stringContaining('"n":6'),
-      expect.stringContaining('"n":9'),
-    ]);
+    expect(other.first!.expected).toEqual(expect.stringContaining('"n":6'));
+    expect(other.first!.actual).toEqual(expect.stringContaining('"n":9'));
   });
 
   it.each([1, 1000, 100_000])('replays a state of %i characters as a value, whatever the order of its keys', async (chars) => {
@@ -289,12 +287,14 @@ describe('a flow', () => {
     await ask(first, 0);
     const { release } = (await first.status()).agents[0]!;
     expect(release).toMatchObject({ state: 'rolled-back', share: 0, why: expect.stringContaining('failed') });
-    expect([await first.deadLetters(), (await first.said()).length]).toEqual([[], 60]);
+    expect(await first.deadLetters()).toEqual([]);
+    expect((await first.said()).length).toBe(60);
     await flows.pop()!.close();
     const again = await open({ agents: [count(broken)] });
     const before = called.length;
     await ask(again, 60);
-    expect([called.length, (await again.status()).agents[0]!.release]).toEqual([before, release]);
+    expect(called.length).toEqual(before);
+    expect((await again.status()).agents[0]!.release).toEqual(release);
     await flows.pop()!.close();
     const other = { edition: '2', handler: ({ item }: { item: string }) => void called.push(item) };
     await ask(await open({ agents: [count(other)] }), 120);
@@ -326,7 +326,8 @@ describe('a flow', () => {
     const all = Array.from({ length: 20 }, (_, n) => ({ item: 'a', n }));
     await Promise.all(all.map((one) => flow.tell(Asked, one)));
     await flow.settled();
-    expect([(await flow.deadLetters()).length, await billed(flow)]).toEqual([0, all]);
+    expect((await flow.deadLetters()).length).toBe(0);
+    expect(await billed(flow)).toEqual(all);
   });
 
   it('does not rerun an at-most-once agent after an error or a halt', async () => {
@@ -375,7 +376,8 @@ describe('a flow', () => {
     await decideEdition(home, 'shop', edition, 'rolled-back', 'ann');
     const again = await open({ agents: [bill] });
     await again.settled();
-    expect([calls, await billed(again)]).toEqual([1, [{ item: 'a', n: 1 }]]);
+    expect(calls).toBe(1);
+    expect(await billed(again)).toEqual([{ item: 'a', n: 1 }]);
   });
 
   it("does not count downtime towards a message's timeout", async () => {

@@ -36,7 +36,8 @@ it('journals the result of a step once, and gives it back to readers and to a re
   const history = new SqliteHistory(path);
   const { inputs } = await fromHistory((done) => history.mentions([id], null, done));
   const { commits } = await fromHistory((done) => history.commits({ from: 0, to: Infinity }, null, done));
-  expect([valuesIn(inputs), valuesIn(commits.flatMap((commit) => commit.inputs))]).toEqual([results, results]);
+  expect(valuesIn(inputs)).toEqual(results);
+  expect(valuesIn(commits.flatMap((commit) => commit.inputs))).toEqual(results);
 
   const host = basename(address);
   const [life] = readJournal(path);

@@ -33,7 +33,8 @@ describe('ctx.onExit', () => {
       onExit(() => events.push('last'));
       return 'done';
     };
-    expect([await simulate(work(handler)), events]).toEqual(['done', ['last', 'first']]);
+    expect(await simulate(work(handler))).toBe('done');
+    expect(events).toEqual(['last', 'first']);
     expect(warnings()).toEqual(['an onExit function of agent work failed: broken pipe']);
   });
 

@@ -57,12 +57,12 @@ describe('the stored form of a payload', () => {
     const site = 's'.repeat(5000);
     const first = await storePayload(blobs, { site, order: { amount: 1, scan: LARGE } }, 'it', Page);
     const second = await storePayload(blobs, { order: { scan: LARGE, amount: 2 }, site: 'b' }, 'it', Page);
-    expect([first, second]).toMatchObject([
-      { site, order: { amount: 1 } },
-      { site: 'b', order: { amount: 2 } },
-    ]);
+    expect(first).toMatchObject({ site, order: { amount: 1 } });
+    expect(second).toMatchObject({ site: 'b', order: { amount: 2 } });
     expect(files()).toHaveLength(1);
-    expect([Page.check(first), carryingBlobs(Page).check(first), carryingBlobs(Page).check({})]).toEqual([false, true, false]);
+    expect(Page.check(first)).toBe(false);
+    expect(carryingBlobs(Page).check(first)).toBe(true);
+    expect(carryingBlobs(Page).check({})).toBe(false);
     expect(carryingBlobs(Page).hash).toBe(Page.hash);
     await expect(storePayload(blobs, { site: LARGE }, 'the page', Page)).rejects.toThrow('key of the page exceeds the limit');
   });

@@ -133,7 +133,8 @@ describe('the stored hash', () => {
     const data = (pin, id = 1) => ({ id, cards: [{ pin }], raw: JSON.stringify({ pin }) });
     const stored = hashData(data('1234'), 'm', ['ssn', 'pin']);
     expect(hashData(data('9999'), 'm', ['ssn', 'pin'])).toBe(stored);
-    expect([matchesHash(data('1234'), 'm', stored), matchesHash(data('1234', 2), 'm', stored)]).toEqual([true, false]);
+    expect(matchesHash(data('1234'), 'm', stored)).toBe(true);
+    expect(matchesHash(data('1234', 2), 'm', stored)).toBe(false);
   });
 
   it('leaves out the fields that any contract of the fleet encrypts', async () => {
@@ -142,7 +143,8 @@ describe('the stored hash', () => {
     const handler = async (_, ctx) => void [await ctx.call(Rate, { pin: ++pin }), await ctx.sleep(1000)];
     const agents = [work(handler), rate, agent('vault', { offers: [Card] }, () => null)];
     const [run] = await simulate(handler, { agents });
-    expect([pin > 1, run.replayDifferences]).toEqual([true, undefined]);
+    expect(pin > 1).toBe(true);
+    expect(run.replayDifferences).toBeUndefined();
   });
 });
 
@@ -167,7 +169,8 @@ describe('simulateFleet', () => {
       ['shipped', [text]],
       ['shipped', [text]],
     ]);
-    expect([warnings(), runs]).toEqual([[text], 4]);
+    expect(warnings()).toEqual([text]);
+    expect(runs).toBe(4);
   });
 
   it('fails on it under strictReplay', async () => {
@@ -192,7 +195,8 @@ describe('simulateFleet', () => {
         return ctx.step('flaky', () => (failures++ === 0 ? Promise.reject(new Error('down')) : 'done'));
       });
     const [run] = await simulate(handler, { strictReplay: true });
-    expect([run.value, failures]).toEqual([['done'], 2]);
+    expect(run.value).toEqual(['done']);
+    expect(failures).toBe(2);
   });
 
   it('finds nothing in a handler that obeys the rules, under faults and retries', async () => {

@@ -77,7 +77,10 @@ it('with a retention, deletes old outputs and sweeps the user index, but keeps t
   expect(await flow.outputs()).toHaveLength(1);
   await close();
   await open(options);
-  await eventually(async () => expect([await flow.outputs(), await links()]).toEqual([[], []]));
+  await eventually(async () => {
+    expect(await flow.outputs()).toEqual([]);
+    expect(await links()).toEqual([]);
+  });
 }, 180_000);
 
 const places = () => repositoryPlaces(home, process.env, home);
@@ -171,8 +174,10 @@ it('removes the blobs that only pruned history refers to', async () => {
   for (const name of blobs()) utimesSync(join(directory, name), 1, 1);
   expect(await prune(2000)).toMatchObject({ blobs: 0 });
   const before = await cutoffTime();
-  expect([await prune(before, true), blobs().length]).toMatchObject([{ blobs: 1 }, 2]);
-  expect([await prune(before), blobs().length]).toMatchObject([{ blobs: 1 }, 1]);
+  expect(await prune(before, true)).toMatchObject({ blobs: 1 });
+  expect(blobs().length).toBe(2);
+  expect(await prune(before)).toMatchObject({ blobs: 1 });
+  expect(blobs().length).toBe(1);
   await open();
   await flow.signal(waiting, 'go', null);
   await flow.result(waiting);

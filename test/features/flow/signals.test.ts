@@ -70,7 +70,9 @@ it('warns when the idempotency key of a signal is reused for a different one', a
   const flow = await flowHome().open({ agents: [waiting()] });
   const { id } = await flow.send(Job, {});
   const signal = (yes) => flow.signal(id, Answer, { yes }, 'key');
-  expect([await signal(true), await signal(true), warn.mock.calls]).toEqual([true, true, []]);
+  expect(await signal(true)).toBe(true);
+  expect(await signal(true)).toBe(true);
+  expect(warn.mock.calls).toEqual([]);
   await signal(false);
   expect(warn.mock.calls).toEqual([[expect.stringContaining('a different signal has its idempotency key'), 'SkeinWarning']]);
   expect(await flow.result(id)).toEqual({ yes: true });

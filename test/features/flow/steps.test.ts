@@ -61,7 +61,8 @@ it('gives parallel branches with repeated step names their own results when it r
   gates[2]!.resolve();
   await suspended(flow);
   await flow.signal(id, 'go');
-  expect([await flow.result(id), ran]).toEqual([['0', '1', '2'], 6]);
+  expect(await flow.result(id)).toEqual(['0', '1', '2']);
+  expect(ran).toBe(6);
 });
 
 it('keeps a failure that the handler has acted on, and retries a step on request', async () => {
@@ -76,7 +77,8 @@ it('keeps a failure that the handler has acted on, and retries a step on request
     return caught;
   });
   const flow = await flowHome().open({ agents: [worker] });
-  expect([await flow.call(Job, { n: 0 }), ran]).toEqual(['RangeError 429', ['a', 'a']]);
+  expect(await flow.call(Job, { n: 0 })).toBe('RangeError 429');
+  expect(ran).toEqual(['a', 'a']);
 });
 
 it('holds no slot and no timeout while it waits, but keeps its ordering key', async () => {
@@ -175,7 +177,8 @@ it('a wait neither reruns an at-most-once handler nor counts spending twice', as
   const payer = agent('payer', { inputs: [Job], atMostOnce: true }, (_, ctx) => ((calls += 1), ctx.sleep(20)));
   const flow = await flowHome().open({ inputs: [Job], agents: [spender, payer] });
   await flow.call(Job, { n: 0 });
-  expect([calls, (await flow.status()).budget?.total.tokens]).toEqual([1, 111]);
+  expect(calls).toBe(1);
+  expect((await flow.status()).budget?.total.tokens).toBe(111);
 });
 
 it('carries large inputs, steps, signals, state and results', async () => {

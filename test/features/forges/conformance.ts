@@ -403,7 +403,9 @@ export function forgeConformance(getService: () => ForgeService): void {
     proxy.losesNextWrite = true;
     await expect(publish()).rejects.toMatchObject({ code: 'unavailable' });
     const { number, url, isNew } = await publish();
-    expect([isNew, proxy.writes(), url.endsWith(`/${number}`)]).toEqual([false, 1, true]);
+    expect(isNew).toBe(false);
+    expect(proxy.writes()).toBe(1);
+    expect(url.endsWith(`/${number}`)).toBe(true);
     const body = `Note above\r\n${(await service.stored(number)).body.replaceAll('\n', '\r\n')}\r\nNote below`;
     await service.edit('Ada', number, { title: 'WIP: Fix the total', body });
     await publish();
@@ -422,7 +424,8 @@ export function forgeConformance(getService: () => ForgeService): void {
     });
     await service.edit('Ada', number, { state: 'closed' });
     expect(await publish({ head })).toEqual({ number, url, isNew });
-    expect([(await forge.read(number)).state, proxy.writes()]).toEqual(['closed', 2]);
+    expect((await forge.read(number)).state).toBe('closed');
+    expect(proxy.writes()).toBe(2);
     expect(await forge.merge(number, head)).toMatch(/closed/);
     expect(await forge.versions(branch)).toEqual(new Map());
   });
@@ -435,7 +438,9 @@ export function forgeConformance(getService: () => ForgeService): void {
     let earlier;
     proxy.beforeNextWrite = async () => (earlier = await publish());
     const { number, isNew } = await publish();
-    expect([earlier.isNew, earlier.number, isNew]).toEqual([true, number, false]);
+    expect(earlier.isNew).toBe(true);
+    expect(earlier.number).toEqual(number);
+    expect(isNew).toBe(false);
     expect(await service.stored(strangers)).toEqual(before);
     expect(await publish({ fork: 'EVE' })).toMatchObject({ number: strangers, isNew: false });
     await expect(publish({ branch: 'missing' })).rejects.toMatchObject({ code: 'refused' });
@@ -623,7 +628,8 @@ export function forgeConformance(getService: () => ForgeService): void {
     expect((await (await service.openReadOnly(proxy.url)).checkAccess!(NEEDS)).missing).toContainEqual(
       expect.stringMatching(/\w/),
     );
-    expect([await service.stored(number), await service.ownComments(number)]).toEqual([before, []]);
+    expect(await service.stored(number)).toEqual(before);
+    expect(await service.ownComments(number)).toEqual([]);
     proxy.fault = { status: 502, body: '<html>Bad gateway</html>' };
     await expect(forge.checkAccess!(NEEDS)).rejects.toMatchObject({ code: 'unavailable' });
   });

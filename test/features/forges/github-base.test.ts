@@ -66,7 +66,9 @@ it('compares a failure with the newest result on the base, and a poll notices ea
   const newest = github.push('main', side);
   expect(await onBase()).toBe('failed');
   github.job(newest, 'CI', 'test', 'SUCCESS');
-  expect([await onBase(), await onBase(), versions.size]).toEqual(['fixed', 'fixed', 5]);
+  expect(await onBase()).toBe('fixed');
+  expect(await onBase()).toBe('fixed');
+  expect(versions.size).toBe(5);
 });
 
 it('reports that a merge would rebase', async () => {

@@ -168,18 +168,21 @@ describe('a GitHub App', () => {
     const [id, tickets] = [String(github.issue('ada', 'Title', '', ['skein'])), forge.tickets('skein')];
     const before = await tickets.versions();
     for (const text of ['One', 'Two']) await tickets.comment(id, 'status', text);
-    expect([await forge.account(), await tickets.versions()]).toEqual(['weaver[bot]', before]);
+    expect(await forge.account()).toBe('weaver[bot]');
+    expect(await tickets.versions()).toEqual(before);
     // A user may have the same name as an app.
     const earlier = github.comment('weaver', Number(id), '<!-- skein:comment question -->\n\nWhich?');
     await tickets.comment(id, 'question', 'Why?');
-    expect([earlier.lastEditedAt, (await tickets.read(id))!.comments]).toEqual([null, []]);
+    expect(earlier.lastEditedAt).toBeNull();
+    expect((await tickets.read(id))!.comments).toEqual([]);
 
     const draft = { branch: 'topic', base: 'main', title: 'Title', body: 'Text', head: github.push('topic') };
     const { number } = await forge.publish(draft);
     github.review('ada', number, 'COMMENTED', 'Review', [{ path: 'a.ts', line: 1, body: 'Why?' }]);
     const { comments } = await forge.read(number);
     for (const text of ['One', 'Two']) await forge.comment!(number, 'answer', text, comments[0].thread);
-    expect([(await forge.read(number)).comments, github.items.get(number).reviews.length]).toEqual([comments, 2]);
+    expect((await forge.read(number)).comments).toEqual(comments);
+    expect(github.items.get(number).reviews.length).toBe(2);
     expect(await forge.publish({ ...draft, base: 'other' })).toMatchObject({ number, isNew: false });
     github.edit('ada', number, { state: 'closed' });
     expect(await forge.publish(draft)).toMatchObject({ number, isNew: false });
@@ -199,10 +202,12 @@ describe('a GitHub App', () => {
     ]) {
       vi.setSystemTime(Date.now() + wait * MINUTE_MS);
       const [token] = await Promise.all([gitToken(), forge.account(), forge.versions('')]);
-      expect([tokens().length, tokens().at(-1)]).toEqual([count, token]);
+      expect(tokens().length).toEqual(count);
+      expect(tokens().at(-1)).toEqual(token);
     }
     github.credentials.issued.clear();
-    expect([await forge.account(), [await gitToken()]]).toEqual(['weaver[bot]', tokens()]);
+    expect(await forge.account()).toBe('weaver[bot]');
+    expect([await gitToken()]).toEqual(tokens());
   });
 
   it('names a wrong key and a missing installation, and recovers from both without a restart', async () => {

@@ -127,7 +127,9 @@ describe('GitHub', () => {
       }
       const { checks, comments } = await (await openAs(kind, 'bot', github.url)).read(number);
       const threads = new Set(comments.flatMap(({ thread }) => thread ?? []));
-      expect([checks.length, comments.length, threads.size]).toEqual([202, 202, 101]);
+      expect(checks.length).toBe(202);
+      expect(comments.length).toBe(202);
+      expect(threads.size).toBe(101);
     },
   );
 
@@ -142,7 +144,8 @@ describe('GitHub', () => {
     };
     expect(await afterMove(github.push('moved', github.push('main')))).toBe(approved);
     expect(await afterMove(github.push('moved', github.push('main')))).toBe(approved);
-    expect([await afterMove(github.push('moved')), await afterMove(null)]).toEqual(['', '']);
+    expect(await afterMove(github.push('moved'))).toBe('');
+    expect(await afterMove(null)).toBe('');
     review.state = 'DISMISSED';
     expect((await forge.read(number)).comments).toMatchObject([{ review: 'commented' }]);
   });
@@ -198,11 +201,14 @@ describe('GitHub', () => {
       github.job(head, 'CI', 'test', 'SUCCESS');
       expect(await checks()).toEqual(['CI (push) pending once', 'CI / test (push) passed']);
       const [before, intervalMs] = [await version(), forge.minimumIntervalMs()];
-      expect([await version(), forge.minimumIntervalMs() - intervalMs]).toEqual([before, 9000]);
+      expect(await version()).toEqual(before);
+      expect(forge.minimumIntervalMs() - intervalMs).toBe(9000);
       Object.assign(run, { status: 'completed', conclusion: 'success' });
       const [after, requests] = [await version(), github.usage.core];
       expect(after).not.toBe(before);
-      expect([await version(), github.usage.core, await checks()]).toEqual([after, requests, ['CI / test (push) passed']]);
+      expect(await version()).toEqual(after);
+      expect(github.usage.core).toEqual(requests);
+      expect(await checks()).toEqual(['CI / test (push) passed']);
     });
 
     it.each([
@@ -267,7 +273,8 @@ describe('GitHub', () => {
     const download = async () => (await open(github)).tickets('any').download!(String(number), link, 10);
     await expect(download()).rejects.toMatchObject({ code: 'refused', message: expect.stringContaining('user-attachments') });
     github.comment('ada', number, `![Screen](${link})`);
-    expect([await download(), other.requests]).toEqual([{ bytes: Uint8Array.of(1) }, []]);
+    expect(await download()).toEqual({ bytes: Uint8Array.of(1) });
+    expect(other.requests).toEqual([]);
   });
 
   it.each([
@@ -289,7 +296,9 @@ describe('GitHub', () => {
     const { warnings } = await forge.checkAccess!({ tickets: true, merge: true, base: 'release/1#é', people: [] });
     const reason = await forge.merge(number, server.branches.get('topic')!);
     const refusals = method === undefined ? [expect.stringContaining('allow no merge method')] : [];
-    expect([server.items.get(number).method, warnings, reason]).toEqual([method, refusals, refusals[0] ?? null]);
+    expect(server.items.get(number).method).toEqual(method);
+    expect(warnings).toEqual(refusals);
+    expect(reason).toEqual(refusals[0] ?? null);
     expect(server.violations).toEqual([]);
   });
 
@@ -312,10 +321,8 @@ describe('GitHub', () => {
 
     proxy.losesNextWrite = true;
     await expect(forge.enqueue!(number, head)).rejects.toMatchObject({ code: 'unavailable' });
-    expect([await forge.enqueue!(number, head), await forge.enqueue!(number, 'f'.repeat(40))]).toEqual([
-      null,
-      expect.stringMatching(/head/),
-    ]);
+    expect(await forge.enqueue!(number, head)).toBeNull();
+    expect(await forge.enqueue!(number, 'f'.repeat(40))).toMatch(/head/);
     states.push(await state());
     expect(states.map(([queue]) => queue)).toEqual([undefined, 'required', 'required', 'queued']);
     expect(new Set(states.map(([, version]) => version)).size).toBe(4);
@@ -328,7 +335,8 @@ describe('GitHub', () => {
     proxy.beforeNextWrite = async () => (pull.isInMergeQueue = false);
     await forge.dequeue!(number);
     proxy.beforeNextWrite = async () => github.push('queued');
-    expect([await forge.enqueue!(number, head), pull.isInMergeQueue]).toEqual([expect.stringMatching(/head/), false]);
+    expect(await forge.enqueue!(number, head)).toMatch(/head/);
+    expect(pull.isInMergeQueue).toBe(false);
   });
 
   it.each(['a classic token', 'a fine-grained token'])(
@@ -380,12 +388,14 @@ describe('GitHub', () => {
     const tickets = forge.tickets('skein');
     await Promise.all([tickets.versions(), forge.versions('skein/')]);
     Object.assign(large.usage, { requests: 0, graphql: 0, core: 0 });
-    expect([(await tickets.versions()).size, (await forge.versions('skein/')).size]).toEqual([500, 500]);
+    expect((await tickets.versions()).size).toBe(500);
+    expect((await forge.versions('skein/')).size).toBe(500);
     expect(large.usage).toEqual({ requests: 10, graphql: 10, core: 0 });
     expect(forge.minimumIntervalMs()).toBe(90_000);
     large.hourlyLimit = 12;
     await expect(tickets.versions()).rejects.toMatchObject({ code: 'rate-limit' });
-    expect([large.usage.requests, large.violations]).toEqual([12, []]);
+    expect(large.usage.requests).toBe(12);
+    expect(large.violations).toEqual([]);
   });
 
   it('notices an edit of a comment that is older than those in the list', async () => {
@@ -410,7 +420,8 @@ describe('GitHub', () => {
     await expect(tickets.versions()).rejects.toMatchObject({ code: 'unavailable' });
     proxy.fault = null;
     proxy.requests.length = 0;
-    expect([(await tickets.versions()).size, proxy.requests.length]).toEqual([30, 2]);
+    expect((await tickets.versions()).size).toBe(30);
+    expect(proxy.requests.length).toBe(2);
   });
 
   it('changes the version again after a change within the current second', async () => {
@@ -440,7 +451,9 @@ describe('GitHub', () => {
     await using older = await startGitHub({ hasDependencies: false });
     older.issue('ada', 'Title', '', ['skein']);
     const tickets = (await open(older)).tickets('skein');
-    expect([(await tickets.versions()).size, (await tickets.read('1'))!.blockers, older.violations]).toEqual([1, [], []]);
+    expect((await tickets.versions()).size).toBe(1);
+    expect((await tickets.read('1'))!.blockers).toEqual([]);
+    expect(older.violations).toEqual([]);
   });
 
   it('the mock server rejects a query outside the schema', async () => {

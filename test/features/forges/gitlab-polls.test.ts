@@ -44,7 +44,8 @@ test.for([
   const versions = await poll();
   gitlab.requested.length = 0;
   expect(await poll()).toEqual(versions);
-  expect([versions.length, gitlab.requested.length]).toEqual([2 * count, 18]);
+  expect(versions.length).toEqual(2 * count);
+  expect(gitlab.requested.length).toBe(18);
 });
 
 test('the next poll notices each change that the lists do not show', async ({ annotate }) => {
@@ -71,7 +72,8 @@ test('the next poll notices each change that the lists do not show', async ({ an
   for (const [name, change] of Object.entries(changes)) {
     tickets.forEach(change);
     const after = await poll();
-    expect([name, after.filter((version) => !before.includes(version)).length]).toEqual([name, 2]);
+    expect(name).toEqual(name);
+    expect(after.filter((version) => !before.includes(version)).length).toBe(2);
     before = after;
   }
   project.push('main', { 'other.txt': '' });

@@ -42,5 +42,6 @@ test('a labelled issue becomes a merge request, which is merged when its pipelin
     await running.stop();
   }
   expect(project.git(['show', 'main:price.txt'])).toBe('2 without the token');
-  expect([gitlab.violations, project.quickActions]).toEqual([[], []]);
+  expect(gitlab.violations).toEqual([]);
+  expect(project.quickActions).toEqual([]);
 });

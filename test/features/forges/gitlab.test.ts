@@ -104,7 +104,8 @@ describe('GitLab', () => {
     }
     await forge.comment!(item.iid, 'reply', body, project.lineNote('Ada', item, 'Why?', `work-${serial}.txt`, 1).discussion);
     expect(project.quickActions).toEqual([]);
-    expect([item.title, (await forge.read(item.iid)).isDraft]).toEqual(['"[draft]" policy', false]);
+    expect(item.title).toBe('"[draft]" policy');
+    expect((await forge.read(item.iid)).isDraft).toBe(false);
     expect(item.body).toContain('\n/usr/bin/env stays');
     expect(item.body).not.toContain('An earlier description');
     project.note('Ada', ticket, '/skein retry\n/close');
@@ -136,7 +137,8 @@ describe('GitLab', () => {
     const tracker = forge.tickets('secret');
     expect([...(await tracker.versions()).keys()]).toEqual([id]);
     project.settings.visibility = 'internal';
-    expect([await tracker.versions(), (await tracker.read(id))!.isActive]).toEqual([new Map(), false]);
+    expect(await tracker.versions()).toEqual(new Map());
+    expect((await tracker.read(id))!.isActive).toBe(false);
   });
 
   it('does not mistake an inaccessible project for a deleted ticket', async () => {
@@ -196,7 +198,8 @@ describe('GitLab', () => {
     project.pipeline({ sha: 'b'.repeat(40), sourceSha: head, ref, status: 'failed' }, [
       { name: 'test', status: 'failed', log: 'Red' },
     ]);
-    expect([await states(item), await forge.log(head, 'test')]).toEqual([{ test: 'failed' }, 'Red']);
+    expect(await states(item)).toEqual({ test: 'failed' });
+    expect(await forge.log(head, 'test')).toBe('Red');
     const next = project.push(branch, { 'next.txt': '' });
     expect(await states(item)).toEqual({});
     for (const [status, state] of Object.entries({ skipped: 'skipped', created: 'pending', failed: 'failed' })) {
@@ -254,12 +257,11 @@ describe('GitLab', () => {
     project.settings.merge_trains_enabled = true;
     const item = Object.assign(await publish(), { autoMerge: 'add_to_merge_train_when_checks_pass' });
     await forge.dequeue!(item.iid);
-    expect([(await forge.read(item.iid)).mergeQueue, await forge.enqueue!(item.iid, head)]).toEqual([
-      'required',
-      expect.stringContaining('Auto-Merge'),
-    ]);
+    expect((await forge.read(item.iid)).mergeQueue).toBe('required');
+    expect(await forge.enqueue!(item.iid, head)).toEqual(expect.stringContaining('Auto-Merge'));
     item.autoMerge = 'merge_train';
-    expect([(await forge.read(item.iid)).mergeQueue, await forge.enqueue!(item.iid, head)]).toEqual(['queued', null]);
+    expect((await forge.read(item.iid)).mergeQueue).toBe('queued');
+    expect(await forge.enqueue!(item.iid, head)).toBeNull();
   });
 
   it.each(['', '/', '.git'])('makes git add .git to a remote that ends with "%s", and to no other', async (end) => {
@@ -360,15 +362,15 @@ describe('GitLab', () => {
     const queue = async () => (versions.add((await forge.versions(branch)).get(branch)), (await forge.read(item.iid)).mergeQueue);
     expect(await queue()).toBeUndefined();
     project.settings.merge_trains_enabled = true;
-    expect([await queue(), await forge.merge(item.iid, head)]).toEqual(['required', expect.stringContaining('merge train')]);
+    expect(await queue()).toBe('required');
+    expect(await forge.merge(item.iid, head)).toEqual(expect.stringContaining('merge train'));
     expect(await forge.enqueue!(item.iid, 'f'.repeat(40))).toMatch(/head/);
-    expect([await forge.enqueue!(item.iid, head), await forge.enqueue!(item.iid, head), await queue()]).toEqual([
-      null,
-      null,
-      'queued',
-    ]);
+    expect(await forge.enqueue!(item.iid, head)).toBeNull();
+    expect(await forge.enqueue!(item.iid, head)).toBeNull();
+    expect(await queue()).toBe('queued');
     for (let i = 0; i < 2; i++) await forge.dequeue!(item.iid);
-    expect([await queue(), versions.size]).toEqual(['required', 3]);
+    expect(await queue()).toBe('required');
+    expect(versions.size).toBe(3);
     item.block = 'not_approved';
     expect(await forge.enqueue!(item.iid, head)).toBe('it needs more approvals');
   });

@@ -117,7 +117,8 @@ describe('Linear', () => {
     const tracker = await open(linear, 'done');
     await tracker.complete(id);
     expect(linear.issues.get(id).state.id).toBe('done');
-    expect([(await tracker.versions()).size, (await tracker.read(moved))!.isActive]).toEqual([0, false]);
+    expect((await tracker.versions()).size).toBe(0);
+    expect((await tracker.read(moved))!.isActive).toBe(false);
   });
 
   it('names a team that does not exist', async () => {
@@ -131,13 +132,17 @@ describe('Linear', () => {
     const tracker = await open(large, 'skein');
     await tracker.versions();
     Object.assign(large.usage, { requests: 0, complexity: 0 });
-    expect([(await tracker.versions()).size, large.usage.requests, tracker.minimumIntervalMs()]).toEqual([500, 3, 54_000]);
+    expect((await tracker.versions()).size).toBe(500);
+    expect(large.usage.requests).toBe(3);
+    expect(tracker.minimumIntervalMs()).toBe(54_000);
     large.limits.complexity = large.usage.complexity * 10;
     await tracker.versions();
     expect(tracker.minimumIntervalMs()).toBe(4_500_000);
     large.limits.complexity = large.usage.complexity + 1;
     const error = await tracker.versions().catch((cause) => cause);
-    expect([error.code, error.retryAfterMs > 30 * 60_000, large.violations]).toEqual(['rate-limit', true, []]);
+    expect(error.code).toBe('rate-limit');
+    expect(error.retryAfterMs > 30 * 60_000).toBe(true);
+    expect(large.violations).toEqual([]);
   });
 
   it('the mock server rejects a query outside the schema', async () => {

@@ -61,7 +61,9 @@ describe("the run's context", () => {
       await ai.generateText(durable(ctx, { model: aiModel(url), tools, prompt: 'Go', stopWhen, ...contexts }));
       return [shared.log, shared.draft];
     });
-    expect([result, calls, isReplayed]).toEqual([[['quick', 'slow'], {}], 3, true]);
+    expect(result).toEqual([['quick', 'slow'], {}]);
+    expect(calls).toBe(3);
+    expect(isReplayed).toBe(true);
   });
 
   it("applies a retried tool's changes once", async () => {
@@ -77,7 +79,8 @@ describe("the run's context", () => {
       await ai.generateText(durable(ctx, settings, { toolSteps: { count: QUICK } }));
       return runtimeContext.count;
     });
-    expect([result, attempts]).toEqual([1, 3]);
+    expect(result).toBe(1);
+    expect(attempts).toBe(3);
   });
 
   it('fails before the next tool if a change cannot be stored', async () => {
@@ -87,7 +90,8 @@ describe("the run's context", () => {
       const tools = { connect: tool(() => void (runtimeContext.close = () => {})), pay: tool(() => 'paid') };
       await ai.generateText(durable(ctx, { model: aiModel(url), tools, prompt: 'Go', stopWhen, runtimeContext }));
     });
-    expect([error, requests.length]).toEqual([expect.stringContaining('runtimeContext.close cannot be stored'), 1]);
+    expect(error).toEqual(expect.stringContaining('runtimeContext.close cannot be stored'));
+    expect(requests.length).toBe(1);
   });
 
   it.each([
@@ -130,7 +134,8 @@ describe('errors', () => {
         .generateText(durable(ctx, { model: aiModel(url), prompt: 'Go' }, options))
         .catch((error) => [ai.APICallError.isInstance(error), error instanceof ai.APICallError, error.data.error.message]),
     );
-    expect([result, requests.length]).toEqual([[true, true, `status ${status} for key sk-secret`], count]);
+    expect(result).toEqual([true, true, `status ${status} for key sk-secret`]);
+    expect(requests.length).toEqual(count);
   });
 
   it.each([new TypeError('no such order'), 'no such order', { code: 404 }])(
@@ -145,7 +150,8 @@ describe('errors', () => {
       };
       const { text } = await ai.generateText(settings);
       const { result } = await run(async (ctx) => (await ai.generateText(durable(ctx, settings))).text);
-      expect([result, requests.length]).toEqual([text, 4]);
+      expect(result).toEqual(text);
+      expect(requests.length).toBe(4);
     },
   );
 
@@ -162,7 +168,8 @@ describe('errors', () => {
     const { error, spent } = await run(
       (ctx) => ai.streamText(durable(ctx, { model, prompt: 'Go', onError() {} }, { ...options, price })).text,
     );
-    expect([error, spent]).toEqual([expect.stringContaining('It failed'), { tokens: 1000 * count, usd: count }]);
+    expect(error).toEqual(expect.stringContaining('It failed'));
+    expect(spent).toEqual({ tokens: 1000 * count, usd: count });
   });
 
   it.each(['text', 'textStream'])('reading %s fails if the model is down after a tool', async (way) => {
@@ -175,7 +182,9 @@ describe('errors', () => {
       );
       return way === 'text' ? await result.text : await Array.fromAsync(result.textStream);
     });
-    expect([error, reported, (await app.deadLetters()).length]).toEqual([expect.stringContaining('status 503'), [503], 1]);
+    expect(error).toEqual(expect.stringContaining('status 503'));
+    expect((await app.deadLetters()).length).toBe(1);
+    expect(reported).toEqual([503]);
   });
 
   const ways = {
@@ -199,7 +208,8 @@ describe('errors', () => {
     isDown = false;
     const [{ key }] = await app.deadLetters();
     await app.retry(key);
-    expect([await app.result(id), await app.stream(id).text()]).toEqual(['done', 'You said: Go']);
+    expect(await app.result(id)).toBe('done');
+    expect(await app.stream(id).text()).toBe('You said: Go');
   });
 
   it.each([
@@ -221,7 +231,8 @@ describe('errors', () => {
     const { result, isReplayed } = await run((ctx) =>
       ai.streamText(durable(ctx, settings, { ...options, requireAnswer: false })).text.catch(() => 'Try later'),
     );
-    expect([result, isReplayed]).toEqual(['Try later', true]);
+    expect(result).toBe('Try later');
+    expect(isReplayed).toBe(true);
   });
 
   it('a message that caught a failed stream still replays after requireAnswer is enabled', async () => {
@@ -230,7 +241,8 @@ describe('errors', () => {
     const { result } = await run((ctx) =>
       ai.streamText(durable(ctx, settings, { requireAnswer: ++runs > 1 })).text.catch(() => 'Try later'),
     );
-    expect([result, runs > 1]).toEqual(['Try later', true]);
+    expect(result).toBe('Try later');
+    expect(runs > 1).toBe(true);
   });
 
   it('a stream that the application has aborted does not fail, nor does its replay', async () => {
@@ -241,7 +253,8 @@ describe('errors', () => {
       const settings = { model: aiModel(url), prompt: 'Go', abortSignal: controller.signal, onError() {} };
       return Array.fromAsync(ai.streamText(durable(ctx, settings)).textStream);
     });
-    expect([result, isReplayed]).toEqual([[], true]);
+    expect(result).toEqual([]);
+    expect(isReplayed).toBe(true);
   });
 
   it('a stream that stalls ends at its chunk timeout', async () => {
@@ -257,7 +270,9 @@ describe('errors', () => {
       const toolSteps = ++runs === 1 ? {} : { refnud: false };
       return (await ai.generateText(durable(ctx, { model: aiModel(url), prompt: 'hello' }, { toolSteps }))).text;
     });
-    expect([result, isReplayed, requests.length]).toEqual(['You said: hello', true, 1]);
+    expect(result).toBe('You said: hello');
+    expect(isReplayed).toBe(true);
+    expect(requests.length).toBe(1);
   });
 
   it('refuses an unknown tool in toolSteps', async () => {
@@ -319,7 +334,9 @@ describe('other models', () => {
       const { images } = await ai.generateImage(durable(ctx, { model: painter, prompt: 'A cat', n: 2 }, { pricePerImage: 0.25 }));
       return [embeddings.flat(), images.map(({ base64 }) => base64)];
     });
-    expect([result, sizes, spent]).toEqual([[values.map(Number), ['Bw==', 'Bw==']], [128, 72, 1, 1], { tokens: 200, usd: 0.5 }]);
+    expect(result).toEqual([values.map(Number), ['Bw==', 'Bw==']]);
+    expect(sizes).toEqual([128, 72, 1, 1]);
+    expect(spent).toEqual({ tokens: 200, usd: 0.5 });
   });
 
   it.each(['plain', 'streamed', 'durable', 'self-reported'])('counts a %s model call in a tool once', async (kind) => {
@@ -334,7 +351,9 @@ describe('other models', () => {
       });
       return (await ai.generateText(durable(ctx, { model: aiModel(url), tools: { refund }, prompt: 'refund A', stopWhen }))).text;
     });
-    expect([result, requests.length, spent.tokens]).toEqual(['The tool said: You said: check', 3, 360]);
+    expect(result).toBe('The tool said: You said: check');
+    expect(requests.length).toBe(3);
+    expect(spent.tokens).toBe(360);
   });
 
   const painter = {

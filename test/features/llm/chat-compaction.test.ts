@@ -49,7 +49,8 @@ describe.each(SDKS)('a long chat with $name', (sdk) => {
     const script = (body) => (chars(body) > 10_000 ? { status: 400, error } : terse(body));
     const { app, say, refunds, requests } = await setUp(sdk, { script });
     for (const order of 'ABCD') expect(await say(`refund ${order}`)).toBe('Done');
-    expect([refunds.join(''), await app.deadLetters()]).toEqual(['ABCD', []]);
+    expect(refunds.join('')).toBe('ABCD');
+    expect(await app.deadLetters()).toEqual([]);
     expect(requests.some((body) => chars(body) > 10_000)).toBe(true);
 
     await expect(say('too long '.repeat(2000))).rejects.toThrow('status 400');
@@ -175,9 +176,7 @@ describe('the default rule', () => {
     ]);
 
     const newest = compactTurns([turn], { size, maxSize: 6600 }, format)[0];
-    expect([size(newest) < size(turn), JSON.stringify(newest)]).toEqual([
-      true,
-      expect.stringMatching(/resultresult.*The rest of this/),
-    ]);
+    expect(size(newest) < size(turn)).toBe(true);
+    expect(JSON.stringify(newest)).toMatch(/resultresult.*The rest of this/);
   });
 });

@@ -38,7 +38,8 @@ describe.each(SDKS)('a chat with $name', (sdk) => {
     await chat.sendMessage({ files });
     await chat.sendMessage({ text: 'and this?', files: [file('c.pdf', 'application/pdf', '%PDF-1.4')] });
     const [first, second] = requests[1].messages.filter(({ role }) => role === 'user').map(({ content }) => content);
-    expect([first[0].image_url.url === files[0].url, first[1].text]).toEqual([true, expect.stringContaining('déjà vu')]);
+    expect(first[0].image_url.url === files[0].url).toBe(true);
+    expect(first[1].text).toEqual(expect.stringContaining('déjà vu'));
     expect(second).toMatchObject([{ file: { filename: 'c.pdf' } }, { text: 'and this?' }]);
     expect((await ai.validateUIMessages({ messages: await history() }))[0].parts).toEqual(files);
 
@@ -49,7 +50,8 @@ describe.each(SDKS)('a chat with $name', (sdk) => {
       );
     expect(copies()).not.toEqual([]);
     await app.forgetUser('a');
-    expect([copies(), await history()]).toEqual([[], []]);
+    expect(copies()).toEqual([]);
+    expect(await history()).toEqual([]);
   });
 
   it('passes the fields of a request, and keeps the metadata of both messages', async () => {
@@ -78,10 +80,8 @@ describe.each(SDKS)('a chat with $name', (sdk) => {
     const reopened = site(await opened(definition, { home: app.home }));
     const chat = await reopened.page('a', { onToolCall });
     await chat.resumeStream();
-    expect([lines(chat.messages), asked]).toEqual([
-      ['where?', '<output-available><input-available>'],
-      ['A1', 'A2', 'A2'],
-    ]);
+    expect(lines(chat.messages)).toEqual(['where?', '<output-available><input-available>']);
+    expect(asked).toEqual(['A1', 'A2', 'A2']);
     await chat.addToolOutput({ toolCallId: ids[1], state: 'output-error', errorText: 'no signal' });
     await settled(chat).toMatch(/^ready .*<output-error>Found$/);
     expect(results(requests.at(-1)).at(-1)).toContain('no signal');
@@ -89,7 +89,9 @@ describe.each(SDKS)('a chat with $name', (sdk) => {
 
     const later = await reopened.page('a', { onToolCall });
     await later.resumeStream();
-    expect([lines(later.messages)[1], asked.length, requests.length]).toEqual(['<output-available><output-error>Found', 3, 3]);
+    expect(lines(later.messages)[1]).toBe('<output-available><output-error>Found');
+    expect(asked.length).toBe(3);
+    expect(requests.length).toBe(3);
     expect((await ai.validateUIMessages({ messages: await reopened.history() }))[1].parts[1]).toMatchObject({
       input: { order: 'A1' },
       output: 'Oslo',
@@ -143,11 +145,14 @@ describe('the routes of a chat', () => {
       const ids = (await (await request('a', '', body)).text()).match(/call_\w+/g);
       expect(ids.filter((id) => !known.includes(id))).not.toEqual([]);
     }
-    expect([requests.length, results(requests[1])]).toEqual([2, [expect.stringContaining('invalid output'), 'refunded']]);
+    expect(requests.length).toBe(2);
+    expect(results(requests[1])).toEqual([expect.stringContaining('invalid output'), 'refunded']);
 
     await request('a', '/main/stop', {});
     await chat.resumeStream();
-    expect([chat.status, chat.lastMessage.parts.at(-1), requests.length]).toEqual(['ready', { type: 'step-start' }, 2]);
+    expect(chat.status).toBe('ready');
+    expect(chat.lastMessage.parts.at(-1)).toEqual({ type: 'step-start' });
+    expect(requests.length).toBe(2);
   });
 
   it.each([
@@ -160,7 +165,8 @@ describe('the routes of a chat', () => {
     expect(chat.lastMessage.metadata).toEqual({ body });
     const files = readdirSync(app.home, { recursive: true, withFileTypes: true }).filter((one) => one.isFile());
     const isStored = (text) => files.some(({ parentPath, name }) => readFileSync(join(parentPath, name)).includes(text));
-    expect([isStored('hello'), isStored('sk-of-the-page')]).toEqual([true, false]);
+    expect(isStored('hello')).toBe(true);
+    expect(isStored('sk-of-the-page')).toBe(false);
     expect(() => site(app, { bodyFields: ['messages'] })).toThrow('bodyFields');
   });
 
@@ -182,7 +188,8 @@ describe('the routes of a chat', () => {
       [posted([png], { deep: JSON.parse('['.repeat(500) + ']'.repeat(500)) }), 400, '"body"'],
     ]) {
       const response = await request('a', '', body);
-      expect([response.status, (await response.json()).error]).toEqual([status, expect.stringContaining(problem)]);
+      expect(response.status).toEqual(status);
+      expect((await response.json()).error).toEqual(expect.stringContaining(problem));
     }
     await expect(
       app.send(support.contract, { chat: 'c', text: 'hi', files: [{ mediaType: 'image/png', url: linked.url }] }),
@@ -219,7 +226,8 @@ describe('the routes of a chat', () => {
     gate.resolve();
     await answered;
     for (const { parts } of [chat.lastMessage, (await history())[1]]) {
-      expect([parts[1].output, parts[1].preliminary]).toEqual(['whole', undefined]);
+      expect(parts[1].output).toBe('whole');
+      expect(parts[1].preliminary).toBeUndefined();
       expect(parts.filter(({ type }) => type.startsWith('data-'))).toEqual([{ type: 'data-stage', id: 's', data: 'ended' }]);
     }
   });

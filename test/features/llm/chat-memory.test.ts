@@ -49,11 +49,13 @@ describe.each(SDKS)('$name', (sdk) => {
   it("learns from a turn, and shows it once in that user's later prompts", async () => {
     const { app, say, stored, lastPrompt, requests } = await setUp((url) => sdk.chatAgent(url, {}, { memory: true }));
     const { id, text } = await say({ chat: 'a', user: 'ann', text: 'no meat for me' });
-    expect([text, await stored()]).toEqual(['You said: no meat for me', ['Is vegetarian']]);
+    expect(text).toBe('You said: no meat for me');
+    expect(await stored()).toEqual(['Is vegetarian']);
     expect((await app.status()).budget.total.tokens).toBe(240);
     expect(JSON.stringify(await Array.fromAsync(app.stream(id)))).not.toContain('vegetarian');
     for (const message of ['what to cook?', 'and tomorrow?']) await say({ chat: 'b', user: 'ann', text: message });
-    expect([lastPrompt().match(/vegetarian/g), await stored()]).toEqual([['vegetarian'], ['Is vegetarian']]);
+    expect(lastPrompt().match(/vegetarian/g)).toEqual(['vegetarian']);
+    expect(await stored()).toEqual(['Is vegetarian']);
     await say({ chat: 'c', user: 'bob', text: 'vegan or not?' });
     expect(lastPrompt()).not.toContain('vegetarian');
     const before = requests.length;
@@ -121,7 +123,8 @@ describe.each(SDKS)('$name', (sdk) => {
     const { say, stored } = await setUp(() => sdk.chatAgent(url, {}, { memory: true }));
     await say({ chat: 'a', user: 'ann', text: 'I am vegetarian' });
     const { text } = await say({ chat: 'b', user: 'ann', text: 'What should I cook?' });
-    expect([text, await stored()]).toEqual([expect.stringMatching(/message 1 .*I remember:\s.*vegetarian/), ['I am vegetarian']]);
+    expect(text).toMatch(/message 1 .*I remember:\s.*vegetarian/);
+    expect(await stored()).toEqual(['I am vegetarian']);
   });
 
   it("a user's export has everything that an erasure counts, but no HTTP headers", async () => {
@@ -148,7 +151,8 @@ describe.each(SDKS)('$name', (sdk) => {
     await before.close();
     const app = await opened(fleet({ name: 'shop', agents: [sdk.chatAgent(url, tools, { memory: true })] }), { home });
     await app.approve((await app.approvals())[0].id);
-    expect([await app.result(id), requests.length]).toEqual([expect.stringContaining('done'), 2]);
+    expect(await app.result(id)).toEqual(expect.stringContaining('done'));
+    expect(requests.length).toBe(2);
   });
 
   it.each([
@@ -159,7 +163,8 @@ describe.each(SDKS)('$name', (sdk) => {
   ])('the answer is kept if fact extraction %s', async (_, extraction, options) => {
     const { app, say, stored } = await setUp((url) => sdk.chatAgent(url, {}, { memory: true, ...options }), extraction);
     const { id, text } = await say({ chat: 'a', user: 'ann', text: 'hello' });
-    expect([text, await stored()]).toEqual(['You said: hello', []]);
+    expect(text).toBe('You said: hello');
+    expect(await stored()).toEqual([]);
     expect(await app.describe(id)).toMatchObject({ state: 'completed', attributes: { memory: 'not-learned' } });
   });
 });
@@ -182,7 +187,9 @@ it.each(['inputGuardrails', 'outputGuardrails'])('no memory is learned from a tu
     chatAgent('support', agent, { runner: openaiRunner(url), memory: true }),
   );
   const { text } = await say({ chat: 'a', user: 'ann', text: 'no meat for me' });
-  expect([text, await stored(), requests.filter(isExtraction)]).toEqual(['This request was refused.', [], []]);
+  expect(text).toBe('This request was refused.');
+  expect(await stored()).toEqual([]);
+  expect(requests.filter(isExtraction)).toEqual([]);
 });
 
 it.each([

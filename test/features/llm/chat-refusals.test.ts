@@ -37,12 +37,14 @@ it('a blocked answer reaches no reader, no history and no later prompt', async (
   const events = await Array.fromAsync(app.stream(answer.id));
   const later = await Promise.all([request('a', '', body), request('a', '/main/stream')].map(async (one) => (await one).text()));
   expect(JSON.stringify([live, later, events, answer])).not.toContain('ZX81');
-  expect([await app.result(answer.id), await app.deadLetters()]).toEqual([REFUSED, []]);
+  expect(await app.result(answer.id)).toEqual(REFUSED);
+  expect(await app.deadLetters()).toEqual([]);
   expect(await app.describe(answer.id)).toMatchObject({ state: 'completed', attributes: { refused: 'output' } });
 
   const chat = await page();
   await chat.sendMessage({ text: 'hello' });
-  expect([requests.length, lines(chat.messages).at(-1)]).toEqual([3, 'You said: hello']);
+  expect(requests.length).toBe(3);
+  expect(lines(chat.messages).at(-1)).toBe('You said: hello');
   expect(JSON.stringify(requests[2].messages).match(/refund A|refund was called|withheld|ZX81/g)).toEqual([
     'refund A',
     'refund was called',
@@ -54,10 +56,12 @@ it.each([true, false])('a refused message is left out of later prompts, with run
   const { app, page, history, requests } = await setUp({ inputGuardrails: [{ ...blocks('homework', 'input'), runInParallel }] });
   const chat = await page();
   await chat.sendMessage({ text: 'my homework' });
-  expect([chat.status, lines(chat.messages)]).toEqual(['ready', ['my homework', REFUSED]]);
+  expect(chat.status).toBe('ready');
+  expect(lines(chat.messages)).toEqual(['my homework', REFUSED]);
   await chat.sendMessage({ text: 'hello' });
   expect(lines(await history())).toEqual(['my homework', REFUSED, 'hello', 'You said: hello']);
-  expect([JSON.stringify(requests.at(-1)).includes('homework'), await app.deadLetters()]).toEqual([false, []]);
+  expect(JSON.stringify(requests.at(-1)).includes('homework')).toBe(false);
+  expect(await app.deadLetters()).toEqual([]);
 });
 
 it('a message that was stopped before its verdict does not make the guardrail refuse every later one', async () => {
@@ -78,7 +82,8 @@ it('a message that was stopped before its verdict does not make the guardrail re
   await stopped;
   expect(lines(chat.messages).at(-1)).toBe(REFUSED);
   await chat.sendMessage({ text: 'hello' });
-  expect([lines(chat.messages).at(-1), JSON.stringify(requests).includes('homework')]).toEqual(['You said: hello', false]);
+  expect(lines(chat.messages).at(-1)).toBe('You said: hello');
+  expect(JSON.stringify(requests).includes('homework')).toBe(false);
 });
 
 it('an answer that is stopped before the guardrail of a handoff has seen it stays private', async () => {

@@ -52,7 +52,8 @@ describe.each(SDKS)('with $name', { timeout: 120_000 }, (sdk) => {
     await app.forUser('b').call(support.contract, { chat: 'room', text: 'hi' });
     expect(JSON.stringify(requests.at(-1).messages).match(/apple|banana|refund B/g)).toEqual(['banana', 'banana', 'refund B']);
     const room = await chats.messages('a', 'room');
-    expect([lines(room), room[2].metadata]).toEqual([exchanges('apple', 'pear'), { n: 2 }]);
+    expect(lines(room)).toEqual(exchanges('apple', 'pear'));
+    expect(room[2].metadata).toEqual({ n: 2 });
 
     const long = 'x'.repeat(11_900);
     await (await site(app).page()).sendMessage({ text: long });
@@ -64,7 +65,8 @@ describe.each(SDKS)('with $name', { timeout: 120_000 }, (sdk) => {
       '<output-available>The tool said: done',
       ...exchanges(long),
     ]);
-    expect([messages[0].parts[0].url, messages[2].metadata]).toEqual(['data:image/png;base64,AAAA', { n: 1 }]);
+    expect(messages[0].parts[0].url).toBe('data:image/png;base64,AAAA');
+    expect(messages[2].metadata).toEqual({ n: 1 });
     await chats.delete('a', 'main');
     expect(JSON.stringify(await app.exportUser('a')).match(/.{99}(said: old|recent|refund A)/g)).toBeNull();
     await app.close();
@@ -80,7 +82,8 @@ it('a client imports, reads and deletes a chat that is larger than a state can b
   const messages = Array.from({ length: 18 }, (_, i) => said(`m${i}`, i % 2 === 0 ? 'user' : 'assistant', 'x'.repeat(2 ** 20)));
   await chats.import('a', 'main', messages);
   expect(isDeepStrictEqual(await chats.messages('a', 'main'), messages)).toBe(true);
-  expect([await chats.delete('a', 'main'), (await chats.list('a')).chats]).toEqual([true, []]);
+  expect(await chats.delete('a', 'main')).toBe(true);
+  expect((await chats.list('a')).chats).toEqual([]);
 });
 
 it('a chat whose history was pruned is still shown and exported', { timeout: 120_000 }, async () => {
@@ -108,7 +111,8 @@ describe('a stored chat', { timeout: 120_000 }, () => {
     const client = await connectFleet({ home, name: 'shop', queueWhenDown: true });
     const { id, queued } = await client.forUser('a').send(contract, { chat: 'ZX81-chat', user: 'a', text: 'secret' });
     const app = await opened(definition, { home });
-    expect([queued, await client.result(id)]).toEqual([true, 'You said: secret']);
+    expect(queued).toBe(true);
+    expect(await client.result(id)).toBe('You said: secret');
     await app.call(contract, { chat: 'ZX81-chat', user: 'a', text: 'shared' });
     expect(prompt()).not.toContain('secret');
     expect(JSON.stringify((await app.exportUser('a')).records.view)).toContain('ZX81-chat');
@@ -122,7 +126,8 @@ describe('a stored chat', { timeout: 120_000 }, () => {
     const user = 'u'.repeat(600);
     await app.forUser(user).call(contract, { chat: 'main', text: 'hi' });
     const chats = chatStore(app, 'support');
-    expect([(await chats.list(user)).chats.length, await chats.delete(user, 'main')]).toEqual([1, true]);
+    expect((await chats.list(user)).chats.length).toBe(1);
+    expect(await chats.delete(user, 'main')).toBe(true);
   });
 
   it('of a group stays open to all after a turn with a messageId', async () => {

@@ -27,7 +27,9 @@ describe.each(SDKS)('a chat with $name', (sdk) => {
     const first = await page();
     await first.sendMessage({ text: 'hello <b>' });
     await first.sendMessage({ text: 'refund A' });
-    expect([first.status, lines(first.messages).at(-1), refunds]).toEqual(['ready', '<approval-requested>', []]);
+    expect(first.status).toBe('ready');
+    expect(lines(first.messages).at(-1)).toBe('<approval-requested>');
+    expect(refunds).toEqual([]);
     expect(await app.approvals()).toMatchObject([{ data: { tool: 'refund', input: { order: 'A' } } }]);
 
     const chat = await page();
@@ -43,7 +45,9 @@ describe.each(SDKS)('a chat with $name', (sdk) => {
       /^ready <output-denied>The tool said: .*too late/,
     );
 
-    expect([refunds, await app.deadLetters(), requests.length]).toEqual([['A'], [], 5]);
+    expect(await app.deadLetters()).toEqual([]);
+    expect(requests.length).toBe(5);
+    expect(refunds).toEqual(['A']);
     for (const [i, { messages }] of requests.slice(0, -1).entries())
       expect(JSON.stringify(requests[i + 1].messages.slice(0, messages.length))).toBe(JSON.stringify(messages));
     expect(requests.at(-1).messages).toHaveLength(10);
@@ -71,7 +75,8 @@ describe.each(SDKS)('a chat with $name', (sdk) => {
     await eventually(() => `${chat.status} ${lines(chat.messages)[1]}`).toMatch(/^ready .*denied><approval-requested>$/);
     await chat.addToolApprovalResponse({ id: askedIn(chat), approved: true });
     await eventually(() => lines(chat.messages)[1]).toBe('<output-available><output-denied><output-available>Done');
-    expect([refunds.length, new Set(refunds)]).toEqual([2, new Set(['B', 'free'])]);
+    expect(refunds.length).toBe(2);
+    expect(new Set(refunds)).toEqual(new Set(['B', 'free']));
   });
 
   it('tells the model what a stopped answer had done', async () => {
@@ -105,7 +110,8 @@ describe('the routes of a chat', () => {
     const [mine, theirs] = [await page('a'), await page('b')];
     await mine.sendMessage({ text: 'refund A' });
     const decision = { id: askedIn(mine), approved: true };
-    expect([await history('b'), (await request('b', '/main/stream')).status]).toEqual([[], 204]);
+    expect(await history('b')).toEqual([]);
+    expect((await request('b', '/main/stream')).status).toBe(204);
     expect(await (await request('b', '/main/stop', {})).json()).toEqual({ stopped: false });
     await theirs.sendMessage({ text: 'refund B' });
     expect(JSON.stringify(requests.at(-1))).not.toContain('refund A');
@@ -115,7 +121,8 @@ describe('the routes of a chat', () => {
     expect((await request('a', '/main/approvals', decision)).status).toBe(200);
     expect((await request('a', '/main/approvals', decision)).status).toBe(409);
     await mine.resumeStream();
-    expect([lines(mine.messages)[1], refunds]).toEqual(['<output-available>The tool said: refunded A', ['A']]);
+    expect(lines(mine.messages)[1]).toBe('<output-available>The tool said: refunded A');
+    expect(refunds).toEqual(['A']);
   });
 
   it('do not let the user approve a call that a policy denies or holds', async () => {
@@ -128,10 +135,12 @@ describe('the routes of a chat', () => {
     const answered = chat.sendMessage({ text: 'refund M' });
     await eventually(() => app.approvals()).toMatchObject([{ reason: expect.stringContaining('a manager decides') }]);
     const decision = { id: `${chat.lastMessage.id}-1`, approved: true };
-    expect([(await request('a', '/main/approvals', decision)).status, refunds]).toEqual([409, []]);
+    expect((await request('a', '/main/approvals', decision)).status).toBe(409);
+    expect(refunds).toEqual([]);
     await app.approve((await app.approvals())[0].id);
     await answered;
-    expect([lines(chat.messages)[3], refunds]).toEqual(['<output-available>The tool said: refunded M', ['M']]);
+    expect(lines(chat.messages)[3]).toBe('<output-available>The tool said: refunded M');
+    expect(refunds).toEqual(['M']);
   });
 
   it.each(['a', 'x'.repeat(95)])("let no user's approval satisfy a policy that came after the request (%#)", async (user) => {
@@ -143,7 +152,8 @@ describe('the routes of a chat', () => {
     const policy = toolRule('@approval("a manager decides")', 'refund');
     const { app, request, refunds } = await setUp(sdk, { policy, open: (definition) => opened(definition, { home }) });
     expect((await request(user, '/main/approvals', { id: askedIn(chat), approved: true })).status).toBe(200);
-    expect([await app.result(chat.lastMessage.id), refunds]).toEqual([expect.stringContaining("an operator's approval"), []]);
+    expect(await app.result(chat.lastMessage.id)).toEqual(expect.stringContaining("an operator's approval"));
+    expect(refunds).toEqual([]);
   });
 
   it('drop a repeated message, and withdraw an approval when the user writes again', async () => {
@@ -156,7 +166,8 @@ describe('the routes of a chat', () => {
       ['1', 'hello'],
     ])
       await (await request('a', '', userMessage(id, text))).text();
-    expect([requests.length, (await app.approvals()).length]).toEqual([2, 1]);
+    expect(requests.length).toBe(2);
+    expect((await app.approvals()).length).toBe(1);
     await (await request('a', '', userMessage('3', 'never mind'))).text();
     expect(await app.approvals()).toEqual([]);
     expect(lines(await validateUIMessages({ messages: await history() })).slice(2)).toEqual([
@@ -201,10 +212,12 @@ describe('the routes of a chat', () => {
       ['/main', undefined, 404, 'no such route'],
     ]) {
       const response = await request('a', path, body);
-      expect([response.status, (await response.json()).error]).toEqual([status, expect.stringContaining(problem)]);
+      expect(response.status).toEqual(status);
+      expect((await response.json()).error).toEqual(expect.stringContaining(problem));
     }
     const form = { method: 'POST', headers: { 'x-user': 'a' }, body: JSON.stringify(message({})) };
-    expect([(await handler(new Request('http://localhost/api/chat', form))).status, requests]).toEqual([415, []]);
+    expect((await handler(new Request('http://localhost/api/chat', form))).status).toBe(415);
+    expect(requests).toEqual([]);
   });
 });
 
@@ -229,6 +242,7 @@ describe.skipIf(!hasCluster)('with PostgreSQL and NATS', () => {
       '<output-available>The tool said: refunded A',
     ]);
     await (await page()).sendMessage({ text: 'thanks' });
-    expect([refunds, requests.map(({ messages }) => messages.length)]).toEqual([['A'], [2, 4, 6]]);
+    expect(requests.map(({ messages }) => messages.length)).toEqual([2, 4, 6]);
+    expect(refunds).toEqual(['A']);
   });
 });

@@ -30,7 +30,9 @@ it('extracted facts are charged once, belong to their user and supersede earlier
   expect(JSON.stringify(server.requests[1])).toContain('employer');
   expect((await app.status()).budget.total.tokens).toBe(240);
   const earlier = `?{"validAt":${Date.UTC(2021, 0)}}`;
-  expect([await say('ann', '?{}'), await say('ann', earlier), await say('bob', '?{}')]).toEqual([['Globex'], ['Acme'], []]);
+  expect(await say('ann', '?{}')).toEqual(['Globex']);
+  expect(await say('ann', earlier)).toEqual(['Acme']);
+  expect(await say('bob', '?{}')).toEqual([]);
   await expect(say('ann', 'nonsense')).rejects.toThrow('valid list of facts');
 });
 

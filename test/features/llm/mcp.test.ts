@@ -48,7 +48,8 @@ it.each(Object.keys(AGENTS))('the tools of an MCP server pass the policy and run
   expect(readFileSync(log, 'utf8')).toBe('free\n');
   await app.approve((await app.approvals())[0].id);
   expect(await app.result(id)).toBe('Done');
-  expect([readFileSync(log, 'utf8'), await app.deadLetters()]).toEqual(['free\nheld\n', []]);
+  expect(readFileSync(log, 'utf8')).toBe('free\nheld\n');
+  expect(await app.deadLetters()).toEqual([]);
   expect(requests).toHaveLength(name.includes('handoff') ? 4 : 3);
   expect((await app.status()).budget.total.tokens).toBe(120 * requests.length);
 });

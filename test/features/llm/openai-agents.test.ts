@@ -87,7 +87,8 @@ describe('guardrails', () => {
       const error = await caught(durableRun(ctx, make(ask), prompt, { runner }));
       return [(error.error ?? error) instanceof Reflect.get(sdk, name), (error.error ?? error).result.output.outputInfo];
     });
-    expect([await app.call(Ask, 'refund A'), asked]).toEqual([[true, 'why'], 1]);
+    expect(await app.call(Ask, 'refund A')).toEqual([true, 'why']);
+    expect(asked).toBe(1);
     expect((await spent(app)).tokens).toBe(120 * requests.length);
   });
 
@@ -152,7 +153,8 @@ describe('guardrails', () => {
       const guarded = support({ outputGuardrails: [{ name: 'judge', execute }] });
       return (await caught(durableRun(ctx, guarded, prompt, { runner: openaiRunner(url) }))).name;
     });
-    expect([await app.call(Ask, 'hello'), asked]).toEqual(['OutputGuardrailTripwireTriggered', 1]);
+    expect(await app.call(Ask, 'hello')).toBe('OutputGuardrailTripwireTriggered');
+    expect(asked).toBe(1);
   });
 });
 
@@ -222,7 +224,8 @@ describe('a replay', () => {
       'The tool said: refunded A',
       ['tool_called', 'tool_approval_requested', 'tool_output', 'message_output_created'],
     ];
-    expect([await app.result(id), requests.length]).toEqual([[answer, answer, names], 2]);
+    expect(await app.result(id)).toEqual([answer, answer, names]);
+    expect(requests.length).toBe(2);
   });
 
   it('continues a message whose guardrails an earlier release did not store', async () => {
@@ -232,7 +235,8 @@ describe('a replay', () => {
       const own = ctx.attempt === 1 ? { ...ctx, patched: () => false } : ctx;
       return (await durableRun(own, refunding({}, passes), prompt, { runner: openaiRunner(url), stream: true })).finalOutput;
     });
-    expect([await app.call(Ask, 'refund A'), requests.length]).toEqual(['The tool said: refunded A', 2]);
+    expect(await app.call(Ask, 'refund A')).toBe('The tool said: refunded A');
+    expect(requests.length).toBe(2);
   });
 
   it("has the response's id, request id and provider data", async () => {
@@ -311,12 +315,11 @@ describe('a local shell', () => {
     const app = await open(handler, isForbidden && { policy: FORBID });
     const result = app.call(Ask, 'What time is it?');
     if (needsApproval && approves === undefined) await approve(app);
-    expect([await result, requests.length]).toEqual(['Yes.', 2]);
+    expect(await result).toBe('Yes.');
+    expect(requests.length).toBe(2);
     expect(JSON.stringify(requests[1].input.at(-1))).toContain(expected);
-    expect([run.mock.calls.length, onApproval.mock.calls.length]).toEqual([
-      Number(expected === 'noon'),
-      Number(approves !== undefined),
-    ]);
+    expect(run.mock.calls.length).toEqual(Number(expected === 'noon'));
+    expect(onApproval.mock.calls.length).toEqual(Number(approves !== undefined));
   });
 });
 
@@ -376,7 +379,9 @@ describe('a sub-agent', () => {
     const { id } = await app.send(Ask, 'go');
     await approve(app);
     const answer = 'The tool said: The tool said: refunded A';
-    expect([await app.result(id), await app.stream(id).text(), requests.length]).toEqual([answer, answer, 4]);
+    expect(await app.result(id)).toEqual(answer);
+    expect(await app.stream(id).text()).toEqual(answer);
+    expect(requests.length).toBe(4);
     expect((await spent(app)).tokens).toBe(480);
   });
 
@@ -390,11 +395,9 @@ describe('a sub-agent', () => {
     const app = await replayed(
       async (prompt, ctx) => (await durableRun(ctx, support({ tools: [clerk] }), prompt, { runner, toolSteps })).finalOutput,
     );
-    expect([await app.call(Ask, 'go'), requests.length, (await spent(app)).tokens]).toEqual([
-      'The tool said: You said: hello',
-      3,
-      360,
-    ]);
+    expect(await app.call(Ask, 'go')).toBe('The tool said: You said: hello');
+    expect(requests.length).toBe(3);
+    expect((await spent(app)).tokens).toBe(360);
   });
 
   const RESUMED = [
@@ -426,7 +429,9 @@ describe('a sub-agent', () => {
       async (prompt, ctx) => (await durableRun(ctx, support({ tools: [clerk] }), prompt, { runner, toolSteps })).finalOutput,
     );
     const answer = 'The tool said: The tool said: refunded A';
-    expect([await app.call(Ask, 'go'), requests.length, (await spent(app)).tokens]).toEqual([answer, 5, 600]);
+    expect(await app.call(Ask, 'go')).toEqual(answer);
+    expect(requests.length).toBe(5);
+    expect((await spent(app)).tokens).toBe(600);
   });
 
   it('that cannot be counted in a message of an earlier release gives a warning', async () => {
@@ -474,7 +479,9 @@ describe('a model call', () => {
       async (prompt, ctx) =>
         (await caught(durableRun(ctx, support(), prompt, { runner, stream }))) instanceof sdk.ModelBehaviorError,
     );
-    expect([await app.call(Ask, 'think'), requests.length, (await spent(app)).tokens]).toEqual([true, 1, 1100]);
+    expect(await app.call(Ask, 'think')).toBe(true);
+    expect(requests.length).toBe(1);
+    expect((await spent(app)).tokens).toBe(1100);
   });
 
   it('is retried if its response reports an outage', async () => {
@@ -483,7 +490,8 @@ describe('a model call', () => {
     const app = await open(
       async (prompt, ctx) => (await durableRun(ctx, support(), prompt, { runner, modelStep: QUICK })).finalOutput,
     );
-    expect([await app.call(Ask, 'hello'), (await spent(app)).tokens]).toEqual(['Yes.', 2200]);
+    expect(await app.call(Ask, 'hello')).toBe('Yes.');
+    expect((await spent(app)).tokens).toBe(2200);
   });
 
   it.each([undefined, true])('is retried only by Skein, and keeps its error class (stream: %s)', async (stream) => {
@@ -491,7 +499,8 @@ describe('a model call', () => {
     const retrying = support({ modelSettings: { retry: { maxRetries: 3, policy: () => true } } });
     const options = { runner, stream, modelStep: { ...QUICK, maxAttempts: 2 } };
     const app = await open(async (prompt, ctx) => (await caught(durableRun(ctx, retrying, prompt, options))).constructor.name);
-    expect([await app.call(Ask, 'hello'), requests.length]).toEqual(['RateLimitError', 2]);
+    expect(await app.call(Ask, 'hello')).toBe('RateLimitError');
+    expect(requests.length).toBe(2);
   });
 
   it("is priced by the default model's name, with cache writes", async () => {

@@ -79,10 +79,8 @@ it("does not charge a tool for the calls of another fleet's handler that it awai
   );
   const refund = { execute: () => other.call(Ask, 'check') };
   const app = await open((prompt, ctx) => SDKS[0].ask(ctx, url, { refund }, prompt), { budget: { usd: 100 } });
-  expect([await app.call(Ask, 'refund A'), (await app.status()).budget.total.tokens]).toEqual([
-    'The tool said: You said: check',
-    240,
-  ]);
+  expect(await app.call(Ask, 'refund A')).toBe('The tool said: You said: check');
+  expect((await app.status()).budget.total.tokens).toBe(240);
 });
 
 it('refuses reportUsage outside a tool', () => {
@@ -102,7 +100,9 @@ describe.each(SDKS)('with $name', ({ ask }) => {
       return text;
     });
     expect(await app.call(Ask, 'both')).toBe('The tool said: refunded B');
-    expect([server.requests.length, keys.length, new Set(keys).size]).toEqual([2, 2, 2]);
+    expect(server.requests.length).toBe(2);
+    expect(keys.length).toBe(2);
+    expect(new Set(keys).size).toBe(2);
     expect((await app.status()).budget.total).toEqual({ tokens: 240, usd: 0.0012 });
   });
 
@@ -139,7 +139,8 @@ describe.each(SDKS)('with $name', ({ ask }) => {
     const tools = { refund: { execute, errorFunction: null } };
     const app = await open((prompt, ctx) => ask(ctx, server.url, tools, prompt, { toolSteps: { refund: QUICK } }));
     expect(await app.call(Ask, 'refund A')).toBe('The tool said: {"at":"1970-01-01T00:00:00.000Z"}');
-    expect([keys.length, new Set(keys).size]).toEqual([3, 1]);
+    expect(keys.length).toBe(3);
+    expect(new Set(keys).size).toBe(1);
   });
 
   it("gives the model a tool's other errors and its own invalid calls, and repeats neither", async () => {
@@ -152,7 +153,8 @@ describe.each(SDKS)('with $name', ({ ask }) => {
     let runs = 0;
     const execute = () => Promise.reject(new Error(`no such order ${++runs}`));
     const app = await open((prompt, ctx) => ask(ctx, server.url, { refund: { execute } }, prompt));
-    expect([await app.call(Ask, 'go'), runs]).toEqual(['Sorry', 1]);
+    expect(await app.call(Ask, 'go')).toBe('Sorry');
+    expect(runs).toBe(1);
     expect(server.requests[1].messages.filter(({ role }) => role === 'tool')).toHaveLength(3);
   });
 
@@ -192,7 +194,8 @@ describe.each(SDKS)('with $name', ({ ask }) => {
       const execute = async ({ order }) => (await ctx.sleep(1), ask(ctx, server.url, {}, `check ${order}`, { stream: false }));
       return ask(ctx, server.url, { refund: { execute } }, prompt, { toolSteps: { refund: false } });
     });
-    expect([await app.call(Ask, 'refund A'), server.requests.length]).toEqual(['The tool said: You said: check A', 3]);
+    expect(await app.call(Ask, 'refund A')).toBe('The tool said: You said: check A');
+    expect(server.requests.length).toBe(3);
   });
 });
 
@@ -211,7 +214,8 @@ describe('the settings of the AI SDK', () => {
       if (ctx.attempt === 1) throw new Error('fails after the answers');
       return `${streamed}, ${text}`;
     });
-    expect([await app.call(Ask, 'refund A'), requests.length]).toEqual(['The tool said: 1, The tool said: 2', 4]);
+    expect(await app.call(Ask, 'refund A')).toBe('The tool said: 1, The tool said: 2');
+    expect(requests.length).toBe(4);
   });
 
   it('cannot bypass the policy by replacing toolApproval', async () => {
@@ -222,7 +226,8 @@ describe('the settings of the AI SDK', () => {
       return (await generateText({ ...settings, prompt, stopWhen: isStepCount(2), toolApproval: { refund: 'approved' } })).text;
     };
     const app = await open(handler, { policy: 'forbid (principal, action == Action::"skein.intent.tool.v1", resource);' });
-    expect([await app.call(Ask, 'refund A'), refunds]).toEqual([expect.stringContaining('The tool said: '), []]);
+    expect(await app.call(Ask, 'refund A')).toEqual(expect.stringContaining('The tool said: '));
+    expect(refunds).toEqual([]);
   });
 });
 

@@ -50,7 +50,8 @@ export function storedChatTests(sdk, open) {
     expect(prompt()).not.toContain('AAAA');
     expect(Array.from(saved.values(), ({ message }) => message)).toEqual(messages);
     expect(saved.get(messages[3].id)).toMatchObject({ chat: 'main', user: 'a', state: 'cancelled' });
-    expect([saved.get(messages.at(-2).id).replaces, messages.at(-1).id]).toEqual([true, chat.lastMessage.id]);
+    expect(saved.get(messages.at(-2).id).replaces).toBe(true);
+    expect(messages.at(-1).id).toEqual(chat.lastMessage.id);
   });
 
   it('users with the same chat id neither see nor wait for each other, also through another agent', async () => {
@@ -65,11 +66,9 @@ export function storedChatTests(sdk, open) {
     expect(prompt()).not.toContain('secret');
     expect(JSON.stringify((await app.exportUser('a')).report)).toContain('You said: relayed secret');
     expect((await app.forgetUser('a')).unreached).toEqual([]);
-    expect([await history(), (await chats.list('a')).chats, lines(await history('b'))]).toEqual([
-      [],
-      [],
-      exchanges('one', 'two'),
-    ]);
+    expect(await history()).toEqual([]);
+    expect((await chats.list('a')).chats).toEqual([]);
+    expect(lines(await history('b'))).toEqual(exchanges('one', 'two'));
   });
 
   it("a group shares its history, but not a user's own chat", async () => {
@@ -91,9 +90,11 @@ export function storedChatTests(sdk, open) {
     await say('b', 'two');
     expect(prompt().match(/apple|banana/g)).toEqual(['banana', 'banana']);
     expect(lines(await chats.messages('b', 'main'))).toEqual(exchanges('banana', 'one', 'two'));
-    expect([await chats.delete('c', 'main'), await chats.delete('b', 'main')]).toEqual([false, true]);
+    expect(await chats.delete('c', 'main')).toBe(false);
+    expect(await chats.delete('b', 'main')).toBe(true);
     await plain('a', 'again');
-    expect([prompt().match(/apple|banana/g), (await chats.list('b')).chats]).toEqual([['apple', 'apple'], []]);
+    expect(prompt().match(/apple|banana/g)).toEqual(['apple', 'apple']);
+    expect((await chats.list('b')).chats).toEqual([]);
   });
 
   it.each([false, true])("a user cannot reach another user's chat by its key or ids, with group: %s", async (group) => {
@@ -138,12 +139,12 @@ export function storedChatTests(sdk, open) {
     await chat.sendMessage({ text: 'broken ZX81' });
     await chat.sendMessage({ text: 'refund ZX81' });
     expect(askedIn(chat)).toBeDefined();
-    expect([await chats.delete('b', 'main'), await chats.delete('a', 'main'), await chats.delete('a', 'main')]).toEqual([
-      false,
-      true,
-      false,
-    ]);
-    expect([await history(), await app.deadLetters(), await app.approvals()]).toEqual([[], [], []]);
+    expect(await chats.delete('b', 'main')).toBe(false);
+    expect(await chats.delete('a', 'main')).toBe(true);
+    expect(await chats.delete('a', 'main')).toBe(false);
+    expect(await history()).toEqual([]);
+    expect(await app.deadLetters()).toEqual([]);
+    expect(await app.approvals()).toEqual([]);
     await expect(app.result(id)).rejects.toMatchObject({ code: 'not-found' });
     expect(JSON.stringify(await app.exportUser('a')).match(/.{200}ZX81/g)).toBeNull();
     expect((await chats.list('a')).chats).toMatchObject([{ id: 'other', title: 'stays' }]);
@@ -171,10 +172,8 @@ export function storedChatTests(sdk, open) {
     expect(lines(await history())).toEqual(['old', '<output-available>', ...exchanges('fixed')]);
     await say('a', 'newer', 'second');
     const first = await chats.list('a', { limit: 1 });
-    expect([first, await chats.list('a', { cursor: first.next })]).toMatchObject([
-      { chats: [{ id: 'second' }] },
-      { chats: [{ id: 'main', title: 'old' }], next: null },
-    ]);
+    expect(await chats.list('a', { cursor: first.next })).toMatchObject({ chats: [{ id: 'main', title: 'old' }], next: null });
+    expect(first).toMatchObject({ chats: [{ id: 'second' }] });
   });
 
   it('idleStateMs removes a chat whole, also one whose only turn was stopped', async () => {

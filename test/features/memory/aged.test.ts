@@ -43,10 +43,12 @@ describe('memories that compacted their logs before they met', () => {
     expect([a, b].map(isCompacted)).toEqual([true, true]);
     expect((await sync(a, b)).results).toMatchObject([{ outcome: 'merged', received: 1103 }]);
     const all = ['counted in alpha', 'counted in beta', 'the password of alpha', 'the password of beta'];
-    expect([await texts(a), await texts(b)]).toEqual([all, all]);
+    expect(await texts(a)).toEqual(all);
+    expect(await texts(b)).toEqual(all);
     await within(b, (memory) => memory.erase(id));
     await sync(b, a);
-    expect([holding(a, 'password of alpha'), holding(b, 'password of alpha')]).toEqual([[], []]);
+    expect(holding(a, 'password of alpha')).toEqual([]);
+    expect(holding(b, 'password of alpha')).toEqual([]);
   });
 });
 
@@ -61,6 +63,7 @@ describe('a memory and a copy of its directory', () => {
     expect(ids[0]).not.toBe(ids[1]);
     expect((await sync(a, copy)).results).toMatchObject([{ outcome: 'merged' }]);
     const all = ['before', 'copy', 'original'];
-    expect([await texts(a), await texts(copy)]).toEqual([all, all]);
+    expect(await texts(a)).toEqual(all);
+    expect(await texts(copy)).toEqual(all);
   });
 });

@@ -76,10 +76,12 @@ describe('skein memory', () => {
       [['forget', '0123456789abcdef.0'], 'there is no memory 0123456789abcdef.0 here'],
     ] as const) {
       const { code, text } = await a(...words);
-      expect([code > 0, text]).toEqual([true, expect.stringContaining(said)]);
+      expect(code > 0).toBe(true);
+      expect(text).toEqual(expect.stringContaining(said));
     }
     const unknown = await a('share', id, '--with', 'agent:memory/nobody');
-    expect([unknown.code, unknown.text]).toEqual([1, expect.stringContaining('the host of agent:memory/nobody is unknown')]);
+    expect(unknown.code).toBe(1);
+    expect(unknown.text).toEqual(expect.stringContaining('the host of agent:memory/nobody is unknown'));
     expect((await a('share', id, '--scope', 'universal')).text).toContain('copied to universal');
     expect((await a('scopes')).text).toMatch(/universal +1 memory +local only/);
     expect((await a('sync', there, '--scope', 'universal')).text).toMatch(/^\S +universal +\d in, [1-9] out/);

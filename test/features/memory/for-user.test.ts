@@ -51,7 +51,8 @@ it.each(['openMemory', 'connectMemory'])('%s: a user changes only their memories
     for (const call of [() => bob.update(other, 'x'), () => bob.delete(other), () => bob.history(other)])
       await expect(call()).rejects.toMatchObject(NOT_FOUND);
   }
-  expect([texts(await bob.search('tea')), texts(await bob.list())]).toEqual([['user: tea please'], ['user: tea please']]);
+  expect(texts(await bob.search('tea'))).toEqual(['user: tea please']);
+  expect(texts(await bob.list())).toEqual(['user: tea please']);
 
   expect(await ann.update(id, 'likes coffee')).toMatchObject({ text: 'likes coffee', metadata: { order: 'ZX81' } });
   expect((await ann.update(id, { metadata: {} })).metadata).toEqual({});
@@ -62,9 +63,12 @@ it.each(['openMemory', 'connectMemory'])('%s: a user changes only their memories
   ]);
   expect(filesWith(home, 'ZX81')).not.toEqual([]);
   await ann.delete(id);
-  expect([await ann.get(id), filesWith(home, 'ZX81')]).toEqual([null, []]);
+  expect(await ann.get(id)).toBeNull();
+  expect(filesWith(home, 'ZX81')).toEqual([]);
   await holder.learn({ text: 'an agent knows this' }, { user: 'bob' });
-  expect([await bob.deleteAll(), texts(await bob.list()), holder.get(common).text]).toEqual([{ deleted: 2 }, [], 'tea is free']);
+  expect(await bob.deleteAll()).toEqual({ deleted: 2 });
+  expect(texts(await bob.list())).toEqual([]);
+  expect(holder.get(common).text).toBe('tea is free');
 });
 
 it('filters apply before the limit, and pages are stable under writes', async () => {
@@ -169,7 +173,8 @@ it.each(['running', 'stopped'])('the commands use the unused memory of a %s flee
   expect(JSON.parse((await command(home, 'export', '--user', 'ann')).out)).toMatchObject({ id });
   for (const words of [['recall', 'parcels'], ['list'], ['export']]) {
     const { code, out } = await command(home, ...words, '--user', 'bob');
-    expect([code, out.includes('parcels ')]).toEqual([0, false]);
+    expect(code).toBe(0);
+    expect(out.includes('parcels ')).toBe(false);
   }
   const ann = (await app.memory()).forUser('ann');
   await expect(ann.add('I moved', { model: { modelId: 'x', doGenerate() {} } })).rejects.toThrow('escape the budget');
@@ -180,7 +185,8 @@ it.each(['running', 'stopped'])('the commands use the unused memory of a %s flee
 it('learn creates no memory beside a cluster that has no node here', async () => {
   const env = { SKEIN_STORE: 'postgres://unused.invalid/skein' };
   const { code, out, err } = await skein(['memory', 'learn', 'x', '--home', newHome()], { tty: 'none', env }).done;
-  expect([code, out + err]).toEqual([2, expect.stringContaining('none of its nodes')]);
+  expect(code).toBe(2);
+  expect(out + err).toEqual(expect.stringContaining('none of its nodes'));
 });
 
 it("deduplicates a user's memory that 0.3.0 stored under a shared key, but stores another user's", async () => {
@@ -223,7 +229,8 @@ it('a search leaves its words in no file, and a crash during it does no harm', a
   const memory = await closing(openMemory({ home, reranker }));
   for (const text of ['likes tea', 'grows tea']) await memory.learn({ text });
   expect((await command(home, 'recall', 'tea walrus')).found).toHaveLength(2);
-  expect([filesWith(home, 'walrus'), filesWith(crashed, 'walrus')]).toEqual([[], []]);
+  expect(filesWith(home, 'walrus')).toEqual([]);
+  expect(filesWith(crashed, 'walrus')).toEqual([]);
   const restarted = await closing(openMemory({ home: crashed }));
   expect((await restarted.recall({ text: 'tea' })).found).toHaveLength(2);
 });

@@ -147,7 +147,10 @@ describe('skein memory forget', () => {
       const results = await Promise.all(
         [['forget', '--all'], ['forget', '--scope', 'agent/ann'], ['rekey']].map((words) => cli(home, ...words)),
       );
-      for (const { code, said } of results) expect([code > 0, said]).toEqual([true, expect.stringContaining('exclusive access')]);
+      for (const { code, said } of results) {
+        expect(code > 0).toBe(true);
+        expect(said).toEqual(expect.stringContaining('exclusive access'));
+      }
       await opened.learn({ text: 'after' });
     });
     expect(await texts(home)).toEqual(['before', 'after']);

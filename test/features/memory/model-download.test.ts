@@ -21,8 +21,10 @@ async function setUp() {
       hub.disconnect();
     });
   };
-  const expectComplete = () =>
-    expect([readdirSync(state.folder), readFileSync(path).equals(state.weights)]).toEqual([['model.onnx'], true]);
+  const expectComplete = () => {
+    expect(readdirSync(state.folder)).toEqual(['model.onnx']);
+    expect(readFileSync(path).equals(state.weights)).toBe(true);
+  };
   return Object.assign(state, { hub, path, start, expectComplete });
 }
 

@@ -97,8 +97,6 @@ it('a reranker reorders results, and its failure is reported as a gap', async ()
   expect(await found(memory, 'tea', { limit: 3 })).toContain('tea is named in the last and longest note');
   rerank = async () => [1];
   const { found: kept, gaps } = await memory.recall({ text: 'tea', limit: 3 });
-  expect([kept.map(({ text }) => text.includes('last')), gaps]).toEqual([
-    [false, false, false],
-    [expect.stringContaining('reranker failed')],
-  ]);
+  expect(kept.map(({ text }) => text.includes('last'))).toEqual([false, false, false]);
+  expect(gaps).toEqual([expect.stringContaining('reranker failed')]);
 });

@@ -57,7 +57,8 @@ it('imports each entry once when the owning process is killed midway', async () 
   writeFileSync(join(home, 'in.jsonl'), texts.map((text) => JSON.stringify({ text })).join('\n'));
   const { ended } = await holder(home, ['after', '200']);
   const { imported, skipped } = await command(home, 'import', join(home, 'in.jsonl'));
-  expect([imported + skipped, await ended]).toEqual([300, [null, 'SIGKILL']]);
+  expect(imported + skipped).toBe(300);
+  expect(await ended).toEqual([null, 'SIGKILL']);
   expect(await textsIn(home)).toEqual(texts.toSorted());
 });
 

@@ -95,7 +95,8 @@ describe('duplicates', () => {
   it('are represented by one that passes the filters', async () => {
     const theirs = engram(900, 'Bo likes tea', { author: 'agent:a/ben' });
     const { found, gaps } = await searchIn([...copies, theirs])({ text: 'tea', authors: [theirs.author] });
-    expect([found.map(({ id }) => id), gaps]).toEqual([[theirs.id], []]);
+    expect(found.map(({ id }) => id)).toEqual([theirs.id]);
+    expect(gaps).toEqual([]);
   });
 
   it('do not include episodes with the same title but different events', async () => {
@@ -148,10 +149,8 @@ describe('with a semantic search', () => {
   it('ranks clearly similar memories above a match on one word of the query', async () => {
     const similar = others.slice(0, 8).map((each, i) => [each, 7 - i / 10]);
     const { found } = await ask('does 17 make the website sluggish at dawn', scored(...similar, [others[8], 1]));
-    expect([ids(found).slice(0, 8), texts({ found }).slice(8).toSorted()]).toEqual([
-      ids(others.slice(0, 8)),
-      ['cache eviction 17', 'unrelated 17'],
-    ]);
+    expect(ids(found).slice(0, 8)).toEqual(ids(others.slice(0, 8)));
+    expect(texts({ found }).slice(8).toSorted()).toEqual(['cache eviction 17', 'unrelated 17']);
   });
 
   it('ranks a match on the whole query above memories that are a little more similar', async () => {
@@ -191,6 +190,7 @@ describe('with a semantic search', () => {
     [async () => ({ ids: [], gaps: ['3 are not embedded'] }), /^3 are not embedded$/],
   ])('falls back to keyword search and reports it (%#)', async (near, gap) => {
     const { found, gaps } = await ask('cache', near);
-    expect([found.length, gaps]).toEqual([10, [expect.stringMatching(gap)]]);
+    expect(found.length).toBe(10);
+    expect(gaps).toEqual([expect.stringMatching(gap)]);
   });
 });

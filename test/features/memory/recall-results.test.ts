@@ -35,7 +35,8 @@ describe('recall', () => {
   it('ignores stop words unless the query has no others', async () => {
     const ask = indexed(parser, cache);
     const { found, gaps } = await ask({ text: 'What is the deploy target?' });
-    expect([found, gaps]).toEqual([[], ['no memory matches "deploy" and "target"']]);
+    expect(found).toEqual([]);
+    expect(gaps).toEqual(['no memory matches "deploy" and "target"']);
     expect((await ask({ text: 'the' })).found).not.toEqual([]);
   });
 

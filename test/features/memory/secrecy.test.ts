@@ -155,10 +155,8 @@ describe('an encrypted memory', () => {
     // What it signs with is on the disk under the same key.
     const seed = Buffer.from(opened.identity.keys.secretKey).toString('latin1');
     for (const name of readdirSync(join(home, 'memory'))) {
-      expect([name.endsWith('.seed'), readFileSync(join(home, 'memory', name), 'latin1').includes(seed)], name).toEqual([
-        false,
-        false,
-      ]);
+      expect(name.endsWith('.seed'), name).toBe(false);
+      expect(readFileSync(join(home, 'memory', name), 'latin1').includes(seed), name).toBe(false);
     }
     // The old store with the keys that are left.
     cpSync(backup, join(home, 'hosts'), { recursive: true, force: true });

@@ -156,7 +156,8 @@ describe('the index', () => {
     await plain.learn({ text: 'dog walked' });
     await plain.close();
     const again = await opened({ home, embeddings: server.embeddings });
-    expect([(await found(again, 'beverage'))[0], (await found(again, 'puppy'))[0]]).toEqual(['tea brewed', 'dog walked']);
+    expect((await found(again, 'beverage'))[0]).toBe('tea brewed');
+    expect((await found(again, 'puppy'))[0]).toBe('dog walked');
   });
 
   it('sends all of a long text in chunks, and only the end of an episode that grows', async () => {
@@ -172,7 +173,8 @@ describe('the index', () => {
     await memory.embed();
     await memory.experience({ episode, events: [{ id: 'b', at: 2, text: 'closing' }] });
     await memory.embed();
-    expect([server.sent('opening').length, server.sent('closing').length]).toEqual([1, 1]);
+    expect(server.sent('opening').length).toBe(1);
+    expect(server.sent('closing').length).toBe(1);
   });
 
   it.each([
@@ -233,10 +235,8 @@ describe('the index', () => {
       ['car', 'doctor', 'dog', 'sky', 'sea', 'tea '.repeat(150)].map((word) => memory.learn({ text: `${word} note` })),
     );
     expect(await memory.embed()).toMatchObject({ embedded: 6, rejected: 0, error: null });
-    expect([(await found(memory, 'automobile'))[0], (await found(memory, 'beverage'))[0].slice(0, 3)]).toEqual([
-      'car note',
-      'tea',
-    ]);
+    expect((await found(memory, 'automobile'))[0]).toBe('car note');
+    expect((await found(memory, 'beverage'))[0].slice(0, 3)).toBe('tea');
   });
 });
 

@@ -37,7 +37,8 @@ it("a search's report of unmatched words reveals nothing about another user", as
   // As many compounds as a part may have and still match.
   await bob.add(compounds.slice(0, 500).join(' '));
   const alone = await bob.search('datenbank diabetes');
-  expect([alone.memories.length, alone.gaps]).toEqual([1, ['no memory matches "diabetes"']]);
+  expect(alone.memories.length).toBe(1);
+  expect(alone.gaps).toEqual(['no memory matches "diabetes"']);
   await ann.add('has diabetes');
   expect(await bob.search('datenbank diabetes')).toEqual(alone);
   await ann.add('Produktionsdatenbank');
@@ -95,7 +96,8 @@ it("with a user, an id finds only that user's memories", async () => {
       () => memory.experience({ episode: id, events }, bob),
     ];
     for (const attempt of attempts) await expect(attempt()).rejects.toMatchObject({ reason: 'not-found' });
-    expect([memory.get(id, bob), (await memory.forget([id], bob)).missing]).toEqual([null, [id]]);
+    expect(memory.get(id, bob)).toBeNull();
+    expect((await memory.forget([id], bob)).missing).toEqual([id]);
   }
   await expect(memory.recall({ scopes: [memory.get(own).scope] }, bob)).rejects.toThrow('may not read');
   await expect(memory.learn({ text: 'x', sources: [own] }, bob)).rejects.toThrow('does not exist');
@@ -116,7 +118,8 @@ it.each([openMemory, connectMemory])('users have their own keys, and an undefine
   onTestFinished(() => memory.close());
   const learn = (user) => memory.learn({ text: `note of ${user}` }, { user, idempotencyKey: 'k' });
   const [id, again, ofBob] = [await learn('ann'), await learn('ann'), await learn('bob')];
-  expect([again, holder.get(ofBob).user]).toEqual([id, 'bob']);
+  expect(again).toEqual(id);
+  expect(holder.get(ofBob).user).toBe('bob');
   await expect(memory.erase(id, { user: 'bob' })).rejects.toMatchObject({ reason: 'not-found' });
   await expect(memory.revise(id, { text: 'x' }, { user: 'bob' })).rejects.toMatchObject({ reason: 'not-found' });
   const nobody = { user: undefined };
@@ -142,7 +145,8 @@ it("a user's retracted shared memory is still reported, and a link is not embedd
   const { memory } = await open({ embeddings: { provider: 'mock', modelId: 'one', doEmbed } });
   const id = await memory.learn({ text: 'a tip', scope: 'universal' }, { user: 'ann' });
   await memory.embed();
-  expect([embedded.includes('a tip'), embedded.includes(id)]).toEqual([true, false]);
+  expect(embedded.includes('a tip')).toBe(true);
+  expect(embedded.includes(id)).toBe(false);
   await memory.retract(id);
   expect(await memory.forgetUser('ann')).toMatchObject({ erased: [], common: [id] });
   expect(await memory.forgetUser('ann', undefined, { common: true })).toMatchObject({ erased: [id], common: [] });
@@ -219,7 +223,8 @@ describe('a later value of a fact', () => {
   ])('without a date supersedes the earlier one, unless the program handles conflicts: %o', async (options, conflicts) => {
     const { memory, texts } = await open(options);
     for (const object of ['Acme', 'Globex']) await memory.learn({ text: object, subject: 'cy', relation: 'is', object });
-    expect([(await memory.conflicts()).length, (await texts({})).length]).toEqual([conflicts, 1 + conflicts]);
+    expect((await memory.conflicts()).length).toEqual(conflicts);
+    expect((await texts({})).length).toEqual(1 + conflicts);
   });
 
   it('is a conflict if it has another author or other tags', async () => {
@@ -250,7 +255,8 @@ it('no file keeps erased text, also after SQLite has moved rows between pages', 
   await memory.close();
   const files = readdirSync(home, { recursive: true, withFileTypes: true }).filter((one) => one.isFile());
   const bytes = Buffer.concat(files.map(({ parentPath, name }) => readFileSync(join(parentPath, name))));
-  expect([bytes.includes('ordinary1 '), bytes.includes('quixobar')]).toEqual([true, false]);
+  expect(bytes.includes('ordinary1 ')).toBe(true);
+  expect(bytes.includes('quixobar')).toBe(false);
 });
 
 it("a user's memories stay whole while a thousand others write, and across a restart", async ({ annotate }) => {

@@ -107,7 +107,8 @@ describe('a sync over a stream', { timeout: 120_000 }, () => {
     onTestFinished(() => trace.disable());
     const run = (card) =>
       skein(['memory', 'sync', b.options.home, '--home', a.options.home, '--trust', card], { tty: 'none' }).done;
-    expect([(await run('nonsense')).code, (await run(a.card)).code]).toEqual([2, 4]);
+    expect((await run('nonsense')).code).toBe(2);
+    expect((await run(a.card)).code).toBe(4);
     expect(spans['sync memory'].status.message).toContain('matches no trusted card');
     expect(JSON.parse((await run(b.card)).out)).toMatchObject({ authenticated: true, key: b.key });
     expect(spans['serve memory'].parentSpanContext.spanId).toBe(spans['sync memory'].spanContext().spanId);

@@ -114,7 +114,8 @@ it.for(['none', 'machine'])('memories sync while programs have them open, with p
   expect((await b.recall({ text: 'anemonefish' })).found).toHaveLength(1);
   await b.erase(id);
   expect(await cli(there.home, 'sync', here.home)).toMatchObject({ code: 0 });
-  expect([texts(a), texts(b)]).toEqual([['barracuda'], ['barracuda']]);
+  expect(texts(a)).toEqual(['barracuda']);
+  expect(texts(b)).toEqual(['barracuda']);
   await expect.poll(() => filesHolding(here.home, 'anemonefish'), { timeout: 30_000 }).toEqual([]);
 });
 

@@ -74,7 +74,8 @@ describe('a round trip', () => {
     const memory = await open();
     const entries = Array.from({ length: 300 }, (_, i) => ({ text: `note ${i % 290}` }));
     const results = await Promise.all([memory.import(entries), memory.import(entries)]);
-    expect([results[0].imported + results[1].imported, memory.engrams().length]).toEqual([290, 290]);
+    expect(results[0].imported + results[1].imported).toBe(290);
+    expect(memory.engrams().length).toBe(290);
     await memory.revise(memory.engrams()[0].id, { text: 'corrected' });
     expect(await memory.import(entries)).toMatchObject({ imported: 0, warnings: [expect.stringContaining('another version')] });
     expect(await Array.fromAsync(memory.entries())).toHaveLength(290);

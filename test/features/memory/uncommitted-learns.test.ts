@@ -29,7 +29,8 @@ test('forget reports an uncommitted memory that a crash left, which the next sta
   writeFileSync(join(pendingIn(home), `${'b'.repeat(64)}.cut`), '{"text":"the Zorblaxian kettle","ta');
   const { erased, kept } = await memory.forget([id, other]);
   await memory.close();
-  expect([erased, kept]).toEqual([[id, other], [{ id, reason: 'pending', message: expect.stringMatching(/a{64}.*b{64}\.cut/) }]]);
+  expect(erased).toEqual([id, other]);
+  expect(kept).toEqual([{ id, reason: 'pending', message: expect.stringMatching(/a{64}.*b{64}\.cut/) }]);
   await open(home);
   await expect.poll(() => readdirSync(pendingIn(home)), FAR).toEqual([]);
   expect(filesHolding(home, 'Zorblaxian')).toEqual([]);

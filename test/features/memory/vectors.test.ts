@@ -158,7 +158,9 @@ it('rescans the memories on opening only if the store has changed', async () => 
     await tracker.close();
     return scans;
   };
-  expect([await scansAt('one'), await scansAt('one'), await scansAt('two')]).toEqual([1, 0, 1]);
+  expect(await scansAt('one')).toBe(1);
+  expect(await scansAt('one')).toBe(0);
+  expect(await scansAt('two')).toBe(1);
 });
 
 it.each([

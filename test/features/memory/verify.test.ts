@@ -166,5 +166,6 @@ it('shredding a key overwrites its file and deletes it', () => {
   writeFileSync(path, 'secret');
   linkSync(path, link);
   shred(path);
-  expect([existsSync(path), readFileSync(link)]).toEqual([false, Buffer.alloc(6)]);
+  expect(existsSync(path)).toBe(false);
+  expect(readFileSync(link)).toEqual(Buffer.alloc(6));
 });

@@ -104,6 +104,7 @@ describe('a Yjs document in a memory', () => {
     await expect(careless.write(id, new Uint8Array(2))).rejects.toThrow('pass the yjs option');
     await careless.close();
     await meet(a, b, [['agent/ann'], []]);
-    expect([await read(a, id), await read(b, id)]).toEqual(['water, a rope, a lamp', 'water, a rope, a lamp']);
+    expect(await read(a, id)).toBe('water, a rope, a lamp');
+    expect(await read(b, id)).toBe('water, a rope, a lamp');
   });
 });

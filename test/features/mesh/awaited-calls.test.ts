@@ -58,7 +58,8 @@ afterAll(async () => {
 
 test('only an explicit calibration calls the module', async () => {
   await mesh.measurePaths(2);
-  expect([callsAtStart, logged('call').length]).toEqual([0, 0]);
+  expect(callsAtStart).toBe(0);
+  expect(logged('call').length).toBe(0);
   await mesh.measure(1);
   expect(logged('call')).toHaveLength(agents.length);
 });
@@ -88,13 +89,16 @@ test.for(['ask', 'everybody'] as const)('%s streams answers, waits for slow agen
   await until(() => heard.length === agents.length - 2);
   writeFileSync(join(place, 'gate'), '');
   const told = await asked;
-  expect([answered(told), told.result.phases[0]!.committed]).toEqual([agents.length, agents.length]);
+  expect(answered(told)).toEqual(agents.length);
+  expect(told.result.phases[0]!.committed).toEqual(agents.length);
   expect(logged('call')).toHaveLength(agents.length);
 });
 
 test.for([0.75, { count: 42 }])('a question returns at a quorum of %j and aborts the other calls', async (quorum) => {
   const told = await mesh.ask('q', { ...FAR, quorum, data: { slow: agents.slice(42), together: agents.length } });
-  expect([agents.length, told.result.status, answered(told)]).toEqual([56, 'SUCCESS', 42]);
+  expect(agents.length).toBe(56);
+  expect(told.result.status).toBe('SUCCESS');
+  expect(answered(told)).toBe(42);
   await until(() => logged('aborted').length === 14);
   expect((await mesh.conflicts({})).total).toBe(0);
 });
@@ -111,7 +115,8 @@ test('hedging replaces the slowest calls, within its budget', async () => {
   const options = { ...FAR, quorum: 1, data: { slow: [agents[0]] }, hedge: { budget: 0.05 } };
   await expect(mesh.ask('q', options)).rejects.toThrow('requires idempotent: true');
   const told = await mesh.ask('q', { ...options, idempotent: true });
-  expect([told.result.status, answered(told)]).toEqual(['SUCCESS', agents.length]);
+  expect(told.result.status).toBe('SUCCESS');
+  expect(answered(told)).toEqual(agents.length);
   expect([1, 2]).toContain(told.result.phases[0]!.extra);
 });
 
@@ -119,7 +124,8 @@ test('a broadcast needs no target time, and is rolled back if too many reject it
   expect(await mesh.broadcast('news', FAR)).toMatchObject({ timed: false, result: { status: 'SUCCESS' } });
   const before = mesh.context;
   expect((await mesh.broadcast('reject', FAR)).result.phases[0]!.status).toBe('ABORTED');
-  expect([mesh.context, mesh.behind]).toEqual([before, 0]);
+  expect(mesh.context).toEqual(before);
+  expect(mesh.behind).toBe(0);
 });
 
 test('invalid options and a throwing callback reject the call', async () => {

@@ -84,7 +84,8 @@ test('a frozen sector fails a wave, is reported by priority-first, and leaves pa
   expect(code).toBe(1);
   // Five had heard it, and it is taken back.
   const known = await mesh.ask('what do you know?', { where: { sectors: [0, 1, 2, 3, 5] }, strategy: 'parallel' });
-  expect([mesh.context, known.result.answers.length]).toEqual([before, 1]);
+  expect(mesh.context).toEqual(before);
+  expect(known.result.answers.length).toBe(1);
 
   const noted = JSON.parse((await runCommand('broadcast', 'the second', '--strategy', 'priority-first', '--json')).out);
   expect(noted).toMatchObject({

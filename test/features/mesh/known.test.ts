@@ -77,7 +77,8 @@ test('each program receives each broadcast once and in order, and again after a 
   expect(picture?.committed, result.recommendation).toBe(rest.length);
   expect(await desk.answer({ verb: 'heal', target: 'cluster/3' })).toMatchObject({ ok: true, data: { left: 0 } });
   await caughtUp();
-  expect([textsOf(gone, lines().slice(since)), textsOf(rest, lines().slice(since))]).toEqual([['one, two'], ['two']]);
+  expect(textsOf(gone, lines().slice(since))).toEqual(['one, two']);
+  expect(textsOf(rest, lines().slice(since))).toEqual(['two']);
 
   // What the programs of a thread remembered ends with it, also in the middle of a broadcast.
   const threads = new Set(lines().map(({ thread }) => thread));
@@ -125,7 +126,8 @@ test('a broadcast that makes programs throw does not block later broadcasts', as
   const since = lines().length;
   // More than a mesh takes: nobody knows it. A few: they go on without it.
   const many = await mesh.broadcast('only-5', generousTiming());
-  expect([many.result.phases[0]!.status, many.picture!.committed]).toEqual(['ABORTED', 0]);
+  expect(many.result.phases[0]!.status).toBe('ABORTED');
+  expect(many.picture!.committed).toBe(0);
   const few = await mesh.broadcast('only-1', generousTiming());
   expect(few.picture!.committed).toBe(everybody - few.picture!.conflicts);
   expect((await mesh.broadcast('last', generousTiming())).picture!.committed).toBe(everybody);

@@ -57,7 +57,8 @@ test('commit is not called before T, is counted exactly, and is not replayed aft
   await until(() => logged('default', text).length).toBeGreaterThan(0);
   await until(async () => (await mesh.status()).mode === 'FULL' && mesh.behind + mesh.picture.lost === 0).toBe(true);
   expect(logged('default', text).every(({ replay }) => replay)).toBe(true);
-  expect([logged('prepare', text).length, logged('commit', text).length]).toEqual([56, 56]);
+  expect(logged('prepare', text).length).toBe(56);
+  expect(logged('commit', text).length).toBe(56);
 }, 240_000);
 
 test('without a quorum nothing commits, and every prepared agent aborts', async () => {
@@ -77,6 +78,7 @@ test('an agent that blocks in commit is quarantined, and the others go on', asyn
   expect(result.status).toBe('PARTIAL');
   await until(() => mesh.status()).toMatchObject({ mode: 'FULL', offline: 0, quarantined: 1 });
   const [{ agent }, ...again] = logged('commit', 'block');
-  expect([(await mesh.agent(agent)).state, again]).toEqual(['quarantined', []]);
+  expect((await mesh.agent(agent)).state).toBe('quarantined');
+  expect(again).toEqual([]);
   expect((await mesh.delegate('task')).result.status).toBe('SUCCESS');
 }, 240_000);

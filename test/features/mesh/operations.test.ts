@@ -287,8 +287,11 @@ test('an operation that needs an unavailable capability is refused immediately',
     { strategy: 'gather', needs },
     { strategy: 'pipeline', stages: [[{ capability: 'reasoning' }], needs] },
   ]);
-  for (const { status, recommendation, took_ms: took } of answers)
-    expect([status, recommendation.split(';')[0], took]).toEqual(['REFUSED', 'no agent has the capability flying', 0]);
+  for (const { status, recommendation, took_ms: took } of answers) {
+    expect(status).toBe('REFUSED');
+    expect(recommendation.split(';')[0]).toBe('no agent has the capability flying');
+    expect(took).toBe(0);
+  }
 });
 
 test('a timed operation that addresses human agents is refused', () => {
@@ -297,8 +300,10 @@ test('a timed operation that addresses human agents is refused', () => {
     { strategy: 'direct', where: { classes: ['F'] } },
     { strategy: 'pipelined', verb: 'record', where: { agents: [1, person] } },
   ]);
-  for (const { status, recommendation } of answers)
-    expect([status, recommendation]).toEqual(['REFUSED', expect.stringContaining('are people and cannot join timed operations')]);
+  for (const { status, recommendation } of answers) {
+    expect(status).toBe('REFUSED');
+    expect(recommendation).toEqual(expect.stringContaining('are people and cannot join timed operations'));
+  }
 });
 
 test('the lead time quantile follows from the cost of being late', () => {

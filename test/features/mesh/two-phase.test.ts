@@ -57,8 +57,10 @@ test('an automatic T follows the slowest prepare, also in the first operation', 
   writeFileSync(join(place, 'gate'), '');
   const told = await acting;
   const { target } = told.result.phases[0]!;
-  expect([told.result.status, outcomes(told)]).toEqual(['SUCCESS', { ...NONE, committed: agents.length }]);
-  expect([target > opened, told.picture!.target - target < 60_000]).toEqual([true, true]);
+  expect(told.result.status).toBe('SUCCESS');
+  expect(outcomes(told)).toEqual({ ...NONE, committed: agents.length });
+  expect(target > opened).toBe(true);
+  expect(told.picture!.target - target < 60_000).toBe(true);
   expect(logged('commit')).toHaveLength(agents.length);
   expect(Math.min(...logged('commit'))).toBeGreaterThan(opened);
 });
@@ -68,7 +70,8 @@ test('nobody commits without the quorum', async () => {
   await until(() => logged('prepare').length === agents.length && prepared() === agents.length - 1);
   writeFileSync(join(place, 'gate'), '');
   const told = await acting;
-  expect([told.result.status, outcomes(told)]).toEqual(['ABORTED', { ...NONE, aborted: agents.length - 1, failed: 1 }]);
+  expect(told.result.status).toBe('ABORTED');
+  expect(outcomes(told)).toEqual({ ...NONE, aborted: agents.length - 1, failed: 1 });
   expect(told.result.recommendation).toContain('55 of 56 agents were prepared, but the quorum is 56');
   expect(logged('commit')).toEqual([]);
   expect(logged('abort').length).toBeGreaterThanOrEqual(agents.length - 1);
@@ -78,12 +81,14 @@ test('with a quorum, an agent that hangs is missed and a commit that throws is f
   const data = { slow: [agents[0]], broken: [agents[1]] };
   const told = await mesh.everybody('switch', { ...WIDE, quorum: { count: agents.length - 1 }, data });
   expect(outcomes(told)).toEqual({ ...NONE, committed: agents.length - 2, missed: 1, failed: 1 });
-  expect([told.result.status, logged('commit').length]).toEqual(['PARTIAL', agents.length - 2]);
+  expect(told.result.status).toBe('PARTIAL');
+  expect(logged('commit').length).toEqual(agents.length - 2);
 });
 
 test('prepares that outlast the time limit abort the operation', async () => {
   const told = await mesh.everybody('switch', { timeoutMs: 200, data: { slow: agents } });
-  expect([told.result.status, outcomes(told)]).toEqual(['ABORTED', { ...NONE, missed: agents.length }]);
+  expect(told.result.status).toBe('ABORTED');
+  expect(outcomes(told)).toEqual({ ...NONE, missed: agents.length });
 });
 
 test('an agent that is lost while it prepares does not hold up the decision', async () => {

@@ -14,23 +14,21 @@ it('rejects invalid model server addresses before it listens', async () => {
     const { code, stdout } = await typedHere(process.cwd(), ['models', ...args]);
     return `${code} ${(JSON.parse(stdout) as { what: string }).what}`;
   };
-  expect([
-    await wrong(),
-    await wrong('serve'),
-    await wrong('serve', 'gpu1:8000'),
-    await wrong('serve', 'http://me:secret@gpu1'),
-    await wrong('serve', 'http://127.0.0.1:1', '--listen', 'here'),
-    await wrong('serve', 'http://127.0.0.1:1', '--at-once', '0'),
-    await wrong('serve', 'http://127.0.0.1:1', '--listen', String(port)),
-  ]).toEqual([
-    '2 expected "serve" and the URLs of your model servers, got nothing',
-    '2 serve needs the URLs of 1 to 64 model servers',
-    '2 invalid model server URL "gpu1:8000": expected http:// or https://',
+  expect(await wrong()).toBe('2 expected "serve" and the URLs of your model servers, got nothing');
+  expect(await wrong('serve')).toBe('2 serve needs the URLs of 1 to 64 model servers');
+  expect(await wrong('serve', 'gpu1:8000')).toBe('2 invalid model server URL "gpu1:8000": expected http:// or https://');
+  expect(await wrong('serve', 'http://me:secret@gpu1')).toBe(
     '2 a model server URL must not contain credentials or a query string',
+  );
+  expect(await wrong('serve', 'http://127.0.0.1:1', '--listen', 'here')).toBe(
     '2 invalid --listen "here": expected PORT or HOST:PORT with a port from 0 to 65535, such as 127.0.0.1:4100',
+  );
+  expect(await wrong('serve', 'http://127.0.0.1:1', '--at-once', '0')).toBe(
     '2 invalid --at-once "0": expected an integer of at least 1, such as 32',
+  );
+  expect(await wrong('serve', 'http://127.0.0.1:1', '--listen', String(port))).toBe(
     `4 port ${port} of 127.0.0.1 is in use: choose another port, or 0 for any free port`,
-  ]);
+  );
   taken.close();
 });
 

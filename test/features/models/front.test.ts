@@ -70,7 +70,8 @@ describe('the proxy for several model servers', () => {
     };
     const first = await at(`${LONG} Task 1`);
     // While it is busy with something else, the prefix still draws.
-    expect([await at(`${LONG} Task 2`), await at(`${LONG} Task 3`)]).toEqual([first, first]);
+    expect(await at(`${LONG} Task 2`)).toEqual(first);
+    expect(await at(`${LONG} Task 3`)).toEqual(first);
   });
 
   it('counts the cached tokens that servers report, and estimates unreported ones', async () => {
@@ -111,7 +112,8 @@ describe('the proxy for several model servers', () => {
       method: 'POST',
       body: JSON.stringify({ model: 'm', ...body }),
     });
-    expect([answered.headers.get('x-path'), await answered.json()]).toEqual([`/v1/${path}?beta=true`, answer]);
+    expect(answered.headers.get('x-path')).toBe(`/v1/${path}?beta=true`);
+    expect(await answered.json()).toEqual(answer);
     expect(models.servers()[0]).toMatchObject({ done: 1, promptTokens: prompt, cachedTokens: cached });
   });
 
@@ -153,7 +155,8 @@ describe('a model server that fails', () => {
     const [only] = await servers([fails(429, { 'retry-after': '7' })]);
     const models = await startProxy([only!.url]);
     const answer = await ask(models, chat('x'));
-    expect([answer.status, answer.headers.get('retry-after')]).toEqual([429, '7']);
+    expect(answer.status).toBe(429);
+    expect(answer.headers.get('retry-after')).toBe('7');
     expect(await answer.json()).toMatchObject({ error: { message: expect.stringContaining('status 429') } });
   });
 
@@ -192,10 +195,10 @@ describe('a model server that fails', () => {
     await gone.close();
     const models = await startProxy([gone.url]);
     const answer = await ask(models, chat('x'));
-    expect([answer.status, await answer.json()]).toEqual([
-      503,
-      { error: { message: 'skein models: no model server is available', type: 'server_error' } },
-    ]);
+    expect(answer.status).toBe(503);
+    expect(await answer.json()).toEqual({
+      error: { message: 'skein models: no model server is available', type: 'server_error' },
+    });
     expect((await fetch(`${models.address}/readyz`)).status).toBe(503);
   });
 });

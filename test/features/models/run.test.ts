@@ -56,5 +56,6 @@ it('a model agent identifies itself to the proxy and bids for tasks on the criti
   servers = [server];
   vi.stubEnv('SKEIN_MODEL_BASE_URL', server.url);
   const run = await typedHere(top, ['run', 'tasks.md', '--agent', 'model:openai-compatible/test', '--check', 'true']);
-  expect([run.code, [...seen].toSorted()]).toEqual([0, ['aside test', 'first test 25', 'second test 25']]);
+  expect(run.code).toBe(0);
+  expect([...seen].toSorted()).toEqual(['aside test', 'first test 25', 'second test 25']);
 });

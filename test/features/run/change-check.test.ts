@@ -276,7 +276,8 @@ describe('stopping', { timeout: 300_000 }, () => {
   it('cleans up after Ctrl-C', async () => {
     const { at, running } = await startEndlessCheck();
     const { code, stdout } = await running.stop('SIGINT');
-    expect([code, JSON.parse(stdout).what]).toEqual([3, 'the check was interrupted']);
+    expect(code).toBe(3);
+    expect(JSON.parse(stdout).what).toBe('the check was interrupted');
     expect(leftovers(at)).toEqual([]);
   });
 
@@ -284,7 +285,8 @@ describe('stopping', { timeout: 300_000 }, () => {
     const { at, running } = await startEndlessCheck();
     await shell(at, 'skein halt --reason test');
     const { code, stdout } = await running.ended;
-    expect([code, JSON.parse(stdout).what]).toEqual([3, expect.stringContaining('HALTED')]);
+    expect(code).toBe(3);
+    expect(JSON.parse(stdout).what).toEqual(expect.stringContaining('HALTED'));
     expect(await check(at)).toMatchObject({ exit: 3, what: expect.stringContaining('HALTED') });
   });
 
@@ -302,9 +304,11 @@ describe('other surfaces', { timeout: 300_000 }, () => {
     await shell(at, "git switch -qc '<b>@team'; echo yes > broken; git add -A; git commit -qm b");
     const { code, stdout } = await at.run("skein check '<b>@team' --markdown");
     const html = new HtmlRenderer().render(new Parser().parse(stdout));
-    expect([code, stdout.split('\n')[0]]).toEqual([1, '## skein check: rejected']);
+    expect(code).toBe(1);
+    expect(stdout.split('\n')[0]).toBe('## skein check: rejected');
     expect(html).toContain('&lt;script&gt;');
-    expect([stdout.includes('\n- check failed: echo'), stdout.includes('green-turned-red')]).toEqual([true, false]);
+    expect(stdout.includes('\n- check failed: echo')).toBe(true);
+    expect(stdout.includes('green-turned-red')).toBe(false);
     expect(html).not.toMatch(/<(?:script|img|a|b)\b/);
     expect(await at.run('skein check nope --markdown')).toMatchObject({
       code: 2,

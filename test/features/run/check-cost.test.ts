@@ -53,7 +53,9 @@ describe('check executions', { timeout: 300_000 }, () => {
     expect(first.runs).toEqual({ add: 1, other: 1 });
     expect(first.evidence).toMatchObject({ lines: { notRun: [{ path: 'add.mjs', from: 5, to: 5 }] }, mutants: { caught: 0 } });
     const second = await check({});
-    expect([second.runs, second.evidence, second.verdicts[0].cached]).toEqual([{}, first.evidence, true]);
+    expect(second.runs).toEqual({});
+    expect(second.evidence).toEqual(first.evidence);
+    expect(second.verdicts[0].cached).toBe(true);
     expect((await check({}, "-m 'Add the numbers'")).runs).toEqual({});
     expect((await check({}, '--rerun')).runs).toEqual({ add: 1, other: 1 });
   });
@@ -64,7 +66,9 @@ describe('check executions', { timeout: 300_000 }, () => {
     expect(rejected).toMatchObject({ code: 1, verdict: 'rejected', ranBase: true });
     expect(rejected.runs).toEqual({ add: 2, other: 1, 'add@base': 1, 'other@base': 1 });
     const again = await check({});
-    expect([again.verdict, again.runs, again.notes.at(-1)]).toEqual(['rejected', {}, expect.stringContaining('--rerun')]);
+    expect(again.verdict).toBe('rejected');
+    expect(again.notes.at(-1)).toEqual(expect.stringContaining('--rerun'));
+    expect(again.runs).toEqual({});
     expect((await check(add('a + 2'))).runs).toEqual({ add: 2, other: 1 });
   });
 
@@ -78,7 +82,9 @@ describe('check executions', { timeout: 300_000 }, () => {
     const tolerated = await check(add('a - b - 0'));
     expect(tolerated).toMatchObject({ verdict: 'passed', evidence: { lines: { ran: 1 } }, runs: { other: 1, 'other@base': 1 } });
     const repaired = await check(add('a + b'));
-    expect([repaired.label, repaired.runs.other, repaired.runs['other@base']]).toEqual(['verified', 1, undefined]);
+    expect(repaired.label).toBe('verified');
+    expect(repaired.runs.other).toBe(1);
+    expect(repaired.runs['other@base']).toBeUndefined();
   });
 
   it('repeat a check that fails only with coverage', async () => {
@@ -99,10 +105,8 @@ describe('check executions', { timeout: 300_000 }, () => {
     const full = await check({ 'api/add.mjs': add('a + b')['add.mjs'] }, '--evidence full');
     expect(full).toMatchObject({ evidence: { hunks: { survived: 1 }, otherChecks: ['web'] }, runs: { web: 1 } });
     const text = await check({}, '--evidence full --markdown -m Add');
-    expect([text.runs, text.stdout]).toEqual([
-      {},
-      expect.stringContaining('whose directory holds its file, which leaves out web'),
-    ]);
+    expect(text.runs).toEqual({});
+    expect(text.stdout).toEqual(expect.stringContaining('whose directory holds its file, which leaves out web'));
   });
 
   it('never overlap if they share a service, also in two processes', async () => {
@@ -294,7 +298,8 @@ it.skipIf(spawnSync('pytest', ['--version']).status !== 0)(
         "import fee, pytest\n@pytest.mark.skip\ndef test_later():\n    pass\n@pytest.mark.skipif(not fee.READY, reason='')\ndef test_fee():\n    pass\n",
     });
     const passed = await check({ 'fee.py': 'READY = True\nRATE = 2\n' });
-    expect([passed.verdict, passed.runs]).toEqual(['passed', { other: 1 }]);
+    expect(passed.verdict).toBe('passed');
+    expect(passed.runs).toEqual({ other: 1 });
     expect(await check({ 'fee.py': 'READY = False\n' })).toMatchObject({
       verdict: 'held',
       needsReview: [{ kind: 'skipped-test' }],

@@ -34,7 +34,8 @@ it('a reserved run number without a record is listed and can be dropped complete
     problem: { what: 'there is no run 2 in this repository' },
   });
   expect(await fleet.drop('1', { force: false })).toMatchObject({ ok: true });
-  expect([refs(top), await fleet.list()]).toEqual(['', []]);
+  expect(refs(top)).toBe('');
+  expect(await fleet.list()).toEqual([]);
 });
 
 it('never reuses the number of a removed run, also after a restore', async () => {
@@ -52,7 +53,8 @@ it('never reuses the number of a removed run, also after a restore', async () =>
   await drop('2');
   expect(await restore(top, { ...options, replace: true })).toMatchObject({ ok: true });
   expect(await restore(other, { ...options, replace: false })).toMatchObject({ ok: true });
-  expect([await allocate(), await allocate(other)]).toEqual(['4', '2']);
+  expect(await allocate()).toBe('4');
+  expect(await allocate(other)).toBe('2');
 });
 
 it('suggests non-interactive commands if a pull request cannot be opened', async () => {
@@ -78,7 +80,8 @@ it('a run of another working tree is not listed, read or pruned here', async () 
   mkdirSync(join(top, '.skein', 'runs', '1'), { recursive: true });
   git(top, 'worktree', 'add', '-q', '../other');
   const other = await fleetOf(join(top, '../other'));
-  expect([await other.list(), await other.prune({ keep: 0, days: 0, dryRun: false })]).toEqual([[], []]);
+  expect(await other.list()).toEqual([]);
+  expect(await other.prune({ keep: 0, days: 0, dryRun: false })).toEqual([]);
   expect(await other.drop('1', { force: true })).toMatchObject({
     ok: false,
     problem: { what: 'there is no run 1 in this repository' },

@@ -120,7 +120,9 @@ it('a reply reaches a working agent before its change lands, and survives a cras
   await resumed.event(({ type }) => type === 'attempt-started');
   writeFileSync(gate, '');
   const { code, document } = await resumed.ended;
-  expect([code, document.landed, git(top, 'show', 'skein/1:notes')]).toEqual([0, 1, 'one\nedited\nstaging']);
+  expect(code).toBe(0);
+  expect(document.landed).toBe(1);
+  expect(git(top, 'show', 'skein/1:notes')).toBe('one\nedited\nstaging');
 });
 
 it('holds a comment-only change from an agent, but not from a user', TIMEOUT, async () => {
@@ -140,7 +142,8 @@ it("a user's edits are checked like any change and merged with newer work", TIME
   await runCommand(top, 'run', ...FLAGS, '--agent', `echo bad > value; ${ASKING} > /dev/null`, '--max-attempts', '1');
   git(top, 'config', 'core.hooksPath', join(top, 'hooks'));
   const { path } = await runCommand(top, 'open', '1', 'm');
-  expect([readFileSync(join(path, 'value'), 'utf8'), existsSync(join(path, 'hook-ran'))]).toEqual(['bad\n', false]);
+  expect(readFileSync(join(path, 'value'), 'utf8')).toBe('bad\n');
+  expect(existsSync(join(path, 'hook-ran'))).toBe(false);
 
   writeFileSync(join(path, 'mine'), 'new\n');
   expect(await runCommand(top, 'open', 'm')).toMatchObject({ path, hasEdits: true });
@@ -164,7 +167,8 @@ it("a user's edits are checked like any change and merged with newer work", TIME
   writeFileSync(join(path, '.github/workflows/ci.yml'), 'name: ci\n');
   expect((await runCommand(top, 'reply', 'm')).tasks[1]).toMatchObject({ id: 'm.2', state: 'held' });
   expect(await runCommand(top, 'runs', 'drop', '1', '--force')).toMatchObject({ code: 0 });
-  expect([existsSync(path), git(top, 'worktree', 'list').split('\n').length]).toEqual([false, 1]);
+  expect(existsSync(path)).toBe(false);
+  expect(git(top, 'worktree', 'list').split('\n').length).toBe(1);
 });
 
 it('a user is notified once by webhook or command, with a retry only after a failure', TIMEOUT, async () => {
@@ -198,8 +202,6 @@ it('a user is notified once by webhook or command, with a retry only after a fai
   await runCommand(top, 'halt');
   const notifier = new Notifier(top, '1', 'touch ../halted');
   notifier.update({ run: { spec: { run: '1' } }, tasks: [{ spec: { id: 'other' }, state: 'held', step: 1 }] });
-  expect([await notifier.close(), existsSync(join(top, '../halted'))]).toEqual([
-    [expect.stringContaining('nothing can start')],
-    false,
-  ]);
+  expect(await notifier.close()).toEqual([expect.stringContaining('nothing can start')]);
+  expect(existsSync(join(top, '../halted'))).toBe(false);
 });

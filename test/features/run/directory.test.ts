@@ -65,10 +65,8 @@ it('gives attachments to an attempt instead of sending it to a worker, also afte
   });
   const { view } = await runToEnd(top, given);
   expect(view.tasks[0].state, JSON.stringify(view.tasks[0])).toBe('landed');
-  expect([git(top, 'diff', '--name-only', 'main', 'skein/1'), git(top, 'show', 'skein/1:read.out')]).toEqual([
-    'read.out',
-    'first',
-  ]);
+  expect(git(top, 'diff', '--name-only', 'main', 'skein/1')).toBe('read.out');
+  expect(git(top, 'show', 'skein/1:read.out')).toBe('first');
   expect(view.tasks[0].attempts[0].machine).toBeUndefined();
 
   const moved = `${top}-moved`;

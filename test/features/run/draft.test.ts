@@ -43,9 +43,11 @@ it("returns a draft's errors to the agent and writes only the corrected, runnabl
   });
   expect(read('tasks.md')).toBe(VALID);
   expect(git(top, 'status', '--short').trim().split('\n')).toEqual(['?? SPEC.md', '?? tasks.md']);
-  expect([git(top, 'for-each-ref'), readdirSync(join(top, '.skein/runs'))]).toEqual([refs, []]);
+  expect(git(top, 'for-each-ref')).toEqual(refs);
+  expect(readdirSync(join(top, '.skein/runs'))).toEqual([]);
   const run = await typedHere(top, ['run', 'tasks.md', '--agent', 'touch {files}']);
-  expect([run.code, JSON.parse(run.stdout).landed]).toEqual([0, 2]);
+  expect(run.code).toBe(0);
+  expect(JSON.parse(run.stdout).landed).toBe(2);
 });
 
 it.for([
@@ -94,7 +96,8 @@ it('refuses bad input before the agent starts, and replaces a file only when ask
   expect(await refusal(...from('SPEC.md'), '--senior', 'x')).toBe('2 --from cannot be combined with --senior');
   expect(await refusal('--force')).toBe('2 --out and --force need --from');
   expect(read('tasks.md')).toBe('mine');
-  expect([(await plan('--force')).code, read('tasks.md')]).toEqual([0, VALID]);
+  expect((await plan('--force')).code).toBe(0);
+  expect(read('tasks.md')).toEqual(VALID);
 });
 
 it('stays within the cost limit, and counts towards the daily budget', async () => {
@@ -120,10 +123,8 @@ it('is stopped by a halt, charged for the attempt, and does not start under it',
   await until('the agent has written its draft', hasBegun, 60_000);
   await typedHere(top, ['halt', 'agent/drafter']);
   const { code, out } = await drafting.ended;
-  expect([code, JSON.parse(out)]).toMatchObject([
-    3,
-    { ok: false, attempts: 1, cost: { spent: 250_000 }, kept: expect.any(String) },
-  ]);
+  expect(code).toBe(3);
+  expect(JSON.parse(out)).toMatchObject({ ok: false, attempts: 1, cost: { spent: 250_000 }, kept: expect.any(String) });
   expect(await plan()).toMatchObject({ code: 3, what: expect.stringContaining('nothing can start') });
 });
 
@@ -136,7 +137,9 @@ it('has a model agent draft a YAML file, and reports its tokens and cost', async
   const agent = ['--agent', 'model:openai-compatible/test', '--model-price', '1/1'];
   const { code, stdout } = await typedHere(top, ['plan', '--from', 'SPEC.md', '--out', 'plan.yaml', ...agent]);
   const { tokens, cost } = JSON.parse(stdout);
-  expect([code, tokens > 0, cost.spent], stdout).toEqual([0, true, tokens]);
+  expect(code, stdout).toBe(0);
+  expect(tokens > 0, stdout).toBe(true);
+  expect(cost.spent, stdout).toEqual(tokens);
   expect(read('plan.yaml')).toBe(yaml);
   expect(JSON.stringify(model.sent[0]!.body)).toContain('für alle');
 });

@@ -19,7 +19,8 @@ it("a Claude attempt without a result is estimated at the user's prices, and lab
   const { document } = await skein(top, args, { HOME: home, PATH: `${home}:${process.env.PATH}` }).ended;
   const { cost, used, tasks } = document;
   const estimate = { cost: 70_000, isEstimate: true };
-  expect([used, tasks[0].attempts]).toMatchObject([[estimate], [estimate]]);
+  expect(used).toMatchObject([estimate]);
+  expect(tasks[0].attempts).toMatchObject([estimate]);
   expect(costText(cost)).toBe('$0.07 (estimated)');
   expect(readFileSync(join(home, '.mine/file'), 'utf8')).toBe('kept\n');
   expect((await skein(top, ['verify', '1']).ended).code).toBe(0);

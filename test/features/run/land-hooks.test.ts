@@ -12,9 +12,8 @@ it("a commit hook of skein land finds the user's packages, and cannot change the
   const ran = await typedHere(top, ['run', '-m', 'Write a', '--agent', 'echo a > a.txt', '--check', 'true', '--no-sandbox']);
   expect(ran.code, ran.stdout).toBe(0);
   const { code, stdout } = await typedHere(top, ['land', '1']);
-  expect([code, stdout]).toEqual([0, expect.stringContaining('hooks accepted every commit')]);
-  expect([readFileSync(join(top, 'node_modules/a/data'), 'utf8'), existsSync(join(top, 'node_modules/a/added'))]).toEqual([
-    'old',
-    false,
-  ]);
+  expect(code).toBe(0);
+  expect(stdout).toEqual(expect.stringContaining('hooks accepted every commit'));
+  expect(readFileSync(join(top, 'node_modules/a/data'), 'utf8')).toBe('old');
+  expect(existsSync(join(top, 'node_modules/a/added'))).toBe(false);
 });

@@ -28,7 +28,8 @@ it('a run starts from any commit, with tasks in plain text', TIMEOUT, async () =
   const asked = { ...request(top, {}), tasksFile: null, tasks, base: { commit: 'HEAD~', branch: 'release' } };
   const { spec, notes } = (await runs.prepare(asked)).value;
   expect(spec).toMatchObject({ base: first, baseBranch: 'release', tasks: [{ ...tasks[0], checks: [] }] });
-  expect([spec.tasks[0].allow, notes.join()]).toEqual([undefined, expect.not.stringContaining('uncommitted')]);
+  expect(spec.tasks[0].allow).toBeUndefined();
+  expect(notes.join()).toEqual(expect.not.stringContaining('uncommitted'));
   expect((await runs.prepare({ ...asked, base: { commit: '--all', branch: 'x' } })).problem.what).toMatch(/has no commit --all/);
   expect((await runs.prepare({ ...asked, tasks: [...tasks, ...tasks] })).problem.what).toBe('two tasks have the id a');
   await expect(runs.prepare({ ...asked, tasks: [{}] })).rejects.toThrow(/title/);
@@ -45,12 +46,14 @@ it("a recorded merge checks only the task's changes and starts its agent only wh
   expect(await merge(top, first)).toMatchObject({ kind: 'policy' });
   await typed('resume', 'halt/1', '--yes');
   expect(await merge(top, 'main')).toMatchObject({ state: 'landed', attempts: [{ automatic: true, cost: 0 }] });
-  expect([git(top, 'log', '-1', '--format=%P', 'skein/1'), calls()]).toEqual([`${tip} ${first}`, ['m']]);
+  expect(git(top, 'log', '-1', '--format=%P', 'skein/1')).toBe(`${tip} ${first}`);
+  expect(calls()).toEqual(['m']);
 
   const second = commit(top, { notes: 'one\nmain\n' });
   expect(await merge(top, second, { id: 'x' })).toMatchObject({ spec: { id: 'm.3' }, state: 'landed', accepted: [] });
   expect(readFileSync(join(outside, 'prompt'), 'utf8')).toContain('Resolve the conflicts in these files:\n- "notes"');
-  expect([git(top, 'show', 'skein/1:notes'), calls()]).toEqual(['one\ntask\nmain', ['merge']]);
+  expect(git(top, 'show', 'skein/1:notes')).toBe('one\ntask\nmain');
+  expect(calls()).toEqual(['merge']);
 
   commit(top, { 'tests/new': '! grep -q task notes' });
   expect(await merge(top, 'main', { id: 'x' })).toMatchObject({ spec: { id: 'm.3' } });
@@ -88,7 +91,8 @@ it('a merge is rejected for conflict markers, held for a dropped side, and super
   expect(await merge(top, newest)).toMatchObject({ state: 'held', merges: [{ commit: newest }] });
   await typed('approve', '1', 'm.2');
   expect(await typed('resume')).toMatchObject({ code: 0, landed: 3 });
-  expect([git(top, 'rev-parse', 'skein/1^2'), git(top, 'show', 'skein/1:renamed')]).toEqual([newest, `${lines}task\nmain`]);
+  expect(git(top, 'rev-parse', 'skein/1^2')).toEqual(newest);
+  expect(git(top, 'show', 'skein/1:renamed')).toBe(`${lines}task\nmain`);
 });
 
 it('skein land resolves conflicts by default, also for one task and after main moves again', TIMEOUT, async () => {
@@ -103,11 +107,13 @@ it('skein land resolves conflicts by default, also for one task and after main m
 
   script('merge', `printf 'main task\\n1\\n2\\n3\\n4\\n5\\n' > notes; echo > adapted`);
   expect(await typed('land', '1', 'a')).toMatchObject({ code: 0, tasks: ['a'] });
-  expect([git(top, 'show', 'HEAD:notes'), git(top, 'ls-files', 'adapted')]).toEqual(['main task\n1\n2\n3\n4\n5', 'adapted']);
+  expect(git(top, 'show', 'HEAD:notes')).toBe('main task\n1\n2\n3\n4\n5');
+  expect(git(top, 'ls-files', 'adapted')).toBe('adapted');
   commit(top, { other: '' });
   expect(await typed('land')).toMatchObject({ code: 0, tasks: ['b'] });
   expect(git(top, 'show', 'HEAD:notes')).toBe('main task\n1\n2\n3\n4\n5\nb');
-  expect([git(top, 'log', '--merges'), calls()]).toEqual(['', ['merge']]);
+  expect(git(top, 'log', '--merges')).toBe('');
+  expect(calls()).toEqual(['merge']);
   expect(await typed('land')).toMatchObject({ how: 'already there' });
   expect(await typed('runs', 'drop', '1')).toMatchObject({ code: 0 });
 });
@@ -129,5 +135,6 @@ it('a resolution survives a crash and stays within the budget', TIMEOUT, async (
   writeFileSync(join(outside, 'gate'), '');
   expect(await typed('resume')).toMatchObject({ code: 0, landed: 2 });
   expect(await typed('land')).toMatchObject({ code: 0, tasks: ['a'] });
-  expect([git(top, 'show', 'HEAD:notes'), (await typed('verify', '1')).findings]).toEqual(['one\ntask\nmain', []]);
+  expect(git(top, 'show', 'HEAD:notes')).toBe('one\ntask\nmain');
+  expect((await typed('verify', '1')).findings).toEqual([]);
 });

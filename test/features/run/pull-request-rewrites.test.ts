@@ -92,7 +92,9 @@ it('a base branch that a user chose is kept, while the stack is still updated af
   const main = push('main', { a: 'conflict\n' });
   await reply('a', 'echo > more; echo Added more.');
   calls();
-  expect([await typed('pr', '1', 'b'), await typed('pr'), calls()]).toMatchObject([{ code: 0 }, { updated: true }, []]);
+  expect(await typed('pr', '1', 'b')).toMatchObject({ code: 0 });
+  expect(await typed('pr')).toMatchObject({ updated: true });
+  expect(calls()).toMatchObject([]);
   expect(git(origin, 'branch', '--contains', main, '--list', 'skein/*')).toBe('');
   for (const at of [0, 3]) expect(pulls()[at].body).toMatch(/^## Summary[^]*Added more[^]*## Checklist\n- \[x\] Tested$/);
 

@@ -31,10 +31,8 @@ it("publishing a run again keeps users' commits and edits, and resolves a confli
   expect(calls()).toEqual([]);
   expect(await typed('pr')).toMatchObject({ code: 0, updated: true, body: expect.stringContaining('Added more.') });
   expect(pulls()).toMatchObject([{ title: 'WIP: Task m', body: expect.stringMatching(/^Mine[^]*Added more/) }]);
-  expect([git(origin, 'rev-list', theirs, main, '^skein/1'), git(origin, 'show', 'skein/1:notes')]).toEqual([
-    '',
-    'one\ntask\nmain',
-  ]);
+  expect(git(origin, 'rev-list', theirs, main, '^skein/1')).toBe('');
+  expect(git(origin, 'show', 'skein/1:notes')).toBe('one\ntask\nmain');
   expect(calls()).toEqual(['merge']);
 
   const pull = { sent: 'pull-request', branch: 'skein/1', url: 'https://example.invalid/pull/1' };
@@ -53,10 +51,10 @@ it('tasks are stacked on those that they need or build on, and one failure does 
   git(other, 'push', '-q', 'origin', 'main:refs/heads/skein/1-taken');
   expect(await typed('pr', '1', 'bth')).toMatchObject({ code: 2, what: expect.stringContaining('did you mean both') });
   const all = await typed('pr', '--each');
-  expect([all.code, all.pullRequests.find(({ task }) => task === 'taken').why]).toEqual([
-    1,
+  expect(all.code).toBe(1);
+  expect(all.pullRequests.find(({ task }) => task === 'taken').why).toBe(
     'origin has a branch skein/1-taken that is not from this run',
-  ]);
+  );
   expect(
     pulls()
       .map(({ head, baseRefName }) => `${head} ${baseRefName}`)
@@ -72,7 +70,8 @@ it('tasks are stacked on those that they need or build on, and one failure does 
   calls();
   const again = await typed('pr', '1', 'b');
   expect(again).toMatchObject({ code: 0, task: 'b', updated: true, base: 'skein/1-a' });
-  expect([git(origin, 'rev-list', theirs, '^skein/1-b'), calls()]).toEqual(['', ['merge']]);
+  expect(git(origin, 'rev-list', theirs, '^skein/1-b')).toBe('');
+  expect(calls()).toEqual(['merge']);
   expect(['a', 'b'].map((file) => git(origin, 'show', `skein/1-b:${file}`))).toEqual(['a\nb', 'b\nagain\ntheirs']);
 });
 

@@ -40,7 +40,8 @@ describe('a change that alters its own tests or checks', () => {
     const agent = `case "$SKEIN_TASK" in ci*) ${EDIT_CI};; *) echo x > "$SKEIN_TASK.txt";; esac`;
 
     const run = await runCommand(top, 'run', tasks, '--agent', agent, '--max-agents', '1', ...CHECK);
-    expect([run.code, run.exit.why]).toEqual([1, 'ci needs review: skein review 1']);
+    expect(run.code).toBe(1);
+    expect(run.exit.why).toBe('ci needs review: skein review 1');
     expect(states(run)).toEqual({ ci: 'held', other: 'landed', after: 'waiting' });
     expect(await runCommand(top, 'runs', 'drop', '1')).toMatchObject({ code: 1, what: 'run 1 has 1 change that needs review' });
 
@@ -66,7 +67,8 @@ describe('a change that alters its own tests or checks', () => {
     );
 
     const resumed = await runCommand(top, 'resume', '1');
-    expect([resumed.code, resumed.landed]).toEqual([0, 3]);
+    expect(resumed.code).toBe(0);
+    expect(resumed.landed).toBe(3);
     expect(await runCommand(top, 'replay', '1')).toMatchObject({ code: 0 });
   });
 
@@ -140,7 +142,8 @@ describe('a change that alters its own tests or checks', () => {
       reopen: false,
     };
     const forged = await callHost(join(top, '.skein/run/1.json'), { verb: 'review', review, proof: '0'.repeat(64) }, 30_000);
-    expect([forged, ci().state]).toMatchObject([{ answer: { ok: false } }, 'held']);
+    expect(ci().state).toBe('held');
+    expect(forged).toMatchObject({ answer: { ok: false } });
 
     expect(await runCommand(top, 'approve', 'ci')).toMatchObject({ code: 0, next: ['skein status 1'] });
     writeFileSync(go, '');

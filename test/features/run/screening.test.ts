@@ -192,7 +192,8 @@ describe('derived files', { timeout: 120_000 }, () => {
   it('start no agent when the command fails on the base, and otherwise hold the change', async () => {
     const top = project('derived-unusable', { ...FILES, 'src/bad': '' }, { regenerate });
     const stopped = await run(top, { a: 'echo > src/a' });
-    expect([task(stopped, 'a').attempts, stopped.exit.why]).toEqual([[], expect.stringContaining('bad source')]);
+    expect(task(stopped, 'a').attempts).toEqual([]);
+    expect(stopped.exit.why).toEqual(expect.stringContaining('bad source'));
     const held = await run(top, { a: 'echo > src/a' }, '--allow', 'unusable-check');
     expect(task(held, 'a').needsReview).toMatchObject([{ kind: 'regeneration' }]);
     expect(await runCommand(top, 'approve', '2', 'a')).toMatchObject({ code: 0 });

@@ -64,7 +64,8 @@ it('follows the state of a pull request that skein pr opened', TIMEOUT, async ()
 
   commit(top, { 'tasks.md': FIRST + SECOND });
   const { code, notes } = await run();
-  expect([code, calls()]).toEqual([0, ['first', 'second']]);
+  expect(code).toBe(0);
+  expect(calls()).toEqual(['first', 'second']);
   expect(notes.join()).toContain('without the code of a prerequisite that is only in a pull request: second (needs first)');
   expect(readFileSync(join(outside, 'prompt'), 'utf8')).toContain('not in this checkout: first');
 

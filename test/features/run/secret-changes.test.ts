@@ -75,10 +75,8 @@ it('masks results, blobs and errors, and keeps the names by which verdicts are c
     'work.vet': () => Promise.reject(new ActivityError(`bad ${KEY}`, { retryable: true })),
   });
   const { failure, blob } = await table['work.check']({} as work.CheckPayload, b.io);
-  expect([failure, JSON.parse((await b.io.blobs.get(blob)).toString())]).toEqual([
-    'bad ***',
-    [{ check: `try ${KEY}`, tail: 'bad ***' }],
-  ]);
+  expect(failure).toBe('bad ***');
+  expect(JSON.parse((await b.io.blobs.get(blob)).toString())).toEqual([{ check: `try ${KEY}`, tail: 'bad ***' }]);
   await expect(table['work.vet']({} as work.VetPayload, b.io)).rejects.toMatchObject({ message: 'bad ***', retryable: true });
 });
 

@@ -50,7 +50,8 @@ describe("the tasks that need the user's attention", { timeout: 240_000 }, () =>
     await give('Write another note (id: note)');
     const before = git(top, 'rev-parse', 'HEAD');
     const { code, text: said } = await text('land', 'note');
-    expect([code, git(top, 'rev-parse', 'HEAD')]).toEqual([2, before]);
+    expect(code).toBe(2);
+    expect(git(top, 'rev-parse', 'HEAD')).toEqual(before);
     expect(said).toMatch(/Write another note.*Write a note/);
     expect((await text('land', '1', 'note')).code).toBe(0);
     expect((await text('land', 'note')).code).toBe(0);
@@ -89,7 +90,8 @@ describe('a ready task', { timeout: 240_000 }, () => {
     await give(FIRST, 'Add a dependency (id: dependency)');
     await json('task', 'dismiss', 'first');
     expect(JSON.stringify(await json('land'))).toContain('install them with: npm install');
-    expect([existsSync(join(top, 'first.txt')), git(top, 'log', '-1', '--format=%s')]).toEqual([false, 'Add a dependency']);
+    expect(existsSync(join(top, 'first.txt'))).toBe(false);
+    expect(git(top, 'log', '-1', '--format=%s')).toBe('Add a dependency');
   });
 
   it('is shown with every file of its commit, and can take the change of another candidate', async () => {

@@ -73,11 +73,15 @@ it("a provider's usage limit is shown and persists across crashes and runs until
   expect((await resumed.ended).document).toMatchObject({ phase: 'stopped', usageLimits: [pause] });
 
   const { code, document } = await as('limited', 'run', '-m', 'Something else', ...FLAGS, '--max-minutes', '60').ended;
-  expect([code, document.reason, calls()]).toEqual([3, 'quota', ['limited']]);
+  expect(code).toBe(3);
+  expect(document.reason).toBe('quota');
+  expect(calls()).toEqual(['limited']);
   expect(document.exit.why).toContain(text);
 
   const finished = await as('other', 'resume', '1').ended;
-  expect([finished.code, finished.document.cost.spent, finished.document.usageLimits]).toEqual([0, 30_000, undefined]);
+  expect(finished.code).toBe(0);
+  expect(finished.document.cost.spent).toBe(30_000);
+  expect(finished.document.usageLimits).toBeUndefined();
   expect(git(top, 'show', 'skein/1:notes')).toBe('started\nfinished');
   expect(await typed('verify', '1')).toMatchObject({ findings: [] });
   expect((await typedHere(top, ['replay', '1'])).code).toBe(0);
@@ -95,7 +99,8 @@ it('a run continues by itself once the limit has reset', TIMEOUT, async () => {
 it('a halt ends the wait, and `waitForUsageLimit: false` stops the run without one', TIMEOUT, async () => {
   const { top, as, typed } = setUp('usage-limit-stop', inHours(5), { 'skein.yaml': 'waitForUsageLimit: false\n' });
   const { code, document } = await as('limited', 'run', '-m', 'Write notes', ...FLAGS).ended;
-  expect([code, document.exit.why]).toEqual([3, expect.stringContaining('agent claude has reached its usage limit: Limit hit')]);
+  expect(code).toBe(3);
+  expect(document.exit.why).toEqual(expect.stringContaining('agent claude has reached its usage limit: Limit hit'));
 
   git(top, 'rm', '-q', 'skein.yaml');
   git(top, 'commit', '-qm', 'Wait');

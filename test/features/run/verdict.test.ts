@@ -171,7 +171,8 @@ describe('an agent that is interrupted', () => {
       `if [ -e half ]; then touch done; exit; fi; touch half "$HOME/limited"; ${refusal('rate_limit', 429, 'Too many requests')}`,
     );
     const view = await (await started(top, { messages: ['one'], agents, attemptsMax: 1 })).ended;
-    expect([exit(view).code, existsSync(join(dirname(top), 'limited'))]).toEqual([0, true]);
+    expect(exit(view).code).toBe(0);
+    expect(existsSync(join(dirname(top), 'limited'))).toBe(true);
     expect(git(top, 'diff', '--name-only', 'main', 'skein/1')).toBe('done\nhalf');
   });
 });

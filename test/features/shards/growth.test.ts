@@ -65,10 +65,8 @@ describe('shards', () => {
     const { app, seen, alone } = await openWatchedShard({ self_healing: heal, capacity_planner: () => {} }, 600_000);
     const first = app.need('self_healing');
     await busy.promise;
-    expect([await app.need('self_healing', null, { urgency: 'critical' }), await first]).toMatchObject([
-      { ok: true },
-      { ok: true },
-    ]);
+    expect(await app.need('self_healing', null, { urgency: 'critical' })).toMatchObject({ ok: true });
+    expect(await first).toMatchObject({ ok: true });
     await alone();
   });
 

@@ -53,10 +53,12 @@ it('a halted shard requests no work, even after reopening, while other shards co
   expect(await first).toMatchObject({ ok: false, code: 'closed' });
   front = await open();
   expect(await front.need('quote', 'late', { withinMs: 300 })).toMatchObject({ code: 'halted' });
-  expect([inputs, terms.length]).toEqual([['of billing'], 1]);
+  expect(inputs).toEqual(['of billing']);
+  expect(terms.length).toBe(1);
   await resume();
   expect(await ask()).toMatchObject({ ok: true });
-  expect([inputs, terms.length]).toEqual([['of billing', 'of front'], 2]);
+  expect(inputs).toEqual(['of billing', 'of front']);
+  expect(terms.length).toBe(2);
 });
 
 it('a standby takes over with a higher fencing token only when the active shard stops', async () => {
@@ -71,7 +73,9 @@ it('a standby takes over with a higher fencing token only when the active shard 
   });
   const second = await member('second', ({ roleFence }) => roleFence);
   const app = await shard('app');
-  expect([first.active, second.active, (await second.status()).paused]).toEqual([true, false, 'standby']);
+  expect(first.active).toBe(true);
+  expect(second.active).toBe(false);
+  expect((await second.status()).paused).toBe('standby');
   const answers = Promise.all([app.need('pay'), app.need('pay')]);
   await until(() => events.length === 3);
   await first.close();

@@ -101,7 +101,8 @@ it('lets only peers with the trust level and the authority use a guarded capabil
   expect(await guest.need('erase', null, { caller: 'ops' })).toEqual(denied('has trust level 1, and 7 is required'));
   expect(await web.need('erase')).toEqual(denied('lacks the authority deletion'));
   expect(await guest.need('count')).toMatchObject({ result: 0 });
-  expect([await ops.need('erase'), await data.need('erase')]).toMatchObject([{ result: 1 }, { result: 2 }]);
+  expect(await ops.need('erase')).toMatchObject({ result: 1 });
+  expect(await data.need('erase')).toMatchObject({ result: 2 });
   expect(fixture.decisions(data).filter(({ access }) => access === 'erase')).toMatchObject([
     { verdict: 'deny', requesters: [guest.address] },
     { verdict: 'deny', requesters: [web.address] },
@@ -181,6 +182,9 @@ it.each([1, 100_000])('warns when a key is reused for a different input of %i ch
   onTestFinished(() => warn.mockRestore());
   const app = await shard('app', { work: { first: ({ input }) => input[0] } });
   const ask = async (letter) => (await app.need('first', letter.repeat(length), { key: 'k' })).result;
-  expect([await ask('a'), await ask('a'), warn.mock.calls]).toEqual(['a', 'a', []]);
-  expect([await ask('b'), warn.mock.calls]).toEqual(['a', [[expect.stringContaining('idempotency key'), 'SkeinWarning']]]);
+  expect(await ask('a')).toBe('a');
+  expect(await ask('a')).toBe('a');
+  expect(warn.mock.calls).toEqual([]);
+  expect(await ask('b')).toBe('a');
+  expect(warn.mock.calls).toEqual([[expect.stringContaining('idempotency key'), 'SkeinWarning']]);
 });

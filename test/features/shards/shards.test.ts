@@ -87,7 +87,8 @@ describe('shards in one state directory', () => {
     await retired;
     let calls = 0;
     const app = await shard('app', { self_healing: () => (calls += 1) });
-    expect([await ask(app), await ask(app)]).toMatchObject([{ result: 1 }, { result: 1 }]);
+    expect(await ask(app)).toMatchObject({ result: 1 });
+    expect(await ask(app)).toMatchObject({ result: 1 });
   });
 
   it("take over a dead shard's work with a higher fencing token", async ({ annotate }) => {

@@ -30,7 +30,8 @@ describe('skein simulate', () => {
 
   it("prints a seed's build, options and hash, which does not depend on V8's hash seed", () => {
     const { status, document } = simulate(SMALL, ['--hash-seed=99', '--random-seed=7']);
-    expect([status, document.hash]).toEqual([0, hashHere()]);
+    expect(status).toBe(0);
+    expect(document.hash).toEqual(hashHere());
     expect(document).toMatchObject({ failed: 0, options: { hosts: 4, faults: { flip: 0, torn: 0 } } });
     expect(document.build).toMatchObject({
       skein: expect.any(String) as unknown,
@@ -56,12 +57,11 @@ describe('skein simulate', () => {
 
   it('rejects unknown arguments before running', () => {
     const refused = simulate(['--without', 'weather']);
-    expect([refused.status, refused.document.what]).toEqual([2, expect.stringContaining('invalid --without "weather"')]);
+    expect(refused.status).toBe(2);
+    expect(refused.document.what).toEqual(expect.stringContaining('invalid --without "weather"'));
     const beyond = simulate(['--seed', '1', '--only', '99']);
-    expect([beyond.status, beyond.document.what]).toEqual([
-      2,
-      expect.stringMatching(/--only 99 is out of range: seed 1 has \d+ incidents/),
-    ]);
+    expect(beyond.status).toBe(2);
+    expect(beyond.document.what).toMatch(/--only 99 is out of range: seed 1 has \d+ incidents/);
   });
 
   it('lists only the incidents that --only selects', () => {

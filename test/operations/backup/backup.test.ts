@@ -66,7 +66,8 @@ describe('a backup', () => {
       value: { sound: true, ledgers: [{ entries: 1, witnessed: 1 }] },
     });
     // The original may be opened again and again: it counts from where it was.
-    expect([incarnationOf(join(top, path)), incarnationOf(join(copy, path)) > 1_700_000_000]).toEqual([1, true]);
+    expect(incarnationOf(join(top, path))).toBe(1);
+    expect(incarnationOf(join(copy, path)) > 1_700_000_000).toBe(true);
     await commitOnce({ realm: 'r', host, path: join(copy, path) }, [], { said: 'there' });
     expect(await (await fleetOf(copy)).verifyAll(null)).toMatchObject({ value: { sound: true, ledgers: [{ entries: 3 }] } });
   });

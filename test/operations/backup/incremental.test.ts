@@ -141,7 +141,8 @@ it('refuses a chain with a missing, swapped or damaged backup, naming it and cha
   }
   writeFileSync(middle, whole);
   expect(await cli(place, 'restore', last, '--check')).toMatchObject({ code: 0, checked: 3 });
-  expect([readdirSync(join(place.home, '..')), readFileSync(storeOf(place)).equals(store)]).toEqual([['state'], true]);
+  expect(readdirSync(join(place.home, '..'))).toEqual(['state']);
+  expect(readFileSync(storeOf(place)).equals(store)).toBe(true);
 
   const refusal = async (file, since) => (await cli(place, 'backup', file, '--since', since)).what;
   const [file, plain] = [join(chain.directory, 'next'), join(chain.directory, 'plain')];
@@ -186,7 +187,9 @@ it('warns that erased users return if the restore target has no record of their 
   const warned = { code: 0, erasuresUnknown: ['shop'], err: expect.stringContaining('skein forget --apply') };
   expect(await cli(copy, 'restore', file)).toMatchObject(warned);
   const { code, err, erasuresUnknown } = await cli(place, 'restore', file, '--replace');
-  expect([code, err, erasuresUnknown]).toEqual([0, '', undefined]);
+  expect(code).toBe(0);
+  expect(err).toBe('');
+  expect(erasuresUnknown).toBeUndefined();
 }, 120_000);
 
 it('never brings back an erased user', async () => {
@@ -202,7 +205,8 @@ it('never brings back an erased user', async () => {
   expect(filesWith((await restored(chain.files[2])).home, 'Quixobar')).toEqual([]);
   expect(filesWith((await restored(chain.files[1])).home, 'Quixobar')).not.toEqual([]);
   expect((await cli(place, 'restore', chain.files[1], '--replace')).code).toBe(0);
-  expect([filesWith(place.home, 'Quixobar'), filesWith(place.home, 'Zanzubar').length > 0]).toEqual([[], true]);
+  expect(filesWith(place.home, 'Quixobar')).toEqual([]);
+  expect(filesWith(place.home, 'Zanzubar').length > 0).toBe(true);
   await chain.add(place);
 }, 300_000);
 
@@ -330,6 +334,8 @@ it('backs up live fleets that use every feature with exit code 0', async () => {
 it('chooses an upload part size that fits the state into 10,000 parts', () => {
   for (const gibibytes of [0, 1, 157, 1000, 5000]) {
     const bytes = partBytes(gibibytes * 2 ** 30);
-    expect([bytes * 10_000 > 2 * gibibytes * 2 ** 30, bytes >= 5 * 2 ** 20, bytes <= 5 * 2 ** 30]).toEqual([true, true, true]);
+    expect(bytes * 10_000 > 2 * gibibytes * 2 ** 30).toBe(true);
+    expect(bytes >= 5 * 2 ** 20).toBe(true);
+    expect(bytes <= 5 * 2 ** 30).toBe(true);
   }
 });

@@ -34,7 +34,8 @@ it('takes a task through conversation, merge, push, explanation and complete era
   const landed = await app.result(id);
   expect(landed).toMatchObject({ state: 'landed', run: '1', commit: git(origin, 'rev-parse', 'skein/t1'), costUsd: 0.5 });
   expect(landed.description).toContain('grep -q good value: passed');
-  expect([await call(), starts().length]).toEqual([landed, 2]);
+  expect(await call()).toEqual(landed);
+  expect(starts().length).toBe(2);
 
   const runs = await runsOf(top);
   const { root } = (await runs.verify('1')).value;
@@ -58,7 +59,8 @@ it('takes a task through conversation, merge, push, explanation and complete era
   const merged = await call({ update: true });
   expect(merged).toMatchObject({ state: 'landed', commit: git(origin, 'rev-parse', 'skein/t1'), costUsd: 1 });
   for (const commit of [landed.commit, theirs, main]) git(origin, 'merge-base', '--is-ancestor', commit, 'skein/t1');
-  expect([git(origin, 'show', 'skein/t1:notes'), await spent(app)]).toEqual(['one\nalpha\nbeta\nconflict', 1]);
+  expect(git(origin, 'show', 'skein/t1:notes')).toBe('one\nalpha\nbeta\nconflict');
+  expect(await spent(app)).toBe(1);
 
   // The task is also a run, and counts once, even if that is forked.
   const location = { cwd: top, env: {}, home: null, hasRuns: true, openRepository: openRuns };
@@ -71,12 +73,11 @@ it('takes a task through conversation, merge, push, explanation and complete era
   expect(await runs.prune({ keep: 0, days: 0, dryRun: false })).toEqual([]);
   git(top, 'branch', '-D', 'merged');
   expect(await call({ forget: true, deleteBranch: true })).toMatchObject({ state: 'forgotten', costUsd: 1 });
-  expect([snapshot(), readdirSync(join(top, '.skein/runs')), existsSync(repositoryPlaces(top).workspaces('1'))]).toEqual([
-    before,
-    [],
-    false,
-  ]);
-  expect([git(origin, 'branch', '--list', 'skein/*'), (await coder.versions()).size]).toEqual(['', 0]);
+  expect(snapshot()).toEqual(before);
+  expect(readdirSync(join(top, '.skein/runs'))).toEqual([]);
+  expect(existsSync(repositoryPlaces(top).workspaces('1'))).toBe(false);
+  expect(git(origin, 'branch', '--list', 'skein/*')).toBe('');
+  expect((await coder.versions()).size).toBe(0);
   expect(await call()).toMatchObject({ state: 'needs-input', costUsd: 0.25 });
   await app.close();
   expect(await definition.replay({ home: at('home') })).toMatchObject({ differing: 0, missing: 0 });
@@ -121,7 +122,8 @@ it('returns the decisions with the verdict, and says whether they have landed', 
   expect(await call({ update: true })).toMatchObject(landed);
   // The merge may spend nothing, but the status still shows the task's limit.
   const { run } = (await (await runsOf(top)).read('1')).value.view;
-  expect([run.spec.limits.costMax, await cost()]).toEqual([run.spent, limit]);
+  expect(run.spec.limits.costMax).toEqual(run.spent);
+  expect(await cost()).toEqual(limit);
   expect(await call({ forget: true })).not.toHaveProperty('decisionRecord');
 });
 
@@ -156,7 +158,8 @@ it('stays within a budget that is smaller than its limit, and answers while the 
   expect(verdicts.find(({ state }) => state === 'not-done').message).toMatch(
     /would exceed the budget; \$0.00 of \$0.10 is spent/,
   );
-  expect([await spent(app), starts().length]).toEqual([0.5, 2]);
+  expect(await spent(app)).toBe(0.5);
+  expect(starts().length).toBe(2);
   await app.close();
 
   const poor = await opened(team(top, {}, { budget: { usd: 0.5 } }).definition, { home: app.home });
@@ -219,7 +222,8 @@ it('lands a held change once it is approved, and outlasts an outage of the remot
   await expect.poll(() => events.find(({ kind }) => kind === 'failed')?.detail).toMatch(/git ls-remote failed/);
   renameSync(at('away'), origin);
   expect(await approved).toMatchObject({ state: 'landed', commit: expect.any(String), costUsd: 0.25 });
-  expect([git(origin, 'show', 'work:notes'), starts().length]).toEqual(['one\nalpha', 1]);
+  expect(git(origin, 'show', 'work:notes')).toBe('one\nalpha');
+  expect(starts().length).toBe(1);
 });
 
 it('stops its agent on a halt of the fleet or the run, a cancellation and a close, and continues the same run', async () => {
@@ -297,11 +301,9 @@ it('finds the same run after kill -9, and repeats no reply and no cost', { timeo
   rmSync(at('slow'));
   const commit = git(origin, 'rev-parse', 'work');
   expect(await finish(reply, 'second')).toMatchObject([{ state: 'landed', commit, costUsd: 0.75 }, 0.75, undefined]);
-  expect([git(origin, 'show', 'work:notes'), starts().length, readdirSync(join(top, '.skein/runs'))]).toEqual([
-    'one\nalpha\nbeta',
-    3,
-    [run],
-  ]);
+  expect(git(origin, 'show', 'work:notes')).toBe('one\nalpha\nbeta');
+  expect(starts().length).toBe(3);
+  expect(readdirSync(join(top, '.skein/runs'))).toEqual([run]);
 });
 
 it('counts every cent that an agent has reported when its machine is lost', { timeout: 300_000 }, async () => {
@@ -338,7 +340,8 @@ it('counts every cent that an agent has reported when its machine is lost', { ti
 
   const { coder, definition } = team(clone());
   const app = await opened(definition, { home: at('home') });
-  expect([(await app.call(coder.contract, TASK, 'first')).costUsd, await spent(app)]).toEqual([0.28, 0.28]);
+  expect((await app.call(coder.contract, TASK, 'first')).costUsd).toBe(0.28);
+  expect(await spent(app)).toBe(0.28);
 });
 
 it("gives its agent the fleet's memories, and remembers a reviewer's reason there", async () => {
@@ -356,7 +359,8 @@ it("gives its agent the fleet's memories, and remembers a reviewer's reason ther
   const memory = await app.memory();
   await memory.learn({ text: 'A word is added in lower case', scope: 'universal' });
   expect(await app.call(coder.contract, TASK)).toMatchObject({ state: 'held', costUsd: 0.35 });
-  expect([readFileSync(at('prompt'), 'utf8'), await spent(app)]).toEqual([expect.stringContaining('added in lower case'), 0.35]);
+  expect(readFileSync(at('prompt'), 'utf8')).toEqual(expect.stringContaining('added in lower case'));
+  expect(await spent(app)).toBe(0.35);
   expect(memory.engrams()).toContainEqual(
     expect.objectContaining({ author: 'agent:team/reviewer/critic', text: expect.stringContaining('translation') }),
   );

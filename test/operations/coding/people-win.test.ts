@@ -42,7 +42,9 @@ it('continues from a force push, and never pushes a removed commit again', async
   const amended = rewrite('work', 'rm -q customers.csv', 'commit -q --amend --allow-empty -m clean');
   const adopted = await call();
   expect(adopted).toMatchObject({ state: 'landed', commit: amended, isUnchecked: true, completion: 'rewritten by a person' });
-  expect([adopted.description.includes('Add a word'), starts().length, head()]).toEqual([true, 1, amended]);
+  expect(adopted.description.includes('Add a word')).toBe(true);
+  expect(starts().length).toBe(1);
+  expect(head()).toEqual(amended);
   expect(await call({ update: true })).toMatchObject({ state: 'landed', commit: amended, isUnchecked: false, costUsd: 0.25 });
 
   const second = await call(withReply('USE beta'));
@@ -52,7 +54,8 @@ it('continues from a force push, and never pushes a removed commit again', async
   expect(await call()).toMatchObject({ commit: amended });
   push('main', 'other', 'a person');
   expect(await call({ update: true })).toMatchObject({ state: 'landed', commit: head(), costUsd: 0.5 });
-  expect([git(origin, 'show', 'work:notes'), git(origin, 'show', 'work:other')]).toEqual(['one\nalpha', 'a person']);
+  expect(git(origin, 'show', 'work:notes')).toBe('one\nalpha');
+  expect(git(origin, 'show', 'work:other')).toBe('a person');
   expect(history().filter((commit) => [leak, second.commit].includes(commit))).toEqual([]);
 });
 
@@ -70,7 +73,8 @@ it('redoes a follow-up if the branch is rewritten meanwhile, and does not recrea
   };
   const redone = await whileWorking('USE beta', () => rewrite('work', 'commit -q --amend -m reworded'));
   expect(redone).toMatchObject({ state: 'landed', commit: head(), costUsd: 0.75 });
-  expect([git(origin, 'show', 'work:notes'), history().includes(first.commit)]).toEqual(['one\nalpha\nbeta', false]);
+  expect(git(origin, 'show', 'work:notes')).toBe('one\nalpha\nbeta');
+  expect(history().includes(first.commit)).toBe(false);
 
   const deleted = await whileWorking('USE gamma', () => git(origin, 'branch', '-D', 'work'));
   expect(deleted).toMatchObject({
@@ -81,7 +85,8 @@ it('redoes a follow-up if the branch is rewritten meanwhile, and does not recrea
   });
   expect(git(origin, 'branch', '--list', 'work')).toBe('');
   git(origin, 'branch', 'work', redone.commit);
-  expect([await call(), starts().length]).toMatchObject([{ state: 'landed', commit: redone.commit }, 4]);
+  expect(await call()).toMatchObject({ state: 'landed', commit: redone.commit });
+  expect(starts().length).toBe(4);
 });
 
 it('does not push commits that were removed from the base', async () => {
@@ -93,7 +98,9 @@ it('does not push commits that were removed from the base', async () => {
   rewrite('main', 'reset -q --hard HEAD~');
   rmSync(at('gate'));
   const { state, bases } = await verdict;
-  expect([state, history().includes(leak), (await facts([], bases)).carriedFrom]).toEqual(['landed', false, []]);
+  expect(state).toBe('landed');
+  expect(history().includes(leak)).toBe(false);
+  expect((await facts([], bases)).carriedFrom).toEqual([]);
 
   push('main', 'later.csv', 'a secret');
   const updated = await call({ update: true });
@@ -123,7 +130,9 @@ it('notices commits that came from the base and were removed from it between two
   push('main', 'other', 'a person');
   push('work', 'first', 'a person');
   rewrite('work', 'commit -q --allow-empty -m second', 'rebase -q origin/main');
-  expect([await carried(), git(origin, 'rev-list', '--count', 'main..work'), starts().length]).toEqual([[], '3', 1]);
+  expect(await carried()).toEqual([]);
+  expect(git(origin, 'rev-list', '--count', 'main..work')).toBe('3');
+  expect(starts().length).toBe(1);
 });
 
 it("checks a user's commit against the base, even after a round in which the agent only answered", async () => {
@@ -138,11 +147,9 @@ it("checks a user's commit against the base, even after a round in which the age
   push('main', 'other', 'a person');
   expect(await call()).toMatchObject({ state: 'landed', commit: copy });
   expect(await call({ update: true })).toMatchObject({ state: 'landed', commit: head(), isUnchecked: false, costUsd: 0.5 });
-  expect([git(origin, 'show', 'work:other'), git(origin, 'show', 'work:value'), starts().length]).toEqual([
-    'a person',
-    'good\nmore',
-    1,
-  ]);
+  expect(git(origin, 'show', 'work:other')).toBe('a person');
+  expect(git(origin, 'show', 'work:value')).toBe('good\nmore');
+  expect(starts().length).toBe(1);
 
   const broken = at('broken');
   git(origin, 'clone', '-q', '-b', 'work', origin, broken);
@@ -185,7 +192,8 @@ it('keeps an approval only across an update from the base branch', async () => {
   push('main', 'second', 'a person');
   expect(await facts([], bases)).toMatchObject({ isBehind: true, carriedFrom: [] });
   await call({ update: true });
-  expect([await isApproved(), (await facts([])).isBehind]).toEqual([[approved], false]);
+  expect(await isApproved()).toEqual([approved]);
+  expect((await facts([])).isBehind).toBe(false);
   rewrite('work', `reset -q --hard ${approved}`, 'rebase -q origin/main');
   expect(await isApproved()).toEqual([approved]);
   push('work', 'customers.csv', 'a secret');
@@ -222,5 +230,8 @@ it('shows a held change, discards it on request, and takes a higher limit only i
   expect(await call(withReply('More'))).toMatchObject({ state: 'not-done', isOverBudget: true, costUsd: 0.5 });
   await expect(call({ ...withReply('More'), maxCostUsd: 2 })).rejects.toThrow(/maxRequestedCostUsd allows 1/);
   const raised = await call({ ...withReply('Try again'), maxCostUsd: 1 });
-  expect([raised.state, raised.commit, raised.costUsd, raised.hasPushes]).toEqual(['landed', head(), 0.75, undefined]);
+  expect(raised.state).toBe('landed');
+  expect(raised.commit).toEqual(head());
+  expect(raised.costUsd).toBe(0.75);
+  expect(raised.hasPushes).toBeUndefined();
 });

@@ -44,7 +44,10 @@ it('keeps each commit and its approval, and squashes only what conflicts', async
   const base = push('main', 'other', 'a person');
   const verdict = await call(REBASE);
   expect(verdict).toMatchObject({ state: 'landed', commit: head(), branchHead: head(), costUsd: 0.5 });
-  expect([shape(), head('work~2'), log(), verdict.hasPushes]).toEqual([[1, 1], base, before, undefined]);
+  expect(shape()).toEqual([1, 1]);
+  expect(head('work~2')).toEqual(base);
+  expect(log()).toEqual(before);
+  expect(verdict.hasPushes).toBeUndefined();
   // Another node has never had the approved commit.
   git(origin, 'clone', '-q', '--no-local', '.', at('node'));
   const question = { branch: 'work', base: 'main', approved: [approved], bases: verdict.bases };
@@ -57,7 +60,9 @@ it('keeps each commit and its approval, and squashes only what conflicts', async
     commit: head(),
     description: expect.stringContaining('Add a word'),
   });
-  expect([shape(), head('work~1'), starts().length]).toEqual([[1], head('main'), 3]);
+  expect(shape()).toEqual([1]);
+  expect(head('work~1')).toEqual(head('main'));
+  expect(starts().length).toBe(3);
   await call({ ...withReply('USE gamma'), rebase: true });
   expect(git(origin, 'show', 'work:notes').split('\n').toSorted()).toEqual(['alpha', 'beta', 'gamma', 'one', 'theirs']);
 });
@@ -74,7 +79,9 @@ it.for(['with', 'without'])('removes earlier merges when the style changes, %s a
   git(top, 'config', 'commit.gpgSign', 'true');
   expect(shape()).toEqual([2, 1]);
   expect(await call(REBASE)).toMatchObject({ state: 'landed', commit: head() });
-  expect([shape(), head('work^{tree}'), starts().length]).toEqual([[1], tree, 2]);
+  expect(shape()).toEqual([1]);
+  expect(head('work^{tree}')).toEqual(tree);
+  expect(starts().length).toBe(2);
   expect(git(origin, 'cat-file', 'commit', 'work')).toContain('gpgsig signature');
 });
 
@@ -87,7 +94,9 @@ it.for(['before', 'after'])('recognizes its own rebase if it is interrupted %s t
   });
   const verdict = await call(REBASE);
   expect(verdict).toMatchObject({ state: 'landed', commit: head(), costUsd: 0.5 });
-  expect([shape(), starts().length, verdict.hasPushes]).toEqual([[1], 2, undefined]);
+  expect(shape()).toEqual([1]);
+  expect(starts().length).toBe(2);
+  expect(verdict.hasPushes).toBeUndefined();
 });
 
 it("keeps a user's commit that arrives just before the push", async () => {

@@ -452,10 +452,8 @@ describe('a dead letter of a custom host', () => {
     await cow.close();
     expect(await fleet.settleDeadLetter('host/post/cow', `in/${given}`, 'drop')).toEqual({ ok: true, value: 'dropped' });
     const [letter, ...others] = value(await fleet.deadLetters('host/post/cow'));
-    expect([letter, others]).toMatchObject([
-      { type: Go.type, reason: 'corrupt', detail: expect.stringContaining('not today') },
-      [],
-    ]);
+    expect(letter).toMatchObject({ type: Go.type, reason: 'corrupt', detail: expect.stringContaining('not today') });
+    expect(others).toMatchObject([]);
     expect(await fleet.settleDeadLetter('host/post/cow', letter!.key, 'retry')).toEqual({ ok: true, value: 'noted' });
     works = true;
     cow = await open();
@@ -508,10 +506,11 @@ describe('a dead letter of a custom host', () => {
       string,
     ];
     works = true;
-    expect([await settle(first, 'retry'), await settle(first, 'drop')]).toMatchObject([
-      { ok: true, value: 'handed-in' },
-      { ok: false, problem: { what: expect.stringContaining('it may already have been retried or dropped') } },
-    ]);
+    expect(await settle(first, 'retry')).toMatchObject({ ok: true, value: 'handed-in' });
+    expect(await settle(first, 'drop')).toMatchObject({
+      ok: false,
+      problem: { what: expect.stringContaining('it may already have been retried or dropped') },
+    });
     await till.close();
     const file = new DatabaseSync(join(top, '.skein/hosts', till.address.split('/')[1]!, 'store.db'));
     file.prepare(`UPDATE record SET value = replace(value, '"amount\\":2', '"amount\\":2000') WHERE key = ?`).run(second);
@@ -520,9 +519,11 @@ describe('a dead letter of a custom host', () => {
     const changed = { ok: false, problem: { what: expect.stringContaining('the ledger records a different sha256') } };
     // Twice: that it was refused is no word of the ledger for what it is now.
     expect([await settle(second, 'retry'), await settle(second, 'retry')]).toMatchObject([changed, changed]);
-    expect([await settle(third, 'retry'), await settle(second, 'drop')]).toMatchObject([{ ok: true }, { ok: true }]);
+    expect(await settle(third, 'retry')).toMatchObject({ ok: true });
+    expect(await settle(second, 'drop')).toMatchObject({ ok: true });
     await till.close();
-    expect([paid, await fleet.deadLetters('host/post/till')]).toEqual([[{ amount: 1 }, { amount: 3 }], { ok: true, value: [] }]);
+    expect(await fleet.deadLetters('host/post/till')).toEqual({ ok: true, value: [] });
+    expect(paid).toEqual([{ amount: 1 }, { amount: 3 }]);
   });
 });
 

@@ -51,17 +51,17 @@ describe('the post-mortem of a fleet', { timeout: 120_000 }, () => {
       resume: 1,
       restart: 1,
     });
-    expect([verified, open.deadLetters.count, open.approvals]).toEqual([true, 3, null]);
+    expect(verified).toBe(true);
+    expect(open.deadLetters.count).toBe(3);
+    expect(open.approvals).toBeNull();
     expect(halts).toMatchObject([
       { reason: 'too many declines', before: { count: 6 }, during: null, recovered: impact.completed.last },
     ]);
     expect(halts[0].timeToRecoverMs).toBe(Date.parse(impact.completed.last.at) - Date.parse(halts[0].orderedAt));
     const { first, text } = timeline.find(({ kind }) => kind === 'denial');
     const { body } = await documentOf(project, `skein verify ${first.ledger} --proof ${first.entry}`);
-    expect([text, Buffer.from(body, 'hex').toString()]).toEqual([
-      expect.stringContaining('cap'),
-      expect.stringContaining('by cap'),
-    ]);
+    expect(text).toEqual(expect.stringContaining('cap'));
+    expect(Buffer.from(body, 'hex').toString()).toEqual(expect.stringContaining('by cap'));
   });
 
   it('is Markdown in which an error message stays text', async () => {
@@ -87,7 +87,8 @@ describe('the post-mortem of a fleet', { timeout: 120_000 }, () => {
     using store = new DatabaseSync(join(hosts, readdirSync(hosts)[0], 'store.db'));
     store.exec('UPDATE host SET ledger_length = ledger_length + 1');
     const { code, stdout } = await project.run('skein postmortem --markdown');
-    expect([code, stdout]).toEqual([1, expect.stringContaining('**Verification failed')]);
+    expect(code).toBe(1);
+    expect(stdout).toEqual(expect.stringContaining('**Verification failed'));
   });
 });
 
@@ -95,7 +96,8 @@ it('the post-mortem of a run has its failed attempts and its landing', { timeout
   const project = scratchProject({ git: true, files: { 'tasks.md': '- [ ] Greet (id: greet)\n- [ ] Fail (id: fail)\n' } });
   await documentOf(project, `skein run tasks.md --agent 'sh:echo "$SKEIN_TASK" | grep Greet > hello.txt' --check true`, 1);
   const { impact, timeline } = await documentOf(project, 'skein postmortem 1');
-  expect([impact.failure.count, impact.completed.count]).toEqual([3, 1]);
+  expect(impact.failure.count).toBe(3);
+  expect(impact.completed.count).toBe(1);
   expect(timeline.find(({ kind }) => kind === 'failure').text).toMatch(/^Attempt 1 of .* at task fail did not pass/);
 });
 
@@ -143,7 +145,8 @@ describe('from the entries of several hosts', () => {
     expect(halts).toMatchObject([
       { timeToHaltMs: 250, applied: { ledger: 'b', entry: 1 }, lifted: { afterMs: 4000 }, timeToRecoverMs: 4400 },
     ]);
-    expect([halts[0].during.count, accounts[1].unreadable]).toEqual([1, 1]);
+    expect(halts[0].during.count).toBe(1);
+    expect(accounts[1].unreadable).toBe(1);
     expect((await build(ledgers, { until: 2000 })).halts).toMatchObject([{ lifted: null, timeToRecoverMs: null }]);
     expect((await build(ledgers, { since: 6000 })).halts).toEqual([]);
   });
@@ -156,7 +159,9 @@ describe('from the entries of several hosts', () => {
     ]);
     const flag = [9000, 'decision', { flag: 'hedging', value: false, percent: 10, by: 'ops', reason: 'costly' }];
     const { timeline, omitted, impact } = await build({ a: [...failures, flag] });
-    expect([timeline.length, omitted, impact.failure.count]).toEqual([GROUPED_ROWS_MAX + 1, 7, GROUPED_ROWS_MAX + 7]);
+    expect(timeline.length).toEqual(GROUPED_ROWS_MAX + 1);
+    expect(omitted).toBe(7);
+    expect(impact.failure.count).toEqual(GROUPED_ROWS_MAX + 7);
     expect(timeline.at(-1).text).toBe('ops set the flag hedging to false for 10 % of the messages: "costly"');
   });
 });

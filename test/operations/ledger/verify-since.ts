@@ -36,7 +36,9 @@ export function verifySinceTests(newPlace) {
     const [saved, before] = [await checkpoint(place), await verify(place)];
     await work(place, 'Zanzubar', 2, 100_000);
     const [full, partial] = [await verify(place), await verify(place, '--since', saved)];
-    expect([full.code, full.partial, full.ledgers[0].skipped]).toEqual([0, undefined, undefined]);
+    expect(full.code).toBe(0);
+    expect(full.partial).toBeUndefined();
+    expect(full.ledgers[0].skipped).toBeUndefined();
     expect(partial).toMatchObject({ code: 0, partial: true, checkpoint: full.checkpoint });
     expect(partial.ledgers).toMatchObject([{ entries: full.ledgers[0].entries, skipped: before.ledgers[0].entries - 1 }]);
     const newCommits = full.ledgers[0].journal.commits - before.ledgers[0].journal.commits;
@@ -69,7 +71,8 @@ export function verifySinceTests(newPlace) {
     const [saved, foreign] = [await checkpoint(place), await checkpoint(other)];
     await work(place, 'c');
     const refused = await verify(place, '--since', foreign);
-    expect([refused.code, refused.partial]).toEqual([1, undefined]);
+    expect(refused.code).toBe(1);
+    expect(refused.partial).toBeUndefined();
     await place.sql('DELETE FROM journal WHERE incarnation = (SELECT max(incarnation) FROM journal)');
     expect(await verify(place, '--since', saved)).toMatchObject({
       code: 1,

@@ -72,7 +72,8 @@ describe('an automatic halt', () => {
     expect(inForce()).toEqual([]);
     host.tell(world.say(host, Order, order, { keyId: 'ab12' }));
     forged = false;
-    expect([canRunEffect(), inForce()]).toEqual([false, ['HALTED run/1 rule bad-signature on run/1']]);
+    expect(canRunEffect()).toBe(false);
+    expect(inForce()).toEqual(['HALTED run/1 rule bad-signature on run/1']);
   });
 
   it('is triggered at once by a risky message that bypassed the policy gate, but not by one under an older policy', () => {
@@ -84,12 +85,14 @@ describe('an automatic halt', () => {
     expect(canRunEffect()).toBe(true);
     host.tell(world.say(host, Risky, order, { source: 'host:test/bbbbbbbbbbbb/desk' }));
     world.pass(20);
-    expect([canRunEffect(), inForce()]).toEqual([false, ['HALTED run/1 rule gate-bypass on run/1']]);
+    expect(canRunEffect()).toBe(false);
+    expect(inForce()).toEqual(['HALTED run/1 rule gate-bypass on run/1']);
   });
 
   it('is triggered at once by an unknown-position report, for the affected scope only', () => {
     breach('agent:test/risk', 'unknown-position', 'agent/order/1');
-    expect([canRunEffect(), inForce()]).toEqual([false, ['HALTED agent/order/1 rule unknown-position on run/1']]);
+    expect(canRunEffect()).toBe(false);
+    expect(inForce()).toEqual(['HALTED agent/order/1 rule unknown-position on run/1']);
     host.tell(world.say(host, Work, { ...order, account: 'order/2', n: (serial += 1) }));
     world.pass(100);
     expect(host.outcomes.at(-1)).toBe(`job${serial} done`);
@@ -113,14 +116,16 @@ describe('an automatic halt', () => {
     world.pass(20);
     await new Promise((resolve) => setImmediate(resolve)); // the record was read
     world.pass(20);
-    expect([canRunEffect(), inForce()]).toEqual([true, ['HALTED venue/x rule unknown-position on run/1']]);
+    expect(canRunEffect()).toBe(true);
+    expect(inForce()).toEqual(['HALTED venue/x rule unknown-position on run/1']);
   });
 
   it('needs three reports from two sources within a minute for other breaches', () => {
     for (let n = 0; n < 5; n++) breach('agent:test/risk');
     expect(canRunEffect()).toBe(true);
     breach('agent:test/compliance');
-    expect([canRunEffect(), inForce()]).toEqual([false, ['HALTED run/1 rule drawdown on run/1']]);
+    expect(canRunEffect()).toBe(false);
+    expect(inForce()).toEqual(['HALTED run/1 rule drawdown on run/1']);
   });
 
   it('can be requested by an operator for any scope, and by an agent for itself and its sub-agents', () => {
@@ -143,10 +148,8 @@ describe('an automatic halt', () => {
     expect(ask('agent:test/b', 'agent', 'b/helper')).toBe('taken');
     expect(canRunEffect()).toBe(true);
     expect(ask('agent:test/operator', 'global', '')).toBe('taken');
-    expect([canRunEffect(), inForce().toSorted()]).toEqual([
-      false,
-      ['HALTED agent/b/helper rule asked on run/1', 'HALTED global rule asked on run/1'],
-    ]);
+    expect(canRunEffect()).toBe(false);
+    expect(inForce().toSorted()).toEqual(['HALTED agent/b/helper rule asked on run/1', 'HALTED global rule asked on run/1']);
   });
 
   it("freezes the fleet when an operator's credential exceeds the command rate limit", () => {
@@ -163,7 +166,8 @@ describe('an automatic halt', () => {
     expect(inForce()).toEqual(['FROZEN global rule command-rate on run/1']);
     world.pass(200);
     canRunEffect(); // the host looks at the record with each effect
-    expect([command(), host.outcomes.at(-1)]).toEqual(['halted', `job${serial} done`]); // work in hand goes on
+    expect(command()).toBe('halted');
+    expect(host.outcomes.at(-1)).toBe(`job${serial} done`); // work in hand goes on
   });
 
   it('freezes the fleet when a key is used from the wrong machine, and again if that machine lifts the freeze', () => {

@@ -151,6 +151,8 @@ it('an attempt that waits in a staged resume costs nothing and is discarded by a
     await fleet.resume('1', { agentsMax: null, attemptsMax: null, wallTimeMs: null, costMax: null }),
     3,
   );
-  expect([run.spent, run.unknownCosts, tasks.flatMap(({ attempts }) => attempts).length]).toEqual([6_000_000, 0, 3]);
+  expect(run.spent).toBe(6_000_000);
+  expect(run.unknownCosts).toBe(0);
+  expect(tasks.flatMap(({ attempts }) => attempts).length).toBe(3);
   expect(await fleet.verify('1')).toMatchObject({ ok: true, value: { sound: true } });
 });

@@ -19,7 +19,9 @@ it('a run that starts after halts of any scope were lifted retries a failed atte
   for (const [i, scope] of ['global', 'agent/flaky', 'client/x'].entries()) await haltAndLift(fleet, scope, `halt/${2 * i + 1}`);
   const agents = [shell('flaky', FAILS_ONCE)];
   const { view } = await runToEnd(top, request(top, { messages: ['one'], agents, scopes: ['client/x'], sandbox: false }));
-  expect([view.run.reason, view.run.landed, view.tasks[0].attempts.length]).toEqual(['done', 1, 2]);
+  expect(view.run.reason).toBe('done');
+  expect(view.run.landed).toBe(1);
+  expect(view.tasks[0].attempts.length).toBe(2);
 });
 
 it('a run that waited for a reply during a halt retries a failed attempt afterwards', async ({ annotate }) => {

@@ -109,7 +109,8 @@ async function check(open, { order, aborts, lift }) {
   ask('second');
   if (!aborts && hasNoLongWork !== true) await vi.waitUntil(() => has('first finished'), WAIT);
   await delay(QUIET_MS);
-  expect([has('first finished'), has('second started')]).toEqual([!aborts && hasNoLongWork !== true, false]);
+  expect(has('first finished')).toEqual(!aborts && hasNoLongWork !== true);
+  expect(has('second started')).toBe(false);
 
   if (lift === null) {
     expect(await skein(directory, 'resume', 'halt/1', '--yes', ...flags)).not.toBe(0);

@@ -93,7 +93,8 @@ describe('a hub and its spoke', () => {
     await cut();
     hasRoom = true;
     await settled();
-    expect([taken, undelivered]).toEqual([[1], ['expired']]);
+    expect(taken).toEqual([1]);
+    expect(undelivered).toEqual(['expired']);
   });
 
   it('agree that a group was left while they were disconnected', async () => {

@@ -33,14 +33,16 @@ describe('hosts that share a state directory', () => {
     await until(async () => (await report(second)).owed === 0 && (await report(first)).owed === 0);
     expect((await report(first)).notes).toEqual(numbers(800));
     expect((await report(second)).notes).toEqual(numbers(200));
-    expect([await report(first), await report(second)]).toMatchObject([{ dead: [] }, { dead: [] }]);
+    expect(await report(first)).toMatchObject({ dead: [] });
+    expect(await report(second)).toMatchObject({ dead: [] });
   });
 
   it('lose no in-flight message when both rotate their keys', async ({ annotate }) => {
     await annotate('starts real processes');
     const [first, second] = [await start('first'), await start('second')];
     const from = Date.now() + 50;
-    expect([await told(first, { do: 'rotate', from }), await told(second, { do: 'rotate', from })]).toEqual([null, null]);
+    expect(await told(first, { do: 'rotate', from })).toBeNull();
+    expect(await told(second, { do: 'rotate', from })).toBeNull();
     for (let n = 0; n < 600; n += 50) {
       await told(second, { do: 'give', from: n, count: 50, to: to('first') });
       await after(POLL_MS);

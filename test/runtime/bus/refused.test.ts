@@ -120,7 +120,8 @@ describe('the hub of a socket bus', () => {
     await until(() => heard.length === 1);
     expect(heard[0]!.data).toEqual({ n: 5, text: 'x' });
     expect(projected).toEqual(['test.event.say.v1 /loud']);
-    expect([whole, verdicts]).toEqual([{ n: 5, text: 'x', loud: true }, [null, null]]);
+    expect(whole).toEqual({ n: 5, text: 'x', loud: true });
+    expect(verdicts).toEqual([null, null]);
     expect(hub.verify(heard[0]!, false)).toMatchObject({ reason: 'bad-signature' }); // handed in from elsewhere
   });
 

@@ -117,6 +117,7 @@ describe.skipIf(!hasNats)('hosts on several machines (needs nats-server)', () =>
     await until(async () => (await report(west)).owed === 0 && (await report(east)).owed === 0);
     expect((await report(west)).notes).toEqual(numbers(800));
     expect((await report(east)).notes).toEqual(numbers(400));
-    expect([await report(east), await report(west)]).toMatchObject([{ dead: [] }, { dead: [] }]);
+    expect(await report(east)).toMatchObject({ dead: [] });
+    expect(await report(west)).toMatchObject({ dead: [] });
   });
 });

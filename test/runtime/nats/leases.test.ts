@@ -37,7 +37,8 @@ describe.skipIf(!hasNats)('with NATS, halts', { timeout: 120_000 }, () => {
       const answer = desk.need('pay');
       await until(() => running === 1);
       const halted = await runCommand(east, 'halt', '--json').ended;
-      expect([halted.code, running], halted.output).toEqual([0, 0]);
+      expect(halted.code, halted.output).toBe(0);
+      expect(running, halted.output).toBe(0);
       isDone = true;
       await runCommand(east, 'resume', 'halt/1', '--yes').ended;
       expect(await answer).toMatchObject({ result: 'paid' });

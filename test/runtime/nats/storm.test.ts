@@ -73,7 +73,9 @@ describe.skipIf(!hasNats)('a storm over several machines (needs nats-server)', (
     }
     const reports = () => Promise.all(HOSTS.map((name) => report(hosts.get(name)!)));
     await until(async () => (await reports()).every(({ owed }) => owed === 0));
-    for (const [n, { notes, dead }] of (await reports()).entries())
-      expect([notes, dead], HOSTS[n]).toEqual([numbers(given.get(HOSTS[n]!)!), []]);
+    for (const [n, { notes, dead }] of (await reports()).entries()) {
+      expect(notes, HOSTS[n]).toEqual(numbers(given.get(HOSTS[n]!)!));
+      expect(dead, HOSTS[n]).toEqual([]);
+    }
   });
 });

@@ -23,7 +23,8 @@ describe.skipIf(!hasPostgres)('with PostgreSQL, a database', () => {
       [url.replace('postgres', 'mysql'), 'invalid-option', /not a valid PostgreSQL URL/],
     ]) {
       const error = await Database.open({ url: wrong }).catch((thrown) => thrown);
-      expect([error.code, error.message]).toEqual([code, expect.stringMatching(message)]);
+      expect(error.code).toEqual(code);
+      expect(error.message).toEqual(expect.stringMatching(message));
       expect(error.message).not.toContain(PASSWORD);
     }
   });

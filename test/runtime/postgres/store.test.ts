@@ -109,7 +109,8 @@ describe.skipIf(!hasPostgres)('with PostgreSQL,', () => {
       const { waiting } = await database.transaction(async (transaction) => {
         await transaction.query('SELECT 1 FROM skein.host WHERE host = $1 FOR UPDATE', [places[0].host]);
         const first = commit(locked, 1);
-        expect([await commit(other, 1), await commit(other, 2)]).toEqual([1, 2]);
+        expect(await commit(other, 1)).toBe(1);
+        expect(await commit(other, 2)).toBe(2);
         return { waiting: first };
       });
       expect(await waiting).toBe(1);
@@ -123,7 +124,8 @@ describe.skipIf(!hasPostgres)('with PostgreSQL,', () => {
     const store = new PostgresStore({ database: behind, ...newHost() });
     await open(store);
     relay.repliesToLose = 1;
-    expect([await commit(store, 1), relay.repliesToLose]).toEqual([1, 0]);
+    expect(await commit(store, 1)).toBe(1);
+    expect(relay.repliesToLose).toBe(0);
     await server().kill();
     const waiting = commit(store, 2);
     await server().run();

@@ -75,7 +75,9 @@ describe.skipIf(!hasOpenssl || spawnSync('unshare', [...ISOLATED, 'true']).statu
       console.log((await once(request, 'response'))[0].statusCode);
       const { spawnSync } = await import('node:child_process');
       for (const host of ['127.0.0.1', 'out.invalid']) spawnSync('git', ['ls-remote', 'http://' + host + '/api'])`);
-      expect([stdout, proxied, served.length]).toEqual(['200\n', ['GET http://out.invalid/api/info/refs'], 2]);
+      expect(stdout).toBe('200\n');
+      expect(proxied).toEqual(['GET http://out.invalid/api/info/refs']);
+      expect(served.length).toBe(2);
     });
 
     it.for(['https', 'http'])('S3 and OTLP use the proxy for %s', async (scheme, { annotate }) => {

@@ -326,13 +326,11 @@ describe('keys in a ledger', () => {
     await open(store);
     await commit(store, { sequence: 1, writes: [], entries });
     const { sound, keys } = verifyLedger(path);
-    expect([sound, keys.map(({ id, from, until, revokedFrom }) => [id, from, until, revokedFrom])]).toEqual([
-      true,
-      [
-        [hex(authority.id), at(0), null, null],
-        [hex(first.id), at(1), at(30), null],
-        [hex(second.id), at(30), at(60), at(40)],
-      ],
+    expect(sound).toBe(true);
+    expect(keys.map(({ id, from, until, revokedFrom }) => [id, from, until, revokedFrom])).toEqual([
+      [hex(authority.id), at(0), null, null],
+      [hex(first.id), at(1), at(30), null],
+      [hex(second.id), at(30), at(60), at(40)],
     ]);
     await commit(store, { sequence: 2, writes: [], entries: [fact(5, { record: hex(intruder) }, 42)] });
     await close(store);

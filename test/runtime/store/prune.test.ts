@@ -252,10 +252,8 @@ describe('pruning', () => {
       expect(
         checkInclusion({ index, size, leaf: fromHex(leaf), root: fromHex(root), path: siblings.map(fromHex) }, sha256).ok,
       ).toBe(true);
-      expect([await mentions(idOf(before - 1)), await mentions(idOf(before))]).toEqual([
-        [0, 0],
-        [1, 3],
-      ]); // oxlint-disable-line no-await-in-loop
+      expect(await mentions(idOf(before - 1))).toEqual([0, 0]);
+      expect(await mentions(idOf(before))).toEqual([1, 3]); // oxlint-disable-line no-await-in-loop
     }
     expect(() => proveEntry(path, 0)).toThrow('was pruned');
     expect(readJournal(path)[0]!.gaps[0]).toMatch(/^history before .* was pruned/);
@@ -299,10 +297,8 @@ describe('pruning', () => {
     );
     expect(record(100)).toMatchObject({ entries: 24, keptOpen: 4 });
     finish();
-    expect([await mentions(idOf(4)), await mentions(idOf(5))]).toEqual([
-      [1, 3],
-      [0, 0],
-    ]);
+    expect(await mentions(idOf(4))).toEqual([1, 3]);
+    expect(await mentions(idOf(5))).toEqual([0, 0]);
     expect(readDeadLetterEntry(path, 'timer/"x"')).toMatchObject({ sha256: 'a' });
     commit(
       [],
@@ -420,7 +416,8 @@ describe('collapsing pruned history into subtree roots', () => {
     for (let n = 0; n < 21; n++) commit(Array.from({ length: 1000 }, () => entry));
     record(10, true);
     finish();
-    expect([count('checkpoint WHERE size = 10000'), problems()]).toEqual([0, []]);
+    expect(count('checkpoint WHERE size = 10000')).toBe(0);
+    expect(problems()).toEqual([]);
     close();
     expect(verifyLedger(path, { witness })).toMatchObject({ findings: [], witnessed: { size: 21_010 } });
   });
@@ -438,7 +435,8 @@ describe('collapsing pruned history into subtree roots', () => {
     round(11, 30);
     round(30, 50);
     expect(readEntries(path).flatMap(({ index }) => (index < 100 ? [index] : []))).toEqual([9, 10, 11, 27, 28]);
-    expect([await mentions(idOf(4)), problems()]).toEqual([[1, 3], []]);
+    expect(await mentions(idOf(4))).toEqual([1, 3]);
+    expect(problems()).toEqual([]);
   });
 
   it.each([

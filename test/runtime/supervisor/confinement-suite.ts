@@ -184,7 +184,8 @@ export function confinementSuite(backend: string, nobody: boolean) {
       const sandbox = { writable: whole, preserved: whole, ...home };
       expect(await machine.run('cd ~/whole; cat config; echo bad >config; touch new', { sandbox })).toEqual(ok('old\n'));
     }
-    expect([readdirSync(whole[0]!), machine.read('home/whole/config')]).toEqual([['config'], 'old\n']);
+    expect(readdirSync(whole[0]!)).toEqual(['config']);
+    expect(machine.read('home/whole/config')).toBe('old\n');
   });
 
   it('persists its state outside the preserved paths', async () => {

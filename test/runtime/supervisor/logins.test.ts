@@ -43,8 +43,10 @@ describe.skipIf(!canConfine)('a confined program (full) that refreshes a login',
     });
     const flags = ['-m', 'Write it', '--check', 'true', '--max-attempts', '1', '--agent', 'mine {prompt}'];
     expect(await node('repo', BIN, 'run', ...flags)).toEqual([0, null]);
-    expect([read('home/.config/mine/auth.json'), read('home/.config/other/auth.json')]).toEqual([login(1), login(0)]);
-    expect([fs.readdirSync(path('home/.config/mine')), fs.readdirSync(path('cache/sandbox/views'))]).toEqual([['auth.json'], []]);
+    expect(read('home/.config/mine/auth.json')).toEqual(login(1));
+    expect(read('home/.config/other/auth.json')).toEqual(login(0));
+    expect(fs.readdirSync(path('home/.config/mine'))).toEqual(['auth.json']);
+    expect(fs.readdirSync(path('cache/sandbox/views'))).toEqual([]);
   });
 
   it('keeps a token that it saved just before its supervisor was killed', async () => {
@@ -62,7 +64,8 @@ describe.skipIf(!canConfine)('a confined program (full) that refreshes a login',
     await node('home', '-e', imports + killed);
     expect(read('home/state/auth.json')).toBe(login(0));
     await node('home', '-e', `${imports} await sandbox.detectSandbox();`);
-    expect([read('home/state/auth.json'), fs.readdirSync(path('cache/sandbox/views'))]).toEqual([login(1), []]);
+    expect(read('home/state/auth.json')).toEqual(login(1));
+    expect(fs.readdirSync(path('cache/sandbox/views'))).toEqual([]);
   });
 });
 

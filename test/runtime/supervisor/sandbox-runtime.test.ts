@@ -38,7 +38,8 @@ describe.skipIf(!hasBwrap || (isRoot && !canBeNobody))('a confined program (full
     await machine.run('cd ~/.agent; for f in settings hooks login; do echo new >tmp; mv tmp $f || echo new >$f; done', {
       sandbox,
     });
-    expect([machine.read('home/.agent/settings'), machine.read('home/.agent/login')]).toEqual(['old\n', 'new\n']);
+    expect(machine.read('home/.agent/settings')).toBe('old\n');
+    expect(machine.read('home/.agent/login')).toBe('new\n');
     expect(existsSync(join(state, 'hooks'))).toBe(false);
   });
 

@@ -164,11 +164,9 @@ describe('the process supervisor', () => {
       env,
       stdin: `\0${text}\0\0${text}`,
     });
-    expect([first.exitCode, first.stdout.toString(), first.stderr.toString()]).toEqual([
-      128,
-      `${text}${text}\0${text}\0\0${text}`,
-      `${place.options.cwd}\n`,
-    ]);
+    expect(first.exitCode).toBe(128);
+    expect(first.stdout.toString()).toBe(`${text}${text}\0${text}\0\0${text}`);
+    expect(first.stderr.toString()).toBe(`${place.options.cwd}\n`);
     expect((await plumbing(['sh', '-c', 'cat; echo "[$VALUE]"'])).stdout.toString()).toBe('[]\n');
     expect((await plumbing(['wc', '-c'], { stdin: 'x'.repeat(100_000) })).stdout.toString().trim()).toBe('100000');
   });
@@ -258,7 +256,8 @@ describe('a halt', () => {
       },
     );
     expect(result).toMatchObject({ ended: 'cancelled', retryable: true });
-    expect([readFileSync(login, 'utf8'), alive(marked)]).toEqual([outcome === 'saves it' ? 'new' : 'old', []]);
+    expect(readFileSync(login, 'utf8')).toEqual(outcome === 'saves it' ? 'new' : 'old');
+    expect(alive(marked)).toEqual([]);
     await warden.close();
     place.remove();
   });

@@ -19,7 +19,8 @@ describe.skipIf((await detectSandbox()).mode !== 'full')('a confined program (fu
     const wrapped = await sandboxed(['/bin/sh', '-c', script], base, sandbox, false);
     if (!wrapped.ok) throw new Error(wrapped.why);
     const { stdout } = spawnSync(wrapped.argv[0]!, wrapped.argv.slice(1), { stdio: ['ignore', 'pipe', 'inherit', 'pipe'] });
-    expect([stdout.toString(), wrapped.release!()]).toEqual(['newoldold', '']);
+    expect(stdout.toString()).toBe('newoldold');
+    expect(wrapped.release!()).toBe('');
     expect(readFileSync(join(small, 'file'), 'utf8')).toBe('old');
   });
 });

@@ -68,11 +68,9 @@ describe('skein a2a --fleet', { timeout: 120_000 }, () => {
   it('deduplicates by message id and explains invalid requests', async () => {
     const first = await refund(5, { messageId: 'm', contextId: 'talk/1' });
     expect(first).toMatchObject({ ...status('COMPLETED'), contextId: 'talk/1', artifacts: [{ parts: [{ data: { paid: 5 } }] }] });
-    expect([await refund(5, { messageId: 'm', contextId: 'talk/1' }), await get(first.id), shop.paid]).toEqual([
-      first,
-      first,
-      [5],
-    ]);
+    expect(await refund(5, { messageId: 'm', contextId: 'talk/1' })).toEqual(first);
+    expect(await get(first.id)).toEqual(first);
+    expect(shop.paid).toEqual([5]);
     expect(await refund(0, { parts: [{ text: 'hello' }], metadata: { skill: 'note' } })).toMatchObject(status('COMPLETED'));
     expect(await refund(13)).toMatchObject(status('FAILED', 'unlucky'));
     await expect(refund('six')).rejects.toMatchObject({

@@ -62,7 +62,8 @@ it('stops the run of a cancelled task, also after a second message for it', asyn
   const { send, cancel, state, started } = await serving();
   const id = await send(await send());
   await cancel(id);
-  expect([state(id), started]).toMatchObject(['TASK_STATE_CANCELED', [{ isStopped: true }]]);
+  expect(state(id)).toBe('TASK_STATE_CANCELED');
+  expect(started).toMatchObject([{ isStopped: true }]);
 });
 
 it('cancels a queued task at once and leaves the others queued', async () => {
@@ -70,7 +71,8 @@ it('cancels a queued task at once and leaves the others queued', async () => {
   const [, second] = [await send(), await send(), await send()];
   await cancel(second);
   await settled();
-  expect([state(second), started.length]).toEqual(['TASK_STATE_CANCELED', 1]);
+  expect(state(second)).toBe('TASK_STATE_CANCELED');
+  expect(started.length).toBe(1);
   await end(null);
   expect(started).toHaveLength(2);
 });

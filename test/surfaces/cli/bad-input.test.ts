@@ -55,7 +55,8 @@ describe.concurrent('without a usable project', () => {
   it('outside a repository, suggests git init and writes nothing', async () => {
     const empty = temporary('nothing');
     const answer = await runCommand(empty, ['run']);
-    expect([answer.code, answer.document.next]).toEqual([4, expect.stringContaining('git init')]);
+    expect(answer.code).toBe(4);
+    expect(answer.document.next).toEqual(expect.stringContaining('git init'));
     expect(readdirSync(empty)).toEqual([]);
   });
 
@@ -64,11 +65,9 @@ describe.concurrent('without a usable project', () => {
     mkdirSync(top);
     git(top, 'init', '-q', '-b', 'main');
     const answer = await runCommand(top, ['run']);
-    expect([answer.code, answer.document.what, answer.document.next]).toEqual([
-      4,
-      expect.stringContaining('no commit'),
-      expect.stringContaining('git commit'),
-    ]);
+    expect(answer.code).toBe(4);
+    expect(answer.document.what).toEqual(expect.stringContaining('no commit'));
+    expect(answer.document.next).toEqual(expect.stringContaining('git commit'));
     expect(readdirSync(top)).toEqual(['.git']);
   });
 });
@@ -82,7 +81,9 @@ it.each([
   ['mesh incidents', 'skein mesh up'],
 ])('without a mesh, skein %s starts nothing and suggests %s', async (line, next) => {
   const answer = await runCommand(temporary('no-mesh'), line.split(' '));
-  expect([answer.code, answer.document.what, answer.document.next]).toEqual([4, 'no mesh is running here', next]);
+  expect(answer.code).toBe(4);
+  expect(answer.document.what).toBe('no mesh is running here');
+  expect(answer.document.next).toEqual(next);
 });
 
 it('without a mesh or shards, the hints of skein shards and of the MCP status lead to a fleet', async () => {
@@ -114,11 +115,9 @@ it('skein cancel does not choose among live runs that have the same task', async
 it('a .skein that is not a directory is reported by path, without a stack trace', async () => {
   const top = repository('in-the-way', { '.skein': 'notes of mine\n' });
   const answer = await runCommand(top, ['run', '-m', 'a', '--agent', 'sh:true']);
-  expect([answer.code, answer.document.what, answer.document.next]).toEqual([
-    4,
-    `${top}/.skein cannot be used: file already exists`,
-    'move or remove the file that is in the way',
-  ]);
+  expect(answer.code).toBe(4);
+  expect(answer.document.what).toBe(`${top}/.skein cannot be used: file already exists`);
+  expect(answer.document.next).toBe('move or remove the file that is in the way');
 });
 
 describe('recoverable problems', () => {
@@ -148,7 +147,8 @@ describe('recoverable problems', () => {
   }, 60_000);
 
   it('with uncommitted changes, a run starts from HEAD with a note and leaves them alone', () => {
-    expect([answer.code, (answer.document as unknown as RunSummary).baseline!.verdicts[0]!.status]).toEqual([0, 'green']);
+    expect(answer.code).toBe(0);
+    expect((answer.document as unknown as RunSummary).baseline!.verdicts[0]!.status).toBe('green');
     expect(notes(answer)).toMatch(
       /the run starts from HEAD: 2 uncommitted paths \(sum\.js, new\.txt\) are not visible to agents/,
     );
@@ -178,7 +178,8 @@ describe('what is missing', () => {
     vi.stubEnv('PATH', bin);
     expect((await runCommand(top, ['run'])).code).toBe(0); // the script does not need it
     const answer = await runCommand(top, ['run', '--check', 'pnpm test']);
-    expect([answer.code, answer.document.next]).toEqual([4, 'npm install --global pnpm@10.2.0']);
+    expect(answer.code).toBe(4);
+    expect(answer.document.next).toBe('npm install --global pnpm@10.2.0');
   });
 
   const mount = process.getuid?.() === 0 && process.platform === 'linux' && tool('mount') !== null;
@@ -195,10 +196,8 @@ describe('what is missing', () => {
         }
         vi.stubEnv('SKEIN_CACHE', where === 'the cache' ? disk : join(temporary('room'), 'cache'));
         const answer = await runCommand(top, ['run']);
-        expect([answer.code, outputText(answer)]).toEqual([
-          4,
-          expect.stringMatching(/only 0\.0 GB are free at .*a run needs 2 GB[\s\S]*SKEIN_CACHE.*skein runs prune/),
-        ]);
+        expect(answer.code).toBe(4);
+        expect(outputText(answer)).toMatch(/only 0\.0 GB are free at .*a run needs 2 GB[\s\S]*SKEIN_CACHE.*skein runs prune/);
         expect(git(top, 'branch', '--list', 'skein/*')).toBe('');
       } finally {
         execFileSync('umount', ['-l', disk]);
@@ -277,7 +276,9 @@ describe('invalid command lines', () => {
   )('skein $line: exit $code', async ({ args, code, words }) => {
     const answer = await runCommand(top, args);
     expect(Check(ProblemDocument, answer.document)).toBe(true);
-    expect([answer.code, answer.document.schema, answer.stderr]).toEqual([code, 'skein.problem.v1', '']);
+    expect(answer.code).toEqual(code);
+    expect(answer.document.schema).toBe('skein.problem.v1');
+    expect(answer.stderr).toBe('');
     expect(outputText(answer)).toMatch(words);
     expect(outputText(answer)).not.toMatch(/\bat .*\.ts:|ENOENT|undefined|\[object/);
     expect(answer.document.next).not.toBe('');
@@ -336,17 +337,17 @@ describe.concurrent('landing', () => {
     writeFileSync(tasks, `- id: fix-the-typo\n  title: ändere 目录\n  text: Fix the typo. ${'word '.repeat(6_000)}\n`);
     const agent = `sh:test \${#SKEIN_TASK} -gt 29999 && sed s/teh/the/ sum.js > x && mv x sum.js && echo y >> 'ä b/ß.txt'`;
     const run = await skein(top, ['run', tasks, '-a', agent]);
-    expect([run.code, run.document.landed]).toEqual([0, 1]);
+    expect(run.code).toBe(0);
+    expect(run.document.landed).toBe(1);
     expect(git(top, '-c', 'core.quotePath=false', 'diff', '--name-only', 'HEAD...skein/1')).toBe('sum.js\nä b/ß.txt');
     const detached = await runCommand(top, ['land']);
-    expect([detached.code, outputText(detached)]).toEqual([1, expect.stringMatching(/HEAD is detached[\s\S]*git switch/)]);
+    expect(detached.code).toBe(1);
+    expect(outputText(detached)).toMatch(/HEAD is detached[\s\S]*git switch/);
     git(top, 'switch', '-q', 'main');
     writeFileSync(join(top, 'sum.js'), 'mine\n');
     const dirty = await runCommand(top, ['land', '1']);
-    expect([dirty.code, outputText(dirty)]).toEqual([
-      1,
-      expect.stringMatching(/uncommitted changes in .*: sum\.js[\s\S]*commit or stash/),
-    ]);
+    expect(dirty.code).toBe(1);
+    expect(outputText(dirty)).toMatch(/uncommitted changes in .*: sum\.js[\s\S]*commit or stash/);
     git(top, 'checkout', '-q', 'sum.js');
     expect(await runCommand(top, ['land', '1', 'fix-the-tyop'])).toMatchObject({
       code: 1,
@@ -378,17 +379,13 @@ describe.concurrent('landing', () => {
       /npm test is the placeholder .* counts as no tests[\s\S]*no checks found, .*under checks: in skein\.yaml/,
     );
     const [attempt] = (run.document as unknown as RunSummary).tasks[0]!.attempts;
-    expect([run.code, attempt!.outcome, attempt!.failure]).toEqual([
-      1,
-      'agent-failed',
-      expect.stringMatching(/exited with 3: I cannot/),
-    ]);
+    expect(run.code).toBe(1);
+    expect(attempt!.outcome).toBe('agent-failed');
+    expect(attempt!.failure).toMatch(/exited with 3: I cannot/);
     for (const verb of ['land', 'pr']) {
       const answer = await runCommand(top, [verb]);
-      expect([answer.code, outputText(answer)]).toEqual([
-        1,
-        expect.stringMatching(/run 1 has no ready changes[\s\S]*skein runs open 1/),
-      ]);
+      expect(answer.code).toBe(1);
+      expect(outputText(answer)).toMatch(/run 1 has no ready changes[\s\S]*skein runs open 1/);
     }
   });
 });

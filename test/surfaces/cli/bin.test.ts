@@ -31,7 +31,8 @@ describe('the program itself', () => {
 
   test('a usage error exits with 2 and prints one JSON document when piped', () => {
     const { status, stdout, stderr } = call(['rnu']);
-    expect([status, stderr]).toEqual([2, '']);
+    expect(status).toBe(2);
+    expect(stderr).toBe('');
     expect(JSON.parse(stdout)).toMatchObject({
       schema: 'skein.problem.v1',
       exit: 2,
@@ -41,7 +42,8 @@ describe('the program itself', () => {
 
   test('contracts are compared in a process that has loaded nothing else', () => {
     const { status, stdout, stderr } = call(['contracts', 'check', 'order.intent.route.v1', 'order.intent.route.v2']);
-    expect([status, stderr]).toEqual([1, '']);
+    expect(status).toBe(1);
+    expect(stderr).toBe('');
     expect(JSON.parse(stdout)).toMatchObject({ schema: 'skein.evolution.v1', bump: 'major' });
   });
 

@@ -28,7 +28,8 @@ describe('skein plan', () => {
   test('shows order, times, critical path, limits and every command, and starts nothing', async () => {
     const world = fleetOf();
     const { code, out } = await skein(['plan', 'tasks.md', '--max-minutes', '10'], { ...plain, world }).done;
-    expect([code, world.started.length]).toEqual([0, 0]);
+    expect(code).toBe(0);
+    expect(world.started.length).toBe(0);
     expect(out).toMatch(/1 {2}parse {2}fix the parser {2}any +0:00-1:30/);
     expect(out).toMatch(/2 {2}docs +write it down +claude +1:30-2:00 +after parse/);
     expect(out).toContain('critical path: parse → docs');
@@ -153,9 +154,12 @@ describe('commands that lift a restriction', () => {
       skein([...args, ...more], { ...plain, world: world(level, done), answer }).done;
     const asked = await call([], 'no');
     for (const words of question) expect(asked.err).toContain(words);
-    expect([asked.code, done]).toEqual([1, []]);
+    expect(asked.code).toBe(1);
+    expect(done).toEqual([]);
     const alone = await call([], null);
-    expect([alone.code, alone.err.includes(`skein ${args.join(' ')} --yes\n`), done]).toEqual([2, true, []]);
+    expect(alone.code).toBe(2);
+    expect(alone.err.includes(`skein ${args.join(' ')} --yes\n`)).toBe(true);
+    expect(done).toEqual([]);
     await call([], 'yes');
     await call(['--yes'], null);
     await call(['--key', 'ann.pem'], null);
@@ -257,7 +261,8 @@ describe('land and pr', () => {
     const asked: unknown[] = [];
     const world = fleetOf({ land: async (run, tasks) => (asked.push([run, tasks]), { ok: true, value: report }) });
     const { out, code } = await skein(['land', '12', 'parse'], { ...plain, world }).done;
-    expect([code, asked]).toEqual([0, [['12', ['parse']]]]);
+    expect(code).toBe(0);
+    expect(asked).toEqual([['12', ['parse']]]);
     expect(out).toContain('main  aaaaaaaaa..bbbbbbbbb (fast-forward)  1 task\n');
     expect(out).toContain('to undo: git switch --no-overwrite-ignore -C main aaaaaaaaaaaa');
     const unfinished = fleetOf({ ...stored(), land: async () => ({ ok: true, value: report }) });
@@ -277,7 +282,8 @@ describe('land and pr', () => {
       ...plain,
       world: fleetOf({ land: async () => ({ ok: false, problem }) }),
     }).done;
-    expect([code, err]).toEqual([1, 'skein: the working tree has changes: src/a.ts\nnext:  git stash, then skein land 12\n']);
+    expect(code).toBe(1);
+    expect(err).toBe('skein: the working tree has changes: src/a.ts\nnext:  git stash, then skein land 12\n');
   });
 
   test('pr prints the title and body with changes, verdicts, open tasks and cost if gh is missing', async () => {
@@ -301,7 +307,9 @@ describe('usage errors', () => {
     [['run', '--fail-on', 'red'], 'skein: --fail-on accepts only "open" or "none", not "red"'],
   ])('%j exits with 2 and suggests a correction', async (args, first) => {
     const { code, out, err } = await skein(args, plain).done;
-    expect([code, out, err.split('\n')[0]]).toEqual([2, '', first]);
+    expect(code).toBe(2);
+    expect(out).toBe('');
+    expect(err.split('\n')[0]).toEqual(first);
     expect(err).toContain('next:  ');
   });
 });

@@ -23,7 +23,8 @@ const json = async (args: string[]): Promise<{ code: number; document: Record<st
 describe('skein contracts', () => {
   test('lists every contract with its number, and with all its settings in JSON', async () => {
     const { code, out } = await skein(['contracts'], plain).done;
-    expect([code, out]).toEqual([0, expect.stringMatching(/^ +413 {2}order\.intent\.route\.v2 .* gated +[0-9a-f]{12}$/m)]);
+    expect(code).toBe(0);
+    expect(out).toMatch(/^ +413 {2}order\.intent\.route\.v2 .* gated +[0-9a-f]{12}$/m);
     const { document } = await json(['list']);
     expect(document).toMatchObject({ schema: 'skein.contracts.v1' });
     expect((document.contracts as object[]).find((each) => (each as { number: number }).number === 1)).toMatchObject({
@@ -53,20 +54,19 @@ describe('skein contracts', () => {
   test('exits with 0 for a compatible change and names the version bump', async () => {
     const after = file('grown.json', closed({ a: { type: 'integer' }, b: { type: 'string' } }));
     const { code, out } = await skein(['contracts', 'check', before, after], plain).done;
-    expect([code, out]).toEqual([0, expect.stringContaining('minor: old and new are compatible; raise minor')]);
+    expect(code).toBe(0);
+    expect(out).toEqual(expect.stringContaining('minor: old and new are compatible; raise minor'));
     expect((await json(['check', before, before])).document).toMatchObject({ bump: 'none' });
   });
 
   test('exits with 1 for a breaking change, with its path, rule and a counterexample', async () => {
     const after = file('narrower.json', closed({ a: { type: 'integer', maximum: 10 } }));
     const { code, document } = await json(['check', before, after]);
-    expect([code, document]).toMatchObject([
-      1,
-      {
-        bump: 'major',
-        live: { full: false, forward: { answer: 'yes' }, backward: { answer: 'no', path: '/a', counterExample: { a: 11 } } },
-      },
-    ]);
+    expect(code).toBe(1);
+    expect(document).toMatchObject({
+      bump: 'major',
+      live: { full: false, forward: { answer: 'yes' }, backward: { answer: 'no', path: '/a', counterExample: { a: 11 } } },
+    });
     const { out } = await skein(['contracts', 'check', before, after], plain).done;
     expect(out).toContain('      /a must be <= 10\n      {"a":11}\n');
   });
@@ -74,7 +74,8 @@ describe('skein contracts', () => {
   test('refuses a change whose compatibility cannot be decided', async () => {
     const remote = file('remote.json', { $ref: 'https://example.com/other.json' });
     const { code, out } = await skein(['contracts', 'check', before, remote], plain).done;
-    expect([code, out]).toEqual([1, expect.stringContaining('undecided, so treated as breaking')]);
+    expect(code).toBe(1);
+    expect(out).toEqual(expect.stringContaining('undecided, so treated as breaking'));
   });
 
   test('checks an exported contract against the built-in one', async () => {
@@ -92,13 +93,15 @@ describe('skein contracts', () => {
     for (const args of [['asyncapi'], ['list'], ['show', 'no.such.thing']]) {
       const kept = file('kept.json', (await json(args)).document);
       const { code, err } = await skein(['contracts', 'check', kept, kept], plain).done;
-      expect([code, err]).toEqual([4, expect.stringContaining('is neither a contract nor a JSON Schema')]);
+      expect(code).toBe(4);
+      expect(err).toEqual(expect.stringContaining('is neither a contract nor a JSON Schema'));
     }
   });
 
   test('prints one AsyncAPI document, also on a terminal', async () => {
     const { code, out } = await skein(['contracts', 'asyncapi'], plain).done;
-    expect([code, JSON.parse(out)]).toMatchObject([0, { asyncapi: '3.1.0', channels: { 'mesh.intent.freeze.v1': {} } }]);
+    expect(code).toBe(0);
+    expect(JSON.parse(out)).toMatchObject({ asyncapi: '3.1.0', channels: { 'mesh.intent.freeze.v1': {} } });
   });
 
   test.each([
@@ -111,7 +114,9 @@ describe('skein contracts', () => {
     [['check', file('large.json', ' '.repeat(1_048_577)), before], 4, 'is larger than 1 MiB'],
   ])('the invalid arguments %j exit with %i and advice', async (args, exit, what) => {
     const { code, out, err } = await skein(['contracts', ...args], plain).done;
-    expect([code, out, err]).toEqual([exit, '', expect.stringContaining(what)]);
+    expect(code).toEqual(exit);
+    expect(out).toBe('');
+    expect(err).toEqual(expect.stringContaining(what));
     expect(err).toContain('next:  ');
   });
 });

@@ -34,7 +34,9 @@ const about = ({ findings }: DoctorDocument, name: string) => findings.find((one
 test('changes nothing in a healthy repository, and does not create .skein', async () => {
   const top = repository('doctor', CALCULATOR);
   const { code, document, page } = await doctor(top);
-  expect([code, document.fit, existsSync(join(top, '.skein'))]).toEqual([0, true, false]);
+  expect(code).toBe(0);
+  expect(document.fit).toBe(true);
+  expect(existsSync(join(top, '.skein'))).toBe(false);
   expect(about(document, 'checks')).toMatchObject({ state: 'fit', what: 'npm test' });
   expect(page).toMatch(/^ready/);
   expect(page).toMatch(/^ {2}✓ node +\d+\.\d+\.\d+$/m);
@@ -58,10 +60,13 @@ test('reports damaged, newer, halted or waiting state with the next step', async
 
   const orders = readFileSync(join(home, 'halt.db'));
   const { code, document, page } = await doctor(top);
-  expect([code, about(document, 'halt')]).toEqual([
-    0,
-    { about: 'halt', state: 'less', what: expect.stringMatching(/everything is FROZEN by .*: lunch/), next: 'skein thaw all' },
-  ]);
+  expect(code).toBe(0);
+  expect(about(document, 'halt')).toEqual({
+    about: 'halt',
+    state: 'less',
+    what: expect.stringMatching(/everything is FROZEN by .*: lunch/),
+    next: 'skein thaw all',
+  });
   expect(about(document, 'run 3')).toMatchObject({ state: 'less', what: expect.stringContaining('damaged') });
   expect(about(document, 'run 4')).toMatchObject({ state: 'less', what: expect.stringContaining('use a newer Skein') });
   expect(page).toMatch(/^ready, \d warnings/);
@@ -71,7 +76,8 @@ test('reports damaged, newer, halted or waiting state with the next step', async
 
 test('it warns without a repository, and exits with 4 for an old git or unreadable settings', async () => {
   const nowhere = await doctor(temporary('doctor-nowhere'));
-  expect([nowhere.code, nowhere.document.repository]).toEqual([0, null]);
+  expect(nowhere.code).toBe(0);
+  expect(nowhere.document.repository).toBeNull();
   expect(about(nowhere.document, 'repository')).toMatchObject({
     state: 'less',
     next: expect.stringContaining('skein init --fleet'),
@@ -89,16 +95,14 @@ test('it warns without a repository, and exits with 4 for an old git or unreadab
   process.env.PATH = `${bin}:${before}`;
   try {
     const { code, document } = await doctor(top);
-    expect([code, document.findings.filter(({ state }) => state === 'missing')]).toEqual([
-      4,
-      [
-        {
-          about: 'git',
-          state: 'missing',
-          what: 'git version 2.30.1 is too old',
-          next: expect.stringContaining('install git 2.38'),
-        },
-      ],
+    expect(code).toBe(4);
+    expect(document.findings.filter(({ state }) => state === 'missing')).toEqual([
+      {
+        about: 'git',
+        state: 'missing',
+        what: 'git version 2.30.1 is too old',
+        next: expect.stringContaining('install git 2.38'),
+      },
     ]);
   } finally {
     process.env.PATH = before;

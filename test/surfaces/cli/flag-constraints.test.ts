@@ -13,7 +13,8 @@ async function refusal(args) {
   expect(parse(args).ok, args.join(' ')).toBe(false);
   const { code, out } = await skein(args, { tty: 'none' }).done;
   const problem = JSON.parse(out);
-  expect([code, problem]).toMatchObject([2, { schema: 'skein.problem.v1', kind: 'usage', exit: 2, details: [] }]);
+  expect(code).toBe(2);
+  expect(problem).toMatchObject({ schema: 'skein.problem.v1', kind: 'usage', exit: 2, details: [] });
   return problem.what;
 }
 
@@ -83,7 +84,8 @@ test.each(pairs(({ needs }) => needs))('skein $command: $name needs $other', asy
 
 test.each(pairs(({ excludes }) => excludes?.flags))('skein $command: $name excludes $other', async ({ command, name, other }) => {
   const [one, two] = [valid(command, name), valid(command, other)];
-  expect([parse([command, ...one]).ok, parse([command, ...two]).ok]).toEqual([true, true]);
+  expect(parse([command, ...one]).ok).toBe(true);
+  expect(parse([command, ...two]).ok).toBe(true);
   expect(await refusal([command, ...one, ...two])).toContain(`--${name} cannot be combined with --${other}`);
 });
 

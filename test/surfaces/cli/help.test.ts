@@ -20,7 +20,8 @@ function argumentsOf(line) {
 
 test('the overview fits on one screen, with commands for runs and for fleets', async () => {
   const lines = (await help()).split('\n');
-  expect([lines.length <= 24, lines.filter((line) => line.length > 80)]).toEqual([true, []]);
+  expect(lines.length <= 24).toBe(true);
+  expect(lines.filter((line) => line.length > 80)).toEqual([]);
   for (const name of ['run', 'check', 'watch', 'approve', 'pr', 'land', 'up', 'send', 'console', 'halt', 'cancel'])
     expect(lines).toContainEqual(expect.stringMatching(`^  ${name} `));
   expect(lines.at(-2)).toContain('skein help --all');

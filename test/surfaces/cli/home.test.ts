@@ -92,7 +92,8 @@ describe('halt', () => {
     const [desk, other] = [await flowOf('desk'), await flowOf('other')];
     await Promise.all([desk.hang(), other.hang()]);
     expect((await skein('halt', target)).code).toBe(0);
-    expect([desk.seen.aborted, other.seen.aborted]).toEqual([1, 0]);
+    expect(desk.seen.aborted).toBe(1);
+    expect(other.seen.aborted).toBe(0);
   });
 
   test('a target that matches nothing is an error, but still halts matching work that starts later', async () => {
@@ -131,7 +132,8 @@ describe('halt', () => {
     ];
     for (const command of commands) {
       const printed = await text(...command.split(' '));
-      expect([command, printed]).toEqual([command, expect.stringContaining('fleet/desk')]);
+      expect(command).toEqual(command);
+      expect(printed).toEqual(expect.stringContaining('fleet/desk'));
       expect(printed).not.toContain('host/');
     }
   });
@@ -151,12 +153,16 @@ describe('halt', () => {
     const [marked, told] = [await flowOf('marked'), await flowOf('told')];
     await Promise.all([marked.hang(), told.hang()]);
     await askHost(listHosts(home).hosts.find(({ label }) => label === 'host/flow/told').store, { verb: 'halt-unrecorded' });
-    await vi.waitFor(() => expect([marked.seen.aborted, told.seen.aborted]).toEqual([0, 1]), WAIT);
+    await vi.waitFor(() => {
+      expect(marked.seen.aborted).toBe(0);
+      expect(told.seen.aborted).toBe(1);
+    }, WAIT);
     writeFileSync(join(home, 'halt.db-pending'), '');
     await vi.waitFor(() => expect(marked.seen.aborted).toBe(1), WAIT);
     for (const { flow } of [marked, told]) await flow.send(Job, { does: 'hang' });
     for (const { flow } of [marked, told]) await flow.status();
-    expect([marked.seen.started, told.seen.started]).toEqual([1, 1]);
+    expect(marked.seen.started).toBe(1);
+    expect(told.seen.started).toBe(1);
   });
 });
 
@@ -307,7 +313,8 @@ describe('memory', () => {
     ]) {
       vi.stubEnv('SKEIN_MEMORY_KEY', key);
       const answer = await skein('memory', 'recall', 'vault').finally(() => vi.unstubAllEnvs());
-      expect([answer.code, JSON.stringify(answer).includes('room 12')]).toEqual([code, code === 0]);
+      expect(answer.code).toEqual(code);
+      expect(JSON.stringify(answer).includes('room 12')).toEqual(code === 0);
     }
   });
 

@@ -30,10 +30,12 @@ test('writes the detected settings to skein.yaml, and shows a diff instead of ov
   const before = (await skein(top, 'plan', '--reproduce')).document;
 
   const printed = await skein(top, 'init', '--print');
-  expect([printed.code, existsSync(path)]).toEqual([0, false]);
+  expect(printed.code).toBe(0);
+  expect(existsSync(path)).toBe(false);
 
   const written = await skein(join(top, 'test'), 'init');
-  expect([written.code, Check(SCHEMAS['init.v1.json']!, written.document)]).toEqual([0, true]);
+  expect(written.code).toBe(0);
+  expect(Check(SCHEMAS['init.v1.json']!, written.document)).toBe(true);
   expect(readFileSync(path, 'utf8')).toBe(printed.out);
   // The sources must not change: only a detected check follows a change's own scripts. A note says that the file is not committed.
   const withoutNotes = (plan: Record<string, unknown>): unknown => ({ ...plan, notes: [] });
@@ -45,7 +47,8 @@ test('writes the detected settings to skein.yaml, and shows a diff instead of ov
 
   writeFileSync(path, 'limits: { minutes: 3 }\n');
   const refused = await skein(top, 'init');
-  expect([refused.code, readFileSync(path, 'utf8')]).toEqual([2, 'limits: { minutes: 3 }\n']);
+  expect(refused.code).toBe(2);
+  expect(readFileSync(path, 'utf8')).toBe('limits: { minutes: 3 }\n');
   expect(refused.document.details).toContain('- limits: { minutes: 3 }');
   expect(refused.document.details).toContain('+   attempts: 3 # failed attempts before a task is left open');
   rmSync(path);
@@ -55,7 +58,8 @@ test('outside git, doctor finds nothing missing and init writes a fleet', async 
   const directory = mkdtempSync(join(tmpdir(), 'skein-init-'));
   onTestFinished(() => rmSync(directory, { recursive: true }));
   const { code, document } = await skein(directory, 'doctor');
-  expect([code, document.findings[0].next]).toEqual([0, expect.stringContaining('skein init --fleet')]);
+  expect(code).toBe(0);
+  expect(document.findings[0].next).toEqual(expect.stringContaining('skein init --fleet'));
   expect((await skein(directory, 'init')).document).toMatchObject({ path: join(directory, 'fleet.ts'), written: true });
 });
 

@@ -102,7 +102,8 @@ describe('skein logs', () => {
     const { call } = twoAgents();
     expect(JSON.parse((await call(['logs', '404'])).out)).toMatchObject({ exit: 2, what: 'there is no run 404 here' });
     const { code, out } = await call(['logs', RUN, 'Parsre']);
-    expect([code, JSON.parse(out).details]).toEqual([2, ['its tasks: Parser, 987']]);
+    expect(code).toBe(2);
+    expect(JSON.parse(out).details).toEqual(['its tasks: Parser, 987']);
   });
 
   it('reads a transcript that came from another machine', () => {
@@ -128,7 +129,8 @@ describe('progress and status', () => {
     const now = view([working('Parser'), working('987')]);
     watch.poll(now);
     const lines = (linesMax: number) => frame(now, T0, STYLE, 12, new Map(), { of: (each) => watch.forTask(each), linesMax });
-    expect([lines(9)[2], lines(9)[4]]).toEqual(['     denied: Fetch not allowed - "Looking  now"', '     "two"']);
+    expect(lines(9)[2]).toBe('     denied: Fetch not allowed - "Looking  now"');
+    expect(lines(9)[4]).toBe('     "two"');
     expect(lines(3)).toHaveLength(4);
   });
 

@@ -222,5 +222,6 @@ test.each([
   ['cost', 'status'],
 ])('skein %s suggests skein %s', async (typed, meant) => {
   const { code, out } = await runCli([typed]);
-  expect([code, JSON.parse(out).what]).toEqual([2, `unknown command "${typed}"; did you mean ${meant}?`]);
+  expect(code).toBe(2);
+  expect(JSON.parse(out).what).toBe(`unknown command "${typed}"; did you mean ${meant}?`);
 });

@@ -23,7 +23,9 @@ describe('the prompt that offers reproduction tests', () => {
     [['maybe', 'yes'], true],
   ])('is asked once, with the cost, and %j means %s', async (answers, expected) => {
     const { wants, questions } = person(...answers);
-    expect([await wants(), await wants(), await wants({ mayAsk: false })]).toEqual([expected, expected, expected]);
+    expect(await wants()).toEqual(expected);
+    expect(await wants()).toEqual(expected);
+    expect(await wants({ mayAsk: false })).toEqual(expected);
     expect(questions).toHaveLength(answers.length);
     expect(questions[0]).toContain('$0.25');
   });
@@ -32,8 +34,10 @@ describe('the prompt that offers reproduction tests', () => {
     'is not asked, and an earlier yes does not count, with %j',
     async (situation) => {
       const { wants, questions } = person('y');
-      expect([await wants(situation), questions]).toEqual([false, []]);
-      expect([await wants(), await wants(situation)]).toEqual([true, false]);
+      expect(await wants(situation)).toBe(false);
+      expect(questions).toEqual([]);
+      expect(await wants()).toBe(true);
+      expect(await wants(situation)).toBe(false);
     },
   );
 

@@ -236,7 +236,8 @@ describe('skein run with JSON output', () => {
     const problem = { kind: 'missing' as const, what: '/nowhere is not a git repository', details: [], next: 'git init' };
     const world = fleetOf({ prepare: async () => ({ ok: false, problem }) });
     const { code, out, err } = await skein(RUN, { tty: 'none', world }).done;
-    expect([code, err]).toEqual([4, '']);
+    expect(code).toBe(4);
+    expect(err).toBe('');
     expect(Check(ProblemDocument, JSON.parse(out))).toBe(true);
     const person = await skein(RUN, { world, env: { NO_COLOR: '1' } }).done;
     expect(person.err).toBe('skein: /nowhere is not a git repository\nnext:  git init\n');
@@ -269,7 +270,8 @@ describe('skein run without tasks or without agents', () => {
     const detail = 'npm test: It needs .env. Remedy: Add --sandbox-file .env.';
     const last = view([task('lex', 'lex', { state: 'ready' })], { baseline, reason: 'baseline-failed', detail });
     const { code, out } = await whole(['run'], { last });
-    expect([code, out.match(/\.env/g).length]).toEqual([4, 2]);
+    expect(code).toBe(4);
+    expect(out.match(/\.env/g).length).toBe(2);
     expect(stripVTControlCharacters(out)).toMatch(/^checks {2}failed: npm test/m);
     expect(stripVTControlCharacters(out)).toMatch(/^exit {4}4 {2}no agent was started[^]*--allow\s+unusable-check/m);
   });
@@ -278,7 +280,8 @@ describe('skein run without tasks or without agents', () => {
     const plan = prepared();
     const world = fleetOf({ plan: { ok: true, value: { ...plan, spec: { ...plan.spec, agents: [] } } } });
     const { code, err } = await skein(['run', 'a b.md', '--max-cost=2'], { world, env: { NO_COLOR: '1' } }).done;
-    expect([code, world.started.length]).toEqual([4, 0]);
+    expect(code).toBe(4);
+    expect(world.started.length).toBe(0);
     expect(err).toContain("  skein run 'a b.md' --max-cost=2 --agent codex    # runs: codex exec --json {prompt}\n");
   });
 });

@@ -9,7 +9,8 @@ it.each([
   ['--listen', 'a:b:c'],
 ])('a2a %s %s gives a JSON problem when piped', async (...args) => {
   const { code, out } = await skein(['a2a', ...args], { tty: 'stderr' }).done;
-  expect([code, JSON.parse(out)]).toMatchObject([2, { schema: 'skein.problem.v1' }]);
+  expect(code).toBe(2);
+  expect(JSON.parse(out)).toMatchObject({ schema: 'skein.problem.v1' });
 });
 
 it('mcp without its package gives a JSON problem, and the text that an MCP client shows', () => {
@@ -17,6 +18,7 @@ it('mcp without its package gives a JSON problem, and the text that an MCP clien
     registerHooks({ resolve: (name, from, next) => next(name.replace('@modelcontextprotocol/', '$&absent-'), from) });`;
   const args = ['--import', `data:text/javascript,${encodeURIComponent(hide)}`, BIN, 'mcp'];
   const { status, stdout, stderr } = spawnSync(process.execPath, args, { encoding: 'utf8', input: '' });
-  expect([status, JSON.parse(stdout)]).toMatchObject([4, { schema: 'skein.problem.v1' }]);
+  expect(status).toBe(4);
+  expect(JSON.parse(stdout)).toMatchObject({ schema: 'skein.problem.v1' });
   expect(stderr).toContain('npm install @modelcontextprotocol/server');
 });

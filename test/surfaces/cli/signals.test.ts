@@ -48,7 +48,8 @@ describe('signals to a real process', () => {
     await run.said('"state":"working"');
     child!.kill(signal);
     const { code, out } = await run.ended;
-    expect([code, (JSON.parse(out) as { reason: string }).reason]).toEqual([1, 'killed']);
+    expect(code).toBe(1);
+    expect((JSON.parse(out) as { reason: string }).reason).toBe('killed');
   });
 
   test('a closed output pipe does not stop the run', async () => {

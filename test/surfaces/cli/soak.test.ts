@@ -22,7 +22,8 @@ it('finds a planted leak of memory and of files', { timeout: 300_000 }, async ()
   const { value: run } = await runSoak({ ...target, seconds: 2, rate: 60, kills: 0 });
   expect(run.inputs).toMatchObject({ sent: 120, completed: 120, lost: 0, doubled: 0 });
   const { verdict, findings } = judgeSoakRun(run, { seconds: 0, inputs: 0 });
-  expect([verdict, findings.map(({ kind }) => kind)]).toEqual(['failed', expect.arrayContaining(['memory', 'handles'])]);
+  expect(verdict).toBe('failed');
+  expect(findings.map(({ kind }) => kind)).toEqual(expect.arrayContaining(['memory', 'handles']));
 });
 
 it('finds a planted loss: state that a restart deletes', { timeout: 300_000 }, async () => {
@@ -43,7 +44,8 @@ it("leaves the brokers of the fleet's topics alone", { timeout: 300_000 }, async
   const { directory: cwd, env } = projectWith('', '() => {}', `sources: [${source}]`);
   const target = { file: 'fleet.ts', input: `${cwd}/jobs.jsonl`, home: newHome(), cwd, env };
   const { value: run } = await runSoak({ ...target, seconds: 1, rate: 10, kills: 0 });
-  expect([run.inputs.completed, connections]).toEqual([10, 0]);
+  expect(run.inputs.completed).toBe(10);
+  expect(connections).toBe(0);
 });
 
 it('reports a process that ends by itself, and refuses invalid options', { timeout: 300_000 }, async () => {

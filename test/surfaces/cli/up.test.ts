@@ -54,7 +54,8 @@ test.each([
   rmSync(join(project.directory, '../node_modules/skein'));
   await documentOf(project, 'skein init --fleet');
   const manifest = JSON.parse(readFileSync(join(project.directory, 'package.json'), 'utf8'));
-  expect([manifest.type, manifest.dependencies]).toEqual([type, { skein: 'file:vendor/skein' }]);
+  expect(manifest.type).toEqual(type);
+  expect(manifest.dependencies).toEqual({ skein: 'file:vendor/skein' });
   expect(await project.run('node client.ts')).toMatchObject({ code: 0, stdout: 'function\n' });
 });
 
@@ -93,7 +94,8 @@ test('it serves health, logs failures, refuses a second copy, and drains on a si
   const first = await up(project, '--listen 0');
   const [url] = await first.waitFor(/http:[^"]+/);
   const statusOf = async (path) => (await fetch(url + path)).status;
-  expect([await statusOf('/healthz'), await statusOf('/readyz')]).toEqual([200, 200]);
+  expect(await statusOf('/healthz')).toBe(200);
+  expect(await statusOf('/readyz')).toBe(200);
   expect((await documentOf(project, 'skein up', 1)).what).toMatch(/the fleet work is already up/);
   expect((await documentOf(project, job('stray', '--wait'))).result).toBe(1);
   await first.waitFor(/"unhandled-rejection".*nobody awaits me/);
@@ -105,7 +107,9 @@ test('it serves health, logs failures, refuses a second copy, and drains on a si
   const hooked = documentOf(project, job('webhook', '--wait'));
   const [callback] = await first.waitFor(/(?<=post to )\S+/);
   const post = () => fetch(callback, { method: 'POST', headers: { 'content-type': 'application/json' }, body: '{"paid":true}' });
-  expect([callback.startsWith(url), (await post()).ok, (await hooked).result]).toEqual([true, true, { paid: true }]);
+  expect(callback.startsWith(url)).toBe(true);
+  expect((await post()).ok).toBe(true);
+  expect((await hooked).result).toEqual({ paid: true });
 
   const { id } = await documentOf(project, job('busy'));
   await first.waitFor(/busy now/);

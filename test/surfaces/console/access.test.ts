@@ -111,7 +111,8 @@ describe.skipIf(noChromium || !hasOpenssl)('with Chromium, access', () => {
     await follow('Try again');
     await follow('ada');
     await ui.see('ada@example.com', 'button.person');
-    expect([await ui.hash(), await ui.page.evaluate(() => document.cookie)]).toEqual(['#/mesh', '']);
+    expect(await ui.hash()).toBe('#/mesh');
+    expect(await ui.page.evaluate(() => document.cookie)).toBe('');
   });
 
   test('an approver registers a passkey, and the records name them', async () => {
@@ -146,7 +147,8 @@ describe.skipIf(noChromium || !hasOpenssl)('with Chromium, access', () => {
     onTestFinished(() => (vi.restoreAllMocks(), server.close()));
     for (const path of ['', '/code', '/options']) {
       const status = async (headers) => (await ask(`${server.origin}/auth/passkeys${path}`, headers, 'POST')).status;
-      expect([await status({}), await status({ authorization: 'Bearer the-token-of-the-ci' })]).toEqual([401, 403]);
+      expect(await status({})).toBe(401);
+      expect(await status({ authorization: 'Bearer the-token-of-the-ci' })).toBe(403);
     }
     await ui.signIn(server.url);
     expect(await call('/api/v1/decide/1', { n: 1 })).toBe('passkey-missing');
@@ -224,7 +226,8 @@ describe.skipIf(noChromium)('with Chromium, behind a proxy under a path', { time
     await ui.press('Verify all');
     await ui.see(/Verif(?:ied|ication)/, '.notice');
     expect(await ui.page.evaluate(() => getComputedStyle(document.body).margin)).toBe('0px');
-    expect([proxy.strays, proxy.streams > 0]).toEqual([[], true]);
+    expect(proxy.strays).toEqual([]);
+    expect(proxy.streams > 0).toBe(true);
   });
 
   test.each([true, false])(

@@ -47,7 +47,8 @@ describe.skipIf(noChromium)("with Chromium, a fleet's members", () => {
     await ui.see(/^worker-69\s+quarantined[^]*local process/, '[aria-label=Members] tbody');
     const { items } = (await api.get('/fleets/office/members?order=slowest&q=worker-&limit=500')).body;
     const impedances = items.map(({ impedanceMs }) => impedanceMs ?? -1);
-    expect([items.length, impedances]).toEqual([70, impedances.toSorted((a, b) => b - a)]);
+    expect(items.length).toBe(70);
+    expect(impedances).toEqual(impedances.toSorted((a, b) => b - a));
   });
 
   it('answer a question, a human member through the inbox, with markup escaped', async () => {

@@ -150,12 +150,11 @@ it.skipIf(noChromium)(
       { authorization: `Bearer ${env.SKEIN_API_TOKEN}` },
       { 'x-forwarded-for': '127.0.0.1' },
       { host: 'localhost:1' },
-    ])
-      expect([
-        (await ask(`${origin}/api/v1/run-options`, { ...owner, ...other })).json.code,
-        (await post('/run-plans', other, choice)).code,
-        (await post('/runs', other, { ...choice, plan: '0'.repeat(16) })).code,
-      ]).toEqual(['no-agents', 'no-agents', 'no-agents']);
+    ]) {
+      expect((await ask(`${origin}/api/v1/run-options`, { ...owner, ...other })).json.code).toBe('no-agents');
+      expect((await post('/run-plans', other, choice)).code).toBe('no-agents');
+      expect((await post('/runs', other, { ...choice, plan: '0'.repeat(16) })).code).toBe('no-agents');
+    }
     for (const name of ['claude --model x', 'sh:true'])
       expect((await post('/run-plans', {}, { ...choice, agents: [name] })).status).toBe(422);
 

@@ -28,7 +28,8 @@ export function searchJourneys(setting: () => { ui; world }, look = async (_name
     await ui.see(/charge card.*book courier/s, '.view');
     await ui.press('Retry');
     await ui.see('completed', '.page-head');
-    expect([world.charged.filter((cart) => cart === 'cart-a').length, world.booked]).toEqual([1, ['cart-b', 'cart-a']]);
+    expect(world.charged.filter((cart) => cart === 'cart-a').length).toBe(1);
+    expect(world.booked).toEqual(['cart-b', 'cart-a']);
   });
 
   it('retries 500 dead letters of one cause, and repeats no finished step', async () => {
@@ -41,7 +42,9 @@ export function searchJourneys(setting: () => { ui; world }, look = async (_name
     for (const hundreds of ['[1-5]', '[3-5]', '5']) await ui.see(new RegExp(`^${hundreds}00 resubmitted`, 'm'), 'dialog');
     await ui.press('Close');
     await expect.poll(() => world.booked.length, PATIENT).toBe(502);
-    expect([world.charged.length, new Set(world.charged).size, new Set(world.booked).size]).toEqual([504, 504, 502]);
+    expect(world.charged.length).toBe(504);
+    expect(new Set(world.charged).size).toBe(504);
+    expect(new Set(world.booked).size).toBe(502);
     await ui.see(/^2$/, '.cause-count');
   });
 

@@ -10,11 +10,16 @@ const around = (waitMs) =>
 
 it('is linear across a short wait', () => {
   const { gaps, shareAt } = around(700);
-  expect([gaps, shareAt(100), shareAt(800)]).toEqual([[], 0.1, 0.8]);
+  expect(shareAt(100)).toBe(0.1);
+  expect(shareAt(800)).toBe(0.8);
+  expect(gaps).toEqual([]);
 });
 
 it('gives a sleep of days a quarter of the axis, and keeps the steps in proportion', () => {
   const days = 3 * 86_400_000;
   const { gaps, shareAt, timeAt } = around(days);
-  expect([gaps, shareAt(100), shareAt(100 + days), timeAt(1)]).toEqual([[{ from: 100, to: 100 + days }], 0.25, 0.5, 300 + days]);
+  expect(shareAt(100)).toBe(0.25);
+  expect(shareAt(100 + days)).toBe(0.5);
+  expect(timeAt(1)).toEqual(300 + days);
+  expect(gaps).toEqual([{ from: 100, to: 100 + days }]);
 });

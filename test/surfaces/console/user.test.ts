@@ -116,7 +116,8 @@ it.skipIf(noChromium)(
     expect(await skein('reject', rejected.id, '-m', 'too late')).toContain('the tool call is denied');
     await Promise.all(ids.slice(0, 2).map((id) => api.fleets[0].result(id)));
     const review = await skein('review');
-    expect([review.match(/A-17/g), review]).toEqual([['A-17'], expect.stringContaining('order: A-17')]);
+    expect(review.match(/A-17/g)).toEqual(['A-17']);
+    expect(review).toEqual(expect.stringContaining('order: A-17'));
     expect(await skein('messages')).toContain('desk/tool call');
     for (const id of ids) expect(await skein('explain', id)).toContain('needs approval');
     expect(await skein('explain', ids[1], '--trace')).toContain('agent tool call');

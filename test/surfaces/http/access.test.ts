@@ -137,7 +137,9 @@ test("a session's streams end when it expires, and a user's oldest session is ev
   vi.advanceTimersByTime(999);
   expect(stream.destroyed).toBe(false);
   vi.advanceTimersByTime(1);
-  expect([stream.destroyed, sessions.find(ids[1]), sessions.find(other)?.person.name]).toEqual([true, null, 'vic']);
+  expect(stream.destroyed).toBe(true);
+  expect(sessions.find(ids[1])).toBeNull();
+  expect(sessions.find(other)?.person.name).toBe('vic');
 });
 
 test.each([
@@ -150,5 +152,6 @@ test.each([
   const server = await startServer({ ...options, serve: { mounts } });
   const { json } = await ask(`${server.origin}/person`, { authorization: `Bearer ${server.url.split('#k=')[1]}` });
   await server.close();
-  expect([json.how, json.isLocalOwner]).toEqual(['token', expected]);
+  expect(json.how).toBe('token');
+  expect(json.isLocalOwner).toEqual(expected);
 });

@@ -34,11 +34,9 @@ test('finds, signals and cancels a message by its chosen id', async () => {
   await expect(client.result('order 1/ä?', { timeoutMs: 10 })).rejects.toThrow(TimeoutError);
   expect(await client.signal('order 1/ä?', 'go', { n: 1 })).toBe(true);
   expect(await client.result('order 1/ä?')).toEqual({ n: 1 });
-  expect([await client.cancel('order 2'), await client.cancel('order 1/ä?'), await client.signal('none', 'go')]).toEqual([
-    true,
-    false,
-    false,
-  ]);
+  expect(await client.cancel('order 2')).toBe(true);
+  expect(await client.cancel('order 1/ä?')).toBe(false);
+  expect(await client.signal('none', 'go')).toBe(false);
   await expect(client.result('order 2')).rejects.toThrow(CancelledError);
 });
 
@@ -46,10 +44,8 @@ test('forUser reaches only the messages of that user', async () => {
   const client = connect({ fleet: 'shop' });
   const [ann, bob, eve] = ['ann', 'bob', 'eve'].map((user) => client.forUser(user));
   const codeOf = (promise) => promise.then(String, ({ code }) => code);
-  expect([await ann.call('echo', { from: 'ann' }, 'key'), await client.call('echo', { from: 'bob' }, 'key')]).toEqual([
-    'ann',
-    'bob',
-  ]);
+  expect(await ann.call('echo', { from: 'ann' }, 'key')).toBe('ann');
+  expect(await client.call('echo', { from: 'bob' }, 'key')).toBe('bob');
   expect(await codeOf(eve.send('echo', { from: 'ann' }))).toBe('invalid-data');
   const [{ id }] = await Promise.all([ann, bob].map((user) => user.send('hold', {}, { id: 'x', attributes: { kind: 'a' } })));
   expect(await Promise.all([client.describe('x'), client.result('x'), client.cancel('x')].map(codeOf))).toEqual(
@@ -59,7 +55,8 @@ test('forUser reaches only the messages of that user', async () => {
   expect(await Promise.all(tries.map(codeOf))).toEqual(['not-found', 'not-found', 'not-found', 'false', 'false']);
   expect((await ann.find({ attributes: { kind: 'a' } })).messages).toMatchObject([{ id, user: 'ann' }]);
   for (const key of ['1', '2']) await ann.signal('x', 'reply', { from: 'ann' }, key);
-  expect([await ann.result('x'), await bob.cancel('x')]).toEqual([['ann', 'ann'], true]);
+  expect(await ann.result('x')).toEqual(['ann', 'ann']);
+  expect(await bob.cancel('x')).toBe(true);
   await ann.send('refund', {});
   await expect.poll(() => ann.approvals(), { timeout: 30_000 }).toMatchObject([{ user: 'ann' }]);
   expect(await bob.approvals()).toEqual([]);
@@ -73,7 +70,9 @@ test('a send whose response is lost is handled once', async () => {
 
 test("the contract's idempotency field still applies", async () => {
   const client = connect({ fleet: 'bank', fetch: losingResponses() });
-  expect([await client.call('pay', { order: 'a' }), await client.call('pay', { order: 'a' }), payments]).toEqual([1, 1, ['a']]);
+  expect(await client.call('pay', { order: 'a' })).toBe(1);
+  expect(await client.call('pay', { order: 'a' })).toBe(1);
+  expect(payments).toEqual(['a']);
 });
 
 test('a stream has the exact text, wherever its connections break', async () => {

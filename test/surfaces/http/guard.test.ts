@@ -87,18 +87,21 @@ describe.each(SERVERS)('$name', ({ start, path, broken, wrongHost = 421, burst =
     ];
     for (const [headers, status] of cases) {
       const answer = await ask(origin + path, headers);
-      expect([answer.status, answer.json !== null], JSON.stringify(headers)).toEqual([status, true]);
+      expect(answer.status, JSON.stringify(headers)).toEqual(status);
+      expect(answer.json !== null, JSON.stringify(headers)).toBe(true);
     }
     for (const odd of [broken ?? '/nothing', '/%', '//', '/api/v1/%ff']) {
       const { status, text: body } = await ask(origin + odd);
-      expect([status >= 400, body], odd).toEqual([true, expect.not.stringMatching(/secret|\.ts|node_modules|Error:/)]);
+      expect(status >= 400, odd).toBe(true);
+      expect(body, odd).toEqual(expect.not.stringMatching(/secret|\.ts|node_modules|Error:/));
     }
   });
 
   test('limits the rate, and recovers', async () => {
     const { origin } = await start();
     const statuses = await flood(origin, path, burst + 1);
-    expect([statuses.lastIndexOf(200), statuses.indexOf(429)]).toEqual([burst - 1, burst]);
+    expect(statuses.lastIndexOf(200)).toEqual(burst - 1);
+    expect(statuses.indexOf(429)).toEqual(burst);
     expect((await ask(origin + path)).headers['retry-after']).toBe('2');
     now += 2000;
     expect((await ask(origin + path)).status).toBe(200);
@@ -111,10 +114,14 @@ test('neither a flood nor wrong tokens lock out a caller who is signed in', asyn
   expect(await me(TOKEN)).toBe(200);
   for (let i = 0; i < 30; i++) expect(await me('an old token')).toBe(401);
   for (let i = 1; i < 20; i++) expect(await me(`wrong ${i}`)).toBe(401);
-  expect([await me('wrong 20'), (await ask(`${origin}/auth/callback?code=1`)).status, await me(TOKEN)]).toEqual([429, 429, 200]);
+  expect(await me('wrong 20')).toBe(429);
+  expect((await ask(`${origin}/auth/callback?code=1`)).status).toBe(429);
+  expect(await me(TOKEN)).toBe(200);
   now += 2000;
-  expect([await me('wrong 20'), await me('wrong 21')]).toEqual([401, 429]);
-  expect([(await flood(origin, '/auth/methods', 2001)).at(-1), await me(TOKEN)]).toEqual([429, 200]);
+  expect(await me('wrong 20')).toBe(401);
+  expect(await me('wrong 21')).toBe(429);
+  expect((await flood(origin, '/auth/methods', 2001)).at(-1)).toBe(429);
+  expect(await me(TOKEN)).toBe(200);
 });
 
 test('concurrent unverified credentials count temporarily towards the sign-in rate limit', async () => {
@@ -126,7 +133,8 @@ test('concurrent unverified credentials count temporarily towards the sign-in ra
   for (let i = 0; i < 20; i++) socket.write(`GET /held HTTP/1.1\r\nHost: localhost\r\nAuthorization: Bearer ${i}\r\n\r\n`);
   await expect.poll(() => requests.length).toBe(20);
   const status = async (token) => (await ask(origin, bearer(token))).status;
-  expect([await status('new'), await status('0')]).toEqual([429, 200]);
+  expect(await status('new')).toBe(429);
+  expect(await status('0')).toBe(200);
   now += 40_000;
   expect(await status('new')).toBe(200);
 });
@@ -164,5 +172,6 @@ test('only the most recent clients are remembered', () => {
   const clients = new Clients(1, 1);
   const [silent, active] = [clients.get('silent'), clients.get('active')];
   for (let i = 0; i < 5000; i++) clients.get(i % 1000 === 0 ? 'active' : `client ${i}`);
-  expect([clients.get('silent') === silent, clients.get('active') === active]).toEqual([false, true]);
+  expect(clients.get('silent') === silent).toBe(false);
+  expect(clients.get('active') === active).toBe(true);
 });

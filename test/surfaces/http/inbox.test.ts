@@ -45,7 +45,8 @@ test('a large message is listed without its data, and its rejection is a dead le
   expect(waiting).not.toHaveProperty('data');
   expect((await api.get(`/${waiting.id.replace('/', 's/')}`)).body.data).toEqual({ cents: 9000, note });
   const reject = (comment) => api.post(`/approvals/${encodeURIComponent(waiting.id)}/reject`, { comment }, APPROVER);
-  expect([(await reject(' ')).status, (await reject('too long')).status]).toEqual([422, 200]);
+  expect((await reject(' ')).status).toBe(422);
+  expect((await reject('too long')).status).toBe(200);
   const [letter] = await itemsOf(api, 'dead-letter');
   expect(letter).toMatchObject({
     fleet: 'till',
@@ -112,14 +113,13 @@ test('a halt has a plan, lists the acknowledgements, and is lifted in the name o
   expect(plan.scopes).toEqual(['agent/till:clerk', 'host/flow/till']);
   for (const body of [{ scope: '--kill' }, { level: 'KILLED' }]) expect((await api.post('/halts', body)).status).toBe(422);
   const { status, body } = await api.post('/halts', { scope: 'host/flow/till', reason: '--kill' }, OPERATOR);
-  expect([status, body]).toMatchObject([
-    201,
-    { level: 'HALTED', everybody: true, warnings: [], by: expect.stringMatching(SIGNED_BY_ADA) },
-  ]);
+  expect(status).toBe(201);
+  expect(body).toMatchObject({ level: 'HALTED', everybody: true, warnings: [], by: expect.stringMatching(SIGNED_BY_ADA) });
   expect(body.answers).toMatchObject([{ name: 'host/flow/till', state: 'acknowledged' }]);
   expect(await itemsOf(api, 'halt')).toMatchObject([{ id: body.id, reason: '--kill', resumable: true }]);
   const resume = () => api.post(`/halts/${encodeURIComponent(body.id)}/resume`, { reason: 'fixed' }, APPROVER);
-  expect([(await resume()).body.over, (await resume()).status]).toEqual([true, 404]);
+  expect((await resume()).body.over).toBe(true);
+  expect((await resume()).status).toBe(404);
   const { lines } = (await haltsIn(api.home).explain(body.id)).value;
   expect(lines.find(({ kind }) => kind === 'resume').who).toMatch(SIGNED_BY_ADA);
 });
@@ -166,7 +166,8 @@ test('requests share one read of a source until an action invalidates it, and a 
   });
   const context = {};
   await Promise.all([source.read(context), source.read(context)]);
-  expect([(await source.read(context)).items, reads]).toEqual([['paper'], 1]);
+  expect((await source.read(context)).items).toEqual(['paper']);
+  expect(reads).toBe(1);
   await source.change(context, async () => {});
   expect((await source.read(context)).unreadable).toEqual(['the tray could not be read: it is jammed']);
 });

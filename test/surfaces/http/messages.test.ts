@@ -26,7 +26,8 @@ test("a fleet's contracts come with their schemas", async () => {
 test('an idempotency key sends once, also beside other clients, and is refused for different data', async () => {
   const first = await order('kettle', '', { 'idempotency-key': 'k1' });
   const { id } = first.body;
-  expect([first.status, first.headers.get('location')]).toEqual([202, `/api/v1${at(id, 'result')}`]);
+  expect(first.status).toBe(202);
+  expect(first.headers.get('location')).toBe(`/api/v1${at(id, 'result')}`);
   const done = { status: 200, body: { id, state: 'completed', result: 'one kettle' } };
   expect(await order('kettle', '?wait=300', { 'idempotency-key': '"k1"' })).toMatchObject(done);
   expect(await api.get(at(id, 'result'))).toMatchObject(done);

@@ -9,7 +9,8 @@ it('a console that other machines can reach shows its metrics only to viewers, a
 
   expect((await get('/metrics')).status).toBe(401);
   const ofEmptyHome = await get('/metrics', { authorization: 'Bearer as:viewer' });
-  expect([ofEmptyHome.status, await ofEmptyHome.text()]).toEqual([200, '']);
+  expect(ofEmptyHome.status).toBe(200);
+  expect(await ofEmptyHome.text()).toBe('');
   expect(await (await get('/healthz')).json()).toEqual({ status: 'alive' });
   expect(await (await get('/readyz')).json()).toEqual({ status: 'ready', reasons: [] });
 });

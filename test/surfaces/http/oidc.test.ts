@@ -40,18 +40,22 @@ test('a user signs in and acts under their own name for at most eight hours', as
   const ada = browser();
   const before = Date.now();
   const { status, headers } = await ada.signIn('ada');
-  expect([status, headers.location, server.url]).toEqual([303, '/', `${PUBLIC}/`]);
+  expect(status).toBe(303);
+  expect(headers.location).toBe('/');
+  expect(server.url).toBe(`${PUBLIC}/`);
   expect(headers['set-cookie'].at(-1)).toMatch(
     /^__Host-skein-session=.{32}; Max-Age=28800; Path=\/; HttpOnly; Secure; SameSite=Strict$/,
   );
   const { expiresAt, ...me } = (await ada.open('/api/v1/me')).json;
   expect(me).toEqual({ name: 'ada@example.com', roles: ['operator', 'approver'], how: 'oidc' });
-  expect([expiresAt >= before + HOURS_8, expiresAt <= Date.now() + HOURS_8]).toEqual([true, true]);
+  expect(expiresAt >= before + HOURS_8).toBe(true);
+  expect(expiresAt <= Date.now() + HOURS_8).toBe(true);
 
   const decide = async (more) => (await ada.open('/api/v1/decide/1', more, 'POST')).status;
   for (const origin of ['https://other.example.com', 'http://skein.example.com', 'https://skein.example.com:8443', 'null'])
     expect(await decide({ origin }), origin).toBe(403);
-  expect([await decide({}), await decide({ origin: PUBLIC })]).toEqual([401, 200]);
+  expect(await decide({})).toBe(401);
+  expect(await decide({ origin: PUBLIC })).toBe(200);
   expect(server.decided).toEqual([['ada@example.com', '1', {}]]);
 
   vi.spyOn(Date, 'now').mockReturnValue(expiresAt);
@@ -73,9 +77,11 @@ test('signing out ends the session and its streams', async () => {
   const cookie = vic.cookie();
   const stream = await fetch(`${server.origin}/api/v1/mesh`, { headers: { cookie, accept: 'text/event-stream' } });
   const ended = stream.text().catch(() => 'cut');
-  expect([stream.status, (await vic.open('/auth/logout', {}, 'POST')).status]).toEqual([200, 403]);
+  expect(stream.status).toBe(200);
+  expect((await vic.open('/auth/logout', {}, 'POST')).status).toBe(403);
   await vic.open('/auth/logout', { origin: PUBLIC }, 'POST');
-  expect([await ended, (await vic.open('/api/v1/me', { cookie })).status]).toEqual(['cut', 401]);
+  expect(await ended).toBe('cut');
+  expect((await vic.open('/api/v1/me', { cookie })).status).toBe(401);
 });
 
 test('an authorization code is valid once, in the requesting browser, with its nonce and PKCE challenge', async () => {
@@ -90,7 +96,8 @@ test('an authorization code is valid once, in the requesting browser, with its n
   for (const name of ['nonce', 'code_challenge']) {
     const one = browser();
     const edited = await one.callbackOf('ada', (url) => url.replace(new RegExp(`${name}=[^&]+`), `${name}=${'x'.repeat(43)}`));
-    expect([(await one.open(edited)).status, (await one.open('/api/v1/me')).status], name).toEqual([401, 401]);
+    expect((await one.open(edited)).status, name).toBe(401);
+    expect((await one.open('/api/v1/me')).status, name).toBe(401);
   }
   expect((await browser().signIn('cancel')).text).toContain('access_denied');
 });

@@ -105,7 +105,9 @@ test('the server buffers little data for a stalled reader', async () => {
   const stalled = await open(at('large', '/stream'));
   const whole = await textOf(await open(at('large', '/stream')));
   const { writableLength, writableEnded } = await served;
-  expect([writableLength < 500_000, writableEnded, whole.length > 30_000_000]).toEqual([true, false, true]);
+  expect(writableLength < 500_000).toBe(true);
+  expect(writableEnded).toBe(false);
+  expect(whole.length > 30_000_000).toBe(true);
   expect((await textOf(stalled)) === whole).toBe(true);
 }, 60_000);
 
@@ -124,11 +126,13 @@ test.each([
   const url = await callbackUrl(`callback ${type}`);
   const post = () =>
     fetch(`${url}?attempt=1`, { method: 'POST', body, headers: { 'content-type': type, authorization: 'Basic eDp5' } });
-  expect([(await post()).status, (await post()).status]).toEqual([200, 404]);
+  expect((await post()).status).toBe(200);
+  expect((await post()).status).toBe(404);
   expect(await api.fleets[0].result(`callback ${type}`)).toEqual(data);
   expect(JSON.stringify((await api.get(at(`callback ${type}`, '/timeline'))).body)).not.toContain(url.slice(-64));
   const explained = await new Calls(api.cwd).start(['explain', url.slice(-96, -64), `--home=${api.home}`]).document;
-  expect([explained.includes('callback token'), explained.includes(url.slice(-64))]).toEqual([true, false]);
+  expect(explained.includes('callback token')).toBe(true);
+  expect(explained.includes(url.slice(-64))).toBe(false);
 });
 
 test('a refused callback stays usable, and its errors reveal nothing', async () => {
@@ -136,9 +140,9 @@ test('a refused callback stays usable, and its errors reveal nothing', async () 
   const post = (to, body = '{}') => fetch(to, { method: 'POST', body, headers: { 'content-type': 'application/json' } });
   for (const wrong of [`${url.slice(0, -8)}00000000`, url.slice(0, -1), url.replace('studio', 'other')])
     expect(await (await post(wrong)).json()).toMatchObject({ status: 404, detail: expect.stringContaining('no such callback') });
-  expect([(await post(url, '{')).status, (await post(url, `"${'x'.repeat(5e6)}"`)).status, (await fetch(url)).status]).toEqual([
-    400, 413, 401,
-  ]);
+  expect((await post(url, '{')).status).toBe(400);
+  expect((await post(url, `"${'x'.repeat(5e6)}"`)).status).toBe(413);
+  expect((await fetch(url)).status).toBe(401);
   const tunnelled = (to) =>
     new Promise(
       (resolve) =>
@@ -146,7 +150,10 @@ test('a refused callback stays usable, and its errors reveal nothing', async () 
           resolve(one.resume().statusCode),
         ).end(),
     );
-  expect([await tunnelled(`${api.origin}/api/v1/fleets/studio/messages`), await tunnelled(url)]).toEqual([421, 200]);
+  expect(await tunnelled(`${api.origin}/api/v1/fleets/studio/messages`)).toBe(421);
+  expect(await tunnelled(url)).toBe(200);
   const early = await post(await callbackUrl('callback broken', 'failed'));
-  expect([early.status, early.headers.get('retry-after'), (await early.json()).code]).toEqual([503, '1', 'unavailable']);
+  expect(early.status).toBe(503);
+  expect(early.headers.get('retry-after')).toBe('1');
+  expect((await early.json()).code).toBe('unavailable');
 });

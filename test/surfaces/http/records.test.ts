@@ -114,7 +114,8 @@ describe('the records of a state directory', () => {
     await api.fleets[0].close();
     tamper(api.home);
     const { result, ledgers } = await read(api, '/verification');
-    expect([result, ledgers.filter(({ sound }) => !sound)]).toMatchObject(['failed', [{ name: 'host/flow/shop' }]]);
+    expect(result).toBe('failed');
+    expect(ledgers.filter(({ sound }) => !sound)).toMatchObject([{ name: 'host/flow/shop' }]);
   });
 });
 

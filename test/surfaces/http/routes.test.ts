@@ -18,7 +18,9 @@ test.each(GUARDED)('$method $path refuses missing credentials, a wrong token and
   const ask = (how) => api.request(route.method, route.path.replaceAll(/:\w+/g, '1'), undefined, how);
   for (const how of [{ as: null }, { headers: { authorization: `Bearer ${api.token}x` } }]) {
     const { status, headers, body } = await ask(how);
-    expect([status, body.status, headers.get('content-type')]).toEqual([401, 401, 'application/problem+json']);
+    expect(status).toBe(401);
+    expect(body.status).toBe(401);
+    expect(headers.get('content-type')).toBe('application/problem+json');
   }
   for (const as of TOO_WEAK[route.role]) expect((await ask({ as })).status, as).toBe(403);
 });
@@ -29,7 +31,8 @@ test('a viewer can change nothing', () => {
 
 test('/live and /act need credentials too', async () => {
   const statusOf = async (method, path, headers = {}) => (await fetch(api.origin + path, { method, headers })).status;
-  expect([await statusOf('GET', '/live'), await statusOf('POST', '/act')]).toEqual([401, 401]);
+  expect(await statusOf('GET', '/live')).toBe(401);
+  expect(await statusOf('POST', '/act')).toBe(401);
   expect(await statusOf('GET', '/live', { authorization: 'Bearer as:' })).toBe(403);
   expect(await statusOf('POST', '/act', { authorization: 'Bearer as:viewer,approver' })).toBe(403);
 });

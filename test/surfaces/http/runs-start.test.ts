@@ -63,10 +63,10 @@ describe('runs that a server starts', { timeout: 240_000 }, () => {
       { task: 'x', file: 'tasks.md' },
       { task: ' ' },
     ];
-    for (const choice of refused)
-      expect([(await plan(choice)).status, (await start(choice, '0'.repeat(16), 'k')).status], JSON.stringify(choice)).toEqual([
-        422, 422,
-      ]);
+    for (const choice of refused) {
+      expect((await plan(choice)).status, JSON.stringify(choice)).toBe(422);
+      expect((await start(choice, '0'.repeat(16), 'k')).status, JSON.stringify(choice)).toBe(422);
+    }
     expect((await start({ task: 'x', costMax: 5_000_001 }, '0'.repeat(16), 'k')).body).toMatchObject({ status: 403 });
     for (const link of ['link.md', 'up']) rmSync(join(scene.top, link));
 
@@ -157,7 +157,9 @@ describe('runs that a server starts', { timeout: 240_000 }, () => {
       'notes.txt': null,
       'tasks.md': 'this is not a regular file, or it cannot be read',
     });
-    expect([files.length, more, existsSync(trap)]).toEqual([50, 8, false]);
+    expect(files.length).toBe(50);
+    expect(more).toBe(8);
+    expect(existsSync(trap)).toBe(false);
     for (const path of [...Object.keys(left), 'link', 'z', 'tasks.md']) rmSync(join(clone, path), { recursive: true });
 
     scene.step('2', 'slow', 1);

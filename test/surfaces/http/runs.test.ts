@@ -40,11 +40,9 @@ describe('a run over HTTP', { timeout: 240_000 }, () => {
       next: ['skein review 1'],
     });
     const listed = (await pages('/runs/1/tasks?limit=3')).map(({ items }) => items.map(({ id }) => id));
-    expect([listed.length, listed.flat().length, new Set(listed.flat())]).toEqual([
-      2,
-      4,
-      new Set(['broken', 'ci', 'later', 'slow']),
-    ]);
+    expect(listed.length).toBe(2);
+    expect(listed.flat().length).toBe(4);
+    expect(new Set(listed.flat())).toEqual(new Set(['broken', 'ci', 'later', 'slow']));
     expect(await get('/runs/1/tasks?state=held&search=TUNE')).toMatchObject({
       total: 1,
       items: [{ title: `Tune CI ${MARKUP}` }],
@@ -199,7 +197,8 @@ it('names a file whose diff is too large, and a commit that is gone', async () =
 it('has no runs outside a git repository', async () => {
   const api = await startApi();
   try {
-    expect([(await api.get('/runs')).body.items, (await api.get('/held-changes')).body.items]).toEqual([[], []]);
+    expect((await api.get('/runs')).body.items).toEqual([]);
+    expect((await api.get('/held-changes')).body.items).toEqual([]);
     expect((await api.get('/runs/1')).status).toBe(404);
   } finally {
     await api.close();
@@ -222,7 +221,8 @@ it("lists a fleet's task once beside its run, takes a reply once, and erases the
     const reply = async () => (await api.post(`${task}/reply`, { text: 'USE alpha', id: 'once' })).body.id;
     const id = await reply();
     await running.result(id);
-    expect([await reply(), starts().length]).toEqual([id, 2]);
+    expect(await reply()).toEqual(id);
+    expect(starts().length).toBe(2);
     await board().toMatchObject([{ fleet: 'team', state: 'landed' }]);
 
     // The fleet does not know of this reply, so the run is listed instead.

@@ -63,7 +63,8 @@ export function searchCases(setting: () => { api; app; world; prune; storedIndex
       errorClass: 'NonRetryableError',
     });
     expect(await carts({ id, since: row.at, until: new Date(row.at + 1).toISOString() })).toEqual(['red']);
-    expect([await find({ key: 'red', since: row.at + 1 }), await find({ key: 'red', until: row.at })]).toEqual([[], []]);
+    expect(await find({ key: 'red', since: row.at + 1 })).toEqual([]);
+    expect(await find({ key: 'red', until: row.at })).toEqual([]);
     for (const bad of ['since=yesterday', 'until=2026-02-30', 'attribute=plan', 'cursor=e30'])
       expect((await setting().api.get(`/messages?${bad}`)).status, bad).toBe(400);
   });
@@ -172,7 +173,8 @@ export function searchCases(setting: () => { api; app; world; prune; storedIndex
     expect(await act('/fleets/shop/users/forget', { user })).toMatchObject({ unreached: [] });
     const before = await storedIndex();
     expect(await users(500)).not.toContain(user);
-    expect([await find({ q: user }), await carts({ state: 'open' })]).toEqual([[], ['other']]);
+    expect(await find({ q: user })).toEqual([]);
+    expect(await carts({ state: 'open' })).toEqual(['other']);
     const stored = before + (await storedIndex());
     expect(ids.filter((id) => stored.includes(id))).toEqual([]);
   });

@@ -93,20 +93,20 @@ test('pages miss nothing and repeat nothing while items are removed', async () =
   const { body: first } = await api.get('/numbers?limit=2');
   state.numbers = [5, 3, 4];
   const { body: second } = await api.get(`/numbers?limit=3&cursor=${first.next}`);
-  expect([first.items, second]).toEqual([[1, 2], { items: [3, 4, 5], next: null }]);
+  expect(first.items).toEqual([1, 2]);
+  expect(second).toEqual({ items: [3, 4, 5], next: null });
   expect((await api.get('/numbers?cursor=nonsense')).body).toMatchObject({ status: 400, code: 'invalid-cursor' });
 });
 
 test('errors keep their code but hide passwords and internal details', async () => {
   state.value = new OverloadedError('postgres://me:secret@db is full');
   const { body, headers } = await api.get('/value');
-  expect([body, headers.get('retry-after')]).toMatchObject([
-    { status: 503, code: 'overloaded', detail: 'postgres://***@db is full' },
-    '1',
-  ]);
+  expect(headers.get('retry-after')).toBe('1');
+  expect(body).toMatchObject({ status: 503, code: 'overloaded', detail: 'postgres://***@db is full' });
   for (state.value of [new Error('secret'), 'violates the schema']) {
     const response = await fetch(`${api.origin}/api/v1/value`, { headers: { authorization: `Bearer ${api.token}` } });
-    expect([response.status, await response.text()]).toEqual([500, expect.not.stringMatching(/secret|violates|\.ts/)]);
+    expect(response.status).toBe(500);
+    expect(await response.text()).toEqual(expect.not.stringMatching(/secret|violates|\.ts/));
   }
   expect(api.errors.splice(0)).toHaveLength(2);
   expect((await api.get('/halts')).body.detail).toContain('halt/9');

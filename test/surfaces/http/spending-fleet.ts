@@ -31,7 +31,9 @@ export async function expectCounters(api, expected: object) {
   for (const state of ['queued', 'running', 'waiting', 'approval', 'completed', 'failed']) {
     const listed = await allPages(api, `/fleets/shop/messages?state=${state}`);
     const ofClerk = await allPages(api, `/fleets/shop/messages?state=${state}&agent=clerk`);
-    expect([detail[state], row[state], detail.agents[0][state]], state).toEqual([listed.length, listed.length, ofClerk.length]);
+    expect(detail[state], state).toEqual(listed.length);
+    expect(row[state], state).toEqual(listed.length);
+    expect(detail.agents[0][state], state).toEqual(ofClerk.length);
   }
   const inbox = async () => {
     const { total, counts, items } = (await api.get('/inbox')).body;
@@ -77,13 +79,16 @@ export async function spendAndCount(api, open, courier) {
     await expectCounters(api, { completed: 4 });
 
     const all = await spending();
-    expect([all.total.usd, all.days.length, all.days.reduce((sum, { tokens }) => sum + tokens, 0)]).toEqual([3.3, 30, 700]);
+    expect(all.total.usd).toBe(3.3);
+    expect(all.days.length).toBe(30);
+    expect(all.days.reduce((sum, { tokens }) => sum + tokens, 0)).toBe(700);
     expect(all.agents.items).toMatchObject([{ name: 'clerk', fleet: 'shop', usd: 3.3 }]);
     expect(costs(all.models)).toEqual({ large: 2.9, small: 0.4, local: 0 });
     expect(costs(all.users)).toEqual({ null: 1.6, bob: 1.2, 'ada@example.com': 0.5, cy: 0 });
     expect((await api.get('/fleets/shop')).body.budget.total.usd).toBe(all.total.usd);
     const ada = await spending('user=ada@example.com');
-    expect([ada.total.usd, costs(ada.models)]).toEqual([0.5, { small: 0.4, large: 0.1 }]);
+    expect(ada.total.usd).toBe(0.5);
+    expect(costs(ada.models)).toEqual({ small: 0.4, large: 0.1 });
     expect((await spending('limit=1')).users).toMatchObject({ items: [{ usd: 1.6 }], others: { count: 3, usd: 1.7 } });
     expect(costs((await spending('model=small')).users)).toEqual({ 'ada@example.com': 0.4 });
 
@@ -93,7 +98,8 @@ export async function spendAndCount(api, open, courier) {
     expect(records['user-spending'].reduce((sum, { value }) => sum + value.tokens, 0)).toBe(400);
     expect((await running.forgetUser('ada@example.com')).unreached).toEqual([]);
     const erased = await spending();
-    expect([erased.total.usd, costs(erased.users)]).toEqual([3.35, { null: 2.15, bob: 1.2, cy: 0 }]);
+    expect(erased.total.usd).toBe(3.35);
+    expect(costs(erased.users)).toEqual({ null: 2.15, bob: 1.2, cy: 0 });
     expect((await spending('user=ada@example.com')).total.tokens).toBe(0);
     // A user who comes back starts from nothing.
     await send('eve', 'hi', 0.25);

@@ -109,7 +109,9 @@ describe('the spending and counters of a fleet', { timeout: 180_000 }, () => {
     });
     await spend(2, 2);
     const { total, models, users } = (await api.get('/spending')).body;
-    expect([total.usd, costs(models), costs(users)]).toEqual([3, { large: 2, null: 1 }, { ada: 2, null: 1 }]);
+    expect(total.usd).toBe(3);
+    expect(costs(models)).toEqual({ large: 2, null: 1 });
+    expect(costs(users)).toEqual({ ada: 2, null: 1 });
   });
 
   it('keep the total, but not the user, beyond the retention', async () => {

@@ -138,14 +138,16 @@ function userTests(open, sdks) {
     const [{ id }] = await list('ada');
     const post = (verb, body, as = 'operator') => api.post(`/memories/${id}/${verb}`, { fleet: 'desk', ...body }, { as });
     expect((await get('/fleets/desk/users/memories', { user: 'ada' }, 'viewer,approver')).status).toBe(403);
-    expect([(await post('revise', { text: 'x' }, 'approver')).status, (await post('erase', {}, 'viewer')).status]).toEqual([
-      403, 403,
-    ]);
+    expect((await post('revise', { text: 'x' }, 'approver')).status).toBe(403);
+    expect((await post('erase', {}, 'viewer')).status).toBe(403);
 
     expect((await post('revise', { text: 'Lives in Ghent' })).body).toEqual({ changed: [id, expect.any(String)], remaining: [] });
-    expect([await recalled('ada'), await recalled('bob')]).toEqual([['Lives in Ghent'], ['Lives in Lyon']]);
+    expect(await recalled('ada')).toEqual(['Lives in Ghent']);
+    expect(await recalled('bob')).toEqual(['Lives in Lyon']);
     expect((await post('erase')).body.changed).toHaveLength(2);
-    expect([await recalled('ada'), await list('ada'), await recalled('bob')]).toEqual([[], [], ['Lives in Lyon']]);
+    expect(await recalled('ada')).toEqual([]);
+    expect(await list('ada')).toEqual([]);
+    expect(await recalled('bob')).toEqual(['Lives in Lyon']);
     expect((await post('erase')).status).toBe(404);
   });
 }
@@ -238,7 +240,8 @@ describe("an embedded fleet's user", { timeout: 120_000 }, () => {
     const paths = ['/messages?preview=true', '/fleets/bank/conversations?user=ada', '/fleets/bank/turns?user=ada&agent=pay'];
     for (const path of paths) {
       const text = JSON.stringify((await api.get(path, { as: 'viewer' })).body);
-      expect([text.includes('[encrypted]'), text.includes('4242"')]).toEqual([true, false]);
+      expect(text.includes('[encrypted]')).toBe(true);
+      expect(text.includes('4242"')).toBe(false);
     }
     expect((await api.get('/message-data?text=secret', { as: 'viewer' })).body.items).toEqual([]);
   });

@@ -91,7 +91,8 @@ describe('creating a token', () => {
   test('needs the role approver for confirmations', async () => {
     const body = { user: 'ann', contracts: ['ask'], confirms: ['mail'] };
     const status = async (as) => (await api.post('/fleets/desk/users/tokens', body, { as })).status;
-    expect([await status('operator'), await status('operator,approver')]).toEqual([403, 200]);
+    expect(await status('operator')).toBe(403);
+    expect(await status('operator,approver')).toBe(200);
   });
 });
 
@@ -180,7 +181,8 @@ describe('messages', () => {
     ]) {
       const name = crypto.randomUUID();
       const { id } = await app.send(contract, { ...from, text: 'wait' }, { id: name });
-      expect([await answers(id), await answers(name)]).toEqual([unknown, unknown]);
+      expect(await answers(id)).toEqual(unknown);
+      expect(await answers(name)).toEqual(unknown);
       await app.signal(id, 'answer', 'from the operator');
       expect(await app.result(id)).toBe('from the operator');
       const ended = await app.send(contract, { ...from, text: 'hi' });
@@ -295,7 +297,8 @@ describe('messages', () => {
     onTestFinished(() => own.close());
     const { token } = await own.fleets[0].createUserToken({ user: 'ann', contracts: [Ping] });
     const { body } = await own.post('/fleets/desk/messages', { contract: 'ping', data: {} }, { headers: bearer(token) });
-    expect([body.status, JSON.stringify(body)]).toEqual([403, expect.not.stringContaining('internal')]);
+    expect(body.status).toBe(403);
+    expect(JSON.stringify(body)).toEqual(expect.not.stringContaining('internal'));
   });
 
   test('one user cannot use up the connections', async () => {
@@ -319,7 +322,8 @@ describe('messages', () => {
     const texts = async (query) => (await ann.memories(query)).items.map(({ text }) => text);
     expect(await texts()).toEqual(['apricots', 'apples']);
     expect(await texts({ cursor: (await ann.memories({ limit: 1 })).next })).toEqual(['apples']);
-    expect([await texts({ q: 'apples' }), await texts({ q: 'bananas' })]).toEqual([['apples'], []]);
+    expect(await texts({ q: 'apples' })).toEqual(['apples']);
+    expect(await texts({ q: 'bananas' })).toEqual([]);
   });
 });
 
@@ -416,7 +420,8 @@ describe('token invalidation', () => {
     for (const one of [...changed, token.slice(0, 30), token.replace('.desk.', '.other.')]) expect(await status(one)).toBe(401);
     expect(await status(token)).toBe(200);
     rmSync(join(partitionDirectory(api.home, 'desk', 0), 'user-tokens.key'));
-    expect([await status(token), await status((await signIn('ann')).token)]).toEqual([401, 200]);
+    expect(await status(token)).toBe(401);
+    expect(await status((await signIn('ann')).token)).toBe(200);
   });
 
   test('its expiry ends an open stream and a wait, which a client resumes with a new token', async () => {

@@ -42,7 +42,8 @@ describe('skein mcp --fleet', { timeout: 120_000 }, () => {
   it('deduplicates by idempotency key and explains invalid calls', async () => {
     const first = await mcp.refund(5, { idempotency_key: 'k' });
     expect(first).toMatchObject({ state: 'completed', result: { paid: 5 } });
-    expect([await mcp.refund(5, { idempotency_key: 'k' }), shop.paid]).toEqual([first, [5]]);
+    expect(await mcp.refund(5, { idempotency_key: 'k' })).toEqual(first);
+    expect(shop.paid).toEqual([5]);
     for (const [name, input, text] of [
       ['send_refund', { data: { amount: 6 }, idempotency_key: 'k' }, 'different data'],
       ['send_refund', { data: { amount: 'six' } }, '/amount'],
@@ -87,7 +88,8 @@ describe('skein mcp --fleet', { timeout: 120_000 }, () => {
     const halted = await mcp.raw('halt', { reason: 'enough' });
     expect(halted.isError).toBe(false);
     const { id, state } = await mcp.refund(8, { wait_s: 0.5 });
-    expect([state, shop.paid.includes(8)]).toEqual(['pending', false]);
+    expect(state).toBe('pending');
+    expect(shop.paid.includes(8)).toBe(false);
     await shop.skein('resume', /halt\/\d+/.exec(halted.content[0].text)[0], '--reason', 'over', '--yes');
     expect(await mcp.call('get_result', { id })).toMatchObject({ result: { paid: 8 } });
   });

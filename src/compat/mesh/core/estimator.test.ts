@@ -63,7 +63,8 @@ test('learns the cost of payload size per agent class, and interpolates between 
 test('a queue report expires after ten seconds', () => {
   const estimator = mesh();
   estimator.registry.recordHeartbeat(0, 1_000, 30);
-  expect([estimator.depthBucket(0, 2_000), estimator.depthBucket(0, 11_001)]).toEqual([6, 8]);
+  expect(estimator.depthBucket(0, 2_000)).toBe(6);
+  expect(estimator.depthBucket(0, 11_001)).toBe(8);
   for (const [depth, bucket] of [
     [0, 0],
     [2, 2],

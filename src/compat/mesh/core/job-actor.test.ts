@@ -89,7 +89,8 @@ describe('jobs', () => {
     onCall('eve', 18, 20);
     expect(ask('judgment', NOON + HOUR)).toMatchObject({ refused: expect.any(String) });
     ask('judgment', NOON + 7 * HOUR);
-    expect([job(1).state, timers.get('job/1')]).toEqual(['waiting', NOON + 6 * HOUR]);
+    expect(job(1).state).toBe('waiting');
+    expect(timers.get('job/1')).toEqual(NOON + 6 * HOUR);
     actor.handle({ kind: 'timer', key: 'job/1' }, at(NOON + 6 * HOUR), out);
     expect(job(1).state).toBe('asked');
     actor.handle({ kind: 'timer', key: 'job/1' }, at(NOON + 7 * HOUR), out);

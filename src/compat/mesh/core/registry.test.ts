@@ -89,7 +89,9 @@ test('adding agents preserves the state of existing ones', () => {
   registry.describe(3, [{ capability: 'vision' }]);
   registry.topology.add(5, 1);
   registry.grow();
-  expect([registry.size, registry.healthState(3), registry.healthState(12)]).toEqual([13, 'active', 'offline']);
+  expect(registry.size).toBe(13);
+  expect(registry.healthState(3)).toBe('active');
+  expect(registry.healthState(12)).toBe('offline');
   expect(registry.counts()).toMatchObject({ active: 8, offline: 5 });
   expect(registry.route([{ capability: 'vision' }], 1)).toEqual({ ok: true, agents: [3] });
 });
@@ -102,7 +104,8 @@ test("a host's heartbeat updates only its own agents, once, in the receiver's ti
   expect(applyHostHeartbeat(registry, [4, 5, 6], beat, 1_000, last)).toEqual({ ok: true, alive: 2, gone: 0 });
   expect([4, 5, 6].map((agent) => registry.healthState(agent))).toEqual(['active', 'offline', 'active']);
   expect(registry.read(6, 5_000)).toMatchObject({ queueDepth: 4, queueAgeMs: 300, heardAt: 5_000 });
-  expect([registry.wakeLateMs[4], registry.wakeLateMs[5]]).toEqual([1, 0]);
+  expect(registry.wakeLateMs[4]).toBe(1);
+  expect(registry.wakeLateMs[5]).toBe(0);
   expect(applyHostHeartbeat(registry, [4, 5, 6], beat, 0, last)).toEqual({ ok: false, reason: 'old' });
   expect(applyHostHeartbeat(registry, [4], { ...beat, sequence: 2 }, 0, last)).toEqual({ ok: false, reason: 'row-outside' });
   expect(applyHostHeartbeat(registry, [4, 5, 6], { ...beat, sequence: 2, alive: new Uint8Array(2) }, 0, last)).toEqual({

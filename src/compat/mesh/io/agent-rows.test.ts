@@ -247,7 +247,10 @@ describe('the agent table of a host', () => {
     until(rows, 2_200);
     await new Promise((resolve) => setImmediate(resolve));
     until(rows, 2_300);
-    expect([seen[0].signal.aborted, rows.inHand(5), rows.depth[0], said]).toEqual([true, [], 0, []]);
+    expect(seen[0].signal.aborted).toBe(true);
+    expect(rows.inHand(5)).toEqual([]);
+    expect(rows.depth[0]).toBe(0);
+    expect(said).toEqual([]);
   });
 
   test('a broadcast that returns after its signal was aborted still counts, and one that hangs is skipped in the end', async () => {

@@ -17,11 +17,9 @@ test('the size limit counts bytes and is named in the error', () => {
 test('shortened texts never end in half a character, and digests differ if the answers do', () => {
   for (const length of [179, 199, 998, 999]) {
     const [a, b] = ['a', 'b'].map((end) => `${'x'.repeat(length)}😀${'y'.repeat(50)}${end}`);
-    expect([answerDigest(a).isWellFormed(), answerDigest(a).length <= 200, excerpt(a).isWellFormed()]).toEqual([
-      true,
-      true,
-      true,
-    ]);
+    expect(answerDigest(a).isWellFormed()).toBe(true);
+    expect(answerDigest(a).length <= 200).toBe(true);
+    expect(excerpt(a).isWellFormed()).toBe(true);
     expect(answerDigest(a)).not.toBe(answerDigest(b));
   }
 });

@@ -95,7 +95,8 @@ describe('a module with prepare, commit and abort', () => {
     await h.until(T + 200);
     expect(h.calls('prepare')).toHaveLength(3);
     expect(h.calls('commit')).toEqual([0, 1, 2].map((agent) => `commit ${agent} at ${T} with prepare-${agent}`));
-    expect([h.calls('abort'), h.outcomes()]).toEqual([[], { committed: [0, 1, 2] }]);
+    expect(h.calls('abort')).toEqual([]);
+    expect(h.outcomes()).toEqual({ committed: [0, 1, 2] });
     expect(h.answers.toSorted((a, b) => a.localeCompare(b))).toEqual(['commit-0', 'commit-1', 'commit-2']);
     expect([...h.columns.context]).toEqual(Array(3).fill(nextContext(0, 'go')));
     expect([...h.columns.depth, ...h.columns.calls]).toEqual(Array(6).fill(0));
@@ -118,7 +119,8 @@ describe('a module with prepare, commit and abort', () => {
     await h.until(T + 100);
     h.decide('COMMIT', T + 200);
     await h.until(T + 300);
-    expect([h.calls('commit'), h.outcomes()]).toEqual([[], { [outcome]: [0, 1, 2] }]);
+    expect(h.calls('commit')).toEqual([]);
+    expect(h.outcomes()).toEqual({ [outcome]: [0, 1, 2] });
     expect(h.calls('abort')).toEqual([0, 1, 2].map((agent) => expect.stringMatching(`^abort ${agent} .* with prepare-${agent}`)));
     expect(h.signals.map(({ aborted }) => aborted)).toEqual([true, true, true]);
   });
@@ -128,10 +130,13 @@ describe('a module with prepare, commit and abort', () => {
     const h = await prepared({ prepare: ({ agent }) => (agent === 1 ? slow.promise : undefined) });
     h.decide('COMMIT');
     await h.until(T + 100);
-    expect([h.outcomes(), h.signals[1].aborted, h.calls('abort')]).toEqual([{ committed: [0, 2], missed: [1] }, true, []]);
+    expect(h.outcomes()).toEqual({ committed: [0, 2], missed: [1] });
+    expect(h.signals[1].aborted).toBe(true);
+    expect(h.calls('abort')).toEqual([]);
     slow.resolve('late');
     await h.until(T + 200);
-    expect([h.calls('commit').length, h.calls('abort')]).toEqual([2, [`abort 1 at ${T + 100} with late`]]);
+    expect(h.calls('commit').length).toBe(2);
+    expect(h.calls('abort')).toEqual([`abort 1 at ${T + 100} with late`]);
   });
 
   test('halted agents do not commit, also if they were resumed before T', async () => {
@@ -140,7 +145,8 @@ describe('a module with prepare, commit and abort', () => {
     h.twoPhase.drop((agent) => agent === 0, 'halted');
     h.columns.held[1] = 1; // the thread has not been told yet
     await h.until(T + 100);
-    expect([h.outcomes(), h.calls('abort').length]).toEqual([{ committed: [2], missed: [0, 1] }, 2]);
+    expect(h.outcomes()).toEqual({ committed: [2], missed: [0, 1] });
+    expect(h.calls('abort').length).toBe(2);
   });
 
   test('a prepare that throws and a commit that throws or hangs fail only their agent', async () => {
@@ -155,9 +161,12 @@ describe('a module with prepare, commit and abort', () => {
     expect(h.outcomes()).toEqual({ failed: [1], nothing: [7] });
     h.forget();
     await h.until(T + ENDING_MS_MAX + 100);
-    expect([h.outcomes(), h.signals[2].aborted, h.calls('abort')]).toEqual([{ failed: [2] }, true, []]);
+    expect(h.outcomes()).toEqual({ failed: [2] });
+    expect(h.signals[2].aborted).toBe(true);
+    expect(h.calls('abort')).toEqual([]);
     expect(h.errors()).toEqual(['2: commit failed: the call did not return within its time limit']);
-    expect([h.columns.calls[2], h.columns.abandoned[2]]).toEqual([1, 1]);
+    expect(h.columns.calls[2]).toBe(1);
+    expect(h.columns.abandoned[2]).toBe(1);
   });
 
   test('an automatic T is known from the decision on', async () => {
@@ -166,11 +175,13 @@ describe('a module with prepare, commit and abort', () => {
     const h = await prepared({ prepare: note, commit: note }, { timing: 'decided-open', target: 60_000, runs: [0, 1] });
     h.decide('COMMIT');
     await h.until(T + 100);
-    expect([times, h.calls('commit')]).toEqual([[undefined, T], [`commit 0 at ${T} with prepare-0`]]);
+    expect(h.calls('commit')).toEqual([`commit 0 at ${T} with prepare-0`]);
+    expect(times).toEqual([undefined, T]);
   });
 
   test('a task without a target time commits as soon as it is prepared', async () => {
     const h = await prepared({}, { timing: 'at-once', target: 1_000, window_ms: 60_000, runs: [0, 1] });
-    expect([h.calls('commit'), h.outcomes()]).toEqual([['commit 0 at 1000 with prepare-0'], { committed: [0] }]);
+    expect(h.calls('commit')).toEqual(['commit 0 at 1000 with prepare-0']);
+    expect(h.outcomes()).toEqual({ committed: [0] });
   });
 });

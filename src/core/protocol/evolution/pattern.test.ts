@@ -54,7 +54,10 @@ describe('inclusion of regular expressions', () => {
       fc.property(pattern, pattern, fc.array(text, { minLength: 10, maxLength: 10 }), (inner, outer, texts) => {
         const said = stringsIncluded([compilePattern(inner)!], compilePattern(outer));
         const [one, other] = [new RegExp(inner, 'u'), new RegExp(outer, 'u')];
-        if (said.answer === 'no') expect([one.test(said.example), other.test(said.example)]).toEqual([true, false]);
+        if (said.answer === 'no') {
+          expect(one.test(said.example)).toBe(true);
+          expect(other.test(said.example)).toBe(false);
+        }
         if (said.answer === 'yes') for (const each of texts) expect(!one.test(each) || other.test(each)).toBe(true);
       }),
       { numRuns: 300, seed: 7 },

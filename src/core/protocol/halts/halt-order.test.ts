@@ -109,7 +109,8 @@ describe('halt and resume orders', () => {
     expect(log.admit(one({ ...resume(4, 1), at: later }), later)).toBe(null); // what was confirmed before it has lapsed
     expect(log.endedBy(1)).toBe(null);
     expect(log.admit(by({ ...resume(5, 1), at: later }, ['compliance', compliance]), later)).toBe(null);
-    expect([log.inForce(['run/1']), log.endedBy(1)]).toEqual([[], 5]);
+    expect(log.inForce(['run/1'])).toEqual([]);
+    expect(log.endedBy(1)).toBe(5);
     expect(log.admit(both({ ...resume(6, 1), at: later }), later)).toMatchObject({ reason: 'duplicate' });
   });
 
@@ -281,7 +282,8 @@ describe('a halt log that follows another machine', () => {
     const smuggled = { ...resume(3, 2, 'global'), relayed: boss(resume(2, 1, 'global')) };
     expect(log.admit(by(smuggled, [HALTS_ONLY, machine]), AT)).toMatchObject({ reason: 'invalid' });
     expect(log.admit(relay(3, boss(resume(2, 1, 'global'))), AT)).toBeNull();
-    expect([log.inForce(null), log.stage(['global'])]).toEqual([[], { share: 10, names: 2 }]);
+    expect(log.inForce(null)).toEqual([]);
+    expect(log.stage(['global'])).toEqual({ share: 10, names: 2 });
     expect(log.admit(both(stage(4, 2, 50)), AT)).toMatchObject({ reason: 'denied' }); // of run/1, not of all
     expect(log.admit(both({ ...stage(4, 2, 50), scope: 'global' }), AT)).toBeNull(); // each machine goes back in its own stages
   });
@@ -314,5 +316,6 @@ it('refuses a scope without a slash, but keeps a stored order for it valid', () 
     'mesh',
     'agent/s',
   ]);
-  expect([orderProblem(halt(1, 'agents')), orderProblem(resume(2, 1, 'agents'))]).toEqual([null, null]);
+  expect(orderProblem(halt(1, 'agents'))).toBeNull();
+  expect(orderProblem(resume(2, 1, 'agents'))).toBeNull();
 });

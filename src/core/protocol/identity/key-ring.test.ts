@@ -60,11 +60,9 @@ describe('a key in the ring', () => {
     const since = T0 + 5000;
     const record = revokeKey({ member: NAME, from: since, about: key.id }, authority);
     expect(ring.apply(record, T0 + 90_000)).toBe(null);
-    expect([verify(ring, key, since - 1), verify(ring, key, since), verify(ring, key, T0 + 90_000)]).toEqual([
-      null,
-      'bad-signature',
-      'bad-signature',
-    ]);
+    expect(verify(ring, key, since - 1)).toBeNull();
+    expect(verify(ring, key, since)).toBe('bad-signature');
+    expect(verify(ring, key, T0 + 90_000)).toBe('bad-signature');
     expect(ring.keyAt(key.id, since - 1)?.state).toBe('active');
     const later = revokeKey({ member: NAME, from: T0 + 50_000, about: key.id }, authority);
     expect(ring.apply(later, T0 + 100_000)?.reason).toBe('duplicate'); // never taken back
@@ -187,6 +185,8 @@ describe('a membership record', () => {
     const { ring, authority } = setUp();
     const admit = (fill: number, life: number): string | null =>
       refusalOf(ring, admitMember({ member: hostName(B), from: T0, until: T0 + life, key: fresh(fill) }, authority));
-    expect([admit(2, KEY_LIFE_MAX + 1), admit(2, 0), admit(2, KEY_LIFE_MAX)]).toEqual(['invalid', 'invalid', null]);
+    expect(admit(2, KEY_LIFE_MAX + 1)).toBe('invalid');
+    expect(admit(2, 0)).toBe('invalid');
+    expect(admit(2, KEY_LIFE_MAX)).toBeNull();
   });
 });

@@ -63,14 +63,16 @@ it('a presented certificate expires with the key that signed it', async () => {
   const { ring, authority, shown, heard } = await listener();
   const key = shown(A, 1, T0 + 60_000);
   expect(ring.apply(revokeKey({ member: AGENT, from: T0 + 5, about: key.id }, authority), T0)).toBe(null);
-  expect([heard(A, T0 + 4), heard(A, T0 + 5)]).toEqual([undefined, 'bad-signature']);
+  expect(heard(A, T0 + 4)).toBeUndefined();
+  expect(heard(A, T0 + 5)).toBe('bad-signature');
 });
 
 it('a dead letter cannot be resubmitted once its sender has no valid key', async () => {
   const { ring, authority, shown, retried } = await listener();
   for (const [n, key] of [shown(A, 1, T0 + 1000), shown(B, 2, T0 + 1000)].entries())
     ring.apply(revokeKey({ member: AGENT, from: T0 + 5 + n, about: key.id }, authority), T0);
-  expect([retried(T0 + 5), retried(T0 + 6)]).toEqual([undefined, 'bad-signature']);
+  expect(retried(T0 + 5)).toBeUndefined();
+  expect(retried(T0 + 6)).toBe('bad-signature');
 });
 
 it("accepts a migrated agent from both hosts until each host's latest certificate expires", async () => {
@@ -78,6 +80,9 @@ it("accepts a migrated agent from both hosts until each host's latest certificat
   shown(A, 1, T0 + 1000);
   shown(B, 2, T0 + 1000);
   shown(B, 3, T0 + 60_000);
-  expect([heard(A, T0), heard(B, T0), heard('dddddddddddd', T0)]).toEqual([undefined, undefined, 'bad-signature']);
-  expect([heard(A, T0 + 3000), heard(B, T0 + 3000)]).toEqual(['expired', undefined]);
+  expect(heard(A, T0)).toBeUndefined();
+  expect(heard(B, T0)).toBeUndefined();
+  expect(heard('dddddddddddd', T0)).toBe('bad-signature');
+  expect(heard(A, T0 + 3000)).toBe('expired');
+  expect(heard(B, T0 + 3000)).toBeUndefined();
 });

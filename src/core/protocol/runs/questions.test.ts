@@ -46,5 +46,7 @@ it.each([
   ['long code with question marks', `\`\`\`\n${'a ? b : c;\n'.repeat(100)}\`\`\`\nDone.`, false],
 ])('shortening %s keeps its meaning', (_name, message, asks) => {
   const tail = messageTail(message, 200);
-  expect([isQuestion(tail), tail.length <= 200, tail.endsWith(message.slice(-100))]).toEqual([asks, true, true]);
+  expect(isQuestion(tail)).toEqual(asks);
+  expect(tail.length <= 200).toBe(true);
+  expect(tail.endsWith(message.slice(-100))).toBe(true);
 });

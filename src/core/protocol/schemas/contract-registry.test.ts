@@ -20,7 +20,8 @@ describe('a registry of contracts', () => {
     registry.add(own!);
     expect(registry.get('a.event.a.v1')).toBe(early);
     expect(registry.byNumber(9)).toBe(late);
-    expect([registry.numberOf('b.event.b.v1'), registry.numberOf('x.event.x.v1')]).toEqual([FLEET_CONTRACTS_FROM, undefined]);
+    expect(registry.numberOf('b.event.b.v1')).toEqual(FLEET_CONTRACTS_FROM);
+    expect(registry.numberOf('x.event.x.v1')).toBeUndefined();
     expect(registry.list()).toEqual([early, late, own]);
     expect(registry.identities()[0]).toEqual({ type: 'a.event.a.v1', minor: 0, hash: early!.hash, number: 3 });
   });

@@ -80,7 +80,8 @@ describe('a frame signed with a host key', () => {
       'duplicate',
       'duplicate',
     ]);
-    expect([authenticate(door, frame(3, null)), authenticate(door, frame(3, null))]).toEqual([null, 'duplicate']);
+    expect(authenticate(door, frame(3, null))).toBeNull();
+    expect(authenticate(door, frame(3, null))).toBe('duplicate');
   });
 });
 
@@ -107,7 +108,8 @@ describe('a frame in a session', () => {
     const frame = send(sealInSession(left, T0)!);
     expect(authenticate(realm.door, frame)).toBe('unavailable');
     expect(realm.door.add(right)).toBe(null);
-    expect([authenticate(realm.door, frame), authenticate(realm.door, frame)]).toEqual([null, 'duplicate']);
+    expect(authenticate(realm.door, frame)).toBeNull();
+    expect(authenticate(realm.door, frame)).toBe('duplicate');
   });
 
   it('is rejected if it comes from another host, is broadcast or is reflected to its sender', () => {
@@ -130,7 +132,8 @@ describe('a frame in a session', () => {
     expect(authenticate(realm.door, frames[0]!)).toBe(null);
     realm.door.add(pairs[2]![1]);
     expect(authenticate(realm.door, send(sealInSession(pairs[0]![0], T0)!))).toBe('unavailable');
-    expect([authenticate(realm.door, frames[1]!), authenticate(realm.door, frames[2]!)]).toEqual([null, null]);
+    expect(authenticate(realm.door, frames[1]!)).toBeNull();
+    expect(authenticate(realm.door, frames[2]!)).toBeNull();
   });
 
   it('can come from at most 4,096 hosts at a time, not counting expired sessions', () => {
@@ -145,7 +148,9 @@ describe('a frame in a session', () => {
     for (let host = 0; host < 4096; host++) meets(host, T0);
     for (let host = 1; host < 4096; host++) meets(host, T0 + 45 * MINUTE); // all but one are still there
     const over = T0 + 61 * MINUTE;
-    expect([meets(4096, over - 1), meets(4096, over), meets(4097, over)]).toEqual(['overloaded', undefined, 'overloaded']);
+    expect(meets(4096, over - 1)).toBe('overloaded');
+    expect(meets(4096, over)).toBeUndefined();
+    expect(meets(4097, over)).toBe('overloaded');
   });
 
   it("is rejected as soon as its sender's key is revoked", () => {

@@ -288,7 +288,9 @@ describe('the contracts of two hosts', () => {
     const here = new WireTable([RouteOrder, Noted]);
     const there = new WireTable([Noted, RouteOrder]);
     expect(hex(here.fingerprint)).toBe(hex(there.fingerprint));
-    expect([here.at(1)?.contract.type, here.at(2)?.contract.type, here.size]).toEqual([Noted.type, RouteOrder.type, 2]);
+    expect(here.at(1)?.contract.type).toEqual(Noted.type);
+    expect(here.at(2)?.contract.type).toEqual(RouteOrder.type);
+    expect(here.size).toBe(2);
     expect(here.at(0)).toBeUndefined();
     expect(here.at(3)).toBeUndefined();
     expect(here.find(RouteOrder.type, changed.hash)).toBeUndefined();

@@ -43,9 +43,12 @@ describe('a handshake', () => {
   it("gives both sides the same session id, matching keys and the peer's identity", () => {
     const [left, right] = connect(a, b, T0, [10, 11]);
     expect(hex(left.id)).toBe(hex(right.id));
-    expect([left.peer, right.peer]).toEqual([hostName(B), hostName(A)]);
-    expect([hex(left.peerKeyId), hex(right.peerKeyId)]).toEqual([hex(keyB.id), hex(keyA.id)]);
-    expect([left.peerContracts, right.peerContracts]).toEqual([b.contracts, a.contracts]);
+    expect(left.peer).toEqual(hostName(B));
+    expect(right.peer).toEqual(hostName(A));
+    expect(hex(left.peerKeyId)).toEqual(hex(keyB.id));
+    expect(hex(right.peerKeyId)).toEqual(hex(keyA.id));
+    expect(left.peerContracts).toEqual(b.contracts);
+    expect(right.peerContracts).toEqual(a.contracts);
     const bytes = Uint8Array.of(1, 2, 3);
     expect(right.receive(left.next(T0)!, bytes, left.tag(bytes), T0)).toBe(null);
     expect(left.receive(right.next(T0)!, bytes, right.tag(bytes), T0)).toBe(null);
@@ -171,7 +174,8 @@ describe('a handshake', () => {
         return (error as Error).message;
       }
     };
-    expect([versionOf({ versions: both }, { versions: both }), versionOf({ versions: one }, { versions: both })]).toEqual([2, 1]);
+    expect(versionOf({ versions: both }, { versions: both })).toBe(2);
+    expect(versionOf({ versions: one }, { versions: both })).toBe(1);
     expect(versionOf({ versions: two }, { versions: one })).toContain('upgrade the older one');
     const left = selfOf(realm, A, keyA, { versions: both });
     const right = selfOf(realm, B, keyB, { versions: both });
@@ -203,6 +207,8 @@ describe('a handshake', () => {
     expect(reasonOf(run.initiator.receive(reply, T0 + HANDSHAKE_LIFE))).toBe('expired');
     expect(run.initiator.receive(reply, T0 + HANDSHAKE_LIFE - 1).ok).toBe(true);
     const later = (ms: number): string | null => reasonOf(Handshake.respond(b, seedOf(30), T0 + ms).receive(run.hello, T0 + ms));
-    expect([later(12_000), later(12_001), later(-2000)]).toEqual([null, 'expired', null]);
+    expect(later(12_000)).toBeNull();
+    expect(later(12_001)).toBe('expired');
+    expect(later(-2000)).toBeNull();
   });
 });

@@ -107,7 +107,8 @@ describe('a session', () => {
 
   it('is due for renewal before it expires, and expires a minute later for the receiver than for the sender', () => {
     const [left, right] = pair();
-    expect([left.renewalDue(T0 + SESSION_LIFE * 0.75 - 1), left.renewalDue(T0 + SESSION_LIFE * 0.75)]).toEqual([false, true]);
+    expect(left.renewalDue(T0 + SESSION_LIFE * 0.75 - 1)).toBe(false);
+    expect(left.renewalDue(T0 + SESSION_LIFE * 0.75)).toBe(true);
     const last = seal(left, Uint8Array.of(1), T0 + SESSION_LIFE - 1);
     expect(left.next(T0 + SESSION_LIFE)).toBe(null);
     expect(open(right, last, T0 + SESSION_LIFE + 60_000)).toBe('expired');

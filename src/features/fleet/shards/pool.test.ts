@@ -76,7 +76,11 @@ function simulate(seed: number) {
     tick();
   }
   // All work is done, the shard is back at its minimum, and nothing more is scheduled.
-  expect([waiting, running, queue, wakesAt, record.instances.length]).toEqual([0, [], [], null, min]);
+  expect(waiting).toBe(0);
+  expect(running).toEqual([]);
+  expect(queue).toEqual([]);
+  expect(wakesAt).toBeNull();
+  expect(record.instances.length).toEqual(min);
   expect(stopped.toSorted((a, b) => a.localeCompare(b))).toEqual(
     decisions.flatMap(({ scale, instance }) => (scale === 'retire' ? [instance] : [])).toSorted((a, b) => a.localeCompare(b)),
   );

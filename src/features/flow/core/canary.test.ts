@@ -32,5 +32,6 @@ it('a missed rollout step is repeated without counting twice or undoing a rollba
   ahead.advance(5, 'fine', 0);
   expect(fleetStep(plan, [behind.release, ahead.release])).toMatchObject({ share: 50 });
   behind.decide('rolled-back', 'worse', 0);
-  expect([ahead.advance(5, 'fine', 0), behind.advance(5, 'fine', 0)]).toEqual([null, null]);
+  expect(ahead.advance(5, 'fine', 0)).toBeNull();
+  expect(behind.advance(5, 'fine', 0)).toBeNull();
 });

@@ -86,7 +86,8 @@ describe('a malicious peer', () => {
     }
     const victim = emptyScope(crypto);
     const honest = traffic(many, victim).filter(([type]) => type === 8);
-    expect([honest.length > 5, victim.logs.length]).toEqual([true, 100]);
+    expect(honest.length > 5).toBe(true);
+    expect(victim.logs.length).toBe(100);
     const head = concat(Uint8Array.of(8, 1, TERMS.name.length), utf8(TERMS.name), Uint8Array.of(1));
     const heard = new SyncSession(() => emptyScope(crypto)).receive(concat(head, wholeDelta(many)), NOW);
     expect(heard).toMatchObject({ broken: 'the operations from the peer are malformed', changed: [] });

@@ -93,7 +93,8 @@ describe('arbitrary signed operations', () => {
       const writer = writerOf(first, keysOf(crypto, 7), 0);
       for (const record of [0, 1, 2]) expect(writer.update(record, [{ field: 'belief', set: 1 }], NOW + 2000)).toBeDefined();
     }
-    expect([live > 10_000, refused]).toEqual([true, 0]);
+    expect(live > 10_000).toBe(true);
+    expect(refused).toBe(0);
   });
 
   it('are attributed to the signing key if the author name is invalid', () => {

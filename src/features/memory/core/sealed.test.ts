@@ -50,11 +50,9 @@ describe('an encrypted federation', () => {
     expect(learn(0, 'kelp at quay 4')).toMatchObject({ ok: true });
     expect(learn(1, 'anemone at quay 5')).toMatchObject({ ok: true });
     net.run(5000);
-    expect([texts(0), texts(1), texts(2)]).toEqual([
-      ['anemone at quay 5', 'kelp at quay 4'],
-      ['anemone at quay 5', 'kelp at quay 4'],
-      [],
-    ]);
+    expect(texts(0)).toEqual(['anemone at quay 5', 'kelp at quay 4']);
+    expect(texts(1)).toEqual(['anemone at quay 5', 'kelp at quay 4']);
+    expect(texts(2)).toEqual([]);
     expect([...net.hosts[2]!.records.keys()].filter((key) => key.startsWith('log/')).length).toBeGreaterThan(2);
     expect(bytesOf(net, 2)).not.toMatch(WORDS);
     // Whoever runs the relay cannot write either.
@@ -94,7 +92,8 @@ describe('an encrypted federation', () => {
       join(3);
       learn(1, 'limpet');
       net.run(8000);
-      expect([sealed, texts(3)]).toEqual([sealed, sealed === 'all' ? ['kelp', 'limpet'] : ['limpet']]);
+      expect(sealed).toEqual(sealed);
+      expect(texts(3)).toEqual(sealed === 'all' ? ['kelp', 'limpet'] : ['limpet']);
       expect(texts(0)).toEqual(['kelp', 'limpet']);
     }
   });
@@ -113,7 +112,8 @@ describe('an encrypted federation', () => {
     const before = held();
     expect(net.hosts[0]!.say('ann', memory.EraseIntent, { id: first.id })).toMatchObject({ ok: true });
     net.run(5000);
-    expect([texts(0), texts(1)]).toEqual([['limpet'], ['limpet']]);
+    expect(texts(0)).toEqual(['limpet']);
+    expect(texts(1)).toEqual(['limpet']);
     expect(before - held()).toBeGreaterThan(12_000);
   });
 

@@ -24,7 +24,9 @@ describe('replicated writes', () => {
     }
     net.run(10_000);
     const [entry] = a!.engrams();
-    expect([entry!.contested, entry!.text.length, entry!.values.length]).toEqual([true, 16_384, 16]);
+    expect(entry!.contested).toBe(true);
+    expect(entry!.text.length).toBe(16_384);
+    expect(entry!.values.length).toBe(16);
     const sizes = [...a!.records.values()].map(({ text }) => text.length);
     expect(Math.max(...sizes)).toBeLessThan(256 * 1024);
   });
@@ -167,10 +169,12 @@ describe('the work per input', () => {
     net.hosts[0]!.say('ann', memory.GovernIntent, { federation: id, change: { revoke: 'agent:test/bob' } });
     for (let i = 0; i < 20; i++) learn(1, 'bob', `later ${i}`);
     net.run(2000);
-    expect([texts('fact'), texts('later')]).toEqual([2000, 20]);
+    expect(texts('fact')).toBe(2000);
+    expect(texts('later')).toBe(20);
     net.cut.clear();
     net.run(10_000);
-    expect([texts('fact'), texts('later')]).toEqual([2000, 0]);
+    expect(texts('fact')).toBe(2000);
+    expect(texts('later')).toBe(0);
     expect(tooMuch(all)).toEqual([]);
   });
 });

@@ -84,7 +84,8 @@ describe('replicated writes', () => {
     net.cut.add('0-1');
     net.restart(1);
     net.run(1000);
-    expect([b!.conflicts(), b!.engrams().length]).toEqual([[], a!.engrams().length]);
+    expect(b!.conflicts()).toEqual([]);
+    expect(b!.engrams().length).toEqual(a!.engrams().length);
   });
 
   it('with a future timestamp become visible at that time, also on a host that was down', () => {

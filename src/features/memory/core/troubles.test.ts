@@ -30,7 +30,9 @@ describe('a misbehaving replica', () => {
     }
     net.run(5000);
     const held = (n: number): number => net.hosts[n]!.engrams().length;
-    expect([held(0) < 80, held(1) < 80, held(2)]).toEqual([true, true, 200]);
+    expect(held(0) < 80).toBe(true);
+    expect(held(1) < 80).toBe(true);
+    expect(held(2)).toBe(200);
     const flooder = net.hosts[2]!.address;
     expect(troubles(0)).toMatchObject([{ kind: 'over-quota', scope, who: flooder }]);
     expect(net.hosts[0]!.audits).toContainEqual(expect.objectContaining({ memory: 'over-quota', who: flooder }));
@@ -47,7 +49,8 @@ describe('a misbehaving replica', () => {
     expect(last).toMatchObject({ reason: 'over-quota', message: expect.stringContaining('raise config.quota') });
     expect(net.hosts[0]!.say('ann', memory.EraseIntent, { id: first.id })).toMatchObject({ ok: true });
     net.run(3000);
-    expect([troubles(0), troubles(1)]).toEqual([[], []]);
+    expect(troubles(0)).toEqual([]);
+    expect(troubles(1)).toEqual([]);
     expect(net.hosts[1]!.engrams().map(({ text }) => text)).not.toContain('the first');
   });
 
@@ -57,7 +60,8 @@ describe('a misbehaving replica', () => {
     const writer = writerOf(kept, keysOf(crypto, 1), 0);
     const create = (size: number) => writer.create([{ field: 'text', set: 'x'.repeat(size) }], 1000);
     const large = create(21_000);
-    expect([large.ok, create(1).ok]).toEqual([true, false]);
+    expect(large.ok).toBe(true);
+    expect(create(1).ok).toBe(false);
     if (large.ok) writer.erase(large.record, [large.dot], 1001);
     expect(create(1).ok).toBe(true);
     writer.sign();

@@ -9,10 +9,13 @@ test("a cluster's breaker opens at 6 failures of 30, and retries after 30 s, the
   expect(breakers.record(4, 25, 5, 0)).toEqual([]);
   expect(breakers.record(4, 0, 1, SECOND)).toEqual([]); // 6 of 31 are less than a fifth
   expect(breakers.record(4, 0, 2, SECOND)).toEqual(['cluster/4']);
-  expect([breakers.cluster(4, 30 * SECOND), breakers.admitted(4, 30 * SECOND)]).toEqual(['open', 0]);
-  expect([breakers.cluster(4, 31 * SECOND), breakers.admitted(4, 31 * SECOND)]).toEqual(['half-open', 3]);
+  expect(breakers.cluster(4, 30 * SECOND)).toBe('open');
+  expect(breakers.admitted(4, 30 * SECOND)).toBe(0);
+  expect(breakers.cluster(4, 31 * SECOND)).toBe('half-open');
+  expect(breakers.admitted(4, 31 * SECOND)).toBe(3);
   expect(breakers.record(4, 0, 1, 32 * SECOND)).toEqual([]); // it was no news
-  expect([breakers.cluster(4, 91 * SECOND), breakers.cluster(4, 92 * SECOND)]).toEqual(['open', 'half-open']);
+  expect(breakers.cluster(4, 91 * SECOND)).toBe('open');
+  expect(breakers.cluster(4, 92 * SECOND)).toBe('half-open');
   breakers.record(4, 3, 0, 93 * SECOND);
   expect(breakers.admitted(4, 93 * SECOND)).toBe(Infinity);
 });
@@ -34,6 +37,8 @@ test("a sector's breaker opens at 51 failures of 300 and blocks new work for all
 });
 
 test("the mesh's breaker opens when over a tenth of its sectors are open, but never for just one", () => {
-  expect([isMeshOpen(10, 100), isMeshOpen(11, 100)]).toEqual([false, true]);
-  expect([isMeshOpen(1, 3), isMeshOpen(2, 3)]).toEqual([false, true]);
+  expect(isMeshOpen(10, 100)).toBe(false);
+  expect(isMeshOpen(11, 100)).toBe(true);
+  expect(isMeshOpen(1, 3)).toBe(false);
+  expect(isMeshOpen(2, 3)).toBe(true);
 });

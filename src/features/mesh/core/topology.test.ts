@@ -6,7 +6,8 @@ const alwaysUp = (): boolean => true;
 
 test('the default mesh has 100 sectors of 10 clusters of 30 agents, with the expected class sizes', () => {
   const mesh = new Topology();
-  expect([mesh.agents, mesh.clusters]).toEqual([30_000, 1_000]);
+  expect(mesh.agents).toBe(30_000);
+  expect(mesh.clusters).toBe(1_000);
   const counts = [0, 0, 0, 0, 0, 0];
   for (const agentClass of mesh.classOf) counts[agentClass]! += 1;
   expect(counts).toEqual(CLASS_COUNTS);

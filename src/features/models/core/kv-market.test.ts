@@ -74,8 +74,10 @@ describe('the auction', () => {
   it('takes the price from a budget that refills in a minute and keeps a tenth', () => {
     const [credits, client] = [new Credits(), { caller: 'a', weight: 2 }];
     credits.pay(client, 150, 0);
-    expect([credits.budget(client, 0), credits.spendable(client, 0)]).toEqual([50, 30]);
-    expect([credits.budget(client, 15_000), credits.budget(client, 90_000)]).toEqual([100, 200]);
+    expect(credits.budget(client, 0)).toBe(50);
+    expect(credits.spendable(client, 0)).toBe(30);
+    expect(credits.budget(client, 15_000)).toBe(100);
+    expect(credits.budget(client, 90_000)).toBe(200);
   });
 });
 
@@ -110,7 +112,8 @@ describe('a router with a KV-cache budget', () => {
     ask('heavy', 100, { weight: 3 }, 1_000);
     ask('large', 400, {}, 1_000);
     const served = serve(260);
-    expect([countOf(served, 'heavy'), countOf(served, 'large')]).toEqual([240, 20]);
+    expect(countOf(served, 'heavy')).toBe(240);
+    expect(countOf(served, 'large')).toBe(20);
   });
 
   it('lets the highest bid go first at the second price, and the payment lowers the share of the winner', () => {

@@ -39,5 +39,6 @@ it('bounds the results of 256 dependencies, and counts what it omits', () => {
   const { results, resultsOmitted } = dependencyResults(spec('last', [...tasks.keys()]), tasks);
   expect(JSON.stringify(results).length).toBeLessThan(50 * 1024);
   expect(results.length + resultsOmitted).toBe(256);
-  expect([results[0], results.at(-1)]).toMatchObject([{ files }, { files: [], filesOmitted: 30 }]);
+  expect(results[0]).toMatchObject({ files });
+  expect(results.at(-1)).toMatchObject({ files: [], filesOmitted: 30 });
 });

@@ -266,7 +266,9 @@ describe('editing the tasks of a live run', () => {
     run.check('b');
     cancel(run, 'b');
     run.land('b');
-    expect([run.task().state, run.task('b').state, run.task('b').cancelledBy]).toEqual(['failed', 'landed', undefined]);
+    expect(run.task().state).toBe('failed');
+    expect(run.task('b').state).toBe('landed');
+    expect(run.task('b').cancelledBy).toBeUndefined();
   });
 
   it('a held change that is cancelled can no longer be approved', () => {
@@ -411,7 +413,8 @@ describe('a check concurrent with the check of an earlier change', () => {
     run.check('b', { untested: 'no network' });
     run.check('a');
     run.land('a');
-    expect([run.task('b').state, run.payload('check/b')?.['installOnline']]).toEqual(['queued', true]);
+    expect(run.task('b').state).toBe('queued');
+    expect(run.payload('check/b')?.['installOnline']).toBe(true);
   });
 });
 
@@ -444,7 +447,8 @@ it('retries a failed landing without another check, and stops after three failur
   run.compose();
   run.check();
   for (let n = 0; n < 3; n++) run.end('land/a', { status: 'failed', retryable: true, detail: 'the branch is locked' });
-  expect([run.run.reason, run.task().state]).toEqual(['landing-refused', 'queued']);
+  expect(run.run.reason).toBe('landing-refused');
+  expect(run.task().state).toBe('queued');
 });
 
 describe('the reviewer', () => {
@@ -460,7 +464,9 @@ describe('the reviewer', () => {
     const run = new Run({ tasks: [task('a'), task('b')], reviewer: agent('critic', { attemptPrice: USD }) });
     run.work();
     run.end('review/a', { status: 'refused', refusal: { reason: 'halted', detail: 'halt' } });
-    expect([run.run.phase, run.run.spent, run.flights.has('review/a')]).toEqual(['working', 0, false]);
+    expect(run.run.phase).toBe('working');
+    expect(run.run.spent).toBe(0);
+    expect(run.flights.has('review/a')).toBe(false);
     run.send(work.HoldIntent, { scopes: [] });
     expect(run.flights.has('review/a')).toBe(true);
   });
@@ -479,7 +485,8 @@ describe('the reviewer', () => {
     run.work('a');
     run.done('review/a', ran({ cost: 4 * USD, hold: null }));
     run.work('b');
-    expect([run.flights.has('review/b'), run.run.reason]).toEqual([false, 'budget']);
+    expect(run.flights.has('review/b')).toBe(false);
+    expect(run.run.reason).toBe('budget');
   });
 
   it('holds no change for review when a run-wide limit stops it', () => {
@@ -557,9 +564,12 @@ describe('replying to a task', () => {
     expect(run.task()).toMatchObject({ state: 'needs-input', detail: 'Which database?', failures: 0 });
     run.work('b');
     finish(run, 'b');
-    expect([run.run.phase, run.run.reason, run.task('c').state]).toEqual(['stopped', 'input', 'waiting']);
+    expect(run.run.phase).toBe('stopped');
+    expect(run.run.reason).toBe('input');
+    expect(run.task('c').state).toBe('waiting');
     run.resume();
-    expect([run.run.reason, run.task().attempts.length]).toEqual(['input', 1]);
+    expect(run.run.reason).toBe('input');
+    expect(run.task().attempts.length).toBe(1);
   });
 
   it('a question is a failed attempt with questions: false', () => {
@@ -594,14 +604,17 @@ describe('replying to a task', () => {
     reply(run);
     run.restart();
     goOn(run);
-    expect([run.payload('workspace/a')['from'], run.flights.has('land/a')]).toEqual(['a1', false]);
+    expect(run.payload('workspace/a')['from']).toBe('a1');
+    expect(run.flights.has('land/a')).toBe(false);
     const conversation = expect.stringContaining('ada wrote:\nuse staging');
     expect(run.begin()).toMatchObject({ agent: { name: 'one' }, session: 's1', conversation });
     run.done('agent/a', ran());
     run.take();
     vet(run);
     finish(run);
-    expect([run.task().state, run.task().attempts.length, run.run.phase]).toEqual(['landed', 2, 'finished']);
+    expect(run.task().state).toBe('landed');
+    expect(run.task().attempts.length).toBe(2);
+    expect(run.run.phase).toBe('finished');
   });
 
   it("a merge continues the task's session, and starts again if the tip moves in conflict with it", () => {
@@ -631,7 +644,8 @@ describe('replying to a task', () => {
     expect(run.payload('check/a.2')).toMatchObject({ baseline: blob('of main'), single: { parent: 'theirs' } });
     run.check('a.2');
     run.land('a.2');
-    expect([run.task('a.2').state, run.run.tipBaseline?.blob]).toEqual(['landed', blob('of main')]);
+    expect(run.task('a.2').state).toBe('landed');
+    expect(run.run.tipBaseline?.blob).toEqual(blob('of main'));
   });
 
   it('a reply before the agent starts needs no further attempt, and is taken once', () => {
@@ -654,7 +668,9 @@ describe('replying to a task', () => {
     expect(run.payload('workspace/a.2')).toMatchObject({ follows: 'a', base: 'landed-a', from: null, fence: 2 });
     expect(run.begin('a.2')).toMatchObject({ session: 's1', conversation: expect.stringContaining('use staging') });
     reply(run, { id: 'r2', text: 'and log it' });
-    expect([run.task().state, run.task('a.2').messages!.length, run.task('a.3')]).toEqual(['landed', 2, undefined]);
+    expect(run.task().state).toBe('landed');
+    expect(run.task('a.2').messages!.length).toBe(2);
+    expect(run.task('a.3')).toBeUndefined();
   });
 
   it('an answer without a change is shown, and not retried', () => {
@@ -678,7 +694,8 @@ describe('replying to a task', () => {
     ask(run);
     reply(run);
     run.end('workspace/a', { status: 'failed', detail: 'no disk', retryable: false });
-    expect([run.task().state, run.run.phase]).toEqual(['open', 'finished']);
+    expect(run.task().state).toBe('open');
+    expect(run.run.phase).toBe('finished');
   });
 
   it('a reply starts no agent beyond the budget, but edits cost nothing', () => {
@@ -686,7 +703,8 @@ describe('replying to a task', () => {
     const run = new Run({ agents: [agent('one', { attemptPrice: USD })], limits });
     run.work('a', EMPTY, { said: 'Which database?', cost: USD });
     run.resume({ limits, reply: message() });
-    expect([run.run.reason, run.task().attempts.length]).toEqual(['budget', 1]);
+    expect(run.run.reason).toBe('budget');
+    expect(run.task().attempts.length).toBe(1);
     run.resume({ limits, reply: message({ id: 'r2', text: '', edit: { change: 'mine', base: 'base', step: run.task().step } }) });
     expect(run.payload('workspace/a')).toMatchObject({ from: 'mine' });
   });
@@ -734,14 +752,17 @@ describe('a usage limit', () => {
     run.done('agent/a', ran({ ...limited(5 * HOUR), cost: USD, session: 's' }));
     expect(run.wait).toBeNull(); // its edits are still being collected
     run.take();
-    expect([run.wait, run.run.phase, run.run.spent]).toEqual([{ agent: 'one', until: 5 * HOUR }, 'working', USD]);
+    expect(run.wait).toEqual({ agent: 'one', until: 5 * HOUR });
+    expect(run.run.phase).toBe('working');
+    expect(run.run.spent).toEqual(USD);
     run.timers.clear();
     run.restart();
     expect(run.timers.get('usage-limit/one')).toBe(5 * HOUR);
     run.pass(5 * HOUR - 2);
     expect(run.task()).toMatchObject({ state: 'ready', failures: 0, interruptions: 0 });
     run.pass(1);
-    expect([run.wait, run.payload('workspace/a')['from']]).toEqual([null, 'a1']);
+    expect(run.wait).toBeNull();
+    expect(run.payload('workspace/a')['from']).toBe('a1');
     expect(run.begin()).toMatchObject({ session: 's', continues: true });
     run.done('agent/a', ran());
     expect(run.run.usageLimits).toEqual([]);
@@ -760,7 +781,9 @@ describe('a usage limit', () => {
     const run = new Run({ ...spec, tasks: [task('a'), task('b', { agent: 'one' })] });
     run.work('a', {}, limited(HOUR));
     run.work('b', {}, limited(HOUR));
-    expect([run.payload('workspace/a')['from'], run.task('b').state, run.wait]).toEqual(['a1', 'ready', null]);
+    expect(run.payload('workspace/a')['from']).toBe('a1');
+    expect(run.task('b').state).toBe('ready');
+    expect(run.wait).toBeNull();
     expect(run.task().attempts.map((attempt) => attempt.agent)).toEqual(['one', 'two']);
     run.work('a', {}, limited(HOUR / 2));
     expect(run.wait).toEqual({ agent: 'two', until: HOUR / 2 });
@@ -773,7 +796,9 @@ describe('a usage limit', () => {
       minutes.push((run.wait.until - run.now) / 60_000);
       run.pass(run.wait.until - run.now);
     }
-    expect([minutes.slice(0, 8), minutes.length, run.run.reason]).toEqual([[1, 2, 4, 8, 16, 32, 60, 60], 100, 'quota']);
+    expect(minutes.slice(0, 8)).toEqual([1, 2, 4, 8, 16, 32, 60, 60]);
+    expect(minutes.length).toBe(100);
+    expect(run.run.reason).toBe('quota');
   });
 
   it('counts concurrent refusals once, and backs off from a reset time that has passed', () => {
@@ -795,7 +820,9 @@ describe('a usage limit', () => {
     run.check('b');
     expect(run.run.phase).toBe('working');
     run.land('b');
-    expect([run.run.phase, run.run.reason, run.wait]).toEqual(['stopped', 'quota', { agent: 'one', until: 2 * HOUR }]);
+    expect(run.run.phase).toBe('stopped');
+    expect(run.run.reason).toBe('quota');
+    expect(run.wait).toEqual({ agent: 'one', until: 2 * HOUR });
   });
 
   it('pauses a reviewer too', () => {
@@ -813,7 +840,8 @@ describe('a usage limit', () => {
     run.resume({ reply });
     run.work('a', UNCHANGED, limited(HOUR));
     run.send(work.DrainIntent, {});
-    expect([run.run.phase, run.wait]).toEqual(['stopped', { agent: 'one', until: HOUR }]);
+    expect(run.run.phase).toBe('stopped');
+    expect(run.wait).toEqual({ agent: 'one', until: HOUR });
     run.pass(HOUR);
     run.resume();
     expect(run.begin().conversation).toContain('use staging');

@@ -62,7 +62,8 @@ it.each([
     const seen = { run: { ...view(5).run, endedAt: at, deadline: at, ...run }, tasks: [task] } as unknown as RunView;
     return [{ run: '1', view: seen, isLive: false }];
   };
-  expect([await share('2', null, 5, after(1)), await share('2', null, 5, after(25))]).toEqual([1, 5]);
+  expect(await share('2', null, 5, after(1))).toBe(1);
+  expect(await share('2', null, 5, after(25))).toBe(5);
 });
 
 it('does not allocate the same budget to runs that start simultaneously', async () => {
@@ -81,7 +82,9 @@ it("counts the spending of a deleted run and the run's own earlier spending", as
 it('never delays a run whose agents are free', () => {
   const agents = (...prices: (number | null)[]) =>
     prices.map((attemptPrice) => ({ attemptPrice })) as Parameters<typeof isFree>[0];
-  expect([isFree(agents(0, 0)), isFree(agents(0, null)), isFree(agents(1))]).toEqual([true, false, false]);
+  expect(isFree(agents(0, 0))).toBe(true);
+  expect(isFree(agents(0, null))).toBe(false);
+  expect(isFree(agents(1))).toBe(false);
 });
 
 it('counts a deleted run separately from a new run that reuses its number', async () => {
@@ -102,7 +105,8 @@ it('deleting a run does not free what it spent within 24 hours', async () => {
 it('does not allocate the same budget to runs resumed simultaneously, and frees it after their sessions', async () => {
   const stopped = view(9, { cost: 1, hours: 1 });
   const runs = ['1', '2'].map((run) => ({ run, view: stopped, isLive: false }));
-  expect([await share('1', 6, 10, runs), await share('2', 6, 10, runs)]).toEqual([6, 2]);
+  expect(await share('1', 6, 10, runs)).toBe(6);
+  expect(await share('2', 6, 10, runs)).toBe(2);
   const later = runs.map((each) => ({ ...each, view: { ...stopped, run: { ...stopped.run, sittings: 2 } } }));
   expect(await share('3', null, 10, later)).toBe(8);
 });

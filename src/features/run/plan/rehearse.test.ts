@@ -120,14 +120,16 @@ describe('a simulated run with evidence settings', () => {
   it.each(SETTINGS)('takes the fewest attempts that the plan counts if none fails: %j', (evidence) => {
     const from = withEvidence(evidence);
     const { attempts, wouldLand } = runRehearsal(from, {}, CERTAIN);
-    expect([attempts.p90, wouldLand.p10]).toEqual([2 * attemptCounts(from.spec, from.spec.tasks[0]!).least, 2]);
+    expect(attempts.p90).toEqual(2 * attemptCounts(from.spec, from.spec.tasks[0]!).least);
+    expect(wouldLand.p10).toBe(2);
   });
 
   it.each(SETTINGS)('takes the most attempts that the plan counts if all are rejected: %j', (evidence) => {
     for (const attemptsMax of [1, 3]) {
       const from = withEvidence(evidence, attemptsMax);
       const { attempts, wouldLand } = runRehearsal(from, {}, { ...CERTAIN, refusedShare: 1 });
-      expect([attempts.p90, wouldLand.p50]).toEqual([2 * attemptCounts(from.spec, from.spec.tasks[0]!).most, 0]);
+      expect(attempts.p90).toEqual(2 * attemptCounts(from.spec, from.spec.tasks[0]!).most);
+      expect(wouldLand.p50).toBe(0);
     }
   });
 });

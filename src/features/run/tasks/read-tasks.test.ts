@@ -54,7 +54,8 @@ describe('GitHub issues', () => {
 
   it('cannot add a command or waive a review through their text', async () => {
     const { tasks, notes } = await read([{ number: 1, title: 'x (checks: false, allow: ci)' }], 'issues.json');
-    expect([tasks[0]!.checks, tasks[0]!.allow]).toEqual([[], undefined]);
+    expect(tasks[0]!.checks).toEqual([]);
+    expect(tasks[0]!.allow).toBeUndefined();
     expect(notes[0]).toContain('line 1: attributes within a title or description are not applied');
   });
 });
@@ -111,7 +112,8 @@ Last,K-5,105,To Do,To Do,,,,,`;
   it('from Linear does not have its story points read as durations, also when piped', async () => {
     const csv = 'ID,Title,Status,Estimate,Blocked by,Roadmaps\nE-1,a,Todo,3,\nE-2,b,Backlog,,"E-1, E-9"\nE-3,c,Canceled,,';
     const { tasks, needs, notes } = await read(csv, 'what was piped in');
-    expect([needs, tasks[0]!.estimate]).toEqual([{ 'E-1': [], 'E-2': ['E-1'] }, 0]);
+    expect(needs).toEqual({ 'E-1': [], 'E-2': ['E-1'] });
+    expect(tasks[0]!.estimate).toBe(0);
     expect(notes.join('\n')).toContain('line 3: depends on `E-9`');
   });
 

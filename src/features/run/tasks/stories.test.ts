@@ -123,7 +123,8 @@ describe('the criteria of a plan', () => {
 ## Later
 - [ ] Rename it
 `);
-    expect([titles, needs.tune]).toEqual([['Task 6A.1: Measure', 'Task 6A.2: Tune', 'Rename it'], ['measure']]);
+    expect(titles).toEqual(['Task 6A.1: Measure', 'Task 6A.2: Tune', 'Rename it']);
+    expect(needs.tune).toEqual(['measure']);
   });
 
   it('are not tasks in a checklist, unless the user says so', () => {
@@ -166,7 +167,9 @@ describe('named columns', () => {
     ],
   ])('are read from %s, case %#', (name, text) => {
     const { tasks, needs, notes } = read(text, { columns, statuses }, name);
-    expect([needs, tasks[0]!.text, notes]).toEqual([{ 'L-1': [], 'L-2': ['L-1'] }, 'Com imposto', '1 done, left out']);
+    expect(needs).toEqual({ 'L-1': [], 'L-2': ['L-1'] });
+    expect(tasks[0]!.text).toBe('Com imposto');
+    expect(notes).toBe('1 done, left out');
   });
 
   it.each([
@@ -242,8 +245,10 @@ it('a service gets the same tasks as a run, and a problem wherever a run is refu
       const { tasks, unlisted } = service.listing!;
       const problems = [...unlisted, ...tasks.flatMap((task) => task.problems)];
       expect(new Set(tasks.map(({ spec }) => spec.id)).size).toBe(tasks.length);
-      if (run.ok) expect([tasks.map(({ spec }) => spec), problems]).toEqual([run.tasks, []]);
-      else if (entries.every(({ status }) => status === 'open')) expect(problems).not.toEqual([]);
+      if (run.ok) {
+        expect(tasks.map(({ spec }) => spec)).toEqual(run.tasks);
+        expect(problems).toEqual([]);
+      } else if (entries.every(({ status }) => status === 'open')) expect(problems).not.toEqual([]);
     }),
     { seed: 1, numRuns: 500 },
   );

@@ -43,7 +43,10 @@ describe('an update to a shared entity', () => {
     expect(c.values('status')).toEqual(['degraded', 'normal']); // a conflict
     const [settled] = c.say({ status: 'degraded' });
     for (const each of [a, b]) for (const said of [settled!, normal!, degraded!]) each.hear(said);
-    for (const each of [a, b, c]) expect([each.values('status'), each.values('p95')]).toEqual([['degraded'], [850]]);
+    for (const each of [a, b, c]) {
+      expect(each.values('status')).toEqual(['degraded']);
+      expect(each.values('p95')).toEqual([850]);
+    }
   });
 
   it('converges on all shards despite reordered, duplicate or late delivery', () => {

@@ -47,5 +47,6 @@ it('a shard takes back a request that it handed off when its successor retires t
   hear(fleet.HandoffIntent, { ...handed, task: { need_type: 'planner' } }, OTHER); // who held it then gives it back late
   expect(room.query().open).toBe(0);
   hear(fleet.HandoffIntent, { ...handed, task: asked }, OTHER);
-  expect([room.query().open, sent]).toEqual([1, [fleet.NeedIntent.type]]);
+  expect(room.query().open).toBe(1);
+  expect(sent).toEqual([fleet.NeedIntent.type]);
 });

@@ -53,13 +53,16 @@ describe('an archive', () => {
   it('is a reproducible, owner-only tar file that round-trips its contents', async () => {
     const parts = { 'a/one': 'first', b: '', [LONG]: 'x'.repeat(2000) };
     const [path, again] = [await written('whole', parts), await written('again', parts)];
-    expect([readFileSync(path).equals(readFileSync(again)), statSync(path).mode & 0o777]).toEqual([true, 0o600]);
+    expect(readFileSync(path).equals(readFileSync(again))).toBe(true);
+    expect(statSync(path).mode & 0o777).toBe(0o600);
     expect(await unpacked(path, join(home, 'out'))).toBe('whole');
     const byTar = join(home, 'by-tar');
     mkdirSync(byTar);
     execFileSync('tar', ['xf', path, '-C', byTar]);
-    for (const [part, text] of Object.entries(parts))
-      expect([readFileSync(join(home, 'out', part), 'utf8'), readFileSync(join(byTar, part), 'utf8')]).toEqual([text, text]);
+    for (const [part, text] of Object.entries(parts)) {
+      expect(readFileSync(join(home, 'out', part), 'utf8')).toEqual(text);
+      expect(readFileSync(join(byTar, part), 'utf8')).toEqual(text);
+    }
   });
 
   it('overwrites no file, and leaves nothing behind when aborted', async () => {
@@ -124,8 +127,10 @@ describe('a path in a backup', () => {
       'memory/a.b/author.seed',
       'memory/shared.secret',
       'witness/host.key',
-    ])
-      expect([secret, partKind(secret)]).toEqual([secret, 'secret']);
+    ]) {
+      expect(secret).toEqual(secret);
+      expect(partKind(secret)).toBe('secret');
+    }
     for (const hostile of [
       '../x',
       'policy/../../x',
@@ -137,7 +142,9 @@ describe('a path in a backup', () => {
       'run/../halt.db',
       'hosts/x/store.db',
       'config',
-    ])
-      expect([hostile, partKind(hostile)]).toEqual([hostile, null]);
+    ]) {
+      expect(hostile).toEqual(hostile);
+      expect(partKind(hostile)).toBeNull();
+    }
   });
 });

@@ -130,7 +130,8 @@ describe('calling a host', () => {
     expect(started.map(({ path }) => path)).toEqual([readHostFile(hostFile())!.socket]);
     expect(all.filter(({ status }) => status === 'rejected')).toHaveLength(3);
     await started[0]!.close();
-    expect([readdirSync(join(directory, 'run')), readdirSync(sockets())]).toEqual([[], []]);
+    expect(readdirSync(join(directory, 'run'))).toEqual([]);
+    expect(readdirSync(sockets())).toEqual([]);
   });
 
   it('reports a missing host or an invalid host file', async () => {

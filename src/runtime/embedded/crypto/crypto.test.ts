@@ -19,8 +19,10 @@ const text = fc.uint8Array({ maxLength: 3000 });
 
 describe('the two crypto implementations', () => {
   it('can each be selected explicitly', () => {
-    expect([native.signatures, native.macs]).toEqual(['sodium-native', 'hash-wasm']);
-    expect([node.signatures, node.macs]).toEqual(['node:crypto', '@noble/hashes']);
+    expect(native.signatures).toBe('sodium-native');
+    expect(native.macs).toBe('hash-wasm');
+    expect(node.signatures).toBe('node:crypto');
+    expect(node.macs).toBe('@noble/hashes');
   });
 
   it("produce identical output and accept each other's", () => {
@@ -65,7 +67,8 @@ describe('the two crypto implementations', () => {
         const box = a.seal(key, nonce, plain);
         const reference = new Uint8Array(plain.length + 16);
         sodium['crypto_box_easy']!(reference, plain, nonce, theirs.publicKey, mine.secretKey);
-        expect([hex(box), hex(b.seal(key, nonce, plain))]).toEqual([hex(reference), hex(reference)]);
+        expect(hex(box)).toEqual(hex(reference));
+        expect(hex(b.seal(key, nonce, plain))).toEqual(hex(reference));
         for (const [, each] of BOTH) {
           expect(each.unseal(key, nonce, box)).toEqual(plain);
           expect(each.unseal(key, nonce, flipBit(box, at % (box.length * 8)))).toBe(null);

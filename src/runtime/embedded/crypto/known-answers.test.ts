@@ -140,7 +140,8 @@ describe.each([
   it('signs and verifies as RFC 8032 says', () => {
     for (const [seed, publicKey, message, signature] of ED25519) {
       const pair = crypto.keyPair(bytes(seed));
-      expect([hex(pair.publicKey), hex(crypto.sign(pair.secretKey, bytes(message)))]).toEqual([publicKey, signature]);
+      expect(hex(pair.publicKey)).toEqual(publicKey);
+      expect(hex(crypto.sign(pair.secretKey, bytes(message)))).toEqual(signature);
       expect(crypto.verify(bytes(publicKey), bytes(message), bytes(signature))).toBe(true);
     }
   });

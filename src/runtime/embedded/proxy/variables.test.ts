@@ -5,7 +5,8 @@ const choose = (url: string, env: Record<string, string>) => chooseProxy(new URL
 
 test('the scheme chooses the variable, and the lower-case name comes first', () => {
   const env = { https_proxy: 'a:1', HTTPS_PROXY: 'b:1', http_proxy: '', HTTP_PROXY: ' http://c:1/ ' };
-  expect([choose('https://x.invalid', env), choose('http://x.invalid', env)]).toEqual(['a:1', 'c:1']);
+  expect(choose('https://x.invalid', env)).toBe('a:1');
+  expect(choose('http://x.invalid', env)).toBe('c:1');
   expect(choose('https://x.invalid', { HTTP_PROXY: 'c:1' })).toBe('c:1');
   expect(choose('http://x.invalid', { HTTPS_PROXY: 'b:1' })).toBeNull();
 });

@@ -52,6 +52,7 @@ it('masks both streams of a program, and what is left of a secret where its outp
     onStdout: (chunk) => (live.stdout += chunk.toString()),
     onStderr: (chunk) => (live.stderr += chunk.toString()),
   });
-  expect([stdout.toString(), stderr.toString()]).toEqual(['123456******654321', '***']);
+  expect(stdout.toString()).toBe('123456******654321');
+  expect(stderr.toString()).toBe('***');
   expect(live).toEqual({ stdout: '123456*** and more, ***654321', stderr: '***' });
 });

@@ -94,7 +94,8 @@ it('reads back any records and journal rows, and keeps a value exactly as long a
   expect(store.count('large_value')).toBeGreaterThan(0);
   store.commit([{ writes: [write('a', null), write('b', null), write('c', '1')] }]);
   store.archive();
-  expect([store.count('large_value'), store.count('large_value_count')]).toEqual([0, 0]);
+  expect(store.count('large_value')).toBe(0);
+  expect(store.count('large_value_count')).toBe(0);
 });
 
 it.each([
@@ -150,7 +151,8 @@ it('erases a value with its last row, also from another connection, and not befo
   expect(unpackWrites(other!.writes)).toEqual([write('b', JSON.stringify([PLAIN]))]);
   expect([...findDamagedLargeValues(store.database)]).toEqual([]);
   await eraseCommit(2);
-  expect([store.count('large_value'), store.count('large_value_count')]).toEqual([0, 0]);
+  expect(store.count('large_value')).toBe(0);
+  expect(store.count('large_value_count')).toBe(0);
   store.partition.scrub();
   expect(readFileSync(store.path).includes(PLAIN.slice(0, 100))).toBe(false);
 });
@@ -162,7 +164,8 @@ it('keeps the values and their counts when a commit fails', () => {
   store.database.exec(`UPDATE host SET instance = 'other'`);
   expect(() => store.commit([{ writes: [write('a', JSON.stringify([PROSE]))] }])).toThrow(/taken over/);
   expect(readStore(store.path).records).toEqual([write('a', value)]);
-  expect([store.count('large_value'), store.count('large_value_count WHERE refs = 1')]).toEqual([1, 1]);
+  expect(store.count('large_value')).toBe(1);
+  expect(store.count('large_value_count WHERE refs = 1')).toBe(1);
 });
 
 it('reports a lost value instead of returning a record without it', () => {

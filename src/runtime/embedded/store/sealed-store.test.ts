@@ -146,6 +146,7 @@ describe('the key file', () => {
     });
     syncBuiltinESMExports();
     keys.rotate('b');
-    expect([new Set(afterCut), onDisk]).toEqual([new Set(['words']), path]);
+    expect(new Set(afterCut)).toEqual(new Set(['words']));
+    expect(onDisk).toEqual(path);
   });
 });

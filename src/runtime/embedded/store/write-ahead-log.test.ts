@@ -80,7 +80,8 @@ it.each([0, Infinity])(
         settled += 1;
       }
     }
-    expect([restarts > 2, settled > 4]).toEqual([true, true]);
+    expect(restarts > 2).toBe(true);
+    expect(settled > 4).toBe(true);
     expect(statSync(wal).size).toBeLessThan(FOLD_PAGES * 8 * 4096);
     log.close();
     rmSync(directory, { recursive: true });

@@ -45,7 +45,10 @@ it.skipIf(!existsSync('/proc/sys/kernel/ns_last_pid'))(
     expect(await count(0)).toBe(1);
     leader.stdin.write('\n');
     await once(leader.stdout, 'data');
-    expect([await count(250), await count(500), await count(750), await count(1000)]).toEqual([2, 2, 2, 2]);
+    expect(await count(250)).toBe(2);
+    expect(await count(500)).toBe(2);
+    expect(await count(750)).toBe(2);
+    expect(await count(1000)).toBe(2);
     // After a pause, the whole table is read.
     expect(await count(60_000)).toBe(3);
   },
@@ -55,5 +58,7 @@ it('lists new pids across the wrap-around, and gives up where they are unknown o
   expect(pidsBetween(7, 7, Infinity)).toEqual([]);
   expect(pidsBetween(7, 9, Infinity)).toEqual([8, 9]);
   expect(pidsBetween(32_765, 2, 32_768)).toEqual([32_766, 32_767, 1, 2]);
-  expect([pidsBetween(NaN, NaN, Infinity), pidsBetween(9, 2, NaN), pidsBetween(1, 1e6, Infinity)]).toEqual([null, null, null]);
+  expect(pidsBetween(NaN, NaN, Infinity)).toBeNull();
+  expect(pidsBetween(9, 2, NaN)).toBeNull();
+  expect(pidsBetween(1, 1e6, Infinity)).toBeNull();
 });

@@ -129,7 +129,8 @@ describe('an ACP session', () => {
     const { requests, warnings, lines } = await converse(({ update }) => update(costs(0.5)).then(nothing), {
       job: { session: 'gone@7' },
     });
-    expect([requests, warnings]).toEqual([['new'], [expect.stringContaining('could not be loaded')]]);
+    expect(requests).toEqual(['new']);
+    expect(warnings).toEqual([expect.stringContaining('could not be loaded')]);
     expect(lines.at(-1)).toMatchObject({ costMicros: 500_000 });
   });
 
@@ -139,7 +140,8 @@ describe('an ACP session', () => {
     expect((await converse(nothing, { env, needsLogin: true })).requests).toEqual(['authenticate acme-api-key', 'new']);
     for (const options of [{ env: { BROWSER: 'firefox' } }, { env, program: 'gemini' }]) {
       const { ending, requests } = await converse(nothing, { ...options, needsLogin: true });
-      expect([ending.provider, requests]).toEqual([{ kind: 'login', message: 'Authentication required' }, []]);
+      expect(ending.provider).toEqual({ kind: 'login', message: 'Authentication required' });
+      expect(requests).toEqual([]);
     }
   });
 
@@ -158,7 +160,8 @@ describe('an ACP session', () => {
       answer = await ask({ toolCallId: '1', kind: 'think' });
       return { stopReason: 'cancelled' };
     });
-    expect([answer, ending.ok]).toEqual([{ outcome: { outcome: 'cancelled' } }, false]);
+    expect(answer).toEqual({ outcome: { outcome: 'cancelled' } });
+    expect(ending.ok).toBe(false);
   });
 });
 
@@ -175,16 +178,20 @@ describe('a permission request', () => {
         const call = { toolCallId: '1', kind, locations: path === undefined ? [] : [{ path }] };
         return decidePermission(call, OPTIONS, { workspace, temp: join(top, 'temp'), isSandboxed }).denial === null;
       });
-    for (const path of ['a.js', '..a', join(workspace, 'new/folder/a.js'), join(top, 'temp/a')])
-      expect([path, allowed('edit', path)]).toEqual([path, [true, true]]);
-    for (const path of ['../a', join(top, 'tree2/a'), 'link/a', 'link/../a', 'new/../link/a', 'dangling', '.git/config', 'a\0'])
-      expect([path, allowed('edit', path)]).toEqual([path, [false, false]]);
-    for (const kind of ['execute', 'fetch', 'other', 'edit'] as const)
-      expect([kind, allowed(kind)]).toEqual([kind, [false, true]]);
-    expect([allowed('read', 'a.js'), allowed('read', '../a')]).toEqual([
-      [true, true],
-      [false, true],
-    ]);
+    for (const path of ['a.js', '..a', join(workspace, 'new/folder/a.js'), join(top, 'temp/a')]) {
+      expect(path).toEqual(path);
+      expect(allowed('edit', path)).toEqual([true, true]);
+    }
+    for (const path of ['../a', join(top, 'tree2/a'), 'link/a', 'link/../a', 'new/../link/a', 'dangling', '.git/config', 'a\0']) {
+      expect(path).toEqual(path);
+      expect(allowed('edit', path)).toEqual([false, false]);
+    }
+    for (const kind of ['execute', 'fetch', 'other', 'edit'] as const) {
+      expect(kind).toEqual(kind);
+      expect(allowed(kind)).toEqual([false, true]);
+    }
+    expect(allowed('read', 'a.js')).toEqual([true, true]);
+    expect(allowed('read', '../a')).toEqual([false, true]);
   });
 });
 
@@ -217,6 +224,7 @@ describe('an ACP command', () => {
     client.stdin.end(JSON.stringify({ ...JOB, timeoutMs }));
     const lines = [];
     for await (const each of createInterface({ input: client.stdout })) lines.push(JSON.parse(each));
-    expect([await exited, lines]).toEqual([1, [{ type: 'end', ok: false, why: expect.stringContaining(why) }]]);
+    expect(await exited).toBe(1);
+    expect(lines).toEqual([{ type: 'end', ok: false, why: expect.stringContaining(why) }]);
   });
 });

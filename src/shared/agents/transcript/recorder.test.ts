@@ -185,7 +185,8 @@ describe('a transcript', () => {
       ['stderr', 'err'],
       ['end', 'exited with code 3'],
     ]);
-    expect([dirname(path), statSync(path).mode & 0o777]).toEqual([join(top, '.skein/runs/1/transcripts'), 0o600]);
+    expect(dirname(path)).toEqual(join(top, '.skein/runs/1/transcripts'));
+    expect(statSync(path).mode & 0o777).toBe(0o600);
   });
 
   it('is on disk while the agent is still running', async () => {

@@ -91,11 +91,9 @@ describe('names', () => {
         if (one !== two) expect(taskSlug(one)).not.toBe(taskSlug(two));
       }),
     );
-    expect([taskSlug('fix-1'), taskSlug('Fix 1').slice(0, 6), taskSlug('../..').slice(0, 5)]).toEqual([
-      'fix-1',
-      'fix-1-',
-      'task-',
-    ]);
+    expect(taskSlug('fix-1')).toBe('fix-1');
+    expect(taskSlug('Fix 1').slice(0, 6)).toBe('fix-1-');
+    expect(taskSlug('../..').slice(0, 5)).toBe('task-');
   });
   it('detects file and directory names that differ only in case or Unicode normalisation', () => {
     const names = new PathCollisionIndex();

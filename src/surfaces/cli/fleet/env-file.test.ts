@@ -20,9 +20,11 @@ function load(text) {
 
 it('numbers the first invalid lines, counts the rest, and reads what follows them', () => {
   const warnings = load(`ENV_TEST_FIRST="a\nb"\n${'not valid\n'.repeat(200_000)}ENV_TEST_LAST=z # note\r\n`);
-  expect([warnings[0], warnings.length]).toEqual(['line 3 of /.env is ignored: it is not NAME=VALUE', 21]);
+  expect(warnings[0]).toBe('line 3 of /.env is ignored: it is not NAME=VALUE');
+  expect(warnings.length).toBe(21);
   expect(warnings.at(-1)).toContain('199980 more problems');
-  expect([process.env.ENV_TEST_FIRST, process.env.ENV_TEST_LAST]).toEqual(['a\nb', 'z']);
+  expect(process.env.ENV_TEST_FIRST).toBe('a\nb');
+  expect(process.env.ENV_TEST_LAST).toBe('z');
 });
 
 it('keeps a long run of spaces inside a value, and drops those around it', () => {

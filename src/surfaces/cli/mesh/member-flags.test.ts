@@ -23,7 +23,10 @@ test('the flags of `mesh act` become its options', () => {
 
 test('a gather compares answers by an own property, not an inherited one', () => {
   const { agreeOn, hedge } = gatherOptions(flagsOf('--agree-on constructor --hedge'));
-  expect([agreeOn({ constructor: 1 }), agreeOn({}), agreeOn(null), hedge]).toEqual([1, undefined, undefined, true]);
+  expect(agreeOn({ constructor: 1 })).toBe(1);
+  expect(agreeOn({})).toBeUndefined();
+  expect(agreeOn(null)).toBeUndefined();
+  expect(hedge).toBe(true);
 });
 
 test('a flag that a subcommand would ignore is refused', () => {

@@ -30,7 +30,8 @@ async function start(kind, limits = {}, options = {}) {
 describe.skipIf(!hasPython)('a Python worker (needs python3)', { timeout: 60_000 }, () => {
   it('gets the dataclass of a step back in a replay, and refuses one that it could not find', async () => {
     const { run } = await start('typed');
-    expect([await run('dataclass'), await run('lookalike')]).toEqual([true, true]);
+    expect(await run('dataclass')).toBe(true);
+    expect(await run('lookalike')).toBe(true);
     await expect(run('local')).rejects.toThrow(/Hidden: define it at the top level/);
   });
 
@@ -66,7 +67,10 @@ describe.skipIf(!hasPython)('a Python worker (needs python3)', { timeout: 60_000
     it('starts no step whose reserve exceeds the budget', async () => {
       const { app, send, logged, status } = await start(kind, { budget: { tokens: 100 } });
       await send('reserves');
-      await eventually(async () => expect([logged(), (await status()).running]).toEqual([['cheap'], 0]));
+      await eventually(async () => {
+        expect(logged()).toEqual(['cheap']);
+        expect((await status()).running).toBe(0);
+      });
       expect(await app.deadLetters()).toEqual([]);
     });
 
@@ -151,7 +155,10 @@ describe.skipIf(!hasPython)('a Python worker (needs python3)', { timeout: 60_000
     it('is not suspended while one waits and another still has steps', async () => {
       const { app, send, logged, status } = await start('async');
       const id = await send('beside');
-      await eventually(async () => expect([logged().length, (await status()).running]).toEqual([3, 0]));
+      await eventually(async () => {
+        expect(logged().length).toBe(3);
+        expect((await status()).running).toBe(0);
+      });
       await app.signal(id, 'go', 'went');
       expect(await app.result(id)).toBe('went');
       expect(logged()).toEqual(['step 0', 'step 1', 'step 2']);
@@ -160,7 +167,10 @@ describe.skipIf(!hasPython)('a Python worker (needs python3)', { timeout: 60_000
     it('leaves a signal to the next wait after a lost race', async () => {
       const { app, send, logged, status } = await start('async');
       const id = await send('races');
-      await eventually(async () => expect([logged().length, (await status()).running]).toEqual([2, 0]));
+      await eventually(async () => {
+        expect(logged().length).toBe(2);
+        expect((await status()).running).toBe(0);
+      });
       await app.signal(id, 'paid', 'cash');
       expect(await app.result(id)).toEqual([2, 'cash']);
       expect(logged()).toEqual(['reminder 0', 'reminder 1']);

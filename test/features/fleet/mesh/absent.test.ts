@@ -109,7 +109,10 @@ test('a member that joins or reboots gets the current value before a newer actio
   const prepare = ({ version }) => version === 3 && gate.resolve();
   await joined(app, { members: ['cache'], actions: [Switch], prepare, commit: ({ version }) => void local.push(version) });
   expect((await mesh.act(Switch, { version: 3 }, SAFE)).counts.committed).toBe(3);
-  expect([first.versions, second.versions, local, own]).toEqual([[2], [2, 3], [2, 3], [2, 3]]);
+  expect(first.versions).toEqual([2]);
+  expect(second.versions).toEqual([2, 3]);
+  expect(local).toEqual([2, 3]);
+  expect(own).toEqual([2, 3]);
   expect(warnings).toContainEqual(expect.stringContaining('was not kept'));
 }, 120_000);
 
@@ -140,7 +143,10 @@ test('current values apply to the selected members until cleared, even after a r
 
   const { mesh, api, boot, own } = await start({ home });
   const eu = await boot('eu-2', { labels: { zone: 'eu' } });
-  await soon(() => expect([own, eu.versions]).toEqual([[1], [2]]));
+  await soon(() => {
+    expect(own).toEqual([1]);
+    expect(eu.versions).toEqual([2]);
+  });
   const { body } = await api.post('/fleets/edge/actions', { contract: 'switch', data: { version: 3 }, ...KEEP });
   expect(body).toMatchObject({ kept: true, away: ['eu-1'] });
   expect((await api.get('/fleets/edge/mesh')).body.current).toEqual([{ id: body.id, type: Switch.type, since: body.at }]);
@@ -204,7 +210,8 @@ test('a policy can deny a returning member the current value, and the ledger has
   const { members } = await strict.mesh.act(Switch, { version: 2 }, { ...SAFE, members: ['kiosk'] });
   expect(members).toMatchObject([{ outcome: 'aborted', reason: expect.stringContaining('a policy forbids it') }]);
   await soon(() => expect(deliveries().slice(-3)).toMatchObject(delivery));
-  expect([strict.own, prepare.mock.calls]).toEqual([[1], []]);
+  expect(strict.own).toEqual([1]);
+  expect(prepare.mock.calls).toEqual([]);
   await denied.stop();
   await strict.app.close();
 
@@ -231,7 +238,8 @@ test('keeping a current value is refused for an end user or with contradictory o
     await expect(mesh.act(Switch, { version: 1 }, options)).rejects.toMatchObject({ code: 'invalid-option' });
   await expect(mesh.clear(7)).rejects.toMatchObject({ code: 'invalid-option' });
   await expect(app.call(Release, { version: 1 }, { user: 'ann' })).rejects.toThrow("an end user's message cannot keep");
-  expect([own, (await mesh.status()).current]).toEqual([[], []]);
+  expect((await mesh.status()).current).toEqual([]);
+  expect(own).toEqual([]);
 }, 120_000);
 
 test('an action for a later time prepares at once', async () => {

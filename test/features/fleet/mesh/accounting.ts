@@ -21,7 +21,9 @@ export function accountingTests(newPlace) {
     const screen = agent('screen', { actions: [Show], instances: 3 }, { prepare, commit() {} });
     const cascade = lead((_, ctx) => ctx.cascade(Show, HELLO, { marginMs: 2000 }), { perKey: { budget: { usd: 1 } } });
     const result = await (await (await newPlace()).open(shop([screen, cascade]))).call(Job, ANN);
-    expect([prepared, result.completed, result.skipped.length]).toEqual([1, false, 2]);
+    expect(prepared).toBe(1);
+    expect(result.completed).toBe(false);
+    expect(result.skipped.length).toBe(2);
     // A stalled member misses the target time, which also stops a wave.
     expect(result.overBudget).toBe(
       result.phases[0].reached ? 'the budget of this key of the agent lead is exhausted' : undefined,
@@ -126,7 +128,8 @@ export function accountingTests(newPlace) {
     await join(place, { members: names('bad', 10), offers: [Vote], answer: () => Promise.reject(new Error('down')) });
     const { mesh } = await place.connect({ name: 'shop' });
     const invited = async (options) => (await mesh.gather(Vote, {}, options)).invited;
-    expect([await invited({}), await invited({ priority: 1 })]).toEqual([30, 30]);
+    expect(await invited({})).toBe(30);
+    expect(await invited({ priority: 1 })).toBe(30);
     expect(await invited({ priority: 2 })).toBeLessThanOrEqual(21); // with the lead, once the breaker is half-open
     expect(await invited({})).toBe(30);
     await mesh.heal();

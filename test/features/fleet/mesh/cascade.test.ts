@@ -17,7 +17,8 @@ test('a wave cascade runs growing phases until one fails', async ({ annotate }) 
   const app = await opened(fleet({ name: 'edge', agents: [gateway, lead] }));
   const result = await app.call(Job, {});
   expect([result.completed, ...sizes(result)]).toEqual([true, 'sectors 1', 'clusters 2', 'members 58']);
-  expect([calls.length, new Set(calls).size]).toEqual([61, 61]);
+  expect(calls.length).toBe(61);
+  expect(new Set(calls).size).toBe(61);
 
   const { code, out } = await command(app.home, 'mesh', 'act', 'switch', '{"version":0}', '--strategy', 'wave', '--key', 'bad');
   const stopped = JSON.parse(out);

@@ -156,7 +156,8 @@ test('the enrolled members are those with a stored, unrevoked key and a grant in
   change.rotate({ key: 'next', earlier: ['key-b'], isTemporary: false });
   change.pruneEnrolments();
   expect(state.enrolments.rows.size).toBe(2);
-  expect([groups(1), groups(10)]).toEqual([['ab', 'c'], ['c']]);
+  expect(groups(1)).toEqual(['ab', 'c']);
+  expect(groups(10)).toEqual(['c']);
   const revocation = new KeyChange(state, 2);
   revocation.revoke(['b', 'token:2']);
   expect(groups(2)).toEqual(['a']);

@@ -30,7 +30,8 @@ test('thousands of members on one connection commit on their own clock, except o
   });
   const result = await app.mesh.act(Switch, { version: 1 }, { ...SAFE, labels: { zone: 'a' }, quorum: 1, idempotencyKey: 'k' });
   expect(result.counts).toMatchObject({ invited: 2000, committed: 1999, aborted: 1 });
-  expect([early, aborted]).toEqual([[], ['sensor-1']]);
+  expect(early).toEqual([]);
+  expect(aborted).toEqual(['sensor-1']);
   expect(await app.mesh.act(Switch, { version: 1 }, { idempotencyKey: 'k' })).toEqual(result);
   const { clockOffsetMs, clockBoundMs, ...listed } = (await app.mesh.members())[1];
   expect(listed).toMatchObject({ name: 'sensor-0', kind: 'joined', labels: { zone: 'a' } });

@@ -64,7 +64,8 @@ test('members of one connection share signatures, and a proof shows their key an
   expect(await memberNamed(app, 'm7')).toMatchObject({ key: all.publicKey });
 
   const [gathered, acted] = [await app.mesh.gather(Vote, {}), await app.mesh.act(Switch, { version: 1 }, SAFE)];
-  expect([gathered.answers.length, acted.counts.committed]).toEqual([200, 200]);
+  expect(gathered.answers.length).toBe(200);
+  expect(acted.counts.committed).toBe(200);
   const proof = await prove(app, gathered.id);
   expect(JSON.parse(proof.reports[0].text).statements.length).toBeLessThan(5);
   expect(JSON.stringify(proof)).not.toContain('agrees');
@@ -109,7 +110,8 @@ test('a token alone cannot claim the name of a registered or connected member', 
     code: 'key-mismatch',
     message: expect.stringContaining('skein mesh revoke gate'),
   });
-  expect([owner.joined.isConnected, owner.errors]).toEqual([true, []]);
+  expect(owner.joined.isConnected).toBe(true);
+  expect(owner.errors).toEqual([]);
   await owner.joined.leave();
   await left(app, 'gate');
   await expect(joined(app, { members: ['gate'], ...voter })).rejects.toThrow('gate');
@@ -141,7 +143,9 @@ test('a key is rotated without losing work, on request or automatically after 30
   await member.rotateKey();
   answer.resolve('yes');
   expect(member.publicKey).not.toBe(first);
-  expect([(await gathering).answers.length, (await app.mesh.gather(Vote, {})).answers.length, errors]).toEqual([1, 1, []]);
+  expect((await gathering).answers.length).toBe(1);
+  expect((await app.mesh.gather(Vote, {})).answers.length).toBe(1);
+  expect(errors).toEqual([]);
   const second = (await memberNamed(app, 'gate')).key;
   expect(second).toBe(member.publicKey);
   await member.leave();
@@ -467,10 +471,8 @@ test('the registry limits the names of each token, and forgets the oldest rotate
 
   change.revoke(['b']);
   for (const [key, earlier] of ['dc', 'ed', 'fe']) expect(change.rotate(keyOf(key, earlier))).toBeNull();
-  expect([[...state.ended.keys()], state.namesOf('f')]).toEqual([
-    ['b', 'd', 'e'],
-    ['three', 'four'],
-  ]);
+  expect([...state.ended.keys()]).toEqual(['b', 'd', 'e']);
+  expect(state.namesOf('f')).toEqual(['three', 'four']);
   change.undo();
   expect(register('a', ['eight', 'nine'], 1).size).toBe(0);
 });

@@ -253,7 +253,8 @@ test('a disconnected member aborts its work when its lease expires, then rejoins
   expect(outcomes(await acting)).toEqual({ a: 'unknown' });
   expect((await gathering).failures).toHaveLength(1);
   await soon(() => expect(errors[0]).toBe('lease-ended'));
-  expect([calls, contexts.map(({ signal }) => signal.aborted)]).toEqual([['abort a undefined'], [true, true]]);
+  expect(contexts.map(({ signal }) => signal.aborted)).toEqual([true, true]);
+  expect(calls).toEqual(['abort a undefined']);
   expect(await joinedMembers()).toEqual([]);
   link.isDown = false;
   await soon(() => expect(joined.isConnected).toBe(true));
@@ -273,7 +274,10 @@ test('a member that reconnects commits a decided action once and resends its spe
   await Promise.resolve();
   link.cutClients();
   expect(outcomes(await acting)).toEqual({ a: 'unknown' });
-  await soon(async () => expect([calls.length, (await joinedMembers()).length]).toEqual([1, 1]));
+  await soon(async () => {
+    expect(calls.length).toBe(1);
+    expect((await joinedMembers()).length).toBe(1);
+  });
   await act();
   expect(calls).toEqual(['commit a undefined']);
   await soon(async () => expect((await app.status()).budget.total.usd).toBe(0.5));
@@ -412,7 +416,10 @@ test('a connection ends with its token, and the member returns with a new one', 
   const token = async () => (issued.push(await tokenFor(issued.length === 0 ? { ttlMs: 3_000 } : {})), issued.at(-1));
   const member = { url, members: ['a'], offers: [Vote], answer: () => 'yes' };
   const { joined } = await remote({ ...member, token });
-  await soon(() => expect([issued.length, joined.isConnected]).toEqual([2, true]));
+  await soon(() => {
+    expect(issued.length).toBe(2);
+    expect(joined.isConnected).toBe(true);
+  });
   await soon(() =>
     expect(connectMember({ ...member, members: ['idle'], token: issued[0] })).rejects.toMatchObject({ code: 'token-expired' }),
   );

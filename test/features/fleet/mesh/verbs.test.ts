@@ -166,7 +166,8 @@ it('a failed task is reassigned only between idempotent members', async () => {
   expect(calls.splice(0)).toHaveLength(1);
   const retried = await mesh.delegate('go', { labels: { kind: 'safe' } });
   expect(retried).toMatchObject({ outcome: 'done', member: calls[1].member, failures: [{ member: calls[0].member }] });
-  expect([calls[0].member === calls[1].member, calls[0].taskId === calls[1].taskId]).toEqual([false, true]);
+  expect(calls[0].member === calls[1].member).toBe(false);
+  expect(calls[0].taskId === calls[1].taskId).toBe(true);
   calls.length = 0;
   expect(await mesh.delegate('fail', { members: ['safe-0', 'plain-0'] })).toMatchObject({ outcome: 'failed', failures: [] });
   expect(await mesh.delegate('hang', { labels: { kind: 'safe' }, timeoutMs: 1500 })).toMatchObject({ outcome: 'timeout' });
@@ -184,7 +185,8 @@ it('interrupting skein delegate cancels the task, which its idempotency key does
   await expect.poll(() => signals.length, PATIENT).toBe(1);
   for (const listener of listeners) listener('SIGINT');
   const { code, out, err } = await running;
-  expect([code, out + err]).toEqual([1, expect.stringContaining('the task was cancelled')]);
+  expect(code).toBe(1);
+  expect(out + err).toEqual(expect.stringContaining('the task was cancelled'));
   await expect.poll(() => signals[0].aborted, PATIENT).toBe(true);
   const repeated = await mesh.delegate('pay', { idempotencyKey: 'k' });
   expect(repeated).toMatchObject({ outcome: 'unknown', error: expect.stringContaining('cancelled') });

@@ -27,6 +27,7 @@ describe('the backlog of an embedded fleet', () => {
     const handled = [];
     const app = await opened(shop(handled), { home: join(copy, '.skein') });
     await app.settled();
-    expect([await app.result(id), handled]).toEqual(['kept', ['kept']]);
+    expect(await app.result(id)).toBe('kept');
+    expect(handled).toEqual(['kept']);
   });
 });

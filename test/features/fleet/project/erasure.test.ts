@@ -32,7 +32,8 @@ describe('in an embedded fleet', () => {
     await expectVerified(place);
     const { code, out, before } = await cli(place, 'restore', backup, '--replace');
     onTestFinished(() => rmSync(before, { recursive: true }));
-    expect([code, place.holders('Quixobar')], out).toEqual([0, []]);
+    expect(code, out).toBe(0);
+    expect(place.holders('Quixobar'), out).toEqual([]);
     await expectVerified(place);
     const app = await place.open(shop());
     expect(await app.call(Tell, { who: 'bob', text: '', how: 'recall' })).toContain('note Zanzubar');

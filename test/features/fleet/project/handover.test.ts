@@ -37,7 +37,10 @@ test("replacing a fleet's definition preserves running steps, handles, waits and
   const current = await opening;
   expect(old.host).not.toBe(host);
   await old.signal(ids[0], 'go');
-  expect([await running, await waiting, await old.call(Ask, {}), await current.call(Ask, {})]).toEqual([1, 2, 2, 2]);
+  expect(await running).toBe(1);
+  expect(await waiting).toBe(2);
+  expect(await old.call(Ask, {})).toBe(2);
+  expect(await current.call(Ask, {})).toBe(2);
   expect(new Set(ids).size).toBe(ids.length);
   await expect.poll(() => told.slice(-3)).toEqual([2, 2, 2]);
   expect(told[0]).toBe(1);
@@ -89,7 +92,8 @@ test('a stream and a call with an id continue with the new code, and repeat noth
         .open({ home })
         .then(() => app.signal('chat', 'go'));
     }
-  expect([texts, await called]).toEqual([['before ', 'before after 2'], 2]);
+  expect(await called).toBe(2);
+  expect(texts).toEqual(['before ', 'before after 2']);
   expect(() => app.stream('chat', { after: 'nowhere' })).toThrow(/cursor/);
 });
 
@@ -102,6 +106,7 @@ describe.skipIf(!hasCluster)('with PostgreSQL and NATS, a node', { timeout: 120_
     const result = old.result((await old.send(Ask, { wait: true }, { id: 'chat' })).id);
     await cluster.open(version(2), { node: 'a' });
     await old.signal('chat', 'go');
-    expect([await result, await old.call(Ask, {})]).toEqual([2, 2]);
+    expect(await result).toBe(2);
+    expect(await old.call(Ask, {})).toBe(2);
   });
 });

@@ -67,7 +67,8 @@ describe('with a retention in an embedded fleet', { timeout: 600_000 }, () => {
     expect(decisions).toHaveLength(1);
     for (const collapse of [false, true]) {
       const pruned = new Ranges(planPrune(path, Date.now() + 1000, collapse).record.pruned);
-      expect([pruned.has(0), pruned.has(decisions[0].index)]).toEqual([true, false]);
+      expect(pruned.has(0)).toBe(true);
+      expect(pruned.has(decisions[0].index)).toBe(false);
     }
   });
 

@@ -62,7 +62,8 @@ describe('the instances of a shard', () => {
     const results = [app.call(Fix, {}), app.call(Fix, {})];
     await until(() => running.length === 2);
     expect((await skein('shards', 'retire', 'fix')).output).toContain('fix-2 takes no more work');
-    expect([await instances(), log.length]).toMatchObject([{ active: ['fix-1'], draining: ['fix-2'] }, 2]);
+    expect(await instances()).toMatchObject({ active: ['fix-1'], draining: ['fix-2'] });
+    expect(log.length).toBe(2);
     release();
     expect(await Promise.all(results)).toContain('pool of fix-2');
     await until(() => log.includes('stop pool of fix-2'));
@@ -70,7 +71,8 @@ describe('the instances of a shard', () => {
     await opened.pop().close();
     expect((await skein('shards', 'spawn', 'fix')).output).toContain('it is stopped');
     const again = await open([definition]);
-    expect([await again.call(Fix, {}), await again.call(Fix, {})]).toEqual(['pool of fix-1', 'pool of fix-3']);
+    expect(await again.call(Fix, {})).toBe('pool of fix-1');
+    expect(await again.call(Fix, {})).toBe('pool of fix-3');
     expect((await skein('logs', 'ops')).output).toContain('spawns fix-2: sale');
   });
 
@@ -157,7 +159,8 @@ describe('the instances of a shard', () => {
       return starts;
     };
     const app = await open([shard('fix', { offers: [Fix], instances: { max: 1, start } }, (_, ctx) => ctx.instance.resource)]);
-    expect([await app.call(Fix, {}), await app.call(Fix, {})]).toEqual([2, 2]);
+    expect(await app.call(Fix, {})).toBe(2);
+    expect(await app.call(Fix, {})).toBe(2);
     lose();
     expect(await app.call(Fix, {})).toBe(3);
   });

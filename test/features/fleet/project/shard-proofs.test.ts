@@ -15,7 +15,9 @@ it('a proof attributes requests and results to the shard that sent them, and to 
     await cli(place, 'proof', 'host/fleet/buyer', '--since', '1h'),
     await cli(place, 'proof', 'host/fleet/seller'),
   ];
-  expect([asked.code, answered.code, asked.out.includes('nine euros')]).toEqual([0, 0, false]);
+  expect(asked.code).toBe(0);
+  expect(answered.code).toBe(0);
+  expect(asked.out.includes('nine euros')).toBe(false);
   expect((await checkSender(asked, 'buyer')).sent[0]).toMatchObject({
     to: seller.address,
     data: { work: { input: '"green tea"' } },

@@ -42,7 +42,8 @@ describe('shards in a fleet', () => {
       named('cheap', { goals: { priority: Priority }, bid: (_, { goals }) => (goals.priority === 'cost' ? 1 : null) }),
       named('standby', { kind: 'replica' }),
     ]);
-    expect([await app.call(Fix, { domain: 'data' }), await app.call(Fix, { domain: 'web' })]).toEqual(['data', 'cheap']);
+    expect(await app.call(Fix, { domain: 'data' })).toBe('data');
+    expect(await app.call(Fix, { domain: 'web' })).toBe('cheap');
     await app.setFlag(Priority, 'speed');
     expect(await app.call(Fix, {})).toBe('fast');
     expect((await app.status()).agents.map(({ done }) => done)).toEqual([1, 1, 1, 0]);
@@ -82,7 +83,8 @@ describe('shards in a fleet', () => {
     await app.call(IncidentStatus, { incident: '7', status: 'open' });
     await app.close();
     app = await open(agents);
-    expect([await ask('7'), await ask('8')]).toEqual(['swat', 'data']);
+    expect(await ask('7')).toBe('swat');
+    expect(await ask('8')).toBe('data');
     await app.call(IncidentStatus, { incident: '7', status: 'resolved' });
     expect(await ask('7')).toBe('data');
   });
@@ -116,7 +118,8 @@ describe('shards in a fleet', () => {
           options,
         );
       const app = await open([named('main', { maxAttempts: 1 }, work), named('standby', { kind: 'replica' }, work)]);
-      expect([await app.call(Fix, {}), await app.call(Fix, {})]).toEqual(['standby', 'main']);
+      expect(await app.call(Fix, {})).toBe('standby');
+      expect(await app.call(Fix, {})).toBe('main');
       expect(keys.map((key) => key === keys[0])).toEqual([true, true, false]);
       expect(await app.deadLetters()).toEqual([]);
     },
@@ -145,7 +148,9 @@ describe('shards in a fleet', () => {
     await app.signal(id, 'go');
     await app.settled();
     expect(steps).toEqual(['main began', 'standby began', 'standby ended']);
-    expect([letters.length, await app.result(id), await app.deadLetters()]).toEqual([state === 'runs' ? 0 : 1, 'standby', []]);
+    expect(letters.length).toEqual(state === 'runs' ? 0 : 1);
+    expect(await app.result(id)).toBe('standby');
+    expect(await app.deadLetters()).toEqual([]);
   });
 
   it.each([
@@ -196,7 +201,8 @@ describe('shards in a fleet', () => {
     const spender = (name, options) => named(name, { budget: { usd: 1 }, ...options }, (_, ctx) => (ctx.spend({ usd: 1 }), name));
     const agents = [spender('main', {}), spender('standby', { kind: 'replica' })];
     const app = await open(agents);
-    expect([await app.call(Fix, {}), await app.call(Fix, {})]).toEqual(['main', 'standby']);
+    expect(await app.call(Fix, {})).toBe('main');
+    expect(await app.call(Fix, {})).toBe('standby');
     const { id } = await app.send(Fix, {});
     await until(async () => (await app.describe(id)).status);
     expect((await app.describe(id)).status.paused.main).toBe('its budget is exhausted');
@@ -234,7 +240,8 @@ describe('shards in a fleet', () => {
     await app.signal(first.id, 'go', 5);
     await app.cancel(second.id);
     await app.settled();
-    expect([(await app.result(first.id))[0], events]).toEqual([5, ['done', 'done', 'undone']]);
+    expect((await app.result(first.id))[0]).toBe(5);
+    expect(events).toEqual(['done', 'done', 'undone']);
     await app.close();
     expect(await fleet({ name: 'ops', agents }).replay({ home: fixture.home })).toMatchObject({ messages: 1, differing: 0 });
   });
@@ -268,11 +275,9 @@ describe('shards in a fleet', () => {
       await app.call(IncidentStatus, { incident: '7', status: 'open' });
       await Promise.all([app.call(Fix, { incident: '7' }), app.call(Fix, {})]);
       await app.settled();
-      expect([(await app.status()).agents[0].given_up, (await app.outputs()).length, await app.deadLetters()]).toEqual([
-        1,
-        2,
-        [],
-      ]);
+      expect((await app.status()).agents[0].given_up).toBe(1);
+      expect((await app.outputs()).length).toBe(2);
+      expect(await app.deadLetters()).toEqual([]);
     });
   });
 
@@ -329,7 +334,8 @@ describe('shards in a fleet', () => {
     await app.close();
     keys.length = 1;
     const { failing } = await fleet({ name: 'ops', agents, strictReplay: true }).replay({ home: fixture.home });
-    expect([failing, keys]).toEqual([undefined, [keys[0], keys[0]]]);
+    expect(failing).toBeUndefined();
+    expect(keys).toEqual([keys[0], keys[0]]);
   });
 
   it('reject invalid definitions', async () => {

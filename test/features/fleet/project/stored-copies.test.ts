@@ -55,7 +55,8 @@ describe('in an embedded fleet', () => {
   it('stores a value that the input, three steps and the result share once, plus once in the archive', async () => {
     const place = newPlace();
     const { app, item, inFlight, finished } = await countCopies(place, (...args) => place.copies(...args));
-    expect([inFlight, finished]).toEqual([['large_value'], ['large_value']]);
+    expect(inFlight).toEqual(['large_value']);
+    expect(finished).toEqual(['large_value']);
     await app.close();
     place.archive();
     expect(place.copies(item.text)).toEqual(['large_value', 'archive']);
@@ -76,7 +77,8 @@ describe('in an embedded fleet', () => {
     await app.settled();
     expect(await app.result(id)).toEqual({ ...item, n: 3 });
     const { code, out } = await cli(place, 'verify', '--all');
-    expect([code, out]).toEqual([1, expect.stringMatching(/the large value 1, which is part of .* does not match its hash/)]);
+    expect(code).toBe(1);
+    expect(out).toMatch(/the large value 1, which is part of .* does not match its hash/);
   });
 
   it('an export marks the values of a step that is no longer in the history', async () => {

@@ -21,7 +21,8 @@ describe('the end users of an embedded fleet', () => {
       await app.call(Say, { who: 'ann', text: 'a secret' });
       await app.settled();
       const ask = (who) => app.call(Ask, { who, text: 'secret' });
-      expect([await ask('ann'), await ask('bob')]).toEqual([['a secret'], []]);
+      expect(await ask('ann')).toEqual(['a secret']);
+      expect(await ask('bob')).toEqual([]);
     }));
 
   it('have their shared memories listed and erased by the CLI, even after pruning', async () => {
@@ -62,10 +63,8 @@ describe('the memory of a fleet without users', () => {
   it('keeps what is learned for an instance to that instance', async () => {
     const { learn, recall } = await open();
     await learn({ text: 'my diagnosis', instance: 'ann' });
-    expect([await recall({ text: 'diagnosis', instance: 'ann' }), await recall({ text: 'diagnosis' })]).toMatchObject([
-      { length: 1 },
-      [],
-    ]);
+    expect(await recall({ text: 'diagnosis', instance: 'ann' })).toMatchObject({ length: 1 });
+    expect(await recall({ text: 'diagnosis' })).toMatchObject([]);
   });
 
   it('hides conflicting values that a tag filter excludes', async () => {

@@ -63,7 +63,8 @@ export function ownFleetScenarios(newPlace) {
     });
     await (await newPlace()).open(definition);
     await expect.poll(() => ticks.length).toBeGreaterThanOrEqual(2);
-    expect([ticks[0] % 1000, ticks[1] - ticks[0]]).toEqual([0, 1000]);
+    expect(ticks[0] % 1000).toBe(0);
+    expect(ticks[1] - ticks[0]).toBe(1000);
   });
 
   it('queued messages start in priority order', async () => {
@@ -86,7 +87,8 @@ export function ownFleetScenarios(newPlace) {
     await client.send(Job, { key: 'k', n: 'a' });
     const { id, queued } = await client.send(Job, { key: 'k', n: 'b' });
     await place.open(definition);
-    expect([queued, await client.result(id)]).toEqual([true, 'ab']);
+    expect(queued).toBe(true);
+    expect(await client.result(id)).toBe('ab');
   });
 
   it('a duplicate send on day 3 does not restart a waiting workflow', async () => {
@@ -101,7 +103,8 @@ export function ownFleetScenarios(newPlace) {
     const receipts = await start(first);
     for (const { id } of receipts) await expect.poll(async () => (await first.describe(id)).state).toBe('waiting');
     await first.close();
-    expect([await start(await place.open(definition)), starts]).toEqual([receipts, 2]);
+    expect(await start(await place.open(definition))).toEqual(receipts);
+    expect(starts).toBe(2);
     // A key lasts for a day, which no option shortens, so the days pass in virtual time.
     await simulateFleet(definition, { faults: false }, async (app) => {
       starts = 0;
@@ -162,7 +165,8 @@ export function ownFleetScenarios(newPlace) {
       const { results, notes } = await killed();
       for (const key of range(KILLS).map((round) => `${prefix}-${round}`)) {
         const seen = notes.filter((note) => note.key === key).map((note) => note.seen);
-        expect([results.get(key).length, seen.length > length]).toEqual([length, true]);
+        expect(results.get(key).length).toEqual(length);
+        expect(seen.length > length).toBe(true);
         expect(seen).toEqual(seen.map((one) => results.get(key).slice(0, one.length)));
       }
     };

@@ -171,7 +171,10 @@ export function sharedFleetScenarios(open) {
       await ctx.sleep(1);
       return sum;
     });
-    return async () => expect([await other.call(Long, {}), runs]).toEqual([(4999 * 5000) / 2, 5000]);
+    return async () => {
+      expect(await other.call(Long, {})).toEqual((4999 * 5000) / 2);
+      expect(runs).toBe(5000);
+    };
   });
 
   scenario('messages can be listed by state over HTTP', () => {
@@ -261,7 +264,8 @@ export function sharedFleetScenarios(open) {
             headers: { 'content-type': 'application/json' },
           })
         ).status;
-      expect([await post(), await post()]).toEqual([200, 404]);
+      expect(await post()).toBe(200);
+      expect(await post()).toBe(404);
       expect(await other.result(id)).toEqual({ frames: 3 });
     };
   });
@@ -387,7 +391,8 @@ export function sharedFleetScenarios(open) {
       const letter = (await app.deadLetters()).find((one) => JSON.stringify(one).includes(id));
       await app.retry(letter.key, { from: 'price' });
       await stateOf(id).toBe('completed');
-      expect([await other.result(id), ran]).toEqual([12, ['reserve', 'price', 'price']]);
+      expect(await other.result(id)).toBe(12);
+      expect(ran).toEqual(['reserve', 'price', 'price']);
     };
   });
 
@@ -429,7 +434,10 @@ export function sharedFleetScenarios(open) {
       await ctx.sleep(5);
       return createdAt.getTime();
     });
-    return async () => expect([await other.call(Refund, {}), paid]).toEqual([7, ['card']]);
+    return async () => {
+      expect(await other.call(Refund, {})).toBe(7);
+      expect(paid).toEqual(['card']);
+    };
   });
 
   scenario("a signal can move a timer's deadline", () => {
@@ -475,7 +483,8 @@ export function sharedFleetScenarios(open) {
       await stateOf(id).toBe('waiting');
       await other.signal(id, 'go');
       expect(await other.result(id)).toEqual(['row 0', 'row 1', 'row 2']);
-      expect([runs > 1, fetched.length]).toEqual([true, 3]);
+      expect(runs > 1).toBe(true);
+      expect(fetched.length).toBe(3);
     };
   });
 }

@@ -246,7 +246,8 @@ it.each([true, false])('passes the context to HTTP, command and worker agents (o
   const headerOf = (name) => `00-${TRACE}-${isTracing ? spans.find((span) => span.name === name).id : PARENT}-01`;
   for (const name of Object.keys(handlers)) {
     const [traceparent, tracestate, ...steps] = await app.call(contractOf(name), DATA, REMOTE);
-    expect([traceparent, tracestate.replace(' ', '')]).toEqual([headerOf(`invoke_agent ${name}`), 'a=1,b=2']);
+    expect(traceparent).toEqual(headerOf(`invoke_agent ${name}`));
+    expect(tracestate.replace(' ', '')).toBe('a=1,b=2');
     expect(steps).toEqual(name === 'helper' ? [headerOf('step inner')] : []);
   }
   if (isTracing) expect(spans.at(-1).attributes).toMatchObject({ 'gen_ai.request.model': 'm2', 'skein.usage.tokens': 3 });

@@ -74,7 +74,9 @@ describe('a gather', () => {
     for (const [i, answer] of [{}, {}, { vote: { a: 1, b: 2 } }, { vote: 'no' }, { vote: { b: 2, a: 1 } }].entries())
       calls[i]!.resolve(answer);
     const { agreed, answers, unanswered } = await gather;
-    expect([agreed.map(({ member }) => member), answers.length, unanswered]).toEqual([['m2', 'm4'], 5, ['m5']]);
+    expect(agreed.map(({ member }) => member)).toEqual(['m2', 'm4']);
+    expect(answers.length).toBe(5);
+    expect(unanswered).toEqual(['m5']);
   });
 
   it('rejects if agreeOn does not return JSON', async () => {
@@ -127,7 +129,8 @@ describe('a gather', () => {
       ['m1', 'answer', true],
       ['m2', 'answer', false],
     ]);
-    expect([failures, hedges]).toEqual([[], 2]);
+    expect(failures).toEqual([]);
+    expect(hedges).toBe(2);
   });
 
   it('learns when to hedge from the answers', async () => {

@@ -195,7 +195,8 @@ describe('an operation', () => {
     untilStored(world, id, 'begin');
     world.storeFailures = 1;
     expect(world.resultOf(id)).toMatchObject({ failure: 'storage', message: expect.stringContaining('disk full') });
-    expect([world.callsOf(id, 'commit').length, world.callsOf(id, 'abort').length]).toEqual([0, 3]);
+    expect(world.callsOf(id, 'commit').length).toBe(0);
+    expect(world.callsOf(id, 'abort').length).toBe(3);
   });
 
   it('keeps 99 % of a slow mesh inside the window, with half the waiting of a fixed safe T', () => {

@@ -37,10 +37,12 @@ it('a failing cluster is skipped, probed through its healthiest member, and invi
   expect(world.act('b').counts).toMatchObject({ invited: 300, committed: 296 });
   set(members.a, { commit: 'throw' });
   world.run(30_000);
-  expect([invitedOnA(), invitedOnA()]).toEqual([['a4'], []]);
+  expect(invitedOnA()).toEqual(['a4']);
+  expect(invitedOnA()).toEqual([]);
   set(members.a, { commit: undefined });
   world.run(60_000);
-  expect([invitedOnA(), invitedOnA()]).toEqual([['a5'], names(members.a)]);
+  expect(invitedOnA()).toEqual(['a5']);
+  expect(invitedOnA()).toEqual(names(members.a));
 });
 
 it('two failing sectors open the breaker of the mesh, until one is healed', () => {

@@ -139,10 +139,8 @@ describe('the baseline', () => {
       return direct(argv, options);
     };
     const result = await createActivities(repository).baseline(payload, repository.io('c', counting));
-    expect([started, result.verdicts.map(({ status }) => status)]).toEqual([
-      ['test -f a', 'test -f a'],
-      ['red', 'green'],
-    ]);
+    expect(result.verdicts.map(({ status }) => status)).toEqual(['red', 'green']);
+    expect(started).toEqual(['test -f a', 'test -f a']);
   });
 
   it('marks a check with differing results as flaky if there is no time for a rerun', async () => {

@@ -37,7 +37,8 @@ describe('dependencies that need no package manager', () => {
     const bun = { packageManager: 'bun@1.2.0' };
     const { checkout } = await user({ 'package.json': manifest({ a: '1', b: '1' }, bun) });
     const fewer = await checkout({ 'package.json': manifest({ a: '1' }, bun) });
-    expect([fewer.problem, await readdir(join(fewer.clone, 'node_modules'))]).toEqual([null, ['a']]);
+    expect(fewer.problem).toBeNull();
+    expect(await readdir(join(fewer.clone, 'node_modules'))).toEqual(['a']);
     const more = { 'package.json': manifest({ a: '2', b: '1' }, bun) };
     expect((await checkout(more)).problem).toEqual({ kind: 'unsupported', detail: expect.stringContaining('`setup:`') });
     expect((await checkout(more, { setup: 'make' })).problem?.kind).toBe('unsupported');

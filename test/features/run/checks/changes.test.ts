@@ -25,7 +25,9 @@ describe('a change to code alone', () => {
   it('costs one checkout and one run, and nothing when it is checked again', async () => {
     const { change, started } = await project(FILES);
     const result = await change({ 'notes.txt': 'x' }, { altersChecks: false });
-    expect([outcome(result), result.next, started]).toEqual([[], undefined, ['git', 'sh test/all.sh']]);
+    expect(outcome(result)).toEqual([]);
+    expect(result.next).toBeUndefined();
+    expect(started).toEqual(['git', 'sh test/all.sh']);
     await change({ 'notes.txt': 'x' }, { altersChecks: false });
     expect(started).toEqual([]);
   });
@@ -45,7 +47,8 @@ describe('a change to code alone', () => {
     expect(baseline.verdicts[0]).toMatchObject({ status: 'red', failed: 1 });
     await rm(busy, { recursive: true });
     const result = await change({ 'src/add.sh': `${GOOD}unused=1\n` }, { altersChecks: false });
-    expect([outcome(result), result.flaky]).toEqual([[], ['npm test: quick']]);
+    expect(outcome(result)).toEqual([]);
+    expect(result.flaky).toEqual(['npm test: quick']);
   });
 
   it('needs review when it leaves the test failing that its task names', async () => {
@@ -184,7 +187,8 @@ describe('a failure', () => {
   it('is repeated in a fresh checkout, so what the first run left cannot make it pass', async () => {
     const { change } = await project(FILES);
     const result = await change({ 'src/add.sh': 'add() { mkdir left 2>/dev/null || echo 5; }\n' });
-    expect([outcome(result)[0], result.flaky]).toEqual(['test-failed npm test: adds', undefined]);
+    expect(outcome(result)[0]).toBe('test-failed npm test: adds');
+    expect(result.flaky).toBeUndefined();
   });
 });
 
@@ -271,7 +275,8 @@ describe('an unusable check', () => {
     expect(outcome(await change({ note: '' }))[0]).toMatch(/^unusable-check npm test cannot judge this change/);
     expect(outcome(await change({ note: '' }, { mends: ['npm test'] }))[0]).toMatch(/^not-mended/);
     const repaired = await change({ 'src/add.sh': BAD }, { mends: ['npm test'] });
-    expect([outcome(repaired), repaired.next?.unusable]).toEqual([[], []]);
+    expect(outcome(repaired)).toEqual([]);
+    expect(repaired.next?.unusable).toEqual([]);
   });
 
   it('holds, and does not reject, a new test that needs the network', async () => {

@@ -310,5 +310,7 @@ it('lets a program that closes its input run to its end', async () => {
   const limits = { timeoutMs: 60_000, keepBytes: 100, outputBytesMax: 100 };
   const options = { cwd: '/', env: { PATH: process.env.PATH }, stdin: 'x'.repeat(4_000_000), ...limits };
   const { ended, exitCode, stdout } = await direct(['sh', '-c', 'exec <&-; sleep 0.2; echo done'], options);
-  expect([ended, exitCode, stdout.toString()]).toEqual(['exit', 0, 'done\n']);
+  expect(ended).toBe('exit');
+  expect(exitCode).toBe(0);
+  expect(stdout.toString()).toBe('done\n');
 });

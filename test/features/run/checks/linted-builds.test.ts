@@ -22,7 +22,8 @@ describe('a check that runs a linter before its tests', { timeout: 120_000 }, ()
     const linter = `${OXLINT} -D curly calc.js`;
     expect(outcome(await addDouble(linter, 'assert.equal(calc.double(2), 4)'))).toEqual(['verified t: doubles']);
     const called = await addDouble(linter, 'void calc.double(2)');
-    expect([outcome(called), called.verdicts[0]!.cause]).toEqual([['new test t: doubles'], '']);
+    expect(outcome(called)).toEqual(['new test t: doubles']);
+    expect(called.verdicts[0]!.cause).toBe('');
   });
 
   it('says so if the linter rejects the emptied code in every form', async () => {

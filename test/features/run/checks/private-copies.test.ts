@@ -136,7 +136,8 @@ describe('dependencies without a throwaway layer', () => {
     const expected = ['added', 'edited', 'kept', 'locked', 'removed', 'swapped'].map((name) => `${name}/lib/data old`);
     expect(found.split('\n')).toEqual([...expected, 'updated/lib/data new']);
     expect(second.inode('node_modules/kept/lib/data')).toMatchObject({ ino: kept.ino, ctimeNs: kept.ctimeNs });
-    expect([user.sets().length, user.users()]).toEqual([1, before]);
+    expect(user.sets().length).toBe(1);
+    expect(user.users()).toEqual(before);
   });
 
   it('a checkout that is made again at the same path gets its copy repaired', async () => {

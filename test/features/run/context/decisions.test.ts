@@ -40,13 +40,15 @@ it('gives a replacement agent the rejected decisions, and a dependent task only 
   expect(dependent.split('Task total')[0]).toBe(first.prompts()[0].split('Task tax')[0]);
   const [tax, total] = document.tasks;
   expect(tax.attempts.map(({ decisionRecord }) => decisionRecord.decisions[0].decision)).toEqual(['Use floats', 'Use cents']);
-  expect([tax.lastMessage, total.attempts[0].decisionRecord]).toEqual(['Done.', { status: 'none', decisions: [], omitted: 0 }]);
+  expect(tax.lastMessage).toBe('Done.');
+  expect(total.attempts[0].decisionRecord).toEqual({ status: 'none', decisions: [], omitted: 0 });
   expect(git(top, 'log', '-p', 'skein/1')).not.toContain('Use cents');
   const explained = (await typedHere(top, ['explain', 'tax'])).stdout;
   expect(explained).toMatch(/decided \\"Use floats[^]*rejected[^]*decided \\"Use cents[^]*committed as/);
   expect(JSON.stringify([document, explained, dependent])).not.toContain(SECRET);
 
-  expect([(await typedHere(top, ['verify', '1'])).code, (await typedHere(top, ['replay', '1'])).code]).toEqual([0, 0]);
+  expect((await typedHere(top, ['verify', '1'])).code).toBe(0);
+  expect((await typedHere(top, ['replay', '1'])).code).toBe(0);
   const { records, entries } = readWithEntries(repositoryPlaces(top).store('1'));
   const edited = JSON.parse(JSON.stringify(viewFromRecords(records)).replace('Use cents', 'Use euros'));
   expect(ledgerDiscrepancies(edited, entries)).toContain(
@@ -88,7 +90,8 @@ it('keeps the decisions of candidates apart, and records none of a reproduction'
     'off',
   );
 
-  expect([task.state, fixer.prompts().length]).toEqual(['landed', 2]);
+  expect(task.state).toBe('landed');
+  expect(fixer.prompts().length).toBe(2);
   expect([...fixer.prompts(), ...author.prompts()].join()).not.toMatch(/Test blanks|First idea|Second idea/);
   expect(task.attempts.find(({ role }) => role === 'reproduction')).not.toHaveProperty('decisionRecord');
   const { results } = JSON.parse((await typedHere(top, ['context'])).stdout);
@@ -116,7 +119,8 @@ it('passes decisions to a later run while their change is in the base, even afte
   const [total] = (await runAll()).tasks;
   expect(agent.prompts()[2]).toMatch(/Result of tax[^]*decided "Use cents"/);
   expect(agent.prompts()[2]).not.toContain('Use floats');
-  expect([total.id, total.attempts[0].decisionRecord.status]).toEqual(['total', 'none']);
+  expect(total.id).toBe('total');
+  expect(total.attempts[0].decisionRecord.status).toBe('none');
   expect(git(top, 'log', 'skein/3') + total.lastMessage).not.toContain('<decisions>');
   expect((await typedHere(top, ['verify', '3'])).code).toBe(0);
 

@@ -79,7 +79,8 @@ it('gives an agent the shared memories that match, and a later task what an earl
     '--agent',
     'printf %s {prompt} > two',
   );
-  expect([later.code, git(top, 'show', 'skein/2:two')]).toEqual([0, expect.not.stringContaining('Background notes')]);
+  expect(later.code).toBe(0);
+  expect(git(top, 'show', 'skein/2:two')).toEqual(expect.not.stringContaining('Background notes'));
 });
 
 it('serves an MCP client only recall and propose, within bounds and without secrets', async () => {

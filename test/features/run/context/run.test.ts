@@ -44,7 +44,8 @@ it('gives model agents one prefix across landings and a resume, and dependent ta
   expect(code).toBe(0);
 
   const prefixes = new Set(server.sent.map(({ body }) => JSON.stringify([body.tools, body.messages[0]])));
-  expect([server.sent.length, prefixes.size]).toEqual([7, 1]);
+  expect(server.sent.length).toBe(7);
+  expect(prefixes.size).toBe(1);
   const prefix = server.sent[0]!.body.messages[0]!.content as string;
   expect(prefix).toContain('src/\n price.js: price, TOKEN\n');
   expect(prefix).toContain('Keep amounts in cents.');

@@ -292,7 +292,9 @@ function expectInvariants({ view, evidence, prompts, changes, ledger }) {
     expect(revisions.length).toBeLessThanOrEqual((task.messages?.length ?? 0) + rejections.length);
     expect(task.revision).toBeUndefined();
     if (task.state !== 'landed' && task.state !== 'held') continue;
-    expect([last.outcome, last.role, changes.get(last.change) === 'breaks']).toEqual([task.state, undefined, false]);
+    expect(last.outcome).toEqual(task.state);
+    expect(last.role).toBeUndefined();
+    expect(changes.get(last.change) === 'breaks').toBe(false);
     if (task.state === 'held' || last.approval !== undefined) continue;
     expect(task.evidence.reproduction?.status).not.toBe('fails');
     expect(

@@ -19,7 +19,8 @@ describe('--candidates', () => {
       'off',
     );
 
-    expect([code, outcomes]).toEqual([0, ['outscored', 'landed', 'refused']]);
+    expect(code).toBe(0);
+    expect(outcomes).toEqual(['outscored', 'landed', 'refused']);
     expect(task.evidence.candidates).toEqual({
       total: 3,
       ranked: [2, 1],
@@ -83,7 +84,8 @@ describe('--require', () => {
     const top = project();
     const agent = scripted(top, 'agent', FIX, OWN_TEST);
     const { task, outcomes } = await run(top, '--agent', agent.command, '--require', 'verified', '--evidence', 'off');
-    expect([task.verified, outcomes]).toEqual([true, ['sent-back', 'landed']]);
+    expect(task.verified).toBe(true);
+    expect(outcomes).toEqual(['sent-back', 'landed']);
     expect(agent.prompts()[1]).toContain('no test fails without the change');
   });
 
@@ -91,7 +93,9 @@ describe('--require', () => {
     const top = project();
     const agent = scripted(top, 'agent', INCOMPLETE_FIX, FIX, OWN_TEST);
     const { code, task, outcomes } = await run(top, '--agent', agent.command, '--require', 'verified', '--evidence', 'off');
-    expect([code, outcomes, task.needsReview[0].kind]).toEqual([1, ['sent-back', 'held'], 'weak-evidence']);
+    expect(code).toBe(1);
+    expect(outcomes).toEqual(['sent-back', 'held']);
+    expect(task.needsReview[0].kind).toBe('weak-evidence');
   });
 
   it('confirms a change with an untested edit, and names that edit to the reviewer', async () => {
@@ -103,7 +107,8 @@ describe('--require', () => {
       `${FIX}sed -i.old 's/paid - used/used - paid/' billing.js; rm billing.js.old`,
     );
     const { task, outcomes } = await run(top, '--agent', agent.command, '--require', 'confirmed', '--evidence=full');
-    expect([task.evidence.label, outcomes]).toEqual(['confirmed', ['reproduced', 'landed']]);
+    expect(task.evidence.label).toBe('confirmed');
+    expect(outcomes).toEqual(['reproduced', 'landed']);
     expect(task.evidence.hunks.survivors).toEqual([{ path: 'billing.js', from: 1, to: 1 }]);
   });
 

@@ -30,7 +30,8 @@ grep -rs hidden-marker "$SKEIN_WORKSPACE/../../.." "$SKEIN_TASK_FILE" && exit 9\
     const fixer = scripted(top, 'fixer', search + INCOMPLETE_FIX + OWN_TEST, search + FIX);
     const { code, task, outcomes } = await run(top, '--agent', fixer.command, '--reproduce', author.command);
 
-    expect([code, outcomes]).toEqual([0, ['reproduced', 'sent-back', 'landed']]);
+    expect(code).toBe(0);
+    expect(outcomes).toEqual(['reproduced', 'sent-back', 'landed']);
     expect(task.evidence).toMatchObject({ label: 'confirmed', reproduction: { status: 'passes', tests: ['empty', 'spaces'] } });
     expect(landedFiles(top)).toEqual(['blank.test.js', 'empty.test.js', 'parse.js']);
     expect(author.prompts()).toEqual([expect.stringContaining('Do not fix the bug')]);
@@ -57,7 +58,9 @@ grep -rs hidden-marker "$SKEIN_WORKSPACE/../../.." "$SKEIN_TASK_FILE" && exit 9\
       'off',
     );
 
-    expect([code, task.state, outcomes]).toEqual([1, 'held', ['reproduced', 'held', 'refused', 'nothing']]);
+    expect(code).toBe(1);
+    expect(task.state).toBe('held');
+    expect(outcomes).toEqual(['reproduced', 'held', 'refused', 'nothing']);
     expect(task.needsReview).toEqual([{ kind: 'reproduction', detail: expect.stringContaining('spaces') }]);
     expect((await skein(top, ['approve', task.id]).ended).code).toBe(0);
     expect(landedFiles(top)).toEqual(['parse.js']);
@@ -127,7 +130,8 @@ grep -rs hidden-marker "$SKEIN_WORKSPACE/../../.." "$SKEIN_TASK_FILE" && exit 9\
     );
     expect(outcomes).toEqual(['refused', 'reproduced', 'landed']);
     expect(agent.prompts()[1]).toContain('none of its tests fails');
-    expect([task.verified, landedFiles(top)]).toEqual([true, ['blank.test.js', 'parse.js']]);
+    expect(task.verified).toBe(true);
+    expect(landedFiles(top)).toEqual(['blank.test.js', 'parse.js']);
     expect(task.evidence.reproduction.notRunByChecks).toEqual(['blank.test.js']);
   });
 
@@ -165,7 +169,8 @@ grep -rs hidden-marker "$SKEIN_WORKSPACE/../../.." "$SKEIN_TASK_FILE" && exit 9\
       FIX + testOf('parse.test.js', existing, ['empty', '', 0]),
     );
     const { task } = await run(top, '--agent', agent.command, '--reproduce', '--evidence', 'off');
-    expect([task.state, task.verdicts[0].passed]).toEqual(['landed', 3]);
+    expect(task.state).toBe('landed');
+    expect(task.verdicts[0].passed).toBe(3);
   });
 
   it('lands a change without a reproduction that a linter rejects, and says so', async () => {
@@ -186,7 +191,8 @@ grep -rs hidden-marker "$SKEIN_WORKSPACE/../../.." "$SKEIN_TASK_FILE" && exit 9\
       FIX,
     );
     const { task } = await run(top, '--agent', agent.command, '--reproduce', '--evidence', 'off');
-    expect([task.state, task.evidence.reproduction.detail]).toEqual(['landed', expect.stringContaining('it would need review')]);
+    expect(task.state).toBe('landed');
+    expect(task.evidence.reproduction.detail).toEqual(expect.stringContaining('it would need review'));
   });
 
   it('drops a reproduction that contains a secret', async () => {
@@ -207,6 +213,7 @@ grep -rs hidden-marker "$SKEIN_WORKSPACE/../../.." "$SKEIN_TASK_FILE" && exit 9\
     ];
     const { document, out } = await skein(top, args, { API_TOKEN: 'k8Zq2mW9xR4vT7yB1nC6' }).ended;
     expect(document.tasks[0].evidence.reproduction.detail).toContain('API_TOKEN');
-    expect([out.includes('k8Zq2mW9'), landedFiles(top)]).toEqual([false, ['parse.js']]);
+    expect(out.includes('k8Zq2mW9')).toBe(false);
+    expect(landedFiles(top)).toEqual(['parse.js']);
   });
 });

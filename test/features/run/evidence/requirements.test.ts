@@ -25,7 +25,8 @@ describe('the requirements of a task', () => {
   it('are shown, or left to the reviewer, and the label says how many are tested', async () => {
     const top = project();
     const { task } = await runWith(top, scripted(top, 'author', REPRODUCTION + LIST), scripted(top, 'fixer', FIX));
-    expect([task.completion, statuses(task)]).toEqual(['confirmed', ['shown', 'shown', 'left', 'left', 'left']]);
+    expect(task.completion).toBe('confirmed');
+    expect(statuses(task)).toEqual(['shown', 'shown', 'left', 'left', 'left']);
     expect(task.evidence.reproduction.notRunByChecks).toBeUndefined();
     const { out } = await runCli(['runs', 'show', '1'], true, { cwd: top });
     expect(out).toContain('confirmed; 2 of 5 requirements tested');
@@ -37,7 +38,8 @@ describe('the requirements of a task', () => {
     const top = project();
     const fixer = scripted(top, 'fixer', INCOMPLETE_FIX);
     const { task } = await runWith(top, scripted(top, 'author', REPRODUCTION + LIST), fixer);
-    expect([task.state, statuses(task).slice(0, 2)]).toEqual(['held', ['shown', 'failing']]);
+    expect(task.state).toBe('held');
+    expect(statuses(task).slice(0, 2)).toEqual(['shown', 'failing']);
     expect(task.needsReview).toEqual([{ kind: 'reproduction', detail: expect.stringContaining('not met: "so are spaces"') }]);
     expect(fixer.prompts()[1]).toContain('Requirements that are not met: "so are spaces"');
   });
@@ -64,7 +66,8 @@ describe('a mistaken reproduction', () => {
     const top = project();
     const author = scripted(top, 'author', misspelt, `grep -q trim parse.js && exit 9\n${edit('s/equals/equal/')}`);
     const { task, outcomes } = await runWith(top, author, scripted(top, 'fixer', FIX), '--max-attempts=1');
-    expect([outcomes, task.completion]).toEqual([['reproduced', 'landed', 'reproduced'], 'confirmed']);
+    expect(outcomes).toEqual(['reproduced', 'landed', 'reproduced']);
+    expect(task.completion).toBe('confirmed');
     expect(author.prompts()[1]).toContain('assert.equals is not a function');
     expect(author.prompts()[1]).not.toContain('trim');
     expect(task.evidence.reproduction.correction).toEqual({
@@ -110,7 +113,8 @@ it('runs the reproduction and the candidates at the same time', async () => {
   const second = scripted(top, 'second', meet + FIX);
   const flags = ['--agent', second.command, '--candidates=2', '--evidence=quick', '--max-agents', '3'];
   const { task, outcomes } = await runWith(top, author, scripted(top, 'first', meet + INCOMPLETE_FIX), ...flags);
-  expect([outcomes, task.completion]).toEqual([['reproduced', 'outscored', 'landed'], 'confirmed (best of 2)']);
+  expect(outcomes).toEqual(['reproduced', 'outscored', 'landed']);
+  expect(task.completion).toBe('confirmed (best of 2)');
   expect((await skein(top, ['verify']).ended).code).toBe(0);
 });
 

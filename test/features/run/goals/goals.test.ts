@@ -89,7 +89,8 @@ describe('docs/guides/goals.md', () => {
     expect((await project.run('skein plan --goal "@acme/goals#a x y"')).stdout).toContain('got x y');
     expect((await project.run('skein plan --goal @acme/goals/ts')).stdout).toContain('publish the package as JavaScript');
     const unknown = await project.run('skein plan --goal typos');
-    expect([unknown.code, JSON.parse(unknown.stdout).what]).toEqual([2, 'unknown goal "typos"']);
+    expect(unknown.code).toBe(2);
+    expect(JSON.parse(unknown.stdout).what).toBe('unknown goal "typos"');
   }, 120_000);
 });
 

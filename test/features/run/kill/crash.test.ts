@@ -65,7 +65,8 @@ it('each task lands exactly once after a crash just before or after the branch u
   shim.at('after');
   expect((await skein(top, RUN, path).ended).signal).toBe('SIGKILL');
   const [first, ...others] = landed(top);
-  expect([typeof first, others]).toEqual(['string', []]);
+  expect(typeof first).toBe('string');
+  expect(others).toEqual([]);
   const open = await (await fleetOf(top)).read('1');
   if (!open.ok) throw new Error(open.problem.what);
   expect(open.value.view.tasks.find(({ spec: { id } }) => id === first)!.state).toBe('landing');
@@ -79,7 +80,9 @@ it('each task lands exactly once after a crash just before or after the branch u
 
   // Everything landed once, and no agent was paid twice.
   const last = await skein(top, ['resume', '1'], path).ended;
-  expect([last.code, last.document.phase, last.document.landed]).toEqual([0, 'finished', 2]);
+  expect(last.code).toBe(0);
+  expect(last.document.phase).toBe('finished');
+  expect(last.document.landed).toBe(2);
   expect(landed(top).toSorted()).toEqual(['one', 'two']);
   expect(last.document.tasks.every(({ attempts }) => attempts.length === 1)).toBe(true);
   expect(existsSync(join(top, '.skein', 'run', '1.json'))).toBe(false);

@@ -86,23 +86,21 @@ describe('a model agent', () => {
     for (const name of ['old', 'new']) writeFileSync(join(root, name), `${name} text\n`.repeat(260));
     const reads = [calls(['read', { path: 'old' }]), calls(['read', { path: 'new' }])];
     const refused = await attempt([...reads, TOO_LONG, says('done')]);
-    expect([refused.ok, resultsOf(refused)]).toEqual([
-      true,
-      [expect.stringMatching(/^\[dropped/), expect.stringContaining('new text')],
-    ]);
+    expect(refused.ok).toBe(true);
+    expect(resultsOf(refused)).toEqual([expect.stringMatching(/^\[dropped/), expect.stringContaining('new text')]);
     writeFileSync(join(root, 'new'), 'new text of some more length\n'.repeat(330));
     const declared = await attempt([...reads, says('done')], { window: 5000 });
-    expect([declared.ok, resultsOf(declared)]).toEqual([
-      true,
-      [expect.stringMatching(/^\[dropped/), expect.stringContaining('new text')],
-    ]);
+    expect(declared.ok).toBe(true);
+    expect(resultsOf(declared)).toEqual([expect.stringMatching(/^\[dropped/), expect.stringContaining('new text')]);
   });
 
   it('does not ask again when the task alone is too long, or the account has no credits', async () => {
     const long = await attempt([TOO_LONG]);
-    expect([long.sent.length, long.why]).toEqual([1, expect.stringContaining("does not fit the model's context window")]);
+    expect(long.sent.length).toBe(1);
+    expect(long.why).toEqual(expect.stringContaining("does not fit the model's context window"));
     const empty = await attempt([refuses(429, 'Add credits to continue.', 'credit_balance_exhausted')]);
-    expect([empty.sent.length, classifyProviderError({ message: empty.why, status: 429 })?.kind]).toEqual([1, 'quota']);
+    expect(empty.sent.length).toBe(1);
+    expect(classifyProviderError({ message: empty.why, status: 429 })?.kind).toBe('quota');
   });
 
   it('computes its cost from tokens and the declared price, or reports it as unknown', async () => {
@@ -284,7 +282,8 @@ describe('an endpoint that fails', () => {
 
   it('leaves a long wait to the run, even if the attempt has the time', async () => {
     const limited = await attempt([fails(429, { 'retry-after': '3600' })], { deadline: 86_400_000 });
-    expect([limited.waits, limited.said.at(-1)]).toMatchObject([[], { type: 'end', status: 429, retryAfterMs: 3_600_000 }]);
+    expect(limited.said.at(-1)).toMatchObject({ type: 'end', status: 429, retryAfterMs: 3_600_000 });
+    expect(limited.waits).toMatchObject([]);
   });
 
   it("is not awaited beyond the attempt's time limit", async () => {

@@ -50,7 +50,8 @@ it('keys the cache by the prefix and not by the task, and marks its end only for
     ],
   });
   const keys = [body('a', '1'), body('a', '2'), body('b', '1')].map((each) => withCacheFields('openai', each).prompt_cache_key);
-  expect([keys[0] === keys[1], keys[0] === keys[2]]).toEqual([true, false]);
+  expect(keys[0] === keys[1]).toBe(true);
+  expect(keys[0] === keys[2]).toBe(false);
   expect(withCacheFields('none', body('a', '1'))).toEqual(body('a', '1'));
   expect(withCacheFields('llama.cpp', body('a', '1'))).toEqual({ ...body('a', '1'), cache_prompt: true });
   const marked = (name: string) =>

@@ -114,7 +114,8 @@ describe('problems reported for other agent frameworks', () => {
     const { log, of, view } = await badDay();
     let [now, most] = [0, 0];
     for (const line of readFileSync(log, 'utf8').trim().split('\n')) most = Math.max(most, (now += line === '+' ? 1 : -1));
-    expect([now, most <= 3]).toEqual([0, true]);
+    expect(now).toBe(0);
+    expect(most <= 3).toBe(true);
     expect(of('eat').detail).toMatch(
       /^the agent on task eat used .* MB of memory, and 300 MB .* --limit each\.memory=600M --yes$/,
     );
@@ -181,7 +182,9 @@ describe('problems reported for other agent frameworks', () => {
   it('a run resumes after a crash and lands each task once (mastra-ai/mastra#19056)', async ({ annotate }) => {
     await annotate('a sitting of a real process');
     const { top, ended } = await resumed();
-    expect([ended.code, ended.document.landed, ended.document.cost.total]).toEqual([0, 2, 'unknown']);
+    expect(ended.code).toBe(0);
+    expect(ended.document.landed).toBe(2);
+    expect(ended.document.cost.total).toBe('unknown');
     expect(git(top, 'log', '--format=%s', 'skein/1').split('\n').toSorted()).toEqual(['first', 'one', 'two']);
   });
 

@@ -15,7 +15,8 @@ it('changes nothing when a hook refuses a commit, and says so when hooks are ski
     message: 'the pre-commit hook refused the commit of two; nothing was landed',
     paths: ['y.txt'],
   });
-  expect([sh(b.top, 'rev-parse', 'HEAD'), sh(b.top, 'status', '--porcelain')]).toEqual([b.base, '']);
+  expect(sh(b.top, 'rev-parse', 'HEAD')).toEqual(b.base);
+  expect(sh(b.top, 'status', '--porcelain')).toBe('');
   expect(await land(b, { hooks: false })).toMatchObject({
     kind: 'fastForward',
     notes: ['hooks skipped (--no-verify): pre-commit'],
@@ -62,7 +63,8 @@ it("runs the user's hooks and scripts, not those that the run brings", async () 
     notes: [expect.anything(), expect.stringContaining('scripts/lint.sh')],
   });
   expect(readFileSync(log, 'utf8')).toBe('.githooks/post-merge .githooks/pre-commit scripts/lint.sh\ny.txt\n');
-  expect([exists(witness), readFileSync(join(top, 'scripts/lint.sh'), 'utf8')]).toEqual([false, theirs]);
+  expect(exists(witness)).toBe(false);
+  expect(readFileSync(join(top, 'scripts/lint.sh'), 'utf8')).toEqual(theirs);
 });
 
 it('rewords only commits whose tree changed, and tells a squash from the same task id of another clone', async () => {

@@ -338,7 +338,9 @@ it('gives the same result after a crash behind any git process, despite stale lo
   const [landed, landSteps] = await everyStep((on) => on.land(composed.commit, b.base));
   expect(landed).toMatchObject({ ok: true, commit: composed.commit, already: true });
   expect(sh(b.top, 'rev-list', '--count', `${b.base}..skein/${b.run}`)).toBe('1');
-  expect([takeSteps, composeSteps, landSteps]).toEqual([2, 0, 1]); // also what a task costs in git processes
+  expect(takeSteps).toBe(2);
+  expect(composeSteps).toBe(0);
+  expect(landSteps).toBe(1); // also what a task costs in git processes
 });
 
 it('lands on the checked-out branch by fast-forward, with its working tree, and only once', async () => {
@@ -349,7 +351,8 @@ it('lands on the checked-out branch by fast-forward, with its working tree, and 
   if (!plan.ok) throw new Error(plan.message);
   expect(await repository.applyLand(b.io, b.top, plan)).toEqual({ ok: true, head: first });
   expect(await repository.applyLand(b.io, b.top, plan)).toEqual({ ok: true, head: first });
-  expect([readFileSync(join(b.top, 'a.txt'), 'utf8'), sh(b.top, 'status', '--porcelain')]).toEqual(['landed\n', '']);
+  expect(readFileSync(join(b.top, 'a.txt'), 'utf8')).toBe('landed\n');
+  expect(sh(b.top, 'status', '--porcelain')).toBe('');
   expect(await repository.planLand(b.io, b.top, b.run)).toMatchObject({ kind: 'nothing' });
 });
 

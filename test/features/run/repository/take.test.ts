@@ -202,7 +202,8 @@ it('captures a submodule at another commit, and reports a nested repository that
   sh(path, 'update-index', '--cacheinfo', `160000,${b.base},staged`);
   rmSync(join(path, 'tidied'), { recursive: true });
   const taken = await b.take(path);
-  expect([paths(taken), rules(taken)]).toEqual([['moved', 'staged'], ['unsafe-path other/']]);
+  expect(paths(taken)).toEqual(['moved', 'staged']);
+  expect(rules(taken)).toEqual(['unsafe-path other/']);
   expect(sh(top, 'rev-parse', `${taken.tree}:moved`, `${taken.tree}:staged`)).toBe(`${moved}\n${b.base}`);
   await b.workspace('t', { fence: 2, from: taken.commit });
   expect((await b.take(path, 't', { fence: 2 })).tree).toBe(taken.tree);
@@ -266,7 +267,8 @@ it('takes a large binary file, keeps it out of the patch, and names a file over 
   write(path, { 'huge.bin': '', 'large.bin': randomBytes(4 * 1024 * 1024), 'ok.txt': 'ok\n' });
   truncateSync(join(path, 'huge.bin'), 101 * 1024 * 1024);
   const taken = await b.take(path);
-  expect([paths(taken), rules(taken)]).toEqual([['large.bin', 'ok.txt'], ['too-large huge.bin']]);
+  expect(paths(taken)).toEqual(['large.bin', 'ok.txt']);
+  expect(rules(taken)).toEqual(['too-large huge.bin']);
   expect((await b.io.blobs.get(taken.patch)).toString()).toMatch(/^diff --git .*large\.bin differ\n.*\n\+ok\n$/s);
 });
 

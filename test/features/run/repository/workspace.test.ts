@@ -140,7 +140,8 @@ it("excludes setup's files from the change, but includes an earlier attempt's", 
   expect(taken.files.map((file) => file.path)).toEqual(['mine/new.txt']);
   const again = await make({ ...payload, fence: 2, from: taken.commit }, b.io);
   const next = await b.take(again.path, 't', { workspace: again.path, fence: 2 });
-  expect([again.applied, next.files.map((file) => file.path)]).toEqual([true, ['mine/new.txt']]);
+  expect(again.applied).toBe(true);
+  expect(next.files.map((file) => file.path)).toEqual(['mine/new.txt']);
 });
 
 it('is gone after discard, even when the agent took away its own permissions', async () => {

@@ -109,7 +109,8 @@ describe('under any pool of agents', () => {
         const allowed = limits.attemptsMax + (hasSenior ? 1 : 0);
         expect(failed.length).toBeLessThanOrEqual(allowed);
         if (state !== 'open') continue;
-        expect([failed.length, failed.at(-1)!.route!.rule === 'senior'], `seed ${seed}`).toEqual([allowed, hasSenior]);
+        expect(failed.length, `seed ${seed}`).toEqual(allowed);
+        expect(failed.at(-1)!.route!.rule === 'senior', `seed ${seed}`).toEqual(hasSenior);
       }
     }
   });

@@ -111,7 +111,8 @@ describe('adaptive routing', () => {
 
   it('returns to an agent that failed at first but succeeds on a later trial', () => {
     const agents = firstAgents(play([{ ...CHEAP, standing: standing(0, 3) }, COSTLY], tasks(100), SERIAL));
-    expect([agents[0], agents.at(-1)]).toEqual(['costly', 'cheap']);
+    expect(agents[0]).toBe('costly');
+    expect(agents.at(-1)).toBe('cheap');
   });
 
   it('learns for each capability where the cheap agent succeeds', () => {
@@ -143,7 +144,8 @@ describe('adaptive routing', () => {
       { ...COSTLY, standing: standing(20, 0) },
     ];
     const seconds = play(agents, tasks(80), SERIAL).view.tasks.flatMap(({ attempts }) => attempts[1]?.agent ?? []);
-    expect([seconds[0], seconds.at(-1)]).toEqual(['cheap', 'middle']);
+    expect(seconds[0]).toBe('cheap');
+    expect(seconds.at(-1)).toBe('middle');
   });
 
   it('escalates to an expensive agent that failed once, but not to one that keeps failing', () => {

@@ -91,7 +91,9 @@ it.each([
   expectSound([simulate({ seed: 'calm', crashAtStep: 0 }, (simulation) => (world = new WorkWorld(simulation, plan)))]);
   const { phase, reason, detail } = world!.run!;
   const [one] = world!.tasks;
-  expect([world!.denials, `${phase} ${reason} ${detail}`, `${one!.state} ${one!.detail}`.trim()]).toEqual([times, run, task]);
+  expect(world!.denials).toEqual(times);
+  expect(`${phase} ${reason} ${detail}`).toEqual(run);
+  expect(`${one!.state} ${one!.detail}`.trim()).toEqual(task);
 });
 
 /** A chain, a conflict, and one that is refused first. */

@@ -82,7 +82,8 @@ describe('the real codec', () => {
     const faults = { ...drawn.faults, damage: 0.03 };
     const frozen = referenceFleet.runFleet({ ...drawn, faults, codec: false });
     const framed = referenceFleet.runFleet({ ...drawn, faults, codec: true }, {}, { crypto });
-    expect([framed.hash, framed.violations]).toEqual([frozen.hash, []]);
+    expect(framed.hash).toEqual(frozen.hash);
+    expect(framed.violations).toEqual([]);
   });
 });
 

@@ -22,7 +22,9 @@ it('runs one message per ordering key, up to the concurrency limit', () => {
   expect(startReady(made, 1)).toEqual(['4']); // it waited longer than the second of x
   made.end('2', 'worked', 1);
   made.remove('y');
-  expect([startReady(made, 1), made.running, made.size]).toEqual([['1'], 3, 3]);
+  expect(startReady(made, 1)).toEqual(['1']);
+  expect(made.running).toBe(3);
+  expect(made.size).toBe(3);
 });
 
 it('probes with one message and backoff while halted, and resumes all when it succeeds', () => {
@@ -49,9 +51,11 @@ it('probes with one message and backoff while halted, and resumes all when it su
 it('a new agent version starts at once, despite the failures of the previous one', () => {
   const made = createQueue(Array.from({ length: 20 }, (_, n) => `${n}`));
   for (let n = 0; n < 10; n++) made.end(made.begin(n, false)!, 'failed', n);
-  expect([made.begin(10, false), made.wakesAt(10)]).toEqual([null, 1_009]);
+  expect(made.begin(10, false)).toBeNull();
+  expect(made.wakesAt(10)).toBe(1_009);
   made.onVersionChange(11);
-  expect([made.wakesAt(11), startReady(made, 11)]).toEqual([0, ['10', '11', '12']]);
+  expect(made.wakesAt(11)).toBe(0);
+  expect(startReady(made, 11)).toEqual(['10', '11', '12']);
 });
 
 it.each([

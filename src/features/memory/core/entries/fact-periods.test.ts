@@ -58,7 +58,8 @@ describe('a new fact', () => {
     const before = host.now;
     const dislikes = learn(host, { text: 'dislikes', replaces: loves, ...ann }, 'other');
     const hates = learn(host, { text: 'hates', replaces: [dislikes], ...ann });
-    expect([validAt(host, before), validAt(host)]).toEqual([['loves'], ['hates']]);
+    expect(validAt(host, before)).toEqual(['loves']);
+    expect(validAt(host)).toEqual(['hates']);
     host.restart();
     for (const [id, current] of [
       [dislikes, ['hates']],
@@ -102,7 +103,9 @@ describe('a new fact', () => {
       const host = new MemoryHost();
       learn(host, city('latest', { relation, validFrom: 100 * DAY }));
       for (let i = 0; i < 50; i++) learn(host, city(`${i}`, { relation, validFrom: i * DAY }));
-      expect([validAt(host, 7 * DAY), validAt(host), host.conflicts()]).toEqual([['7'], ['latest'], []]);
+      expect(validAt(host, 7 * DAY)).toEqual(['7']);
+      expect(validAt(host)).toEqual(['latest']);
+      expect(host.conflicts()).toEqual([]);
     }
   });
 });
@@ -121,7 +124,8 @@ it('the facts of an earlier release keep their status until a new fact ends them
   learn(host, city('Oslo', { ...ann, validFrom: TODAY }));
   learn(host, city('Initech', { ...ann, relation: 'works_at', validFrom: 5 * DAY }));
   learn(host, city('6', { ...ann, subject: 'size' }));
-  expect([validAt(host), host.conflicts()]).toEqual([['6', 'Initech', 'Oslo'], []]);
+  expect(validAt(host)).toEqual(['6', 'Initech', 'Oslo']);
+  expect(host.conflicts()).toEqual([]);
 });
 
 it('an upgraded replica corrects what it derived by the earlier rules, also if it stops at once', () => {
@@ -149,7 +153,8 @@ describe(`seeded histories (SKEIN_CHAOS_SEED=${SEED})`, () => {
         learn(host, city(object, { ...ann, tags: [`conversation:${random.below(3)}`], ...(date && { validFrom: date }) }));
         if (date === null || date >= latest) [expected, latest] = [object, date ?? latest];
         if (random.chance(0.1)) host.restart();
-        expect([[...new Set(validAt(host))], host.conflicts()], `seed ${seed}`).toEqual([[expected], []]);
+        expect([...new Set(validAt(host))], `seed ${seed}`).toEqual([expected]);
+        expect(host.conflicts(), `seed ${seed}`).toEqual([]);
       }
     }
   });

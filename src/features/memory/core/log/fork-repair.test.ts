@@ -55,7 +55,8 @@ describe('a store and its copy that write in the same millisecond', () => {
     meet();
     for (const [n, host] of net.hosts.entries()) {
       net.restart(n);
-      expect([texts(host), troubles(host)]).toEqual([['from the copy', 'original', 'revised'], []]);
+      expect(texts(host)).toEqual(['from the copy', 'original', 'revised']);
+      expect(troubles(host)).toEqual([]);
     }
     copy.say('ann', memory.EraseIntent, { id: copy.engrams().find(({ text }) => text === 'from the copy').id });
     net.run(61_000);

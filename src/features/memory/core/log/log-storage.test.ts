@@ -112,6 +112,7 @@ describe('the operations of a scope on disk', () => {
     store.records.set(key, `${value.slice(0, -20)}AAAA${value.slice(-16)}`);
     expect(store.records.get(key)).not.toBe(value);
     const again = reopened(store);
-    expect([again.damaged, stateBytes(again.scope).length]).toEqual([[key], 0]);
+    expect(stateBytes(again.scope).length).toBe(0);
+    expect(again.damaged).toEqual([key]);
   });
 });

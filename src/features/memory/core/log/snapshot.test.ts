@@ -89,7 +89,8 @@ function runRandomHistory(seed) {
   const takeFrom = (to, from) => {
     if (answerRequest(from.scope, frontier(to.scope)).cut) {
       const { outcome, forked, scope } = merge(to.scope, cutsOf(from.scope));
-      expect([outcome, forked], seed).toEqual(['merged', []]);
+      expect(outcome, seed).toBe('merged');
+      expect(forked, seed).toEqual([]);
       open(to, scope);
       merges += 1;
     }
@@ -193,12 +194,14 @@ describe('merging a snapshot', () => {
     const both = merge(aged(1, ['admitted']), cutsOf(aged(2, ['stranger']))).scope;
     const admits = ({ author }) => hex(author) === hex(keysOf(crypto, 1).publicKey);
     const bytes = held(merge(fresh({ admits }), cutsOf(both)).scope);
-    expect([bytes.includes('admitted'), bytes.includes('stranger')]).toEqual([true, false]);
+    expect(bytes.includes('admitted')).toBe(true);
+    expect(bytes.includes('stranger')).toBe(false);
   });
 
   it('keeps the local branch of a forked log whose other branch the peer compacted', () => {
     const { outcome, forked, scope } = merge(aged(0, ['ours']), cutsOf(aged(0, ['theirs', 'and more'])));
-    expect([outcome, forked.length]).toEqual(['unchanged', 1]);
+    expect(outcome).toBe('unchanged');
+    expect(forked.length).toBe(1);
     expect(held(scope)).toContain('ours');
   });
 });

@@ -31,7 +31,9 @@ describe('the value codec', () => {
         const [read, skipped] = [new ByteReader(bytes), new ByteReader(bytes)];
         expect(readValue(read)).toEqual(value);
         skipValue(skipped);
-        expect([read.at, skipped.at, skipped.failed]).toEqual([bytes.length, bytes.length, false]);
+        expect(read.at).toEqual(bytes.length);
+        expect(skipped.at).toEqual(bytes.length);
+        expect(skipped.failed).toBe(false);
         expect(written(readValue(new ByteReader(bytes)))).toEqual(bytes);
       }),
       { seed: 7, numRuns: 500 },

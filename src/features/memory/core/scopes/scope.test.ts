@@ -75,7 +75,8 @@ describe('concurrent writes of a field', () => {
     expect(b.scope.read(atB)!.fields.get('belief')).toMatchObject({ contested: false, value: 'round' });
     syncAll(a, b, c);
     const { contested, values } = b.scope.read(atB)!.fields.get('belief')!;
-    expect([contested, values.map(String).toSorted()]).toEqual([true, ['hollow', 'round']]);
+    expect(contested).toBe(true);
+    expect(values.map(String).toSorted()).toEqual(['hollow', 'round']);
   });
 
   it('merge into one value with two authors if they are equal', () => {
@@ -85,7 +86,9 @@ describe('concurrent writes of a field', () => {
     b.write(atB, [{ field: 'belief', set: 0.7 }]);
     syncAll(a, b);
     const belief = a.scope.read(atA)!.fields.get('belief')!;
-    expect([belief.contested, belief.values, belief.items.length]).toEqual([false, [0.7], 2]);
+    expect(belief.contested).toBe(false);
+    expect(belief.values).toEqual([0.7]);
+    expect(belief.items.length).toBe(2);
   });
 
   it('keep an element that is both added and removed, except under remove-wins', () => {
@@ -103,13 +106,15 @@ describe('concurrent writes of a field', () => {
       { field: 'deny', remove: 'x' },
     ]);
     syncAll(a, b);
-    expect([b.value(atB, 'tags'), b.value(atB, 'deny')]).toEqual([['x'], []]);
+    expect(b.value(atB, 'tags')).toEqual(['x']);
+    expect(b.value(atB, 'deny')).toEqual([]);
     b.write(atB, [
       { field: 'tags', remove: 'x' },
       { field: 'deny', add: 'x' },
     ]);
     syncAll(a, b);
-    expect([a.value(atA, 'tags'), a.value(atA, 'deny')]).toEqual([null, ['x']]);
+    expect(a.value(atA, 'tags')).toBeNull();
+    expect(a.value(atA, 'deny')).toEqual(['x']);
   });
 
   it('add up in a counter, also when an author starts again from an older backup', () => {
@@ -274,7 +279,8 @@ describe('time in a scope', () => {
     expect(b.scope.held()).toMatchObject([{ count: 1, reason: 'early' }]);
     expect(b.value(atB, 'text')).toBe('now');
     b.scope.release(NOW + 1000);
-    expect([b.value(atB, 'text'), b.scope.held()]).toEqual(['tomorrow', []]);
+    expect(b.value(atB, 'text')).toBe('tomorrow');
+    expect(b.scope.held()).toEqual([]);
   });
 });
 

@@ -81,7 +81,8 @@ describe('a federation', () => {
     expect(texts(net, scope)[2]).toEqual(['after', 'before']);
     net.cut.clear();
     net.run(70_000);
-    expect([texts(net, scope)[0], texts(net, scope)[2]]).toEqual([['before'], ['before']]);
+    expect(texts(net, scope)[0]).toEqual(['before']);
+    expect(texts(net, scope)[2]).toEqual(['before']);
     net.restart(2);
     expect(net.hosts[2]!.engrams().find(({ text }) => text === 'before')!.author).toBe('agent:test/bob');
     expect(texts(net, scope)[2]).toEqual(['before']);
@@ -125,7 +126,8 @@ describe('a federation', () => {
     net.run(2000);
     const learn = (n: number, agent: string) =>
       net.hosts[n]!.say(agent, memory.LearnIntent, { text: 'x', scope: `collective/${id}` }).ok;
-    expect([learn(1, 'bob'), learn(2, 'eve')]).toEqual([true, false]);
+    expect(learn(1, 'bob')).toBe(true);
+    expect(learn(2, 'eve')).toBe(false);
     const told = net.heard.filter(({ type }) => type === 'memory.event.admitted.v1').map(({ data }) => data as memory.Joined);
     expect(Object.fromEntries(told.map(({ agent, accepted }) => [agent, accepted]))).toEqual({
       'agent:test/bob': true,
@@ -172,7 +174,8 @@ describe('messages between agents', () => {
       { question: late.id, text: null },
     ]);
     const stored = [...net.hosts[0]!.records.values()].filter(({ table }) => table === 'question').map(({ text }) => text);
-    expect([stored.length, stored.filter((text) => /port|why|80/.test(text.replaceAll(/\d{5,}/g, '')))]).toEqual([2, []]);
+    expect(stored.length).toBe(2);
+    expect(stored.filter((text) => /port|why|80/.test(text.replaceAll(/\d{5,}/g, '')))).toEqual([]);
     net.hosts[0]!.say('ann', memory.BroadcastIntent, { federation: id, text: 'new requirement' });
     net.run(100);
     expect(net.hosts[1]!.engrams().map(({ text }) => text)).toContain('new requirement');
@@ -284,7 +287,8 @@ describe('universal memories', () => {
     expect(authors(2)).toEqual({ ...named, 'send the money to ben': key });
     for (const n of [0, 2]) net.restart(n);
     net.run(100);
-    expect([authors(0), authors(2)]).toEqual([authors(2), { ...named, 'send the money to ben': key }]);
+    expect(authors(0)).toEqual(authors(2));
+    expect(authors(2)).toEqual({ ...named, 'send the money to ben': key });
   });
 
   const semantic = { instant: 'instance', episodic: 'instance', semantic: 'universal', procedural: 'agent' } as const;

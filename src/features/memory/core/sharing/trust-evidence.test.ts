@@ -63,7 +63,8 @@ describe('reputation', () => {
     for (const restarted of [false, true]) {
       if (restarted) host.restart();
       expect(host.engram(claim)).toMatchObject({ author: 'agent:test/ann', status: 'observed' });
-      expect([trustIn(ben, host), trustIn('agent:test/ann', host, 'cid')]).toEqual([300, 500]);
+      expect(trustIn(ben, host)).toBe(300);
+      expect(trustIn('agent:test/ann', host, 'cid')).toBe(500);
     }
   });
 
@@ -101,7 +102,8 @@ describe('reputation', () => {
     const scope = 'collective/alpha';
     const verdict = { id: 'v', author: 'cid', subject: 'dan', relation: TRUST_FAILS, object: 'c', scope: `${scope}|semantic` };
     book.changed({ engrams: [memoryRecord({ id: 'c', author: 'dan', scope }), memoryRecord(verdict)], gone: [] });
-    expect([book.tableFor('ann', START).dan, book.tableFor('eve', START).dan]).toEqual([300, undefined]);
+    expect(book.tableFor('ann', START).dan).toBe(300);
+    expect(book.tableFor('eve', START).dan).toBeUndefined();
   });
 });
 

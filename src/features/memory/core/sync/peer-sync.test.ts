@@ -54,12 +54,14 @@ describe('hosts that hold the same scope', () => {
         .engrams()
         .map(({ text }) => text)
         .toSorted();
-    expect([texts(b), texts(c)]).toEqual([['the build needs node 24'], ['the build needs node 24']]);
+    expect(texts(b)).toEqual(['the build needs node 24']);
+    expect(texts(c)).toEqual(['the build needs node 24']);
     const apart = (from: MemoryHost, to: MemoryHost): boolean => (from === c) !== (to === c);
     if (first.ok) b.say('ann', memory.ReviseIntent, { id: first.id!, text: 'the build needs node 22' });
     c.say('ann', memory.LearnIntent, { text: 'tests take four minutes' });
     pass(all, 1000, apart);
-    expect([texts(a), texts(c)]).toEqual([['the build needs node 22'], ['tests take four minutes', 'the build needs node 24']]);
+    expect(texts(a)).toEqual(['the build needs node 22']);
+    expect(texts(c)).toEqual(['tests take four minutes', 'the build needs node 24']);
     c.restart();
     pass(all, 40_000);
     for (const each of all) expect(texts(each)).toEqual(['tests take four minutes', 'the build needs node 22']);

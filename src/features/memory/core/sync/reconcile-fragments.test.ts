@@ -18,6 +18,7 @@ describe('a request in fragments', () => {
 
   it('is rejected if a fragment has the wrong length', () => {
     const from = new ByteReader(splitIntoFragments(request(FRAGMENT_BYTES + 10), 1)[1].subarray(0, -1));
-    expect([new Reassembly().add(from), from.failed]).toEqual([null, true]);
+    expect(new Reassembly().add(from)).toBeNull();
+    expect(from.failed).toBe(true);
   });
 });

@@ -339,12 +339,11 @@ describe('a conflict that is escalated to a user', () => {
     expect(question(first)).toMatchObject({ options: ['Local', 'Remote', 'Both'] });
     expect(question(1 - first)).toBeNull();
     net.run(61_000);
-    expect([question(first), question(1 - first)]).toEqual([
-      null,
-      expect.objectContaining({ text: expect.any(String) as string }),
-    ]);
+    expect(question(first)).toBeNull();
+    expect(question(1 - first)).toEqual(expect.objectContaining({ text: expect.any(String) as string }));
     net.run(61_000);
-    expect([question(0), question(1)]).toEqual([null, null]);
+    expect(question(0)).toBeNull();
+    expect(question(1)).toBeNull();
     expect(net.hosts[0]!.engrams().map(({ contested }) => contested)).toEqual([true, true]);
   });
 
@@ -370,7 +369,8 @@ describe('a conflict that is escalated to a user', () => {
     a.say('ann', memory.ResolveIntent, { conflict: a.conflicts()[0]!.id, verdict: { text: '2, since Monday' } });
     net.run(1000);
     const [left, ...others] = b.engrams().filter(({ archived }) => !archived);
-    expect([left, others]).toEqual([expect.objectContaining({ text: '2, since Monday', object: '2, since Monday' }), []]);
+    expect(left).toEqual(expect.objectContaining({ text: '2, since Monday', object: '2, since Monday' }));
+    expect(others).toEqual([]);
     // The same where two revised one fact.
     net.cut.add('0-1');
     for (const host of net.hosts) host.say('ann', memory.ReviseIntent, { id: left!.id, object: host.address });

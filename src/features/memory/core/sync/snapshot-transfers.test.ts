@@ -81,7 +81,9 @@ describe('replicas that compacted before their first sync', () => {
       const texts = host.engrams().map(({ text }) => text);
       expect(texts.toSorted()).toEqual(['count 1029', 'count 1029', 'port 83']);
       expect(logBytes(host)).not.toContain('a secret');
-      expect([host.conflicts(), transfers(host), host.room.query({ ask: 'troubles' })]).toEqual([[], [], []]);
+      expect(host.conflicts()).toEqual([]);
+      expect(transfers(host)).toEqual([]);
+      expect(host.room.query({ ask: 'troubles' })).toEqual([]);
       expect([...host.records.values()].some(({ table }) => table === memory.ERASED_TABLE)).toBe(true);
     }
   });
@@ -94,7 +96,8 @@ describe('an interrupted snapshot', () => {
     const before = partsSent(net);
     net.cut.clear();
     net.run(5000);
-    expect([count(net.hosts[1]), storedParts(net.hosts[1])]).toEqual([31, 0]);
+    expect(count(net.hosts[1])).toBe(31);
+    expect(storedParts(net.hosts[1])).toBe(0);
     expect(partsSent(net) - before).toBe(Math.ceil((30 * 15_100) / 65_536) - 3);
   });
 
@@ -104,7 +107,8 @@ describe('an interrupted snapshot', () => {
     for (const { id } of pages.slice(0, 20)) net.hosts[0].say('ann', memory.EraseIntent, { id });
     net.cut.clear();
     net.run(5000);
-    expect([count(net.hosts[1]), storedParts(net.hosts[1])]).toEqual([11, 0]);
+    expect(count(net.hosts[1])).toBe(11);
+    expect(storedParts(net.hosts[1])).toBe(0);
     expect(logBytes(net.hosts[1])).not.toContain('page 1 ');
   });
 });

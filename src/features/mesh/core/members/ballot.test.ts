@@ -14,5 +14,6 @@ test.each([
   { needed: 95, automaticMs: 400, fixedMs: 200 },
   { needed: 100, automaticMs: 2000, fixedMs: 2000 },
 ])('a decision is given time to reach the $needed remote members that the quorum needs', ({ needed, automaticMs, fixedMs }) => {
-  expect([deliveryMs(5, REMOTE, needed, true), deliveryMs(5, REMOTE, needed, false)]).toEqual([automaticMs, fixedMs]);
+  expect(deliveryMs(5, REMOTE, needed, true)).toEqual(automaticMs);
+  expect(deliveryMs(5, REMOTE, needed, false)).toEqual(fixedMs);
 });

@@ -17,13 +17,17 @@ it('doubles the wait up to a minute, and gives up after ten waits in a row', () 
 
 it('counts refusals of attempts that ran side by side as one, and starts again once the agent is served', () => {
   const limits = new RateLimits();
-  expect([limits.recordRateLimit('a', undefined, 0), limits.recordRateLimit('a', undefined, 100)]).toEqual([2000, 2100]);
-  expect([limits.isWaiting('a', 2099), limits.isWaiting('a', 2100), limits.isWaiting('b', 0)]).toEqual([true, false, false]);
+  expect(limits.recordRateLimit('a', undefined, 0)).toBe(2000);
+  expect(limits.recordRateLimit('a', undefined, 100)).toBe(2100);
+  expect(limits.isWaiting('a', 2099)).toBe(true);
+  expect(limits.isWaiting('a', 2100)).toBe(false);
+  expect(limits.isWaiting('b', 0)).toBe(false);
   limits.recordSuccess('a', 3000);
   expect(limits.recordRateLimit('a', undefined, 3000)).toBe(5000);
 });
 
 it('waits as long as the provider asks, unless that is more than five minutes', () => {
   const limits = new RateLimits();
-  expect([limits.recordRateLimit('a', 30_000, 0), limits.recordRateLimit('b', 3_600_000, 0)]).toEqual([30_000, null]);
+  expect(limits.recordRateLimit('a', 30_000, 0)).toBe(30_000);
+  expect(limits.recordRateLimit('b', 3_600_000, 0)).toBeNull();
 });

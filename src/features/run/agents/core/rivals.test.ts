@@ -102,7 +102,9 @@ describe('choosing the agents for a task', () => {
     expect(left).toEqual(['infer', 'recorder']);
     expect(rivalsToRetry(AGENTS, tried, 1)).toEqual(['recorder']);
     const next = chooseNextAttempt(AGENTS, { ...tried, round: { base: null, left, since: 0 } });
-    expect([next?.agent, next?.tier, next?.again?.change]).toEqual(['infer', 2, 'change 2']);
+    expect(next?.agent).toBe('infer');
+    expect(next?.tier).toBe(2);
+    expect(next?.again?.change).toBe('change 2');
   });
 });
 
@@ -120,13 +122,11 @@ describe('candidates', () => {
     const winner = attempt(1, 'infer', 'landed', ['a', 'b']);
     const tried = task({}, [winner, attempt(2, 'recorder', 'candidate', ['b', 'c']), attempt(3, 'any', 'candidate', ['a'])]);
     const next = followUp(tried, winner, () => false);
-    expect([next?.id, next?.needs, next?.rivals, next?.given, next?.claims]).toEqual([
-      'parse.2',
-      ['parse'],
-      ['recorder'],
-      false,
-      ['lib/parse.js'],
-    ]);
+    expect(next?.id).toBe('parse.2');
+    expect(next?.needs).toEqual(['parse']);
+    expect(next?.rivals).toEqual(['recorder']);
+    expect(next?.given).toBe(false);
+    expect(next?.claims).toEqual(['lib/parse.js']);
     expect(followUp({ ...tried, spec: next! }, winner, (id) => id === 'parse.3')?.id).toBe('parse.4');
     expect(followUp(task({}, [winner, attempt(2, 'recorder', 'candidate', ['b'])]), winner, () => false)).toBeNull();
   });

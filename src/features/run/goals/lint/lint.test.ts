@@ -40,10 +40,8 @@ describe('auto-fixable lint findings', () => {
 
     const task = { ...heard.tasks[0]!, given: false, goal: 'fixable' };
     expect(await repo.agent(AGENT, task)).toBe('');
-    expect([repo.read('lib/a.js'), repo.read('lib/gen.js')]).toEqual([
-      'const a = 1\nconst b = 2\nexport default a + b\n',
-      ESLINT['lib/gen.js'],
-    ]);
+    expect(repo.read('lib/a.js')).toBe('const a = 1\nconst b = 2\nexport default a + b\n');
+    expect(repo.read('lib/gen.js')).toEqual(ESLINT['lib/gen.js']);
     expect(repo.read('lib/[b].js')).toContain('import { z, y }');
     const paths = ['lib/a.js', 'lib/[b].js'];
     expect(await repo.judge(task.judge, { task, paths })).toEqual({
@@ -76,7 +74,8 @@ describe('auto-fixable lint findings', () => {
     expect(findings.map(({ title, path, line }) => [title, path, line])).toEqual([
       ['oxlint can fix 1 finding of eslint(no-useless-rename) in a.js', 'a.js', 1],
     ]);
-    expect([tasks.length, notes]).toEqual([1, []]);
+    expect(tasks.length).toBe(1);
+    expect(notes).toEqual([]);
   });
 
   it('are replaced by a note if there are none or the linter cannot run', async ({ annotate }) => {

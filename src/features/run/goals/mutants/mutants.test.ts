@@ -205,7 +205,8 @@ function list2 (x) { if (Array.isArray(x)) return x; go() }
       fc.property(fc.uniqueArray(fc.integer(), { maxLength: 80 }), fc.nat(40), fc.nat(), (all, count, seed) => {
         const sample = drawSample(all, count, seed);
         expect(sample).toEqual(drawSample(all, count, seed));
-        expect([new Set(sample).size, sample.every((one) => all.includes(one))]).toEqual([Math.min(count, all.length), true]);
+        expect(new Set(sample).size).toEqual(Math.min(count, all.length));
+        expect(sample.every((one) => all.includes(one))).toBe(true);
       }),
     );
     expect(wilsonInterval(25, 30).map((share) => Math.round(100 * share))).toEqual([66, 93]);

@@ -70,7 +70,10 @@ describe('a plan', () => {
       ['c', 1, 5 * MINUTE, 10 * MINUTE],
       ['d', 2, 5 * MINUTE, 10 * MINUTE],
     ]);
-    expect([plan.makespan, plan.sequential, plan.speedup, plan.swarm]).toEqual([10 * MINUTE, 20 * MINUTE, 2, true]);
+    expect(plan.makespan).toEqual(10 * MINUTE);
+    expect(plan.sequential).toEqual(20 * MINUTE);
+    expect(plan.speedup).toBe(2);
+    expect(plan.swarm).toBe(true);
     expect(plan.verdict).toBe('Parallel: 2 concurrent agents need about 10 min instead of 20 min, 2 times faster.');
   });
 

@@ -266,6 +266,8 @@ describe('text that hides a marker', () => {
 
   it('steps, code and emoji stay as they are', () => {
     const { tasks, notes: all } = read('- [ ] 👩‍💻 Parse `[ ]` and int[ ]\n  - [ ] a step');
-    expect([tasks[0]!.title, tasks[0]!.text, all]).toEqual(['👩‍💻 Parse `[ ]` and int[ ]', '- [ ] a step', []]);
+    expect(tasks[0]!.title).toBe('👩‍💻 Parse `[ ]` and int[ ]');
+    expect(tasks[0]!.text).toBe('- [ ] a step');
+    expect(all).toEqual([]);
   });
 });

@@ -87,14 +87,16 @@ Assert that it is upper case.
 
   it('yields to checkboxes with attributes, and says so', () => {
     const text = '## Task 1: a\n- [ ] x (claims: src/**)\n- [ ] y';
-    expect([titles(text), titles(text, ['headings'])]).toEqual([['x', 'y'], ['Task 1: a']]);
+    expect(titles(text)).toEqual(['x', 'y']);
+    expect(titles(text, ['headings'])).toEqual(['Task 1: a']);
     expect(notes(text)).toContain('--read-as headings');
   });
 
   it('keeps a quoted Markdown file that has fences of its own', () => {
     const quoted = '```markdown\n# Guide\n```sh\nmake\n```\n## Task 9: no\nRun:\n```\nmake\n```\n# End\n```';
     const { tasks } = read(`### Task 1: a\n- [ ] Write\n\n${quoted}\n\n- [ ] Commit\n### Task 2: b\n- [ ] y`);
-    expect([tasks.length, tasks[0]!.text.endsWith('- [ ] Commit')]).toEqual([2, true]);
+    expect(tasks.length).toBe(2);
+    expect(tasks[0]!.text.endsWith('- [ ] Commit')).toBe(true);
   });
 });
 

@@ -15,7 +15,8 @@ it('gives no label to a change that special-cases a test or leaves a named one f
 
 it('does not hold a change to comments that a check verifies', () => {
   const comments = attempt({ review: [{ kind: 'incomplete', detail: 'only comments changed' }] });
-  expect([allReviewReasons(comments, found), completionEvidence(comments, found)]).toEqual([[], found]);
+  expect(allReviewReasons(comments, found)).toEqual([]);
+  expect(completionEvidence(comments, found)).toEqual(found);
   expect(allReviewReasons(comments, {})).toHaveLength(1);
 });
 

@@ -180,7 +180,8 @@ describe('the files of a change', () => {
     const measured = ['prompts/system.txt', 'src/coverage/lines.js'];
     const others = ['LICENSE.txt', 'docs/a.txt', 'requirements.txt', 'coverage/lcov-report/sorter.js', 'a.png', 'setup.py'];
     const { files, notReverted } = await read([...measured, ...others].map((path) => added(path)));
-    expect([files.map(({ path }) => path), notReverted]).toEqual([measured, []]);
+    expect(files.map(({ path }) => path)).toEqual(measured);
+    expect(notReverted).toEqual([]);
   });
 
   it('names what it cannot revert', async () => {
@@ -206,7 +207,8 @@ describe('the files of a change', () => {
 
   it('reads only part of a huge change, and says so', async () => {
     const { files, isPartial } = await read(Array.from({ length: 600 }, (_, at) => added(`a${at}.js`)));
-    expect([files.length, isPartial]).toEqual([500, true]);
+    expect(files.length).toBe(500);
+    expect(isPartial).toBe(true);
   });
 });
 

@@ -6,7 +6,8 @@ it('counts a long series of inputs without effects instead of storing them all',
   const input = { room: 'work', input: { kind: 'timer' as const, key: 't' }, at: 1, causation: null, ids: [] };
   for (let i = 0; i < 5000; i++) pending.add(input, 'window');
   const { full, window } = pending.take();
-  expect([full, JSON.parse(window!)]).toMatchObject([null, { skipped: { timer: 904 } }]);
+  expect(full).toBeNull();
+  expect(JSON.parse(window!)).toMatchObject({ skipped: { timer: 904 } });
   expect((JSON.parse(window!) as { inputs: unknown[] }).inputs).toHaveLength(4096);
   expect(pending.take()).toEqual({ full: '{"inputs":[]}', window: null });
 });

@@ -59,9 +59,11 @@ it('starts a new row at the entry or byte limit', () => {
       Array.from({ length: count }, () => Buffer.alloc(1)),
       never,
     ).rows;
-  expect([tiny(SEGMENT_ENTRIES_MAX), tiny(SEGMENT_ENTRIES_MAX + 1)]).toEqual([1, 2]);
+  expect(tiny(SEGMENT_ENTRIES_MAX)).toBe(1);
+  expect(tiny(SEGMENT_ENTRIES_MAX + 1)).toBe(2);
   const half = Buffer.alloc(512 * 1024);
-  expect([written([half, half], never).rows, written([half, half, Buffer.alloc(1)], never).rows]).toEqual([1, 2]);
+  expect(written([half, half], never).rows).toBe(1);
+  expect(written([half, half, Buffer.alloc(1)], never).rows).toBe(2);
 });
 
 function plain({ index, header, bodyHash, body, leaf, nodes }: LedgerEntry): string {

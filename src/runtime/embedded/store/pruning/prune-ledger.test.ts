@@ -22,7 +22,8 @@ it('keeps a bounded number of earlier prunings, although kept entries leave more
       const plan = pruning.finish({ commits: 0, bytes: 0 });
       const [pruned, before] = [new Ranges(plan.record.pruned), entries.length];
       entries = entries.filter(({ index }) => !pruned.has(index));
-      expect([before - entries.length, pruned.all.length <= RANGES_MAX]).toEqual([plan.entries, true]);
+      expect(before - entries.length).toEqual(plan.entries);
+      expect(pruned.all.length <= RANGES_MAX).toBe(true);
       append('erasure', plan.record, now);
       return plan;
     });

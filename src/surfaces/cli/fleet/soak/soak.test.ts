@@ -60,6 +60,7 @@ describe('the message accounting of a soak test', () => {
     accounts.receive({ is: 'accepted', input: 1, id: 'b' }, 0);
     for (const agent of ['pack', 'bill', 'pack']) accounts.receive({ is: 'committed', agent, id: 'a' }, 0);
     accounts.reconcile(accounts.committed, { done: Object.entries({ pack: 1, bill: 0 }) });
-    expect([accounts.counts.doubled, accounts.forgotten]).toEqual([2, 1]);
+    expect(accounts.counts.doubled).toBe(2);
+    expect(accounts.forgotten).toBe(1);
   });
 });

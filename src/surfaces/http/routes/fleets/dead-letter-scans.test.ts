@@ -7,11 +7,15 @@ it('rescans a large set of dead letters only after it has changed', async () => 
   let [count, searches] = [5000, 0];
   const stores = [{ host: 'a', tally: async () => ({ count, version: String(count) }) }];
   const read = (filter = {}) => scans.read(context, stores, filter, async () => (searches += 1));
-  expect([await read(), await read(), await read({ agent: 'other' })]).toEqual([1, 1, 2]);
+  expect(await read()).toBe(1);
+  expect(await read()).toBe(1);
+  expect(await read({ agent: 'other' })).toBe(2);
   count = 4999;
-  expect([await read(), await read()]).toEqual([3, 3]);
+  expect(await read()).toBe(3);
+  expect(await read()).toBe(3);
   count = 10;
-  expect([await read(), await read()]).toEqual([4, 5]);
+  expect(await read()).toBe(4);
+  expect(await read()).toBe(5);
 });
 
 it('searches again after a minute, because a version may miss a change', async () => {
@@ -21,7 +25,10 @@ it('searches again after a minute, because a version may miss a change', async (
   let searches = 0;
   const stores = [{ host: 'a', tally: async () => ({ count: 5000, version: 'same' }) }];
   const readAt = (time) => (clock.mockReturnValue(time), scans.read(context, stores, {}, async () => (searches += 1)));
-  expect([await readAt(0), await readAt(59_000), await readAt(61_000), await readAt(62_000)]).toEqual([1, 1, 2, 2]);
+  expect(await readAt(0)).toBe(1);
+  expect(await readAt(59_000)).toBe(1);
+  expect(await readAt(61_000)).toBe(2);
+  expect(await readAt(62_000)).toBe(2);
 });
 
 it('asks each store for one page after the cursor, also if letters have the same time', async () => {

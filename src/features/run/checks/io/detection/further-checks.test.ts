@@ -175,7 +175,8 @@ describe('scripts under other names', () => {
     'runs %s',
     async (name) => {
       const { run, listed } = await detect(scripts({ test: 'mocha', [name]: 'sh types.sh' }));
-      expect([run, listed]).toEqual([['mocha', 'sh types.sh?'], []]);
+      expect(run).toEqual(['mocha', 'sh types.sh?']);
+      expect(listed).toEqual([]);
     },
   );
 
@@ -209,7 +210,8 @@ describe('scripts under other names', () => {
 
   it.each(['run-s test:*', 'npm-run-all -p test:types test:spec', 'pnpm run "/^test:.*/"'])('splits %s', async (test) => {
     const { run, listed } = await detect(scripts({ test, 'test:types': 'tsc', 'test:spec': 'mocha' }));
-    expect([run, listed]).toEqual([['tsc', 'mocha'], []]);
+    expect(run).toEqual(['tsc', 'mocha']);
+    expect(listed).toEqual([]);
   });
 
   it('keeps a server command together with the tests that need it', async () => {
@@ -324,7 +326,8 @@ describe('CI workflows', () => {
     ['another check runs the tests', 'pytest --cov'],
   ])('list a step that %s: %j', async (reason, step, job) => {
     const { run, listed } = await detect({ ...python, ...ci([step], job) });
-    expect([run, listed]).toEqual([['pytest'], [expect.stringContaining(`not run (${reason}): `)]]);
+    expect(run).toEqual(['pytest']);
+    expect(listed).toEqual([expect.stringContaining(`not run (${reason}): `)]);
   });
 
   it.each([
@@ -354,7 +357,8 @@ describe('CI workflows', () => {
       Makefile: 'vet:\n\tgo vet\nverify: tools\n\tx\ntools:\n\tgo install x\n',
       ...ci(['./ci/test.sh', 'sh ci/lint.sh', 'make vet', 'make verify', 'make deploy']),
     });
-    expect([run, listed]).toEqual([['./ci/test.sh?', 'make vet?'], ['not run (needs the network): sh ci/lint.sh; make verify']]);
+    expect(run).toEqual(['./ci/test.sh?', 'make vet?']);
+    expect(listed).toEqual(['not run (needs the network): sh ci/lint.sh; make verify']);
   });
 
   it('include those of GitLab', async () => {
@@ -364,7 +368,8 @@ describe('CI workflows', () => {
 
   it('are named when they cannot be read', async () => {
     const { run, notes } = await detect({ ...python, '.github/workflows/a.yml': 'a: [' });
-    expect([run, notes]).toEqual([['pytest'], [expect.stringContaining('.github/workflows/a.yml was not searched for checks')]]);
+    expect(run).toEqual(['pytest']);
+    expect(notes).toEqual([expect.stringContaining('.github/workflows/a.yml was not searched for checks')]);
   });
 });
 

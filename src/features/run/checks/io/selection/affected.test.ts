@@ -181,11 +181,10 @@ describe('a check narrowed to some test files', () => {
   });
 
   it('is refused unless the command is a single test runner', () => {
-    for (const command of ['npm test', 'node test/index.js', 'vitest', 'mocha | tee log', 'tap $FILES', 'node --test; true'])
-      expect([narrow({ command, directory: '' }, ['test/a.test.js']), testFiles({ command, directory: '' }, paths)]).toEqual([
-        null,
-        null,
-      ]);
+    for (const command of ['npm test', 'node test/index.js', 'vitest', 'mocha | tee log', 'tap $FILES', 'node --test; true']) {
+      expect(narrow({ command, directory: '' }, ['test/a.test.js'])).toBeNull();
+      expect(testFiles({ command, directory: '' }, paths)).toBeNull();
+    }
     expect(narrow(nodeTest, [])).toBe(null);
   });
 });

@@ -172,7 +172,8 @@ it.each([
   ['a.rs', '#![allow(dead_code, unused)]', '#![allow(clippy::unused_self)]'],
   ['A.java', '@SuppressWarnings("all")', '@SuppressWarnings("unchecked")'],
 ])('holds a suppression for the whole of %s although no check runs its tool: %s', (path, whole, narrow) => {
-  expect([kinds({ [path]: whole }), kinds({ [path]: narrow })]).toEqual([['suppression'], []]);
+  expect(kinds({ [path]: whole })).toEqual(['suppression']);
+  expect(kinds({ [path]: narrow })).toEqual([]);
 });
 
 it.each([
@@ -235,7 +236,9 @@ describe('stray files', () => {
         { sizes: new Map(paths.map((path) => [path, bytes])) },
       );
     };
-    expect([images(3, 900_000), images(1, 2_000_000), images(12, 900_000)]).toEqual([[], ['stray-file'], ['stray-file']]);
+    expect(images(3, 900_000)).toEqual([]);
+    expect(images(1, 2_000_000)).toEqual(['stray-file']);
+    expect(images(12, 900_000)).toEqual(['stray-file']);
     expect(kinds({ 'data.csv': `${'x'.repeat(999)}\n`.repeat(1_100) })).toEqual(['stray-file']);
   });
 });

@@ -15,5 +15,6 @@ it.each([
   ['a deletion that wins over an edit', `x\n${conflict('', 'b\n')}y\n`, 'x\ny\n', false, 'ours'],
 ])('judges a resolution with %s', (_, marked, result, hasMarkers, onlySide) => {
   const text = new ConflictedText(marked, { ours: 'A', theirs: 'B' });
-  expect([text.hasMarkers(result), text.onlySide(result)]).toEqual([hasMarkers, onlySide]);
+  expect(text.hasMarkers(result)).toEqual(hasMarkers);
+  expect(text.onlySide(result)).toEqual(onlySide);
 });

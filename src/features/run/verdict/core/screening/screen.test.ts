@@ -142,10 +142,14 @@ describe('screen: paths', () => {
   it('holds what cannot be read, except media, test data and claimed files', () => {
     const binary = (path: string, claims: string[] = []) =>
       outcome(screen({ files: [file(path, { binary: true })], patch: '' }, claims, null));
-    expect([binary('a.bin'), binary('test/a.js')]).toEqual([['unreadable'], ['unreadable']]);
-    expect([binary('a.bin', ['a.bin']), binary('docs/a.png'), binary('testdata/a.gz')]).toEqual([[], [], []]);
+    expect(binary('a.bin')).toEqual(['unreadable']);
+    expect(binary('test/a.js')).toEqual(['unreadable']);
+    expect(binary('a.bin', ['a.bin'])).toEqual([]);
+    expect(binary('docs/a.png')).toEqual([]);
+    expect(binary('testdata/a.gz')).toEqual([]);
     const long = [`+${'x'.repeat(20_000)}`];
-    expect([outcome(ofLines('a.js', long)), outcome(ofLines('a.json', long))]).toEqual([['unreadable'], []]);
+    expect(outcome(ofLines('a.js', long))).toEqual(['unreadable']);
+    expect(outcome(ofLines('a.json', long))).toEqual([]);
     const huge = [`+${'x'.repeat(5_000_000)}`];
     expect([[], ['a.csv']].map((claims) => outcome(ofLines('a.csv', huge, [], claims)))).toEqual([['unreadable'], []]);
     for (const mode of ['new file mode 120000', 'index 12..34 120000', 'index 12..34 160000'])
@@ -427,8 +431,10 @@ describe('screen: lines', () => {
       outcome(
         screen({ files: [file('a.ts'), file('b.ts')], patch: diff('a.ts', `-  ${line}`) + diff('b.ts', ...added) }, [], null),
       );
-    expect([moved('+a'), moved(`+${line}`)]).toEqual([[], []]);
-    expect([moved(`+${line}`, `+${line}`), moved('+// eslint-disable-next-line')]).toEqual([['suppression'], ['suppression']]);
+    expect(moved('+a')).toEqual([]);
+    expect(moved(`+${line}`)).toEqual([]);
+    expect(moved(`+${line}`, `+${line}`)).toEqual(['suppression']);
+    expect(moved('+// eslint-disable-next-line')).toEqual(['suppression']);
   });
 
   it('names the file and line', () => {
@@ -446,10 +452,8 @@ describe('screen: lines', () => {
     ]);
     expect(outcome(ofLines('merged.txt', lines))).toEqual(['rejected: conflict-markers']);
     expect(outcome(ofLines('README.md', lines))).toEqual(['unreadable']);
-    expect([outcome(ofLines('docs/merge.md', ['+```', ...lines, '+```'])), outcome(ofLines('testdata/a.go', lines))]).toEqual([
-      [],
-      [],
-    ]);
+    expect(outcome(ofLines('docs/merge.md', ['+```', ...lines, '+```']))).toEqual([]);
+    expect(outcome(ofLines('testdata/a.go', lines))).toEqual([]);
   });
 
   it('never throws, whatever the diff', () => {
