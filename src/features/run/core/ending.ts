@@ -28,18 +28,20 @@ export function runEnding(
     probes.some(({ state }) => state === 'running') ||
     tasks.some((task) => withRunningLanes(task).some(isBusy) || (task.landing !== null && IN_FLIGHT.has(task.landing.stage)));
   if (inFlight) return null;
+
   // Queued changes keep the run going, unless it is being cancelled or landing has become impossible.
   const mayLand = !run.cancelling && !(run.phase === 'draining' && reason === 'landing-refused');
   if (mayLand && tasks.some(({ landing }) => landing !== null)) return null;
+
   const done: Ending = { phase: 'finished', reason: 'done', detail };
   const hasWaitingProbes = probes.some(({ state }) => state === 'waiting');
-  const hasTaskInState = (wanted: work.TaskState): boolean => tasks.some(({ state }) => state === wanted);
-  const awaitedAction = hasTaskInState('held') ? 'review' : hasTaskInState('needs-input') ? 'input' : null;
+  const awaitedAction = awaitedUserAction(tasks);
   if (run.phase === 'draining' && reason !== 'review') return { phase: 'stopped', reason, detail };
-  if (run.phase === 'draining')
-    return !hasWaitingProbes && tasks.every(({ state }) => isOver(state))
-      ? done
-      : { phase: 'stopped', reason: awaitedAction ?? reason, detail };
+  if (run.phase === 'draining') {
+    const isComplete = !hasWaitingProbes && tasks.every(({ state }) => isOver(state));
+    return isComplete ? done : { phase: 'stopped', reason: awaitedAction ?? reason, detail };
+  }
+
   const pendingTasks = tasks.filter(({ state }) => state === 'waiting' || state === 'ready');
   // `waiting` tasks wait for their dependencies, so the run is idle if no task is `ready`.
   const idle = pendingTasks.every(({ state }) => state === 'waiting');
@@ -48,7 +50,12 @@ export function runEnding(
   if (idle && gatedTasks(run, pendingTasks).size > 0)
     return { phase: 'finished', reason: 'baseline-failed', detail: describeUnusable(run) };
   if (pendingTasks.length === 0) return hasWaitingProbes ? null : done;
-  return (run.held ?? []).length > 0 && pendingTasks.every((task) => task.state === 'waiting' || isHalted(task))
-    ? 'halted'
-    : null;
+
+  const hasHalts = (run.held ?? []).length > 0;
+  return hasHalts && pendingTasks.every((task) => task.state === 'waiting' || isHalted(task)) ? 'halted' : null;
+}
+
+function awaitedUserAction(tasks: readonly work.TaskRecord[]): 'review' | 'input' | null {
+  if (tasks.some(({ state }) => state === 'held')) return 'review';
+  return tasks.some(({ state }) => state === 'needs-input') ? 'input' : null;
 }

@@ -3,8 +3,11 @@
  * progress in a `lane` until the task gets to it. These functions present such an attempt as if the task were following it.
  */
 import type { work } from '../../../core/contracts/index.ts';
+import type { PreparingTask, ReadyTask, Task, WithWorkspace, WorkingTask } from './task-states.ts';
 
 export type EarlyAttempt = work.AttemptRecord & { readonly lane: work.Lane };
+/** The states of a lane. It keeps its workspace after its agent has ended. */
+type LaneTask = PreparingTask | WorkingTask | WithWorkspace<ReadyTask>;
 
 /** The attempts that the task has not got to yet, oldest first. */
 export function earlyAttempts({ attempts }: work.TaskRecord): EarlyAttempt[] {
@@ -12,10 +15,10 @@ export function earlyAttempts({ attempts }: work.TaskRecord): EarlyAttempt[] {
 }
 
 /** Returns the task as it would be with this attempt as its last. The result is for reading, and must not be stored. */
-export function following(task: work.TaskRecord, attempt: EarlyAttempt): work.TaskRecord {
+export function following(task: work.TaskRecord, attempt: EarlyAttempt): LaneTask {
   const { replies: _replies, ...progress } = attempt.lane;
   const attempts = [...task.attempts.filter(({ fence }) => fence !== attempt.fence), attempt];
-  return { ...task, ...progress, attempts, landing: null, reviewer: null };
+  return { ...task, ...progress, attempts, landing: null, reviewer: null } as LaneTask;
 }
 
 /** Returns `following` for each early attempt whose workspace is being prepared or whose agent is running. */
@@ -34,13 +37,10 @@ export function progressOf(task: work.TaskRecord, fence: number): work.TaskRecor
 }
 
 /** Updates the progress of the attempt `fence`, in its lane if it has one. */
-export function withProgress(
-  task: work.TaskRecord,
-  fence: number,
-  progress: Partial<Omit<work.Lane, 'replies'>>,
-): work.TaskRecord {
+export function withProgress(task: Task, fence: number, progress: Partial<Omit<work.Lane, 'replies'>>): Task {
   const early = earlyAttempts(task).find((attempt) => attempt.fence === fence);
-  if (early === undefined) return { ...task, ...progress };
+  if (early === undefined) return { ...task, ...progress } as Task;
+
   const updated = { ...early, lane: { ...early.lane, ...progress } };
   return { ...task, attempts: task.attempts.map((attempt) => (attempt === early ? updated : attempt)) };
 }

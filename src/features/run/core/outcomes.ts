@@ -65,6 +65,11 @@ export function isPermanentFailure(outcome: ActivityOutcome): boolean {
   return outcome.status === 'failed' && !outcome.retryable;
 }
 
+/** Whether a cancellation or a crash ended the activity. */
+export function wasInterrupted({ status }: ActivityOutcome): boolean {
+  return status === 'cancelled' || status === 'unknown';
+}
+
 /** Describes why an activity did not complete, or returns '' if it did. */
 export function describeOutcome(outcome: ActivityOutcome): string {
   switch (outcome.status) {

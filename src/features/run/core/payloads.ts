@@ -18,7 +18,8 @@ import { commitMessage } from '../delivery/core/commit-message.ts';
 import { guardChecks, tipInstallsOnline } from '../delivery/core/landing-queue.ts';
 import { areBothSidesTested, canResolve, carrySettings, resolutionText } from '../delivery/core/conflicts.ts';
 import { isPick, mergeClaims, pickClaims } from '../delivery/core/merges.ts';
-import { queuedAttempt, lastAttempt } from './records.ts';
+import { lastAttempt, queuedAttempt } from './records.ts';
+import type { QueuedTask, TakingTask } from './task-states.ts';
 import { mayInstallOnline } from '../verdict/core/review.ts';
 import { dependencyResults, earlierField, withoutDecisions } from './results.ts';
 import { taskRivals } from '../agents/core/rivals.ts';
@@ -54,9 +55,11 @@ export function workspacePayload(
 ): work.WorkspacePayload {
   const { fence, base, role, isCorrection, isRevision, agent } = lastAttempt(task);
   const { setup, sandbox } = run.spec;
+
   const drafted = authorsTurn(task).findLast((attempt) => attempt.draft !== undefined);
   const draft = role === undefined ? undefined : (drafted?.draft ?? currentReproduction(task));
   const installOnline = mayInstallOnline(run, task.spec) || (from === null && tipInstallsOnline(tasks));
+
   return {
     ...runFields(run),
     task: task.spec.id,
@@ -98,27 +101,36 @@ export function agentPayload(
   const attempt = lastAttempt(task);
   const agent = agents.find(({ name }) => name === attempt.agent);
   assert(agent, `attempt ${task.spec.id}/${attempt.fence} names the unknown agent ${attempt.agent}`);
-  const hasRivals = taskRivals(agents, task.spec).length > 0;
+
   const previous = attempt.isEarly ? undefined : task.attempts.findLast((each) => each !== attempt && each.lane === undefined);
   // `applied` is false if the interrupted attempt's edits did not apply to the new workspace. The agent's conversation
   // (`session`) then describes files that are gone, so drop it.
   const editsLost = previous?.resumable === true && previous.change !== null && !workspace.applied;
+  const session = editsLost ? null : task.session;
+
+  const hasRivals = taskRivals(agents, task.spec).length > 0;
   const isRelevant = (earlier: work.AttemptRecord): boolean =>
     earlier !== attempt &&
     earlier.role === attempt.role &&
     !attempt.isCandidate &&
     (!attempt.isRevision || authorsTurn(task).includes(earlier)) &&
     (!hasRivals || earlier.agent === attempt.agent);
-  const session = editsLost ? null : task.session;
+
   const texts = attempt.role === undefined ? [resolutionText(task), conversationText(task)] : [conversationForAuthor(task)];
   const conversation = texts.filter((text) => text !== null).join('\n\n') || null;
+
   // The change that conflicted has already corrected what failed before it.
   const correctedUpTo = (task.conflict?.finished && attempt.resolves) ?? 0;
+  const failures = task.attempts
+    .filter((each) => each.failure !== '' && each.fence > correctedUpTo && isRelevant(each))
+    .map((each) => each.failure);
+
   const needed = dependencyResults(task.spec, tasks);
   // The author of a reproduction gets no decisions at all, because a task that it needs may be an earlier fix of the same fault.
   const dependencies = attempt.role === undefined ? needed : { ...needed, results: needed.results.map(withoutDecisions) };
   const seesEarlierRuns = attempt.role === undefined && !attempt.isCandidate && task.follows === undefined;
   const hasDecisions = dependencies.results.some(({ decisionRecord }) => (decisionRecord?.decisions.length ?? 0) > 0);
+
   return {
     ...runFields(run),
     task: task.spec,
@@ -128,13 +140,7 @@ export function agentPayload(
     ...(attempt.role === undefined ? {} : { role: attempt.role }),
     checks: run.spec.checks.slice(0, CHECKS_NAMED).map(({ name, command, directory }) => ({ name, command, directory })),
     ...(run.spec.checks.length > CHECKS_NAMED ? { checksOmitted: run.spec.checks.length - CHECKS_NAMED } : {}),
-    ...(task.correcting === undefined
-      ? {
-          failures: task.attempts
-            .filter((each) => each.failure !== '' && each.fence > correctedUpTo && isRelevant(each))
-            .map((each) => each.failure),
-        }
-      : { failures: [task.correcting], isCorrection: true }),
+    ...(task.correcting === undefined ? { failures } : { failures: [task.correcting], isCorrection: true }),
     ...(attempt.isRevision ? { isRevision: true } : {}),
     session,
     budget: budgetFor(run, tasks, task, agent),
@@ -156,15 +162,16 @@ export function agentPayload(
  * exempt from review. `waivesNothing` turns the exemption off, for merges and for tasks that a person added to a live run
  * (`addedBy`).
  */
-export function takePayload(run: work.RunRecord, tasks: readonly work.TaskRecord[], task: work.TaskRecord): work.TakePayload {
+export function takePayload(run: work.RunRecord, tasks: readonly work.TaskRecord[], task: TakingTask): work.TakePayload {
   const { fence, base, role, agent, editedBy, resolves } = lastAttempt(task);
   const { merge, conflict } = task;
   const earlier = tasks.filter(({ state, landing }) => state === 'landed' || landing !== null);
+
   return {
     ...runFields(run),
     task: task.spec.id,
     fence,
-    workspace: task.workspace!,
+    workspace: task.workspace,
     base,
     spec: task.spec,
     ...(role === undefined ? {} : { reproductionBy: agent }),
@@ -222,16 +229,17 @@ export function reviewerPayload(
   run: work.RunRecord,
   task: work.TaskRecord,
   tasks: ReadonlyMap<string, work.TaskRecord>,
+  reviewer: work.AgentSpec,
 ): work.ReviewerPayload {
-  const { reviewer, setup, sandbox } = run.spec;
+  const { setup, sandbox } = run.spec;
   const { fence, base, change, patch } = lastAttempt(task);
   const conversation = conversationText(task);
   return {
     ...runFields(run),
     task: conversation === null ? task.spec : { ...task.spec, text: `${task.spec.text}\n\n${conversation}` },
     fence,
-    agent: reviewer!,
-    budget: budgetFor(run, tasks, task, reviewer!),
+    agent: reviewer,
+    budget: budgetFor(run, tasks, task, reviewer),
     sandbox,
     base,
     change: change!,
@@ -254,16 +262,12 @@ function budgetFor(
 }
 
 /** Builds the payload that applies a queued change on top of the commit `onto`. */
-export function composePayload(run: work.RunRecord, task: work.TaskRecord, onto: string, now: number): work.ComposePayload {
-  const { fence, change, base } = task.landing!;
-  const message = commitMessage({
-    run: run.spec,
-    task: task.spec,
-    attempt: queuedAttempt(task, task.landing!),
-    merge: task.merge,
-  });
+export function composePayload(run: work.RunRecord, task: QueuedTask, onto: string, now: number): work.ComposePayload {
+  const { fence, change, base } = task.landing;
+  const message = commitMessage({ run: run.spec, task: task.spec, attempt: queuedAttempt(task), merge: task.merge });
   const time = Math.floor(now / 1000);
   const payload = { ...runFields(run), task: task.spec.id, fence, change, base, onto, message, time, attributes: run.spec.base };
+
   if (task.merge?.prepared === undefined) return { ...payload, combines: 'all' };
   if (isPick(task)) return { ...payload, onto: task.merge.commit };
   return { ...payload, combines: 'prose', merge: task.merge.commit, base: task.merge.prepared.onto };

@@ -15,7 +15,7 @@ export function clip(text: string, max: number): string {
 }
 
 /** Drops details, the least useful first, until the record fits. The journal still has all of them. */
-export function fitTaskRecord(task: work.TaskRecord): work.TaskRecord {
+export function fitTaskRecord<T extends work.TaskRecord>(task: T): T {
   let record = task;
   for (const shorten of [withBriefHistory, withBriefFindings]) {
     if (JSON.stringify(record).length <= RECORD_CHARS_MAX) break;
@@ -28,12 +28,13 @@ export function fitTaskRecord(task: work.TaskRecord): work.TaskRecord {
  * Shortens past attempts. These are kept whole: the current and the early attempts, the one in the landing queue, and rivals' changes that
  * may still land (`candidate`). `fence` is the attempt number.
  */
-function withBriefHistory(task: work.TaskRecord): work.TaskRecord {
+function withBriefHistory<T extends work.TaskRecord>(task: T): T {
   const attempts = task.attempts.map((attempt): work.AttemptRecord => {
     const { fence, outcome, vet, approval } = attempt;
-    if (attempt === task.attempts.at(-1) || fence === task.landing?.fence || outcome === 'candidate' || isContender(attempt))
-      return attempt;
-    if (attempt.lane !== undefined) return attempt;
+    const isInProgress = attempt === task.attempts.at(-1) || attempt.lane !== undefined;
+    const mayLand = fence === task.landing?.fence || outcome === 'candidate' || isContender(attempt);
+    if (isInProgress || mayLand) return attempt;
+
     const {
       review: _review,
       flagged: _flagged,
@@ -60,7 +61,7 @@ function withBriefHistory(task: work.TaskRecord): work.TaskRecord {
 }
 
 /** The last resort: shortens the file lists, violations and verdicts of all attempts, and of the task itself. */
-function withBriefFindings(task: work.TaskRecord): work.TaskRecord {
+function withBriefFindings<T extends work.TaskRecord>(task: T): T {
   const { attempts, landing, verdicts } = task;
   return {
     ...task,

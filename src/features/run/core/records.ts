@@ -4,13 +4,14 @@
  */
 import { assert } from '../../../core/kernel/index.ts';
 import type { work } from '../../../core/contracts/index.ts';
+import type { BaseTask, BusyTask, IdleTask, QueuedTask, ReviewingTask, WithWorkspace } from './task-states.ts';
 
 export function isActive(run: work.RunRecord): boolean {
   return run.phase !== 'stopped' && run.phase !== 'finished';
 }
 
 /** Whether an attempt is in progress: preparing a workspace, running the agent, collecting (`taking`) or vetting its diff. */
-export function isBusy(task: work.TaskRecord): boolean {
+export function isBusy(task: work.TaskRecord): task is BusyTask {
   return task.state === 'preparing' || task.state === 'working' || task.state === 'taking' || task.state === 'vetting';
 }
 
@@ -22,8 +23,17 @@ export function isWaitingForTurn({ state, workspace }: work.TaskRecord): boolean
   return state === 'preparing' && workspace !== null;
 }
 
-export function isReviewing({ state, reviewer }: work.TaskRecord): boolean {
-  return state === 'vetting' && reviewer != null;
+export function isReviewing(task: work.TaskRecord): task is ReviewingTask {
+  return task.state === 'vetting' && task.reviewer != null;
+}
+
+export function isQueued(task: work.TaskRecord): task is QueuedTask {
+  return task.landing !== null;
+}
+
+/** Whether the change has been applied in the landing queue. Until then, its stored `commit` is empty. */
+export function hasCommit(entry: work.LandingEntry): boolean {
+  return entry.commit !== '';
 }
 
 /** Whether the checks have to run again ("remeasure") on the head of the run's branch before anything else can land. */
@@ -31,9 +41,11 @@ export function isRemeasuring({ remeasure }: work.RunRecord): boolean {
   return remeasure !== undefined && remeasure.state !== 'done';
 }
 
+export type Contender = work.AttemptRecord & Required<Pick<work.AttemptRecord, 'assessment'>>;
+
 /** Whether an assessed change may still be chosen: it passed the checks, and is a candidate or was sent back for more evidence. */
-export function isContender({ outcome, assessment }: work.AttemptRecord): boolean {
-  return assessment !== undefined && (outcome === 'candidate' || outcome === 'sent-back');
+export function isContender(attempt: work.AttemptRecord): attempt is Contender {
+  return attempt.assessment !== undefined && (attempt.outcome === 'candidate' || attempt.outcome === 'sent-back');
 }
 
 export function hasSecret(violations: readonly work.Violation[]): boolean {
@@ -48,7 +60,7 @@ export function isOver(state: work.TaskState): boolean {
 }
 
 /** Whether the agent's edits are still in its workspace, because the run stopped while they were being collected or vetted. */
-export function hasEditsInWorkspace(task: work.TaskRecord): boolean {
+export function hasEditsInWorkspace<T extends BaseTask>(task: T): task is WithWorkspace<T> {
   return task.workspace !== null && (task.attempts.at(-1)?.outcome === 'running' || task.attempts.at(-1)?.resumable === true);
 }
 
@@ -106,7 +118,7 @@ export function newProbe(spec: work.ProbeSpec, order: number, sandbox: work.RunS
   };
 }
 
-export function newTask(spec: work.TaskSpec, order: number): work.TaskRecord {
+export function newTask(spec: work.TaskSpec, order: number): IdleTask {
   return {
     spec,
     order,
@@ -162,14 +174,15 @@ export function lastAttempt(task: work.TaskRecord): work.AttemptRecord {
 }
 
 /** Returns the attempt whose change is in the landing queue. When agents compete, it need not be the task's last attempt. */
-export function queuedAttempt(task: work.TaskRecord, { fence }: work.LandingEntry): work.AttemptRecord {
+export function queuedAttempt(task: QueuedTask): work.AttemptRecord {
+  const { fence } = task.landing;
   const attempt = task.attempts.find((each) => each.fence === fence);
   assert(attempt, `task ${task.spec.id} has no attempt ${fence}`);
   return attempt;
 }
 
 /** Returns the task with `attempt` in place of its attempt of the same number. */
-export function withAttempt(task: work.TaskRecord, attempt: work.AttemptRecord): work.TaskRecord {
+export function withAttempt<T extends work.TaskRecord>(task: T, attempt: work.AttemptRecord): T {
   return { ...task, attempts: task.attempts.map((each) => (each.fence === attempt.fence ? attempt : each)) };
 }
 
@@ -193,13 +206,9 @@ export function getId({ id }: { readonly id: string }): string {
  * Returns the task with the content of the commit that it has in the landing queue, in place of that of an earlier change. That
  * commit also ends its conflict. A pick keeps the conflict, because each of its attempts is compared with the picked change.
  */
-export function withQueuedContent({
-  content: _earlier,
-  combined: _outdated,
-  conflict,
-  ...task
-}: work.TaskRecord): work.TaskRecord {
-  const { content } = task.landing!;
+export function withQueuedContent(queued: QueuedTask): work.TaskRecord {
+  const { content: _earlier, combined: _outdated, conflict, ...task }: work.TaskRecord = queued;
+  const { content } = queued.landing;
   const combined = combinedFiles(task);
   return {
     ...task,

@@ -4,6 +4,7 @@
  */
 import type { work } from '../../../core/contracts/index.ts';
 import { clip } from './record-size.ts';
+import type { QueuedTask } from './task-states.ts';
 
 const CHECKS_MAX = 20;
 const EARLIER_MAX = 3;
@@ -16,6 +17,7 @@ const RESULTS_CHARS_MAX = 48 * 1024;
 export function landedTaskResult(task: work.TaskRecord): work.TaskResult | null {
   const { spec, state, commit, verdicts, verifiedBy = [] } = task;
   if (state !== 'landed' || commit === null) return null;
+
   const checks = verdicts
     .toSorted((a, b) => Number(a.status === 'green') - Number(b.status === 'green'))
     .slice(0, CHECKS_MAX)
@@ -25,6 +27,7 @@ export function landedTaskResult(task: work.TaskRecord): work.TaskResult | null 
   // The decisions of a resolved change were made before its conflict.
   const resolved = task.attempts.find(({ fence, outcome }) => fence === landed?.resolves && outcome === 'conflict');
   const { decisionRecord } = (resolved?.decisionRecord?.status === 'stated' ? resolved : landed) ?? {};
+
   return {
     task: spec.id,
     title: spec.title,
@@ -48,6 +51,7 @@ export function dependencyResults(
 ): work.Dependencies {
   const own = [...new Set(needs)].flatMap((id) => (tasks.has(id) ? (landedTaskResult(tasks.get(id)!) ?? []) : []));
   const all = [...own, ...(inherited?.results ?? [])];
+
   const results: work.TaskResult[] = [];
   let chars = 0;
   for (const whole of all) {
@@ -60,7 +64,7 @@ export function dependencyResults(
 }
 
 /** Adds to each task of a landed batch a summary of what its commit changed. */
-export function withChanges(batch: readonly work.TaskRecord[], changes: work.LandedChanges = []): work.TaskRecord[] {
+export function withChanges(batch: readonly QueuedTask[], changes: work.LandedChanges = []): QueuedTask[] {
   return batch.map((task, at) => (changes[at] === undefined ? task : { ...task, landedChange: changes[at] }));
 }
 
@@ -81,6 +85,7 @@ export function earlierField(
     if (decisionRecord?.status !== 'stated') return [];
     return [{ attempt: fence, agent, landed: false, why: whyNotLanded(attempt), decisionRecord }];
   });
+
   const all = [...(before?.attempts ?? []), ...own];
   const attempts = all.slice(-EARLIER_MAX);
   return all.length === 0 ? {} : { earlier: { attempts, omitted: (before?.omitted ?? 0) + all.length - attempts.length } };

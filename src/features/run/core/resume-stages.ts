@@ -9,6 +9,7 @@ export function unfinishedSince(run: work.RunRecord, tasks: readonly work.TaskRe
   const { reason, held = [], endedAt } = run;
   const wasCutShort = endedAt === null || reason === 'killed' || reason === 'drained' || (reason !== 'done' && held.length > 0);
   if (!wasCutShort) return null;
+
   let firstInterrupted = Infinity;
   let lastStarted = run.startedAt;
   for (const { state, attempts } of tasks) {

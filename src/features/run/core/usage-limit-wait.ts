@@ -21,12 +21,14 @@ export function usageLimitWait(
   now: number,
 ): { readonly agent: string; readonly until: number } | null {
   if (!(run.usageLimits ?? []).some(({ until }) => now < until)) return null;
+
   const isInProgress =
     run.baseline === null ||
     run.remeasure?.state === 'running' ||
     probes.some(({ state }) => state === 'running') ||
     tasks.some((task) => withRunningLanes(task).some(isBusy) || task.landing !== null);
   if (isInProgress) return null;
+
   const estimates = new Estimates(run.spec.agents, tasks, run.spec.routing?.strategy);
   let first: work.UsageLimit | undefined;
   for (const task of tasks) {

@@ -6,6 +6,8 @@
  *                       ▲       (clone)     (agent)    (diff)    (quick checks) │
  *                       └────────────────────── rejected ───────────────────────┘
  *
+ * task-states.ts says which fields each state has, and task-transitions.ts how a task enters it.
+ *
  * A rejected task is retried by the same agent with its diff and the error, then from a clean tree with both errors. After that
  * it is given up, which is the state `open`.
  *
@@ -15,7 +17,7 @@
  */
 import { costLimit } from '../../../core/budget/cost-limit.ts';
 import type { Millis } from '../../../core/kernel/index.ts';
-import { assert, unreachable } from '../../../core/kernel/index.ts';
+import { unreachable } from '../../../core/kernel/index.ts';
 import { system, work } from '../../../core/contracts/index.ts';
 import type { Context, Effects, ActivityOutcome, Actor, ActorInput, StoredRecord } from '../../../core/ports/index.ts';
 import type { Contract, Envelope } from '../../../core/protocol/index.ts';
@@ -24,6 +26,17 @@ import { runEnding } from './ending.ts';
 import { earlyAttempts } from './lanes.ts';
 import { clip } from './record-size.ts';
 import { isActive, isBusy, isRemeasuring } from './records.ts';
+import type {
+  AssessingTask,
+  DispatchedTask,
+  PreparingTask,
+  QueuedTask,
+  ReadyTask,
+  ReviewingTask,
+  TakingTask,
+  Task,
+  VettingTask,
+} from './task-states.ts';
 import { usageLimitWait } from './usage-limit-wait.ts';
 import { DETAIL_MAX } from './actor/bounds.ts';
 import { parseActivityKey, RunState, type Step } from './actor/run-state.ts';
@@ -101,9 +114,11 @@ export class WorkActor implements Actor<ActorInput, WorkQuestion, WorkView> {
     this.#state.load(records);
     const { run } = this.#state;
     if (run === null || !isActive(run)) return;
+
     out.timer('deadline', Math.max(run.deadline, now + RESUME_GRACE));
     out.timer('again', now); // wakes tasks that waited for a paused agent
     for (const { agent, until } of run.usageLimits ?? []) if (now < until) out.timer(`usage-limit/${agent}`, until);
+
     // If the run has a budget, delay the start of agents too, because a resume may lower the budget.
     if (costLimit(run.spec.limits) === null) return;
     this.#state.startsAt = now + RESUME_GRACE;
@@ -178,42 +193,45 @@ export class WorkActor implements Actor<ActorInput, WorkQuestion, WorkView> {
   #onOutcome(key: string, fence: number, outcome: ActivityOutcome): void {
     if (key === 'baseline') return this.#baselines.onBaseline(fence, outcome as ActivityOutcome<work.BaselineResult>);
     if (key === 'remeasure') return this.#baselines.onRemeasured(outcome as ActivityOutcome<work.BaselineResult>);
+
     const { step, id, early } = parseActivityKey(key);
     if (step === 'discard') return;
     if (step === 'probe') return this.#probes.onProbe(id, fence, outcome as ActivityOutcome<work.ProbeResult>);
-    const task = this.#state.tasks.get(id);
-    assert(task, `an outcome came for the unknown task ${key}`);
+
+    const task = this.#state.task(id);
     const waiting = earlyAttempts(task).find((attempt) => attempt.fence === early);
     if (waiting !== undefined)
       return step === 'workspace'
         ? this.#early.onWorkspace(task, waiting, outcome as ActivityOutcome<work.WorkspaceResult>)
         : this.#early.onAgent(task, waiting, outcome as ActivityOutcome<work.AgentResult>);
+
     if (early === null && fence !== task.step) return this.#state.effects.measure('skein_work_stale_outcomes_total', 1);
     this.#onStep(step as Step, task, outcome);
     // If a person has cancelled the task, cancel its next step or end it.
     this.#control.windDown(task.spec.id);
   }
 
-  #onStep(step: Step, task: work.TaskRecord, outcome: ActivityOutcome): void {
+  /** The outcome is not stale, so its step determines both the task's state and the type of the result. */
+  #onStep(step: Step, task: Task, outcome: ActivityOutcome): void {
     switch (step) {
       case 'workspace':
-        return this.#attempts.onWorkspace(task, outcome as ActivityOutcome<work.WorkspaceResult>);
+        return this.#attempts.onWorkspace(task as PreparingTask, outcome as ActivityOutcome<work.WorkspaceResult>);
       case 'agent':
-        return this.#attempts.onAgent(task, outcome as ActivityOutcome<work.AgentResult>);
+        return this.#attempts.onAgent(task as DispatchedTask, outcome as ActivityOutcome<work.AgentResult>);
       case 'take':
-        return this.#attempts.onTake(task, outcome as ActivityOutcome<work.TakeResult | null>);
+        return this.#attempts.onTake(task as TakingTask, outcome as ActivityOutcome<work.TakeResult | null>);
       case 'vet':
-        return this.#attempts.onVet(task, outcome as ActivityOutcome<work.VetResult>);
+        return this.#attempts.onVet(task as VettingTask, outcome as ActivityOutcome<work.VetResult>);
       case 'assess':
-        return this.#attempts.onAssess(task, outcome as ActivityOutcome<work.AssessResult>);
+        return this.#attempts.onAssess(task as AssessingTask, outcome as ActivityOutcome<work.AssessResult>);
       case 'review':
-        return this.#reviews.onReviewer(task, outcome as ActivityOutcome<work.ReviewerResult>);
+        return this.#reviews.onReviewer(task as ReviewingTask | ReadyTask, outcome as ActivityOutcome<work.ReviewerResult>);
       case 'compose':
-        return this.#landing.onCompose(task, outcome as ActivityOutcome<work.ComposeResult>);
+        return this.#landing.onCompose(task as QueuedTask, outcome as ActivityOutcome<work.ComposeResult>);
       case 'check':
-        return this.#landing.onCheck(task, outcome as ActivityOutcome<work.CheckResult>);
+        return this.#landing.onCheck(task as QueuedTask, outcome as ActivityOutcome<work.CheckResult>);
       case 'land':
-        return this.#landing.onLand(task, outcome as ActivityOutcome<work.LandResult>);
+        return this.#landing.onLand(task as QueuedTask, outcome as ActivityOutcome<work.LandResult>);
       default:
         unreachable(step);
     }
@@ -224,14 +242,17 @@ export class WorkActor implements Actor<ActorInput, WorkQuestion, WorkView> {
     const run = this.#state.run;
     // Even a stop must wait for the outcome of the baseline checks.
     if (run === null || !isActive(run) || run.baseline === null) return;
+
     this.#baselines.startIfDue();
     this.#replies.advance();
     if (!isRemeasuring(run)) this.#landing.advance();
     // A pick ends without an activity, so the requests that waited for it start now.
     this.#replies.advance();
+
     this.#scheduler.startReady();
     if (this.#state.active.only === undefined) this.#probes.startNext();
     else this.#stopIfOnlyOthersRemain();
+
     this.#stopIfResetIsTooLate();
     this.#finishIfOver();
   }
@@ -242,6 +263,7 @@ export class WorkActor implements Actor<ActorInput, WorkQuestion, WorkView> {
     const isUnsettled = (task: work.TaskRecord): boolean =>
       isBusy(task) || task.landing !== null || (task.state === 'ready' && !this.#scheduler.isHalted(task));
     if (tasks.some((task) => this.#state.isInSession(task) && isUnsettled(task))) return;
+
     const hasOtherWork =
       tasks.some((task) => !this.#state.isInSession(task) && task.state === 'ready') ||
       [...this.#state.probes.values()].some(({ state }) => state === 'waiting');
@@ -252,8 +274,10 @@ export class WorkActor implements Actor<ActorInput, WorkQuestion, WorkView> {
   #stopIfResetIsTooLate(): void {
     const { active: run, now } = this.#state;
     if (run.phase !== 'working' || !(run.usageLimits ?? []).some(({ until }) => until >= run.deadline)) return;
+
     const wait = usageLimitWait({ run, tasks: [...this.#state.tasks.values()], probes: [...this.#state.probes.values()] }, now);
     if (wait === null || wait.until < run.deadline) return;
+
     const { message } = currentUsageLimit(run, wait.agent, now)!;
     this.#stopping.stop('quota', describeRefusal(wait.agent, { kind: 'usage-limit', message }), false);
   }
@@ -265,14 +289,13 @@ export class WorkActor implements Actor<ActorInput, WorkQuestion, WorkView> {
       this.#scheduler.isHalted(task),
     );
     if (ending === null) return;
+
     if (ending === 'halted') {
-      this.#stopping.stop(
-        'killed',
-        clip(`the remaining tasks need agents that are halted: ${(run.held ?? []).join(', ')}`, DETAIL_MAX),
-        false,
-      );
+      const detail = `the remaining tasks need agents that are halted: ${(run.held ?? []).join(', ')}`;
+      this.#stopping.stop('killed', clip(detail, DETAIL_MAX), false);
       return this.#stopping.settle('stopped');
     }
+
     this.#state.putRun({ ...run, reason: ending.reason, detail: ending.detail });
     this.#stopping.settle(ending.phase);
   }

@@ -26,7 +26,7 @@ const MAY_LEAVE_CLAIMS = 'If a reply needs a file that the task does not list, c
  * Returns the task that receives a message addressed to `id`. That is the newest follow-up, or the task itself if it has none. A
  * follow-up's `follows` names the original task.
  */
-export function currentTask(tasks: readonly work.TaskRecord[], id: string): work.TaskRecord | undefined {
+export function currentTask<T extends work.TaskRecord>(tasks: readonly T[], id: string): T | undefined {
   const first = tasks.find(({ spec }) => spec.id === id)?.follows ?? id;
   return tasks.findLast(({ spec, follows }) => (follows ?? spec.id) === first);
 }
@@ -82,7 +82,7 @@ export function hasPendingInput(task: work.TaskRecord): boolean {
 }
 
 /** Appends a message, and empties the texts of the oldest ones so that the rest fit in `KEPT_CHARS_MAX`. */
-export function withMessage(task: work.TaskRecord, message: work.TaskMessage): work.TaskRecord {
+export function withMessage<T extends work.TaskRecord>(task: T, message: work.TaskMessage): T {
   let charsLeft = KEPT_CHARS_MAX;
   const newestFirst = [message, ...(task.messages ?? []).toReversed()];
   const kept = newestFirst.map((one) => ((charsLeft -= one.text.length) >= 0 ? one : { ...one, text: '' }));
@@ -90,7 +90,7 @@ export function withMessage(task: work.TaskRecord, message: work.TaskMessage): w
 }
 
 /** Marks all unread replies as received by the current attempt. A message that already has a `fence` keeps it. */
-export function withRepliesRead(task: work.TaskRecord): work.TaskRecord {
+export function withRepliesRead<T extends work.TaskRecord>(task: T): T {
   if (task.messages === undefined) return task;
   return { ...task, hasNewReply: false, messages: task.messages.map((one) => ({ fence: task.attempts.at(-1)!.fence, ...one })) };
 }

@@ -5,19 +5,20 @@ import { attemptShare } from '../../agents/core/rivals.ts';
 import { failureText } from '../../verdict/core/failure-text.ts';
 import { agentSpending, describeAgentFailure, flatEstimate, interruptedSpending, usageDetails } from '../outcomes.ts';
 import { lastAttempt, withAttempt } from '../records.ts';
+import type { BaseTask, WorkingTask } from '../task-states.ts';
 import type { Metering } from './metering.ts';
 import type { RunState } from './run-state.ts';
 
 /** How many characters from the end of the agent's final message (`said`) are kept. */
 const FINAL_MESSAGE_CHARS_MAX = 2000;
 
-export interface AgentEnd {
+export interface AgentEnd<T extends BaseTask = BaseTask> {
   /**
    * `finished`: its diff is to be collected, even if it failed. `interrupted`: a provider or a limit stopped it, as `detail` says,
    * and it may continue. `abandoned`: the same, but its work must not be used.
    */
   readonly how: 'finished' | 'interrupted' | 'abandoned';
-  readonly task: work.TaskRecord;
+  readonly task: T;
   readonly cost: number | null;
   readonly detail: string;
 }
@@ -31,12 +32,13 @@ export class AgentResults {
     this.#metering = metering;
   }
 
-  record(task: work.TaskRecord, result: work.AgentResult): AgentEnd {
+  record<T extends BaseTask>(task: T, result: work.AgentResult): AgentEnd<T> {
     const { run } = this.#state.active.spec;
     const { decisionRecord, over, machine, provider } = result;
     const said = result.said?.slice(-attemptShare(task.spec, FINAL_MESSAGE_CHARS_MAX)).replace(/^[\uDC00-\uDFFF]/, '');
     const detail = this.#metering.limitReached(over);
     const cost = this.#metering.charge(task, agentSpending(result));
+
     const attempt = {
       ...lastAttempt(task),
       ...usageDetails(result),
@@ -45,9 +47,11 @@ export class AgentResults {
       ...(said === undefined ? {} : { said }),
     };
     const interrupted = { ...withAttempt(task, attempt), session: result.session ?? task.session };
+
     // `touched` lists changes to the user's own repository that were detected while the agent ran without a sandbox.
     const touched: work.Violation[] = result.touched.map((change) => ({ rule: 'repository-touched', detail: change }));
     const violations = [...touched, ...(result.violations ?? [])];
+
     // `provider` is set if the model provider refused the agent's requests, because of a limit, a lack of credit or a failed login.
     if (provider !== undefined && violations.length === 0)
       return { how: 'interrupted', task: interrupted, cost, detail: this.#metering.providerRefused(attempt.agent, provider) };
@@ -57,6 +61,7 @@ export class AgentResults {
         ? { how: 'interrupted', task: interrupted, cost, detail }
         : { how: 'abandoned', task, cost, detail };
     }
+
     const finished = withAttempt(task, {
       ...attempt,
       cost,
@@ -70,7 +75,7 @@ export class AgentResults {
   }
 
   /** Charges an agent that was running and gave no result, by what it has reported so far. */
-  chargeUnfinished(task: work.TaskRecord): Pick<AgentEnd, 'task' | 'cost'> {
+  chargeUnfinished(task: WorkingTask): Pick<AgentEnd<WorkingTask>, 'task' | 'cost'> {
     const attempt = lastAttempt(task);
     const agent = agentNamed(this.#state.active.spec, attempt.agent);
     const spending = interruptedSpending(agent, task.metered, attempt.budget ?? null);

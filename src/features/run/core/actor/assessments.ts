@@ -10,9 +10,11 @@ import { failureText } from '../../verdict/core/failure-text.ts';
 import { assessedLabel, withMissingReproduction } from '../../verdict/core/completion.ts';
 import { allowedKinds, boundedReasons } from '../../verdict/core/review.ts';
 import { lastAttempt, withAttempt } from '../records.ts';
+import type { ReadyTask, UnqueuedTask } from '../task-states.ts';
+import { toAssessing } from '../task-transitions.ts';
 import type { Retries } from './retries.ts';
 import type { RunState } from './run-state.ts';
-import { type Selection, withBestLast, withoutContenders } from './selection.ts';
+import { bestContender, type Selection, withChosen, withoutContenders } from './selection.ts';
 
 export class Assessments {
   readonly #state: RunState;
@@ -25,33 +27,34 @@ export class Assessments {
     this.#selection = selection;
   }
 
-  start(task: work.TaskRecord): void {
+  start(task: UnqueuedTask): void {
     const payload = assessPayload(this.#state.active, this.#state.tasks, task, this.#state.now);
-    this.#state.perform({ ...task, state: 'vetting', isAssessing: true }, 'assess', 'work.assess', 'idempotent', payload);
+    this.#state.perform(toAssessing(task), 'assess', 'work.assess', 'idempotent', payload);
   }
 
   /** Assesses the best change again, after the reproduction was revised. What the earlier version said of any change is void. */
-  repeat(revised: work.TaskRecord): void {
-    const task = withBestLast(revised)!;
-    const best = lastAttempt(task);
-    const { measured: _outdated, ...assessment } = best.assessment!;
+  repeat(revised: ReadyTask): void {
+    const best = bestContender(revised)!;
+    const task = withChosen(revised, best);
+    const { measured: _outdated, ...assessment } = best.assessment;
     const next = withoutContenders(withAttempt(task, { ...best, assessment, outcome: 'running', endedAt: null, failure: '' }));
     const attempts = next.attempts.map((attempt) => (attempt.outcome === 'sent-back' ? { ...attempt, failure: '' } : attempt));
     this.start({ ...next, attempts, revision: 'assessing' });
   }
 
   /** There is no workspace to start again from, so the landing queue measures the change instead. */
-  onRepeatStopped({ revision: _ended, ...task }: work.TaskRecord): void {
+  onRepeatStopped({ revision: _ended, ...task }: UnqueuedTask<'vetting'>): void {
     this.#selection.submit(task);
   }
 
-  onAssessed({ revision, ...task }: work.TaskRecord, result: work.AssessResult): void {
+  onAssessed({ revision, ...task }: UnqueuedTask<'vetting'>, result: work.AssessResult): void {
     const { violations, failure, verdicts, review = [], verifiedBy = [], untested, crossTests } = result;
     const attempt = lastAttempt(task);
     if (violations.length > 0) {
       const text = failure === '' ? failureText({ violations }) : failure;
       return this.#retries.attemptFailed(task, { ...attempt, verdicts }, 'refused', violations, text);
     }
+
     const measured = withMissingReproduction(result.measured, task);
     const assessment = {
       review: boundedReasons(review),
@@ -68,6 +71,7 @@ export class Assessments {
       ...(task.session === null ? {} : { session: task.session }),
       assessment: { ...assessment, label: assessedLabel(attempt, assessment, allowedKinds(this.#state.active, task.spec)) },
     };
+
     const next = { ...withAttempt(task, assessed), errors: 0 };
     if (revision === undefined) this.#retries.discardWorkspace(next);
     if (isTryingCandidates(next)) this.#retries.endTurn(next);

@@ -47,40 +47,31 @@ export class Baselines {
    */
   onBaseline(fence: number, outcome: ActivityOutcome<work.BaselineResult>): void {
     const run = this.#state.active;
-    const retryable = outcome.status === 'failed' && outcome.retryable;
-    if (outcome.status === 'done') {
-      const phase = run.phase === 'baseline' ? 'working' : run.phase;
-      const { red: failingOutput, ...baseline } = outcome.value;
-      this.#state.putRun({ ...run, phase, baseline });
-      // In a run without user-written (`given`) tasks, each failing check becomes a repair task.
-      const repairTasks = [...this.#state.tasks.values()].some(({ spec }) => spec.given)
-        ? []
-        : tasksForFailingChecks(baseline, failingOutput ?? []);
-      const addedFields = this.#state.addTasks(repairTasks);
-      const failingChecks = outcome.value.verdicts
-        .filter((verdict) => verdict.status !== 'green')
-        .map((verdict) => verdict.check);
-      this.#state.effects.audit({
-        kind: 'decision',
-        body: {
-          run: run.spec.run,
-          baseline: outcome.value.blob.sha256,
-          red: failingChecks,
-          serial: outcome.value.serial,
-          ...addedFields,
-        },
-      });
-    } else if (run.phase === 'draining') {
-      this.#stopping.settle('stopped');
-    } else if (
-      fence % BASELINE_FENCES_PER_SESSION <
-      (outcome.status === 'cancelled' ? INTERRUPTIONS_MAX : retryable ? ERRORS_MAX : 0)
-    ) {
-      this.start(fence + 1);
-    } else {
-      this.#state.putRun({ ...run, reason: 'baseline-failed', detail: describeOutcome(outcome) });
-      this.#stopping.settle('finished');
-    }
+    if (outcome.status === 'done') return this.#store(outcome.value);
+    if (run.phase === 'draining') return this.#stopping.settle('stopped');
+
+    const errorsMax = outcome.status === 'failed' && outcome.retryable ? ERRORS_MAX : 0;
+    const triesMax = outcome.status === 'cancelled' ? INTERRUPTIONS_MAX : errorsMax;
+    if (fence % BASELINE_FENCES_PER_SESSION < triesMax) return this.start(fence + 1);
+
+    this.#state.putRun({ ...run, reason: 'baseline-failed', detail: describeOutcome(outcome) });
+    this.#stopping.settle('finished');
+  }
+
+  #store({ red: failingOutput, ...baseline }: work.BaselineResult): void {
+    const run = this.#state.active;
+    const phase = run.phase === 'baseline' ? 'working' : run.phase;
+    this.#state.putRun({ ...run, phase, baseline });
+
+    // In a run without user-written (`given`) tasks, each failing check becomes a repair task.
+    const repairTasks = [...this.#state.tasks.values()].some(({ spec }) => spec.given)
+      ? []
+      : tasksForFailingChecks(baseline, failingOutput ?? []);
+    const addedFields = this.#state.addTasks(repairTasks);
+
+    const failingChecks = baseline.verdicts.filter(({ status }) => status !== 'green').map(({ check }) => check);
+    const body = { run: run.spec.run, baseline: baseline.blob.sha256, red: failingChecks, serial: baseline.serial };
+    this.#state.effects.audit({ kind: 'decision', body: { ...body, ...addedFields } });
   }
 
   /** Schedules the checks for the tip. No change is checked or landed until they have run. */
@@ -106,6 +97,7 @@ export class Baselines {
     const { fence, tip } = run.remeasure!;
     // The tip moved while the checks ran, because a landing that a crash had interrupted has now completed. Measure the new tip.
     if (tip !== run.tip) return this.#state.putRun({ ...run, remeasure: { state: 'due', fence } });
+
     if (outcome.status === 'done') {
       this.#state.putRun({ ...run, tipBaseline: toTipBaseline(outcome.value), remeasure: { state: 'done', fence } });
       return this.#state.effects.audit({
@@ -113,6 +105,7 @@ export class Baselines {
         body: { run: run.spec.run, tip: run.tip, baseline: outcome.value.blob.sha256 },
       });
     }
+
     this.#state.putRun({ ...run, remeasure: { state: 'due', fence } });
     if (outcome.status !== 'cancelled')
       this.#stopping.stop('landing-refused', `the checks could not run on ${run.tip}: ${describeOutcome(outcome)}`, false);

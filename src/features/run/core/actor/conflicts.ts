@@ -3,6 +3,8 @@ import type { work } from '../../../../core/contracts/index.ts';
 import { canResolve, describeConflict, newConflict } from '../../delivery/core/conflicts.ts';
 import { clip } from '../record-size.ts';
 import { combinedFiles, lastAttempt, queuedAttempt, withAttempt } from '../records.ts';
+import type { PreparingTask, QueuedTask, TakingTask } from '../task-states.ts';
+import { toReady } from '../task-transitions.ts';
 import { DETAIL_MAX, FILES_IN_RECORD } from './bounds.ts';
 import type { Retries } from './retries.ts';
 import type { RunState } from './run-state.ts';
@@ -17,15 +19,16 @@ export class Conflicts {
     this.#retries = retries;
   }
 
-  /** Handles a change that has left the landing queue. `rejection` says why a combination failed, and is '' if git found the conflict. */
-  onQueued(task: work.TaskRecord, rejection: string): void {
-    const entry = task.landing!;
+  /** Handles a change that has left the landing queue. `rejection` says why a combination failed, unless git found the conflict. */
+  onQueued(task: QueuedTask, rejection?: string): void {
+    const entry = task.landing;
     const files = entry.conflicts.length > 0 ? entry.conflicts : combinedFiles(task);
     const others = (entry.otherTasks ?? []).filter((id) => id !== null).slice(0, FILES_IN_RECORD);
     const found = { files: files.slice(0, FILES_IN_RECORD), filesTotal: files.length, with: others };
-    const attempt = { ...queuedAttempt(task, entry), outcome: 'conflict' as const, conflict: found, endedAt: this.#state.now };
+    const attempt = { ...queuedAttempt(task), outcome: 'conflict' as const, conflict: found, endedAt: this.#state.now };
     const detail = clip(describeConflict(found), DETAIL_MAX);
     const next = { ...withAttempt(task, attempt), conflicts: task.conflicts + 1, landing: null, detail };
+
     const body = {
       run: this.#state.active.spec.run,
       task: task.spec.id,
@@ -40,22 +43,20 @@ export class Conflicts {
       // Without `prepared`, git merges again on the new tip. The record of the conflict only locks the files.
       const { prepared: _outdated, ...merge } = task.merge;
       const conflict = { ...newConflict(this.#state.tasks, task, attempt, found.files, null), restarts: true as const };
-      const again = { ...next, conflict, merge: rejection === '' ? merge : { ...merge, combines: 'prose' as const } };
-      return attempt.editedBy === undefined
-        ? this.#state.putTask({ ...again, state: 'ready' })
-        : this.#retries.giveUp(again, 'open', detail);
+      const again = { ...next, conflict, merge: rejection === undefined ? merge : { ...merge, combines: 'prose' as const } };
+      return attempt.editedBy === undefined ? this.#state.putTask(toReady(again)) : this.#retries.giveUp(again, 'open', detail);
     }
 
-    const conflicted = { ...next, conflict: newConflict(this.#state.tasks, task, attempt, found.files, rejection) };
+    const conflicted = { ...next, conflict: newConflict(this.#state.tasks, task, attempt, found.files, rejection ?? '') };
     if (this.#state.hasRivals(task)) return this.#retries.chooseNext(conflicted);
     if (!canResolve(this.#state.active, task, attempt.agent) && this.#retries.tryNextBest(conflicted)) return;
     // An agent costs money, so it works on a person's own edits only on request.
     if (attempt.editedBy !== undefined) return this.#retries.giveUp(conflicted, 'open', detail);
-    this.#state.putTask({ ...withoutContenders(conflicted), state: 'ready' });
+    this.#state.putTask(toReady(withoutContenders(conflicted)));
   }
 
   /** Returns the follow-up that puts a landed commit elsewhere, with that commit as its conflict. Its last attempt is git's try. */
-  withPickedChange(task: work.TaskRecord, change: string, base: string): work.TaskRecord {
+  withPickedChange(task: PreparingTask, change: string, base: string): PreparingTask {
     const picked = [...this.#state.tasks.values()].find(({ commit }) => commit === change);
     const { approval } = picked?.attempts.find(({ outcome }) => outcome === 'landed') ?? {};
     const { baseline: _ofTarget, ...tried } = lastAttempt(task);
@@ -64,7 +65,7 @@ export class Conflicts {
   }
 
   /** Ends the attempt of a command that cannot resolve conflicts. That is no failure, and its next attempt gets a clean tree. */
-  restart(task: work.TaskRecord, conflict: work.TaskConflict): void {
+  restart(task: TakingTask, conflict: work.TaskConflict): void {
     const { files = [], filesTotal = 0 } = conflict.marked ?? {};
     const found = task.attempts.find(({ fence }) => fence === conflict.fence)?.conflict ?? { files, filesTotal, with: [] };
     const attempt = {
@@ -74,14 +75,15 @@ export class Conflicts {
       failure: '',
       endedAt: this.#state.now,
     };
+
     this.#retries.discardWorkspace(task);
-    this.#state.putTask({
-      ...withAttempt(task, attempt),
-      state: 'ready',
-      detail: clip(`its command did not resolve the ${describeConflict(found)}, so it starts again`, DETAIL_MAX),
-      conflict: { ...conflict, restarts: true },
-      workspace: null,
-      session: null,
-    });
+    this.#state.putTask(
+      toReady(withAttempt(task, attempt), {
+        detail: clip(`its command did not resolve the ${describeConflict(found)}, so it starts again`, DETAIL_MAX),
+        conflict: { ...conflict, restarts: true },
+        workspace: null,
+        session: null,
+      }),
+    );
   }
 }

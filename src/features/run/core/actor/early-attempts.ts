@@ -12,6 +12,7 @@ import type { Route } from '../../plan/core/routing/routes.ts';
 import { type EarlyAttempt, earlyAttempts, following, withProgress } from '../lanes.ts';
 import { agentPayload, workspacePayload } from '../payloads.ts';
 import { hasEditsInWorkspace, lastAttempt, newAttempt, withAttempt } from '../records.ts';
+import type { BusyTask, Task } from '../task-states.ts';
 import type { AgentEnd, AgentResults } from './agent-results.ts';
 import type { Attempts } from './attempts.ts';
 import type { Retries } from './retries.ts';
@@ -32,9 +33,10 @@ export class EarlyAttempts {
   }
 
   /** `budget` is the amount reserved for the attempt, or null if there is no budget. */
-  start(task: work.TaskRecord, { agent, why }: Route, budget: number | null): void {
+  start(task: BusyTask, { agent, why }: Route, budget: number | null): void {
     const run = this.#state.active;
     const fence = task.fence + 1;
+
     // All candidates start from the same commit.
     const sibling = [...earlyAttempts(task), lastAttempt(task)].find(({ isCandidate }) => isCandidate === true);
     const baseline = sibling === undefined ? run.tipBaseline?.blob : sibling.baseline;
@@ -48,29 +50,33 @@ export class EarlyAttempts {
       isEarly: true,
       lane: { state: 'preparing', detail: '', slot, workspace: null, session: null, metered: null, replies: replyCount(task) },
     };
+
     const others = task.attempts.filter(({ lane }) => lane === undefined);
     const next = { ...task, fence, attempts: [...earlyAttempts(task), attempt, ...others] };
     this.#state.putTask(next);
+
     const own = following(next, attempt);
     const payload = workspacePayload(run, [...this.#state.tasks.values()], own, null);
     this.#state.startActivity(own, 'workspace', 'work.workspace', 'idempotent', payload);
   }
 
-  onWorkspace(task: work.TaskRecord, attempt: EarlyAttempt, outcome: ActivityOutcome<work.WorkspaceResult>): void {
+  onWorkspace(task: Task, attempt: EarlyAttempt, outcome: ActivityOutcome<work.WorkspaceResult>): void {
     const run = this.#state.active;
     // After a reply the attempt takes its turn instead, so that it reads the reply.
     const mayStart = run.phase === 'working' && isWanted(task) && replyCount(task) === attempt.lane.replies;
     if (outcome.status !== 'done' || !mayStart) return this.#drop(task, { ...attempt, cost: 0 });
+
     const own = following(task, attempt);
     const payload = agentPayload(run, own, outcome.value, this.#state.tasks);
     this.#state.putTask(withProgress(task, attempt.fence, { state: 'working', workspace: payload.workspace }));
     this.#state.startActivity(own, 'agent', 'work.agent', 'once', payload);
   }
 
-  onAgent(task: work.TaskRecord, attempt: EarlyAttempt, outcome: ActivityOutcome<work.AgentResult>): void {
+  onAgent(task: Task, attempt: EarlyAttempt, outcome: ActivityOutcome<work.AgentResult>): void {
     const own = following(task, attempt);
     if (outcome.status === 'done') return this.#ended(task, attempt, this.#results.record(own, outcome.value));
     if (own.state !== 'working' || outcome.status === 'refused') return this.#drop(task, { ...attempt, cost: 0 });
+
     const charged = this.#results.chargeUnfinished(own);
     const session = own.metered?.session ?? null;
     // Without a session, the agent may be a plain script that does not expect its own partial edits.
@@ -84,53 +90,55 @@ export class EarlyAttempts {
     if (this.#state.active.spec.evidence === undefined) return;
     for (const task of this.#state.tasks.values()) {
       const waiting = earlyAttempts(task);
-      if (waiting.length === 0) continue;
+      if (waiting[0] === undefined) continue;
       if (!isWanted(task)) for (const attempt of waiting) this.#cancel(task.spec.id, attempt);
-      else if (this.#isTurnFree(task)) this.#takeOver(task, waiting[0]!);
+      else if (this.#isTurnFree(task)) this.#takeOver(task, waiting[0]);
     }
   }
 
-  #ended(task: work.TaskRecord, { lane }: EarlyAttempt, { how, task: own, cost }: AgentEnd): void {
+  #ended(task: Task, { lane }: EarlyAttempt, { how, task: own, cost }: AgentEnd): void {
     const ended: EarlyAttempt = {
       ...lastAttempt(own),
       cost,
       lane: { ...lane, state: 'ready', detail: '', session: own.session, metered: null },
     };
+
     if (how === 'finished') return this.#state.putTask(withAttempt(task, ended));
     if (how === 'abandoned' || !this.#results.isResumable(own)) return this.#drop(task, ended);
     this.#state.putTask(withAttempt(task, { ...ended, outcome: 'interrupted', endedAt: this.#state.now, resumable: true }));
   }
 
-  #isTurnFree(task: work.TaskRecord): boolean {
+  #isTurnFree(task: Task): boolean {
     const { role, resumable } = lastAttempt(task);
-    const isReproducing = this.#state.active.spec.evidence!.reproduce !== undefined && task.reproduction === undefined;
+    const isReproducing = this.#state.active.spec.evidence?.reproduce !== undefined && task.reproduction === undefined;
     const continuesCandidate = role === undefined && resumable === true;
     return task.state === 'ready' && !hasEditsInWorkspace(task) && !isReproducing && !continuesCandidate;
   }
 
-  #takeOver(task: work.TaskRecord, early: EarlyAttempt): void {
+  #takeOver(task: Task, early: EarlyAttempt): void {
     const run = this.#state.active;
     const { lane, ...attempt } = early;
-    const next: work.TaskRecord = {
+    const next = {
       ...withAttempt(following(task, early), attempt),
       ...(attempt.isCandidate === true ? { round: roundWith(run, this.#state.agentsFor(task), task, attempt) } : {}),
       // Nothing may land before an agent has continued with the replies that this one has not seen.
       ...(replyCount(task) > lane.replies ? { hasNewReply: true } : {}),
       errors: 0,
     };
-    if (lane.state === 'ready' && !run.cancelling) this.#attempts.take(next);
+
+    if (next.state === 'ready' && !run.cancelling) this.#attempts.take(next);
     else this.#state.putTask(next);
   }
 
   #cancel(id: string, attempt: EarlyAttempt): void {
-    const task = this.#state.tasks.get(id)!;
+    const task = this.#state.task(id);
     const key = cancellableKey(following(task, attempt));
     if (key === null) this.#drop(task, attempt);
     else this.#state.effects.cancel(key);
   }
 
   /** Ends the attempt as interrupted. If its turn still comes, another attempt takes it. */
-  #drop(task: work.TaskRecord, early: EarlyAttempt): void {
+  #drop(task: Task, early: EarlyAttempt): void {
     const { lane: _lane, resumable: _resumable, ...attempt } = early;
     this.#retries.discardWorkspace(following(task, early));
     this.#state.putTask(withAttempt(task, { ...attempt, outcome: 'interrupted', endedAt: this.#state.now, failure: '' }));

@@ -36,10 +36,12 @@ import {
 } from '../../delivery/core/landing-queue.ts';
 import { conflictedTasks, findLockHolder, hasLocks, whyNotCombined } from '../../delivery/core/conflicts.ts';
 import { isPick, mergeReviewReasons } from '../../delivery/core/merges.ts';
-import { isPermanentFailure, describeOutcome } from '../outcomes.ts';
+import { isPermanentFailure, describeOutcome, wasInterrupted } from '../outcomes.ts';
 import { composePayload } from '../payloads.ts';
 import { clip } from '../record-size.ts';
-import { combinedFiles, queuedAttempt, newLandingEntry, withAttempt, withQueuedContent } from '../records.ts';
+import { combinedFiles, hasCommit, isQueued, newLandingEntry, queuedAttempt, withAttempt } from '../records.ts';
+import type { QueuedTask } from '../task-states.ts';
+import { toLanded, toStage } from '../task-transitions.ts';
 import { allowedKinds, asViolations, reasonsAsJson, boundedReasons, mayInstallOnline } from '../../verdict/core/review.ts';
 import { withChanges } from '../results.ts';
 import {
@@ -98,76 +100,66 @@ export class Landing {
   /** Parks the changes whose files a conflicted task has locked, and queues again those whose files are free. */
   #applyLocks(): void {
     const holders = conflictedTasks(this.#state.tasks).filter(hasLocks);
-    const entered = [...this.#state.tasks.values()].filter(({ landing }) => landing !== null);
-    for (const task of entered.toSorted((a, b) => a.landing!.position - b.landing!.position)) {
+    const entered = [...this.#state.tasks.values()].filter(isQueued);
+    for (const task of entered.toSorted((a, b) => a.landing.position - b.landing.position)) {
       const holder = findLockHolder(holders, task);
-      const isParked = task.landing!.isParked === true;
-      if (holder === undefined && isParked) this.#state.enqueue(task, queuedAttempt(task, task.landing!));
+      const isParked = task.landing.isParked === true;
+      if (holder === undefined && isParked) this.#state.enqueue(task, queuedAttempt(task));
       if (holder === undefined || isParked) continue;
 
       this.withdraw(task.spec.id);
-      const withdrawn = this.#state.tasks.get(task.spec.id)!;
+      const withdrawn = this.#state.queuedTask(task.spec.id);
       const detail = `waits for ${holder.spec.id}, which resolves a conflict in the same files`;
-      this.#state.putTask({ ...withdrawn, detail, landing: { ...withdrawn.landing!, isParked: true } });
+      this.#state.putTask({ ...withdrawn, detail, landing: { ...withdrawn.landing, isParked: true } });
     }
   }
 
-  onCompose(task: work.TaskRecord, outcome: ActivityOutcome<work.ComposeResult>): void {
-    const entry = task.landing!;
+  onCompose(task: QueuedTask, outcome: ActivityOutcome<work.ComposeResult>): void {
     if (outcome.status !== 'done') return this.#stepFailed(task, outcome);
+
     const { value } = outcome;
     if (value.ok) {
       const { ok: _ok, ...composed } = value;
-      return this.#state.putTask({ ...task, errors: 0, landing: { ...entry, stage: 'composed', ...composed } });
+      return this.#state.putTask({ ...toStage(task, 'composed', composed), errors: 0 });
     }
+
     // `undone` means that regenerating the derived files reverted the whole change.
     const violations = value.undone === true ? [UNDONE_BY_REGENERATION] : [];
-    this.#state.putTask({
-      ...task,
-      errors: 0,
-      landing: { ...entry, stage: 'conflicted', conflicts: value.conflicts, otherTasks: value.otherTasks ?? [], violations },
-    });
+    const { conflicts, otherTasks = [] } = value;
+    this.#state.putTask({ ...toStage(task, 'conflicted', { conflicts, otherTasks, violations }), errors: 0 });
   }
 
-  onCheck(task: work.TaskRecord, outcome: ActivityOutcome<work.CheckResult>): void {
-    const entry = task.landing!;
+  onCheck(task: QueuedTask, outcome: ActivityOutcome<work.CheckResult>): void {
+    const entry = task.landing;
     if (outcome.status !== 'done') return this.#stepFailed(task, outcome);
-    if (isStale(this.#state.active, entry))
-      return this.#state.putTask({ ...task, errors: 0, landing: { ...entry, stage: 'composed' } });
+    if (isStale(this.#state.active, entry)) return this.#state.putTask({ ...toStage(task, 'composed'), errors: 0 });
+
     const { violations, failure, verdicts, blob: _blob, review = [], ...rest } = withRegeneration(outcome.value, entry);
     const reasons =
       task.merge === undefined ? review : mergeReviewReasons(this.#state.tasks.values(), review, altersChecks(task));
     const reported = { ...rest, review: reasons };
     const complete = violations.length > 0 ? reported : withAssessment(this.#state.active, task, reported);
     const found = { ...complete, review: boundedReasons(complete.review ?? []) };
+
     const reassessed = newlyPassing(this.#state.active, task, found);
     if (reassessed !== null) {
       // Compose the change again, now with the reproduction.
-      this.#state.putTask({ ...withAttempt(task, reassessed), errors: 0, landing: { ...entry, stage: 'composed' } });
+      this.#state.putTask({ ...toStage(withAttempt(task, reassessed), 'composed'), errors: 0 });
       return this.#recompose(this.#state.queue.indexOf(task.spec.id));
     }
-    this.#state.putTask({
-      ...task,
-      errors: 0,
-      verdicts,
-      checkedAs: entry.commit,
-      flaky: [...new Set([...(task.flaky ?? []), ...(rest.flaky ?? [])])].slice(0, FLAKY_MAX),
-      landing: {
-        ...entry,
-        found,
-        stage: 'checked',
-        violations: violations.slice(0, VIOLATIONS_MAX),
-        failure: clip(failure, FAILURE_MAX),
-      },
-    });
+
+    const result = { found, violations: violations.slice(0, VIOLATIONS_MAX), failure: clip(failure, FAILURE_MAX) };
+    const flaky = [...new Set([...(task.flaky ?? []), ...(rest.flaky ?? [])])].slice(0, FLAKY_MAX);
+    this.#state.putTask({ ...toStage(task, 'checked', result), errors: 0, verdicts, checkedAs: entry.commit, flaky });
   }
 
   /**
    * Handles the outcome of moving the branch to this task's commit. If the branch was moved outside Skein, the queue is composed
    * again on its new tip. The run stops if the branch was deleted, has lost landed commits or keeps moving.
    */
-  onLand(task: work.TaskRecord, outcome: ActivityOutcome<work.LandResult>): void {
+  onLand(task: QueuedTask, outcome: ActivityOutcome<work.LandResult>): void {
     if (outcome.status !== 'done') return this.#stepFailed(task, outcome);
+
     const run = this.#state.active;
     // Even if this update failed, an earlier landing that a crash interrupted may have put all or part of the batch on the
     // branch.
@@ -175,36 +167,36 @@ export class Landing {
     const { value } = outcome;
     const landed = value.ok ? batch : batch.slice(0, value.landed);
     if (value.ok || landed.length > 0) {
-      this.#recordBatchLanded(withChanges(landed, value.changes), value.commits ?? landed.map(({ landing }) => landing!.commit));
+      this.#recordBatchLanded(withChanges(landed, value.changes), value.commits ?? landed.map(({ landing }) => landing.commit));
       // Only a prefix of the batch had landed; the rest stays queued on top of it.
       if (landed.length < batch.length) this.#requeueBatch(task, 0);
       return;
     }
+
     // The branch was changed outside Skein. Here `found` is the commit that it now points to, or null if it was deleted.
     // `removed` lists the landed tasks that it no longer contains.
     const { found, removed = [] } = value;
-    if (found !== null && removed.length > 0) {
-      const name = run.spec.branch.replace('refs/heads/', '');
-      const ids = `${removed.slice(0, 5).join(', ')}${removed.length > 5 ? ` and ${removed.length - 5} more` : ''}`;
-      this.#requeueBatch(task, 0);
-      return this.#stopping.stop(
-        'landing-refused',
-        `the branch ${name} was moved and no longer contains ${ids}; git branch -f ${name} ${run.tip} restores it`,
-        false,
-      );
-    }
     const moved = run.moved + 1;
-    if (found === null || moved > MOVED_MAX) {
-      const detail =
-        found === null
-          ? `the branch ${run.spec.branch} was deleted outside Skein; git branch ${run.spec.branch.replace('refs/heads/', '')} ${run.tip} restores it`
-          : `the branch ${run.spec.branch} was moved outside Skein ${moved} times`;
-      this.#requeueBatch(task, 0);
-      return this.#stopping.stop('landing-refused', detail, false);
+    const name = run.spec.branch.replace('refs/heads/', '');
+    if (found === null) {
+      const repair = `git branch ${name} ${run.tip} restores it`;
+      return this.#stopLanding(task, `the branch ${run.spec.branch} was deleted outside Skein; ${repair}`);
     }
+    if (removed.length > 0) {
+      const ids = `${removed.slice(0, 5).join(', ')}${removed.length > 5 ? ` and ${removed.length - 5} more` : ''}`;
+      const repair = `git branch -f ${name} ${run.tip} restores it`;
+      return this.#stopLanding(task, `the branch ${name} was moved and no longer contains ${ids}; ${repair}`);
+    }
+    if (moved > MOVED_MAX) return this.#stopLanding(task, `the branch ${run.spec.branch} was moved outside Skein ${moved} times`);
+
     this.#state.putRun({ ...run, tip: found, moved });
     if (value.tree !== undefined) this.#baselines.remeasure(value.tree);
     this.#recompose(0);
+  }
+
+  #stopLanding(last: QueuedTask, detail: string): void {
+    this.#requeueBatch(last, 0);
+    this.#stopping.stop('landing-refused', detail, false);
   }
 
   /**
@@ -214,75 +206,77 @@ export class Landing {
    */
   #dropStaleVerdicts(): void {
     const run = this.#state.active;
-    for (const [position, task] of this.#state.queued().entries())
-      if (task.landing!.stage === 'checked' && isStale(run, task.landing!) && (position === 0 || !isBlockedByCheck(run, task)))
-        this.#state.putTask({ ...task, landing: { ...task.landing!, stage: 'composed' } });
+    for (const [position, task] of this.#state.queued().entries()) {
+      const isOutdated = task.landing.stage === 'checked' && isStale(run, task.landing);
+      if (isOutdated && (position === 0 || !isBlockedByCheck(run, task))) this.#state.putTask(toStage(task, 'composed'));
+    }
   }
 
   /** Lands the passing prefix of the queue. If instead the head conflicts, has failed or needs review, removes it and repeats. */
   #decideHead(): void {
     const id = this.#state.queue[0];
     if (id === undefined) return;
-    const task = this.#state.tasks.get(id)!;
-    const entry = task.landing!;
+    const task = this.#state.queuedTask(id);
+    const entry = task.landing;
     const run = this.#state.active;
     if (entry.onto !== run.tip) return;
+
     if (entry.stage === 'conflicted') {
       this.#state.dequeue(id);
       this.#recompose(0);
       // A `conflicted` entry without conflicting files is a change that had no effect on the tip.
       if (entry.conflicts.length === 0) {
         const violations = entry.violations.length > 0 ? entry.violations : [ALREADY_THERE];
-        const emptyAttempt = queuedAttempt(task, entry);
+        const emptyAttempt = queuedAttempt(task);
         if (this.#state.hasRivals(task)) this.#retries.noChangeFound(task, emptyAttempt);
         else this.#retries.attemptFailed(task, emptyAttempt, 'refused', violations, failureText({ violations }));
         return this.#decideHead();
       }
-      this.#conflicts.onQueued(task, '');
+      this.#conflicts.onQueued(task);
       return this.#decideHead();
     }
+
     const rejection = entry.stage === 'landing' ? null : whyNotCombined(this.#state.tasks, task);
     if (rejection !== null) {
       this.withdraw(id);
-      this.#conflicts.onQueued({ ...this.#state.tasks.get(id)!, landing: entry }, rejection);
+      this.#conflicts.onQueued({ ...this.#state.queuedTask(id), landing: entry }, rejection);
       return this.#decideHead();
     }
+
     const landable = lastLandable(run, this.#state.queued());
     if (landable !== null && isPick(landable)) {
       this.#recordLanded(landable, entry.commit, landable);
       return this.#decideHead();
     }
     if (landable !== null) {
-      if (run.phase !== 'draining' || run.reason !== 'landing-refused') this.#land(landable);
+      const isLandingRefused = run.phase === 'draining' && run.reason === 'landing-refused';
+      if (!isLandingRefused) this.#land(landable);
       return;
     }
+
     const withoutReproduction = entry.stage === 'checked' ? whyNotWithReproduction(run, task) : null;
     if (withoutReproduction !== null) {
       this.#state.putTask(
-        withAttempt(task, { ...queuedAttempt(task, entry), withoutReproduction: clip(withoutReproduction, DETAIL_MAX) }),
+        withAttempt(task, { ...queuedAttempt(task), withoutReproduction: clip(withoutReproduction, DETAIL_MAX) }),
       );
       return this.#recompose(0);
     }
+
     if (entry.stage === 'checked') {
       this.#state.dequeue(id);
       this.#recompose(0);
+
       const pending = pendingReviewReasons(run, task);
       // A change that is ranked automatically (`competes`) cannot be held, so its review reasons become violations.
       const violations = entry.violations.length > 0 || !this.#state.competes(task) ? entry.violations : asViolations(pending);
-      const judged = { ...queuedAttempt(task, entry), verdicts: task.verdicts };
+      const judged = { ...queuedAttempt(task), verdicts: task.verdicts };
       if (violations.length === 0) this.#reviews.holdForReview(withAttempt(task, judged), pending);
-      else
-        this.#retries.attemptFailed(
-          task,
-          judged,
-          'refused',
-          violations,
-          entry.failure === '' ? failureText({ violations }) : entry.failure,
-        );
+      else this.#retries.attemptFailed(task, judged, 'refused', violations, entry.failure || failureText({ violations }));
       return this.#decideHead();
     }
+
     // Changes behind a failed commit will be composed again. Cancel their checks, which frees slots for finding the bad change.
-    const firstFailing = this.#state.queued().findIndex((one) => isBlockedByCheck(run, one));
+    const firstFailing = this.#state.queued().findIndex((queued) => isBlockedByCheck(run, queued));
     if (firstFailing >= 0) this.#cancelChecks(firstFailing + 1, this.#state.queue.length);
   }
 
@@ -290,28 +284,29 @@ export class Landing {
   #composeAndCheck(): void {
     const { cancelling, tip } = this.#state.active;
     if (cancelling) return;
+
     let onto = tip;
     for (const id of this.#state.queue) {
-      const task = this.#state.tasks.get(id)!;
-      const entry = task.landing!;
+      const task = this.#state.queuedTask(id);
+      const entry = task.landing;
       if (entry.stage === 'waiting' && !mustWaitToRegenerate(this.#state.active, this.#state.queued(), task))
         this.#compose(task, onto);
       // Later changes cannot be composed until this commit exists, and never on that of a pick.
-      if (entry.commit === '' || isPick(task)) break;
+      if (!hasCommit(entry) || isPick(task)) break;
       onto = entry.commit;
     }
+
     this.#startChecks();
   }
 
-  #compose(task: work.TaskRecord, onto: string): void {
+  #compose(task: QueuedTask, onto: string): void {
     const run = this.#state.active;
     const payload = {
       ...composePayload(run, task, onto, this.#state.now),
       ...regeneratePayload(run, this.#state.tasks, this.#state.queued(), task),
       ...reproductionToLand(run, this.#state.tasks, task),
     };
-    const composing = { ...task, landing: { ...task.landing!, stage: 'composing' as const, onto } };
-    this.#state.perform(composing, 'compose', 'work.compose', 'idempotent', payload);
+    this.#state.perform(toStage(task, 'composing', { onto }), 'compose', 'work.compose', 'idempotent', payload);
   }
 
   /**
@@ -323,65 +318,58 @@ export class Landing {
     let slots = run.spec.limits.checksMax - this.#state.runningChecks();
     for (const probe of this.#state.probes.values()) if (probe.state === 'running') slots -= 1;
     if (slots <= 0 || this.#state.queue.length === 0) return;
+
     const risk = rejectionRiskEstimator(this.#state.tasks.values());
     for (; slots > 0; slots--) {
       // Changes that are landing need no check; the next batch builds on them.
       const queue = this.#state.queued();
-      const batch = queue.filter(({ landing }) => landing!.stage !== 'landing');
+      const batch = queue.filter(({ landing }) => landing.stage !== 'landing');
       const at = nextCheck(batch.map((task) => toBatchEntry(run, task, risk)));
       if (at === null) return;
+
       const task = batch[at]!;
       const payload = checkPayload(run, [...this.#state.tasks.values()], queue, task);
-      const { found: _earlier, ...entry } = task.landing!;
+      const { found: _earlier, ...entry } = task.landing;
       // `early` marks a check that may lack dependencies: an earlier change in the queue may add some, and only that change's own
       // check may download them. If the change stays untested for that reason, it is checked again later.
       const early = payload.installOnline !== true && waitsForInstall(queue, task);
-      const landing = { ...entry, stage: 'checking' as const, against: currentTipBaseline(run).blob.sha256, early };
-      this.#state.perform({ ...task, landing }, 'check', 'work.check', 'idempotent', payload);
+      const checking = toStage({ ...task, landing: entry }, 'checking', { against: currentTipBaseline(run).blob.sha256, early });
+      this.#state.perform(checking, 'check', 'work.check', 'idempotent', payload);
     }
   }
 
   /** Cancels the checks at these queue positions, whose results are no longer needed. */
   #cancelChecks(from: number, to: number): void {
-    for (const id of this.#state.queue.slice(from, to)) {
-      const task = this.#state.tasks.get(id)!;
-      if (task.landing!.stage !== 'checking') continue;
+    for (const task of this.#state.queued().slice(from, to)) {
+      if (task.landing.stage !== 'checking') continue;
       this.#state.effects.cancel(activityKey(task, 'check'));
       // Incrementing `step` makes the actor ignore the outcome of the cancelled activity.
-      this.#state.putTask({ ...task, step: task.step + 1, landing: { ...task.landing!, stage: 'composed' } });
+      this.#state.putTask({ ...toStage(task, 'composed'), step: task.step + 1 });
     }
   }
 
   /** Composes the queue again from this position, because the commit before it has changed. */
   #recompose(from: number): void {
-    for (const id of this.#state.queue.slice(from)) {
-      const task = this.#state.tasks.get(id)!;
-      const entry = task.landing!;
+    for (const task of this.#state.queued().slice(from)) {
+      const entry = task.landing;
       if (entry.stage === 'composing') this.#state.effects.cancel(activityKey(task, 'compose'));
       if (entry.stage === 'checking') this.#state.effects.cancel(activityKey(task, 'check'));
       // Incrementing `step` makes the actor ignore the outcome of the cancelled activity.
-      this.#state.putTask({
-        ...task,
-        step: task.step + 1,
-        state: 'queued',
-        landing: newLandingEntry(entry.position, entry.fence, entry.change, entry.base),
-      });
+      const landing = newLandingEntry(entry.position, entry.fence, entry.change, entry.base);
+      this.#state.putTask(toStage({ ...task, step: task.step + 1, landing }, 'waiting'));
     }
   }
 
   /** Starts moving the branch to the commit of `last`, which lands it and all changes before it. */
-  #land(last: work.TaskRecord): void {
+  #land(last: QueuedTask): void {
     const { spec, tip } = this.#state.active;
-    const entry = last.landing!;
+    const entry = last.landing;
     const chain = batchCommits(this.#state.active, this.#batchEndingAt(last));
-    const batch = this.#batchEndingAt(last).map(({ spec: { id } }) => id);
-    this.#cancelChecks(0, batch.length);
-    for (const id of batch) {
-      const task = this.#state.tasks.get(id)!;
-      this.#state.putTask({ ...task, state: 'landing', landing: { ...task.landing!, stage: 'landing' } });
-    }
+    this.#cancelChecks(0, chain.length);
+    for (const task of this.#batchEndingAt(last)) this.#state.putTask(toStage(task, 'landing'));
+
     const { repository, branch, run } = spec;
-    const task = this.#state.tasks.get(last.spec.id)!;
+    const task = this.#state.queuedTask(last.spec.id);
     const payload = {
       run,
       repository,
@@ -397,8 +385,8 @@ export class Landing {
   }
 
   /** Returns the tasks that land when the branch moves to this task's commit: the queue up to and including it. */
-  #batchEndingAt(task: work.TaskRecord): work.TaskRecord[] {
-    return this.#state.queue.slice(0, this.#state.queue.indexOf(task.spec.id) + 1).map((id) => this.#state.tasks.get(id)!);
+  #batchEndingAt(task: QueuedTask): QueuedTask[] {
+    return this.#state.queued().slice(0, this.#state.queue.indexOf(task.spec.id) + 1);
   }
 
   /**
@@ -406,11 +394,12 @@ export class Landing {
    * They are copies of the checked commits with final messages, so their ids differ. The `onto` of the next queued change is
    * therefore updated to the new tip.
    */
-  #recordBatchLanded(batch: readonly work.TaskRecord[], commits: readonly string[]): void {
+  #recordBatchLanded(batch: readonly QueuedTask[], commits: readonly string[]): void {
     const last = batch.at(-1)!;
-    const { commit: checkedCommit, tree, found } = last.landing!;
+    const { commit: checkedCommit, tree, found } = last.landing;
     const tip = commits[batch.length - 1]!;
     for (const [at, one] of batch.entries()) this.#recordLanded(one, commits[at]!, { verdicts: last.verdicts, checkedAs: tip });
+
     const run = this.#state.active;
     const merged = last.merge?.prepared?.baseline;
     const tipBaseline =
@@ -418,20 +407,22 @@ export class Landing {
     this.#state.putRun({ ...run, tipTree: tree, ...(tipBaseline === undefined ? {} : { tipBaseline }) });
     // Without `found`, the new tip's results are unknown. They were lost, or an earlier release of Skein ran the check.
     if (found === undefined) this.#baselines.remeasure(tree);
+
     const nextQueued = this.#state.queued()[0];
-    if (nextQueued?.landing!.onto === checkedCommit)
+    if (nextQueued?.landing.onto === checkedCommit)
       this.#state.putTask({ ...nextQueued, landing: { ...nextQueued.landing, onto: tip } });
   }
 
   #recordLanded(
-    task: work.TaskRecord,
+    task: QueuedTask,
     commit: string,
     { verdicts, checkedAs }: Pick<work.TaskRecord, 'verdicts' | 'checkedAs'>,
   ): void {
-    const entry = task.landing!;
+    const entry = task.landing;
     const run = this.#state.active;
     this.#state.dequeue(task.spec.id);
-    const attempt = { ...queuedAttempt(task, entry), outcome: 'landed' as const, endedAt: this.#state.now };
+    const attempt = { ...queuedAttempt(task), outcome: 'landed' as const, endedAt: this.#state.now };
+
     // `checkedAs` is the commit that `verdicts` describe, the last one of the batch. Only that commit's task gets evidence, such
     // as the tests that verify it.
     const wasCheckedItself = commit === checkedAs;
@@ -440,26 +431,27 @@ export class Landing {
     const completion = taskEvidence(task, completionEvidence(attempt, found, allowedKinds(run, task.spec)));
     const installOnline = altersChecks(task) && mayInstallOnline(run, task.spec, attempt);
     const { files = [], filesTotal = 0 } = entry.regeneration ?? {};
+
     // If losing rivals fixed findings that the winner did not, a follow-up task is created for those findings.
     const followUpTask = followUp(task, attempt, (id) => this.#state.tasks.has(id));
     const attempts = withAttempt(task, attempt).attempts.map((each) =>
       each.outcome === 'candidate' ? { ...each, outcome: 'outscored' as const } : each,
     );
-    const landedFields = {
-      state: 'landed' as const,
-      detail: '',
-      landing: null,
-      round: null,
-      commit,
+
+    this.#state.putTask({
+      ...toLanded(task, commit),
+      attempts,
+      verdicts,
+      checkedAs: checkedAs ?? null,
       accepted,
       ...completion,
       ...(found?.failsWithout && completion.newTests && { failsWithout: true as const }),
       installOnline,
       ...(filesTotal === 0 ? {} : { regenerated: { files, filesTotal } }),
-    };
-    this.#state.putTask({ ...withQueuedContent(task), attempts, verdicts, checkedAs: checkedAs ?? null, ...landedFields });
+    });
     const addedFields = followUpTask === null ? {} : this.#state.addTasks([followUpTask]);
     this.#state.putRun({ ...run, tip: isPick(task) ? run.tip : commit, landed: run.landed + 1 });
+
     const { agent, fence } = attempt;
     const body = {
       run: run.spec.run,
@@ -482,40 +474,37 @@ export class Landing {
    * Returns a batch that did not land to the queue, with its last commit still marked as checked. `errors` becomes the last
    * task's count of consecutive infrastructure errors.
    */
-  #requeueBatch(last: work.TaskRecord, errors: number): void {
-    for (const one of this.#batchEndingAt(last)) {
-      const stage = one.spec.id === last.spec.id ? 'checked' : 'composed';
-      this.#state.putTask({
-        ...one,
-        errors: stage === 'checked' ? errors : 0,
-        state: 'queued',
-        landing: { ...one.landing!, stage },
-      });
+  #requeueBatch(last: QueuedTask, errors: number): void {
+    for (const task of this.#batchEndingAt(last)) {
+      const isLast = task.spec.id === last.spec.id;
+      this.#state.putTask({ ...toStage(task, isLast ? 'checked' : 'composed'), errors: isLast ? errors : 0 });
     }
   }
 
   /** Handles a compose, check or land activity that did not complete. The step is retried unless the error persists. */
-  #stepFailed(task: work.TaskRecord, outcome: ActivityOutcome): void {
-    const entry = task.landing!;
-    const reverted: work.LandingEntry = { ...entry, stage: entry.stage === 'composing' ? 'waiting' : 'composed' };
-    const stopped = outcome.status === 'cancelled' || outcome.status === 'unknown';
+  #stepFailed(task: QueuedTask, outcome: ActivityOutcome): void {
+    const entry = task.landing;
+    const stopped = wasInterrupted(outcome);
     const errors = task.errors + (stopped ? 0 : 1);
-    if (entry.stage === 'landing' && !stopped && (errors >= ERRORS_MAX || isPermanentFailure(outcome))) {
+    const isPersistent = errors >= ERRORS_MAX || isPermanentFailure(outcome);
+
+    if (entry.stage === 'landing') {
       // The change passed its checks, so the fault is in the repository or a policy. Stop the run and keep the change queued.
-      this.#requeueBatch(task, 0);
-      return this.#stopping.stop('landing-refused', describeOutcome(outcome), false);
+      if (isPersistent && !stopped) return this.#stopLanding(task, describeOutcome(outcome));
+      return this.#requeueBatch(task, errors);
     }
-    if (entry.stage === 'landing') return this.#requeueBatch(task, errors);
-    if (errors >= ERRORS_MAX || isPermanentFailure(outcome)) {
+
+    if (isPersistent) {
       const at = this.#state.queue.indexOf(task.spec.id);
       this.#state.dequeue(task.spec.id);
-      const attempt = { ...queuedAttempt(task, entry), outcome: 'interrupted' as const, endedAt: this.#state.now };
+      const attempt = { ...queuedAttempt(task), outcome: 'interrupted' as const, endedAt: this.#state.now };
       const next = withAttempt(task, attempt);
       if (this.#state.hasRivals(task))
         this.#retries.chooseNext({ ...next, errors: 0, landing: null, detail: describeOutcome(outcome) });
       else this.#retries.giveUp({ ...next, errors }, 'open', describeOutcome(outcome));
       return this.#recompose(at);
     }
-    this.#state.putTask({ ...task, errors, state: 'queued', landing: reverted });
+
+    this.#state.putTask({ ...toStage(task, entry.stage === 'composing' ? 'waiting' : 'composed'), errors });
   }
 }

@@ -28,8 +28,10 @@ export class Metering {
   onUsage({ task: id, fence, reviewer, cost, tokens, session, ...usage }: work.Usage): void {
     const task = this.#state.tasks.get(id);
     const progress = task && progressOf(task, fence);
-    if (progress === undefined || !(reviewer ? isReviewing(progress) : progress.state === 'working')) return;
-    this.#state.putTask(withProgress(task!, fence, { metered: { cost, tokens, session, ...usageDetails(usage) } }));
+    if (task === undefined || progress === undefined) return;
+
+    const isRunning = reviewer ? isReviewing(progress) : progress.state === 'working';
+    if (isRunning) this.#state.putTask(withProgress(task, fence, { metered: { cost, tokens, session, ...usageDetails(usage) } }));
   }
 
   /**
@@ -49,6 +51,7 @@ export class Metering {
     const run = this.#state.active;
     const declared = (reviewer ?? agentNamed(run.spec, agent))?.attemptPrice ?? null;
     const cost = reported ?? declared;
+
     const before = run.used?.[agent] ?? { cost: 0, tokens: 0 };
     const estimateField = estimateFlag([spending, flatEstimate(reported, cost)]);
     const used = { ...run.used, [agent]: sum(before, { cost: cost ?? 0, tokens: tokens ?? 0, cachedTokens, ...estimateField }) };
@@ -59,6 +62,7 @@ export class Metering {
       used,
       ...(spending.priceNote !== undefined && { priceNotes: { ...run.priceNotes, [agent]: spending.priceNote } }),
     });
+
     const subject = reviewer === undefined ? { task: task.spec.id } : { reviewed: task.spec.id };
     const costFields = { run: run.spec.run, ...subject, agent, fence, cost: reported, declared, tokens, durationMs };
     const machineField = machine === undefined ? {} : { machine };
@@ -73,6 +77,7 @@ export class Metering {
         ...(over === undefined ? {} : { over: { ...over } }),
       },
     });
+
     const { limits } = run.spec;
     if (isCostLimitExplicit(limits) && cost === null)
       this.#stopping.stop(
@@ -110,14 +115,16 @@ export class Metering {
   providerRefused(agent: string, refusal: work.ProviderRefusal): string {
     const { kind, message, retryAfterMs, pausedUntil } = refusal;
     if (pausedUntil !== undefined && this.#pause(agent, refusal)) return `agent ${agent} waits for its provider: ${message}`;
+
     const until = kind === 'rate-limit' ? this.#state.rateLimits.recordRateLimit(agent, retryAfterMs, this.#state.now) : null;
     if (until !== null) {
       this.#state.effects.timer(`rate-limit/${agent}`, until);
       return `rate limit, retrying in ${Math.ceil((until - this.#state.now) / 1000)} s: ${message}`;
     }
+
     const detail = describeRefusal(agent, refusal);
-    if (kind !== 'usage-limit' || !this.#pause(agent, refusal))
-      this.#stopping.stop(kind === 'login' ? 'login' : 'quota', detail, false);
+    const waitsForReset = kind === 'usage-limit' && this.#pause(agent, refusal);
+    if (!waitsForReset) this.#stopping.stop(kind === 'login' ? 'login' : 'quota', detail, false);
     return detail;
   }
 
@@ -133,10 +140,12 @@ export class Metering {
   #pause(agent: string, refusal: work.ProviderRefusal): boolean {
     const { active: run, now } = this.#state;
     if (refusal.kind === 'usage-limit' && run.spec.waitForUsageLimit === false) return false;
+
     const limit = nextUsageLimit(run, agent, refusal, now);
     const others = (run.usageLimits ?? []).filter((other) => other.agent !== agent);
     this.#state.putRun({ ...run, usageLimits: limit === null ? others : [...others, limit] });
     if (limit === null) return false;
+
     const { until, message } = limit;
     this.#state.effects.timer(`usage-limit/${agent}`, until);
     this.#state.effects.audit({ kind: 'decision', body: { run: run.spec.run, agent, pausedUntil: until, detail: message } });

@@ -32,6 +32,7 @@ export class Probes {
     const remainingMs = deadline - this.#state.now;
     if (phase !== 'working' || remainingMs <= 0 || probes.some(({ state }) => state === 'running')) return;
     if (this.#state.runningChecks() >= spec.limits.checksMax) return;
+
     const waiting = (when: work.ProbeSpec['when']): work.ProbeRecord[] =>
       probes.filter((probe) => probe.state === 'waiting' && probe.spec.when === when);
     const first = waiting('first')[0];
@@ -39,6 +40,7 @@ export class Probes {
     const idle = [...this.#state.tasks.values()].every((task) => isOver(task.state));
     const probe = first ?? (idle ? last[0] : undefined);
     if (probe === undefined) return;
+
     const fence = probe.fence + 1;
     // The `last` probes share the remaining time equally.
     const timeLimitMs = Math.min(probe.spec.timeout, first === undefined ? Math.floor(remainingMs / last.length) : remainingMs);
@@ -57,21 +59,21 @@ export class Probes {
     assert(probe, `an outcome came for the unknown probe ${name}`);
     if (fence !== probe.fence || probe.state !== 'running')
       return this.#state.effects.measure('skein_work_stale_outcomes_total', 1);
+
     const run = this.#state.active;
     const ended = { ...probe, endedAt: this.#state.now };
     if (outcome.status !== 'done') {
-      const state = !isPermanentFailure(outcome) && fence < PROBE_TRIES_MAX * run.sittings ? 'waiting' : 'failed';
-      return this.#state.putProbe({
-        ...ended,
-        state: run.phase === 'working' ? state : 'waiting',
-        detail: describeOutcome(outcome),
-      });
+      const mayRetry = !isPermanentFailure(outcome) && fence < PROBE_TRIES_MAX * run.sittings;
+      const state = mayRetry || run.phase !== 'working' ? 'waiting' : 'failed';
+      return this.#state.putProbe({ ...ended, state, detail: describeOutcome(outcome) });
     }
+
     const { value } = outcome;
     const userTasks = [...this.#state.tasks.values()].map((task) => task.spec).filter((spec) => spec.given);
     // If no user-written (`given`) task names one of the user's agents, that agent becomes a rival on the found tasks.
     const extraRivals = unassignedAgents(regularAgents(this.#state.active.spec), userTasks);
     const { tasks, refused } = admitFoundTasks(value.tasks, probe.spec.goal, new Set(this.#state.tasks.keys()), extraRivals);
+
     const result = trimProbeResult({ ...value, notes: [...value.notes, ...refused] });
     this.#state.putProbe({ ...ended, state: 'done', detail: '', result, tasks: tasks.map(getId) });
     const found = { findings: result.findings.length + result.more, ...this.#state.addTasks(tasks) };

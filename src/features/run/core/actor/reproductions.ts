@@ -12,6 +12,8 @@ import { mayRetryReproduction } from '../../agents/core/turns.ts';
 import { vetPayload } from '../payloads.ts';
 import { clip } from '../record-size.ts';
 import { lastAttempt, onlyEmpty, withAttempt } from '../records.ts';
+import type { BaseTask, TakingTask, VettingTask } from '../task-states.ts';
+import { toReady, toVetting } from '../task-transitions.ts';
 import type { Assessments } from './assessments.ts';
 import { DETAIL_MAX, FAILURE_MAX, FILES_IN_RECORD, VIOLATIONS_MAX } from './bounds.ts';
 import type { Retries } from './retries.ts';
@@ -31,7 +33,7 @@ export class Reproductions {
     this.#assessments = assessments;
   }
 
-  onTake(task: work.TaskRecord, taken: work.TakeResult): void {
+  onTake(task: TakingTask, taken: work.TakeResult): void {
     const attempt = { ...lastAttempt(task), ...collectedTests(taken) };
     const next = withAttempt(task, attempt);
     const violations = [...attempt.violations, ...taken.violations];
@@ -40,26 +42,28 @@ export class Reproductions {
       this.#state.failing.recordFailure(attempt.agent, attempt.failure, this.#state.now);
       return this.#fail(next, 'agent-failed', [], attempt.failure);
     }
+
     const { reproduction, noReproduction = { author: attempt.agent, missing: `${attempt.agent} wrote no test` } } = taken;
     const original = currentReproduction(task);
     const isUnchanged = reproduction?.files.sha256 === original?.files.sha256 && reproduction?.command === original?.command;
     if (reproduction === undefined || isUnchanged) return this.#finish(next, 'nothing', noReproduction);
+
     const corrects = original === undefined || attempt.isRevision ? {} : { corrects: { original, failure: task.correcting! } };
     const payload = { ...vetPayload(this.#state.active, task, taken), reproduction, ...corrects };
-    this.#state.perform({ ...next, state: 'vetting' }, 'vet', 'work.vet', 'idempotent', payload);
+    this.#state.perform(toVetting(next), 'vet', 'work.vet', 'idempotent', payload);
   }
 
-  onVet(task: work.TaskRecord, { reproduction, violations, failure }: work.VetResult): void {
+  onVet(task: VettingTask, { reproduction, violations, failure }: work.VetResult): void {
     if (reproduction === undefined) return this.#fail(task, 'refused', violations, failure);
     this.#finish(task, 'reproduced', reproduction);
   }
 
-  refuse(task: work.TaskRecord, violations: readonly work.Violation[]): void {
+  refuse(task: TakingTask | VettingTask, violations: readonly work.Violation[]): void {
     this.#fail(task, 'refused', violations, violations.map(({ rule, detail }) => `${rule}: ${detail}`).join('\n'));
   }
 
   #fail(
-    task: work.TaskRecord,
+    task: TakingTask | VettingTask,
     outcome: 'refused' | 'agent-failed',
     violations: readonly work.Violation[],
     failure: string,
@@ -68,45 +72,48 @@ export class Reproductions {
     const reasons = { violations: violations.slice(0, VIOLATIONS_MAX), failure: clip(failure, FAILURE_MAX) };
     const attempt = { ...lastAttempt(task), ...reasons, outcome, endedAt: now };
     const next = withAttempt(task, attempt);
+
     const refused = [...new Set(violations.map(({ rule }) => rule))];
     const body = { run: run.spec.run, task: task.spec.id, fence: attempt.fence, agent: attempt.agent, refused };
     this.#state.effects.audit({ kind: 'decision', body: { ...body, failures: task.failures } });
+
     const missing = clip(violations[0]?.detail ?? failure.split('\n')[0]!, DETAIL_MAX);
     if (attempt.isCorrection || !mayRetryReproduction(run, next))
       return this.#finish(next, outcome, { author: attempt.agent, missing });
     this.#retries.discardWorkspace(next);
-    this.#state.putTask({ ...next, state: 'ready', detail: missing, errors: 0, workspace: null });
+    this.#state.putTask(toReady(next, { detail: missing, errors: 0, workspace: null }));
   }
 
   /** Drops the agent's session too, since an attempt that continued it would know the tests. */
   #finish(
-    task: work.TaskRecord,
+    task: TakingTask | VettingTask,
     outcome: work.AttemptRecord['outcome'],
-    result: NonNullable<work.TaskRecord['reproduction']>,
+    result: NonNullable<BaseTask['reproduction']>,
   ): void {
     const { draft: _draft, ...attempt } = lastAttempt(task);
     const next = withAttempt(task, { ...attempt, outcome, endedAt: this.#state.now });
     const hasChange = attempt.isCorrection === true || attempt.isRevision === true;
     const keepsOriginal = hasChange && outcome !== 'reproduced';
     const reproduction = keepsOriginal ? currentReproduction(task)! : result;
+
     this.#retries.discardWorkspace(next, { endsReproduction: true });
-    const finished: work.TaskRecord = {
-      ...next,
+    const finished = toReady(next, {
       ...(!keepsOriginal && { reproduction }),
       ...(amendmentCount(task) > 0 && { repliesReproduced: amendmentCount(task) }),
-      state: 'ready',
       detail: '',
       errors: 0,
       interruptions: 0,
       workspace: null,
       session: null,
-    };
+    });
+
     const found =
       'missing' in reproduction
         ? { reproduction: null, detail: reproduction.missing }
         : { reproduction: reproduction.files.sha256 };
     const body = { run: this.#state.active.spec.run, task: task.spec.id, fence: attempt.fence, agent: attempt.agent, ...found };
     this.#state.effects.audit({ kind: 'decision', body });
+
     if (attempt.isRevision && !keepsOriginal) return this.#assessments.repeat(finished);
     if (!hasChange || !this.#selection.chooseBest(finished, attempt.isRevision === true)) this.#state.putTask(finished);
   }

@@ -15,6 +15,8 @@ import { withMessage } from '../../agents/core/conversation.ts';
 import { followsField } from '../payloads.ts';
 import { clip } from '../record-size.ts';
 import { lastAttempt, withAttempt } from '../records.ts';
+import type { BaseTask, QueuedTask, TakingTask, UnqueuedTask, VettingTask } from '../task-states.ts';
+import { toIdle, toReady } from '../task-transitions.ts';
 import { bestCandidate, maxRivalFailures, rivalsToRetry, currentRound, attemptShare } from '../../agents/core/rivals.ts';
 import { isTryingCandidates } from '../../agents/core/turns.ts';
 import { seniorFor } from '../../plan/core/routing/eligibility.ts';
@@ -39,7 +41,7 @@ export class Retries {
    * agent receives.
    */
   attemptFailed(
-    task: work.TaskRecord,
+    task: QueuedTask | UnqueuedTask,
     currentAttempt: work.AttemptRecord,
     outcome: work.AttemptRecord['outcome'],
     violations: readonly work.Violation[],
@@ -54,20 +56,24 @@ export class Retries {
     };
     const tried = withAttempt(task, attempt);
     const hasRivals = this.#state.hasRivals(task);
+
     // An agent that keeps failing is paused. Only a failure of its program counts towards that; a rejected change does not.
     if (outcome === 'agent-failed') this.#state.failing.recordFailure(attempt.agent, failure, this.#state.now);
+
     const { agents, run } = this.#state.active.spec;
     // The candidates of a round count as one attempt, also when the landing queue rejects them one after another.
     const hasNextBest = task.landing !== null && hasCandidate(tried);
     const isCounted = attempt.automatic !== true && !isTryingCandidates(task) && !hasNextBest;
     const failures = hasRivals ? maxRivalFailures(agents, tried) : task.failures + Number(isCounted);
     const next = { ...tried, failures, landing: null, workspace: null };
+
     const rules = [...new Set(violations.map((violation) => violation.rule))];
     this.#state.effects.audit({
       kind: 'decision',
       body: { run, task: task.spec.id, fence: attempt.fence, agent: attempt.agent, refused: rules, failures },
     });
     if (task.workspace !== null) this.discardWorkspace(task);
+
     const detail =
       violations[0] === undefined
         ? clip(failure.split('\n')[0] ?? '', DETAIL_MAX)
@@ -82,21 +88,21 @@ export class Retries {
   }
 
   /** Goes on with another candidate after the chosen one has left the landing queue. Returns false if none is left. */
-  tryNextBest(task: work.TaskRecord): boolean {
+  tryNextBest(task: UnqueuedTask): boolean {
     return hasCandidate(task) && this.#selection.chooseBest(task, true);
   }
 
   /** Gives the task another attempt, the last one to the senior agent (`escalated`), or else stops retrying it. */
-  #retryOrGiveUp(task: work.TaskRecord): void {
+  #retryOrGiveUp(task: UnqueuedTask): void {
     const { spec } = this.#state.active;
     if (task.escalated === true) return this.fallBackOrGiveUp(task, 'open', task.detail);
-    if (task.failures < spec.limits.attemptsMax) return this.#state.putTask({ ...task, state: 'ready' });
+    if (task.failures < spec.limits.attemptsMax) return this.#state.putTask(toReady(task));
     if (seniorFor(spec, task.spec) === undefined) return this.fallBackOrGiveUp(task, 'open', task.detail);
-    this.#state.putTask({ ...task, state: 'ready', escalated: true });
+    this.#state.putTask(toReady(task, { escalated: true }));
   }
 
   /** Gives up on the task, unless an earlier change of it passed the checks. That change then goes on, usually to be held. */
-  fallBackOrGiveUp(task: work.TaskRecord, state: 'open' | 'failed', detail: string): void {
+  fallBackOrGiveUp(task: UnqueuedTask, state: 'open' | 'failed', detail: string): void {
     const mayGoOn = state === 'open' && task.cancelledBy === undefined;
     if (!mayGoOn || !this.#selection.chooseBest({ ...task, errors: 0 }, false)) this.giveUp(task, state, detail);
   }
@@ -105,7 +111,7 @@ export class Retries {
    * Pauses the task until a person answers the question in the agent's last message (`said`). This is not a failure, and the
    * agent's edits and conversation are kept.
    */
-  awaitReply(task: work.TaskRecord, currentAttempt: work.AttemptRecord): void {
+  awaitReply(task: TakingTask, currentAttempt: work.AttemptRecord): void {
     const { now } = this.#state;
     const { agent, fence, said = '', filesTotal, change } = currentAttempt;
     const attempt = {
@@ -116,15 +122,17 @@ export class Retries {
       change: filesTotal === 0 ? null : change,
     };
     const next = withMessage(withAttempt(task, attempt), { from: 'agent', by: agent, text: said, at: now, fence });
+
     this.discardWorkspace(task);
     const detail = clip(said.replaceAll(/\s+/g, ' ').trim(), DETAIL_MAX);
-    this.#state.putTask({ ...next, state: 'needs-input', detail, errors: 0, workspace: null });
+    this.#state.putTask({ ...toIdle(next, 'needs-input', detail), errors: 0, workspace: null });
+
     const body = { run: this.#state.active.spec.run, task: task.spec.id, fence, agent, question: said };
     this.#state.effects.audit({ kind: 'decision', body });
   }
 
   /** Ends an attempt in which the agent had no change to propose. That is not a failure, and a retry would not help. */
-  noChangeFound(task: work.TaskRecord, currentAttempt: work.AttemptRecord): void {
+  noChangeFound(task: TakingTask | VettingTask | QueuedTask, currentAttempt: work.AttemptRecord): void {
     const next = withAttempt(task, { ...currentAttempt, outcome: 'nothing', violations: [], endedAt: this.#state.now });
     if (task.workspace !== null) this.discardWorkspace(task);
     const ended = { ...next, errors: 0, landing: null, workspace: null };
@@ -133,46 +141,45 @@ export class Retries {
   }
 
   /** Ends the current rival's turn, whatever its outcome, and moves on to the next rival or to the best candidate. */
-  endTurn(task: work.TaskRecord): void {
+  endTurn(task: UnqueuedTask): void {
     const round = currentRound(this.#state.active.spec.agents, task);
     const next = { ...task, workspace: null, round: { ...round, left: round.left.slice(1) } };
-    if (next.round.left.length > 0) return this.#state.putTask({ ...next, state: 'ready' });
+    if (next.round.left.length > 0) return this.#state.putTask(toReady(next));
     if (!isTryingCandidates(task)) return this.chooseNext(next);
+
     const closed = this.#selection.closeRound(next);
     if (!this.#selection.chooseBest(closed, true)) this.#retryOrGiveUp({ ...closed, failures: closed.failures + 1 });
   }
 
   /** Queues the best candidate that has not been rejected. If there is none, starts another round for the rivals that may retry. */
-  chooseNext(task: work.TaskRecord): void {
+  chooseNext(task: UnqueuedTask): void {
     const { agents, limits } = this.#state.active.spec;
     const best = bestCandidate(task);
     if (best !== null) return this.#state.enqueue(task, best);
+
     const left = rivalsToRetry(agents, task, limits.attemptsMax);
     const { since } = currentRound(agents, task);
-    if (left.length > 0)
-      return this.#state.putTask({ ...task, state: 'ready', landing: null, round: { base: null, left, since } });
+    if (left.length > 0) return this.#state.putTask(toReady(task, { round: { base: null, left, since } }));
+
     const hadAnyChange = task.attempts.some(({ outcome, fence }) => fence > since && outcome !== 'nothing');
     this.giveUp(task, 'open', hadAnyChange && task.detail !== '' ? task.detail : NOTHING_FOUND);
   }
 
   /** Stops retrying the task in this session, and blocks the tasks that depend on it. */
-  giveUp(task: work.TaskRecord, state: 'open' | 'failed', detail: string): void {
+  giveUp(task: BaseTask, state: 'open' | 'failed', detail: string): void {
     const { escalated: _escalated, ...rest } = withoutContenders(task); // a resumed run starts with the regular agents again
-    this.#state.putTask({ ...rest, state, detail, landing: null });
+    this.#state.putTask(toIdle(rest, state, detail));
+
     const unavailable = new Set([task.spec.id]);
     for (const other of this.#state.tasks.values()) {
       if (other.state !== 'waiting' || !other.spec.needs.some((id) => unavailable.has(id))) continue;
       unavailable.add(other.spec.id);
-      this.#state.putTask({
-        ...other,
-        state: 'blocked',
-        detail: `needs ${task.spec.id}, which is ${describeTaskState({ ...task, state })}`,
-      });
+      this.#state.putTask(toIdle(other, 'blocked', `needs ${task.spec.id}, which is ${describeTaskState({ ...task, state })}`));
     }
   }
 
   /** Starts removing the last attempt's workspace. `reduces` lets this run even while a halt is draining the run. */
-  discardWorkspace(task: work.TaskRecord, more: Pick<work.DiscardPayload, 'endsReproduction'> = {}): void {
+  discardWorkspace(task: BaseTask, more: Pick<work.DiscardPayload, 'endsReproduction'> = {}): void {
     const { fence } = lastAttempt(task);
     const { run } = this.#state.active.spec;
     const payload: work.DiscardPayload = { run, task: task.spec.id, fence, ...followsField(task), ...more };

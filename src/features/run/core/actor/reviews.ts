@@ -1,18 +1,17 @@
 /**
  * The part of the run's actor that handles review. It runs the optional reviewer agent, holds changes that need a person's
  * review, and applies that person's approval or rejection.
- *
- * `task.reviewer` is set until the reviewer agent has finished with the change, and contains the budget reserved for it.
- * `task.metered` is the usage that the reviewer has reported so far.
  */
 import type { work } from '../../../../core/contracts/index.ts';
 import type { Json } from '../../../../core/kernel/index.ts';
 import type { ActivityOutcome } from '../../../../core/ports/index.ts';
 import { agentScopes } from '../../agents/core/halted-agents.ts';
-import { interruptedSpending, agentSpending, describeOutcome } from '../outcomes.ts';
+import { interruptedSpending, agentSpending, describeOutcome, type Spending, wasInterrupted } from '../outcomes.ts';
 import { reviewerPayload } from '../payloads.ts';
 import { clip } from '../record-size.ts';
-import { queuedAttempt, isActive, isReviewing, lastAttempt, withAttempt, withQueuedContent } from '../records.ts';
+import { isActive, isReviewing, lastAttempt, queuedAttempt, withAttempt } from '../records.ts';
+import type { QueuedTask, ReadyTask, ReviewingTask, UnqueuedTask } from '../task-states.ts';
+import { toHeld, toReady, toReviewing } from '../task-transitions.ts';
 import { allowedKinds, extendApproval, reasonsAsJson, boundedReasons } from '../../verdict/core/review.ts';
 import { completionEvidence, taskEvidence } from '../../verdict/core/completion.ts';
 import { withoutContenders } from './selection.ts';
@@ -29,19 +28,11 @@ export class Reviews {
     this.#metering = metering;
   }
 
-  startReviewer(task: work.TaskRecord, budget: number | null): void {
-    const { reviewer } = this.#state.active.spec;
-    const payload = reviewerPayload(this.#state.active, task, this.#state.tasks);
-    const next: work.TaskRecord = {
-      ...task,
-      step: task.step + 1,
-      state: 'vetting',
-      detail: `${reviewer!.name} is reviewing it`,
-      reviewer: { budget },
-      metered: null,
-    };
+  startReviewer(task: ReadyTask, reviewer: work.AgentSpec, budget: number | null): void {
+    const payload = reviewerPayload(this.#state.active, task, this.#state.tasks, reviewer);
+    const next = { ...toReviewing(task, reviewer.name, budget), step: task.step + 1 };
     this.#state.putTask(next);
-    const scopes = agentScopes(reviewer!);
+
     this.#state.effects.perform(activityKey(next, 'review'), {
       name: 'work.review',
       kind: 'once',
@@ -49,7 +40,7 @@ export class Reviews {
       fence: next.step,
       attempt: 1,
       deadline: null,
-      scopes,
+      scopes: agentScopes(reviewer),
     });
   }
 
@@ -61,18 +52,17 @@ export class Reviews {
    * - It was interrupted.
    * - The model provider refused it (`provider`).
    * - It exceeded a limit of the agent or of the whole run (`over`).
+   *
+   * The task is `ready` if a halt kept the reviewer from starting.
    */
-  onReviewer(reviewed: work.TaskRecord, outcome: ActivityOutcome<work.ReviewerResult>): void {
+  onReviewer(reviewed: ReviewingTask | ReadyTask, outcome: ActivityOutcome<work.ReviewerResult>): void {
     const reviewer = this.#state.active.spec.reviewer!;
-    const stopped = outcome.status === 'cancelled' || outcome.status === 'unknown';
+    const stopped = wasInterrupted(outcome);
     const reviewerStarted = isReviewing(reviewed) && (stopped || reviewed.metered != null);
-    const interrupted = reviewerStarted ? interruptedSpending(reviewer, reviewed.metered, reviewed.reviewer!.budget) : null;
-    const spending = outcome.status === 'done' ? agentSpending(outcome.value) : interrupted;
-    const cost = spending === null ? 0 : (this.#metering.charge(reviewed, spending, reviewer) ?? 0);
-    const last = lastAttempt(reviewed);
-    const modelField = spending?.model === undefined ? {} : { reviewModel: spending.model };
-    const task = withAttempt(reviewed, { ...last, ...modelField, reviewCost: Math.max(last.reviewCost ?? 0, cost) });
-    const requeued: work.TaskRecord = { ...task, state: 'ready', reviewer: { budget: null }, metered: null };
+    const interrupted = reviewerStarted ? interruptedSpending(reviewer, reviewed.metered, reviewed.reviewer.budget) : null;
+    const task = this.#chargeReviewer(reviewed, reviewer, outcome.status === 'done' ? agentSpending(outcome.value) : interrupted);
+
+    const requeued = { ...toReady(task, { reviewer: { budget: null } }), metered: null };
     if (outcome.status === 'done') {
       const { provider, over } = outcome.value;
       if (provider !== undefined)
@@ -80,6 +70,7 @@ export class Reviews {
           ...requeued,
           detail: clip(this.#metering.providerRefused(reviewer.name, provider), DETAIL_MAX),
         });
+
       this.#metering.providerServed(reviewer.name);
       const detail = this.#metering.limitReached(over);
       if (detail !== null) return this.#state.putTask({ ...requeued, detail });
@@ -88,10 +79,23 @@ export class Reviews {
       if (interruptions < INTERRUPTIONS_MAX)
         return this.#state.putTask({ ...requeued, interruptions, detail: describeOutcome(outcome) });
     }
+
     const hold = outcome.status === 'done' ? outcome.value.hold : `it could not run: ${describeOutcome(outcome)}`;
+    this.#recordReview(task, reviewer, hold);
+  }
+
+  #chargeReviewer(task: UnqueuedTask, reviewer: work.AgentSpec, spending: Spending | null): UnqueuedTask {
+    const cost = spending === null ? 0 : (this.#metering.charge(task, spending, reviewer) ?? 0);
+    const last = lastAttempt(task);
+    const modelField = spending?.model === undefined ? {} : { reviewModel: spending.model };
+    return withAttempt(task, { ...last, ...modelField, reviewCost: Math.max(last.reviewCost ?? 0, cost) });
+  }
+
+  #recordReview(task: UnqueuedTask, reviewer: work.AgentSpec, hold: string | null): void {
     const before = lastAttempt(task);
     const reviewerReasons = boundedReasons(hold === null ? [] : [{ kind: 'reviewer', detail: `${reviewer.name}: ${hold}` }]);
     const attempt = { ...before, review: [...(before.review ?? []), ...reviewerReasons] };
+
     const { fence, change } = attempt;
     this.#state.effects.audit({
       kind: 'decision',
@@ -101,15 +105,15 @@ export class Reviews {
   }
 
   /** Holds a checked change for a person. Its git ref is kept, and no agent works on the task in the meantime. */
-  holdForReview(task: work.TaskRecord, reasons: readonly work.ReviewReason[]): void {
-    const attempt = { ...queuedAttempt(task, task.landing!), outcome: 'held' as const, endedAt: this.#state.now };
+  holdForReview(task: QueuedTask, reasons: readonly work.ReviewReason[]): void {
+    const attempt = { ...queuedAttempt(task), outcome: 'held' as const, endedAt: this.#state.now };
     const { fence, agent, change } = attempt;
     const detail = clip(`${reasons[0]!.kind}: ${reasons[0]!.detail}`, DETAIL_MAX);
     const allowed = allowedKinds(this.#state.active, task.spec);
-    const { evidence } = taskEvidence(task, completionEvidence(attempt, task.landing!.found, allowed));
+    const { evidence } = taskEvidence(task, completionEvidence(attempt, task.landing.found, allowed));
     const found = evidence === undefined ? {} : { evidence };
-    const held = withoutContenders(withAttempt(withQueuedContent(task), attempt));
-    this.#state.putTask({ ...held, ...found, state: 'held', detail, needsReview: reasons, landing: null });
+    this.#state.putTask({ ...toHeld(withoutContenders(withAttempt(task, attempt)), reasons, detail), ...found });
+
     const body = { run: this.#state.active.spec.run, task: task.spec.id, fence, agent, change, held: reasonsAsJson(reasons) };
     this.#state.effects.audit({ kind: 'decision', body: { ...body, ...found } as unknown as Json });
   }
@@ -121,6 +125,7 @@ export class Reviews {
   onDecision({ task: id, change, decision, comment, by, reopen, policy }: work.Review): void {
     const heldTask = this.#state.tasks.get(id);
     if (heldTask?.state !== 'held' || lastAttempt(heldTask).change !== change) return;
+
     const run = this.#state.active;
     if (!isActive(run)) {
       if (!reopen) return;
@@ -138,21 +143,24 @@ export class Reviews {
       });
       this.#state.auditSession(policy);
     }
+
     const attempt = lastAttempt(heldTask);
     const reasons = heldTask.needsReview ?? [];
     const { evidence: _outdated, ...task } = { ...heldTask, needsReview: [] };
     const { fence, agent, patch } = attempt;
     const body = { run: run.spec.run, task: id, fence, agent, change, diff: patch?.sha256 ?? null, by, comment };
+
     if (decision === 'approve') {
       this.#state.effects.audit({ kind: 'decision', body: { ...body, approved: reasonsAsJson(reasons) } });
       const approved = { ...attempt, outcome: 'running' as const, endedAt: null, approval: extendApproval(attempt, by, reasons) };
       return this.#state.enqueue(withAttempt(task, approved), approved);
     }
+
     this.#state.effects.audit({ kind: 'decision', body: { ...body, refused: ['rejected-in-review'] } });
     const violations: work.Violation[] = [{ rule: 'rejected-in-review', detail: comment }];
     const failure = `A person reviewed your change and rejected it:\n\n${comment}`;
     const rejected = withAttempt(task, { ...attempt, outcome: 'refused', violations, failure });
     // Reset the count to one failure, so that the same agent continues from its diff even if the task had used up its attempts.
-    this.#state.putTask({ ...rejected, state: 'ready', failures: 1, detail: clip(`rejected in review: ${comment}`, DETAIL_MAX) });
+    this.#state.putTask(toReady(rejected, { failures: 1, detail: clip(`rejected in review: ${comment}`, DETAIL_MAX) }));
   }
 }

@@ -14,7 +14,9 @@ import { agentScopes } from '../../agents/core/halted-agents.ts';
 import { RateLimits } from '../../agents/core/rate-limits.ts';
 import { hashOfRecords } from '../../history/core/record-hash.ts';
 import { fitTaskRecord } from '../record-size.ts';
-import { getId, newLandingEntry, newTask } from '../records.ts';
+import { getId, isQueued, newLandingEntry, newTask } from '../records.ts';
+import type { BusyTask, QueuedTask, Task } from '../task-states.ts';
+import { toQueued } from '../task-transitions.ts';
 import { taskRivals } from '../../agents/core/rivals.ts';
 import { agentsFor } from '../../plan/core/routing/task-agents.ts';
 import { standingsField } from '../../history/core/standings.ts';
@@ -37,26 +39,28 @@ export class RunState {
    */
   startsAt: Millis = 0;
   #run: work.RunRecord | null = null;
-  #tasks: Map<string, work.TaskRecord> = new Map();
+  #tasks: Map<string, Task> = new Map();
   #probes: Map<string, work.ProbeRecord> = new Map();
   #queue: string[] = [];
   #context: Context | null = null;
   #effects: Effects | null = null;
 
   load(records: Iterable<StoredRecord>): void {
-    const tasks: work.TaskRecord[] = [];
+    const tasks: Task[] = [];
     const probes: work.ProbeRecord[] = [];
     for (const { table, value } of records) {
       if (table === 'run') this.#run = value as unknown as work.RunRecord;
-      else if (table === 'task') tasks.push(value as unknown as work.TaskRecord);
+      else if (table === 'task') tasks.push(value as unknown as Task);
       else if (table === 'probe') probes.push(value as unknown as work.ProbeRecord);
     }
+
     this.#probes = new Map(probes.toSorted((a, b) => a.order - b.order).map((probe) => [probe.spec.name, probe]));
     tasks.sort((a, b) => a.order - b.order);
     this.#tasks = new Map(tasks.map((task) => [task.spec.id, task]));
     this.#queue = tasks
-      .filter((task) => task.landing !== null && task.landing.isParked !== true)
-      .toSorted((a, b) => a.landing!.position - b.landing!.position)
+      .filter(isQueued)
+      .filter((task) => task.landing.isParked !== true)
+      .toSorted((a, b) => a.landing.position - b.landing.position)
       .map((task) => task.spec.id);
   }
 
@@ -71,7 +75,7 @@ export class RunState {
   }
 
   /** The tasks by id, in scheduling order. */
-  get tasks(): ReadonlyMap<string, work.TaskRecord> {
+  get tasks(): ReadonlyMap<string, Task> {
     return this.#tasks;
   }
 
@@ -113,7 +117,7 @@ export class RunState {
     this.effects.put('run', run.spec.run, run as unknown as Json);
   }
 
-  putTask(fullTask: work.TaskRecord): void {
+  putTask(fullTask: Task): void {
     const task = fitTaskRecord(fullTask);
     this.#tasks.set(task.spec.id, task);
     this.effects.put('task', task.spec.id, task as unknown as Json);
@@ -137,7 +141,7 @@ export class RunState {
 
   /** Stores the task and starts its next activity. The task's incremented `step` is the activity's fencing token. */
   perform<N extends keyof work.WorkActivities>(
-    task: work.TaskRecord,
+    task: BusyTask | QueuedTask,
     step: Step,
     name: N,
     kind: 'idempotent' | 'once',
@@ -160,7 +164,8 @@ export class RunState {
     // marked `reduces`, which lets them run while a halt drains the run, so that finished work still lands.
     const starts = step === 'workspace' || step === 'agent';
     const agent = this.active.spec.agents.find((each) => each.name === task.attempts.at(-1)?.agent);
-    const haltOptions = starts ? { scopes: agent === undefined ? [] : agentScopes(agent) } : ({ reduces: true } as const);
+    const scopes = starts && agent !== undefined ? agentScopes(agent) : [];
+
     this.effects.perform(activityKey(task, step), {
       name,
       kind,
@@ -168,7 +173,7 @@ export class RunState {
       fence: task.step,
       attempt: 1,
       deadline: null,
-      ...haltOptions,
+      ...(starts ? { scopes } : { reduces: true }),
     });
   }
 
@@ -198,15 +203,26 @@ export class RunState {
     return agentsFor(this.active, this.#tasks.values(), task);
   }
 
-  queued(): work.TaskRecord[] {
-    return this.#queue.map((id) => this.#tasks.get(id)!);
+  /** Returns a task that is known to exist. Tasks are never removed. */
+  task(id: string): Task {
+    const task = this.#tasks.get(id);
+    assert(task, `there is no task ${id}`);
+    return task;
+  }
+
+  /** Returns the current record of a task that is known to have a landing entry. */
+  queuedTask(id: string): QueuedTask {
+    return this.task(id) as QueuedTask;
+  }
+
+  queued(): QueuedTask[] {
+    return this.#queue.map((id) => this.queuedTask(id));
   }
 
   enqueue(task: work.TaskRecord, attempt: work.AttemptRecord): void {
-    const position = Math.max(0, ...this.#queue.map((id) => this.#tasks.get(id)!.landing!.position)) + 1;
+    const position = Math.max(0, ...this.queued().map(({ landing }) => landing.position)) + 1;
     this.#queue.push(task.spec.id);
-    const landing = newLandingEntry(position, attempt.fence, attempt.change!, attempt.base);
-    this.putTask({ ...task, state: 'queued', detail: '', workspace: null, landing });
+    this.putTask(toQueued(task, newLandingEntry(position, attempt.fence, attempt.change!, attempt.base)));
   }
 
   dequeue(id: string): void {
@@ -214,7 +230,7 @@ export class RunState {
   }
 
   runningChecks(): number {
-    return this.#queue.filter((id) => this.#tasks.get(id)!.landing!.stage === 'checking').length;
+    return this.queued().filter(({ landing }) => landing.stage === 'checking').length;
   }
 
   /**

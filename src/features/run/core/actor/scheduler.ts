@@ -19,7 +19,9 @@ import { type ConflictedTask, conflictedTasks, findBlocker } from '../../deliver
 import { mergesAutomatically } from '../../delivery/core/merges.ts';
 import { runningLanes } from '../lanes.ts';
 import { ATTEMPTS_MAX } from '../record-size.ts';
-import { incrementCount, isBusy, isReviewing, hasEditsInWorkspace, lastAttempt } from '../records.ts';
+import { hasEditsInWorkspace, incrementCount, isBusy, isReviewing, lastAttempt } from '../records.ts';
+import type { ReadyTask, Task } from '../task-states.ts';
+import { toIdle, toReady } from '../task-transitions.ts';
 import { chooseNextAttempt } from '../../agents/core/rivals.ts';
 import { earlyTurnCount, evidenceTurn, nextCandidateAgent } from '../../agents/core/turns.ts';
 import { Estimates } from '../../plan/core/routing/estimates.ts';
@@ -79,25 +81,24 @@ export class Scheduler {
         this.#retries.giveUp(task, 'open', 'no agent is configured for it');
         continue;
       }
-      if (task.attempts.length >= ATTEMPTS_MAX && task.reviewer == null && !hasEditsInWorkspace(task)) {
+      if (task.attempts.length >= ATTEMPTS_MAX && needsNewAttempt(task)) {
         this.#retries.giveUp(task, 'failed', `it has had ${ATTEMPTS_MAX} attempts, the limit for one task: give it to a new run`);
         continue;
       }
       if (task.state === 'ready') continue;
-      const needs = task.spec.needs.map((id) => this.#state.tasks.get(id)!);
+
+      const needs = task.spec.needs.map((id) => this.#state.task(id));
       const failedDependency = needs.find((need) => need.state === 'open' || need.state === 'failed' || need.state === 'blocked');
       if (failedDependency !== undefined)
-        this.#state.putTask({
-          ...task,
-          state: 'blocked',
-          detail: `needs ${failedDependency.spec.id}, which is ${describeTaskState(failedDependency)}`,
-        });
-      else if (!gated.has(task.spec.id) && needs.every((need) => need.state === 'landed'))
-        this.#state.putTask({ ...task, state: 'ready' });
+        this.#state.putTask(
+          toIdle(task, 'blocked', `needs ${failedDependency.spec.id}, which is ${describeTaskState(failedDependency)}`),
+        );
+      else if (!gated.has(task.spec.id) && needs.every((need) => need.state === 'landed')) this.#state.putTask(toReady(task));
     }
+
     this.#early.advance();
-    if (run.phase !== 'working' || this.#state.now >= run.deadline || this.#state.now < this.#state.startsAt) return;
-    this.#dispatch(run);
+    const mayStart = run.phase === 'working' && this.#state.now >= this.#state.startsAt && this.#state.now < run.deadline;
+    if (mayStart) this.#dispatch(run);
   }
 
   /** Starts ready tasks in scheduling order, which puts the critical path first. Conflicted tasks go before all others. */
@@ -111,41 +112,47 @@ export class Scheduler {
         incrementCount(dispatch.running, isReviewing(busy) ? run.spec.reviewer!.name : lastAttempt(busy).agent);
       }
     }
+
     let estimates: Estimates | null = null;
     const getEstimates = (): Estimates =>
       (estimates ??= new Estimates(run.spec.agents, this.#state.tasks.values(), run.spec.routing?.strategy));
+
     const conflicted = new Map(conflictedTasks(this.#state.tasks).map((task) => [task.spec.id, task]));
     const waiting: ConflictedTask[] = [];
-    for (const id of conflicted.size === 0
-      ? this.#state.tasks.keys()
-      : new Set([...conflicted.keys(), ...this.#state.tasks.keys()])) {
-      const task = this.#state.tasks.get(id)!;
+    const ids = conflicted.size === 0 ? this.#state.tasks.keys() : new Set([...conflicted.keys(), ...this.#state.tasks.keys()]);
+    for (const id of ids) {
+      const task = this.#state.task(id);
       if (dispatch.free <= 0 || this.#state.active.phase !== 'working') return;
       if (task.state !== 'ready' || !this.#state.isInSession(task)) continue;
-      if (conflicted.has(id) && this.#waitsForFiles(conflicted.get(id)!, waiting)) continue;
+      const conflict = conflicted.get(id)?.conflict;
+      if (conflict !== undefined && this.#waitsForFiles({ ...task, conflict }, waiting)) continue;
+
       // A stop left the agent's edits in the workspace, so collect them instead of starting an attempt.
       if (hasEditsInWorkspace(task)) {
         this.#attempts.take(task);
         dispatch.free -= 1;
         continue;
       }
+
       if (this.isHalted(task)) continue;
       const agent =
         task.reviewer != null ? this.#startReviewer(task, dispatch) : this.#startAttempt(task, dispatch, getEstimates);
       if (agent !== null) countStart(dispatch, agent);
     }
+
     // Early attempts get only the slots that no other task can use.
     if (run.spec.evidence === undefined) return;
     for (const id of this.#state.tasks.keys()) {
       let agent: string | null;
-      while ((agent = this.#startEarly(this.#state.tasks.get(id)!, dispatch, getEstimates)) !== null) countStart(dispatch, agent);
+      while ((agent = this.#startEarly(this.#state.task(id), dispatch, getEstimates)) !== null) countStart(dispatch, agent);
     }
   }
 
   /** Whether another task has or gets its files first. If so, it joins `waiting`. */
-  #waitsForFiles(task: ConflictedTask, waiting: ConflictedTask[]): boolean {
+  #waitsForFiles(task: ReadyTask & ConflictedTask, waiting: ConflictedTask[]): boolean {
     const blocker = findBlocker(this.#state.tasks, task, waiting);
     if (blocker === undefined) return false;
+
     waiting.push(task);
     const detail = `has a conflict, and waits for ${blocker.spec.id}, which changes the same files`;
     if (task.detail !== detail) this.#state.putTask({ ...task, detail });
@@ -153,10 +160,11 @@ export class Scheduler {
   }
 
   /** Starts the task's next early attempt, and returns its agent. If none may start now, the attempt can still take its turn. */
-  #startEarly(task: work.TaskRecord, dispatch: DispatchState, getEstimates: () => Estimates): string | null {
+  #startEarly(task: Task, dispatch: DispatchState, getEstimates: () => Estimates): string | null {
     const run = this.#state.active;
     if (dispatch.free <= 0 || run.phase !== 'working' || !isBusy(task)) return null;
     if (earlyTurnCount(run, task) === 0 || hasPendingInput(task) || task.attempts.length >= ATTEMPTS_MAX) return null;
+
     const agents = this.#state.agentsFor(task);
     const candidate = nextCandidateAgent(run, agents, task);
     const route: Route =
@@ -165,6 +173,7 @@ export class Scheduler {
         : { agent: candidate, tier: 1, again: null };
     const agent = agents.find(({ name }) => name === route.agent);
     if (agent === undefined || isAgentHalted(run, agent)) return null;
+
     const admission = this.#admit(route.agent, task, dispatch);
     if (admission.kind !== 'go') return null;
     this.#auditRoute(task, route);
@@ -172,46 +181,45 @@ export class Scheduler {
     return route.agent;
   }
 
-  #startReviewer(task: work.TaskRecord, dispatch: DispatchState): string | null {
-    const { name } = this.#state.active.spec.reviewer!;
-    const admission = this.#admit(name, task, dispatch);
+  #startReviewer(task: ReadyTask, dispatch: DispatchState): string | null {
+    const reviewer = this.#state.active.spec.reviewer!;
+    const admission = this.#admit(reviewer.name, task, dispatch);
     if (admission.kind === 'stop') this.#stopping.stop(admission.reason, admission.detail, false);
     if (admission.kind !== 'go') return null;
-    this.#reviews.startReviewer(task, admission.budget);
-    return name;
+
+    this.#reviews.startReviewer(task, reviewer, admission.budget);
+    return reviewer.name;
   }
 
   /**
    * Starts the task with its preferred agent, or else with the best idle agent that may steal it. Returns the agent, or null if
    * none started.
    */
-  #startAttempt(task: work.TaskRecord, dispatch: DispatchState, getEstimates: () => Estimates): string | null {
+  #startAttempt(task: ReadyTask, dispatch: DispatchState, getEstimates: () => Estimates): string | null {
     const agents = this.#state.agentsFor(task);
     // A git merge and a person's edits cost nothing, so they need no budget.
-    if (mergesAutomatically(task, hasPendingInput(task)))
-      return this.#attempts.startMerge(task, chooseNextAttempt(agents, task)!.agent);
+    if (task.merge !== undefined && mergesAutomatically(task, hasPendingInput(task)))
+      return this.#attempts.startMerge(task, task.merge, chooseNextAttempt(agents, task)!.agent);
     if (task.edit != null) return this.#start(task, chooseNextAttempt(agents, task)!, null);
+
     const turn = evidenceTurn(this.#state.active, agents, task);
     if (turn === null && agents.every(({ name }) => this.#busyReason(name, dispatch) !== null)) return null;
     const [preferred, ...alternatives]: readonly Route[] =
       turn === null ? taskRoutes(this.#state.active, agents, task, getEstimates) : [turn];
     const admission = this.#admit(preferred!.agent, task, dispatch);
     if (admission.kind === 'go') return this.#start(task, preferred!, admission.budget);
+
     // A candidate waits for its own agent, unless that one keeps failing.
-    if (
-      turn?.round !== undefined &&
-      admission.kind === 'stop' &&
-      admission.reason === 'agent-failing' &&
-      task.spec.agent === null
-    )
+    const keepsFailing = admission.kind === 'stop' && admission.reason === 'agent-failing';
+    if (turn?.round !== undefined && keepsFailing && task.spec.agent === null)
       for (const { name } of agents.filter((other) => other.only === null && other.name !== turn.agent)) {
         const standIn = this.#admit(name, task, dispatch);
         if (standIn.kind !== 'stop')
           return standIn.kind === 'go' ? this.#start(task, { ...turn, agent: name }, standIn.budget) : null;
       }
+
     // Try the alternatives if the preferred agent must wait or keeps failing. If it has reached a limit that the user set, the
     // run stops instead. A failing agent stops the run only if no other agent can take the task, now or later.
-    const keepsFailing = admission.kind === 'stop' && admission.reason === 'agent-failing';
     let anyAgentWaits = admission.kind === 'wait';
     for (const alternative of anyAgentWaits || keepsFailing ? alternatives : []) {
       const alternativeAdmission = this.#admit(alternative.agent, task, dispatch);
@@ -220,11 +228,12 @@ export class Scheduler {
         return this.#start(task, stolenFrom(alternative, preferred!.agent, obstacle), alternativeAdmission.budget);
       anyAgentWaits ||= alternativeAdmission.kind === 'wait';
     }
+
     if (admission.kind === 'stop' && !anyAgentWaits) this.#stopping.stop(admission.reason, admission.detail, false);
     return null;
   }
 
-  #start(task: work.TaskRecord, route: Route, budget: number | null): string {
+  #start(task: ReadyTask, route: Route, budget: number | null): string {
     this.#auditRoute(task, route);
     this.#attempts.start(task, route, budget);
     return route.agent;
@@ -244,6 +253,7 @@ export class Scheduler {
     const { active: run, now } = this.#state;
     const obstacle = this.#busyReason(agent, dispatch);
     if (obstacle !== null) return { kind: 'wait', obstacle };
+
     const purpose = nextPurpose(task);
     const payer = `${purpose} ${agent}`;
     const allotted = dispatch.allotments.get(payer) ?? allot(run, [...this.#state.tasks.values()], agent, purpose);
@@ -251,9 +261,11 @@ export class Scheduler {
     if (allotted.kind === 'wait') return { kind: 'wait', obstacle: 'waits for budget' };
     if (allotted.kind === 'over' && allotted.over.scope === 'run' && allotted.over.what === 'cost')
       return { kind: 'stop', reason: 'budget', detail: `the next attempt (${task.spec.id}) would exceed the budget` };
+
     const exceededLimit =
       allotted.kind === 'over' ? allotted.over : (findExhaustedTime(run, agent, now) ?? findExhaustedLimit(run, agent));
     if (exceededLimit !== null) return { kind: 'stop', reason: 'limit', detail: formatExceededLimit(exceededLimit, run.spec) };
+
     // The circuit breaker returns null if the agent may start, the time at which its pause ends, or 'give up'.
     const failing = this.#state.failing.admit(agent, now);
     if (failing === 'give up')
@@ -279,6 +291,10 @@ export class Scheduler {
     const agent = this.#state.active.spec.agents.find(({ name }) => name === next?.agent);
     return agent !== undefined && isAgentHalted(this.#state.active, agent);
   }
+}
+
+function needsNewAttempt(task: work.TaskRecord): boolean {
+  return task.reviewer == null && !hasEditsInWorkspace(task);
 }
 
 function nextPurpose({ reviewer, attempts, state }: work.TaskRecord): Purpose {

@@ -11,7 +11,9 @@ import { compareCandidates, rankContenders } from '../../verdict/core/ranking.ts
 import { allowedKinds, isAllowed } from '../../verdict/core/review.ts';
 import { correctionRequest, evidenceFeedback, reproductionFeedback, shortfallReasons } from '../../verdict/core/shortfalls.ts';
 import { clip } from '../record-size.ts';
-import { isContender, lastAttempt, withAttempt } from '../records.ts';
+import { type Contender, isContender, lastAttempt, withAttempt } from '../records.ts';
+import type { BaseTask, UnqueuedTask } from '../task-states.ts';
+import { toReady } from '../task-transitions.ts';
 import { DETAIL_MAX, FAILURE_MAX } from './bounds.ts';
 import type { RunState } from './run-state.ts';
 
@@ -23,7 +25,7 @@ export class Selection {
   }
 
   /** Ends the round of candidates, and records how they compare. */
-  closeRound(task: work.TaskRecord): work.TaskRecord {
+  closeRound<T extends BaseTask>(task: T): T {
     const { run, evidence } = this.#state.active.spec;
     const comparison = compareCandidates(task, evidence!.candidates! - task.round!.left.length);
     this.#state.effects.audit({ kind: 'decision', body: { run, task: task.spec.id, compared: comparison as unknown as Json } });
@@ -35,77 +37,67 @@ export class Selection {
    * back if its agent could improve the evidence. Before it is held for failing the reproduction, that one's author is asked.
    * A reproduction that is older than a person's reply is revised before either.
    */
-  chooseBest({ revision, ...unchosen }: work.TaskRecord, mayRetry: boolean): boolean {
-    const task = withBestLast(unchosen);
-    if (task === null) return false;
-    const best = lastAttempt(task);
+  chooseBest({ revision, ...unchosen }: BaseTask, mayRetry: boolean): boolean {
+    const best = bestContender(unchosen);
+    if (best === undefined) return false;
+
+    const task = withChosen(unchosen, best);
     if (revision === undefined && needsRevision(task, best)) {
-      this.#state.putTask({
-        ...task,
-        revision: 'writing',
-        state: 'ready',
-        detail: 'its reproduction is revised after the reply',
-      });
+      this.#state.putTask(toReady(task, { revision: 'writing', detail: 'its reproduction is revised after the reply' }));
       return true;
     }
+
     const feedback = mayRetry ? this.#feedback(task, best) : null;
     const correcting = this.#correctionRequest(task, best);
     if (feedback !== null) this.#sendBack(task, best, feedback);
     else if (correcting !== null)
-      this.#state.putTask({ ...task, correcting, state: 'ready', detail: 'its reproduction goes back to the author' });
+      this.#state.putTask(toReady(task, { correcting, detail: 'its reproduction goes back to the author' }));
     else this.submit(withAttempt(withoutAuthorsTurn(task), { ...best, outcome: 'running', endedAt: null, failure: '' }));
     return true;
   }
 
   /** Passes the last attempt's change to the reviewer agent if one applies, and otherwise to the landing queue. */
-  submit(task: work.TaskRecord): void {
+  submit(task: UnqueuedTask): void {
     const run = this.#state.active;
-    if (run.spec.reviewer === undefined || this.#state.competes(task) || isAllowed(run, task.spec, 'reviewer'))
-      return this.#state.enqueue(task, lastAttempt(task));
-    this.#state.putTask({
-      ...task,
-      state: 'ready',
-      detail: 'waiting for the reviewer',
-      workspace: null,
-      reviewer: { budget: null },
-    });
+    const skipsReviewer = run.spec.reviewer === undefined || this.#state.competes(task) || isAllowed(run, task.spec, 'reviewer');
+    if (skipsReviewer) return this.#state.enqueue(task, lastAttempt(task));
+    this.#state.putTask(toReady(task, { detail: 'waiting for the reviewer', workspace: null, reviewer: { budget: null } }));
   }
 
   /** Returns what to show the author of the reproduction, or null if no correction is due. */
-  #correctionRequest(task: work.TaskRecord, best: work.AttemptRecord): string | null {
+  #correctionRequest(task: work.TaskRecord, best: Contender): string | null {
     const isPassed = sinceRevision(task).some(({ assessment }) => assessment?.measured?.reproduction?.status === 'passes');
     // A person's edits start no agent.
     if (isPassed || best.editedBy !== undefined || task.hasNewReply === true || hasOlderReproduction(task)) return null;
-    return mayCorrectReproduction(this.#state.active, task) ? correctionRequest(best.assessment!.measured) : null;
+    return mayCorrectReproduction(this.#state.active, task) ? correctionRequest(best.assessment.measured) : null;
   }
 
   /** Returns what to tell the agent, or null if another attempt is not allowed or would not help. */
-  #feedback(task: work.TaskRecord, best: work.AttemptRecord): string | null {
+  #feedback(task: work.TaskRecord, best: Contender): string | null {
     const run = this.#state.active;
     const { limits, evidence } = run.spec;
-    const sentBack = task.attempts.filter((attempt) => isContender(attempt) && attempt.outcome === 'sent-back');
+    const sentBack = task.attempts.filter(isContender).filter(({ outcome }) => outcome === 'sent-back');
     // An agent that returns the same diff stands by it.
     const isRepeated = sentBack.some(({ patch }) => patch?.sha256 === best.patch?.sha256);
     const hasAttemptsLeft = task.failures + 1 < limits.attemptsMax && task.escalated !== true;
-    if (isRepeated || !hasAttemptsLeft || best.editedBy !== undefined || best.assessment!.untested !== undefined) return null;
+    if (isRepeated || !hasAttemptsLeft || best.editedBy !== undefined || best.assessment.untested !== undefined) return null;
     if (isOutdated(task, best)) return null;
+
     const completion = completionEvidence(best, best.assessment, allowedKinds(run, task.spec));
     // A change is sent back only once for a weak label.
-    const wasAsked = sentBack.some(({ assessment }) => assessment!.measured?.reproduction?.status !== 'fails');
+    const wasAsked = sentBack.some(({ assessment }) => assessment.measured?.reproduction?.status !== 'fails');
     return reproductionFeedback(completion) ?? (wasAsked ? null : evidenceFeedback(evidence?.require, completion));
   }
 
-  #sendBack(task: work.TaskRecord, best: work.AttemptRecord, feedback: string): void {
+  #sendBack(task: UnqueuedTask, best: Contender, feedback: string): void {
     const { run, evidence } = this.#state.active.spec;
     const completion = completionEvidence(best, best.assessment, allowedKinds(this.#state.active, task.spec));
     const { kind, detail } = shortfallReasons(evidence?.require, completion)[0]!;
     const attempt = { ...best, outcome: 'sent-back' as const, failure: clip(feedback, FAILURE_MAX) };
-    this.#state.putTask({
-      ...withAttempt(task, attempt),
-      state: 'ready',
-      detail: clip(`${kind}: ${detail}`, DETAIL_MAX),
-      failures: task.failures + 1,
-    });
+    this.#state.putTask(
+      toReady(withAttempt(task, attempt), { detail: clip(`${kind}: ${detail}`, DETAIL_MAX), failures: task.failures + 1 }),
+    );
+
     const body = {
       run,
       task: task.spec.id,
@@ -118,16 +110,18 @@ export class Selection {
   }
 }
 
-/** Returns the task with its best contender as the last attempt and with that agent's session, or null if it has none. */
-export function withBestLast(task: work.TaskRecord): work.TaskRecord | null {
-  const [best] = rankContenders(task);
-  if (best === undefined) return null;
+export function bestContender(task: BaseTask): Contender | undefined {
+  return rankContenders(task).find(isContender);
+}
+
+/** Returns the task with this contender as the last attempt, and with that agent's session. */
+export function withChosen(task: BaseTask, best: Contender): UnqueuedTask {
   const attempts = [...task.attempts.filter(({ fence }) => fence !== best.fence), best];
   return { ...task, attempts, session: best.session ?? null, slot: best.slot ?? 0, workspace: null, landing: null };
 }
 
 /** Returns the task with no contender left, because a change was decided on or a person has stepped in. */
-export function withoutContenders(task: work.TaskRecord): work.TaskRecord {
+export function withoutContenders<T extends BaseTask>(task: T): T {
   const attempts = task.attempts.map((attempt) => {
     if (!isContender(attempt)) return attempt;
     // A change that was sent back keeps that outcome, and is told apart by no longer having an assessment.
@@ -138,13 +132,13 @@ export function withoutContenders(task: work.TaskRecord): work.TaskRecord {
 }
 
 /** A person's edits start no agent, and a reply that is still unread leads to another change first. */
-function needsRevision(task: work.TaskRecord, { assessment, editedBy }: work.AttemptRecord): boolean {
-  const fails = assessment!.measured?.reproduction?.status === 'fails';
+function needsRevision(task: work.TaskRecord, { assessment, editedBy }: Contender): boolean {
+  const fails = assessment.measured?.reproduction?.status === 'fails';
   return (
     fails && editedBy === undefined && task.hasNewReply !== true && task.correcting === undefined && hasOlderReproduction(task)
   );
 }
 
-function withoutAuthorsTurn({ correcting: _correcting, revision: _revision, ...task }: work.TaskRecord): work.TaskRecord {
-  return task;
+function withoutAuthorsTurn<T extends BaseTask>({ correcting: _correcting, revision: _revision, ...task }: T): T {
+  return task as T;
 }

@@ -8,6 +8,7 @@ import { RateLimits, withPausesEnded } from '../../agents/core/rate-limits.ts';
 import { hashOfRequest } from '../../history/core/record-hash.ts';
 import { earlyAttempts, withRunningLanes } from '../lanes.ts';
 import { isActive, newProbe, newRun, newTask, taskOrderProblem } from '../records.ts';
+import { toIdle } from '../task-transitions.ts';
 import { standingsField, withStandings } from '../../history/core/standings.ts';
 import { currentTipBaseline } from '../../verdict/core/tip-baseline.ts';
 import { activityKey, type RunState } from './run-state.ts';
@@ -32,12 +33,14 @@ export class RunSessions {
       this.#state.effects.audit({ kind: 'input.refused', body: { run: spec.run, reason: 'invalid', detail: problem } });
       return;
     }
+
     const { tasks, ...rest } = spec;
     const now = this.#state.now;
     this.#state.putRun(newRun(rest, now));
     for (const [order, task] of tasks.entries()) this.#state.putTask(newTask(task, order));
     for (const [order, probe] of spec.probes.entries()) this.#state.putProbe(newProbe(probe, order, spec.sandbox));
     this.#state.effects.timer('deadline', now + spec.limits.wallTime);
+
     const { run, base, planHash, limits, sandbox, policy } = spec;
     const requestHash = hashOfRequest(rest, tasks);
     this.#state.effects.audit({
@@ -56,6 +59,7 @@ export class RunSessions {
         ...(spec.startedBy === undefined ? {} : { by: spec.startedBy }),
       },
     });
+
     this.#baselines.start(1);
   }
 
@@ -65,6 +69,7 @@ export class RunSessions {
    */
   resume({ limits, policy, tipTree, standings, reply, only, by, failOn }: work.Resume): void {
     if (this.#state.run === null) return;
+
     const { only: _earlier, ...run } = this.#state.run;
     const deadline = this.#state.now + limits.wallTime;
     const sittings = run.sittings + 1;
@@ -91,14 +96,18 @@ export class RunSessions {
       sittings,
       ...(only !== undefined && { only: [this.#state.tasks.get(only)?.follows ?? only] }),
     });
+
     this.#state.effects.timer('deadline', deadline);
     this.#state.auditSession(policy, by);
     this.#state.rateLimits = new RateLimits();
     this.#state.startsAt = 0;
-    // The budget was lowered. Attempts that are being prepared reserved their cost under the old budget, so cancel them.
-    if ((costLimit(limits) ?? Infinity) < (costLimit(run.spec.limits) ?? Infinity))
+
+    // Attempts that are being prepared reserved their cost under the old budget, so cancel them.
+    const isBudgetLowered = (costLimit(limits) ?? Infinity) < (costLimit(run.spec.limits) ?? Infinity);
+    if (isBudgetLowered)
       for (const task of [...this.#state.tasks.values()].flatMap(withRunningLanes))
         if (task.state === 'preparing') this.#state.effects.cancel(activityKey(task, 'workspace'));
+
     // The baseline never completed, so start it again with the first fencing token of this session's range.
     if (run.baseline === null && hadEnded) this.#baselines.start((sittings - 1) * BASELINE_FENCES_PER_SESSION + 1);
     // Run the checks on the head of the run's branch again in two cases:
@@ -107,22 +116,25 @@ export class RunSessions {
     // baseline.
     if (run.baseline !== null && (tipTree !== undefined || currentTipBaseline(run).unusable.length > 0))
       this.#baselines.remeasure(run.tipTree ?? tipTree);
-    if (reply !== undefined || only !== undefined) return;
+
+    if (reply === undefined && only === undefined) this.#retryGivenUp();
+  }
+
+  #retryGivenUp(): void {
     for (const task of this.#state.tasks.values()) {
       // A resume retries the tasks that were given up (`open`). Their agents still see the earlier failures.
       if (task.state === 'open')
         this.#state.putTask({
-          ...task,
-          state: 'waiting',
-          detail: '',
+          ...toIdle(task, 'waiting'),
           failures: 0,
           conflicts: 0,
           interruptions: 0,
           errors: 0,
           round: earlyAttempts(task).length === 0 ? null : (task.round ?? null),
         });
-      else if (task.state === 'blocked') this.#state.putTask({ ...task, state: 'waiting', detail: '' });
+      else if (task.state === 'blocked') this.#state.putTask(toIdle(task, 'waiting'));
     }
+
     for (const probe of this.#state.probes.values())
       if (probe.state === 'failed') this.#state.putProbe({ ...probe, state: 'waiting', detail: '' });
   }
@@ -149,6 +161,7 @@ export class RunSessions {
   onAlert(alert: system.Alert): void {
     const run = this.#state.run;
     if (run === null || !isActive(run)) return;
+
     const others = (run.alerts ?? []).filter(({ rule, labels }) => rule !== alert.rule || labels !== alert.labels);
     this.#state.putRun({ ...run, alerts: [{ ...alert, at: this.#state.now }, ...others].slice(0, ALERTS_MAX) });
     this.#state.effects.audit({ kind: 'decision', body: { run: run.spec.run, alert: alert.rule, ...alert } });

@@ -27,11 +27,14 @@ export class Stopping {
   stop(reason: work.RunRecord['reason'], detail: string, cancel: boolean): void {
     const run = this.#state.run;
     if (run === null || !isActive(run)) return;
+
     const draining = run.phase === 'draining';
     // `landing-refused` means that nothing more can land. A draining run must still record it, or it would wait forever for its
     // queue to land.
     const blocksLanding = reason === 'landing-refused' && run.reason !== reason;
-    if (draining && !blocksLanding && (run.cancelling || !cancel)) return;
+    const startsCancelling = cancel && !run.cancelling;
+    if (draining && !blocksLanding && !startsCancelling) return;
+
     // The first reason is kept, except `review`, which only marks a session that was opened to land an approved change.
     const keepsReason = draining && !blocksLanding && run.reason !== 'review';
     const keepsDetail = keepsReason && ACTIONABLE_REASONS.has(run.reason);
@@ -43,6 +46,7 @@ export class Stopping {
       cancelling: cancel || run.cancelling,
     });
     this.#state.effects.audit({ kind: 'decision', body: { run: run.spec.run, stop: reason, detail } });
+
     // No agent would work on what a probe finds now, so cancel it. It runs again in the next session.
     if (run.phase !== 'draining')
       for (const probe of this.#state.probes.values())
@@ -76,12 +80,13 @@ export class Stopping {
    */
   cancelIfHalted(key: string, outcome: ActivityOutcome): ActivityOutcome {
     if (outcome.status !== 'refused' || outcome.refusal.reason !== 'halted') return outcome;
+
     // If the whole run stops, running work is cancelled too. The exception is a denied baseline or probe, because even a halt
     // that only drains the run denies those.
     const { detail } = outcome.refusal;
     const { step, id, early } = parseActivityKey(key);
     if (step === 'workspace' || step === 'agent' || step === 'review') {
-      const task = this.#state.tasks.get(id)!;
+      const task = this.#state.task(id);
       const attempt = lastAttempt(early === null ? task : progressOf(task, early)!);
       const agent = step === 'review' ? this.#state.active.spec.reviewer!.name : attempt.agent;
       this.haltAgents([...new Set([...(this.#state.active.held ?? []), `agent/${agent}`])]);
@@ -97,6 +102,7 @@ export class Stopping {
     this.#state.putRun(run);
     this.#state.effects.timer('deadline', null);
     this.#state.effects.timer('again', null);
+
     const body = {
       run: run.spec.run,
       phase,
@@ -116,9 +122,9 @@ export class Stopping {
    * to finish.
    */
   #cancellable(run: work.RunRecord): string[] {
-    const keys = run.baseline === null ? ['baseline'] : run.remeasure?.state === 'running' ? ['remeasure'] : [];
-    const tasks = [...this.#state.tasks.values()].flatMap(withRunningLanes);
-    return [...keys, ...tasks.flatMap((task) => cancellableKey(task) ?? [])];
+    const keys = [...this.#state.tasks.values()].flatMap(withRunningLanes).flatMap((task) => cancellableKey(task) ?? []);
+    if (run.baseline === null) return ['baseline', ...keys];
+    return run.remeasure?.state === 'running' ? ['remeasure', ...keys] : keys;
   }
 }
 
@@ -126,7 +132,7 @@ export class Stopping {
 export function cancellableKey(task: work.TaskRecord): string | null {
   if (task.state === 'preparing') return activityKey(task, isWaitingForTurn(task) ? 'agent' : 'workspace');
   if (task.state === 'working') return activityKey(task, 'agent');
-  if (task.state === 'vetting')
-    return activityKey(task, isReviewing(task) ? 'review' : task.isAssessing === true ? 'assess' : 'vet');
+  if (isReviewing(task)) return activityKey(task, 'review');
+  if (task.state === 'vetting') return activityKey(task, task.isAssessing === true ? 'assess' : 'vet');
   return task.landing?.stage === 'checking' ? activityKey(task, 'check') : null;
 }

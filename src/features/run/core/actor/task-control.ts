@@ -29,14 +29,15 @@ export class TaskControl {
     const records = [...tasks.values()];
     const all = [request, ...more];
     if (run === null || addedTaskCapacity(records) < all.length || whyNotAdded(run, records, all) !== null) return;
+
     const directoryField = run.spec.directory === undefined ? {} : { directory: run.spec.directory };
     for (const { task: id, title, text, needs, claims, capabilities } of all) {
       const spec = { id, title, text, needs, claims, checks: [], agent: null, estimate: 0, given: true, ...work.WITHOUT_GOAL };
       const added = this.#state.addTasks([
         { ...spec, ...(capabilities === undefined ? {} : { capabilities }), ...directoryField },
       ]);
-      this.#state.putTask({ ...tasks.get(id)!, addedBy: by });
-      this.#state.includeInSession(tasks.get(id)!);
+      this.#state.putTask({ ...this.#state.task(id), addedBy: by });
+      this.#state.includeInSession(this.#state.task(id));
       this.#state.effects.audit({ kind: 'decision', body: { run: run.spec.run, added: title, by, ...added } });
     }
   }
@@ -45,6 +46,7 @@ export class TaskControl {
     const { run, tasks } = this.#state;
     const task = tasks.get(id);
     if (run === null || task === undefined || whyNotCancelled(run, task) !== null) return;
+
     this.#state.putTask({ ...task, cancelledBy: by });
     this.#state.effects.audit({ kind: 'decision', body: { run: run.spec.run, task: id, cancelled: task.state, by } });
     this.windDown(id);
@@ -55,16 +57,18 @@ export class TaskControl {
    * of the task's outcomes.
    */
   windDown(id: string): void {
-    const found = this.#state.tasks.get(id)!;
+    const found = this.#state.task(id);
     if (found.cancelledBy === undefined) return;
     if (isBusy(found)) {
       const key = cancellableKey(found);
       if (key !== null) this.#state.effects.cancel(key);
       return;
     }
+
     if (found.landing !== null) this.#landing.withdraw(id);
     if (found.workspace !== null) this.#retries.discardWorkspace(found);
-    const task = this.#state.tasks.get(id)!;
+
+    const task = this.#state.task(id);
     const attempts = task.attempts.map((attempt): work.AttemptRecord =>
       UNDECIDED.has(attempt.outcome) && attempt.lane === undefined
         ? { ...attempt, outcome: 'interrupted', endedAt: attempt.endedAt ?? this.#state.now }

@@ -4,6 +4,8 @@ import { committedReproduction, hasOlderReproduction, supersedesField } from '..
 import { isTryingCandidates, usableReproduction } from '../../agents/core/turns.ts';
 import { composePayload } from '../../core/payloads.ts';
 import { isContender, lastAttempt, newLandingEntry, queuedAttempt } from '../../core/records.ts';
+import type { QueuedTask } from '../../core/task-states.ts';
+import { toQueued } from '../../core/task-transitions.ts';
 import { assessedLabel, completionEvidence, withMissingReproduction } from '../../verdict/core/completion.ts';
 import { asCommitted } from '../../verdict/core/reproduction-rules.ts';
 import { allowedKinds, isAllowed } from '../../verdict/core/review.ts';
@@ -17,7 +19,7 @@ type Found = NonNullable<work.LandingEntry['found']>;
 export function assessPayload(run: work.RunRecord, tasks: Tasks, task: work.TaskRecord, now: number): work.AssessPayload {
   const { fence, base, change, baseline } = lastAttempt(task);
   // The change is checked as if it were alone in a landing queue that starts at its base.
-  const alone = { ...task, landing: { ...newLandingEntry(0, fence, change!, base), onto: base, commit: change! } };
+  const alone = toQueued(task, { ...newLandingEntry(0, fence, change!, base), onto: base, commit: change! });
   const { tree: _tree, ...check } = checkPayload(run, [...tasks.values()], [alone], alone);
   const regeneration = regeneratePayload(run, tasks, [alone], alone);
   const rivals = isTryingCandidates(task) ? task.attempts.filter(isContender) : [];
@@ -39,9 +41,9 @@ export function assessPayload(run: work.RunRecord, tasks: Tasks, task: work.Task
 export function reproductionToLand(
   run: work.RunRecord,
   tasks: Tasks,
-  task: work.TaskRecord,
+  task: QueuedTask,
 ): Pick<work.ComposePayload, 'reproduction' | 'supersedes'> {
-  const { assessment, withoutReproduction } = queuedAttempt(task, task.landing!);
+  const { assessment, withoutReproduction } = queuedAttempt(task);
   const tests = usableReproduction(task);
   if (tests === undefined || assessment?.measured?.reproduction?.status !== 'passes' || withoutReproduction !== undefined)
     return supersedesField(task);
@@ -59,10 +61,10 @@ export function reproductionToLand(
  */
 export function newlyPassing(
   run: work.RunRecord,
-  task: work.TaskRecord,
+  task: QueuedTask,
   { measured, verifiedBy = [] }: Found,
 ): work.AttemptRecord | null {
-  const attempt = queuedAttempt(task, task.landing!);
+  const attempt = queuedAttempt(task);
   const { assessment } = attempt;
   const passes = (known: work.Measurements | undefined): boolean => known?.reproduction?.status === 'passes';
   if (assessment === undefined || measured === undefined || !passes(measured) || passes(assessment.measured)) return null;
@@ -74,8 +76,8 @@ export function newlyPassing(
  * Returns why a checked change should be checked again without the reproduction's files, or null. It passed the checks without
  * them, and its agent can do nothing about their faults.
  */
-export function whyNotWithReproduction(run: work.RunRecord, task: work.TaskRecord): string | null {
-  const { addedTests, violations } = task.landing!;
+export function whyNotWithReproduction(run: work.RunRecord, task: QueuedTask): string | null {
+  const { addedTests, violations } = task.landing;
   if (addedTests === undefined) return null;
   if (violations[0] !== undefined) return `with it the checks fail: ${violations[0].detail}`;
   const reason = addedTests.review.find(({ kind }) => !isAllowed(run, task.spec, kind));
@@ -86,9 +88,9 @@ export function whyNotWithReproduction(run: work.RunRecord, task: work.TaskRecor
  * Completes what the landing queue's check found about an assessed change. It adds the assessment's measurements if the check did
  * not repeat them, and the reasons to hold the change for its evidence.
  */
-export function withAssessment(run: work.RunRecord, task: work.TaskRecord, found: Found): Found {
-  const entry = task.landing!;
-  const attempt = queuedAttempt(task, entry);
+export function withAssessment(run: work.RunRecord, task: QueuedTask, found: Found): Found {
+  const entry = task.landing;
+  const attempt = queuedAttempt(task);
   const { assessment, withoutReproduction } = attempt;
   const isResolution = task.merge !== undefined && found.measured !== undefined;
   if ((assessment === undefined && !isResolution) || found.untested !== undefined) return found;

@@ -8,7 +8,8 @@
 import type { work } from '../../../../core/contracts/index.ts';
 import { taskRivals } from '../../agents/core/rivals.ts';
 import { replyCount, usableReproduction } from '../../agents/core/turns.ts';
-import { combinedFiles, isBusy, isWaitingForTurn, queuedAttempt } from '../../core/records.ts';
+import { combinedFiles, isBusy, isQueued, isWaitingForTurn, queuedAttempt } from '../../core/records.ts';
+import type { QueuedTask } from '../../core/task-states.ts';
 import { admissionReasons } from '../../verdict/core/screening/admissions.ts';
 import { isTestFile } from '../../verdict/core/screening/file-roles.ts';
 import { isProse } from './combinations.ts';
@@ -56,9 +57,9 @@ export function hasLocks(task: work.TaskRecord): boolean {
 }
 
 /** Returns the one of `holders` that keeps this queued change from landing. Among holders, the earlier conflict goes first. */
-export function findLockHolder(holders: readonly ConflictedTask[], task: work.TaskRecord): ConflictedTask | undefined {
+export function findLockHolder(holders: readonly ConflictedTask[], task: QueuedTask): ConflictedTask | undefined {
   if (holders.length === 0 || isPick(task) || task.state === 'landing') return undefined;
-  const paths = changedPaths(task, queuedAttempt(task, task.landing!));
+  const paths = changedPaths(task, queuedAttempt(task));
   return holders.find(({ conflict }) => conflict.order < (task.conflict?.order ?? Infinity) && overlap(conflict.paths, paths));
 }
 
@@ -70,7 +71,7 @@ export function findBlocker(tasks: Tasks, task: ConflictedTask, ahead: readonly 
   const { paths } = task.conflict;
   const holders = conflictedTasks(tasks).filter((other) => other.spec.id !== task.spec.id && hasLocks(other));
   const isLandingOnThem = (other: work.TaskRecord): boolean =>
-    other.state === 'landing' && overlap(paths, changedPaths(other, queuedAttempt(other, other.landing!)));
+    isQueued(other) && other.state === 'landing' && overlap(paths, changedPaths(other, queuedAttempt(other)));
   return (
     [...holders, ...ahead].find(({ conflict }) => overlap(paths, conflict.paths)) ?? [...tasks.values()].find(isLandingOnThem)
   );
@@ -130,8 +131,8 @@ export function inheritedByResolution(
 }
 
 /** Returns the change whose tests must be seen to pass on a queued commit, if that combines code or resolves a conflict. */
-export function sidesToCheck(run: work.RunRecord, task: work.TaskRecord): work.CheckedSides | undefined {
-  const { base, change, baseline = run.baseline!.blob, resolves } = queuedAttempt(task, task.landing!);
+export function sidesToCheck(run: work.RunRecord, task: QueuedTask): work.CheckedSides | undefined {
+  const { base, change, baseline = run.baseline!.blob, resolves } = queuedAttempt(task);
   const combined = combinedFiles(task).filter((path) => !isProse(path));
   const merged = task.merge?.prepared;
   if (combined.length > 0) {
@@ -148,11 +149,11 @@ export function sidesToCheck(run: work.RunRecord, task: work.TaskRecord): work.C
 }
 
 /** Returns why the combination at the head of the queue cannot stand, or null if nothing speaks against it so far. */
-export function whyNotCombined(tasks: Tasks, task: work.TaskRecord): string | null {
-  const entry = task.landing!;
+export function whyNotCombined(tasks: Tasks, task: QueuedTask): string | null {
+  const entry = task.landing;
   const files = combinedFiles(task);
   const hasCode = !files.every(isProse);
-  const isUntouchedMerge = hasCode && queuedAttempt(task, entry).automatic === true;
+  const isUntouchedMerge = hasCode && queuedAttempt(task).automatic === true;
   if (files.length === 0 || (task.merge !== undefined && !isUntouchedMerge)) return null;
 
   const isChecked = entry.stage === 'checked';

@@ -17,7 +17,8 @@ import { isPick } from './merges.ts';
 import { commitMessage } from './commit-message.ts';
 import { completionEvidence, taskEvidence } from '../../verdict/core/completion.ts';
 import { clip } from '../../core/record-size.ts';
-import { queuedAttempt } from '../../core/records.ts';
+import { hasCommit, queuedAttempt } from '../../core/records.ts';
+import type { QueuedTask } from '../../core/task-states.ts';
 import { allowedKinds, mayInstallOnline, pendingReasons, allReviewReasons } from '../../verdict/core/review.ts';
 import { checksToImprove, currentTipBaseline } from '../../verdict/core/tip-baseline.ts';
 
@@ -25,7 +26,7 @@ import { checksToImprove, currentTipBaseline } from '../../verdict/core/tip-base
 const TASK_TEXT_CHARS_MAX = 16 * 1024;
 
 /** The tasks that have a landing entry, in queue order. */
-type Queue = readonly work.TaskRecord[];
+type Queue = readonly QueuedTask[];
 
 /**
  * Whether a change must be checked on its own instead of in a batch. In a batch, one change could undo what another repaired, and
@@ -36,12 +37,12 @@ type Queue = readonly work.TaskRecord[];
  * - regenerating its derived files failed or needs review;
  * - its task has checks of its own, or it may repair a failing check.
  */
-export function mustCheckAlone(run: work.RunRecord, task: work.TaskRecord): boolean {
-  const { review = [], approval } = queuedAttempt(task, task.landing!);
+export function mustCheckAlone(run: work.RunRecord, task: QueuedTask): boolean {
+  const { review = [], approval } = queuedAttempt(task);
   if (isAssessed(run, task) || task.spec.continues !== undefined) return true;
   if (altersChecks(task) || review.length > 0 || approval !== undefined || task.merge !== undefined) return true;
   if (sidesToCheck(run, task) !== undefined) return true;
-  const { regeneration } = task.landing!;
+  const { regeneration } = task.landing;
   if (regeneration?.failed !== undefined || regeneration?.review !== undefined) return true;
   return task.spec.checks.length > 0 || task.spec.mends !== null || currentTipBaseline(run).failing.length > 0;
 }
@@ -49,34 +50,30 @@ export function mustCheckAlone(run: work.RunRecord, task: work.TaskRecord): bool
 /**
  * Whether the agent's diff, or the files added to it when it was composed, change a test, a check's script or configuration, or dependencies.
  */
-export function altersChecks(task: work.TaskRecord): boolean {
-  const entry = task.landing!;
-  return (
-    queuedAttempt(task, entry).altersChecks === true ||
-    entry.regeneration?.altersChecks === true ||
-    entry.addedTests !== undefined
-  );
+export function altersChecks(task: QueuedTask): boolean {
+  const entry = task.landing;
+  return queuedAttempt(task).altersChecks === true || entry.regeneration?.altersChecks === true || entry.addedTests !== undefined;
 }
 
 /** Returns the review reasons of a queued change that neither `allow:` nor an approval covers. */
-export function pendingReviewReasons(run: work.RunRecord, task: work.TaskRecord): readonly work.ReviewReason[] {
+export function pendingReviewReasons(run: work.RunRecord, task: QueuedTask): readonly work.ReviewReason[] {
   // A merge is compared with the incoming commit, so it does not share the task's allowance for a check that was unusable.
   const { spec, merge } = task;
   const judged =
     merge === undefined || spec.allow === undefined
       ? spec
       : { ...spec, allow: spec.allow.filter((kind) => kind !== 'unusable-check') };
-  return pendingReasons(run, judged, queuedAttempt(task, task.landing!), task.landing!.found);
+  return pendingReasons(run, judged, queuedAttempt(task), task.landing.found);
 }
 
 /** Returns all review reasons of a queued change. Once the change may land, all of them have been accepted. */
-export function acceptedReviewReasons(task: work.TaskRecord): readonly work.ReviewReason[] {
-  return allReviewReasons(queuedAttempt(task, task.landing!), task.landing!.found);
+export function acceptedReviewReasons(task: QueuedTask): readonly work.ReviewReason[] {
+  return allReviewReasons(queuedAttempt(task), task.landing.found);
 }
 
 /** Whether the change was checked and cannot land, because it broke a rule or needs review. */
-export function isBlockedByCheck(run: work.RunRecord, task: work.TaskRecord): boolean {
-  const { stage, violations } = task.landing!;
+export function isBlockedByCheck(run: work.RunRecord, task: QueuedTask): boolean {
+  const { stage, violations } = task.landing;
   return stage === 'checked' && (violations.length > 0 || pendingReviewReasons(run, task).length > 0);
 }
 
@@ -91,16 +88,16 @@ export function isStale(run: work.RunRecord, { against, early, found, onto }: wo
 }
 
 /** Whether a change before `task` in the queue may add dependencies. Only that change's own check may download them. */
-export function waitsForInstall(queue: Queue, task: work.TaskRecord): boolean {
+export function waitsForInstall(queue: Queue, task: QueuedTask): boolean {
   return queue.slice(0, queue.indexOf(task)).some(altersChecks);
 }
 
-export function toBatchEntry(run: work.RunRecord, task: work.TaskRecord, risk: (agent: string) => number): BatchEntry {
-  const entry = task.landing!;
+export function toBatchEntry(run: work.RunRecord, task: QueuedTask, risk: (agent: string) => number): BatchEntry {
+  const entry = task.landing;
   return {
     stage: entry.stage,
     red: isBlockedByCheck(run, task),
-    risk: risk(queuedAttempt(task, entry).agent),
+    risk: risk(queuedAttempt(task).agent),
     alone: mustCheckAlone(run, task),
   };
 }
@@ -109,13 +106,13 @@ export function toBatchEntry(run: work.RunRecord, task: work.TaskRecord, risk: (
  * Returns the last task of the longest prefix of the queue that may land now, or null. The task's check has passed, and the
  * commits up to it form an unbroken chain from the tip.
  */
-export function lastLandable(run: work.RunRecord, queue: Queue): work.TaskRecord | null {
-  let landable: work.TaskRecord | null = null;
+export function lastLandable(run: work.RunRecord, queue: Queue): QueuedTask | null {
+  let landable: QueuedTask | null = null;
   let onto = run.tip;
   for (const [at, task] of queue.entries()) {
-    const { stage, onto: parentCommit, commit } = task.landing!;
+    const { stage, onto: parentCommit, commit } = task.landing;
     const alone = mustCheckAlone(run, task);
-    if (commit === '' || parentCommit !== onto || stage === 'landing' || (alone && at > 0)) break;
+    if (!hasCommit(task.landing) || parentCommit !== onto || stage === 'landing' || (alone && at > 0)) break;
     if (stage === 'checked' && !isBlockedByCheck(run, task)) landable = task;
     if (alone) break;
     onto = commit;
@@ -131,10 +128,10 @@ export function checkPayload(
   run: work.RunRecord,
   tasks: readonly work.TaskRecord[],
   queue: Queue,
-  task: work.TaskRecord,
+  task: QueuedTask,
 ): work.CheckPayload {
   const { spec, baseline } = run;
-  const entry = task.landing!;
+  const entry = task.landing;
   const merged = task.merge?.prepared;
   const { blob, unusable, failing } = merged?.baseline ?? currentTipBaseline(run);
   const { given, title, text } = task.spec;
@@ -146,7 +143,7 @@ export function checkPayload(
   const claims = task.addedBy === undefined ? task.spec.claims : [];
   const guards = guardChecks(isPick(task) ? [] : earlier).filter(({ command }) => !task.spec.checks.includes(command));
   // An assessment still holds if the change is applied on the commit at which it was made.
-  const attempt = queuedAttempt(task, entry);
+  const attempt = queuedAttempt(task);
   const measured = attempt.assessment?.measured;
   const isMeasured = measured !== undefined && entry.onto === entry.base && !isOutdated(task, attempt);
   const isPlainMerge =
@@ -194,13 +191,8 @@ export function evidenceRequest(run: work.RunRecord, task: work.TaskRecord, pare
 }
 
 /** Whether the dependencies of the tree that includes `task` may be fetched from the network. */
-export function installsOnline(
-  run: work.RunRecord,
-  tasks: readonly work.TaskRecord[],
-  queue: Queue,
-  task: work.TaskRecord,
-): boolean {
-  const attempt = queuedAttempt(task, task.landing!);
+export function installsOnline(run: work.RunRecord, tasks: readonly work.TaskRecord[], queue: Queue, task: QueuedTask): boolean {
+  const attempt = queuedAttempt(task);
   // If a landed task was permitted to download its dependencies, later changes need that permission too. They inherit it unless
   // they might add dependencies of their own.
   const permitted = mayInstallOnline(run, task.spec, attempt) || (!altersChecks(task) && tipInstallsOnline(tasks));
@@ -222,17 +214,17 @@ export function tipInstallsOnline(tasks: readonly work.TaskRecord[]): boolean {
 export function batchCommits(run: work.RunRecord, batch: Queue): work.LandPayload['chain'] {
   const { verdicts } = batch.at(-1)!;
   return batch.map((task, at) => {
-    const entry = task.landing!;
+    const entry = task.landing;
     const later = batch.length - 1 - at;
     const evidence =
       later === 0
         ? {
-            ...taskEvidence(task, completionEvidence(queuedAttempt(task, entry), entry.found, allowedKinds(run, task.spec))),
+            ...taskEvidence(task, completionEvidence(queuedAttempt(task), entry.found, allowedKinds(run, task.spec))),
             accepted: acceptedReviewReasons(task),
           }
         : NO_EVIDENCE;
     const message = commitMessage(
-      { run: run.spec, task: task.spec, attempt: queuedAttempt(task, entry), merge: task.merge },
+      { run: run.spec, task: task.spec, attempt: queuedAttempt(task), merge: task.merge },
       { verdicts, later, ...evidence },
     );
     return { task: task.spec.id, fence: entry.fence, commit: entry.commit, message };

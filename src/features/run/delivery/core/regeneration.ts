@@ -8,6 +8,7 @@ import { clip } from '../../core/record-size.ts';
 import { failureText } from '../../verdict/core/failure-text.ts';
 import { guardChecks, installsOnline, waitsForInstall } from './landing-queue.ts';
 import { mayInstallOnline } from '../../verdict/core/review.ts';
+import type { QueuedTask } from '../../core/task-states.ts';
 
 export const UNDONE_BY_REGENERATION: work.Violation = {
   rule: 'empty-change',
@@ -22,7 +23,7 @@ const OUTPUT_MAX = 4096;
 /**
  * Whether regeneration must wait, because the command may need dependencies that only the check of an earlier change can fetch.
  */
-export function mustWaitToRegenerate(run: work.RunRecord, queue: readonly work.TaskRecord[], task: work.TaskRecord): boolean {
+export function mustWaitToRegenerate(run: work.RunRecord, queue: readonly QueuedTask[], task: QueuedTask): boolean {
   return run.spec.regenerate !== undefined && !mayInstallOnline(run, null) && waitsForInstall(queue, task);
 }
 
@@ -33,8 +34,8 @@ export function mustWaitToRegenerate(run: work.RunRecord, queue: readonly work.T
 export function regeneratePayload(
   run: work.RunRecord,
   tasks: ReadonlyMap<string, work.TaskRecord>,
-  queue: readonly work.TaskRecord[],
-  task: work.TaskRecord,
+  queue: readonly QueuedTask[],
+  task: QueuedTask,
 ): Pick<work.ComposePayload, 'regenerate' | 'screening'> {
   const { regenerate, setup, sandbox, checks, hold = [] } = run.spec;
   if (regenerate === undefined) return {};
