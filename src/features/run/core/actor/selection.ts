@@ -111,7 +111,7 @@ export class Selection {
 }
 
 export function bestContender(task: BaseTask): Contender | undefined {
-  return rankContenders(task).find(isContender);
+  return rankContenders(task)[0];
 }
 
 /** Returns the task with this contender as the last attempt, and with that agent's session. */

@@ -3,7 +3,7 @@
  * still be chosen: a candidate, or a change that was sent back for more evidence. Attempts are identified by `fence`.
  */
 import type { work } from '../../../../core/contracts/index.ts';
-import { isContender } from '../../core/records.ts';
+import { type Contender, isContender } from '../../core/records.ts';
 import { assessedEvidence, isDiscredited } from './completion.ts';
 import { allReviewReasons } from './review.ts';
 
@@ -11,7 +11,7 @@ const DIFFERENCES_MAX = 10;
 const LABEL_RANK: Readonly<Record<work.EvidenceLabel, number>> = { confirmed: 0, verified: 1, unverified: 2 };
 
 /** Returns the contenders, best first. */
-export function rankContenders({ attempts }: work.TaskRecord): work.AttemptRecord[] {
+export function rankContenders({ attempts }: work.TaskRecord): Contender[] {
   const contenders = attempts.filter(isContender);
   const crossTests = crossTestsAmong(contenders);
   const keys = new Map(contenders.map((attempt) => [attempt, weaknesses(attempt, crossTests)]));
