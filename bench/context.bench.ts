@@ -16,17 +16,23 @@ const UNRELATED: ChatRequest = { messages: [{ role: 'user', content: 'Another cl
 
 export default async function bench(): Promise<Measurement[]> {
   if (!hasLlamaServer()) throw new Error('this benchmark needs llama-server on the PATH');
-  const attempts = await recordRun(scriptedTasks(seededDraw(1), 80).map(withQuickCheck), {});
+  // Each arm uses one core, and tokens do not depend on the load, so two run at a time.
+  const [attempts, retries] = await Promise.all([
+    recordRun(scriptedTasks(seededDraw(1), 80).map(withQuickCheck), {}),
+    measureRetries(4),
+  ]);
   assertChecksPassed(attempts);
   const tasks = attempts.map(({ requests }) => requests);
-  const shared = await countEach(tasks);
-  const unshared = await countEach(tasks.map((requests) => requests.map(withoutSharing)));
+  const [unshared, { shared, eviction }] = await Promise.all([
+    countEach(tasks.map((requests) => requests.map(withoutSharing))),
+    countEach(tasks).then(async (counts) => ({ shared: counts, eviction: await measureEviction(tasks.slice(0, 5)) })),
+  ]);
   return [
     ...[5, 20, 80].map((n) => row(`${n} tasks`, mean(shared.slice(0, n)), 'no shared prefix', mean(unshared.slice(0, n)))),
     row('80 tasks', mean(shared), 'all tokens sent', mean(shared, 'sent')),
-    ...(await measureEviction(tasks.slice(0, 5))),
+    ...eviction,
     ...(await measureAgents(tasks.slice(0, 4))),
-    ...(await measureRetries(4)),
+    ...retries,
   ];
 }
 
@@ -78,7 +84,8 @@ async function measureAgents(tasks: Conversations): Promise<Measurement[]> {
         return (await withLlamaServer(flags, (server) => replayAgents(server, sent, schedule))).processed / tasks.length;
       };
       const name = `${tasks.length} tasks that ${overlaps ? 'overlap' : 'take turns'}, ${setup}`;
-      const measured = row(name, await measure(true), 'no shared prefix', await measure(false));
+      const [shared, unshared] = await Promise.all([measure(true), measure(false)]);
+      const measured = row(name, shared, 'no shared prefix', unshared);
       rows.push(overlaps ? measured : { ...measured, target: { ratio: flags.length === 0 ? 1.1 : 0.6 } });
     }
   }
