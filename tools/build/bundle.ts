@@ -1,6 +1,6 @@
 /** Bundles the library, the CLI, the threads and the helper programs in one graph, so that each module exists once in `dist/`. */
 import { isBuiltin } from 'node:module';
-import { isAbsolute, relative } from 'node:path';
+import { isAbsolute, relative, resolve } from 'node:path';
 import {
   type InputOptions,
   type OutputChunk,
@@ -16,8 +16,8 @@ import { assertNoCycle, groupModules, SEPARATOR } from './chunks.ts';
 import { programEntries, publicEntries } from './entries.ts';
 import { BUNDLED_PACKAGES } from './packages.ts';
 
-/** These register the schema validator. Any other module is loaded only where one of its exports is used. */
-const SIDE_EFFECTS = /\/(?:runtime\/embedded\/(?:schema-library|index)|entry\/contracts-and-errors)\.ts$/;
+/** The only module that others import for its effect. Any other is loaded only where one of its exports is used. */
+const REGISTERS_VALIDATOR = resolve('src/runtime/embedded/schema-library.ts');
 
 const OUTPUT: OutputOptions = {
   dir: 'dist',
@@ -37,11 +37,11 @@ export async function writeBundle(): Promise<string[]> {
     tsconfig: false,
     transform: { target: 'node22.18' },
     external: isExternal,
-    treeshake: { moduleSideEffects: (id) => SIDE_EFFECTS.test(id) },
+    treeshake: { moduleSideEffects: (id) => id === REGISTERS_VALIDATOR },
     optimization: { inlineConst: false },
     checks: { pluginTimings: false, ineffectiveDynamicImport: false },
     preserveEntrySignatures: 'allow-extension',
-    plugins: [moduleUrls, sharedFormats],
+    plugins: [moduleUrls, registeredValidator, sharedFormats],
     onLog: (level, log, print) => print(level === 'warn' ? 'error' : level, log),
   };
   const bundle = await rolldown(input);
@@ -83,6 +83,15 @@ const moduleUrls: Plugin = {
       }).visit(this.parse(code, { lang: 'ts' }));
       return { code: edited.toString(), map: edited.generateMap({ hires: 'boundary' }).toString() };
     },
+  },
+};
+
+/** Core code may not import a runtime. In the source, it relies on an index to do so, which the bundle may skip. */
+const registeredValidator: Plugin = {
+  name: 'registered-validator',
+  transform: {
+    filter: { code: { include: 'validatorLibrary', exclude: 'function validatorLibrary' } },
+    handler: (code) => ({ code: `${code}\nimport ${JSON.stringify(REGISTERS_VALIDATOR)};`, map: null }),
   },
 };
 

@@ -667,7 +667,8 @@ const typed: Rule = {
     if (file.isCode && !TYPED_FOLDERS.test(file.path) && file.path !== 'vitest.config.ts') {
       report(1, 'no tsconfig includes this file: move it to src, test, tools, bench or examples');
     }
-    if (!file.isCode || !file.text.includes('@ts-')) return;
+    // The files in test/types/ show what must not compile.
+    if (!file.isCode || !file.text.includes('@ts-') || file.path.startsWith('test/types/')) return;
     for (const { text, line } of file.comments) {
       if (/^\/[/*]\s*@ts-(nocheck|ignore|expect-error)\b/.test(text))
         report(line, 'switches the compiler off: give the value its type');

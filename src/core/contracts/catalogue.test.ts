@@ -363,7 +363,7 @@ describe('the AsyncAPI document', () => {
       for (const name of Object.keys(group as object)) expect(name).toMatch(/^[a-zA-Z0-9._-]+$/);
   });
 
-  it('is deterministic', () => {
+  it('is the same each time it is built', () => {
     expect(JSON.stringify(buildAsyncApi(catalogue(), info))).toBe(JSON.stringify(document));
   });
 });

@@ -5,8 +5,6 @@
  * A `Problem` is an error for the user: `what` failed, what to do `next`, and a `kind` that sets the exit code. `fail` prints a
  * problem. `conclude` prints a command's result, or the problem that it threw.
  */
-// oxlint-disable-next-line import/no-unassigned-import -- registers the validator
-import '../../runtime/embedded/schema-library.ts';
 import { hint } from '../../core/kernel/edit-distance.ts';
 import { parseFlags } from '../shared/flags.ts';
 import { conclude, type ExitCode, fail, streamStyle, type Surface, wantsJson } from '../shared/surface.ts';

@@ -2,8 +2,6 @@
  * The entry point of the worker thread that updates the message search index of an embedded fleet. The thread exits once the
  * fleet is quiet.
  */
-// oxlint-disable-next-line import/no-unassigned-import -- registers the validator
-import '../../../runtime/embedded/schema-library.ts';
 import { setTimeout as sleep } from 'node:timers/promises';
 import { workerData } from 'node:worker_threads';
 import { embeddedSource } from '../inspect/source.ts';

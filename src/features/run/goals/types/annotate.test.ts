@@ -69,7 +69,7 @@ describe('a type annotation is inserted', () => {
     expect(withTypes(classic, 'x.ts', 'function f (a) {}', [first('string', true)])).toBe('function f (a?: string) {}');
   });
 
-  it('idempotently', () => {
+  it('only once if the file is annotated twice', () => {
     const once = written('function f (a) {\n}\n');
     expect(written(once)).toBe(once);
   });

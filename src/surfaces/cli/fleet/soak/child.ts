@@ -5,8 +5,6 @@
  * The field `do` says what the parent requests: to send an input, await a result, measure or close. The field `is` says what the
  * child reports back.
  */
-// oxlint-disable-next-line import/no-unassigned-import -- registers the validator
-import '../../../../runtime/embedded/schema-library.ts';
 import { readdirSync } from 'node:fs';
 import type {
   FleetDefinition,
