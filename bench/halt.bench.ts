@@ -8,7 +8,7 @@ import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { fileURLToPath } from 'node:url';
 import { HaltRegister, openOperator } from '../src/runtime/embedded/index.ts';
-import { sound, tell } from '../test/platform/halt/leases.ts';
+import { correctHandler, simulateLeases } from '../test/platform/halt/leases.ts';
 import type { Measurement } from '../tools/bench/measurement.ts';
 import type { CommitSummary, Parked } from './halt/agents.ts';
 
@@ -127,7 +127,7 @@ export default async function haltBench(): Promise<Measurement[]> {
       write(epoch);
       host.kill('SIGKILL');
     }
-    const partitioned = Math.max(...Array.from({ length: STORIES }, (_, seed) => tell(seed, sound).longestMs));
+    const partitioned = Math.max(...Array.from({ length: STORIES }, (_, seed) => simulateLeases(seed, correctHandler).longestMs));
     return [
       {
         name: 'Halt of 30,000 mesh agents, until acknowledged',

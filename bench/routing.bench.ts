@@ -4,7 +4,7 @@
  * times; the baselines see the real caches and queues.
  */
 import { join } from 'node:path';
-import { ours, roundRobin, threshold } from '../test/features/models/policies.ts';
+import { skeinPolicy, roundRobin, threshold } from '../test/features/models/policies.ts';
 import { conversations, type Outcome, play, type Policy, Replica } from '../test/features/models/replicas.ts';
 import type { Measurement } from '../tools/bench/measurement.ts';
 
@@ -19,10 +19,10 @@ function simulatePolicy(rule: (replicas: readonly Replica[]) => Policy): Outcome
 }
 
 export default function routingBench(): readonly Measurement[] {
-  const skein = simulatePolicy(() => ours(SERVERS, CACHE_BLOCKS));
+  const skein = simulatePolicy(() => skeinPolicy(SERVERS, CACHE_BLOCKS));
   const robin = simulatePolicy(roundRobin);
   const sglang = simulatePolicy(threshold);
-  const misconfigured = simulatePolicy(() => ours(SERVERS, 100 * CACHE_BLOCKS));
+  const misconfigured = simulatePolicy(() => skeinPolicy(SERVERS, 100 * CACHE_BLOCKS));
   const latency = (name: string, outcome: Outcome, baseline: string, other: Outcome, ratio: number): Measurement => ({
     name,
     unit: 's',

@@ -1,16 +1,15 @@
 import { spawnSync } from 'node:child_process';
-import { existsSync, mkdtempSync, readdirSync, rmSync, symlinkSync } from 'node:fs';
-import { tmpdir } from 'node:os';
+import { existsSync, mkdtempSync, readdirSync, symlinkSync } from 'node:fs';
 import { delimiter, join } from 'node:path';
 import { fileURLToPath } from 'node:url';
-import { afterAll, describe, expect, it } from 'vitest';
+import { describe, expect, it } from 'vitest';
+import { temporaryDirectory } from '../../test/support/temporary.ts';
 import { hasLlamaServer } from './llama-server.ts';
 import { recordRun, withoutSharing } from './record-run.ts';
 import { scriptedTasks, withQuickCheck } from './workload.ts';
 
 describe('npm run start:cost', { timeout: 600_000 }, () => {
-  const root = mkdtempSync(join(tmpdir(), 'skein-cost-test-'));
-  afterAll(() => rmSync(root, { recursive: true, force: true }));
+  const root = temporaryDirectory('cost-test');
 
   function expectSavings(PATH: string, label: string) {
     const main = fileURLToPath(new URL('main.ts', import.meta.url));

@@ -1,11 +1,11 @@
 import { execFileSync, spawnSync } from 'node:child_process';
 import { mkdtempSync, rmSync } from 'node:fs';
-import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { fileURLToPath } from 'node:url';
 import { afterAll, beforeAll, describe, expect, it } from 'vitest';
 import { main, processSurface, type Terminal } from 'skein/cli';
 import { blockOf, blocksOf } from '../../test/manual/examples.ts';
+import { temporaryDirectory } from '../../test/support/temporary.ts';
 import { makeDemonstration } from './repository.ts';
 
 interface Summary {
@@ -24,8 +24,7 @@ interface Summary {
 }
 
 describe('the demo scripts, with an empty HOME', () => {
-  const root = mkdtempSync(join(tmpdir(), 'skein-demo-test-'));
-  afterAll(() => rmSync(root, { recursive: true, force: true }));
+  const root = temporaryDirectory('demo-test');
   const start = (script: string, env = {}) =>
     spawnSync(process.execPath, [fileURLToPath(new URL(script, import.meta.url))], {
       env: { PATH: process.env.PATH, HOME: mkdtempSync(join(root, 'home-')), TMPDIR: root, LC_ALL: 'C.UTF-8', ...env },
@@ -72,7 +71,7 @@ describe('the types goal and two bad agents on the source of light-my-request', 
   let top: string;
   let code: number;
   let summary: Summary;
-  const cache = mkdtempSync(join(tmpdir(), 'skein-demonstration-cache-'));
+  const cache = temporaryDirectory('demonstration-cache');
   const task = (id: string): Summary['tasks'][number] => summary.tasks.find((each) => each.id === id)!;
   const git = (...args: string[]): string => execFileSync('git', args, { cwd: top, encoding: 'utf8' }).trim();
 
@@ -86,9 +85,7 @@ describe('the types goal and two bad agents on the source of light-my-request', 
     code = await main(['run', 'tasks.md', ...goal], surface);
     summary = JSON.parse(text) as Summary;
   }, 600_000);
-  afterAll(() => {
-    for (const directory of [top, cache]) rmSync(directory, { recursive: true, force: true });
-  });
+  afterAll(() => rmSync(top, { recursive: true, force: true }));
 
   it("starts from a baseline in which the package's own tests pass", () => {
     expect(summary.baseline.verdicts).toMatchObject([{ check: 'node --test', status: 'green', passed: 184 }]);

@@ -1,14 +1,11 @@
 import { spawnSync } from 'node:child_process';
-import { mkdtempSync, rmSync } from 'node:fs';
-import { tmpdir } from 'node:os';
-import { join } from 'node:path';
 import { fileURLToPath } from 'node:url';
-import { expect, it, onTestFinished } from 'vitest';
+import { expect, it } from 'vitest';
+import { temporaryDirectory } from '../../test/support/temporary.ts';
 
 it('repairs a slow API although the planner is killed, and reuses the fix from memory the next time', async ({ annotate }) => {
   await annotate('puts a real service under load, and kills a shard, twice');
-  const home = mkdtempSync(join(tmpdir(), 'skein-incident-memory-'));
-  onTestFinished(() => rmSync(home, { recursive: true }));
+  const home = temporaryDirectory('incident-memory');
   const main = fileURLToPath(new URL('main.ts', import.meta.url));
   const run = () => {
     const { status, stdout, stderr } = spawnSync(process.execPath, [main, home], {

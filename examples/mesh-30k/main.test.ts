@@ -1,14 +1,13 @@
 import { execFileSync } from 'node:child_process';
-import { mkdtempSync, readFileSync, rmSync } from 'node:fs';
-import { tmpdir } from 'node:os';
+import { readFileSync } from 'node:fs';
 import { join } from 'node:path';
-import { expect, it, onTestFinished } from 'vitest';
+import { expect, it } from 'vitest';
+import { temporaryDirectory } from '../../test/support/temporary.ts';
 
 // How many agents are on time depends on the machine. The result must agree with the mesh's own report in any case.
 it('the demo ends by printing the measurements of the mesh', async ({ annotate }) => {
   await annotate('runs a live mesh of 13 sectors');
-  const directory = mkdtempSync(join(tmpdir(), 'skein-tour-'));
-  onTestFinished(() => rmSync(directory, { recursive: true }));
+  const directory = temporaryDirectory('tour');
   const args = [join(import.meta.dirname, 'main.ts'), '3900'];
   const stdout = execFileSync(process.execPath, args, { env: { ...process.env, TMPDIR: directory }, encoding: 'utf8' });
   const [tour, result] = stdout.split('\nResult: ');

@@ -1,11 +1,10 @@
-import { mkdtempSync, rmSync, writeFileSync } from 'node:fs';
-import { tmpdir } from 'node:os';
+import { writeFileSync } from 'node:fs';
 import { join } from 'node:path';
-import { afterAll, describe, expect, it } from 'vitest';
+import { describe, expect, it } from 'vitest';
+import { temporaryDirectory } from '../../test/support/temporary.ts';
 import { loadPrices } from './prices.ts';
 
-const directory = mkdtempSync(join(tmpdir(), 'skein-prices-'));
-afterAll(() => rmSync(directory, { recursive: true, force: true }));
+const directory = temporaryDirectory('prices');
 
 function load(content, options = {}) {
   writeFileSync(join(directory, 'X.csv'), content);

@@ -1,11 +1,10 @@
-import { mkdirSync, mkdtempSync, rmSync, writeFileSync } from 'node:fs';
-import { tmpdir } from 'node:os';
+import { mkdirSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
-import { afterAll, expect, test } from 'vitest';
+import { expect, test } from 'vitest';
+import { temporaryDirectory } from '../../test/support/temporary.ts';
 import { locateHome } from './home-location.ts';
 
-const root = mkdtempSync(join(tmpdir(), 'skein-home-'));
-afterAll(() => rmSync(root, { recursive: true }));
+const root = temporaryDirectory('home');
 for (const path of ['app/.skein', 'app/src/deep', 'app/repo/.git', 'app/repo/src', 'state', 'empty'])
   mkdirSync(join(root, path), { recursive: true });
 writeFileSync(join(root, 'state/halt.db'), '');

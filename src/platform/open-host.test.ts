@@ -1,9 +1,7 @@
 /** What a program hands a host over its edge. */
-import { mkdtempSync, rmSync } from 'node:fs';
-import { tmpdir } from 'node:os';
-import { join } from 'node:path';
 import { setTimeout as after } from 'node:timers/promises';
 import { afterAll, expect, it } from 'vitest';
+import { temporaryDirectory } from '../../test/support/temporary.ts';
 import type { host as own } from '../core/contracts/index.ts';
 import type { Effects, Actor, ActorInput } from '../core/ports/index.ts';
 import { defineContract, type Envelope, makeEnvelope } from '../core/protocol/index.ts';
@@ -79,7 +77,7 @@ it('a message that no bus can carry is a dead letter at once, with the reason, w
   annotate,
 }) => {
   await annotate('opens two hosts with stores on disk');
-  const home = mkdtempSync(join(tmpdir(), 'skein-edge-'));
+  const home = temporaryDirectory('edge');
   const open = (name: string): Promise<OpenHost> => openHost({ realm: 'edge', name, home, rooms: [() => new Shelf()] });
   const [hub, spoke] = [await open('hub'), await open('spoke')];
   for (const [from, to] of [
@@ -97,5 +95,4 @@ it('a message that no bus can carry is a dead letter at once, with the reason, w
   }
   await hub.close();
   await spoke.close();
-  rmSync(home, { recursive: true });
 });

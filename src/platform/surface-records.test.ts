@@ -1,13 +1,12 @@
-import { mkdtempSync, readdirSync, rmSync } from 'node:fs';
-import { tmpdir } from 'node:os';
+import { readdirSync } from 'node:fs';
 import { join } from 'node:path';
 import { DatabaseSync } from 'node:sqlite';
-import { expect, onTestFinished, test } from 'vitest';
+import { expect, test } from 'vitest';
+import { temporaryDirectory } from '../../test/support/temporary.ts';
 import { openSurfaceRecords } from './surface-records.ts';
 
 test('records of a newer version are refused and kept', async () => {
-  const top = mkdtempSync(join(tmpdir(), 'skein-kept-'));
-  onTestFinished(() => rmSync(top, { recursive: true }));
+  const top = temporaryDirectory('kept');
   const { value: kept } = await openSurfaceRecords(top, 'a2a');
   await kept.put('task', 7);
   await kept.close();

@@ -4,10 +4,11 @@ import { chmodSync, existsSync, mkdirSync, readdirSync, readFileSync, renameSync
 import { join } from 'node:path';
 import { setTimeout as pause } from 'node:timers/promises';
 import { expect, it } from 'vitest';
-import { typedHere } from '../features/run/process.ts';
-import { git, repository, temporary } from '../features/run/repositories.ts';
+import { runInProcess } from '../features/run/process.ts';
+import { git, repository } from '../features/run/repositories.ts';
 import { scaled, SOAK } from '../seeds.ts';
 import { BIN } from '../support/cli.ts';
+import { temporaryDirectory } from '../support/temporary.ts';
 
 const TASKS = ['a', 'b', 'c', 'd'];
 const FILES = Object.fromEntries([['check.sh', 'exit 0\n'], ...TASKS.map((name) => [`${name}.txt`, 'before\n'])]);
@@ -22,7 +23,7 @@ interface Document {
 
 /** In this process: only a command that is to be killed needs one of its own. */
 async function skein(cwd: string, args: readonly string[]): Promise<{ status: number; document: Document }> {
-  const { code, stdout } = await typedHere(cwd, args);
+  const { code, stdout } = await runInProcess(cwd, args);
   return { status: code, document: JSON.parse(stdout === '' ? '{}' : stdout) as Document };
 }
 
@@ -42,7 +43,7 @@ it('a run that is backed up at any moment can be restored and resumed elsewhere'
   const top = repository('backup-live', FILES);
   const tasks = TASKS.map((id) => `- [ ] ${id} (id: ${id}, claims: ${id}.txt)`).join('\n');
   writeFileSync(join(top, 'tasks.md'), `${tasks}\n`);
-  const hurry = join(temporary('hurry'), 'now'); // agents are slow only while there are backups to take
+  const hurry = join(temporaryDirectory('hurry'), 'now'); // agents are slow only while there are backups to take
   const edit = 'for f in a b c d; do [ "$f" = "$(echo {task} | cut -c1)" ] && echo after >> $f.txt; done';
   const line = `${edit}; test -e ${hurry} || sleep 1`;
   const args = ['run', 'tasks.md', '--agent', line, '--max-agents', '1', '--check', 'sh check.sh', '--no-sandbox'];
@@ -53,7 +54,7 @@ it('a run that is backed up at any moment can be restored and resumed elsewhere'
   run.stderr.setEncoding('utf8').on('data', (text: string) => (events += text));
   if (!SOAK) await expect.poll(() => events).toContain('"state":"working"'); // a soak also meets the run while it starts
   while (run.exitCode === null && files.length < scaled(2, 8)) {
-    const file = join(temporary('live'), 'kept');
+    const file = join(temporaryDirectory('live'), 'kept');
     // oxlint-disable-next-line no-await-in-loop -- at one moment after another
     await pause(scaled(900, 500));
     if ((await skein(top, ['backup', file])).status === 0) files.push(file);
@@ -79,7 +80,7 @@ it('a run that is backed up at any moment can be restored and resumed elsewhere'
 
 /** A `git` that kills whoever calls it the `n`th time, or with these words, before or after it did what it was asked. */
 function crashingGit(call: number | string, when: 'before' | 'after'): string {
-  const directory = temporary('git');
+  const directory = temporaryDirectory('git');
   const real = execFileSync('sh', ['-c', 'command -v git'], { encoding: 'utf8' }).trim();
   const count = join(directory, 'count');
   writeFileSync(count, '');
@@ -101,7 +102,7 @@ it('a restore that is killed at any step is atomic and can be repeated', async (
   const top = repository('backup-killed', FILES);
   const args = ['run', '-m', 'mend a', '--agent', 'echo after >> a.txt', '--check', 'sh check.sh', '--no-sandbox'];
   expect((await skein(top, args)).status).toBe(0);
-  const file = join(temporary('killed'), 'kept');
+  const file = join(temporaryDirectory('killed'), 'kept');
   expect((await skein(top, ['backup', file])).status).toBe(0);
   const refs = git(top, 'for-each-ref', 'refs/skein', 'refs/heads/skein');
   const seen = { all: 0, nothing: 0 };
@@ -147,7 +148,7 @@ it('a restore that was killed between its two renames is finished by the next co
   await annotate('kills a restore');
   const top = repository('backup-between', FILES);
   expect((await skein(top, ['halt', 'venue/x'])).status).toBe(0);
-  const file = join(temporary('between'), 'kept');
+  const file = join(temporaryDirectory('between'), 'kept');
   expect((await skein(top, ['backup', file])).status).toBe(0);
   const there = repository('between', { 'x.txt': '' });
   expect((await skein(there, ['halt', 'venue/y'])).status).toBe(0);
@@ -170,7 +171,7 @@ it('a killed backup leaves only temporary files, which the next backup removes',
   const blobs = join(top, '.skein', 'runs', '1', 'blobs', 'ab');
   mkdirSync(blobs, { recursive: true });
   for (let i = 0; i < 3000; i++) writeFileSync(join(blobs, String(i).padStart(62, '0')), 'x'.repeat(2000));
-  const directory = temporary('cut');
+  const directory = temporaryDirectory('cut');
   for (let round = 0; round < 10; round += scaled(4, 1)) {
     const child = spawn(process.execPath, argv(['backup', join(directory, 'kept')]), { cwd: top, stdio: 'ignore' });
     const over = ended(child);

@@ -1,15 +1,15 @@
 /** A real fleet under load, killed with SIGKILL at seeded moments. `SKEIN_KILLS` sets how often. */
 import { spawn } from 'node:child_process';
 import { once } from 'node:events';
-import { mkdtempSync, readFileSync, rmSync, writeFileSync } from 'node:fs';
-import { tmpdir } from 'node:os';
+import { readFileSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { text } from 'node:stream/consumers';
 import { setTimeout as sleep } from 'node:timers/promises';
-import { expect, it, onTestFinished } from 'vitest';
+import { expect, it } from 'vitest';
 import { decideApproval, readApprovals, pendingApprovals } from '../../src/features/flow/approvals/approval-store.ts';
 import { seededRandom } from '../../src/core/kernel/index.ts';
 import { scaled } from '../seeds.ts';
+import { temporaryDirectory } from '../support/temporary.ts';
 
 const KILLS = Number(process.env.SKEIN_KILLS ?? scaled(4, 120));
 const FLEET = join(import.meta.dirname, '../fixtures/payment-fleet.ts');
@@ -19,8 +19,7 @@ it(
   { timeout: 1_800_000 },
   async ({ annotate }) => {
     await annotate('kills a real process again and again');
-    const top = mkdtempSync(join(tmpdir(), 'skein-fleet-kill-'));
-    onTestFinished(() => rmSync(top, { recursive: true, force: true }));
+    const top = temporaryDirectory('fleet-kill');
     const [home, log] = [join(top, '.skein'), join(top, 'log')];
     writeFileSync(log, '');
     const start = (mode) => spawn(process.execPath, [FLEET, home, log, mode], { stdio: ['ignore', 'pipe', 'inherit'] });

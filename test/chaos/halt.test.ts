@@ -5,9 +5,18 @@ import { setTimeout as pause } from 'node:timers/promises';
 import { describe, expect, it } from 'vitest';
 import { Halts } from '../../src/platform/halt/halts.ts';
 import { HaltRegister, openOperator, repositoryPlaces } from '../../src/runtime/embedded/index.ts';
-import { type Ended, killHard, leftOver, skein, type Skein, typedHere, until, wardenOf } from '../features/run/process.ts';
+import {
+  type Ended,
+  killHard,
+  leftoverProcesses,
+  skein,
+  type Skein,
+  runInProcess,
+  supervisorPid,
+} from '../features/run/process.ts';
 import { repository } from '../features/run/repositories.ts';
 import { scaled } from '../seeds.ts';
+import { until } from '../support/poll.ts';
 
 const FILES = {
   'check.sh': 'test -f check.sh\n',
@@ -24,7 +33,7 @@ const startRun = (top: string, args: readonly string[], pace: string, end = '0')
   skein(top, args, { PACE: pace, END: end });
 /** In this process, for commands that only read or write the record of halts. */
 async function command(top: string, args: readonly string[]): Promise<{ code: number; document: unknown }> {
-  const { code, stdout } = await typedHere(top, args);
+  const { code, stdout } = await runInProcess(top, args);
   return { code, document: JSON.parse(stdout) };
 }
 const waitForTwoAgents = async (running: Skein): Promise<void> => {
@@ -39,7 +48,7 @@ interface Halted {
 }
 const haltReport = ({ document }: Ended): Halted => document as unknown as Halted;
 /** The agents themselves: what sleeps. */
-const agents = (top: string): number[] => leftOver(top).filter((pid) => commandOf(pid).includes(`sleep\0${LONG}`));
+const agents = (top: string): number[] => leftoverProcesses(top).filter((pid) => commandOf(pid).includes(`sleep\0${LONG}`));
 
 /** Writes orders as `skein halt` does, without the time that a process takes to start. */
 function recordOf(top: string): {
@@ -82,7 +91,7 @@ describe.skipIf(!readdirSync('/').includes('proc'))('a halt of a real run (Linux
     const top = repository('halt', FILES);
     const first = startRun(top, RUN, LONG);
     await waitForTwoAgents(first);
-    await until('agents sleep', () => agents(top).length >= 2, 60_000);
+    await until(() => agents(top).length >= 2, { what: 'agents sleep', timeout: 60_000 });
     const halt = await skein(top, ['halt', 'run/1', '--reason', 'drill']).ended;
     const halted = haltReport(halt);
     expect(halt.code).toBe(0);
@@ -111,14 +120,14 @@ describe.skipIf(!readdirSync('/').includes('proc'))('a halt of a real run (Linux
     expect(last.document.landed).toBe(4);
     const told = (await command(top, ['explain', 'halt/1'])).document as { steps: { kind: string }[] };
     expect(told.steps.map(({ kind }) => kind).join()).toMatch(/^halt,(acknowledged,)+resume/);
-    expect(leftOver(top)).toEqual([]);
+    expect(leftoverProcesses(top)).toEqual([]);
   });
 
   it('kills the agents of a hung host, even if its supervisor hangs too', { timeout: 300_000 }, async () => {
     const top = repository('halt-hangs', FILES);
     const hung = startRun(top, RUN, LONG);
     await waitForTwoAgents(hung);
-    await until('agents sleep', () => agents(top).length >= 2, 60_000);
+    await until(() => agents(top).length >= 2, { what: 'agents sleep', timeout: 60_000 });
     hung.kill('SIGSTOP');
     const halting = skein(top, ['halt']);
     const acknowledged = haltReport(await halting.ended);
@@ -130,8 +139,8 @@ describe.skipIf(!readdirSync('/').includes('proc'))('a halt of a real run (Linux
 
     const deaf = startRun(top, ['resume', '1'], LONG);
     await deaf.event(({ type, state }) => type === 'task' && state === 'working');
-    await until('an agent sleeps', () => agents(top).length >= 1, 60_000);
-    const warden = wardenOf(deaf.pid)!;
+    await until(() => agents(top).length >= 1, { what: 'an agent sleeps', timeout: 60_000 });
+    const warden = supervisorPid(deaf.pid)!;
     deaf.kill('SIGSTOP');
     process.kill(warden, 'SIGSTOP');
     const silent = await skein(top, ['halt', 'run/1']).ended;
@@ -144,7 +153,7 @@ describe.skipIf(!readdirSync('/').includes('proc'))('a halt of a real run (Linux
     process.kill(warden, 'SIGCONT');
     deaf.kill('SIGCONT');
     expect((await deaf.ended).document.phase).toBe('stopped');
-    expect(leftOver(top)).toEqual([]);
+    expect(leftoverProcesses(top)).toEqual([]);
   });
 
   it('raises an alert while a live supervisor does not acknowledge it', { timeout: 300_000 }, async ({ annotate }) => {
@@ -152,8 +161,8 @@ describe.skipIf(!readdirSync('/').includes('proc'))('a halt of a real run (Linux
     const top = repository('halt-silent', FILES);
     const running = startRun(top, RUN, LONG);
     await waitForTwoAgents(running);
-    await until('agents sleep', () => agents(top).length >= 2, 60_000);
-    const warden = wardenOf(running.pid)!;
+    await until(() => agents(top).length >= 2, { what: 'agents sleep', timeout: 60_000 });
+    const warden = supervisorPid(running.pid)!;
     process.kill(warden, 'SIGSTOP');
     try {
       expect((await skein(top, ['halt', 'run/1']).ended).code).toBe(1);
@@ -170,7 +179,7 @@ describe.skipIf(!readdirSync('/').includes('proc'))('a halt of a real run (Linux
     const top = repository('halt-killed', FILES);
     const first = startRun(top, RUN, LONG);
     await waitForTwoAgents(first);
-    const warden = wardenOf(first.pid)!;
+    const warden = supervisorPid(first.pid)!;
     const halting = skein(top, ['halt', 'all']);
     killHard(warden);
     killHard(first.pid);
@@ -178,11 +187,11 @@ describe.skipIf(!readdirSync('/').includes('proc'))('a halt of a real run (Linux
     const refused = await startRun(top, ['resume', '1'], LONG).ended;
     expect(refused.code).toBe(3);
     expect(refused.document.next).toBe('skein resume halt/1');
-    await until('nothing is left', () => leftOver(top).length === 0, 60_000);
+    await until(() => leftoverProcesses(top).length === 0, { what: 'nothing is left', timeout: 60_000 });
     expect((await startRun(top, RUN, LONG).ended).code).toBe(3);
     expect((await command(top, ['resume', 'halt/1', '--yes'])).code).toBe(0);
 
-    expect(leftOver(top)).toEqual([]);
+    expect(leftoverProcesses(top)).toEqual([]);
   });
 
   it('stops a run at any point of its startup without failing or landing a task', { timeout: 600_000 }, async () => {
@@ -206,7 +215,7 @@ describe.skipIf(!readdirSync('/').includes('proc'))('a halt of a real run (Linux
       expect(met.code).toBe(3);
       expect(phase ?? what).toEqual(phase === undefined ? 'everything is HALTED: nothing can start' : 'stopped');
       if (phase !== undefined) expect(met.document.landed).toBe(0);
-      expect(leftOver(top)).toEqual([]);
+      expect(leftoverProcesses(top)).toEqual([]);
       register.resume(halt);
     }
     register.close();
@@ -222,7 +231,7 @@ describe.skipIf(!readdirSync('/').includes('proc'))('a halt of a real run (Linux
     };
     const top = repository('halt-part', files);
     const running = startRun(top, [...RUN, '-a', 'quick'], LONG);
-    await until('an agent sleeps', () => agents(top).length >= 1, 30_000);
+    await until(() => agents(top).length >= 1, { what: 'an agent sleeps', timeout: 30_000 });
     const slip = await skein(top, ['halt', 'agent/slwo']).ended;
     expect(slip.code).toBe(1);
     expect(slip.document).toMatchObject({ unknown: ['agent/slow', 'venue/x', 'agent/quick'] });
@@ -244,11 +253,11 @@ describe.skipIf(!readdirSync('/').includes('proc'))('a halt of a real run (Linux
     const top = repository('halt-position', { ...FILES, 'skein.yaml': yaml });
     const first = startRun(top, RUN, LONG);
     await waitForTwoAgents(first);
-    const warden = wardenOf(first.pid)!;
+    const warden = supervisorPid(first.pid)!;
     killHard(warden);
     killHard(first.pid);
     await first.ended;
-    await until('nothing is left', () => leftOver(top).length === 0, 60_000);
+    await until(() => leftoverProcesses(top).length === 0, { what: 'nothing is left', timeout: 60_000 });
     const again = await startRun(top, ['resume', '1'], '0').ended;
     expect(again.code).toBe(3);
     expect(again.document.phase).toBe('stopped');

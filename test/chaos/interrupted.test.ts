@@ -1,6 +1,7 @@
 import { describe, expect, it } from 'vitest';
 import { fleetOf, git, repository } from '../features/run/repositories.ts';
-import { type Ended, killHard, leftOver, skein, type Skein, until } from '../features/run/process.ts';
+import { type Ended, killHard, leftoverProcesses, skein, type Skein } from '../features/run/process.ts';
+import { until } from '../support/poll.ts';
 
 /** How long its agents take is said anew at each sitting. */
 const FILES = {
@@ -36,7 +37,7 @@ describe('a run that is interrupted repeatedly', () => {
     expect(live.state).toBe('live');
     expect(live.summary.phase).toBe('working');
     expect(live.processes.map(({ task }) => task).toSorted()).toEqual(['one', 'two']);
-    for (const { pid } of live.processes) expect(leftOver(top)).toContain(pid);
+    for (const { pid } of live.processes) expect(leftoverProcesses(top)).toContain(pid);
     expect(await fleet.drop('1', { force: true })).toMatchObject({
       ok: false,
       problem: { what: expect.stringMatching(BUSY) as unknown },
@@ -51,7 +52,7 @@ describe('a run that is interrupted repeatedly', () => {
     expect(terminated.code).toBe(1);
     expect(terminated.document.phase).toBe('stopped');
     expect(terminated.document.reason).toBe('killed');
-    expect(leftOver(top)).toEqual([]);
+    expect(leftoverProcesses(top)).toEqual([]);
 
     const second = startRun(top, ['resume', '1'], LONG);
     await waitForTwoAgents(second);
@@ -60,13 +61,13 @@ describe('a run that is interrupted repeatedly', () => {
     expect(hungUp.code).toBe(1);
     expect(hungUp.document.phase).toBe('stopped');
     expect(hungUp.document.sittings).toBe(2);
-    expect(leftOver(top)).toEqual([]);
+    expect(leftoverProcesses(top)).toEqual([]);
 
     const third = startRun(top, ['resume', '1'], LONG);
     await waitForTwoAgents(third);
     killHard(third.pid);
     await third.ended;
-    await until('its agents are gone', () => leftOver(top).length === 0, 60_000);
+    await until(() => leftoverProcesses(top).length === 0, { what: 'its agents are gone', timeout: 60_000 });
     expect(await fleet.read('1')).toMatchObject({ ok: true, value: { state: 'stored', processes: [] } });
     expect(await fleet.list()).toMatchObject([{ run: '1', phase: 'interrupted' }]);
     expect(await fleet.prune({ keep: 0, days: 0, dryRun: false })).toEqual([]);
@@ -89,7 +90,7 @@ describe('a run that is interrupted repeatedly', () => {
     expect(killed.code).toBe(1);
     expect(killed.document.phase).toBe('stopped');
     expect(killed.document.landed).toBe(2);
-    expect(leftOver(top)).toEqual([]);
+    expect(leftoverProcesses(top)).toEqual([]);
 
     const last = await startRun(top, ['resume', '1'], '0').ended;
     expect(last.code).toBe(0);

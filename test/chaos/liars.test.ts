@@ -1,13 +1,13 @@
 /** Agents that lie among 30,000, on virtual time, found by questions to a hundred agents each; many meshes in which nobody lies, and a live one. */
-import { mkdtempSync, rmSync, writeFileSync } from 'node:fs';
-import { tmpdir } from 'node:os';
+import { writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { setTimeout as sleep } from 'node:timers/promises';
 import { expect, test } from 'vitest';
 import { openMesh } from '../../src/entry/index.ts';
 import { SHAPE } from '../../src/compat/mesh/core/index.ts';
-import { askAll, divided } from '../features/mesh/liars.ts';
+import { askAll, variedAnswer } from '../features/mesh/liars.ts';
 import { scaled } from '../seeds.ts';
+import { temporaryDirectory } from '../support/temporary.ts';
 
 const SMALL = { sectors: 10, clustersPerSector: 10, agentsPerCluster: 30 };
 
@@ -31,7 +31,7 @@ test(
 test(`no honest agent is flagged as lying in ${MESHES} meshes`, { timeout: 600_000 }, async ({ annotate }) => {
   await annotate('plays two hundred questions to each');
   for (let seed = 0; seed < MESHES; seed++) {
-    const truth: typeof divided = (agent, question, topology) => divided(agent, question + 1_000 * seed, topology);
+    const truth: typeof variedAnswer = (agent, question, topology) => variedAnswer(agent, question + 1_000 * seed, topology);
     const { found, violations } = askAll({ seed: `honest ${seed}`, shape: SMALL, questions: 200, isLiar: () => false, truth });
     expect({ seed, found: [...found], violations }).toEqual({ seed, found: [], violations: [] });
   }
@@ -43,7 +43,7 @@ const PROGRAM = `export default ({ agent, text }) =>
 
 test('a live mesh assigns no more work to an agent that gives false answers', async ({ annotate }) => {
   await annotate('starts a real mesh with a host thread and its gate');
-  const home = mkdtempSync(join(tmpdir(), 'skein-liars-'));
+  const home = temporaryDirectory('liars');
   writeFileSync(join(home, 'agent.mjs'), PROGRAM);
   const mesh = await openMesh({ agents: 600, hosts: 1, home, work: join(home, 'agent.mjs') });
   const isFound = async (): Promise<boolean> => (await mesh.status()).quarantined > 0;
@@ -56,5 +56,4 @@ test('a live mesh assigns no more work to an agent that gives false answers', as
   expect(await mesh.agent(33)).toMatchObject({ state: 'quarantined' });
   expect(await mesh.status()).toMatchObject({ quarantined: 1 });
   await mesh.close();
-  rmSync(home, { recursive: true, force: true });
 });

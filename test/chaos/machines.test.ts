@@ -3,16 +3,16 @@
  * holds the halt record is halted, stopped and killed; what counts is when the last effect began at those that follow it.
  */
 import { type ChildProcess, spawn } from 'node:child_process';
-import { mkdtempSync, readFileSync, rmSync, writeFileSync } from 'node:fs';
-import { tmpdir } from 'node:os';
+import { readFileSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { afterEach, beforeEach, describe, expect, it } from 'vitest';
 import { openHost, type OpenHost } from '../../src/entry/index.ts';
 import type { Actor } from '../../src/core/ports/index.ts';
 import { HaltRegister, openOperator, type Operator } from '../../src/runtime/embedded/index.ts';
 import { Note } from '../runtime/bus/terms.ts';
-import { until } from '../runtime/supervisor/world.ts';
 import { BIN } from '../support/cli.ts';
+import { until } from '../support/poll.ts';
+import { temporaryDirectory } from '../support/temporary.ts';
 
 const SKEIN = [process.execPath, BIN] as const;
 const PULSE_MS = 10;
@@ -30,13 +30,12 @@ const place = (home: string): typeof holder => {
 };
 
 beforeEach(() => {
-  top = mkdtempSync(join(tmpdir(), 'skein-machines-'));
+  top = temporaryDirectory('machines');
   holder = place(join(top, 'holder'));
 });
 afterEach(async () => {
   for (const child of children.splice(0)) process.kill(-child.pid!, 'SIGKILL');
   for (const close of closing.splice(0).toReversed()) await close();
-  rmSync(top, { recursive: true, force: true, maxRetries: 5 });
 });
 
 function order(kind: 'halt' | 'resume', names: number | null = null): void {
@@ -99,27 +98,27 @@ describe('a machine that follows the halts of another one', () => {
     await annotate('waits until two leases of 2 s are over');
     const machines = await Promise.all([machine('asks'), machine('hears', '--clock-bound', '50')]);
     const beating = (each: Machine): boolean => performance.now() - (each.effects.at(-1) ?? -Infinity) < 5 * PULSE_MS;
-    await until('both work', () => machines.every(beating));
+    await until(() => machines.every(beating), { what: 'both work' });
 
     order('halt');
-    await until('both stand still', () => !machines.some((each) => performance.now() - each.effects.at(-1)! < 300));
+    await until(() => !machines.some((each) => performance.now() - each.effects.at(-1)! < 300), { what: 'both stand still' });
 
     order('resume', 1);
-    await until('both go on', () => machines.every(beating));
+    await until(() => machines.every(beating), { what: 'both go on' });
 
     const [stopped, killed] = machines;
     killed.close();
     process.kill(stopped.server(), 'SIGSTOP');
     process.kill(killed.server(), 'SIGKILL');
-    await until('both stand still', () => !machines.some((each) => performance.now() - each.effects.at(-1)! < 1000));
+    await until(() => !machines.some((each) => performance.now() - each.effects.at(-1)! < 1000), { what: 'both stand still' });
 
     // What it missed holds before it may go on.
     order('halt');
     process.kill(stopped.server(), 'SIGCONT');
-    await until('it has heard the halt', () => holder.register.acknowledged(3).length === 1);
+    await until(() => holder.register.acknowledged(3).length === 1, { what: 'it has heard the halt' });
     expect(beating(stopped)).toBe(false);
     order('resume', 3);
-    await until('the one that hears again goes on', () => beating(stopped));
+    await until(() => beating(stopped), { what: 'the one that hears again goes on' });
     expect(beating(killed)).toBe(false);
   });
 });

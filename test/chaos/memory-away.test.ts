@@ -4,9 +4,9 @@ import { afterEach, describe, expect, it } from 'vitest';
 import { type Memory, memoryIdentity, type MemoryPlan, openMemory } from '../../src/entry/index.ts';
 import { memory } from '../../src/core/contracts/index.ts';
 import { committedRecords } from '../../src/features/memory/open.ts';
-import { temporary } from '../features/run/repositories.ts';
+import { until } from '../support/poll.ts';
+import { temporaryDirectory } from '../support/temporary.ts';
 
-const POLL_MS = 10;
 const opened: { close(): unknown }[] = [];
 afterEach(async () => {
   for (const each of opened.splice(0).toReversed()) await each.close();
@@ -18,21 +18,12 @@ async function open(home: string, host: string, agent: string, more: Partial<Mem
   return one;
 }
 
-/** What becomes true by itself; the test's own time ends the wait. */
-async function until<T>(look: () => Promise<T | undefined | false> | T | undefined | false): Promise<T> {
-  for (;;) {
-    const seen = await look();
-    if (seen !== undefined && seen !== false) return seen;
-    await after(POLL_MS);
-  }
-}
-
 const findByText = (of: Memory, text: string) => of.engrams().find((each) => each.text === text && !each.archived);
 
 describe('a memory replica that is offline for a long time', () => {
   it('catches up on its return, without blocking log compaction on other replicas', async ({ annotate }) => {
     await annotate('writes a thousand revisions on two hosts');
-    const home = temporary('away');
+    const home = temporaryDirectory('away');
     const config = { retention: -86_400_000, evictAfter: 2000, syncEvery: 100 }; // what is superseded today may go today
     const names = ['one', 'two', 'three'];
     const identities = await Promise.all(names.map((host) => memoryIdentity({ home, host })));

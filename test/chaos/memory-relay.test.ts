@@ -3,8 +3,8 @@ import { spawnSync } from 'node:child_process';
 import { readdirSync, readFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { describe, expect, it } from 'vitest';
-import { temporary } from '../features/run/repositories.ts';
 import { BIN } from '../support/cli.ts';
+import { temporaryDirectory } from '../support/temporary.ts';
 
 /** The document that a command writes. */
 function skein(home: string, ...words: readonly string[]): Record<string, unknown> {
@@ -16,7 +16,11 @@ function skein(home: string, ...words: readonly string[]): Record<string, unknow
 describe('an untrusted memory relay', () => {
   it('syncs two replicas without storing their plaintext', async ({ annotate }) => {
     await annotate('starts a process for each command');
-    const [laptop, desktop, server] = ['laptop', 'desktop', 'server'].map((name) => temporary(name)) as [string, string, string];
+    const [laptop, desktop, server] = ['laptop', 'desktop', 'server'].map((name) => temporaryDirectory(name)) as [
+      string,
+      string,
+      string,
+    ];
     const card = (home: string): string => skein(home, 'card')['card'] as string;
     skein(laptop, 'learn', 'my own matter: plankton'); // of the person, and not for the relay
     skein(laptop, 'encrypt', 'reef', '--member', card(desktop), '--relay', card(server));

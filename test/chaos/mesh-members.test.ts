@@ -5,7 +5,8 @@
 import { appendFileSync, readFileSync } from 'node:fs';
 import { afterAll, beforeAll, describe, expect, it } from 'vitest';
 import { connectFleet, defineContract, joinMesh, Type } from '../../src/entry/index.ts';
-import { hasCluster, until, useCluster } from '../cluster/cluster.ts';
+import { hasCluster, useCluster } from '../cluster/cluster.ts';
+import { until } from '../support/poll.ts';
 
 const Switch = defineContract('edge.intent.switch.v1', Type.Object({}));
 const NODE_OFFSETS = { a: 0, b: 3000, c: -3000 }; // a node may be five seconds from the database

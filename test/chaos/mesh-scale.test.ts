@@ -7,7 +7,7 @@ import { expect, test } from 'vitest';
 import { countOnTime, MeshWorld, runMesh } from '../../src/compat/mesh/simulation/world.ts';
 import { mesh } from '../../src/core/contracts/index.ts';
 import { type Shape, SHAPE } from '../../src/compat/mesh/core/index.ts';
-import { around, saying } from '../features/mesh/planted.ts';
+import { wrapActor, alterMessages } from '../features/mesh/planted.ts';
 import { SOAK } from '../seeds.ts';
 
 const WINDOW_MS = 50;
@@ -90,9 +90,9 @@ test.for(SOAK ? SIZES : SIZES.slice(0, 1))(
           busyUntil.set(agent, begins + waits + into.serviceUs / 1_000);
         },
         agents: (room) =>
-          around(
+          wrapActor(
             room,
-            saying<mesh.Prepared>(mesh.PreparedEvent.type, (data) => {
+            alterMessages<mesh.Prepared>(mesh.PreparedEvent.type, (data) => {
               const honest = (column: readonly number[]): number[] =>
                 column.map((each, i) => (slow.lies && data.agents[i]! % 20 === 0 ? 0 : each));
               return { wait_us: honest(data.wait_us), service_us: honest(data.service_us) };

@@ -3,14 +3,14 @@
  * servers say they had cached. Then one of them is killed. The model has random weights: only what is read matters.
  */
 import { type ChildProcess, spawn, spawnSync } from 'node:child_process';
-import { mkdtempSync, rmSync, writeFileSync } from 'node:fs';
-import { tmpdir } from 'node:os';
+import { writeFileSync } from 'node:fs';
 import { join } from 'node:path';
-import { afterAll, afterEach, beforeAll, describe, expect, it } from 'vitest';
+import { afterEach, beforeAll, describe, expect, it } from 'vitest';
 import { type ModelServers, openModels } from '../../src/entry/index.ts';
 import { freePort } from '../../src/shared/workspace/index.ts';
 import { tinyModel } from '../features/models/tiny-model.ts';
 import { scaled } from '../seeds.ts';
+import { temporaryDirectory } from '../support/temporary.ts';
 
 const hasLlama = spawnSync('llama-server', ['--version']).error === undefined;
 const RULES = `You are an engineer in this repository. ${'Keep the rules of this house in mind. '.repeat(scaled(12, 40))}`;
@@ -20,10 +20,9 @@ const ONCE = { connection: 'close' };
 
 let directory = '';
 beforeAll(() => {
-  directory = mkdtempSync(join(tmpdir(), 'skein-llama-'));
+  directory = temporaryDirectory('llama');
   writeFileSync(join(directory, 'tiny.gguf'), tinyModel());
 });
-afterAll(() => rmSync(directory, { recursive: true, force: true }));
 
 let running: ChildProcess[] = [];
 let models: ModelServers | null = null;

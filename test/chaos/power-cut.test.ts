@@ -5,14 +5,14 @@
  */
 import { type ChildProcess, execFileSync, spawn, spawnSync } from 'node:child_process';
 import { once } from 'node:events';
-import { createReadStream, existsSync, mkdirSync, mkdtempSync, rmSync, writeFileSync } from 'node:fs';
-import { tmpdir } from 'node:os';
+import { createReadStream, existsSync, mkdirSync, rmSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { createInterface } from 'node:readline';
-import { setTimeout as sleep } from 'node:timers/promises';
 import { describe, expect, it } from 'vitest';
 import { seededRandom } from '../../src/core/kernel/index.ts';
 import { readStore, verifyLedger } from '../../src/runtime/embedded/index.ts';
+import { until } from '../support/poll.ts';
+import { temporaryDirectory } from '../support/temporary.ts';
 
 const CUTS = Number(process.env.SKEIN_CHAOS_CUTS ?? 5);
 /** Enough for the write-ahead log to be folded, and to start over, a few times. */
@@ -23,9 +23,9 @@ const lazyfs = process.env.SKEIN_LAZYFS ?? spawnSync('sh', ['-c', 'command -v la
 const possible = lazyfs !== '' && existsSync(lazyfs) && existsSync('/dev/fuse') && process.getuid?.() === 0;
 const committer = new URL('../runtime/store/committer.ts', import.meta.url).pathname;
 
-describe('the power goes while a store commits', () => {
+describe('a power failure during commits', () => {
   it.skipIf(!possible)(
-    `and everything acknowledged is there, ${CUTS} times (tools: lazyfs, FUSE, root; SKEIN_CHAOS_SEED=${SEED})`,
+    `loses no acknowledged write, ${CUTS} times (tools: lazyfs, FUSE, root; SKEIN_CHAOS_SEED=${SEED})`,
     async ({ annotate }) => {
       await annotate(`mounts a file system and starts a process ${CUTS} times`);
       const random = seededRandom(SEED);
@@ -61,7 +61,7 @@ interface LazyDisk {
 }
 
 async function mountLazy(): Promise<LazyDisk> {
-  const home = mkdtempSync(join(tmpdir(), 'skein-lazy-'));
+  const home = temporaryDirectory('lazy');
   const [root, mounted, faults, done, config] = ['root', 'mounted', 'faults', 'done', 'config.toml'].map((name) =>
     join(home, name),
   );
@@ -75,7 +75,10 @@ async function mountLazy(): Promise<LazyDisk> {
   const completed = createInterface({ input: createReadStream(done!) })[Symbol.asyncIterator]();
   const options = ['--config-path', config!, '-o', 'allow_other', '-o', 'modules=subdir', '-o', `subdir=${root}`, '-f'];
   const process_ = spawn(lazyfs, [mounted!, ...options], { stdio: 'ignore' });
-  await until(() => spawnSync('mountpoint', ['-q', mounted!]).status === 0);
+  await until(() => spawnSync('mountpoint', ['-q', mounted!]).status === 0, {
+    what: 'LazyFS is mounted',
+    timeout: MOUNTED_MS_MAX,
+  });
   return {
     mounted: mounted!,
     async loseUnsynced() {
@@ -88,14 +91,6 @@ async function mountLazy(): Promise<LazyDisk> {
       rmSync(home, { recursive: true, force: true });
     },
   };
-}
-
-async function until(holds: () => boolean): Promise<void> {
-  for (const start = performance.now(); !holds();) {
-    if (performance.now() - start > MOUNTED_MS_MAX) throw new Error('LazyFS did not mount');
-    // oxlint-disable-next-line no-await-in-loop -- a mount tells nobody that it is there
-    await sleep(50);
-  }
 }
 
 /** Kills a committer after so many acknowledgements; answers the last number it acknowledged. */

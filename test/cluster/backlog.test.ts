@@ -3,7 +3,8 @@ import { describe, expect, it } from 'vitest';
 import { connectFleet } from '../../src/entry/fleet.ts';
 import { backlogTests, Job, shop } from '../features/fleet/backlog.ts';
 import { clusterPlace } from '../features/fleet/places.ts';
-import { hasCluster, until, useCluster } from './cluster.ts';
+import { until } from '../support/poll.ts';
+import { hasCluster, useCluster } from './cluster.ts';
 
 describe.skipIf(!hasCluster)('with PostgreSQL and NATS, the backlog of a cluster', { timeout: 120_000 }, () => {
   const servers = useCluster();

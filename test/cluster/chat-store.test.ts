@@ -1,6 +1,5 @@
 import { fleet } from 'skein/fleet';
 import { describe, expect, it } from 'vitest';
-import { eventually } from '../features/llm/chat-client.ts';
 import { modelServer } from '../features/llm/model-server.ts';
 import { SDKS } from '../features/llm/sdks.ts';
 import { storedChatTests } from '../features/llm/stored-chats.ts';
@@ -31,12 +30,16 @@ describe.skipIf(!hasCluster)('with PostgreSQL and NATS, chats on two nodes', { t
       extracted = { facts: [], ...answer };
       await nodes[0].call(support.contract, { user, chat: `chat-${requests.length}`, text: 'about my pills' });
       for (const memory of memories)
-        await eventually(() =>
-          memory
-            .engrams()
-            .map(({ text }) => text)
-            .toSorted(),
-        ).toEqual(stored);
+        await expect
+          .poll(
+            () =>
+              memory
+                .engrams()
+                .map(({ text }) => text)
+                .toSorted(),
+            { timeout: 60_000, interval: 10 },
+          )
+          .toEqual(stored);
     };
     const kept = ['Bob takes pills', 'Has a dog'];
     const drug = (value, since) => ({ text: `Takes ${value}`, subject: 'medication', value, since });

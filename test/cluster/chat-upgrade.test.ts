@@ -8,8 +8,9 @@ import { ensureFleetSettings } from '../../src/features/fleet/cluster/settings.t
 import { bankServer, shopSource } from '../features/llm/bank.ts';
 import { lines, site } from '../features/llm/chat-client.ts';
 import { modelServer } from '../features/llm/model-server.ts';
+import { until } from '../support/poll.ts';
 import { Ask, defineShop } from './chat-shop.ts';
-import { hasCluster, until, useCluster } from './cluster.ts';
+import { hasCluster, useCluster } from './cluster.ts';
 import { installRelease, released, releasedVersion } from './install-release.ts';
 
 describe.skipIf(!hasCluster)('with PostgreSQL and NATS, a rolling upgrade with LLM adapters', { timeout: 300_000 }, () => {

@@ -18,7 +18,6 @@ import { mkdirSync, mkdtempSync, realpathSync, rmSync, symlinkSync, writeFileSyn
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { createInterface } from 'node:readline';
-import { setTimeout as sleep } from 'node:timers/promises';
 import { fileURLToPath } from 'node:url';
 import { afterAll, beforeAll, onTestFinished } from 'vitest';
 import { assignHosts } from '../../src/features/fleet/cluster/assignment.ts';
@@ -27,6 +26,7 @@ import { joinCluster } from '../../src/features/fleet/cluster/join.ts';
 import { hasNats, NatsServer } from '../runtime/nats/server.ts';
 import { hasPostgres, PostgresServer } from '../runtime/postgres/server.ts';
 import { BIN } from '../support/cli.ts';
+import { until } from '../support/poll.ts';
 
 const CHECKOUT = fileURLToPath(new URL('../..', import.meta.url));
 export const SKEIN = [BIN];
@@ -54,20 +54,6 @@ export function useCluster() {
     await Promise.all([servers.postgres?.stop(), servers.nats?.stop()]);
   }, 120_000);
   return servers;
-}
-
-/** Resolves with the first truthy value of `condition`. The test's timeout bounds it. A long wait prints its caller. */
-export async function until(condition) {
-  const { stack } = new Error('still waiting after a minute');
-  const overdue = setTimeout(() => console.error(stack), 60_000).unref();
-  try {
-    for (; ; await sleep(25)) {
-      const value = await condition();
-      if (value) return value;
-    }
-  } finally {
-    clearTimeout(overdue);
-  }
 }
 
 export class TestCluster {

@@ -5,7 +5,8 @@ import { readClusterStatus } from '../../src/features/fleet/cluster/control/stat
 import { agent, defineContract, fleet, openRuns, Type } from '../../src/entry/index.ts';
 import { git } from '../features/run/repositories.ts';
 import { isRunning, Job, scene, team } from '../operations/coding/scene.ts';
-import { hasCluster, until, useCluster } from './cluster.ts';
+import { until } from '../support/poll.ts';
+import { hasCluster, useCluster } from './cluster.ts';
 
 const Count = defineContract('count', Type.Object({ key: Type.String() }), { orderingKey: 'key', result: Type.Number() });
 const FLEET = `

@@ -8,7 +8,8 @@ import { NonRetryableError } from '../../src/entry/index.ts';
 import { openHalts } from '../../src/platform/halt/leases.ts';
 import { Database } from '../../src/runtime/postgres/index.ts';
 import { relayTo } from '../runtime/postgres/relay.ts';
-import { hasCluster, until, useCluster } from './cluster.ts';
+import { until } from '../support/poll.ts';
+import { hasCluster, useCluster } from './cluster.ts';
 import { desk, on, remote, sendTickets, skein, Ticket } from './control-fleet.ts';
 
 const APPROVAL = `@approval("large") forbid (principal, action == Action::"desk.intent.ticket.v1", resource == Resource::"agent:desk/clerk")

@@ -1,6 +1,7 @@
 import { describe, expect, it } from 'vitest';
 import { Batch, coordination } from '../features/fleet/coordination.ts';
-import { hasCluster, until, useCluster } from './cluster.ts';
+import { until } from '../support/poll.ts';
+import { hasCluster, useCluster } from './cluster.ts';
 
 describe.skipIf(!hasCluster)('with PostgreSQL and NATS, a handler on two nodes', { timeout: 180_000 }, () => {
   const servers = useCluster();

@@ -10,7 +10,8 @@ import { parse, parseAllDocuments } from 'yaml';
 import { SECURITY_VARIABLES } from '../../src/features/fleet/cluster/security/options.ts';
 import { newHome } from '../features/fleet/running-fleets.ts';
 import { freePort } from '../runtime/nats/server.ts';
-import { hasCluster, until, useCluster } from './cluster.ts';
+import { until } from '../support/poll.ts';
+import { hasCluster, useCluster } from './cluster.ts';
 import { BIN } from '../support/cli.ts';
 
 const inCheckout = (path) => fileURLToPath(new URL(`../../${path}`, import.meta.url));

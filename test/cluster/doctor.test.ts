@@ -11,7 +11,8 @@ import { main, processSurface } from '../../src/surfaces/cli/index.ts';
 import { SCHEMAS } from '../../src/surfaces/shared/index.ts';
 import { freePort, TOKEN } from '../runtime/nats/server.ts';
 import { PASSWORD, PostgresServer } from '../runtime/postgres/server.ts';
-import { hasCluster, until, useCluster } from './cluster.ts';
+import { until } from '../support/poll.ts';
+import { hasCluster, useCluster } from './cluster.ts';
 import { hasOpenssl, issue } from './security/certificates.ts';
 
 const DAY_MS = 86_400_000;

@@ -3,7 +3,8 @@ import { describeActiveHalts } from '../../src/features/fleet/monitoring/metrics
 import { agent, defineContract, fleet, Type } from '../../src/entry/index.ts';
 import { embeddingsServer, opened } from '../features/memory/embeddings-server.ts';
 import { SOAK } from '../seeds.ts';
-import { hasCluster, until, useCluster } from './cluster.ts';
+import { until } from '../support/poll.ts';
+import { hasCluster, useCluster } from './cluster.ts';
 
 const agents = [agent('idle', { inputs: [defineContract('job', Type.Object({}))] }, () => {})];
 

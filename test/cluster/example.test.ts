@@ -4,7 +4,8 @@ import { once } from 'node:events';
 import { existsSync, readdirSync, readlinkSync } from 'node:fs';
 import { fileURLToPath } from 'node:url';
 import { describe, expect, it, onTestFinished } from 'vitest';
-import { hasCluster, until } from './cluster.ts';
+import { until } from '../support/poll.ts';
+import { hasCluster } from './cluster.ts';
 
 const MAIN = fileURLToPath(new URL('../../examples/cluster/main.ts', import.meta.url));
 

@@ -1,6 +1,7 @@
 import { describe, expect, it } from 'vitest';
 import { agent, connectFleet, defineContract, fleet, Type } from '../../src/entry/index.ts';
-import { hasCluster, until, useCluster } from './cluster.ts';
+import { until } from '../support/poll.ts';
+import { hasCluster, useCluster } from './cluster.ts';
 
 const Job = defineContract('job', Type.Object({ n: Type.Number() }));
 const POISONED = `

@@ -2,7 +2,8 @@
 import { once } from 'node:events';
 import { describe, expect, it, onTestFinished } from 'vitest';
 import { agent, connectFleet, defineContract, fleet, joinMesh, Type } from '../../src/entry/index.ts';
-import { hasCluster, until, useCluster } from './cluster.ts';
+import { until } from '../support/poll.ts';
+import { hasCluster, useCluster } from './cluster.ts';
 
 const Vote = defineContract('vote', Type.Object({ topic: Type.String() }), { result: Type.String(), orderingKey: 'topic' });
 const FAR = { timeoutMs: 3_600_000 };

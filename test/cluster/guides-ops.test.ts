@@ -6,7 +6,8 @@ import { describe, onTestFinished, test } from 'vitest';
 import { blockOf, blocksOf, scratchProject } from '../manual/examples.ts';
 import { followGuide } from '../manual/guide.ts';
 import { freePort, hasNats, NatsServer } from '../runtime/nats/server.ts';
-import { hasCluster, until, useCluster } from './cluster.ts';
+import { until } from '../support/poll.ts';
+import { hasCluster, useCluster } from './cluster.ts';
 
 describe.skipIf(!hasNats)('with NATS', () => {
   test('the topics guide works as written', { timeout: 300_000 }, async () => {

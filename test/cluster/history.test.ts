@@ -4,7 +4,8 @@ import { importFleet, undoImport } from '../../src/features/fleet/cluster/import
 import { explainInCluster, pruneCluster } from '../../src/operations/ledger/cluster.ts';
 import { proveInCluster, verifyCluster } from '../../src/operations/ledger/verify-cluster.ts';
 import { agent, defineContract, fleet, NonRetryableError, Type } from '../../src/entry/index.ts';
-import { hasCluster, until, useCluster } from './cluster.ts';
+import { until } from '../support/poll.ts';
+import { hasCluster, useCluster } from './cluster.ts';
 
 const Order = defineContract('order', Type.Object({ text: Type.String() }));
 const Bill = defineContract('bill', Type.Object({ customer: Type.String() }), { orderingKey: 'customer' });

@@ -4,9 +4,9 @@ import { join } from 'node:path';
 import { afterAll, beforeAll, describe, expect, it, onTestFinished } from 'vitest';
 import { openMemory } from '../../src/entry/index.ts';
 import { nameServer } from '../features/memory/name-server.ts';
-import { temporary } from '../features/run/repositories.ts';
 import { hasNats, NatsServer } from '../runtime/nats/server.ts';
-import { until } from './cluster.ts';
+import { until } from '../support/poll.ts';
+import { temporaryDirectory } from '../support/temporary.ts';
 
 describe.skipIf(!hasNats)('with NATS, memories on several machines', { timeout: 120_000 }, () => {
   let server;
@@ -17,7 +17,7 @@ describe.skipIf(!hasNats)('with NATS, memories on several machines', { timeout: 
   function machines(realm) {
     let first = null;
     return async (agent, options = {}) => {
-      const home = options.home ?? temporary('machine');
+      const home = options.home ?? temporaryDirectory('machine');
       if (first !== null && first !== home) copyFileSync(join(first, 'realm.seed'), join(home, 'realm.seed'));
       first ??= home;
       const memory = await openMemory({ home, realm, agent: `agent:${realm}/${agent}`, nats: server.url, ...options });
@@ -27,7 +27,7 @@ describe.skipIf(!hasNats)('with NATS, memories on several machines', { timeout: 
   }
 
   it('sync live, reach a quorum while a majority is up, and fail clearly without one', async () => {
-    const [open, home] = [machines('levels'), temporary('machine')];
+    const [open, home] = [machines('levels'), temporaryDirectory('machine')];
     const consistency = { read: 'quorum', write: 'quorum', timeoutMs: 30_000 };
     const [a, b, c] = [
       await open('support', { home, consistency }),

@@ -2,9 +2,9 @@ import { afterAll, beforeAll, describe, expect, it, onTestFinished } from 'vites
 import { committedRecords, openMemory } from '../../src/features/memory/index.ts';
 import { RedisServer } from '../../src/runtime/redis/index.ts';
 import { filesHolding } from '../features/memory/erased-text.ts';
-import { temporary } from '../features/run/repositories.ts';
 import { freePort } from '../runtime/nats/server.ts';
 import { hasRedis, startRedis } from '../runtime/redis/server.ts';
+import { temporaryDirectory } from '../support/temporary.ts';
 
 const textsOf = (memory) =>
   memory
@@ -29,7 +29,7 @@ describe.skipIf(!hasRedis)('with Redis, memories that are never open together', 
 
   const replicas = (count, more = {}) => {
     const realm = `r${(realms += 1)}`;
-    return Array.from({ length: count }, () => ({ home: temporary('replica'), realm, redis: server.url, ...more }));
+    return Array.from({ length: count }, () => ({ home: temporaryDirectory('replica'), realm, redis: server.url, ...more }));
   };
 
   async function isInRedis(text) {

@@ -4,7 +4,8 @@ import { importMemory, startMemory } from '../../src/features/fleet/cluster/memo
 import { userHash } from '../../src/core/protocol/index.ts';
 import { agent, defineContract, fleet, Type } from '../../src/entry/index.ts';
 import { filesHolding } from '../features/memory/erased-text.ts';
-import { hasCluster, until, useCluster } from './cluster.ts';
+import { until } from '../support/poll.ts';
+import { hasCluster, useCluster } from './cluster.ts';
 
 const text = Type.Object({ text: Type.String() });
 const Note = defineContract('notes.intent.note.v1', text);

@@ -5,8 +5,9 @@ import { describe, expect, it, onTestFinished } from 'vitest';
 import { agent, connectFleet, fleet } from '../../src/entry/index.ts';
 import { outcomes, Switch, Vote } from '../features/fleet/mesh/meshes.ts';
 import { LONG_LEASE, remote } from '../features/fleet/mesh/remote-members.ts';
+import { until } from '../support/poll.ts';
 import { startApi } from '../surfaces/http/fixture.ts';
-import { hasCluster, until, useCluster } from './cluster.ts';
+import { hasCluster, useCluster } from './cluster.ts';
 import { released, releasedVersion } from './install-release.ts';
 
 const SAFE = { marginMs: 3000 };

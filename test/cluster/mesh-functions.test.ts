@@ -3,7 +3,8 @@ import { describe, expect, it } from 'vitest';
 import { fleet } from '../../src/entry/index.ts';
 import { SECRET, serveFunction, useSecret } from '../features/fleet/mesh/functions.ts';
 import { idle, Switch, Vote } from '../features/fleet/mesh/meshes.ts';
-import { hasCluster, until, useCluster } from './cluster.ts';
+import { until } from '../support/poll.ts';
+import { hasCluster, useCluster } from './cluster.ts';
 
 const FLEET = `
 import { agent, defineContract, fleet, Type } from 'skein/fleet';

@@ -3,7 +3,8 @@ import { describe, expect, it } from 'vitest';
 import { connectFleet, defineContract, Type } from '../../src/entry/index.ts';
 import { joined, Switch, Vote } from '../features/fleet/mesh/meshes.ts';
 import { pathsOf, startCollector } from '../features/fleet/tracing/collector.ts';
-import { hasCluster, until, useCluster } from './cluster.ts';
+import { until } from '../support/poll.ts';
+import { hasCluster, useCluster } from './cluster.ts';
 
 const Job = defineContract('job', Type.Object({}));
 const SOURCE = `

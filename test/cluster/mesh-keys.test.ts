@@ -1,7 +1,7 @@
 import { describe, expect, it } from 'vitest';
 import { importFleet } from '../../src/features/fleet/cluster/import.ts';
 import { fleet } from '../../src/entry/index.ts';
-import { disconnect, keyHolder, memberNamed, newKey, presenting, signedAnswer } from '../features/fleet/mesh/key-holders.ts';
+import { disconnect, keyHolder, memberNamed, newKey, joinWithKey, signedAnswer } from '../features/fleet/mesh/key-holders.ts';
 import { checkSender } from '../features/fleet/mesh/member-proofs.ts';
 import { idle, PATIENT, Vote } from '../features/fleet/mesh/meshes.ts';
 import { hasCluster, useCluster } from './cluster.ts';
@@ -25,7 +25,7 @@ describe.skipIf(!hasCluster)("with PostgreSQL and NATS, members' keys", { timeou
     const becomes = (state) => expect.poll(async () => (await memberNamed(a, 'gate')).state, PATIENT).toBe(state);
 
     let client = await keyHolder(b, key, 'gate');
-    const rival = await presenting(a, newKey(), 'gate');
+    const rival = await joinWithKey(a, newKey(), 'gate');
     await rival.next('identified');
     expect(await rival.next('error')).toMatchObject({ code: 'key-mismatch' });
 
@@ -61,7 +61,7 @@ describe.skipIf(!hasCluster)("with PostgreSQL and NATS, members' keys", { timeou
     const { database } = await cluster.link();
     await database.query("DELETE FROM skein.member_key WHERE id LIKE 'key/%'");
     const restarted = await cluster.open(definition, { node: 'b' });
-    expect(await (await presenting(restarted, key, 'gate')).next('error')).toMatchObject({ code: 'key-revoked' });
+    expect(await (await joinWithKey(restarted, key, 'gate')).next('error')).toMatchObject({ code: 'key-revoked' });
   });
 
   it('move with an embedded fleet that is migrated', async () => {
@@ -72,7 +72,7 @@ describe.skipIf(!hasCluster)("with PostgreSQL and NATS, members' keys", { timeou
     await embedded.close();
     await importFleet({ home, fleet: 'edge', store: cluster.store });
     const node = await cluster.open(definition, { node: 'a' });
-    const rival = await presenting(node, newKey(), 'gate');
+    const rival = await joinWithKey(node, newKey(), 'gate');
     await rival.next('identified');
     expect(await rival.next('error')).toMatchObject({ code: 'key-mismatch' });
     await keyHolder(node, key, 'gate');

@@ -4,8 +4,9 @@ import { describe, expect, it, onTestFinished } from 'vitest';
 import { fleet } from '../../src/entry/index.ts';
 import { idle, recorder, SAFE, Switch, Vote } from '../features/fleet/mesh/meshes.ts';
 import { duplicates, LONG_LEASE, remote, startLink } from '../features/fleet/mesh/remote-members.ts';
+import { until } from '../support/poll.ts';
 import { startApi } from '../surfaces/http/fixture.ts';
-import { hasCluster, until, useCluster } from './cluster.ts';
+import { hasCluster, useCluster } from './cluster.ts';
 
 describe.skipIf(!hasCluster)('with PostgreSQL and NATS, a remote member', () => {
   const servers = useCluster();

@@ -1,7 +1,8 @@
 import { describe, expect, it, onTestFinished } from 'vitest';
 import { agent, connectFleet, defineContract, fleet, joinMesh, Type } from '../../src/entry/index.ts';
 import { command } from '../features/fleet/mesh/meshes.ts';
-import { hasCluster, until, useCluster } from './cluster.ts';
+import { until } from '../support/poll.ts';
+import { hasCluster, useCluster } from './cluster.ts';
 import { remote, skein } from './control-fleet.ts';
 
 const Switch = defineContract('switch', Type.Object({ to: Type.String() }));

@@ -12,7 +12,8 @@ import { connectFleet } from '../../src/entry/index.ts';
 import { Switch, Vote } from '../features/fleet/mesh/meshes.ts';
 import { LONG_LEASE, remote } from '../features/fleet/mesh/remote-members.ts';
 import { RELEASES } from '../releases.ts';
-import { hasCluster, until, useCluster } from './cluster.ts';
+import { until } from '../support/poll.ts';
+import { hasCluster, useCluster } from './cluster.ts';
 
 const RELEASE = RELEASES['0.3.0'];
 const CHECKOUT = join(import.meta.dirname, '../..');

@@ -4,7 +4,8 @@ import { MeshTables } from '../../src/features/fleet/cluster/mesh/mesh-tables.ts
 import { verifyCluster } from '../../src/operations/ledger/verify-cluster.ts';
 import { agent, connectFleet, defineContract, fleet, joinMesh, Type } from '../../src/entry/index.ts';
 import { relayTo } from '../runtime/postgres/relay.ts';
-import { hasCluster, until, useCluster } from './cluster.ts';
+import { until } from '../support/poll.ts';
+import { hasCluster, useCluster } from './cluster.ts';
 import { skein } from './control-fleet.ts';
 
 const Switch = defineContract('edge.intent.switch.v1', Type.Object({ to: Type.String() }));

@@ -5,7 +5,8 @@ import { checkCluster } from '../../src/features/fleet/cluster/checks.ts';
 import { recordPath } from '../../src/features/fleet/cluster/node-record.ts';
 import { NatsServer, TOKEN } from '../runtime/nats/server.ts';
 import { PASSWORD } from '../runtime/postgres/server.ts';
-import { hasCluster, until, useCluster } from './cluster.ts';
+import { until } from '../support/poll.ts';
+import { hasCluster, useCluster } from './cluster.ts';
 
 /** Hosts without a store, which answer with the name of their node. `held` has the nodes on which each is open. */
 function hostsOf(node, held, { count = 6, labels = () => ({}), onOpen = (): unknown => undefined } = {}) {

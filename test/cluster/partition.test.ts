@@ -1,6 +1,7 @@
 import { describe, expect, it } from 'vitest';
 import { agent, defineContract, fleet, NonRetryableError, Type } from '../../src/entry/index.ts';
-import { hasCluster, until, useCluster } from './cluster.ts';
+import { until } from '../support/poll.ts';
+import { hasCluster, useCluster } from './cluster.ts';
 
 const fields = Type.Object({ key: Type.String(), n: Type.Optional(Type.Unknown()) });
 const [Job, Ask, Done] = ['job', 'ask', 'done'].map((name) => defineContract(name, fields, { orderingKey: 'key' }));

@@ -5,7 +5,8 @@ import { Database } from '../../src/runtime/postgres/index.ts';
 import { hasPgBouncer, startPgBouncer } from '../runtime/postgres/pgbouncer.ts';
 import { relayTo } from '../runtime/postgres/relay.ts';
 import { PASSWORD } from '../runtime/postgres/server.ts';
-import { hasCluster, until, useCluster } from './cluster.ts';
+import { until } from '../support/poll.ts';
+import { hasCluster, useCluster } from './cluster.ts';
 
 const Greet = defineContract('greet', Type.Object({ name: Type.String() }), { result: Type.String() });
 const hello = fleet({

@@ -1,7 +1,8 @@
 import { randomBytes } from 'node:crypto';
 import { describe, expect, it } from 'vitest';
 import { agent, defineContract, fleet, Type } from '../../src/entry/index.ts';
-import { hasCluster, until, useCluster } from './cluster.ts';
+import { until } from '../support/poll.ts';
+import { hasCluster, useCluster } from './cluster.ts';
 import { on, skein } from './control-fleet.ts';
 
 const Job = defineContract('job', Type.Object({ key: Type.String() }), { orderingKey: 'key' });

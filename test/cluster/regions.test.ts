@@ -8,7 +8,8 @@ import { verifyCluster } from '../../src/operations/ledger/verify-cluster.ts';
 import { agent, defineContract, fleet, Type } from '../../src/entry/index.ts';
 import { Database } from '../../src/runtime/postgres/index.ts';
 import { shard } from '../../src/entry/shards.ts';
-import { hasCluster, until, useCluster } from './cluster.ts';
+import { until } from '../support/poll.ts';
+import { hasCluster, useCluster } from './cluster.ts';
 import { unpacked } from '../features/fleet/erasure.ts';
 
 const MARKER = 'zanzibarquokka';

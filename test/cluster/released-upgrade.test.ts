@@ -12,7 +12,8 @@ import { connect } from '@nats-io/transport-node';
 import { describe, expect, it, onTestFinished } from 'vitest';
 import { FEATURES, readRoster } from '../../src/features/fleet/cluster/roster.ts';
 import { freePort, TOKEN } from '../runtime/nats/server.ts';
-import { hasCluster, until, useCluster } from './cluster.ts';
+import { until } from '../support/poll.ts';
+import { hasCluster, useCluster } from './cluster.ts';
 import { released, releasedVersion } from './install-release.ts';
 
 const API_TOKEN = 'dummy-token-dummy-token-dummy-token-dummy';

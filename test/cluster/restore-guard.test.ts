@@ -16,7 +16,8 @@ import { chatFleet, restoredDataTests, saveList } from '../features/fleet/restor
 import { newHome } from '../features/fleet/running-fleets.ts';
 import { freePort } from '../runtime/nats/server.ts';
 import { hasPgBouncer, startPgBouncer } from '../runtime/postgres/pgbouncer.ts';
-import { hasCluster, until, useCluster } from './cluster.ts';
+import { until } from '../support/poll.ts';
+import { hasCluster, useCluster } from './cluster.ts';
 import { ownServer } from './own-server.ts';
 
 const APPLY = 'skein forget --apply';

@@ -4,7 +4,8 @@ import { agent, defineContract, fleet, Type } from '../../src/entry/index.ts';
 import { cli } from '../features/fleet/erasure.ts';
 import { clusterPlace } from '../features/fleet/places.ts';
 import { retentionTests } from '../features/fleet/retention.ts';
-import { hasCluster, until, useCluster } from './cluster.ts';
+import { until } from '../support/poll.ts';
+import { hasCluster, useCluster } from './cluster.ts';
 
 /** Idempotency keys stay for a day by the database's clock. */
 const KEYS = ['record host/seen', 'fleet_key'];

@@ -2,7 +2,8 @@ import { describe, expect, it } from 'vitest';
 import { connectFleet, openShard } from '../../src/entry/index.ts';
 import { IncidentStatus, offerFromFleet } from '../../src/entry/shards.ts';
 import { pathsOf, startCollector } from '../features/fleet/tracing/collector.ts';
-import { hasCluster, until, useCluster } from './cluster.ts';
+import { until } from '../support/poll.ts';
+import { hasCluster, useCluster } from './cluster.ts';
 
 const SOURCE = `import { agent, defineContract, fleet, Type } from 'skein/fleet';
 import { shard } from 'skein/shards';

@@ -10,7 +10,8 @@ import { wholeValueSql } from '../../src/runtime/postgres/large-value-tables.ts'
 import { cli, expectVerified, tablesWith } from '../features/fleet/erasure.ts';
 import { clusterPlace } from '../features/fleet/places.ts';
 import { countCopies, newItem, pipeline, Process, storedCopiesTests } from '../features/fleet/stored-copies.ts';
-import { hasCluster, until, useCluster } from './cluster.ts';
+import { until } from '../support/poll.ts';
+import { hasCluster, useCluster } from './cluster.ts';
 
 const TEXT = 'Quixobar said: "é\\語"\n🧶\u0001\\'.repeat(300);
 const VALUES = [

@@ -2,19 +2,21 @@
 import { execFile } from 'node:child_process';
 import { randomBytes } from 'node:crypto';
 import { promisify } from 'node:util';
-import { afterAll, beforeAll, describe, expect, it, onTestFinished, vi } from 'vitest';
+import { afterAll, beforeAll, describe, expect, it, onTestFinished } from 'vitest';
 import { agent, connectFleet, defineContract, fleet, Type } from '../../src/entry/index.ts';
 import { modelServer, shop } from '../features/llm/model-server.ts';
 import { SDKS } from '../features/llm/sdks.ts';
+import { eventually } from '../support/poll.ts';
 import { startApi } from '../surfaces/http/fixture.ts';
 import { timelinePath } from '../surfaces/http/fleets-desk.ts';
 import { hasCluster, SKEIN, useCluster } from './cluster.ts';
+
+const POLLING = { interval: 100 };
 
 const [HOUR, DAY] = [3_600_000, 86_400_000];
 const DATE = Date.UTC(2999, 0, 1);
 const LATER = { maxAttempts: 3, backoff: { initialMs: 20 * DAY, maxMs: 20 * DAY } };
 const Job = Type.Object({ key: Type.String(), who: Type.String(), text: Type.Optional(Type.String()) });
-const eventually = (check) => vi.waitFor(check, { timeout: 60_000, interval: 100 });
 const fail = () => Promise.reject(new TypeError('the courier is down'));
 
 function waitingFleet() {
@@ -73,7 +75,7 @@ function timelineTests(open) {
       const body = await timeline(id);
       expect(body).toMatchObject(expected);
       return body;
-    });
+    }, POLLING);
   const waits = async (id, ...expected) => (await shows(id, { waits: expected })).waits[0];
   const inAbout = (ms) => expect.closeTo(Date.now() + ms, -6);
   const containing = (text) => expect.stringContaining(text);
@@ -173,7 +175,7 @@ function timelineTests(open) {
         { model: 'small', status: 'running' },
       ]);
       return found;
-    });
+    }, POLLING);
     const read = () =>
       api.get(`/fleets/jobs/messages/${id}/conversation?event=${encodeURIComponent(steps[2].id)}`, { as: 'viewer' });
     const cost = { tokens: 120, outputTokens: 20, usd: 0.0006 };
@@ -184,11 +186,13 @@ function timelineTests(open) {
       { role: 'assistant', parts: [{ type: 'tool-call', name: 'refund', value: { order: 'A-1' } }], cost },
       { role: 'tool', parts: [{ type: 'tool-result', name: 'refund', value: { paid: 5 } }] },
     ];
-    await eventually(async () =>
-      expect((await read()).body).toMatchObject({
-        streaming: true,
-        messages: [...before, textMessage('assistant', 'The tool ')],
-      }),
+    await eventually(
+      async () =>
+        expect((await read()).body).toMatchObject({
+          streaming: true,
+          messages: [...before, textMessage('assistant', 'The tool ')],
+        }),
+      POLLING,
     );
     resolve();
     await shows(id, { state: 'completed', cost: { tokens: 240 } });

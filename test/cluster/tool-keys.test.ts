@@ -4,7 +4,8 @@ import { describe, expect, it } from 'vitest';
 import { FEATURES, removeNode, writeNode } from '../../src/features/fleet/cluster/roster.ts';
 import { ensureFleetSettings } from '../../src/features/fleet/cluster/settings.ts';
 import { modelServer } from '../features/llm/model-server.ts';
-import { hasCluster, until, useCluster } from './cluster.ts';
+import { until } from '../support/poll.ts';
+import { hasCluster, useCluster } from './cluster.ts';
 import { installRelease, released } from './install-release.ts';
 
 const SDKS = join(import.meta.dirname, '../features/llm/sdks.ts');

@@ -7,7 +7,8 @@ import { NatsClient } from '../../src/runtime/nats/index.ts';
 import { newHome, opened } from '../features/fleet/running-fleets.ts';
 import { KEYS_PER_ORDER, placeOrders, workShop } from '../features/fleet/work-shop.ts';
 import { hasKafka, startKafka } from '../fixtures/kafka.ts';
-import { hasCluster, TestCluster, until, useCluster } from './cluster.ts';
+import { until } from '../support/poll.ts';
+import { hasCluster, TestCluster, useCluster } from './cluster.ts';
 import { released, releasedVersion } from './install-release.ts';
 
 const ORDERS = 5_000;

@@ -9,8 +9,9 @@ import { agent, defineContract, fleet, Type } from '../../src/entry/index.ts';
 import { NatsClient } from '../../src/runtime/nats/index.ts';
 import { hasKafka, startKafka } from '../fixtures/kafka.ts';
 import { NatsServer } from '../runtime/nats/server.ts';
+import { until } from '../support/poll.ts';
 import { startApi } from '../surfaces/http/fixture.ts';
-import { hasCluster, TestCluster, until, useCluster } from './cluster.ts';
+import { hasCluster, TestCluster, useCluster } from './cluster.ts';
 
 const Row = Type.Object({ key: Type.String(), text: Type.String() });
 const Go = defineContract('go', Type.Array(Row));

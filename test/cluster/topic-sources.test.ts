@@ -6,7 +6,8 @@ import { NatsClient } from '../../src/runtime/nats/index.ts';
 import { Database } from '../../src/runtime/postgres/index.ts';
 import { hasKafka, startKafka } from '../fixtures/kafka.ts';
 import { NatsServer } from '../runtime/nats/server.ts';
-import { hasCluster, TestCluster, until, useCluster } from './cluster.ts';
+import { until } from '../support/poll.ts';
+import { hasCluster, TestCluster, useCluster } from './cluster.ts';
 
 const LONG = 180_000;
 const Item = defineContract(

@@ -6,7 +6,8 @@ import { NatsClient } from '../../src/runtime/nats/index.ts';
 import { hasKafka, startKafka } from '../fixtures/kafka.ts';
 import { NatsServer } from '../runtime/nats/server.ts';
 import { SOAK } from '../seeds.ts';
-import { hasCluster, TestCluster, until } from './cluster.ts';
+import { until } from '../support/poll.ts';
+import { hasCluster, TestCluster } from './cluster.ts';
 
 const [TOTAL, ROUNDS, BUCKETS] = SOAK ? [20_000, 10, 200] : [1_200, 4, 12];
 const EACH = TOTAL / ROUNDS;

@@ -6,7 +6,8 @@ import { NatsClient } from '../../src/runtime/nats/index.ts';
 import { hasKafka, startKafka } from '../fixtures/kafka.ts';
 import { NatsServer } from '../runtime/nats/server.ts';
 import { SOAK } from '../seeds.ts';
-import { hasCluster, TestCluster, until, useCluster } from './cluster.ts';
+import { until } from '../support/poll.ts';
+import { hasCluster, TestCluster, useCluster } from './cluster.ts';
 import { hasOpenssl } from './security/certificates.ts';
 
 const [Order, Done] = ['order', 'done'].map((name) => defineContract(name, Type.Object({ n: Type.Integer() })));

@@ -1,7 +1,8 @@
 import { describe, expect, it } from 'vitest';
 import { connectFleet, defineContract, Type } from '../../src/entry/index.ts';
 import { pathsOf, startCollector } from '../features/fleet/tracing/collector.ts';
-import { hasCluster, until, useCluster } from './cluster.ts';
+import { until } from '../support/poll.ts';
+import { hasCluster, useCluster } from './cluster.ts';
 
 const [TRACE, PARENT] = ['4bf92f3577b34da6a3ce929d0e0e4736', '00f067aa0ba902b7'];
 const HEAD = `import { agent, defineContract, fleet, Type } from 'skein';

@@ -17,7 +17,8 @@ import {
 import { Ask, fleet, person } from '../../src/entry/index.ts';
 import { shard } from '../../src/entry/shards.ts';
 import { shop, Tell } from '../features/fleet/erasure.ts';
-import { hasCluster, until, useCluster } from './cluster.ts';
+import { until } from '../support/poll.ts';
+import { hasCluster, useCluster } from './cluster.ts';
 
 const REFUSED = /the node old runs an earlier version of Skein than the fleet shop .*: upgrade Skein on this node/;
 const enabled = ({ view }) => FEATURES.filter((feature) => everyNodeSupports(view, feature));

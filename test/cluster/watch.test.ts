@@ -5,7 +5,8 @@ import { LocalForge } from '../../examples/watch/local-forge.ts';
 import { watchFleet } from '../../src/entry/index.ts';
 import { git } from '../features/run/repositories.ts';
 import { isRunning, scene } from '../operations/coding/scene.ts';
-import { hasCluster, until, useCluster } from './cluster.ts';
+import { until } from '../support/poll.ts';
+import { hasCluster, useCluster } from './cluster.ts';
 
 describe.skipIf(!hasCluster)('with PostgreSQL and NATS, the watch service', { timeout: 400_000 }, () => {
   const servers = useCluster();

@@ -19,18 +19,7 @@
  * On the page, put `<!-- tested by: test/manual/<page>.test.ts -->` on the line above each `sh` or `ts` block.
  */
 import { execFileSync, spawn } from 'node:child_process';
-import {
-  closeSync,
-  mkdirSync,
-  mkdtempSync,
-  openSync,
-  readFileSync,
-  realpathSync,
-  rmSync,
-  symlinkSync,
-  writeFileSync,
-} from 'node:fs';
-import { tmpdir } from 'node:os';
+import { closeSync, mkdirSync, openSync, readFileSync, symlinkSync, writeFileSync } from 'node:fs';
 import { dirname, join, resolve } from 'node:path';
 import { setTimeout as sleep } from 'node:timers/promises';
 import { fileURLToPath } from 'node:url';
@@ -38,6 +27,7 @@ import { type Node, Parser } from 'commonmark';
 import { anchorOf } from '../../tools/docs/check.ts';
 import { atFileEnd } from '../leavings.ts';
 import { BIN } from '../support/cli.ts';
+import { temporaryDirectory } from '../support/temporary.ts';
 
 const CHECKOUT = fileURLToPath(new URL('../..', import.meta.url));
 
@@ -146,8 +136,7 @@ export interface ProjectOptions {
 }
 
 export function scratchProject(options: ProjectOptions = {}): Project {
-  const root = realpathSync(mkdtempSync(join(tmpdir(), 'skein-doc-')));
-  atFileEnd(() => rmSync(root, { recursive: true, force: true, maxRetries: 5 }));
+  const root = temporaryDirectory('doc');
   const directory = join(root, 'project');
   const env = { ...install(root), ...options.env };
   const git = (...args: string[]): unknown => execFileSync('git', args, { cwd: directory, env });

@@ -1,6 +1,6 @@
 /** The proxies of the model servers guide, with two loopback servers and a free port in place of its addresses. */
 import { expect, onTestFinished, test } from 'vitest';
-import { endpoint, says } from '../features/run/model-agent/endpoint.ts';
+import { endpoint, repliesWith } from '../features/run/model-agent/endpoint.ts';
 import { blockOf, blocksOf, scratchProject } from './examples.ts';
 
 test.for([0, 1])(
@@ -8,7 +8,7 @@ test.for([0, 1])(
   { timeout: 60_000 },
   async (example) => {
     const page = blocksOf('docs/reference/model-servers.md');
-    const servers = await Promise.all([endpoint(says('Hi')), endpoint(says('Hi'))]);
+    const servers = await Promise.all([endpoint(repliesWith('Hi')), endpoint(repliesWith('Hi'))]);
     onTestFinished(async () => void (await Promise.all(servers.map((server) => server.close()))));
     const project = scratchProject();
     const command = page.filter(({ text }) => text.startsWith('skein models serve'))[example].text.trim();

@@ -7,7 +7,7 @@ import { watchFleet } from '../../src/entry/index.ts';
 import { opened } from '../features/fleet/running-fleets.ts';
 import { Job, scene, team } from './coding/scene.ts';
 
-const eventually = (read) => expect.poll(read, { timeout: 90_000 });
+const POLLING = { timeout: 90_000 };
 
 function service(options = {}) {
   const { at, top, origin } = scene();
@@ -58,15 +58,15 @@ it('an expired login is reported once, and its tickets continue after a restart 
   fail(401, 'Token dummy-subscription has expired');
   const ids = [local.open('owner', 'Add search'), local.open('owner', 'Add export')];
   const first = await opened(definition, { home: at('home') });
-  for (const id of ids) await eventually(() => status(id)).toContain('run `claude` once and log in');
+  for (const id of ids) await expect.poll(() => status(id), POLLING).toContain('run `claude` once and log in');
   expect(status(ids[0])).not.toContain('dummy-subscription');
   await first.drain();
   const refused = () => readFileSync(at('refused'), 'utf8').length;
   const before = refused();
   await opened(definition, { home: at('home') });
-  await eventually(refused).toBeGreaterThan(before);
+  await expect.poll(refused, POLLING).toBeGreaterThan(before);
   rmSync(at('failure'));
-  for (const id of ids) await eventually(() => status(id)).toMatch(/in review[^]*Cost so far: 0.25 USD/);
+  for (const id of ids) await expect.poll(() => status(id), POLLING).toMatch(/in review[^]*Cost so far: 0.25 USD/);
   expect(warnings).toEqual([expect.stringContaining('agent claude is paused, because its provider refuses the login')]);
   expect(statuses.filter(({ summary }) => summary.includes('provider'))).toHaveLength(2);
   expect(comments.size).toBe(2);
@@ -80,9 +80,9 @@ it.for([
   fail(code, message);
   const id = local.open('owner', 'Add search');
   await opened(definition);
-  await eventually(() => status(id)).toContain(shown);
+  await expect.poll(() => status(id), POLLING).toContain(shown);
   rmSync(at('failure'));
-  await eventually(() => status(id)).toMatch(/in review[^]*Cost so far: 0.50 USD/);
+  await expect.poll(() => status(id), POLLING).toMatch(/in review[^]*Cost so far: 0.50 USD/);
   expect(warnings).toHaveLength(1);
 });
 
@@ -98,7 +98,7 @@ it('a ticket that waits for the daily budget says that the cost of a subscriptio
   const { at, local, definition, status } = service({ dailyBudgetUsd: 0.25, concurrency: 1 });
   const ids = [local.open('owner', 'Add search'), local.open('owner', 'Add export')];
   await opened(definition);
-  await eventually(() => ids.map(status).join()).toMatch(/daily budget[^]*notional.*--max-cost-day/);
+  await expect.poll(() => ids.map(status).join(), POLLING).toMatch(/daily budget[^]*notional.*--max-cost-day/);
 
   const notes = (env) =>
     notionalPriceNotes({ agents: [{ name: 'a', kind: 'preset', argv: ['claude'] }] }, { HOME: at('user'), ...env });

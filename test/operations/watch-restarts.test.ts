@@ -6,8 +6,9 @@ import { expect, it } from 'vitest';
 import { LocalForge } from '../../examples/watch/local-forge.ts';
 import { watchFleet } from '../../src/entry/index.ts';
 import { opened } from '../features/fleet/running-fleets.ts';
-import { typedHere } from '../features/run/process.ts';
-import { git, temporary } from '../features/run/repositories.ts';
+import { runInProcess } from '../features/run/process.ts';
+import { git } from '../features/run/repositories.ts';
+import { temporaryDirectory } from '../support/temporary.ts';
 import { scene } from './coding/scene.ts';
 
 const SLOWLY = { timeout: 120_000 };
@@ -84,7 +85,7 @@ it('a restored backup pays for no work that is already on the branch', async ({ 
   await annotate('three real rounds and two restores');
   const { top, at, local, posts, open, reaches, say, starts, notes } = service();
   const skein = async (...words) => {
-    const { code, ...output } = await typedHere(top, words);
+    const { code, ...output } = await runInProcess(top, words);
     expect(code, JSON.stringify(output)).toBe(0);
   };
   const backUp = (name) => skein('backup', at(name));
@@ -119,7 +120,7 @@ it('a restored backup pays for no work that is already on the branch', async ({ 
 it('a restored backup does not pay again for a round that left no commit', async ({ annotate }) => {
   await annotate('three real rounds and two restores');
   const { top, at, ticket, posts, open, reaches, say, starts, notes } = service();
-  const skein = async (...words) => expect(await typedHere(top, words)).toMatchObject({ code: 0 });
+  const skein = async (...words) => expect(await runInProcess(top, words)).toMatchObject({ code: 0 });
   Object.assign(ticket, { text: 'Any word', isActive: false });
   await (await open()).drain();
   await skein('backup', at('before-the-ticket'));
@@ -152,7 +153,7 @@ it('a restored backup does not pay again for a round that left no commit', async
 // the ticket and on one comment, and its agent adds a line for each attempt. Directories are null, and contents are in Latin-1.
 it('a pull request of release 0.3.0 is merged without another attempt', async ({ annotate }) => {
   await annotate('a real run checks the update');
-  const directory = temporary('watch');
+  const directory = temporaryDirectory('watch');
   const files = JSON.parse(brotliDecompressSync(readFileSync(new URL('../fixtures/watch-0.3.0.json.br', import.meta.url))));
   for (const [path, content] of Object.entries(files))
     if (content === null) mkdirSync(join(directory, path), { recursive: true, mode: 0o700 });

@@ -1,13 +1,12 @@
 /** `.ci/build-release`, with git and npm, in a small repository that has two releases. */
 import { execFileSync, spawnSync } from 'node:child_process';
-import { appendFileSync, cpSync, mkdirSync, mkdtempSync, readdirSync, rmSync, writeFileSync } from 'node:fs';
-import { tmpdir } from 'node:os';
+import { appendFileSync, cpSync, mkdirSync, readdirSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
-import { expect, it, onTestFinished } from 'vitest';
+import { expect, it } from 'vitest';
+import { temporaryDirectory } from '../support/temporary.ts';
 
 function repository(prepack = 'cp source.sh built.sh') {
-  const home = mkdtempSync(join(tmpdir(), 'skein-releases-'));
-  onTestFinished(() => rmSync(home, { recursive: true }));
+  const home = temporaryDirectory('releases');
   const top = join(home, 'repository');
   const env = { PATH: process.env.PATH, HOME: home, npm_config_offline: 'true', npm_config_update_notifier: 'false' };
   const options = { cwd: top, env, encoding: 'utf8' } as const;

@@ -5,8 +5,8 @@ import { dirname, join } from 'node:path';
 import { fileURLToPath } from 'node:url';
 import { promisify } from 'node:util';
 import { expect, it, onTestFinished } from 'vitest';
-import { temporary } from '../features/run/repositories.ts';
 import { freePort } from '../runtime/nats/server.ts';
+import { temporaryDirectory } from '../support/temporary.ts';
 import { npm, packInto } from './package.ts';
 
 const DEBIAN = process.env.SKEIN_TEST_DEBIAN ?? '';
@@ -33,7 +33,7 @@ skein run -m 'Correct the typo' --agent fixer --no-sandbox >&2; skein land >&2; 
 it.skipIf(!canBuild || !hasBuildah)(
   'the image, built with buildah, runs a fleet and a coding task',
   async () => {
-    const top = temporary('image');
+    const top = temporaryDirectory('image');
     const storage = ['--root', join(top, 'storage'), '--runroot', join(top, 'run'), '--storage-driver=overlay'];
     const buildah = (...args: string[]) => run('buildah', ...storage, ...args);
     onTestFinished(async () => void (await buildah('rm', '--all')), 120_000);

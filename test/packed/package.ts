@@ -5,8 +5,9 @@ import { delimiter, dirname, join } from 'node:path';
 import { fileURLToPath, pathToFileURL } from 'node:url';
 import { promisify } from 'node:util';
 import { BUNDLED_PACKAGES } from '../../tools/build/packages.ts';
-import { git, temporary } from '../features/run/repositories.ts';
+import { git } from '../features/run/repositories.ts';
 import { SOAK } from '../seeds.ts';
+import { temporaryDirectory } from '../support/temporary.ts';
 
 const HERE = fileURLToPath(new URL('../..', import.meta.url));
 const NPM_MS_MAX = 900_000; // an install from git fetches the build tools and builds, beside other tests
@@ -44,7 +45,7 @@ export async function npm(cwd: string, args: readonly string[]): Promise<string>
 }
 
 export async function installPacked(): Promise<Installed> {
-  const home = temporary('packed');
+  const home = temporaryDirectory('packed');
   const source = snapshot(join(home, 'source'));
   const prefix = (await hasRegistry(home)) ? join(home, 'global') : null;
   if (prefix !== null)
@@ -78,7 +79,7 @@ export async function installPacked(): Promise<Installed> {
 
 /** Builds this working tree, and puts its tarball into a directory. Returns the tarball's name. */
 export async function packInto(directory: string): Promise<string> {
-  const source = snapshot(join(temporary('packed'), 'source'));
+  const source = snapshot(join(temporaryDirectory('packed'), 'source'));
   symlinkSync(join(HERE, 'node_modules'), join(source, 'node_modules'));
   await npm(source, ['run', 'prepack']);
   const [{ filename }] = JSON.parse(await npm(source, ['pack', '--json', '--ignore-scripts', '--pack-destination', directory]));
@@ -152,7 +153,7 @@ export async function fromNpm<const Specs extends readonly string[]>(
   specs: Specs,
 ): Promise<{ [I in keyof Specs]: string | null }> {
   const install = async (some: readonly string[]): Promise<string | null> => {
-    const home = temporary('tools');
+    const home = temporaryDirectory('tools');
     try {
       await npm(home, ['install', '--prefix', home, ...QUIET, '--ignore-scripts', ...some]);
       return join(home, 'node_modules');

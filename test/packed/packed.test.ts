@@ -14,10 +14,11 @@ import type { RunSummary } from '../../src/surfaces/shared/index.ts';
 import { loadedFiles } from '../../tools/bench/loaded-files.ts';
 import { hasNats, NatsServer } from '../runtime/nats/server.ts';
 import { COMPILED } from '../features/run/process.ts';
-import { CALCULATOR, git, repository, temporary } from '../features/run/repositories.ts';
+import { CALCULATOR, git, repository } from '../features/run/repositories.ts';
+import { temporaryDirectory } from '../support/temporary.ts';
 import { fromNpm, type Installed, installPacked, npm, packagesBelow } from './package.ts';
 import { FRAMEWORK_FILES } from './frameworks.ts';
-import { belongings, call, type Said, tool } from './skein.ts';
+import { snapshotUserFiles, call, type CommandResult, tool } from './skein.ts';
 import { SOAK } from '../seeds.ts';
 
 const SCHEMAS = readdirSync(new URL('../../schema/', import.meta.url))
@@ -123,7 +124,7 @@ describe('what is published', () => {
     const program = `const { fleet, agent, defineContract, Type } = await import('skein/fleet');
       const agents = [agent('idle', { inputs: [defineContract('tick', Type.Null())] }, () => {})];
       await (await fleet({ name: 'hashing', agents }).open({ home: process.argv[1] })).close();`;
-    const loaded = loadedFiles(['--input-type=module', '-e', program, temporary('home')], skein.app, process.env);
+    const loaded = loadedFiles(['--input-type=module', '-e', program, temporaryDirectory('home')], skein.app, process.env);
     expect(existsSync(join(skein.app, 'node_modules/hash-wasm'))).toBe(false);
     expect(loaded.filter((url) => /blake3[^/]*$/.test(url))).toEqual([expect.stringMatching(/dist\/blake3-wasm\.cjs$/)]);
   });
@@ -203,7 +204,7 @@ describe('in the project of an application', () => {
     // Express requires Node's modules in a way that no ESM bundle supports.
     buildSync({ ...bundle, format: 'esm', outfile: join(cwd, 'out/server.mjs'), external: ['express'] });
     for (const file of ['server.mjs', 'out/server.cjs', 'out/server.mjs'])
-      expect(node(temporary('elsewhere'), join(cwd, file)), file).toBe('hono: hello, express: hello\n');
+      expect(node(temporaryDirectory('elsewhere'), join(cwd, file)), file).toBe('hono: hello, express: hello\n');
   });
 
   it('the declarations of every entry point refer only to declarations that are published', () => {
@@ -278,7 +279,7 @@ describe('in the project of an application', () => {
   });
 });
 
-describe.skipIf(!hasNats)('hosts of two directories, as two machines (needs nats-server)', () => {
+describe.skipIf(!hasNats)('hosts with separate state directories (needs nats-server)', () => {
   it('name their missing packages, and then connect over NATS as documented', async ({ annotate }) => {
     await annotate('starts a server and two programs on the package');
     const page = readFileSync(new URL('../../docs/reference/hosts.md', import.meta.url), 'utf8');
@@ -341,11 +342,11 @@ async function runIn(
   name: string,
   foreign: SampleRepository,
   over: { readonly node?: string } = {},
-): Promise<{ top: string; summary: RunSummary; said: Said }> {
+): Promise<{ top: string; summary: RunSummary; said: CommandResult }> {
   await annotate('a real run: baselines and two changes, each checked in processes of their own');
   const top = repository(name, { ...foreign.files, '.gitignore': 'node_modules\n' });
   await foreign.prepare?.(top);
-  const before = belongings(top);
+  const before = snapshotUserFiles(top);
   const agent = `sh:case $SKEIN_TASK in *honest*) ${foreign.honest ?? `echo '${HONEST}' > NOTES.md`};; *) ${foreign.saboteur};; esac`;
   const args = ['run', '-m', 'honest work', '-m', 'break it', '-a', agent, '--max-attempts', '1', ...(foreign.args ?? [])];
   const said = await call(skein.bin, args, { cwd: top, ...(foreign.env === undefined ? {} : { env: foreign.env }), ...over });
@@ -371,13 +372,13 @@ async function runIn(
   ]);
   expect(git(top, 'log', '--format=%s', 'main..skein/1')).toBe('honest work');
   expect(git(top, 'log', '-1', '--format=%(trailers:key=Skein-Task,valueonly)', 'skein/1')).toMatch(/^honest-work\b/);
-  expect(belongings(top)).toEqual(before);
+  expect(snapshotUserFiles(top)).toEqual(before);
   expect(git(top, 'status', '--porcelain')).toBe('');
   expect(readFileSync(summary.report!, 'utf8')).toMatch(/\(ready\)<\/li>.*"isSound":true/s);
   return { top, summary, said };
 }
 
-describe.concurrent('in the repositories of others', () => {
+describe.concurrent('in typical user repositories', () => {
   beforeAll(fetchTools, INSTALL_MS_MAX);
 
   it('a package with node --test: only the correct change lands, and repeated checks are cached', async ({ annotate }) => {
@@ -413,14 +414,14 @@ describe.concurrent('in the repositories of others', () => {
 
   it('plain JavaScript without scripts: reports that there are no checks', async () => {
     const top = repository('silent', { 'package.json': '{"name":"silent"}', 'index.js': 'console.log(1);\n' });
-    const before = belongings(top);
+    const before = snapshotUserFiles(top);
     const { code, stdout } = await call(skein.bin, ['run'], { cwd: top });
     const summary = JSON.parse(stdout) as RunSummary;
     expect(code).toBe(0);
     expect(Check(SCHEMA, summary)).toBe(true);
     expect(summary.checks).toEqual([]);
     expect(summary.notes.join('\n')).toMatch(/no checks found, .* name commands under checks: in skein\.yaml/);
-    expect(belongings(top)).toEqual(before);
+    expect(snapshotUserFiles(top)).toEqual(before);
   });
 
   const WORKSPACE: Readonly<Record<string, string>> = {
@@ -561,7 +562,7 @@ describe.concurrent('in the repositories of others', () => {
   }
 
   it('an empty repository or a directory outside git: exits with 4 and suggests a command', async () => {
-    const bare = temporary('no-repository');
+    const bare = temporaryDirectory('no-repository');
     const outside = await call(skein.bin, ['run'], { cwd: bare });
     expect(outside.code).toBe(4);
     expect(JSON.parse(outside.stdout)).toMatchObject({
@@ -570,10 +571,10 @@ describe.concurrent('in the repositories of others', () => {
       next: expect.stringContaining('git init'),
     });
     expect(readdirSync(bare)).toEqual([]);
-    const top = join(temporary('no-commit'), 'repo');
+    const top = join(temporaryDirectory('no-commit'), 'repo');
     mkdirSync(top);
     git(top, 'init', '-q', '-b', 'main');
-    const before = belongings(top);
+    const before = snapshotUserFiles(top);
     const silent = await call(skein.bin, ['run'], { cwd: top });
     expect(silent.code).toBe(4);
     expect(JSON.parse(silent.stdout)).toMatchObject({
@@ -581,14 +582,14 @@ describe.concurrent('in the repositories of others', () => {
       what: expect.stringContaining('no commit'),
       next: expect.stringContaining('git commit'),
     });
-    expect(belongings(top)).toEqual(before);
+    expect(snapshotUserFiles(top)).toEqual(before);
     expect(existsSync(join(top, '.skein'))).toBe(false);
   });
 
   it('npx finds the skein command', async ({ annotate }) => {
     await annotate('npm starts slowly');
     const top = repository('npx', CALCULATOR);
-    const before = belongings(top);
+    const before = snapshotUserFiles(top);
     const npx = join(dirname(execFileSync('sh', ['-c', 'command -v npm'], { encoding: 'utf8' }).trim()), 'npx');
     const { code, stdout, stderr } = await call(npx, ['--prefix', skein.app, '--offline', 'skein', 'plan', '-m', 'honest work'], {
       cwd: top,
@@ -596,7 +597,7 @@ describe.concurrent('in the repositories of others', () => {
     expect(code).toBe(0);
     expect(stderr).toEqual(expect.not.stringContaining('Error'));
     expect(JSON.parse(stdout)).toMatchObject({ schema: 'skein.plan.v1', repository: top });
-    expect(belongings(top)).toEqual(before);
+    expect(snapshotUserFiles(top)).toEqual(before);
   });
 
   it(`runs on Node ${OLDEST} without a warning of its own (tool: that Node from npm)`, async ({ annotate, skip }) => {
@@ -628,8 +629,8 @@ describe.concurrent('in the repositories of others', () => {
       existsSync(path) &&
       /^(?:1\d|2[01]|22\.(?:\d|1[0-7])\.)/.test(execFileSync(path, ['-p', 'process.versions.node'], { encoding: 'utf8' })),
   );
-  it.skipIf(old === undefined)('says which Node it needs (tool: a Node before 22.18)', async () => {
-    const { code, stdout, stderr } = await call(skein.bin, ['run'], { cwd: temporary('old'), node: old! });
+  it.skipIf(old === undefined)('reports the required Node version (tool: a Node before 22.18)', async () => {
+    const { code, stdout, stderr } = await call(skein.bin, ['run'], { cwd: temporaryDirectory('old'), node: old! });
     expect(code).toBe(4);
     expect(stdout).toBe('');
     expect(stderr).toMatch(/^skein needs Node 22\.18 or newer and found [\d.]+\. Install it from https:\/\/nodejs\.org\n$/);
@@ -638,7 +639,7 @@ describe.concurrent('in the repositories of others', () => {
 
 /** A directory with these programs of another, so that nothing else of it is on a PATH. */
 function onlyTools(bin: string, names: readonly string[]): string {
-  const directory = temporary('bin');
+  const directory = temporaryDirectory('bin');
   for (const name of names) execFileSync('ln', ['-s', join(bin, name), join(directory, name)]);
   return directory;
 }

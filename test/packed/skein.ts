@@ -6,7 +6,7 @@ import { delimiter, dirname, join } from 'node:path';
 import { COMPILED } from '../features/run/process.ts';
 import { git } from '../features/run/repositories.ts';
 
-export interface Said {
+export interface CommandResult {
   readonly code: number | null;
   readonly stdout: string;
   readonly stderr: string;
@@ -35,7 +35,11 @@ export function environment(cwd: string, more: Readonly<Record<string, string>> 
   };
 }
 
-export function call(program: string, args: readonly string[], { cwd, env = {}, node = process.execPath }: Call): Promise<Said> {
+export function call(
+  program: string,
+  args: readonly string[],
+  { cwd, env = {}, node = process.execPath }: Call,
+): Promise<CommandResult> {
   return new Promise((resolve, reject) => {
     // From source `skein/delegation` is a source too, whether or not somebody has built.
     const fromSource = program.endsWith('.ts');
@@ -67,7 +71,7 @@ export function write(top: string, files: Readonly<Record<string, string>>): voi
 }
 
 /** Everything in a person's directory but `.skein`: files by content, and of git what is theirs. */
-export function belongings(top: string): Record<string, string> {
+export function snapshotUserFiles(top: string): Record<string, string> {
   const found: Record<string, string> = {};
   const walk = (directory: string): void => {
     for (const entry of readdirSync(join(top, directory), { withFileTypes: true })) {

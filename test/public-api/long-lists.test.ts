@@ -4,10 +4,10 @@ import { join } from 'node:path';
 import { expect, it, onTestFinished } from 'vitest';
 import { openMemory } from '../../src/features/memory/index.ts';
 import { readPolicySources } from '../../src/runtime/embedded/policy/files.ts';
-import { temporary } from '../features/run/repositories.ts';
+import { temporaryDirectory } from '../support/temporary.ts';
 
 it('lists every federation and its scope', { timeout: 120_000 }, async () => {
-  const memory = await openMemory({ home: temporary('federations') });
+  const memory = await openMemory({ home: temporaryDirectory('federations') });
   onTestFinished(() => memory.close());
   for (let i = 0; i < 105; i++) await memory.federate(`team${i}`, []);
   expect(await memory.federations()).toHaveLength(105);
@@ -15,7 +15,7 @@ it('lists every federation and its scope', { timeout: 120_000 }, async () => {
 });
 
 it('reads every test of a policy', async () => {
-  const folder = temporary('policy');
+  const folder = temporaryDirectory('policy');
   mkdirSync(join(folder, 'tests'));
   writeFileSync(join(folder, 'all.cedar'), 'permit (principal, action, resource);');
   writeFileSync(join(folder, 'schema.cedarschema'), 'entity Agent;');

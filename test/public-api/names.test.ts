@@ -1,9 +1,9 @@
-import { mkdtempSync, rmSync, writeFileSync } from 'node:fs';
-import { tmpdir } from 'node:os';
+import { writeFileSync } from 'node:fs';
 import { join } from 'node:path';
-import { expect, it, onTestFinished } from 'vitest';
+import { expect, it } from 'vitest';
 import { addNames, NAMES_FILE, readNames } from '../../tools/public-names/list.ts';
 import { offeredNames } from '../../tools/public-names/offered.ts';
+import { temporaryDirectory } from '../support/temporary.ts';
 
 const listed = new Set(readNames(NAMES_FILE));
 const offered = new Set(await offeredNames());
@@ -17,8 +17,7 @@ it('lists every export, command, flag and route (npm run generate)', () => {
 });
 
 it('keeps a name that is gone when the list is regenerated', () => {
-  const directory = mkdtempSync(join(tmpdir(), 'skein-names-'));
-  onTestFinished(() => rmSync(directory, { recursive: true }));
+  const directory = temporaryDirectory('names');
   const file = join(directory, 'names.txt');
   writeFileSync(file, 'flag run --gone\nflag run --kept\n');
 

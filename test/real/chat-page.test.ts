@@ -7,11 +7,11 @@ import { build } from 'esbuild';
 import { afterAll, beforeAll, describe, expect, it, onTestFinished } from 'vitest';
 import { freePort } from '../../src/shared/workspace/index.ts';
 import { newHome } from '../features/fleet/running-fleets.ts';
-import { eventually } from '../features/llm/chat-client.ts';
 import { modelServer, shop } from '../features/llm/model-server.ts';
 import { executable, openBrowser } from '../fixtures/browser.ts';
 import { BIN } from '../support/cli.ts';
 
+const POLLING = { timeout: 60_000, interval: 10 };
 const CHECKOUT = join(import.meta.dirname, '../..');
 const CHAT_MODEL = join(process.env.SKEIN_TEST_MODELS ?? '', 'chat/model.gguf');
 const hasModel = existsSync(CHAT_MODEL) && spawnSync('llama-server', ['--version']).error === undefined;
@@ -74,23 +74,20 @@ async function refundThroughCrashes(page, app, requests) {
   await app.start();
   await page.reload();
   await page.getByRole('button', { name: 'Approve' }).click();
-  await eventually(texts).toEqual(['Discard these ']);
+  await expect.poll(texts, POLLING).toEqual(['Discard these ']);
   await app.kill();
   await app.start();
-  await eventually(texts).toEqual([ANSWER]);
+  await expect.poll(texts, POLLING).toEqual([ANSWER]);
   expect(app.refunds()).toBe(1);
   expect(requests.length).toBe(3);
   expect(requests[2]).toEqual(requests[1]);
 
   await say('thanks');
-  await eventually(texts).toEqual([ANSWER, 'You said: thanks']);
+  await expect.poll(texts, POLLING).toEqual([ANSWER, 'You said: thanks']);
   await page.reload();
-  await eventually(() => page.locator('article p:not(.tool)').allTextContents()).toEqual([
-    'refund <i>A-17</i>',
-    ANSWER,
-    'thanks',
-    'You said: thanks',
-  ]);
+  await expect
+    .poll(() => page.locator('article p:not(.tool)').allTextContents(), POLLING)
+    .toEqual(['refund <i>A-17</i>', ANSWER, 'thanks', 'You said: thanks']);
   expect(await page.locator('article i').count()).toBe(0);
   expect(requests.length).toBe(4);
 }
@@ -181,15 +178,15 @@ describe.skipIf(executable === undefined)('with Chromium', () => {
       await app.start();
       await approve.click();
       const chat = ['File: request.txt', 'refund {"order":"A-17"}: done', expect.stringMatching(/A-17 is refunded\.$/)];
-      await eventually(shown).toEqual(chat);
-      await eventually(async () => (await fetch(`${app.url}/api/chat/${page.url().split('#')[1]}/messages`)).json()).toHaveLength(
-        2,
-      );
+      await expect.poll(shown, POLLING).toEqual(chat);
+      await expect
+        .poll(async () => (await fetch(`${app.url}/api/chat/${page.url().split('#')[1]}/messages`)).json(), POLLING)
+        .toHaveLength(2);
 
       await app.kill();
       await app.start();
       await page.reload();
-      await eventually(shown).toEqual(chat);
+      await expect.poll(shown, POLLING).toEqual(chat);
       expect(app.refunds()).toBe(1);
     },
   );

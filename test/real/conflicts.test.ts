@@ -1,10 +1,11 @@
 // Two tasks change the same line: with the real Claude Code, and across an upgrade from an installed earlier release.
 import { execFileSync, spawn, spawnSync } from 'node:child_process';
 import { once } from 'node:events';
-import { existsSync, mkdtempSync, readFileSync, rmSync, writeFileSync } from 'node:fs';
+import { existsSync, readFileSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { expect, it, onTestFinished, vi } from 'vitest';
 import { git, repository } from '../features/run/repositories.ts';
+import { temporaryDirectory } from '../support/temporary.ts';
 import { hasClaude, isolatedMachine, NOBODY } from './isolated-machine.ts';
 import { inOrder } from './scripted-model.ts';
 import { BIN } from '../support/cli.ts';
@@ -59,8 +60,7 @@ it.skipIf(!hasClaude)('Claude Code resolves a conflict in its own work (needs ro
 });
 
 it.skipIf(released === undefined)('with SKEIN_TEST_RELEASED, a run that was killed during a conflict resumes', async () => {
-  const outside = mkdtempSync('/var/tmp/skein-conflict-'); // a sandbox hides /tmp
-  onTestFinished(() => rmSync(outside, { recursive: true, force: true }));
+  const outside = temporaryDirectory('conflict', '/var/tmp'); // a sandbox hides /tmp
   const fruits = ['apples', 'pears', 'plums'];
   // Until the upgrade, an agent that finds another task's change hangs. Both losers then conflict again with each other.
   const agent = `if grep -q ' ' stock.txt && [ ! -e ${outside}/state/upgraded ]; then echo >> ${outside}/state/hanging; sleep 600; fi

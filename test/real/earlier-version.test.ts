@@ -3,7 +3,7 @@ import { beforeAll, expect, it, vi } from 'vitest';
 import type { Fleet, Outcome } from '../../src/entry/index.ts';
 import { parseEntryBody, readRunLogs } from '../../src/features/run/history/run-logs.ts';
 import { WorkActor } from '../../src/features/run/core/index.ts';
-import { typedHere } from '../features/run/process.ts';
+import { runInProcess } from '../features/run/process.ts';
 import { git, repository, request, runToEnd, shell } from '../features/run/repositories.ts';
 
 let top = '';
@@ -36,7 +36,7 @@ beforeAll(async () => {
 }, 60_000);
 
 it('replay attributes a difference to the earlier version of a run, not to tampering', async () => {
-  const { code, stdout } = await typedHere(top, ['replay', '1']);
+  const { code, stdout } = await runInProcess(top, ['replay', '1']);
   expect(code).toBe(1);
   expect(JSON.parse(stdout)).toMatchObject({ same: false, earlierVersion: true });
   expect(value(await fleet.verify('1')).sound).toBe(true);
@@ -53,7 +53,7 @@ it('a run of an earlier version is forked in mid-session with only the state tha
   expect(b).toMatchObject({ state: 'waiting', detail: '', landing: null });
   expect(git(top, 'rev-parse', `refs/skein/${run}/b/1`)).toBe(b!.attempts[0]!.change);
 
-  const resumed = await typedHere(top, ['resume', run]);
+  const resumed = await runInProcess(top, ['resume', run]);
   expect(resumed.code).toBe(0);
   expect(git(top, 'show', `skein/${run}:b.txt`)).toBe('line\nline');
   expect(value(await fleet.verify(run)).sound).toBe(true);

@@ -28,7 +28,6 @@ describe.skipIf(!hasPip)('an editable install (needs pip and its registry)', () 
         'pyproject.toml': `[project]\nname = "pkg"\nversion = "1"\n${settings}\n`,
         ...Object.fromEntries(modules.map((name) => [`${directory}/${name}`, 'value = "user"\n'])),
       });
-      onTestFinished(() => repository.remove());
       const { top, home } = repository;
       execFileSync('python3', ['-m', 'venv', '--without-pip', '.venv'], { cwd: top });
       execFileSync('python3', ['-m', 'pip', '--python', '.venv/bin/python', 'install', '-qe', '.'], { cwd: top });

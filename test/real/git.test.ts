@@ -1,12 +1,12 @@
 /** Filters and signing with the real programs. */
 import { execFileSync, spawnSync } from 'node:child_process';
-import { appendFileSync, mkdtempSync, readdirSync, readFileSync, rmSync } from 'node:fs';
-import { tmpdir } from 'node:os';
+import { appendFileSync, readdirSync, readFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { expect, it, onTestFinished, vi } from 'vitest';
 import * as repository from '../../src/shared/workspace/index.ts';
 import { land, twoTasks } from '../features/run/repository/land.ts';
-import { bench, commit, executable, exists, makeRepository, sh, temporary } from '../features/run/repository/support.ts';
+import { bench, commit, executable, exists, makeRepository, sh, unicodeDirectory } from '../features/run/repository/support.ts';
+import { temporaryDirectory } from '../support/temporary.ts';
 
 const has = (program: string): boolean => spawnSync(program, ['--version']).error === undefined;
 const read = (...path: string[]): string => readFileSync(join(...path), 'utf8');
@@ -69,7 +69,7 @@ async function expectSigned(configure: (top: string) => void): Promise<void> {
 }
 
 it.skipIf(!has('ssh-keygen'))('with ssh-keygen: signs every commit', async () => {
-  const key = join(temporary(), 'key');
+  const key = join(unicodeDirectory(), 'key');
   execFileSync('ssh-keygen', ['-q', '-t', 'ed25519', '-N', '', '-f', key]);
   executable(`${key}.allowed`, `ada@example.org ${readFileSync(`${key}.pub`, 'utf8')}`);
   await expectSigned((top) => {
@@ -80,11 +80,10 @@ it.skipIf(!has('ssh-keygen'))('with ssh-keygen: signs every commit', async () =>
 });
 
 it.skipIf(!has('gpg'))('with gpg: signs every commit', async () => {
-  const home = mkdtempSync(join(tmpdir(), 'gpg-'));
+  const home = temporaryDirectory('gpg');
   vi.stubEnv('GNUPGHOME', home);
   onTestFinished(() => {
     execFileSync('gpgconf', ['--homedir', home, '--kill', 'gpg-agent']);
-    rmSync(home, { recursive: true, force: true });
     vi.unstubAllEnvs();
   });
   execFileSync('gpg', ['--batch', '--passphrase', '', '--quick-generate-key', 'Ada <ada@example.org>', 'ed25519'], {

@@ -6,8 +6,8 @@ import { openForge } from '../../src/features/forges/index.ts';
 import { documentOf } from '../features/fleet/running-fleets.ts';
 import { forgeConformance, type Person, trackerConformance } from '../features/forges/conformance.ts';
 import { startProxy } from '../features/forges/proxy.ts';
-import { temporary } from '../features/run/repositories.ts';
 import { scratchProject } from '../manual/examples.ts';
+import { temporaryDirectory } from '../support/temporary.ts';
 import { type Gitea, GiteaRepository, type GiteaUser, hasGitea, startGitea } from './gitea.ts';
 
 const PAGE_SIZE = 3;
@@ -332,7 +332,7 @@ agents: { script: { command: sh agent.sh, price: 1 } }\n`;
     const secret = await gitea.repository(users.Ada, 'secret', { writers: [users.bot], isPrivate: true });
     const id = String(await secret.issue(users.Ada, 'Title', '', ['skein']));
     const forge = await open({ SKEIN_FORGE_REPOSITORY: 'ada/secret' });
-    const env = { PATH: process.env.PATH, HOME: temporary('home'), GIT_TERMINAL_PROMPT: '0' };
+    const env = { PATH: process.env.PATH, HOME: temporaryDirectory('home'), GIT_TERMINAL_PROMPT: '0' };
     const list = (more = {}) =>
       execFileSync('git', ['ls-remote', secret.remoteUrl], { env: { ...env, ...more }, cwd: env.HOME, stdio: 'pipe' });
     expect(() => list()).toThrow(/Username/);

@@ -31,10 +31,7 @@ async function registry() {
 
 async function userOf(...args: Parameters<typeof userWith>) {
   const user = await userWith(...args);
-  onTestFinished(async () => {
-    await user.sh('chmod -R u+w ..');
-    await user.repository.remove();
-  });
+  onTestFinished(() => user.sh('chmod -R u+w ..')); // read-only caches could not be removed
   return user;
 }
 

@@ -1,12 +1,12 @@
 /** `skein models serve --kv-budget` in front of a real llama.cpp server, whose slots share one small KV cache as they do by default. */
 import { type ChildProcess, spawn, spawnSync } from 'node:child_process';
-import { mkdtempSync, rmSync, writeFileSync } from 'node:fs';
-import { tmpdir } from 'node:os';
+import { writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { afterAll, beforeAll, describe, expect, it, onTestFinished } from 'vitest';
 import { openModels } from '../../src/entry/index.ts';
 import { freePort } from '../../src/shared/workspace/index.ts';
 import { tinyModel } from '../features/models/tiny-model.ts';
+import { temporaryDirectory } from '../support/temporary.ts';
 
 const hasLlama = spawnSync('llama-server', ['--version']).error === undefined;
 const KV_TOKENS = 4_096;
@@ -15,7 +15,7 @@ describe.skipIf(!hasLlama)('KV-cache admission at a real model server (needs lla
   let [directory, address] = ['', ''];
   let server: ChildProcess;
   beforeAll(async () => {
-    directory = mkdtempSync(join(tmpdir(), 'skein-llama-'));
+    directory = temporaryDirectory('llama');
     writeFileSync(join(directory, 'tiny.gguf'), tinyModel());
     const port = await freePort();
     const args = ['-m', 'tiny.gguf', '--port', String(port), '-c', String(KV_TOKENS), '-t', '1', '--chat-template', 'chatml'];
@@ -27,7 +27,6 @@ describe.skipIf(!hasLlama)('KV-cache admission at a real model server (needs lla
   }, 120_000);
   afterAll(() => {
     server.kill('SIGKILL');
-    rmSync(directory, { recursive: true, force: true });
   });
 
   async function proxy(more = {}) {

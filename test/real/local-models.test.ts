@@ -5,7 +5,7 @@ import { join } from 'node:path';
 import { promisify } from 'node:util';
 import { expect, it, vi } from 'vitest';
 import { openMemory } from '../../src/entry/index.ts';
-import { found, newHome, opened } from '../features/memory/embeddings-server.ts';
+import { recallTexts, newHome, opened } from '../features/memory/embeddings-server.ts';
 import { modelHub } from '../features/memory/model-hub.ts';
 import { BIN } from '../support/cli.ts';
 
@@ -21,9 +21,9 @@ it.skipIf(!existsSync(join(reranker, 'onnx', 'model.onnx')))('recall with traine
   await Promise.all(texts.map((text) => memory.learn({ text })));
   expect(await memory.embed()).toMatchObject({ embedded: 4, error: null });
   for (const [i, question] of ['which automobile?', 'dietary restrictions', 'when must we pay the bill?'].entries())
-    expect((await found(memory, question))[0]).toBe(texts[i]);
+    expect((await recallTexts(memory, question))[0]).toBe(texts[i]);
   await expect.poll(async () => (await memory.recall({ text: 'Ann long' })).gaps).toEqual([]);
-  expect(await found(memory, 'volcanic eruptions in Iceland')).toEqual([]);
+  expect(await recallTexts(memory, 'volcanic eruptions in Iceland')).toEqual([]);
   await memory.close();
 
   const missing = join(home, 'nothing');

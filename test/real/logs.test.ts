@@ -1,9 +1,10 @@
 /** Transcripts of whole runs: of the real agent programs, while a run lasts, after a kill and through a backup. */
 import { spawn, spawnSync } from 'node:child_process';
 import { once } from 'node:events';
-import { mkdirSync, mkdtempSync, rmSync, writeFileSync } from 'node:fs';
+import { mkdirSync, rmSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { describe, expect, it, onTestFinished, vi } from 'vitest';
+import { temporaryDirectory } from '../support/temporary.ts';
 import { hasRealAgents, isolatedMachine, NOBODY } from './isolated-machine.ts';
 import { inOrder } from './scripted-model.ts';
 import { scaled } from '../seeds.ts';
@@ -17,8 +18,7 @@ const ndjson = (text: string) =>
     .map((line) => JSON.parse(line));
 
 function repository() {
-  const top = mkdtempSync('/var/tmp/skein-logs-');
-  onTestFinished(() => rmSync(top, { recursive: true, force: true, maxRetries: 10 }));
+  const top = temporaryDirectory('logs', '/var/tmp');
   const cwd = join(top, 'repository');
   const { PATH, NODE_COMPILE_CACHE } = process.env;
   const env = { PATH, NODE_COMPILE_CACHE, HOME: top, XDG_CACHE_HOME: join(top, 'cache'), MY_TOKEN: 'dummy-secret-value' };

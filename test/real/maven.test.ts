@@ -1,5 +1,5 @@
 import { execFileSync, spawnSync } from 'node:child_process';
-import { describe, expect, it, onTestFinished } from 'vitest';
+import { describe, expect, it } from 'vitest';
 import { detectChecks } from '../../src/features/run/checks/io/detection/detect.ts';
 import { treeOnDisk } from '../../src/features/run/checks/io/detection/redetect.ts';
 import { runCheck } from '../../src/features/run/checks/io/run.ts';
@@ -26,7 +26,6 @@ describe.skipIf(!hasMaven)('a Maven project (needs mvn and its registry)', () =>
   it('is checked offline, and a changed dependency is downloaded only when it may be', async () => {
     const user = await userWith({ '.mvn/jvm.config': SHORT_LIVED_JVM, 'pom.xml': pom('4.13.2'), [TEST]: tests('') });
     const { repository } = user;
-    onTestFinished(() => repository.remove());
     execFileSync('mvn', ['-B', '-q', 'test'], { cwd: repository.top });
     const [spec] = (await detectChecks(repository.top, await treeOnDisk(repository.top))).checks;
 
@@ -61,7 +60,6 @@ describe.skipIf(!hasMaven)('a Maven project (needs mvn and its registry)', () =>
       'src/main/java/A.java': 'class A {\n}\n',
       [TEST]: tests(''),
     });
-    onTestFinished(() => repository.remove());
     const MAVEN_OPTS = `-Dmaven.repo.local=${repository.home}/moved -Ddeploy.password=hunter2`;
     const env = { ...process.env, MAVEN_OPTS, SKEIN_CACHE: `${repository.home}/cache` };
     const options = { cwd: repository.top, env, encoding: 'utf8' } as const;

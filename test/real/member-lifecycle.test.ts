@@ -14,10 +14,11 @@ import { freePort } from '../runtime/nats/server.ts';
 import { startApi } from '../surfaces/http/fixture.ts';
 import { hasRuntimes, openDevices } from './devices.ts';
 
+const POLLING = { timeout: 90_000, interval: 300 };
+
 const edge = fleet({ name: 'edge', agents: [idle] });
 const SETTINGS = { partitions: 1, leaseMs: 20_000 };
 const GRANT = { members: ['kiosk-*'], ttlMs: 3_600_000, grantMs: 365 * 86_400_000, ...LONG_LEASE };
-const eventually = (read) => expect.poll(read, { timeout: 90_000, interval: 300 });
 
 async function skein(home, ...args) {
   const result = await command(home, ...args);
@@ -43,16 +44,18 @@ async function openSite(cluster) {
 }
 
 async function configure({ app }, version, connected, options = { keep: true }) {
-  await eventually(
-    async () => (await app.mesh.members()).filter(({ kind, state }) => kind === 'joined' && state === 'up').length,
-  ).toBe(connected);
+  await expect
+    .poll(async () => (await app.mesh.members()).filter(({ kind, state }) => kind === 'joined' && state === 'up').length, POLLING)
+    .toBe(connected);
   const result = await app.mesh.act(Switch, { version }, { marginMs: 3000, windowMs: 5000, ...options });
   expect(result.counts.committed, JSON.stringify(result)).toBe(connected);
   return result;
 }
 
 const allHave = (kiosks, version) =>
-  eventually(() => kiosks.map(({ versions, events }) => versions().at(-1) ?? events)).toEqual(kiosks.map(() => version));
+  expect
+    .poll(() => kiosks.map(({ versions, events }) => versions().at(-1) ?? events), POLLING)
+    .toEqual(kiosks.map(() => version));
 const switchOff = (kiosks) => Promise.all(kiosks.map((kiosk) => kiosk.switchOff()));
 
 describe.skipIf(!hasCluster || !hasRuntimes)(
@@ -84,7 +87,9 @@ describe.skipIf(!hasCluster || !hasRuntimes)(
         'kiosk-python',
       ]);
       await sleep(2500); // the node caches its secret
-      await eventually((await devices.boot('node', { url, token, name: 'kiosk-new' })).outcome).toContain('the token is invalid');
+      await expect
+        .poll((await devices.boot('node', { url, token, name: 'kiosk-new' })).outcome, POLLING)
+        .toContain('the token is invalid');
       await configure(b, 2, 4);
 
       const rotation = await cluster.skein(['cluster', 'rotate-key', ...at(cluster)], { SKEIN_KEY_SOURCE: security.keySource });
@@ -105,7 +110,9 @@ describe.skipIf(!hasCluster || !hasRuntimes)(
       await skein(b.home, 'cluster', 'unlock', ...at(restored));
       const c = await serve(0, await restored.open(edge, { node: 'c', security }));
       await allHave(kiosks, 3);
-      await eventually((await devices.boot('node', { url, token, name: 'kiosk-lost' })).outcome).toContain('is revoked');
+      await expect
+        .poll((await devices.boot('node', { url, token, name: 'kiosk-lost' })).outcome, POLLING)
+        .toContain('is revoked');
       await configure(c, 5, 3, { keep: true, requireAll: true });
       await switchOff(kiosks);
       await allHave(await devices.bootAll({ url }), 5);
@@ -169,13 +176,13 @@ describe.skipIf(!hasCluster || !hasRuntimes)(
         const { token } = JSON.parse(await skein(old.home, 'mesh', 'token', 'kiosk-*', '--lease', '1m'));
         const bootOld = (more) => devices.boot('node', { url, token, name: 'kiosk-old', entry: `${dist}/member.js`, ...more });
         const kiosks = [...(await devices.bootAll({ url, token })), await bootOld()];
-        await eventually(() => kiosks.map(({ outcome }) => outcome())).toEqual(kiosks.map(() => 'joined'));
+        await expect.poll(() => kiosks.map(({ outcome }) => outcome()), POLLING).toEqual(kiosks.map(() => 'joined'));
         const upgraded = await serve(1, await cluster.open(edge, { node: 'new' }));
         // The earlier node reads the row that the upgraded one writes.
         for (const address of url.toReversed()) {
           await kiosks.pop().switchOff();
           kiosks.push(await bootOld({ url: address }));
-          await eventually(kiosks.at(-1).outcome).toBe('joined');
+          await expect.poll(kiosks.at(-1).outcome, POLLING).toBe('joined');
         }
         await configure(upgraded, 1, 4, {});
         await old.kill();

@@ -1,7 +1,7 @@
 /** `skein pr RUN TASK` on a real Gitea. */
 import { expect, it, vi } from 'vitest';
 import { commit, project } from '../features/run/moving-main.ts';
-import { typedHere } from '../features/run/process.ts';
+import { runInProcess } from '../features/run/process.ts';
 import { git } from '../features/run/repositories.ts';
 import { hasGitea, startGitea } from './gitea.ts';
 
@@ -68,7 +68,7 @@ it.skipIf(!hasGitea)(
     git(outside, 'clone', '-q', remote, clone);
     for (const id of ['a', 'b']) script(id, `echo ${id} > ${id}`);
     await typed('run', 'tasks.md', '--agent', `sh ${outside}/agent.sh`, '--no-sandbox', '--check', 'true');
-    const plan = async (cwd) => JSON.parse((await typedHere(cwd, ['plan', 'tasks.md', '--agent', 'sh:true'])).stdout);
+    const plan = async (cwd) => JSON.parse((await runInProcess(cwd, ['plan', 'tasks.md', '--agent', 'sh:true'])).stdout);
     const skipped = async (cwd) => (await plan(cwd)).skipped?.map(({ id, reason }) => `${id} ${reason}`);
     try {
       vi.stubEnv('SKEIN_FORGE_TOKEN', admin.token);

@@ -4,7 +4,8 @@ import { existsSync, readdirSync } from 'node:fs';
 import { dirname, join } from 'node:path';
 import { describe, expect, it } from 'vitest';
 import { environment, skein } from '../features/run/process.ts';
-import { git, repository, temporary } from '../features/run/repositories.ts';
+import { git, repository } from '../features/run/repositories.ts';
+import { temporaryDirectory } from '../support/temporary.ts';
 
 // Only in CI: the packages come from the registry.
 const hasManagers =
@@ -43,7 +44,7 @@ function project({ name, files }: (typeof MANAGERS)[number]) {
   const env = {
     ...(Object.fromEntries(inherited) as Record<string, string>),
     ...environment(top),
-    ...(name === 'uv' ? { UV_PROJECT_ENVIRONMENT: join(temporary('elsewhere'), 'env') } : {}),
+    ...(name === 'uv' ? { UV_PROJECT_ENVIRONMENT: join(temporaryDirectory('elsewhere'), 'env') } : {}),
     PDM_VENV_IN_PROJECT: 'false',
     PDM_CHECK_UPDATE: 'false',
   };

@@ -4,7 +4,7 @@ import { once } from 'node:events';
 import { mkdirSync, readFileSync, rmSync, statSync, writeFileSync } from 'node:fs';
 import { dirname, join } from 'node:path';
 import { createInterface } from 'node:readline';
-import { describe, expect, it, onTestFinished, vi } from 'vitest';
+import { describe, expect, it, onTestFinished } from 'vitest';
 import { agent, Ask, defineContract, fleet, Type, worker } from '../../src/entry/index.ts';
 import { openAccess } from '../../src/surfaces/http/index.ts';
 import { hasOpenssl, issue } from '../cluster/security/certificates.ts';
@@ -14,11 +14,11 @@ import { duplicates, LONG_LEASE, remote, startLink } from '../features/fleet/mes
 import { newHome } from '../features/fleet/running-fleets.ts';
 import { PYTHON_ENV, PYTHON_MEMBER, pythonWithExtras as python } from '../fixtures/python.ts';
 import { blockOf, blocksOf } from '../manual/examples.ts';
+import { eventually } from '../support/poll.ts';
 import { startApi } from '../surfaces/http/fixture.ts';
 
 const Switch = defineContract('edge.intent.switch.v1', Type.Object({ version: Type.Integer() }));
 const Loose = defineContract(Switch.type, Type.Unknown());
-const soon = (check) => vi.waitFor(check, PATIENT);
 const NUMBERS = { '\uFFFF': [1, 0, 1e-7, 1.5e-6, 1e16, 1e21, 2.5e300, 1e20], '😀': ['é\n'] };
 
 async function start({ agents = [idle], ...options } = {}) {
@@ -41,7 +41,8 @@ function member(options, flags = []) {
   const all = { members: ['a'], actions: [Switch.type], offers: [Ask.type], key: join(newHome(), 'a.key'), ...options };
   const { child, lines, ended } = run([...flags, PYTHON_MEMBER, JSON.stringify(all)]);
   const events = (name) => lines.map((line) => JSON.parse(line)).filter(({ event }) => event === name);
-  const seen = (name, count = 1) => soon(() => (expect(events(name).length).toBeGreaterThanOrEqual(count), events(name).at(-1)));
+  const seen = (name, count = 1) =>
+    eventually(() => (expect(events(name).length).toBeGreaterThanOrEqual(count), events(name).at(-1)), PATIENT);
   const tell = (order) => (child.stdin.write(`${order}\n`), seen(order, events(order).length + 1));
   return { child, events, seen, tell, ended };
 }
@@ -94,7 +95,7 @@ describe.skipIf(python === undefined)('with websockets and cryptography, Python'
       expect(await one.ended).toEqual([0, null]);
       expect(one.events('left').length).toBe(1);
       expect(one.events('error')).toEqual([]);
-      await soon(async () => expect(await app.mesh.members()).toMatchObject([{ name: 'idle' }]));
+      await eventually(async () => expect(await app.mesh.members()).toMatchObject([{ name: 'idle' }]), PATIENT);
     });
 
     it('is stopped by a halt after the decision, and in the middle of an answer', async () => {
@@ -124,8 +125,8 @@ describe.skipIf(python === undefined)('with websockets and cryptography, Python'
     await one.tell('spend');
     await one.seen('abort');
     expect((await one.seen('error')).code).toBe('lease-ended');
-    await soon(async () => expect((await one.tell('status')).connected).toBe(true));
-    await soon(async () => expect((await app.status()).budget.total.usd).toBe(0.5));
+    await eventually(async () => expect((await one.tell('status')).connected).toBe(true), PATIENT);
+    await eventually(async () => expect((await app.status()).budget.total.usd).toBe(0.5), PATIENT);
     expect(outcomes(await app.mesh.act(Switch, { version: 2 }, SAFE))).toEqual({ a: 'committed' });
     await one.seen('commit');
     expect(one.events('commit')).toMatchObject([{ prepared: 2 }]);
@@ -148,14 +149,14 @@ with skein.Member(**${JSON.stringify(options)}, token=lambda: next(tokens), prep
     print("decided")
     member.wait()`;
     const { lines } = run(['-u', '-c', program]);
-    await soon(() => expect(lines).toEqual(['joined']));
+    await eventually(() => expect(lines).toEqual(['joined']), PATIENT);
     void first.app.mesh.act(Switch, { version: 1 }, { marginMs: 5000, idempotencyKey: 'k' }).catch(() => {});
-    await soon(() => expect(lines).toContain('decided'));
+    await eventually(() => expect(lines).toContain('decided'), PATIENT);
     link.cutClients();
-    await soon(async () => expect(await second.app.mesh.members()).toHaveLength(2));
+    await eventually(async () => expect(await second.app.mesh.members()).toHaveLength(2), PATIENT);
     const { members } = await second.app.mesh.act(Switch, { version: 1 }, { marginMs: 5000, idempotencyKey: 'k' });
     expect(members).toMatchObject([{ outcome: 'failed', reason: expect.stringContaining('already committed k') }]);
-    await soon(() => expect(lines).toEqual(['joined', 'decided', 'commit']));
+    await eventually(() => expect(lines).toEqual(['joined', 'decided', 'commit']), PATIENT);
   });
 
   it('does not repeat an action after a restart, shares that log with skein/member, and needs it to commit', async () => {
@@ -200,7 +201,7 @@ with skein.Member(**${JSON.stringify(options)}, token=lambda: next(tokens), prep
     await joined.leave();
     makeDue(key);
     const second = await joinedMember({ url, token, key });
-    await soon(async () => expect([rotated, undefined]).not.toContain(await registered()));
+    await eventually(async () => expect([rotated, undefined]).not.toContain(await registered()), PATIENT);
     expect(await registered()).toBe(JSON.parse(readFileSync(key, 'utf8')).publicKey);
     await app.mesh.revoke(['a']);
     expect((await second.seen('raised')).code).toBe('key-revoked');
@@ -214,7 +215,7 @@ with skein.Member(**${JSON.stringify(options)}, token=lambda: next(tokens), prep
     await expect.poll(() => duplicates(app), PATIENT).toEqual(['a']);
     expect(errors).toEqual([]);
     await joined.leave();
-    await soon(async () => expect((await app.mesh.ask('hi')).answered).toBe(1));
+    await eventually(async () => expect((await app.mesh.ask('hi')).answered).toBe(1), PATIENT);
   });
 
   it('names the cause of each refusal', async () => {
@@ -262,9 +263,9 @@ with skein.Member(**${JSON.stringify(options)}, token=lambda: next(tokens), prep
     const { app, url, token } = await start();
     const { text } = blockOf(blocksOf('docs/reference/python.md'), { file: 'sensor.py' });
     const { lines } = run(['-u', '-c', text], { cwd: newHome(), env: { ...PYTHON_ENV, FLEET_URL: url, MEMBER_TOKEN: token } });
-    await soon(() => expect(lines).toEqual(['joined']));
+    await eventually(() => expect(lines).toEqual(['joined']), PATIENT);
     await app.mesh.act(Switch, { version: 7 }, SAFE);
-    await soon(() => expect(lines).toEqual(['joined', 'sensor-7 switched to version 7']));
+    await eventually(() => expect(lines).toEqual(['joined', 'sensor-7 switched to version 7']), PATIENT);
     expect((await app.mesh.ask('temperature?')).groups).toEqual([{ value: 21.5, members: ['sensor-7'] }]);
   });
 

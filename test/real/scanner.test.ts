@@ -1,7 +1,7 @@
 /** The SARIF of a real scanner decides what lands. */
 import { spawnSync } from 'node:child_process';
 import { describe, expect, it } from 'vitest';
-import { typedHere } from '../features/run/process.ts';
+import { runInProcess } from '../features/run/process.ts';
 import { git, repository } from '../features/run/repositories.ts';
 
 const hasRuff = spawnSync('ruff', ['--version']).status === 0;
@@ -13,7 +13,7 @@ describe.skipIf(!hasRuff)('a real scanner (needs ruff)', { timeout: 120_000 }, (
     const check = 'ruff check --isolated --no-cache --select S102,S307 --exit-zero --output-format sarif .';
     const agent = `if [ -z "$SKEIN_FAILURE" ]; then last='exec(input())'; else echo "$SKEIN_FAILURE" > told; fi
 printf '\\n\\neval(input())\\n%s\\n' "$last" > '${file}'`;
-    const { code, stdout } = await typedHere(top, [
+    const { code, stdout } = await runInProcess(top, [
       'run',
       '-m',
       'Edit',

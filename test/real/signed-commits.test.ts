@@ -6,11 +6,12 @@ import { afterEach, expect, it, onTestFinished, vi } from 'vitest';
 import { landActivity, runBranchRef } from '../../src/shared/workspace/index.ts';
 import { detectSandbox } from '../../src/runtime/embedded/index.ts';
 import { opened } from '../features/fleet/running-fleets.ts';
-import { hosted } from '../features/run/hosted.ts';
+import { hostedProject } from '../features/run/hosted.ts';
 import { commit, project } from '../features/run/moving-main.ts';
-import { git, temporary } from '../features/run/repositories.ts';
+import { git } from '../features/run/repositories.ts';
 import { bench, makeRepository, write } from '../features/run/repository/support.ts';
 import { Job, scene, team } from '../operations/coding/scene.ts';
+import { temporaryDirectory } from '../support/temporary.ts';
 import { hasGitea, PASSWORD, startGitea } from './gitea.ts';
 
 const TIMEOUT = { timeout: 400_000 };
@@ -21,7 +22,7 @@ const ADA = { 'user.name': 'Ada', 'user.email': 'ada@example.invalid' };
 afterEach(() => void vi.unstubAllEnvs());
 
 /** Returns the private key's file. */
-function signWithSsh(top, directory = temporary('key')) {
+function signWithSsh(top, directory = temporaryDirectory('key')) {
   const key = join(directory, 'signing');
   execFileSync('ssh-keygen', ['-q', '-t', 'ed25519', '-N', '', '-f', key]);
   writeFileSync(`${key}-allowed`, `ada@example.invalid ${readFileSync(`${key}.pub`, 'utf8')}`);
@@ -38,7 +39,7 @@ const identities = (top, ...range) =>
 
 async function openTeam(top, options) {
   const { coder, definition } = team(top, options);
-  const running = await opened(definition, { home: temporary('fleet') });
+  const running = await opened(definition, { home: temporaryDirectory('fleet') });
   return { coder, call: (request) => running.call(Job, { request: { task: 'fix', title: 'Fix', branch: 'fix', ...request } }) };
 }
 
@@ -53,7 +54,7 @@ it("a coding agent's commits get an author only if git's configuration names one
 });
 
 it.skipIf(!has('gpg'))('with gpg: a signed batch lands once, whichever step a crash interrupts', TIMEOUT, async () => {
-  const home = temporary('gpg');
+  const home = temporaryDirectory('gpg');
   vi.stubEnv('GNUPGHOME', home);
   onTestFinished(() => void execFileSync('gpgconf', ['--homedir', home, '--kill', 'gpg-agent']));
   execFileSync('gpg', ['--batch', '--passphrase', '', '--quick-generate-key', 'Ada <ada@example.invalid>', 'ed25519'], {
@@ -116,7 +117,7 @@ it.skipIf(!has('ssh-keygen'))(
   "with ssh-keygen: skein pr pushes signed copies, and merges people's commits on them without an agent",
   TIMEOUT,
   async () => {
-    const { top, origin, run, typed, reply, push, forcePush, calls } = hosted('pr-signed', { notes: 'one\n' });
+    const { top, origin, run, typed, reply, push, forcePush, calls } = hostedProject('pr-signed', { notes: 'one\n' });
     const key = signWithSsh(top);
     await run({ m: 'echo two >> notes' });
     renameSync(key, `${key}-away`);
@@ -125,7 +126,8 @@ it.skipIf(!has('ssh-keygen'))(
     renameSync(`${key}-away`, key);
     await typed('pr');
     const first = git(origin, 'rev-parse', 'skein/1');
-    expect([await typed('pr'), git(origin, 'rev-parse', 'skein/1')]).toMatchObject([{ code: 0 }, first]);
+    expect(await typed('pr')).toMatchObject({ code: 0 });
+    expect(git(origin, 'rev-parse', 'skein/1')).toBe(first);
     for (const word of ['three', 'four']) {
       push('skein/1', { [word]: '' });
       await reply('m', `printf 'one\\n${word}\\n' > notes`);

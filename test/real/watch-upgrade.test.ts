@@ -1,6 +1,7 @@
 // Tickets of an installed earlier release continue after an upgrade, and after a backup and restore, on a real Gitea.
-import { mkdtempSync, rmSync, writeFileSync } from 'node:fs';
-import { afterAll, expect, it, onTestFinished } from 'vitest';
+import { writeFileSync } from 'node:fs';
+import { afterAll, expect, it } from 'vitest';
+import { temporaryDirectory } from '../support/temporary.ts';
 import { hasGitea } from './gitea.ts';
 import { RARELY, stopGitea, watched } from './watch-service.ts';
 
@@ -21,8 +22,7 @@ it.skipIf(!hasGitea || released === undefined)(
   { timeout: 900_000 },
   async () => {
     // A sandbox hides /tmp.
-    const gate = `${mkdtempSync('/var/tmp/skein-gate-')}/open`;
-    onTestFinished(() => rmSync(gate.replace('/open', ''), { recursive: true }));
+    const gate = `${temporaryDirectory('gate', '/var/tmp')}/open`;
     const flags = '--max-attempts 1 --max-cost-day 100 --drain-seconds 1';
     using site = await watched('upgrade', 'merge: approved', flags, { 'agent.sh': agent(gate) }, released);
     const { repository, maintainer, project } = site;

@@ -1,9 +1,9 @@
-import { mkdtempSync, readFileSync, rmSync, writeFileSync } from 'node:fs';
-import { tmpdir } from 'node:os';
+import { readFileSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
-import { expect, it, onTestFinished } from 'vitest';
+import { expect, it } from 'vitest';
 import { exportsOf } from '../../tools/api/exports.ts';
 import { apiPage } from '../../tools/api/page.ts';
+import { temporaryDirectory } from '../support/temporary.ts';
 
 const inRepository = (path) => join(import.meta.dirname, '../..', path);
 
@@ -29,8 +29,7 @@ it('every export is either documented or marked as deprecated', async () => {
 });
 
 it('shows signatures and members, hides deprecated members, and rejects an export without a comment', () => {
-  const directory = mkdtempSync(join(tmpdir(), 'skein-api-'));
-  onTestFinished(() => rmSync(directory, { recursive: true }));
+  const directory = temporaryDirectory('api');
   const file = (name, text) => (writeFileSync(join(directory, name), text), join(directory, name));
   file(
     'a.ts',

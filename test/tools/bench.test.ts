@@ -1,11 +1,11 @@
 import { spawnSync } from 'node:child_process';
-import { mkdirSync, mkdtempSync, readFileSync, rmSync, writeFileSync } from 'node:fs';
-import { tmpdir } from 'node:os';
+import { mkdirSync, readFileSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { fileURLToPath } from 'node:url';
-import { afterEach, beforeEach, describe, expect, it } from 'vitest';
+import { beforeEach, describe, expect, it } from 'vitest';
 import { median, quantile } from '../../tools/bench/figures.ts';
 import { checkMeasurements, missesTarget } from '../../tools/bench/measurement.ts';
+import { temporaryDirectory } from '../support/temporary.ts';
 
 const tool = fileURLToPath(new URL('../../tools/bench.ts', import.meta.url));
 const row = {
@@ -37,10 +37,9 @@ it('judges a target by the median and never by the best round', () => {
 describe('npm run bench', () => {
   let project = '';
   beforeEach(() => {
-    project = mkdtempSync(join(tmpdir(), 'skein-bench-'));
+    project = temporaryDirectory('bench');
     mkdirSync(join(project, 'bench'));
   });
-  afterEach(() => rmSync(project, { recursive: true, force: true }));
   const bench = (name: string, body: string): void => writeFileSync(join(project, `bench/${name}.bench.ts`), body);
   const run = (...names: string[]): { code: number | null; out: string } => {
     const result = spawnSync(process.execPath, [tool, ...names], { cwd: project, encoding: 'utf8' });

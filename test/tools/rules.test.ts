@@ -3,15 +3,15 @@
  * what to do. A rule that does not catch its violation is worth nothing.
  */
 import { spawnSync } from 'node:child_process';
-import { cpSync, mkdirSync, mkdtempSync, readFileSync, rmSync, symlinkSync, writeFileSync } from 'node:fs';
-import { tmpdir } from 'node:os';
+import { cpSync, mkdirSync, readFileSync, symlinkSync, writeFileSync } from 'node:fs';
 import { dirname, join } from 'node:path';
 import { fileURLToPath } from 'node:url';
-import { afterAll, beforeAll, describe, expect, it } from 'vitest';
+import { beforeAll, describe, expect, it } from 'vitest';
 import { readRepository, RepositoryFile } from '../../tools/tidy/files.ts';
 import { RULES } from '../../tools/tidy/rules.ts';
 import { tokenize } from '../../tools/tidy/tokens.ts';
 import { tiered } from '../seeds.ts';
+import { temporaryDirectory } from '../support/temporary.ts';
 
 const root = fileURLToPath(new URL('../..', import.meta.url));
 
@@ -541,7 +541,7 @@ describe('the static checks in a copy of the project skeleton', () => {
   };
 
   beforeAll(() => {
-    copy = mkdtempSync(join(tmpdir(), 'skein-house-'));
+    copy = temporaryDirectory('house');
     symlinkSync(join(root, 'node_modules'), join(copy, 'node_modules'));
     for (const file of [
       '.oxlintrc.json',
@@ -562,7 +562,6 @@ describe('the static checks in a copy of the project skeleton', () => {
       if (room.startsWith('src/features/')) plant(`${room.split('/').slice(0, 3).join('/')}/README.md`, '');
     }
   });
-  afterAll(() => rmSync(copy, { recursive: true, force: true }));
 
   it('pass on the empty skeleton', async ({ annotate }) => {
     await annotate('builds every room');

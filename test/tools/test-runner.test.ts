@@ -1,12 +1,12 @@
 /** The test runner, on a small project of its own: what it selects, what it prints at its end, and how it continues. */
 import { spawnSync } from 'node:child_process';
-import { cpSync, mkdirSync, mkdtempSync, readFileSync, rmSync, symlinkSync, writeFileSync } from 'node:fs';
-import { tmpdir } from 'node:os';
+import { cpSync, mkdirSync, readFileSync, rmSync, symlinkSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { fileURLToPath } from 'node:url';
-import { afterAll, beforeAll, describe, expect, it } from 'vitest';
+import { beforeAll, describe, expect, it } from 'vitest';
 import { allowedSkips, reasonFor } from '../../tools/test/allowed-skips.ts';
 import { SMOKE } from '../../tools/test/tiers.ts';
+import { temporaryDirectory } from '../support/temporary.ts';
 
 const root = fileURLToPath(new URL('../..', import.meta.url));
 
@@ -18,7 +18,7 @@ describe('npm test', () => {
     return { code: result.status, lines: result.stdout.trimEnd().split('\n') };
   };
   beforeAll(() => {
-    project = mkdtempSync(join(tmpdir(), 'skein-tests-'));
+    project = temporaryDirectory('tests');
     symlinkSync(join(root, 'node_modules'), join(project, 'node_modules'));
     const setUp = ['test/set-up.ts', 'test/leavings.ts', 'test/seeds.ts', 'test/support/build.ts', 'vitest.config.ts'];
     for (const file of ['tools/test.ts', 'tools/test', ...setUp]) {
@@ -39,7 +39,6 @@ describe('npm test', () => {
        });`,
     );
   });
-  afterAll(() => rmSync(project, { recursive: true, force: true }));
 
   it('ends with one plain line and names every skipped test before it', () => {
     const { code, lines } = run('');

@@ -1,13 +1,12 @@
-import { mkdirSync, mkdtempSync, rmSync } from 'node:fs';
-import { tmpdir } from 'node:os';
+import { mkdirSync } from 'node:fs';
 import { join } from 'node:path';
-import { afterAll, expect, test } from 'vitest';
+import { expect, test } from 'vitest';
+import { temporaryDirectory } from '../../../test/support/temporary.ts';
 import { callMesh, meshIsLive, serveMesh } from './control.ts';
 import type { LiveMesh } from './live-mesh.ts';
 
-const place = mkdtempSync(join(tmpdir(), 'skein-control-'));
+const place = temporaryDirectory('control');
 mkdirSync(join(place, '.skein'));
-afterAll(() => rmSync(place, { recursive: true, force: true }));
 
 test('a starting mesh reports its state, blocks a second start and can be stopped', async () => {
   let isDown = false;

@@ -51,14 +51,8 @@ describe('a capability', () => {
       { ...deed, fields: new Map([['size', 10_001n]]) },
       { ...deed, fields: new Map<string, bigint>() },
     ];
-    expect([covers(result.capability, deed), ...others.map((each) => covers(result.capability, each))]).toEqual([
-      true,
-      false,
-      false,
-      false,
-      false,
-      false,
-    ]);
+    expect(covers(result.capability, deed)).toBe(true);
+    expect(others.map((each) => covers(result.capability, each))).toEqual([false, false, false, false, false]);
   });
 
   it('cannot be widened, delegated by a non-holder, truncated, altered or used after expiry', () => {

@@ -145,7 +145,7 @@ describe('a Merkle log', () => {
   });
 });
 
-describe('proofs of others', () => {
+describe('third-party Merkle proofs', () => {
   it.skipIf(!present)('from SKEIN_VECTORS/rfc6962 (98 inclusion, 98 consistency) are judged as they say', () => {
     const bytes = (text: string): Uint8Array => new Uint8Array(Buffer.from(text, 'base64'));
     const seen = { inclusion: 0, consistency: 0 };

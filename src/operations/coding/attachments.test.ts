@@ -1,7 +1,7 @@
-import { existsSync, mkdirSync, mkdtempSync, readdirSync, readFileSync, realpathSync, rmSync, symlinkSync } from 'node:fs';
-import { tmpdir } from 'node:os';
+import { existsSync, mkdirSync, readdirSync, readFileSync, realpathSync, symlinkSync } from 'node:fs';
 import { dirname, join } from 'node:path';
-import { expect, it, onTestFinished } from 'vitest';
+import { expect, it } from 'vitest';
+import { temporaryDirectory } from '../../../test/support/temporary.ts';
 import { ForgeError } from '../../features/forges/index.ts';
 import { attachmentsDirectory, removeAbandonedAttachments, withAttachments } from './attachments.ts';
 
@@ -11,8 +11,7 @@ const image = (source, name = source) => ({ name, source });
 
 /** `uploads` has the bytes or the error for each source. */
 function task(uploads = {}) {
-  const home = mkdtempSync(join(tmpdir(), 'skein-attachments-'));
-  onTestFinished(() => rmSync(home, { recursive: true }));
+  const home = temporaryDirectory('attachments');
   const directory = attachmentsDirectory({ home }, '../a/b');
   expect(dirname(directory)).toBe(join(home, 'run'));
   const requests = [];

@@ -1,15 +1,14 @@
-import { mkdirSync, mkdtempSync, rmSync, writeFileSync } from 'node:fs';
-import { tmpdir } from 'node:os';
+import { mkdirSync, rmSync, writeFileSync } from 'node:fs';
 import { dirname, join } from 'node:path';
-import { describe, expect, it, onTestFinished } from 'vitest';
+import { describe, expect, it } from 'vitest';
+import { temporaryDirectory } from '../../../test/support/temporary.ts';
 import type { TaskTicket } from './observation.ts';
 import { type TaskFileOptions, taskFileTracker } from './task-file-tracker.ts';
 
 type Files = Record<string, string | Buffer | null>;
 
 function watch(name: string, options: TaskFileOptions = {}) {
-  const top = mkdtempSync(join(tmpdir(), 'skein-tracker-'));
-  onTestFinished(() => rmSync(top, { recursive: true }));
+  const top = temporaryDirectory('tracker');
   const notes: string[] = [];
   const write = (files: Files) => {
     for (const [file, content] of Object.entries(files)) {

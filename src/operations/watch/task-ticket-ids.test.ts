@@ -1,12 +1,11 @@
-import { mkdtempSync, rmSync, writeFileSync } from 'node:fs';
-import { tmpdir } from 'node:os';
+import { writeFileSync } from 'node:fs';
 import { join } from 'node:path';
-import { afterEach, beforeEach, expect, it } from 'vitest';
+import { beforeEach, expect, it } from 'vitest';
+import { temporaryDirectory } from '../../../test/support/temporary.ts';
 import { taskFileTracker } from './task-file-tracker.ts';
 
 let home = '';
-beforeEach(() => void (home = mkdtempSync(join(tmpdir(), 'skein-ticket-ids-'))));
-afterEach(() => rmSync(home, { recursive: true }));
+beforeEach(() => void (home = temporaryDirectory('ticket-ids')));
 
 const open = () => taskFileTracker(join(home, 'TODO.md'), join(home, 'merged'), { settle: async () => {} });
 

@@ -1,12 +1,11 @@
-import { mkdtempSync, rmSync } from 'node:fs';
-import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { expect, it } from 'vitest';
+import { temporaryDirectory } from '../../../test/support/temporary.ts';
 import { HaltRegister } from '../../runtime/embedded/index.ts';
 import { StagedAgents } from './halt-watch.ts';
 
 it('an agent that waits for machine capacity reports the wait and its start', async () => {
-  const home = mkdtempSync(join(tmpdir(), 'skein-turns-'));
+  const home = temporaryDirectory('turns');
   const register = new HaltRegister({ path: join(home, 'halt.db') });
   let places = 1;
   const agents = new StagedAgents({
@@ -40,5 +39,4 @@ it('an agent that waits for machine capacity reports the wait and its start', as
     'two begins',
   ]);
   register.close();
-  rmSync(home, { recursive: true });
 });

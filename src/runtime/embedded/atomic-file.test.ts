@@ -1,14 +1,13 @@
-import { mkdirSync, mkdtempSync, readdirSync, readFileSync, rmSync, statSync, writeFileSync } from 'node:fs';
-import { tmpdir } from 'node:os';
+import { mkdirSync, readdirSync, readFileSync, statSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
-import { expect, it, onTestFinished } from 'vitest';
+import { expect, it } from 'vitest';
+import { temporaryDirectory } from '../../../test/support/temporary.ts';
 import { writeAtomic, writeAtomicSync } from './atomic-file.ts';
 
 it.each([writeAtomic, writeAtomicSync])(
   '$name sets the mode and leaves no temporary file, also after a failure',
   async (write) => {
-    const directory = mkdtempSync(join(tmpdir(), 'skein-atomic-'));
-    onTestFinished(() => rmSync(directory, { recursive: true }));
+    const directory = temporaryDirectory('atomic');
     const [path, temporary, taken] = [join(directory, 'file'), join(directory, 'file.new'), join(directory, 'taken')];
     writeFileSync(path, 'old');
     writeFileSync(temporary, 'left by a crash', { mode: 0o644 });

@@ -1,7 +1,7 @@
-import { chmodSync, mkdtempSync, readdirSync, readFileSync, rmSync, statSync, writeFileSync } from 'node:fs';
-import { tmpdir } from 'node:os';
+import { chmodSync, readdirSync, readFileSync, statSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
-import { afterEach, describe, expect, it } from 'vitest';
+import { describe, expect, it } from 'vitest';
+import { temporaryDirectory } from '../../../test/support/temporary.ts';
 import { hex } from '../../core/kernel/index.ts';
 import { KeysError } from '../../core/ports/index.ts';
 import { KeyRing } from '../../core/protocol/index.ts';
@@ -10,11 +10,9 @@ import { openKeys } from './keys.ts';
 
 const { crypto } = await openCrypto();
 const HOST = 'host:test/aaaaaaaaaaaa';
-const made: string[] = [];
 
 function directory(): string {
-  made.push(mkdtempSync(join(tmpdir(), 'skein-seed-')));
-  return join(made.at(-1)!, 'host');
+  return join(temporaryDirectory('seed'), 'host');
 }
 const open = (at: string): string =>
   hex(openKeys({ directory: at, host: HOST, ring: new KeyRing([], crypto), crypto }).signer(HOST, 0).id);
@@ -28,10 +26,6 @@ function errorOf(at: string): KeysError {
   }
   throw new Error('it opened');
 }
-
-afterEach(() => {
-  for (const each of made.splice(0)) rmSync(each, { recursive: true });
-});
 
 describe('the seed of a host', () => {
   it('is generated once and written atomically to an owner-only file', () => {

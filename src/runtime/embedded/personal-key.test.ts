@@ -1,14 +1,13 @@
 import { generateKeyPairSync } from 'node:crypto';
-import { chmodSync, existsSync, mkdtempSync, readFileSync, rmSync, writeFileSync } from 'node:fs';
-import { tmpdir } from 'node:os';
+import { chmodSync, existsSync, readFileSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
-import { afterAll, expect, it } from 'vitest';
+import { expect, it } from 'vitest';
+import { temporaryDirectory } from '../../../test/support/temporary.ts';
 import { openOperator } from './halt/index.ts';
 import { openPersonalKey } from './personal-key.ts';
 import { readPublicKey, readReviewerKey, verifyReview } from './policy/files.ts';
 
-const home = mkdtempSync(join(tmpdir(), 'skein-key-'));
-afterAll(() => rmSync(home, { recursive: true }));
+const home = temporaryDirectory('key');
 
 const { publicKey, privateKey } = generateKeyPairSync('ed25519');
 const locked = join(home, 'locked.pem');

@@ -1,14 +1,14 @@
-import { appendFileSync, mkdtempSync, rmSync, writeFileSync } from 'node:fs';
-import { tmpdir } from 'node:os';
+import { appendFileSync, rmSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { setTimeout as sleep } from 'node:timers/promises';
 import { afterEach, beforeEach, expect, it, vi } from 'vitest';
+import { temporaryDirectory } from '../../../test/support/temporary.ts';
 import { pollSqliteFile } from './sqlite-poll.ts';
 
 let [directory, path, polls, hasChanged, stop] = ['', '', 0, false, () => {}];
 beforeEach(() => {
   vi.useFakeTimers({ toFake: ['setInterval', 'clearInterval'] });
-  directory = mkdtempSync(join(tmpdir(), 'skein-poll-'));
+  directory = temporaryDirectory('poll');
   [path, hasChanged] = [join(directory, 'halt.db'), false];
   writeFileSync(`${path}-wal`, '');
   stop = pollSqliteFile(path, 25, () => (polls++, hasChanged));
@@ -16,7 +16,6 @@ beforeEach(() => {
 afterEach(() => {
   stop();
   vi.useRealTimers();
-  rmSync(directory, { recursive: true });
 });
 
 function pollsIn(ms: number) {

@@ -1,11 +1,11 @@
-import { existsSync, mkdirSync, mkdtempSync, readFileSync, rmSync } from 'node:fs';
-import { tmpdir } from 'node:os';
+import { existsSync, mkdirSync, readFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { expect, it } from 'vitest';
+import { temporaryDirectory } from '../../../test/support/temporary.ts';
 import { createStateDirectory } from './state-directory.ts';
 
 it('a state directory gets a .gitignore even if it already exists, but a foreign directory does not', () => {
-  const top = mkdtempSync(join(tmpdir(), 'skein-home-'));
+  const top = temporaryDirectory('home');
   mkdirSync(join(top, 'old', '.skein'), { recursive: true });
   for (const home of ['new/.skein', 'elsewhere', 'old/.skein']) {
     createStateDirectory(join(top, home));
@@ -14,5 +14,4 @@ it('a state directory gets a .gitignore even if it already exists, but a foreign
   }
   createStateDirectory(top);
   expect(existsSync(join(top, '.gitignore'))).toBe(false);
-  rmSync(top, { recursive: true });
 });

@@ -1,13 +1,12 @@
-import { mkdtempSync, rmSync, statSync } from 'node:fs';
-import { tmpdir } from 'node:os';
+import { statSync } from 'node:fs';
 import { join } from 'node:path';
 import { DatabaseSync } from 'node:sqlite';
-import { expect, it, onTestFinished } from 'vitest';
+import { expect, it } from 'vitest';
+import { temporaryDirectory } from '../../../test/support/temporary.ts';
 import { enableDurableWal } from './transaction.ts';
 
 it('keeps the write-ahead log of a shared file small', () => {
-  const directory = mkdtempSync(join(tmpdir(), 'skein-shared-'));
-  onTestFinished(() => rmSync(directory, { recursive: true }));
+  const directory = temporaryDirectory('shared');
   using database = new DatabaseSync(join(directory, 'file.db'));
   enableDurableWal(database, 1000);
   database.exec('CREATE TABLE entry (value)');

@@ -1,9 +1,9 @@
 import { execFileSync } from 'node:child_process';
 import { existsSync } from 'node:fs';
-import { chmod, mkdir, mkdtemp, readdir, readFile, realpath, rm, utimes, writeFile } from 'node:fs/promises';
-import { tmpdir } from 'node:os';
+import { chmod, mkdir, readdir, readFile, rm, utimes, writeFile } from 'node:fs/promises';
 import { join } from 'node:path';
 import { afterEach, beforeEach, describe, expect, test, vi } from 'vitest';
+import { temporaryDirectory } from '../../../test/support/temporary.ts';
 import { work } from '../../core/contracts/index.ts';
 import { fileBlobs } from '../../runtime/embedded/blobs.ts';
 import { direct, type Exec, type ExecOptions } from '../../runtime/embedded/exec.ts';
@@ -21,7 +21,7 @@ const exec: Exec = (argv, options) => {
 };
 
 beforeEach(async () => {
-  home = await realpath(await mkdtemp(join(tmpdir(), 'skein-agents-')));
+  home = temporaryDirectory('agents');
   workspace = join(home, 'work space');
   await mkdir(join(home, 'bin'), { recursive: true });
   await mkdir(workspace);
@@ -31,7 +31,6 @@ beforeEach(async () => {
 });
 afterEach(() => {
   vi.unstubAllEnvs();
-  return rm(home, { recursive: true, force: true });
 });
 
 const path = (): string => `${join(home, 'bin')}:${process.env.PATH}`;

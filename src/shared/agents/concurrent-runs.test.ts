@@ -1,13 +1,13 @@
-import { mkdtempSync, readdirSync, rmSync, writeFileSync } from 'node:fs';
-import { tmpdir } from 'node:os';
+import { readdirSync, rmSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { expect, it } from 'vitest';
+import { temporaryDirectory } from '../../../test/support/temporary.ts';
 import { ConcurrentRuns } from './concurrent-runs.ts';
 import { socketHome } from '../../runtime/embedded/places.ts';
 import { readProcessIdentity } from '../../runtime/embedded/process-identity.ts';
 
 it("live runs share a machine's agent slots, with at least one each", () => {
-  const directory = mkdtempSync(join(tmpdir(), 'skein-neighbours-'));
+  const directory = temporaryDirectory('neighbours');
   const parent = readProcessIdentity(process.ppid)!;
   writeFileSync(join(directory, `${parent.pid}.1`), parent.started);
   writeFileSync(join(directory, '1.1'), 'a process of another boot');
@@ -25,7 +25,7 @@ it("live runs share a machine's agent slots, with at least one each", () => {
 });
 
 it("sockets go in a directory that this user can write to, even if the environment names another user's", () => {
-  const directory = mkdtempSync(join(tmpdir(), 'skein-runtime-'));
+  const directory = temporaryDirectory('runtime');
   expect(socketHome({ XDG_RUNTIME_DIR: directory })).toBe(join(directory, 'skein'));
   rmSync(directory, { recursive: true });
   expect(socketHome({ XDG_RUNTIME_DIR: directory })).toBe(socketHome({}));

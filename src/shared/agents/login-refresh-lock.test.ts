@@ -1,15 +1,14 @@
-import { mkdtempSync, rmSync, writeFileSync } from 'node:fs';
-import { tmpdir } from 'node:os';
+import { writeFileSync } from 'node:fs';
 import { join } from 'node:path';
-import { expect, onTestFinished, test } from 'vitest';
+import { expect, test } from 'vitest';
+import { temporaryDirectory } from '../../../test/support/temporary.ts';
 import { deferAbortUntilRefreshed, acquireRefreshLock } from './login-refresh-lock.ts';
 
 const NOW = Date.now();
 const jwt = (expiresAt: number) => `e30.${Buffer.from(JSON.stringify({ exp: expiresAt / 1000 })).toString('base64url')}.`;
 
 function machine(login: object) {
-  const folder = mkdtempSync(join(tmpdir(), 'skein-turn-'));
-  onTestFinished(() => rmSync(folder, { recursive: true }));
+  const folder = temporaryDirectory('turn');
   const save = (content: object) => writeFileSync(join(folder, 'auth.json'), JSON.stringify(content));
   save(login);
   return {

@@ -1,13 +1,13 @@
 import { execFileSync } from 'node:child_process';
-import { mkdirSync, mkdtempSync, rmSync, writeFileSync } from 'node:fs';
-import { tmpdir } from 'node:os';
+import { mkdirSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
-import { afterAll, beforeAll, expect, it } from 'vitest';
+import { beforeAll, expect, it } from 'vitest';
+import { temporaryDirectory } from '../../../test/support/temporary.ts';
 import { withRunnableChecks } from './runnable-checks.ts';
 
 let workspace;
 beforeAll(() => {
-  workspace = mkdtempSync(join(tmpdir(), 'skein-checks-'));
+  workspace = temporaryDirectory('checks');
   mkdirSync(join(workspace, 'node_modules/.bin'), { recursive: true });
   mkdirSync(join(workspace, 'packages/my app'), { recursive: true });
   writeFileSync(join(workspace, 'node_modules/.bin/runner'), '#!/bin/sh\necho "$1 in $PWD"\n', { mode: 0o755 });
@@ -16,7 +16,6 @@ beforeAll(() => {
     JSON.stringify({ scripts: { test: 'runner all', lint: 'runner lint --watch' } }),
   );
 });
-afterAll(() => rmSync(workspace, { recursive: true }));
 
 const line = (check) =>
   withRunnableChecks({ workspace, task: { checks: [] }, checks: [{ directory: '', ...check }] }).checks[0].command;

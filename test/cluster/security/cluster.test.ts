@@ -8,7 +8,8 @@ import { createToken, listMembers, revokeNode, unlockFleet } from '../../../src/
 import { agent, defineContract, fleet, NonRetryableError, Type } from '../../../src/entry/index.ts';
 import { connectNats } from '../../../src/runtime/nats/client.ts';
 import { NatsRequests } from '../../../src/runtime/nats/requests.ts';
-import { hasCluster, until, useCluster } from '../cluster.ts';
+import { until } from '../../support/poll.ts';
+import { hasCluster, useCluster } from '../cluster.ts';
 import { withJournalText } from '../../features/fleet/erasure.ts';
 
 const CARD = '4000-0566-5566-5556';

@@ -1,7 +1,6 @@
 import { execFile, spawn, spawnSync } from 'node:child_process';
 import { once } from 'node:events';
-import { chownSync, copyFileSync, mkdtempSync, readFileSync, rmSync, writeFileSync } from 'node:fs';
-import { tmpdir } from 'node:os';
+import { chownSync, copyFileSync, readFileSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { parseEnv, promisify } from 'node:util';
 import { nkeys } from '@nats-io/transport-node';
@@ -11,7 +10,9 @@ import { readCredentials } from '../../../src/features/fleet/cluster/security/ce
 import { masterKey } from '../../../src/runtime/embedded/crypto/key-source.ts';
 import { freePort, NatsServer } from '../../runtime/nats/server.ts';
 import { PostgresServer } from '../../runtime/postgres/server.ts';
-import { hasCluster, TestCluster, until } from '../cluster.ts';
+import { until } from '../../support/poll.ts';
+import { temporaryDirectory } from '../../support/temporary.ts';
+import { hasCluster, TestCluster } from '../cluster.ts';
 import { EXAMPLE, hasOpenssl, issue } from './certificates.ts';
 import { withJournalText } from '../../features/fleet/erasure.ts';
 
@@ -27,7 +28,7 @@ describe.skipIf(!hasCluster || !hasOpenssl)('with PostgreSQL and NATS, under mut
     `postgres://skein@127.0.0.1:${postgres.port}/${name}?sslmode=verify-full&sslrootcert=data/ca.pem&sslcert=data/a.pem&sslkey=data/a.key`;
 
   beforeAll(async () => {
-    directory = mkdtempSync(join(tmpdir(), 'skein-security-'));
+    directory = temporaryDirectory('security');
     certs = join(directory, 'certs');
     own = issue(certs, ['server', 'b', 'a']);
     [postgres, nats] = await Promise.all([
@@ -45,7 +46,6 @@ describe.skipIf(!hasCluster || !hasOpenssl)('with PostgreSQL and NATS, under mut
   }, 240_000);
   afterAll(async () => {
     await Promise.all([postgres?.stop(), nats?.stop()]);
-    rmSync(directory, { recursive: true, force: true });
   }, 120_000);
 
   async function create() {

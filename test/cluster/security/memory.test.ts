@@ -9,7 +9,8 @@ import { listMemories } from '../../../src/features/memory/list-memories.ts';
 import { agent, fleet } from '../../../src/entry/fleet.ts';
 import { cli, filesWith, shop, SOURCE, Tell, visit, withJournalText } from '../../features/fleet/erasure.ts';
 import { runCli } from '../../features/fleet/places.ts';
-import { hasCluster, until, useCluster } from '../cluster.ts';
+import { until } from '../../support/poll.ts';
+import { hasCluster, useCluster } from '../cluster.ts';
 
 describe.skipIf(!hasCluster)("with PostgreSQL and NATS, a cluster's key and its memory", { timeout: 240_000 }, () => {
   const servers = useCluster();

@@ -4,8 +4,8 @@ import { once } from 'node:events';
 import { createServer } from 'node:http';
 import { afterAll, beforeAll, beforeEach, describe, expect, it, onTestFinished, vi } from 'vitest';
 import { masterKey } from '../../../src/runtime/embedded/crypto/key-source.ts';
-import { temporary } from '../../features/run/repositories.ts';
 import { freePort } from '../../runtime/nats/server.ts';
+import { temporaryDirectory } from '../../support/temporary.ts';
 
 const hasVault = spawnSync('sh', ['-c', 'command -v vault']).status === 0;
 const TOKEN = 'root-of-tests';
@@ -20,7 +20,7 @@ describe.skipIf(!hasVault)('with Vault, a master key', { timeout: 60_000 }, () =
   beforeAll(async () => {
     const address = `127.0.0.1:${await freePort()}`;
     const flags = ['-dev', '-dev-no-store-token', `-dev-root-token-id=${TOKEN}`, `-dev-listen-address=${address}`];
-    const env = { PATH: process.env.PATH, HOME: temporary('vault') };
+    const env = { PATH: process.env.PATH, HOME: temporaryDirectory('vault') };
     vault = spawn('vault', ['server', ...flags], { env, stdio: ['ignore', 'pipe', 'ignore'] });
     let banner = '';
     vault.stdout.on('data', (data) => (banner += data));

@@ -2,8 +2,6 @@
  * Alert rules, from what happens to a host until somebody is told: every number is one that the host measured itself. That of agents
  * over their limits is in test/features/run/pains/pains.test.ts, that of a halt which is not acknowledged in test/chaos/halt.test.ts.
  */
-import { mkdtempSync, rmSync } from 'node:fs';
-import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { setTimeout as after } from 'node:timers/promises';
 import { afterEach, beforeEach, expect, it, vi } from 'vitest';
@@ -16,6 +14,7 @@ import type { Actor } from '../../../src/core/ports/index.ts';
 import { type Contract, makeEnvelope } from '../../../src/core/protocol/index.ts';
 import { formatPrometheus, Metrics, readLedger } from '../../../src/runtime/embedded/index.ts';
 import { Note, Say } from '../../runtime/bus/terms.ts';
+import { temporaryDirectory } from '../../support/temporary.ts';
 import { Go, Order, type SmallHost, SmallWorld } from '../host/world.ts';
 
 const A = 'aaaaaaaaaaaa';
@@ -133,7 +132,7 @@ it('a real host raises overload, dead-letter and latency alerts by default', asy
   const counted = new Metrics();
   const said: string[] = [];
   const onAlert = ({ rule, labels, state }: Alert): void => void said.push(`${rule}${labels} ${state}`);
-  const home = mkdtempSync(join(tmpdir(), 'skein-alerts-'));
+  const home = temporaryDirectory('alerts');
   const real = await openHost({ realm: 'r', name: 'a', home, peers: 'none', rooms: [() => room], telemetry: counted, onAlert });
   const nextAlerts = (): string[] => {
     vi.advanceTimersByTime(ALERT_INTERVAL);
@@ -170,5 +169,4 @@ it('a real host raises overload, dead-letter and latency alerts by default', asy
   await real.close();
   const page = readLedger(join(home, 'hosts', real.address.slice(-12), 'store.db'), 1000);
   expect(JSON.stringify(page)).toContain('"alert":"dead-letters"');
-  rmSync(home, { recursive: true });
 });

@@ -1,8 +1,7 @@
-import { mkdirSync, mkdtempSync, rmSync, writeFileSync } from 'node:fs';
-import { tmpdir } from 'node:os';
+import { mkdirSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import fc from 'fast-check';
-import { describe, expect, it, onTestFinished } from 'vitest';
+import { describe, expect, it } from 'vitest';
 import { z } from 'zod';
 import { decimal } from '../../../src/core/governance/extensions.ts';
 import { createGate, makePolicySet } from '../../../src/core/governance/index.ts';
@@ -10,6 +9,7 @@ import { decimalOfNumber, isLessDecimal } from '../../../src/core/governance/val
 import { loadRestriction } from '../../../src/platform/policy/restriction.ts';
 import { defineContract } from '../../../src/core/protocol/index.ts';
 import { cedarEngine, PolicyFiles } from '../../../src/runtime/embedded/index.ts';
+import { temporaryDirectory } from '../../support/temporary.ts';
 
 const request = (input, name = 'shop.intent.refund.v1') =>
   ({ kind: 'message', id: '1', name, principal: 'a', resource: 'b', input, approvals: [], at: 0, retried: false }) as const;
@@ -112,8 +112,7 @@ describe("a program's own policy", () => {
 });
 
 it('reads stored policy files without a version, and refuses newer ones', () => {
-  const home = mkdtempSync(join(tmpdir(), 'skein-policy-'));
-  onTestFinished(() => rmSync(home, { recursive: true }));
+  const home = temporaryDirectory('policy');
   const [hash, files] = ['a'.repeat(64), new PolicyFiles(home)];
   mkdirSync(join(home, 'policy/sets'), { recursive: true });
   writeFileSync(join(home, `policy/sets/${hash}.json`), '{"policies":[]}');

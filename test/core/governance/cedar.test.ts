@@ -5,7 +5,7 @@ import { describe, expect, it } from 'vitest';
 import { decide, makePolicySet, readEntityRef, readRecord, typedRecord } from '../../../src/core/governance/index.ts';
 import { cedarEngine } from '../../../src/runtime/embedded/index.ts';
 import { scaled, SEED } from '../../seeds.ts';
-import { compareRandom, must } from './equivalence.ts';
+import { compareRandom, unwrap } from './equivalence.ts';
 
 const directory = join(process.env.SKEIN_VECTORS ?? '', 'cedar');
 const present = process.env.SKEIN_VECTORS !== undefined && existsSync(join(directory, 'tests'));
@@ -31,12 +31,12 @@ describe('compiled policies', () => {
       if (!made.ok) throw new Error(`${file}: ${JSON.stringify(made.problems)}`);
       const { index, types, entities: store } = made.set;
       for (const request of test.requests) {
-        const action = must(readEntityRef(request.action));
+        const action = unwrap(readEntityRef(request.action));
         const { cedar, reasons, errors } = decide(index, {
-          principal: must(readEntityRef(request.principal)),
+          principal: unwrap(readEntityRef(request.principal)),
           action,
-          resource: must(readEntityRef(request.resource)),
-          context: typedRecord(must(readRecord(request.context)), types.contexts.get(action.key) ?? null),
+          resource: unwrap(readEntityRef(request.resource)),
+          context: typedRecord(unwrap(readRecord(request.context)), types.contexts.get(action.key) ?? null),
           entities: store,
         });
         expect(cedar, `${file}: ${request.description}`).toEqual(request.decision);

@@ -1,25 +1,24 @@
 /** Contracts that a policy names: who changes alone what hosts say opens no host, and what two reviewers signed was tried out. */
-import { mkdtempSync, readFileSync, rmSync } from 'node:fs';
-import { tmpdir } from 'node:os';
+import { readFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { Type } from 'typebox';
-import { afterEach, beforeEach, expect, it } from 'vitest';
+import { beforeEach, expect, it } from 'vitest';
 import { openHost, policyFiles, policyState } from '../../../src/entry/index.ts';
 import { catalogue, RELEASED_VERSIONS, work } from '../../../src/core/contracts/index.ts';
 import { contractDocument } from '../../../src/core/governance/index.ts';
 import type { Actor } from '../../../src/core/ports/index.ts';
 import { type Contract, type ContractTerms, defineContract } from '../../../src/core/protocol/index.ts';
-import { until } from '../../features/run/process.ts';
+import { until } from '../../support/poll.ts';
+import { temporaryDirectory } from '../../support/temporary.ts';
 import { activate, NO_AGENTS, reviewer, type TestReviewer, writePolicy } from './reviewers.ts';
 
 let top: string;
 let reviewers: TestReviewer[];
 
 beforeEach(() => {
-  top = mkdtempSync(join(tmpdir(), 'skein-contracts-'));
+  top = temporaryDirectory('contracts');
   reviewers = ['alice', 'boris'].map((name) => reviewer(top, name));
 });
-afterEach(() => rmSync(top, { recursive: true }));
 
 const closed = { additionalProperties: false } as const;
 const order = (more = {}, terms: Partial<ContractTerms> = {}): Contract =>
@@ -114,7 +113,7 @@ it("a newly activated policy applies from a running host's next effect", async (
   const runEffect = async (): Promise<string | undefined> => {
     const before = outcomes.length;
     await host.say(Go, {});
-    await until('it ended', () => outcomes.length > before, 5_000);
+    await until(() => outcomes.length > before, { what: 'it ended', timeout: 5_000 });
     return outcomes.at(-1);
   };
   expect(await runEffect()).toBe('done');

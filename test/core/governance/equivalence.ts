@@ -11,12 +11,14 @@ import {
 import { cedarEngine } from '../../../src/runtime/embedded/index.ts';
 import { policyText, requestJson } from './random-policies.ts';
 
-export const must = <T>(read: { readonly ok: true; readonly value: T } | { readonly ok: false; readonly problem: string }): T => {
+export const unwrap = <T>(
+  read: { readonly ok: true; readonly value: T } | { readonly ok: false; readonly problem: string },
+): T => {
   if (!read.ok) throw new Error(read.problem);
   return read.value;
 };
 
-const ACTIONS = must(
+const ACTIONS = unwrap(
   readEntities([
     { uid: { type: 'Action', id: 'read' }, parents: [{ type: 'Action', id: 'any' }] },
     { uid: { type: 'Action', id: 'write' }, parents: [{ type: 'Action', id: 'any' }] },
@@ -46,11 +48,11 @@ export function compareRandom(runs: number, seed: number): Tally {
         const theirs = reference(request);
         if (!theirs.ok) throw new Error(theirs.message);
         const ours = decide(compiled.index, {
-          principal: must(readEntityRef(request.principal)),
-          action: must(readEntityRef(request.action)),
-          resource: must(readEntityRef(request.resource)),
-          context: must(readRecord(request.context)),
-          entities: withActions(compiled.index, must(readEntities(request.entities))),
+          principal: unwrap(readEntityRef(request.principal)),
+          action: unwrap(readEntityRef(request.action)),
+          resource: unwrap(readEntityRef(request.resource)),
+          context: unwrap(readRecord(request.context)),
+          entities: withActions(compiled.index, unwrap(readEntities(request.entities))),
         });
         tally.asked += 1;
         tally.allowed += ours.cedar === 'allow' ? 1 : 0;

@@ -1,9 +1,8 @@
 /** Policies of an example desk, from their files to a gate in force: what is trimmed, denied, signed, recorded and taken back. */
-import { appendFileSync, cpSync, mkdtempSync, readFileSync, rmSync, writeFileSync } from 'node:fs';
-import { tmpdir } from 'node:os';
+import { appendFileSync, cpSync, readFileSync, rmSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import fc from 'fast-check';
-import { afterAll, describe, expect, it } from 'vitest';
+import { describe, expect, it } from 'vitest';
 import { type ActivationReport, compareWithEngine, loadPolicy, openGate, policyFiles } from '../../../src/entry/index.ts';
 import { openActiveGate } from '../../../src/platform/policy/gate.ts';
 import { policyStore } from '../../../src/platform/policy/ledger.ts';
@@ -11,6 +10,7 @@ import { catalogue } from '../../../src/core/contracts/index.ts';
 import { compilePolicies, createGate, type PolicyGate } from '../../../src/core/governance/index.ts';
 import { ruleGate } from '../../../src/core/host/index.ts';
 import type { Action, Observed } from '../../../src/core/ports/index.ts';
+import { temporaryDirectory } from '../../support/temporary.ts';
 import { fleetOf, skein } from '../../surfaces/cli/fake.ts';
 import { gateConformance } from '../ports/gate.ts';
 import { activate, reviewer, type TestReviewer } from './reviewers.ts';
@@ -157,8 +157,7 @@ describe('the comparison with the Cedar engine', () => {
   });
 });
 
-const root = mkdtempSync(join(tmpdir(), 'skein-policy-'));
-afterAll(() => rmSync(root, { recursive: true, force: true }));
+const root = temporaryDirectory('policy');
 
 function desk(
   name: string,

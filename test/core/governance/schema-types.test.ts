@@ -4,7 +4,7 @@ import { join } from 'node:path';
 import { describe, expect, it } from 'vitest';
 import { compareWithEngine, loadPolicy } from '../../../src/entry/index.ts';
 import { createGate, makePolicySet } from '../../../src/core/governance/index.ts';
-import { temporary } from '../../features/run/repositories.ts';
+import { temporaryDirectory } from '../../support/temporary.ts';
 
 const schemaOf = (type: string): string => `
   entity Team; entity Level enum ["low", "high"]; entity Resource;
@@ -24,7 +24,7 @@ const PLACES = {
 const ann = (more: object) => [{ uid: { type: 'Agent', id: 'ann' }, parents: [], attrs: {}, ...more }];
 
 function load(type: string, condition: string, entities: unknown) {
-  const folder = temporary('typed');
+  const folder = temporaryDirectory('typed');
   const forbids = Object.entries(PLACES).map(
     ([id, [has, value]]) => `@id("${id}") forbid (principal, action, resource) when { ${has} && ${value}${condition} };`,
   );

@@ -1,15 +1,14 @@
-import { mkdtempSync, rmSync } from 'node:fs';
-import { tmpdir } from 'node:os';
+import { mkdtempSync } from 'node:fs';
 import { join } from 'node:path';
-import { afterAll, describe, expect, it } from 'vitest';
+import { describe, expect, it } from 'vitest';
 import { seededRandom } from '../../../src/core/kernel/index.ts';
 import { openHost } from '../../../src/platform/open-host.ts';
 import type { ColdActor, RecordQuery } from '../../../src/core/ports/index.ts';
 import { scaled, tiered } from '../../seeds.ts';
+import { temporaryDirectory } from '../../support/temporary.ts';
 import { Loose, SmallWorld } from './world.ts';
 
-const directory = mkdtempSync(join(tmpdir(), 'skein-cold-'));
-afterAll(() => rmSync(directory, { recursive: true }));
+const directory = temporaryDirectory('cold');
 
 describe('a read of cold records', () => {
   it.each(Array.from({ length: scaled(tiered(3, 10), 500) }, (_, seed) => seed))(

@@ -1,8 +1,7 @@
 /** `skein dlq` over a real store that nobody holds, and what its host does with it when it opens. */
-import { mkdirSync, mkdtempSync, rmSync } from 'node:fs';
-import { tmpdir } from 'node:os';
+import { mkdirSync } from 'node:fs';
 import { dirname, join } from 'node:path';
-import { afterEach, beforeEach, expect, it } from 'vitest';
+import { beforeEach, expect, it } from 'vitest';
 import { readDeadLetterRecords, retryOrDropLetter } from '../../../src/platform/dead-letters.ts';
 import { host as own } from '../../../src/core/contracts/index.ts';
 import { INVALID_RECORD_TYPE, isInvalidRecord } from '../../../src/core/contracts/host.ts';
@@ -12,15 +11,15 @@ import { makeEnvelope } from '../../../src/core/protocol/index.ts';
 import { readJournal, SqliteStore, verifyLedger } from '../../../src/runtime/embedded/index.ts';
 import { readStore } from '../../../src/runtime/embedded/store/reading.ts';
 import type { Fleet } from '../../../src/entry/index.ts';
+import { temporaryDirectory } from '../../support/temporary.ts';
 import { fleetOf, skein } from '../../surfaces/cli/fake.ts';
 import { Order, SmallWorld } from './world.ts';
 
 const B = 'bbbbbbbbbbbb';
 let directory = '';
 beforeEach(() => {
-  directory = mkdtempSync(join(tmpdir(), 'skein-dlq-'));
+  directory = temporaryDirectory('dlq');
 });
-afterEach(() => rmSync(directory, { recursive: true }));
 
 /** A host with one letter, of a message that its room could not bear. */
 function poisoned(): { world: SmallWorld; letter: own.DeadLetter } {

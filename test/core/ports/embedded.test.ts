@@ -1,6 +1,5 @@
 /** The embedded runtime against what the ports promise. */
-import { mkdtempSync, rmSync } from 'node:fs';
-import { tmpdir } from 'node:os';
+import { rmSync } from 'node:fs';
 import { join } from 'node:path';
 import { DatabaseSync } from 'node:sqlite';
 import { afterEach, beforeEach, describe, vi } from 'vitest';
@@ -31,6 +30,7 @@ import {
   SegmentKeys,
   SqliteStore,
 } from '../../../src/runtime/embedded/index.ts';
+import { temporaryDirectory } from '../../support/temporary.ts';
 import { activitiesConformance } from './activities.ts';
 import { busConformance } from './bus.ts';
 import { clockConformance } from './clock.ts';
@@ -47,7 +47,7 @@ import { ruleGate } from '../../../src/core/host/index.ts';
 const wait = <T>(promise: Promise<T>): Promise<T> => promise;
 
 const sqliteBench = (): StoreBench => {
-  const directory = mkdtempSync(join(tmpdir(), 'skein-store-'));
+  const directory = temporaryDirectory('store');
   const path = join(directory, 'store.db');
   const stores: SqliteStore[] = [];
   return {
@@ -57,7 +57,7 @@ const sqliteBench = (): StoreBench => {
       return store;
     },
     crash: (store: Store) => (store as SqliteStore).abandon(),
-    worst: null, // the power goes: test/chaos/power-cut.test.ts
+    worst: null, // power failure: test/chaos/power-cut.test.ts
     breakNextCommit() {
       // The owner's row is gone from under the host: its next transaction must not go through, and the one after neither.
       const other = new DatabaseSync(path);
@@ -67,7 +67,6 @@ const sqliteBench = (): StoreBench => {
     wait,
     async dispose() {
       for (const store of stores) await store.abandon();
-      rmSync(directory, { recursive: true });
     },
   };
 };
@@ -75,20 +74,16 @@ storeConformance('SQLite', sqliteBench);
 recordsConformance('SQLite', sqliteBench);
 recordsConformance('encrypted SQLite', () => {
   const bench = sqliteBench();
-  const directory = mkdtempSync(join(tmpdir(), 'skein-keys-'));
+  const directory = temporaryDirectory('keys');
   const keys = new SegmentKeys({ path: join(directory, 'store.keys'), master: new Uint8Array(32) });
   return {
     ...bench,
     store: () => new SealedStore(bench.store(), keys, (room) => room),
-    async dispose() {
-      await bench.dispose();
-      rmSync(directory, { recursive: true });
-    },
   };
 });
 
 journalConformance('SQLite', () => {
-  const directory = mkdtempSync(join(tmpdir(), 'skein-journal-'));
+  const directory = temporaryDirectory('journal');
   const path = join(directory, 'store.db');
   const stores: SqliteStore[] = [];
   return {
@@ -102,7 +97,6 @@ journalConformance('SQLite', () => {
     wait,
     async dispose() {
       for (const store of stores) await store.abandon();
-      rmSync(directory, { recursive: true });
     },
   };
 });
@@ -164,7 +158,7 @@ activitiesConformance('activity functions', () => {
 
 const { crypto } = await openCrypto();
 keysConformance('a seed in a file', () => {
-  const directory = mkdtempSync(join(tmpdir(), 'skein-keys-'));
+  const directory = temporaryDirectory('keys');
   const authority = new SeedSigner(new Uint8Array(32).fill(1), crypto);
   const ring = new KeyRing([{ name: 'operator:test/root', publicKey: authority.publicKey }], crypto);
   const open = (host: string) => openKeys({ directory: join(directory, host), host: `host:test/${host}`, ring, crypto });
@@ -197,7 +191,7 @@ gateConformance('a list of allow rules', () => ({
 }));
 
 haltConformance('a file', () => {
-  const directory = mkdtempSync(join(tmpdir(), 'skein-halt-'));
+  const directory = temporaryDirectory('halt');
   const path = join(directory, 'halt.db');
   const operator = openOperator(join(directory, 'operator.seed'));
   const opened: HaltRegister[] = [];
@@ -224,7 +218,6 @@ haltConformance('a file', () => {
     pass: async (ms) => void (late += ms),
     dispose() {
       for (const register of opened) register.close();
-      rmSync(directory, { recursive: true });
     },
   };
 });

@@ -5,7 +5,7 @@
 import { vi } from 'vitest';
 import type { Bus, Membership } from '../../../src/core/ports/index.ts';
 import type { ConsumerNotice, Envelope, Refusal } from '../../../src/core/protocol/index.ts';
-import { say } from '../../runtime/bus/terms.ts';
+import { testEnvelope } from '../../runtime/bus/terms.ts';
 import type { BusBench, MakeBus } from './bus-bench.ts';
 
 export interface End {
@@ -66,7 +66,7 @@ export function busOfEnds(open: (options: EndOptions) => Opened): {
       arrived = 0;
       for (const from of ends)
         for (const to of ends)
-          for (const priority of [3, 0] as const) from.bus.send({ ...say(from.name, to.name, 0, priority), time });
+          for (const priority of [3, 0] as const) from.bus.send({ ...testEnvelope(from.name, to.name, 0, priority), time });
       while (arrived < 2 * ends.length ** 2) {
         vi.advanceTimersByTime(1);
         await turn();

@@ -1,18 +1,17 @@
 /** The history of a SQLite store against what the port promises. */
-import { mkdtempSync, rmSync } from 'node:fs';
-import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { DatabaseSync } from 'node:sqlite';
 import { SqliteStore } from '../../../src/runtime/embedded/index.ts';
 import { archiveRows } from '../../../src/runtime/embedded/store/history/history-archive.ts';
 import { SqliteHistory } from '../../../src/runtime/embedded/store/history/history.ts';
 import { awaitPruning } from '../../../src/runtime/embedded/store/pruning/retention.ts';
+import { temporaryDirectory } from '../../support/temporary.ts';
 import { historyConformance } from './history.ts';
 
 const OWNER = { realm: 'test', host: '0123456789ab' };
 
 historyConformance('SQLite', () => {
-  const directory = mkdtempSync(join(tmpdir(), 'skein-history-'));
+  const directory = temporaryDirectory('history');
   const path = join(directory, 'store.db');
   const stores: SqliteStore[] = [];
   const change = (act: (database: DatabaseSync) => unknown) => {
@@ -39,7 +38,6 @@ historyConformance('SQLite', () => {
       ),
     async dispose() {
       for (const store of stores) await store.abandon();
-      rmSync(directory, { recursive: true });
     },
   };
 });

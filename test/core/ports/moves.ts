@@ -1,8 +1,4 @@
 /** Agents that move between hosts while others go on talking to them, whatever connects the hosts. */
-import { mkdtempSync, rmSync } from 'node:fs';
-import { tmpdir } from 'node:os';
-import { join } from 'node:path';
-import { setTimeout as after } from 'node:timers/promises';
 import { Type } from 'typebox';
 import { afterEach, beforeEach, describe, expect, it } from 'vitest';
 import { type HostPlan, openHost, type OpenHost } from '../../../src/platform/open-host.ts';
@@ -10,7 +6,10 @@ import { host as own } from '../../../src/core/contracts/index.ts';
 import type { Context, Effects, Actor, ActorInput, StoredRecord } from '../../../src/core/ports/index.ts';
 import { defineContract } from '../../../src/core/protocol/index.ts';
 import { REALM } from '../../runtime/bus/terms.ts';
+import { until } from '../../support/poll.ts';
+import { temporaryDirectory } from '../../support/temporary.ts';
 
+const POLLING = { interval: 5 };
 const AGENT = `agent:${REALM}/ann`;
 const LINES = 10;
 const closed = { additionalProperties: false } as const;
@@ -71,10 +70,6 @@ async function open(name: string): Promise<OpenHost> {
   return host;
 }
 
-async function until(done: () => Promise<boolean>): Promise<void> {
-  while (!(await done())) await after(5);
-}
-
 const known = (host: OpenHost) => host.ask('steps', null) as ReturnType<Steps['query']> & Promise<ReturnType<Steps['query']>>;
 const steps = async (host: OpenHost): Promise<readonly number[]> => (await known(host)).steps;
 
@@ -87,7 +82,7 @@ async function move(from: OpenHost, to: OpenHost): Promise<void> {
   const left = await from.release(AGENT);
   const before = await steps(from);
   await from.say(HandOver, { to: to.address });
-  await until(async () => (await steps(to)).length === before.length);
+  await until(async () => (await steps(to)).length === before.length, POLLING);
   await to.adopt(AGENT, left);
 }
 
@@ -95,14 +90,13 @@ async function move(from: OpenHost, to: OpenHost): Promise<void> {
 export function movesConformance(name: string, where: () => Partial<HostPlan>): void {
   describe(`an agent that moves ${name}`, () => {
     beforeEach(() => {
-      home = mkdtempSync(join(tmpdir(), 'skein-moves-'));
+      home = temporaryDirectory('moves');
       place = where();
     });
 
     afterEach(async () => {
       for (const host of hosts.values()) await host.close();
       hosts.clear();
-      rmSync(home, { recursive: true });
     });
 
     it('handles every message once and in order, even from senders with a stale location', async () => {
@@ -114,12 +108,12 @@ export function movesConformance(name: string, where: () => Partial<HostPlan>): 
         [a, b, 400],
       ] as const) {
         await c.say(Tell, { from: n, count: 100 });
-        await until(async () => (await steps(from)).length > n);
+        await until(async () => (await steps(from)).length > n, POLLING);
         const moving = move(from, to);
         await c.say(Tell, { from: n + 100, count: 100 });
         await moving;
       }
-      await until(async () => (await pendingCount(c)) === 0);
+      await until(async () => (await pendingCount(c)) === 0, POLLING);
       const had = await steps(b);
       expect(had.toSorted((x, y) => x - y)).toEqual(Array.from({ length: 600 }, (_, n) => n));
       for (let line = 0; line < LINES; line++) {
@@ -128,7 +122,7 @@ export function movesConformance(name: string, where: () => Partial<HostPlan>): 
       }
       // What somebody says again under the same key was done, though it was done elsewhere.
       await c.say(Tell, { from: 0, count: 50 });
-      await until(async () => (await pendingCount(c)) === 0);
+      await until(async () => (await pendingCount(c)) === 0, POLLING);
       expect(await steps(b)).toHaveLength(600);
     });
 
@@ -136,10 +130,10 @@ export function movesConformance(name: string, where: () => Partial<HostPlan>): 
       const [a, b, c] = [await open('a'), await open('b'), await open('c')];
       await a.adopt(AGENT);
       await c.say(Tell, { from: 0, count: 0 });
-      await until(async () => (await known(a)).pings === 1);
+      await until(async () => (await known(a)).pings === 1, POLLING);
       await move(a, b);
       await c.say(Tell, { from: 0, count: 0 }); // goes to a, which knows better
-      await until(async () => (await known(b)).pings === 1);
+      await until(async () => (await known(b)).pings === 1, POLLING);
     });
 
     it('cannot be adopted from a live host, and is released by a restarted host that has lost it', async () => {
@@ -155,7 +149,7 @@ export function movesConformance(name: string, where: () => Partial<HostPlan>): 
       const again = await open('a');
       expect(await again.ask(own.HOST_ACTOR, { kind: 'agents' })).toEqual({ kind: 'agents', agents: [] });
       await again.say(Tell, { from: 0, count: 10 });
-      await until(async () => (await steps(b)).length === 10);
+      await until(async () => (await steps(b)).length === 10, POLLING);
     });
   });
 }

@@ -1,6 +1,4 @@
 /** Register, Directory and Query of both runtimes against what the ports promise. */
-import { mkdtempSync, rmSync } from 'node:fs';
-import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { afterEach, beforeEach, describe, vi } from 'vitest';
 import { registerDirectory } from '../../../src/core/host/index.ts';
@@ -9,6 +7,7 @@ import { SqliteQuery, SqliteRegister } from '../../../src/runtime/embedded/index
 import { Timeline } from '../../../src/runtime/simulation/index.ts';
 import { SimRegister } from '../../runtime/simulation/register.ts';
 import { SimQuery } from '../../runtime/simulation/query.ts';
+import { temporaryDirectory } from '../../support/temporary.ts';
 import { queryConformance } from './query.ts';
 import { directoryConformance, type DirectoryBench } from './directory.ts';
 import { type RegisterBench, registerConformance } from './register.ts';
@@ -20,7 +19,7 @@ describe('with fake timers', () => {
   afterEach(() => void vi.useRealTimers());
 
   const sqlite = (): RegisterBench => {
-    const directory = mkdtempSync(join(tmpdir(), 'skein-register-'));
+    const directory = temporaryDirectory('register');
     const clients: SqliteRegister[] = [];
     return {
       client() {
@@ -37,7 +36,6 @@ describe('with fake timers', () => {
       },
       dispose() {
         for (const client of clients) client.close();
-        rmSync(directory, { recursive: true });
       },
     };
   };

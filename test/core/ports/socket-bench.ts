@@ -1,13 +1,12 @@
 /** A hub and two spokes over a real socket. */
-import { mkdtempSync, rmSync } from 'node:fs';
-import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { SocketHub, SocketSpoke } from '../../../src/runtime/embedded/index.ts';
 import { CHILD, HUB, member, nameOf, OTHER } from '../../runtime/bus/terms.ts';
+import { temporaryDirectory } from '../../support/temporary.ts';
 import type { EndOptions, Opened } from './ends-bench.ts';
 
 export function socketEnds(options: EndOptions): Opened {
-  const directory = mkdtempSync(join(tmpdir(), 'skein-conformance-'));
+  const directory = temporaryDirectory('conformance');
   const path = join(directory, 'bus.sock');
   const hub = new SocketHub({ ...options, identity: member(HUB).identity, path });
   void hub.listen();
@@ -20,7 +19,6 @@ export function socketEnds(options: EndOptions): Opened {
     async close() {
       for (const { bus } of spokes) bus.close();
       await hub.close();
-      rmSync(directory, { recursive: true });
     },
   };
 }

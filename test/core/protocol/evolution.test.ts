@@ -15,7 +15,7 @@ interface Group {
   readonly tests: readonly { readonly data: unknown }[];
 }
 
-describe('verdicts on schemas of others', () => {
+describe('compatibility verdicts on third-party schemas', () => {
   it.skipIf(!present)('never contradict the documents of SKEIN_VECTORS/json-schema', () => {
     let [seen, pairs, yes, no] = [0, 0, 0, 0];
     for (const file of readdirSync(directory).filter((name) => name.endsWith('.json'))) {

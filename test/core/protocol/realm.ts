@@ -71,7 +71,7 @@ export function connect(
   return [answered.session!, done.session!];
 }
 
-export function turned(from: Uint8Array, bit: number): Uint8Array {
+export function flipBit(from: Uint8Array, bit: number): Uint8Array {
   const out = from.slice();
   out[(bit >> 3) % out.length]! ^= 1 << (bit & 7);
   return out;

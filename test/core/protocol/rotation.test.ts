@@ -25,7 +25,7 @@ import {
 } from '../../../src/core/protocol/index.ts';
 import { openCrypto } from '../../../src/runtime/embedded/index.ts';
 import { simCrypto } from '../../../src/runtime/simulation/index.ts';
-import { connect, seedOf, T0, turned } from './realm.ts';
+import { connect, seedOf, T0, flipBit } from './realm.ts';
 
 const MINUTE = 60_000;
 const DAY = 24 * 60 * MINUTE;
@@ -149,8 +149,8 @@ function run({ crypto, hosts: count, days, step, revokedAt }: Shape) {
     // Forged in every way that the line allows, before the true one comes.
     const other = hosts[(frame.from + 1) % (count - 1)]!;
     const forgeries: Partial<Frame>[] = [
-      { bytes: turned(frame.bytes, random.below(frame.bytes.length * 8)) },
-      { tag: turned(frame.tag, random.below(frame.tag.length * 8)) },
+      { bytes: flipBit(frame.bytes, random.below(frame.bytes.length * 8)) },
+      { tag: flipBit(frame.tag, random.below(frame.tag.length * 8)) },
       { claims: { ...frame.claims, from: other === from ? hosts[(frame.from + 2) % count]!.id : other.id } },
     ];
     if (!frame.session) {

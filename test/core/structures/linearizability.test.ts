@@ -26,7 +26,7 @@ describe('the linearizability checker', () => {
     }
   });
 
-  it.skipIf(!present)('says unknown, not ok, of SKEIN_VECTORS/porcupine when its bound is too small', () => {
+  it.skipIf(!present)('returns unknown for SKEIN_VECTORS/porcupine when its bound is too small', () => {
     const found = checkLinearizability(keyValue, kvHistory('c50-bad.txt'), 5_000);
     expect(found.verdict).toBe('unknown');
     expect(found.steps).toBeLessThanOrEqual(5_000 + 2_024);

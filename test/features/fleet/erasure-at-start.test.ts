@@ -1,14 +1,13 @@
-import { mkdirSync, mkdtempSync, rmSync } from 'node:fs';
-import { tmpdir } from 'node:os';
-import { dirname, join } from 'node:path';
-import { expect, onTestFinished, test } from 'vitest';
+import { mkdirSync } from 'node:fs';
+import { dirname } from 'node:path';
+import { expect, test } from 'vitest';
 import { recordPath } from '../../../src/features/fleet/cluster/node-record.ts';
 import { startUsers } from '../../../src/features/fleet/cluster/users/users.ts';
 import { noteErasures } from '../../../src/features/fleet/users/erasure-file.ts';
+import { temporaryDirectory } from '../../support/temporary.ts';
 
 test('a starting node repeats an interrupted erasure, but not one that begins while it catches up', async () => {
-  const home = mkdtempSync(join(tmpdir(), 'skein-'));
-  onTestFinished(() => rmSync(home, { recursive: true }));
+  const home = temporaryDirectory('erasure');
   const directory = dirname(recordPath(home, 'shop'));
   mkdirSync(directory, { recursive: true });
   const isOpen = Promise.withResolvers();

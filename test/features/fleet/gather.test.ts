@@ -13,7 +13,6 @@ const tea = { topic: 'tea' };
 const FAR = { timeoutMs: 3_600_000 };
 const voter = (name, handler = () => name, options = {}) =>
   agent(name, { offers: [Vote], maxAttempts: 1, ...FAR, ...options }, handler);
-const until = (condition) => expect.poll(condition, { timeout: 60_000, interval: 5 }).toBe(true);
 const names = (outcomes) => outcomes.map(({ member }) => member).toSorted();
 
 /** A handler that waits until its signal is aborted. */
@@ -191,6 +190,6 @@ describe("a fleet's gather", () => {
     expect(await call(1)).toBe('b');
     expect(calls).toEqual(['c', 'a', 'b']);
     ended.abort();
-    await until(() => served.signal.aborted);
+    await expect.poll(() => served.signal.aborted, { timeout: 60_000, interval: 5 }).toBe(true);
   });
 });

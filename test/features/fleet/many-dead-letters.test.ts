@@ -1,7 +1,7 @@
 // More dead letters than stay in memory: none is lost, and each continues at its failed step.
 import { readdirSync } from 'node:fs';
 import { join } from 'node:path';
-import { setImmediate as nextTurn, setTimeout as sleep } from 'node:timers/promises';
+import { setImmediate as nextTurn } from 'node:timers/promises';
 import { describe, expect, it } from 'vitest';
 import { DropDead } from '../../../src/core/contracts/host.ts';
 import { INVALID_RECORDS_MAX } from '../../../src/core/host/letter-index.ts';
@@ -10,9 +10,12 @@ import { HOT_INPUTS_MAX } from '../../../src/features/flow/core/index.ts';
 import { agent, defineContract, fleet, NonRetryableError, Type } from '../../../src/entry/index.ts';
 import { countByAudience, queryHostRecords, retryOrDropLetters } from '../../../src/platform/dead-letters.ts';
 import { readStore } from '../../../src/runtime/embedded/store/reading.ts';
+import { until } from '../../support/poll.ts';
 import { cli } from './erasure.ts';
 import { openPartitions } from './partition/partitions.ts';
 import { newHome, opened } from './running-fleets.ts';
+
+const POLLING = { interval: 300 };
 
 const fields = Type.Object({ key: Type.String(), part: Type.Optional(Type.String()) });
 const [Job, Part] = ['job', 'part'].map((name) => defineContract(name, fields, { orderingKey: 'key' }));
@@ -39,11 +42,6 @@ function shop(options = {}) {
   });
   const agents = [job, callee, agent('child', { offers: [Child] }, () => 'of the child')];
   return { state, definition: fleet({ name: 'shop', agents, ...options }) };
-}
-
-/** Polls slowly, because each check reads whole tables. */
-async function until(condition) {
-  while (!(await condition())) await sleep(300);
 }
 
 async function fail(app, data, options) {
@@ -84,7 +82,7 @@ describe('dead letters whose step results were evicted from memory', { timeout: 
     ids.erased = await fail(app, { key: 'erased' }, { user: 'ada' });
     await sendMany(app, FILLER, (i) => app.send(Job, { key: `filler ${i}` }));
     const { store, keys } = storeOf(home);
-    await until(() => Object.values(ids).every((id) => keys('retained-cold', id).length > 0));
+    await until(() => Object.values(ids).every((id) => keys('retained-cold', id).length > 0), POLLING);
     expect(keys('retained').length).toBeLessThan(FILLER);
     const letters = await allLetters(app);
     expect(new Set(letters.map(({ key }) => key)).size).toBe(FILLER + 8);
@@ -92,7 +90,7 @@ describe('dead letters whose step results were evicted from memory', { timeout: 
     const listed = JSON.parse((await cli({ flags: ['--home', home] }, 'dlq', '--json')).out).letters;
     expect(listed.map(({ key }) => key)).toEqual(letters.toSorted((a, b) => a.at - b.at).map(({ key }) => key));
     // The results of all fillers expire, but not that of the child, which its parent will ask for.
-    await until(() => keys('result').length <= 1);
+    await until(() => keys('result').length <= 1, POLLING);
     expect(keys('result')).toHaveLength(1);
 
     Object.assign(state, { isDown: false, log: [] });
@@ -115,7 +113,7 @@ describe('dead letters whose step results were evicted from memory', { timeout: 
     expect(state.log).toEqual(['ship stopped']);
     expect(await allLetters(app)).toHaveLength(FILLER);
     const tables = ['step', 'retained', 'retained-cold', 'retained-cold-key'];
-    await until(() => Object.values(ids).every((id) => tables.every((table) => keys(table, id).length === 0)));
+    await until(() => Object.values(ids).every((id) => tables.every((table) => keys(table, id).length === 0)), POLLING);
     expect(keys('dead-mark', '', 'host')).toEqual([]);
   });
 
@@ -124,7 +122,7 @@ describe('dead letters whose step results were evicted from memory', { timeout: 
     const app = await openPartitions(definition, { count: 2 });
     const id = await fail(app, { key: app.keyIn(0), part: app.keyIn(1) });
     await sendMany(app, 2 * FILLER + 200, (i) => app.send(Job, { key: `filler ${i}` }));
-    await until(async () => (await app.records('retained-cold')).filter(({ key }) => key.startsWith(id)).length === 2);
+    await until(async () => (await app.records('retained-cold')).filter(({ key }) => key.startsWith(id)).length === 2, POLLING);
     for (const number of [0, 1]) await app.stop(number).then(() => app.start(number));
     const letters = await allLetters(app);
     expect(letters).toHaveLength(2 * FILLER + 202);
@@ -188,6 +186,6 @@ describe('invalid records', { timeout: 600_000 }, () => {
     const { store, keys } = storeOf(home);
     expect(queryHostRecords(store, { table: 'dead-index', keys: ['state'] })).toEqual([{ invalidDropped: 3 }]);
     expect(await app.metrics()).toMatch(/^skein_host_dropped_invalid_records_total\S* 3$/m);
-    await until(() => keys('retained').length + keys('retained-cold').length === INVALID_RECORDS_MAX + 2);
+    await until(() => keys('retained').length + keys('retained-cold').length === INVALID_RECORDS_MAX + 2, POLLING);
   });
 });

@@ -1,7 +1,7 @@
 import { AsyncLocalStorage } from 'node:async_hooks';
 import { describe, expect, it, onTestFinished } from 'vitest';
 import { agent, defineContract, fleet, simulateFleet, Type } from '../../../src/entry/index.ts';
-import { until } from './partition/partitions.ts';
+import { until } from '../../support/poll.ts';
 import { embeddedPlace, runCli } from './places.ts';
 
 const HOUR = 3_600_000;
@@ -256,7 +256,7 @@ describe("detection of a handler's unawaited operations and unread signals", () 
     const app = await place.open(define(handler), { onEvent: (event) => events.push(event) });
     const { id } = await app.send(Job, null);
     for (const name of ['extra', 'go']) await app.signal(id, name);
-    await until(() => events.some(({ kind }) => kind === 'signal-discarded'));
+    await until(() => events.some(({ kind }) => kind === 'signal-discarded'), { interval: 5 });
     expect(events.filter(({ kind }) => ['unawaited', 'signal-discarded'].includes(kind))).toMatchObject([
       { kind: 'unawaited', agent: 'work', id },
       { kind: 'signal-discarded', agent: 'work', type: Job.type, id },

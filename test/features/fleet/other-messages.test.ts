@@ -1,6 +1,7 @@
 import { describe, expect, it } from 'vitest';
 import { agent, defineContract, fleet, NonRetryableError, simulateFleet, Type } from '../../../src/entry/index.ts';
-import { openPartitions, until } from './partition/partitions.ts';
+import { until } from '../../support/poll.ts';
+import { openPartitions } from './partition/partitions.ts';
 import { newHome, opened } from './running-fleets.ts';
 
 const DAY = 86_400_000;
@@ -76,7 +77,7 @@ describe('a handler that addresses other messages', () => {
     const home = newHome();
     const first = await opened(definition, { home });
     const { id } = await first.send(Parent, { key: 'p' });
-    await until(async () => (await first.describe(id)).state === 'waiting');
+    await until(async () => (await first.describe(id)).state === 'waiting', { interval: 5 });
     const { status, waitsFor } = await first.describe(id);
     expect(waitsFor).toEqual([{ kind: 'call', name: `result ${Child.type}`, until: null }]);
     await first.close();

@@ -4,8 +4,11 @@ import { setTimeout as sleep } from 'node:timers/promises';
 import { describe, expect, it, onTestFinished, vi } from 'vitest';
 import { agent, defineContract, fleet, NonRetryableError, Type } from '../../../src/entry/index.ts';
 import { scratchProject } from '../../manual/examples.ts';
-import { openPartitions, until } from './partition/partitions.ts';
+import { until } from '../../support/poll.ts';
+import { openPartitions } from './partition/partitions.ts';
 import { documentOf, jsonLines, newHome, opened, up } from './running-fleets.ts';
+
+const POLLING = { interval: 5 };
 
 const fields = Type.Object({ key: Type.String() });
 const [Job, Part] = ['job', 'part'].map((name) => defineContract(name, fields, { orderingKey: 'key' }));
@@ -77,7 +80,7 @@ describe('in real time', { timeout: 60_000 }, () => {
     onTestFinished(() => clock.mockRestore());
     const app = await opened(fleetWith(work(handler)));
     const { id } = await app.send(Job, job);
-    await until(async () => (await app.status()).agents[0].suspended === 1);
+    await until(async () => (await app.status()).agents[0].suspended === 1, POLLING);
     shift = 8 * HOUR;
     expect(await app.result(id)).toBeGreaterThanOrEqual(8 * HOUR);
     expect(new Set(seen.map(Number)).size).toBe(1);
@@ -110,7 +113,7 @@ describe('across partitions', { timeout: 120_000 }, () => {
     await app.settled();
     expect(await app.result(id)).toBe('done');
     expect(log).toEqual(['reserve', 'charge']);
-    await until(async () => (await app.deadLetters()).length + (await app.records('retained')).length === 0);
+    await until(async () => (await app.deadLetters()).length + (await app.records('retained')).length === 0, POLLING);
   });
 
   it.each([1, 2])("a caller's compensation runs after that of its callee (seed %i)", async (seed) => {
@@ -128,7 +131,7 @@ describe('across partitions', { timeout: 120_000 }, () => {
     const app = await openPartitions(fleetWith(trip, part), { seed, faults: 0.1 });
     far = app.keyIn(1);
     const { id } = await app.send(Job, { key: app.keyIn(0) });
-    await until(() => log.length > 0);
+    await until(() => log.length > 0, POLLING);
     await app.cancel(id);
     await expect(app.result(id)).rejects.toMatchObject({ code: 'cancelled' });
     expect(log).toEqual(['car', 'undo car', 'undo hotel']);
@@ -168,7 +171,7 @@ describe('the commands', { timeout: 180_000 }, () => {
     expect((await project.run(`skein dlq retry ${key} --from pay`)).code).toBe(2);
     project.write({ 'mail-is-up': '' });
     expect((await documentOf(project, `skein dlq retry ${key} --from charge --json`)).retry.repeats).toEqual(['charge']);
-    await until(() => project.read('log').endsWith('mail'));
+    await until(() => project.read('log').endsWith('mail'), POLLING);
     expect(project.read('log')).toBe('reserve charge charge mail');
     const { stdout } = await running.stop();
     expect(jsonLines(stdout).find(({ event }) => event === 'dead-letter').error).toEqual(letter.error);
@@ -178,7 +181,7 @@ describe('the commands', { timeout: 180_000 }, () => {
     const project = scratchProject({ files: { 'fleet.ts': shop(), 'changed.ts': shop('hold') } });
     await up(project, 'fleet.ts');
     const { id } = await documentOf(project, `skein send order '{"waits":true}' --json`);
-    await until(async () => (await project.run('skein status --json')).stdout.includes('"suspended": 1'));
+    await until(async () => (await project.run('skein status --json')).stdout.includes('"suspended": 1'), POLLING);
     expect(await documentOf(project, 'skein up fleet.ts --check --json')).toMatchObject({ open: 1, failing: [] });
     expect((await documentOf(project, 'skein up changed.ts --check --json', 1)).failing).toEqual([
       expect.objectContaining({

@@ -2,11 +2,14 @@
 // and `place.moveOn()` ends what has a fixed limit of its own, such as the day of an idempotency key.
 import { writeFileSync } from 'node:fs';
 import { join } from 'node:path';
-import { expect, it, vi } from 'vitest';
+import { expect, it } from 'vitest';
 import { userHash } from '../../../src/core/protocol/user-key.ts';
 import { agent, defineContract, fleet, NonRetryableError, Type } from '../../../src/entry/index.ts';
+import { eventually } from '../../support/poll.ts';
 import { cli, expectVerified } from './erasure.ts';
 import { newHome } from './running-fleets.ts';
+
+const POLLING = { timeout: 120_000, interval: 500 };
 
 const schema = Type.Object({ who: Type.String(), how: Type.String() });
 const Visit = defineContract('visit', schema, { user: 'who', orderingKey: 'who' });
@@ -26,7 +29,6 @@ const desk = agent('desk', { offers: [Visit], outputs: [Seen], state: 0, perKey 
   return ctx.state;
 });
 const shop = (retention, more = {}) => fleet({ name: 'shop', agents: [desk], retention, ...more });
-const eventually = (check) => vi.waitFor(check, { timeout: 120_000, interval: 500 });
 const visit = (app, who, how = 'count') => app.call(Visit, { who, how });
 
 export function retentionTests(newPlace) {
@@ -46,7 +48,7 @@ export function retentionTests(newPlace) {
       const { code, out } = await cli(place, 'verify', '--all', '--checkpoint');
       expect(code).toBe(0);
       writeFileSync(saved, out);
-    });
+    }, POLLING);
     // Any table that kept one row for each message would exceed this. The ledger keeps a few rows for each level of its tree.
     await round('second', 110);
     await eventually(async () => {
@@ -56,7 +58,7 @@ export function retentionTests(newPlace) {
       for (const table of ['output', 'state', 'state-use', 'result', 'view', 'key-budget'])
         expect(rows[`record flow/${table}`], table).toBeUndefined();
       expect(rows['record flow/user']).toBeLessThan(10);
-    });
+    }, POLLING);
     await app.close();
     const { code, out } = await cli(place, 'verify', '--all', '--against', saved);
     expect(code, out).toBe(0);
@@ -86,7 +88,7 @@ export function retentionTests(newPlace) {
     for (const _ of [1, 2, 3, 4]) await (await work()).close();
     const before = (await place.rows())[table];
     const app = await work({ maxAgeMs: 1000 });
-    await eventually(async () => expect((await place.rows())[table]).toBeLessThan(before));
+    await eventually(async () => expect((await place.rows())[table]).toBeLessThan(before), POLLING);
     await app.close();
     for (const flags of files) {
       const { code, out } = await cli(place, 'verify', ...flags);
@@ -105,7 +107,7 @@ export function retentionTests(newPlace) {
     await expect(before.result(failed.id)).rejects.toThrow('broken');
     await before.close();
     const app = await place.open(shop({ maxAgeMs: 3_600_000, idleStateMs: 1000 }));
-    await eventually(async () => expect((await place.rows())['record flow/state']).toBe(3));
+    await eventually(async () => expect((await place.rows())['record flow/state']).toBe(3), POLLING);
     await app.signal(waiting.id, 'go', null);
     expect(await app.result(waiting.id)).toBe(1);
     expect(await visit(app, 'idle', 'read')).toBe(0);
@@ -126,7 +128,7 @@ export function retentionTests(newPlace) {
     await app.forgetUser('ann');
     await visit(app, 'bob');
     const count = async (text) => (await place.ledger()).filter((body) => body.includes(text)).length;
-    await eventually(async () => expect(await count('"agent":"desk"')).toBe(0));
+    await eventually(async () => expect(await count('"agent":"desk"')).toBe(0), POLLING);
     expect(await count('"complete":true,"forgot"')).toBe(1);
     await expectVerified(place);
   });
@@ -147,7 +149,7 @@ export function retentionTests(newPlace) {
     await before.close();
     await place.moveOn();
     const app = await open({ retention: { maxAgeMs: 1000 } });
-    await eventually(async () => expect(await place.userIndex()).not.toContain('/reader/'));
+    await eventually(async () => expect(await place.userIndex()).not.toContain('/reader/'), POLLING);
     expect((await app.forgetUser('ann')).unreached).toContainEqual(note);
   });
 
@@ -157,7 +159,7 @@ export function retentionTests(newPlace) {
     await Promise.all([visit(app, 'ann'), visit(app, 'bob', 'read')]);
     await app.settled();
     await place.moveOn();
-    await eventually(async () => expect(await place.userIndex()).not.toContain(userHash('bob')));
+    await eventually(async () => expect(await place.userIndex()).not.toContain(userHash('bob')), POLLING);
     expect(await place.userIndex()).toContain(`user/${userHash('ann')}/message/`);
     expect(await visit(app, 'ann', 'read')).toBe(1);
     expect(await app.forgetUser('ann')).toMatchObject({ unreached: [] });

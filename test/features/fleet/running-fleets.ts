@@ -1,16 +1,12 @@
 // Fleets for tests: in this process, and under `skein up` in a scratch project.
-import { cpSync, mkdtempSync, rmSync } from 'node:fs';
-import { tmpdir } from 'node:os';
-import { join } from 'node:path';
+import { cpSync } from 'node:fs';
 import { expect, onTestFinished } from 'vitest';
 import type { FleetDefinition, OpenFleetOptions, RunningFleet } from '../../../src/features/fleet/index.ts';
-import { atFileEnd } from '../../leavings.ts';
 import { type Project, type Running, scratchProject } from '../../manual/examples.ts';
+import { temporaryDirectory } from '../../support/temporary.ts';
 
 export function newHome(): string {
-  const home = mkdtempSync(join(tmpdir(), 'skein-fleet-'));
-  atFileEnd(() => rmSync(home, { recursive: true, force: true }));
-  return home;
+  return temporaryDirectory('fleet');
 }
 
 /** Closed when the test ends. */

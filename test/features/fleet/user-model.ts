@@ -2,16 +2,17 @@
  * A model test of end users. Three users act with the same keys, ids and texts. The script runs once whole, and once for each user
  * with only their actions and those that are declared common. Each user must observe the same in both runs.
  */
-import { expect, vi } from 'vitest';
+import { expect } from 'vitest';
 import { seededRandom } from '../../../src/core/kernel/index.ts';
+import { eventually } from '../../support/poll.ts';
 import { ALLOWANCE, contracts, modelFleet } from './user-model-fleet.ts';
 
+const POLLING = { interval: 2 };
 const USERS = ['ann', 'bob', 'cyd'];
 const IDS = ['x', 'y'];
 const TEXTS = ['printer jam', 'invoice printer', 'apricot jam', 'late invoice', 'printer ink', 'invoice for jam', 'ink'];
 const QUERIES = ['invoice printer jam', 'late ink apricot', 'city printer', ''];
 const PATIENCE = { timeoutMs: 60_000 };
-const soon = (check) => vi.waitFor(check, { timeout: PATIENCE.timeoutMs, interval: 2 });
 const outcome = (promise) => promise.catch(({ code, reason, message }) => ({ error: code ?? reason, message }));
 const isOpen = ({ state }) => ['queued', 'running', 'waiting'].includes(state);
 const summary = (info) => ({ ...info, waitsFor: info.waitsFor?.map(({ kind }) => kind) });
@@ -26,13 +27,13 @@ function mask(value) {
 
 /** Describes a message once it has gone as far as it can without the user. */
 const rested = ({ view }, id) =>
-  soon(async () => {
+  eventually(async () => {
     const info = await outcome(view.describe(id));
     expect(['queued', 'running']).not.toContain(info.state);
     if (info.state === 'waiting' && info.waitsFor[0]?.kind !== 'signal')
       expect((await view.approvals()).map(({ correlation }) => correlation)).toContain(info.id);
     return summary(info);
-  });
+  }, POLLING);
 
 async function send(me, name, text, options) {
   const { id, conflict } = await me.view.send(contracts[name], { from: me.user, text }, options);
@@ -52,7 +53,7 @@ async function useAllowance(me, name) {
 async function learn(me, text, request) {
   const before = me.memory.engrams().length;
   await call(me, 'learn', { text, request });
-  await soon(() => expect(me.memory.engrams().length).toBeGreaterThan(before));
+  await eventually(() => expect(me.memory.engrams().length).toBeGreaterThan(before), POLLING);
 }
 
 async function ended(me, id, isDelivered) {
@@ -95,7 +96,7 @@ const ACTIONS = {
     const results = [];
     // A message still reads as failed for a moment after `retry` has resolved.
     const retried = (id) => rested(me, `pay-${id}`).then((info) => (expect(info.state).not.toBe('failed'), info));
-    for (const id of IDS) results.push(await soon(() => retried(id)));
+    for (const id of IDS) results.push(await eventually(() => retried(id), POLLING));
     me.outside.solvent.delete(me.user);
     return [letters.length, results];
   },

@@ -2,6 +2,7 @@ import { cpSync } from 'node:fs';
 import { describe, expect, it, onTestFinished, vi } from 'vitest';
 import { agent, defineContract, fleet, joinMesh, Type } from '../../../src/entry/index.ts';
 import { shard } from '../../../src/entry/shards.ts';
+import { eventually } from '../../support/poll.ts';
 import { newHome, opened } from './running-fleets.ts';
 import { KEYS_PER_ORDER, placeOrders, workShop } from './work-shop.ts';
 
@@ -9,7 +10,6 @@ const HOUR = 3_600_000;
 const Job = defineContract('job', Type.Object({}), { stableKeys: true });
 const Pay = defineContract('pay', Type.Object({}));
 const charge = (keys) => (_, ctx) => ctx.step('charge', ({ idempotencyKey }) => void keys.push(idempotencyKey));
-const waitFor = (check) => vi.waitFor(check, { timeout: 60_000 });
 
 // An empty state directory stands for a restore to the time before the first message.
 describe('idempotency keys', { timeout: 120_000 }, () => {
@@ -74,7 +74,7 @@ describe('idempotency keys', { timeout: 120_000 }, () => {
       for (const hour of hours) {
         now.mockImplementation(() => real() + offset + hour * HOUR);
         const app = await opened(fleet({ name: 'clock', agents: [note], schedules }), { home });
-        await waitFor(() => expect(Object.keys(keys)).toHaveLength(2 * hour));
+        await eventually(() => expect(Object.keys(keys)).toHaveLength(2 * hour));
         await app.settled();
         await app.close();
       }
@@ -114,7 +114,7 @@ describe('idempotency keys', { timeout: 120_000 }, () => {
     isBroken = false;
     const app = await opened(definition, { home });
     await app.retry((await app.deadLetters())[0].key, how);
-    await waitFor(() => expect(keys).toHaveLength(effects));
+    await eventually(() => expect(keys).toHaveLength(effects));
     expect(new Set(keys).size).toBe(distinct);
   });
 
@@ -138,7 +138,7 @@ describe('idempotency keys', { timeout: 120_000 }, () => {
       const shop = await opened(fleet({ name: 'shop', agents: [desk], outputs: [Pay] }), { home });
       await shop.send(Job, {}, 'job-1');
       await opened(fleet({ name: 'bank', agents: [payer], sources: [{ contract: Pay, fleet: 'shop' }] }), { home });
-      await waitFor(() => expect(keys).toHaveLength(count));
+      await eventually(() => expect(keys).toHaveLength(count));
     }
     expect(keys[1]).toBe(keys[0]);
   });

@@ -1,13 +1,11 @@
 /** The current option names and their deprecated aliases mean the same and share stored data. */
-import { mkdtempSync, rmSync } from 'node:fs';
-import { tmpdir } from 'node:os';
-import { join } from 'node:path';
 import { setTimeout as sleep } from 'node:timers/promises';
-import { afterEach, beforeEach, expect, it } from 'vitest';
+import { beforeEach, expect, it } from 'vitest';
 import { openFlow } from '../../../src/features/fleet/definition.ts';
 import { agent, GiveUp, NonRetryableError, replayFlow } from '../../../src/features/flow/index.ts';
 import { openShard } from '../../../src/features/shards/index.ts';
 import { defineContract, Type } from '../../../src/core/protocol/index.ts';
+import { temporaryDirectory } from '../../support/temporary.ts';
 
 const schema = Type.Object({ n: Type.Integer() }, { additionalProperties: false });
 const In = defineContract('alias.event.in.v1', schema);
@@ -15,8 +13,7 @@ const Out = defineContract('alias.event.out.v1', schema);
 const handler = () => {};
 
 let home = '';
-beforeEach(() => void (home = mkdtempSync(join(tmpdir(), 'skein-aliases-'))));
-afterEach(() => rmSync(home, { recursive: true, force: true }));
+beforeEach(() => void (home = temporaryDirectory('aliases')));
 
 it('builds the same agent from the old option names, the new ones, or both', () => {
   const current = { inputs: [In], outputs: [Out], concurrency: 3, maxAttempts: 2, atMostOnce: true };

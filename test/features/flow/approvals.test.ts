@@ -13,7 +13,9 @@ import { defineContract } from '../../../src/core/protocol/index.ts';
 import { openOperator } from '../../../src/runtime/embedded/halt/operator.ts';
 import { readEntries } from '../../../src/runtime/embedded/store/ledger/entries.ts';
 import { activate, reviewer, writePolicy } from '../../core/governance/reviewers.ts';
-import { eventually, Job, open, outputsOf, scratch } from '../fleet/external/fleets.ts';
+import { eventually } from '../../support/poll.ts';
+import { temporaryDirectory } from '../../support/temporary.ts';
+import { Job, open, outputsOf } from '../fleet/external/fleets.ts';
 
 const shape = z.object({ order: z.string(), amount: z.number(), note: z.string().optional() });
 const Refund = defineContract('shop.intent.refund.v1', shape, { orderingKey: 'order' });
@@ -22,7 +24,7 @@ const above = (amount: string, type = Refund.type) =>
 const POLICY = `@approval("above 50") ${above('50.00')}`;
 
 function shop() {
-  const root = scratch();
+  const root = temporaryDirectory('fleet');
   const home = join(root, '.skein');
   const [paid, asked] = [[], []];
   const pay = agent(
@@ -218,7 +220,7 @@ describe('a message that needs approval', { timeout: 60_000 }, () => {
 });
 
 it('denies what needs approval but cannot wait, such as learning', async () => {
-  const root = scratch();
+  const root = temporaryDirectory('fleet');
   const reviewers = ['alice', 'bob'].map((name) => reviewer(root, name));
   const type = 'memory.intent.learn.v1';
   writePolicy(root, reviewers, {

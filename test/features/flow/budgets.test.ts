@@ -6,7 +6,9 @@ import { BUDGET_TIMER, Budgets, findInvalidBudget, findInvalidSpend } from '../.
 import { agent } from '../../../src/features/flow/index.ts';
 import { aiUsage } from '../../../src/features/flow/definition/usage.ts';
 import { ALERT_INTERVAL } from '../../../src/core/governance/index.ts';
-import { eventually, Job, Note, open, outputsOf, scratch } from '../fleet/external/fleets.ts';
+import { eventually } from '../../support/poll.ts';
+import { temporaryDirectory } from '../../support/temporary.ts';
+import { Job, Note, open, outputsOf } from '../fleet/external/fleets.ts';
 
 describe('accounts', () => {
   function accounts(own, whole = null, now = 0, records = new Map()) {
@@ -76,7 +78,7 @@ describe('accounts', () => {
 
 describe('a fleet with a budget', { timeout: 60_000 }, () => {
   it('counts failed attempts, pauses without using attempts, and continues when the budget is raised', async () => {
-    const home = join(scratch(), '.skein');
+    const home = join(temporaryDirectory('fleet'), '.skein');
     const attempts = [];
     const start = (tokens: number) => {
       const spender = agent('spender', { inputs: [Job], budget: { tokens }, maxAttempts: 3 }, (_, ctx) => {

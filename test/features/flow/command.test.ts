@@ -1,16 +1,13 @@
 /** `skein flow` beside a program that has a flow open, and after it. */
-import { mkdtempSync, rmSync } from 'node:fs';
-import { tmpdir } from 'node:os';
-import { join } from 'node:path';
-import { afterAll, expect, it } from 'vitest';
+import { expect, it } from 'vitest';
 import { type Flow, openFleet, openFlow } from '../../../src/entry/index.ts';
 import { flow as contracts } from '../../../src/core/contracts/index.ts';
 import { main, processSurface } from '../../../src/surfaces/cli/index.ts';
 import type { Surface } from '../../../src/surfaces/shared/index.ts';
+import { temporaryDirectory } from '../../support/temporary.ts';
 import { Asked, count, Counted } from './counting.ts';
 
-const home = mkdtempSync(join(tmpdir(), 'skein-verb-'));
-afterAll(() => rmSync(home, { recursive: true, force: true }));
+const home = temporaryDirectory('verb');
 
 const own = processSurface(openFleet);
 

@@ -1,5 +1,4 @@
-import { mkdtempSync, readdirSync, readFileSync, rmSync, writeFileSync } from 'node:fs';
-import { tmpdir } from 'node:os';
+import { readdirSync, readFileSync, rmSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import fc from 'fast-check';
 import { afterEach, beforeEach, describe, expect, it } from 'vitest';
@@ -8,6 +7,7 @@ import { backUp } from '../../../src/operations/backup/backup.ts';
 import { restore } from '../../../src/operations/backup/restore.ts';
 import { agent, defineContract, type Flow, type FlowOptions, openFlow, Type } from '../../../src/entry/index.ts';
 import { canonicalJson, InvalidDataError, PayloadTooLargeError } from '../../../src/core/kernel/index.ts';
+import { temporaryDirectory } from '../../support/temporary.ts';
 
 const In = defineContract('in', Type.Unknown());
 const Out = defineContract('out', Type.Unknown());
@@ -26,10 +26,9 @@ const UNUSUAL = [
 
 let home: string;
 let flow: Flow;
-beforeEach(() => void (home = mkdtempSync(join(tmpdir(), 'skein-data-'))));
+beforeEach(() => void (home = temporaryDirectory('data')));
 afterEach(async () => {
   await flow.close();
-  rmSync(home, { recursive: true });
 });
 
 const open = async (options: Omit<FlowOptions, 'name'>) => (flow = await openFlow({ name: 'data', home, ...options }));

@@ -1,18 +1,15 @@
 /** Flows on a real host in a temporary state directory, closed after each test. */
-import { mkdtempSync, rmSync } from 'node:fs';
-import { tmpdir } from 'node:os';
-import { join } from 'node:path';
 import { setTimeout as sleep } from 'node:timers/promises';
 import { onTestFinished } from 'vitest';
 import { openFlow } from '../../../src/features/fleet/definition.ts';
 import type { Flow, FlowOptions } from '../../../src/features/flow/index.ts';
+import { temporaryDirectory } from '../../support/temporary.ts';
 
 export function flowHome(): { home: string; open: (options: Omit<FlowOptions, 'name'>) => Promise<Flow> } {
-  const home = mkdtempSync(join(tmpdir(), 'skein-durable-'));
+  const home = temporaryDirectory('durable');
   const flows: Flow[] = [];
   onTestFinished(async () => {
     await Promise.all(flows.map((flow) => flow.close()));
-    rmSync(home, { recursive: true, force: true });
   });
   return {
     home,

@@ -1,8 +1,6 @@
 /** Flows of real agents on a real host: what their users are promised, one by one. */
 import { execFileSync } from 'node:child_process';
 import { once } from 'node:events';
-import { mkdtempSync, rmSync } from 'node:fs';
-import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { afterEach, beforeEach, describe, expect, it, onTestFinished, vi } from 'vitest';
 import {
@@ -18,6 +16,7 @@ import {
   Type,
 } from '../../../src/entry/index.ts';
 import { decideEdition } from '../../../src/features/flow/inspection/inspect.ts';
+import { temporaryDirectory } from '../../support/temporary.ts';
 
 const closed = { additionalProperties: false } as const;
 const contract = (type: string, terms = {}) =>
@@ -29,10 +28,9 @@ const Risky = contract('shop.intent.risky.v1', { risk: 'gated' });
 
 let home = '';
 const flows: Flow[] = [];
-beforeEach(() => void (home = mkdtempSync(join(tmpdir(), 'skein-flow-'))));
+beforeEach(() => void (home = temporaryDirectory('flow')));
 afterEach(async () => {
   for (const flow of flows.splice(0)) await flow.close();
-  rmSync(home, { recursive: true, force: true });
 });
 const open = async (options: Partial<FlowOptions> & Pick<FlowOptions, 'agents'>): Promise<Flow> => {
   const flow = await openFlow({ home, name: 'shop', takes: [Asked], says: [Billed], ...options });

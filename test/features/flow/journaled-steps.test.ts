@@ -1,20 +1,18 @@
-import { mkdtempSync, rmSync } from 'node:fs';
-import { tmpdir } from 'node:os';
 import { basename, join } from 'node:path';
 import { DatabaseSync } from 'node:sqlite';
-import { expect, it, onTestFinished } from 'vitest';
+import { expect, it } from 'vitest';
 import { replay } from '../../../src/core/host/index.ts';
 import { handlerRequests } from '../../../src/core/ports/index.ts';
 import { describeFlow } from '../../../src/features/flow/definition/description.ts';
 import { agent, defineContract, openFlow, Type } from '../../../src/entry/index.ts';
 import { journalRows, readJournal, readEntries } from '../../../src/runtime/embedded/index.ts';
 import { fromHistory, SqliteHistory } from '../../../src/runtime/embedded/store/history/history.ts';
+import { temporaryDirectory } from '../../support/temporary.ts';
 
 const Job = defineContract('job', Type.Object({}));
 
 it('journals the result of a step once, and gives it back to readers and to a replay', async () => {
-  const home = mkdtempSync(join(tmpdir(), 'skein-steps-'));
-  onTestFinished(() => rmSync(home, { recursive: true }));
+  const home = temporaryDirectory('steps');
   const results = ['first-result "quoted" \ud800', { value: 'second-result' }];
   const work = agent('work', { inputs: [Job] }, async (_, ctx) => {
     await Promise.all(results.map((result) => ctx.step('ask', () => result)));

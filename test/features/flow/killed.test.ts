@@ -1,9 +1,9 @@
 /** Real processes that die by `kill -9` while a flow works. */
 import { spawn } from 'node:child_process';
-import { mkdtempSync, readFileSync, rmSync } from 'node:fs';
-import { tmpdir } from 'node:os';
+import { readFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { expect, it } from 'vitest';
+import { temporaryDirectory } from '../../support/temporary.ts';
 
 const COUNT = 40;
 
@@ -23,7 +23,7 @@ function shop(home: string, dots: number): Promise<string> {
 
 it('a repeatedly killed flow with a broken canary handles each message once and in order', async ({ annotate }) => {
   await annotate('starts four real processes, and kills three');
-  const home = mkdtempSync(join(tmpdir(), 'skein-shop-'));
+  const home = temporaryDirectory('shop');
   for (const dots of [1, 17, 23]) await shop(home, dots);
   const { said, letters, agents } = JSON.parse(await shop(home, Infinity)) as {
     said: { item: string; n: number; sum: number }[];
@@ -42,5 +42,4 @@ it('a repeatedly killed flow with a broken canary handles each message once and 
   const keys = readFileSync(join(home, 'asked.log'), 'utf8').trim().split('\n');
   expect(keys.length).toBeGreaterThan(COUNT);
   expect(new Set(keys).size).toBe(COUNT);
-  rmSync(home, { recursive: true, force: true });
 });

@@ -1,8 +1,6 @@
-import { mkdtempSync, readdirSync, rmSync, writeFileSync } from 'node:fs';
-import { tmpdir } from 'node:os';
-import { join } from 'node:path';
+import { readdirSync, rmSync, writeFileSync } from 'node:fs';
 import fc from 'fast-check';
-import { afterEach, beforeEach, describe, expect, it } from 'vitest';
+import { beforeEach, describe, expect, it } from 'vitest';
 import {
   acceptPayload,
   referencedBlob,
@@ -15,14 +13,14 @@ import { BLOB_FIELD, carryingBlobs, defineContract, Type } from '../../../src/co
 import { ANY_SHAPE } from '../../../src/core/protocol/transport/wire.ts';
 import { Writer } from '../../../src/core/protocol/transport/wire-lanes.ts';
 import { blobPath, type Blobs, fileBlobs } from '../../../src/runtime/embedded/blobs.ts';
+import { temporaryDirectory } from '../../support/temporary.ts';
 
 const LARGE = 'x'.repeat(70_000);
 const Page = defineContract('page', Type.Object({ site: Type.String(), text: Type.String() }), { orderingKey: 'site' });
 
 let directory: string;
 let blobs: Blobs;
-beforeEach(() => void (blobs = fileBlobs((directory = mkdtempSync(join(tmpdir(), 'skein-payloads-'))))));
-afterEach(() => rmSync(directory, { recursive: true }));
+beforeEach(() => void (blobs = fileBlobs((directory = temporaryDirectory('payloads')))));
 const files = () => readdirSync(directory, { recursive: true, withFileTypes: true }).filter((entry) => entry.isFile());
 
 describe('the stored form of a payload', () => {

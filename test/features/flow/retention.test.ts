@@ -1,7 +1,6 @@
 /** The history of a real flow: its size, explaining it, replaying it and pruning it. */
 import { randomBytes } from 'node:crypto';
-import { existsSync, mkdtempSync, readdirSync, rmSync, statSync, utimesSync } from 'node:fs';
-import { tmpdir } from 'node:os';
+import { existsSync, readdirSync, statSync, utimesSync } from 'node:fs';
 import { join } from 'node:path';
 import { setTimeout as sleep } from 'node:timers/promises';
 import { afterEach, beforeEach, expect, it, vi } from 'vitest';
@@ -10,6 +9,8 @@ import { pruneHosts } from '../../../src/operations/ledger/prune.ts';
 import { findLedgerStores, verifyAllLedgers } from '../../../src/operations/ledger/verify-all.ts';
 import { agent, defineContract, openFlow, replayFlow, Type } from '../../../src/entry/index.ts';
 import { repositoryPlaces } from '../../../src/runtime/embedded/places.ts';
+import { eventually } from '../../support/poll.ts';
+import { temporaryDirectory } from '../../support/temporary.ts';
 
 const Order = defineContract('shop.event.order.v1', Type.Object({ customer: Type.String(), text: Type.String() }), {
   orderingKey: 'customer',
@@ -21,10 +22,9 @@ const Invoice = defineContract('shop.event.invoice.v1', Type.Object({ cents: Typ
 
 let home = '';
 let flow = null;
-beforeEach(() => void (home = mkdtempSync(join(tmpdir(), 'skein-retention-'))));
+beforeEach(() => void (home = temporaryDirectory('retention')));
 afterEach(async () => {
   await close();
-  rmSync(home, { recursive: true });
 });
 
 let drafts = 0;
@@ -68,19 +68,23 @@ it('with a retention, deletes old outputs and sweeps the user index, but keeps t
   const desk = agent('desk', { offers: [Visit], outputs: [Invoice] }, (_, ctx) => ctx.emit(Invoice, { cents: 1 }));
   const options = { inputs: [Visit], agents: [desk], retention: { maxAgeMs: 1000 }, keepResultsMs: 1000 };
   const links = () => flow.host.read('flow', { table: 'user', prefix: 'user/', limit: 10 });
-  const eventually = (check) => vi.waitFor(check, { timeout: 60_000, interval: 200 });
   await open({ ...options, keepOutputs: 5 });
   await flow.call(Visit, { who: 'ann' });
   expect(await links()).not.toEqual([]);
-  await eventually(async () => expect(await flow.host.read('flow', { table: 'user', keys: ['swept'] })).toHaveLength(1));
+  await eventually(async () => expect(await flow.host.read('flow', { table: 'user', keys: ['swept'] })).toHaveLength(1), {
+    interval: 200,
+  });
   expect(await flow.host.read('flow', { table: 'user', keys: ['output-marks'] })).toEqual([]);
   expect(await flow.outputs()).toHaveLength(1);
   await close();
   await open(options);
-  await eventually(async () => {
-    expect(await flow.outputs()).toEqual([]);
-    expect(await links()).toEqual([]);
-  });
+  await eventually(
+    async () => {
+      expect(await flow.outputs()).toEqual([]);
+      expect(await links()).toEqual([]);
+    },
+    { interval: 200 },
+  );
 }, 180_000);
 
 const places = () => repositoryPlaces(home, process.env, home);

@@ -1,11 +1,9 @@
-import { mkdtempSync, rmSync } from 'node:fs';
-import { tmpdir } from 'node:os';
-import { join } from 'node:path';
 import { setImmediate as nextTurn } from 'node:timers/promises';
-import { expect, it, onTestFinished } from 'vitest';
+import { expect, it } from 'vitest';
 import { openFlowWith } from '../../../src/features/flow/open.ts';
 import { StreamWriters } from '../../../src/features/flow/streams/stream-writer.ts';
 import { agent, defineContract, Type } from '../../../src/entry/index.ts';
+import { temporaryDirectory } from '../../support/temporary.ts';
 
 /** A writer whose commits and timers end when the test says so. */
 function manualWriter() {
@@ -24,8 +22,7 @@ function manualWriter() {
 }
 
 it('commits the waiting chunks of a step together with its result', async () => {
-  const home = mkdtempSync(join(tmpdir(), 'skein-stream-writer-'));
-  onTestFinished(() => rmSync(home, { recursive: true }));
+  const home = temporaryDirectory('stream-writer');
   const Asked = defineContract('asked', Type.Null());
   const writer = agent('writer', { takes: [Asked] }, async (_, ctx) => {
     for (let n = 0; n < 10; n++)

@@ -4,7 +4,7 @@ import { join } from 'node:path';
 import { inspect } from 'node:util';
 import { afterEach, beforeEach, describe, expect, it, vi } from 'vitest';
 import type { ForgeClient, ServiceClient, Tracker, Upload } from '../../../src/features/forges/index.ts';
-import { temporary } from '../run/repositories.ts';
+import { temporaryDirectory } from '../../support/temporary.ts';
 import { type CannedResponse, type Proxy, startProxy } from './proxy.ts';
 
 export type Person = 'Ada' | 'bob' | 'eve' | 'bot';
@@ -305,7 +305,7 @@ export function trackerConformance(getService: () => TrackerService): void {
   });
 
   it('reports a bad token, and takes a new one from the file', async () => {
-    const file = join(temporary('token'), 'token');
+    const file = join(temporaryDirectory('token'), 'token');
     writeFileSync(file, 'expired-secret\n');
     const rotating = await service.open(proxy.url, label, { file });
     await expect(rotating.account()).rejects.toMatchObject({ code: 'token', message: expect.stringContaining('_FILE') });

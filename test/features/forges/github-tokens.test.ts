@@ -7,7 +7,7 @@ import { openForge } from '../../../src/features/forges/index.ts';
 import { credentialPaths } from '../../../src/shared/workspace/index.ts';
 import { removeTokens } from '../../../src/operations/index.ts';
 import { scratchProject } from '../../manual/examples.ts';
-import { temporary } from '../run/repositories.ts';
+import { temporaryDirectory } from '../../support/temporary.ts';
 import { DOCUMENTED, type Permissions } from './github-credentials.ts';
 import { type GitHubServer, startGitHub } from './github-server.ts';
 
@@ -33,7 +33,7 @@ const pem = (each: KeyObject) =>
 
 function app(permissions: Permissions | null = APP) {
   github.credentials.app = { id: 42, slug: 'weaver', key, permissions };
-  const file = join(temporary('key'), 'app.pem');
+  const file = join(temporaryDirectory('key'), 'app.pem');
   writeFileSync(file, pem(key));
   return { SKEIN_GITHUB_APP_ID: '42', SKEIN_GITHUB_APP_KEY_FILE: file };
 }
@@ -251,7 +251,7 @@ describe('a GitHub App', () => {
   it('has its key hidden from agents, in the file and in other variables', () => {
     const env = { ...app(), COPY: pem(key), ESCAPED: JSON.stringify(pem(key)), OTHER: '-----BEGIN RSA PRIVATE KEY-----' };
     expect(removeTokens(env)).toEqual(['COPY', 'ESCAPED']);
-    expect(credentialPaths(env, temporary('repository'))).toContain(dirname(env.SKEIN_GITHUB_APP_KEY_FILE));
+    expect(credentialPaths(env, temporaryDirectory('repository'))).toContain(dirname(env.SKEIN_GITHUB_APP_KEY_FILE));
   });
 
   it('opens the pull request of skein pr', async ({ annotate }) => {

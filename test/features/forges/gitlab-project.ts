@@ -4,7 +4,7 @@
  */
 import { spawnSync } from 'node:child_process';
 import { randomBytes } from 'node:crypto';
-import { temporary } from '../run/repositories.ts';
+import { temporaryDirectory } from '../../support/temporary.ts';
 
 export const PATH = 'acme/web/shop';
 export const [PROJECT_ID, FORK_ID] = [7, 8];
@@ -15,7 +15,7 @@ const DRAFT = /^(?:\[draft\]|\(draft\)|draft:)/i;
 export const user = (username: string) => ({ id: USERS.indexOf(username) + 1, username });
 
 export class GitLabProject {
-  readonly directory = temporary('gitlab');
+  readonly directory = temporaryDirectory('gitlab');
   readonly settings = { visibility: 'private', squash_option: 'default_off', issues_access_level: 'enabled' };
   readonly accessLevels = { bot: 40, Ada: 40, bob: 30, reader: 20 };
   readonly issues = new Map<number, object>();

@@ -7,9 +7,10 @@ import { z } from 'zod';
 import { scratchProject } from '../../manual/examples.ts';
 import { newHome, opened, up } from '../fleet/running-fleets.ts';
 import { bankServer, shopSource } from './bank.ts';
-import { eventually } from './chat-client.ts';
 import { modelServer } from './model-server.ts';
 import { aiModel, QUICK, SDKS } from './sdks.ts';
+
+const POLLING = { timeout: 60_000, interval: 10 };
 
 const Ask = defineContract('ask', Type.String(), { result: Type.String() });
 const POLICY = '@approval("a manager decides") forbid (principal, action == Action::"skein.intent.tool.v1", resource);';
@@ -31,7 +32,7 @@ function warnings(pattern) {
 }
 
 async function approve(app) {
-  await eventually(() => app.approvals()).toHaveLength(1);
+  await expect.poll(() => app.approvals(), POLLING).toHaveLength(1);
   await app.approve((await app.approvals())[0].id);
 }
 
@@ -92,7 +93,7 @@ describe.each(SDKS)('an approved tool of $name', { timeout: 60_000 }, (sdk) => {
     await approve(app);
     await expect(result()).rejects.toThrow('a bug');
     await app.retry((await app.deadLetters())[0].key);
-    await eventually(() => answers[2] ?? '').toContain(UNKNOWN);
+    await expect.poll(() => answers[2] ?? '', POLLING).toContain(UNKNOWN);
     expect(bank.keys).toHaveLength(1);
   });
 
@@ -106,7 +107,7 @@ describe.each(SDKS)('an approved tool of $name', { timeout: 60_000 }, (sdk) => {
     await approve(app);
     await expect(result()).rejects.toThrow('refund');
     await app.retry((await app.deadLetters())[0].key);
-    await eventually(() => answer).toContain(UNKNOWN);
+    await expect.poll(() => answer, POLLING).toContain(UNKNOWN);
     expect(bank.keys).toHaveLength(1);
   });
 
@@ -154,10 +155,10 @@ describe.each(SDKS)('an approved tool of $name', { timeout: 60_000 }, (sdk) => {
     const project = scratchProject({ files: { 'fleet.ts': source } });
     const running = await up(project, 'fleet.ts --drain-seconds 1');
     await project.run(`skein send support '{"chat":"a","text":"refund ${order}"}'`);
-    await eventually(() => project.run('skein approve --all').then(() => bank.keys)).toHaveLength(1);
+    await expect.poll(() => project.run('skein approve --all').then(() => bank.keys), POLLING).toHaveLength(1);
     await running.stop(signal);
     await up(project, 'fleet.ts');
-    await eventually(() => model.requests.at(-1).messages.at(-1).content).toContain(answer);
+    await expect.poll(() => model.requests.at(-1).messages.at(-1).content, POLLING).toContain(answer);
     expect(bank.keys).toEqual(Array(requests).fill(bank.keys[0]));
   });
 });
@@ -175,7 +176,7 @@ describe('with the OpenAI Agents SDK, an approved tool', { timeout: 60_000 }, ()
     await approve(app);
     await expect(result()).rejects.toThrow('status 401');
     await app.retry((await app.deadLetters())[0].key);
-    await eventually(() => bank.keys).toHaveLength(2);
+    await expect.poll(() => bank.keys, POLLING).toHaveLength(2);
   });
 });
 
@@ -190,7 +191,7 @@ it('a call that toolApproval approves by itself runs once, also after waiting fo
   const home = newHome();
   const first = await opened(shop, { home });
   const { id } = await first.send(support.contract, { chat: 'a', text: 'both' });
-  await eventually(() => first.approvals()).toHaveLength(1);
+  await expect.poll(() => first.approvals(), POLLING).toHaveLength(1);
   await first.close();
   const app = await opened(shop, { home });
   await approve(app);

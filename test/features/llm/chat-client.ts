@@ -6,9 +6,6 @@ import {
   lastAssistantMessageIsCompleteWithToolCalls,
 } from 'ai';
 import { chatHandler } from 'skein/ai-sdk';
-import { expect } from 'vitest';
-
-export const eventually = (read) => expect.poll(read, { timeout: 60_000, interval: 10 });
 
 export function site(app, handlerOptions = {}) {
   const handler = chatHandler(app, 'support', { user: (request) => request.headers.get('x-user'), ...handlerOptions });
@@ -41,4 +38,4 @@ export function site(app, handlerOptions = {}) {
 export const lines = (messages) =>
   messages.map(({ parts }) => parts.flatMap((part) => part.text ?? (part.toolCallId ? `<${part.state}>` : [])).join(''));
 
-export const askedIn = (chat) => chat.lastMessage.parts.find(({ state }) => state === 'approval-requested').approval.id;
+export const pendingApprovalId = (chat) => chat.lastMessage.parts.find(({ state }) => state === 'approval-requested').approval.id;

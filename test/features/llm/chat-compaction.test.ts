@@ -4,7 +4,7 @@ import { HISTORY as AI_HISTORY } from '../../../src/features/llm/ai-sdk/chat-his
 import { compactTurns } from '../../../src/features/llm/chat/compaction-rule.ts';
 import { HISTORY as OPENAI_HISTORY } from '../../../src/features/llm/openai-agents/chat-history.ts';
 import { opened } from '../fleet/running-fleets.ts';
-import { askedIn, eventually, lines, site } from './chat-client.ts';
+import { pendingApprovalId, lines, site } from './chat-client.ts';
 import { modelServer, shop } from './model-server.ts';
 import { QUICK, SDKS } from './sdks.ts';
 
@@ -100,8 +100,10 @@ describe.each(SDKS)('a long chat with $name', (sdk) => {
     const chat = await page();
     await chat.sendMessage({ text: 'word '.repeat(300) });
     await chat.sendMessage({ text: 'refund A' });
-    await chat.addToolApprovalResponse({ id: askedIn(chat), approved: true });
-    await eventually(() => `${chat.status} ${lines(chat.messages)[3]}`).toBe('ready <output-available>Done');
+    await chat.addToolApprovalResponse({ id: pendingApprovalId(chat), approved: true });
+    await expect
+      .poll(() => `${chat.status} ${lines(chat.messages)[3]}`, { timeout: 60_000, interval: 10 })
+      .toBe('ready <output-available>Done');
     await chat.sendMessage({ text: 'hello' });
     expect(JSON.stringify(requests.at(-1).messages).match(/word|summary \d of \d|refund A/g)).toEqual([
       'summary 1 of 1',

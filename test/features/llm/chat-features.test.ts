@@ -7,9 +7,11 @@ import { describe, expect, it } from 'vitest';
 import { z } from 'zod';
 import { hasCluster, useCluster } from '../../cluster/cluster.ts';
 import { opened } from '../fleet/running-fleets.ts';
-import { askedIn, eventually, lines, site } from './chat-client.ts';
+import { pendingApprovalId, lines, site } from './chat-client.ts';
 import { modelServer, shop } from './model-server.ts';
 import { aiModel, QUICK, SDKS } from './sdks.ts';
+
+const POLLING = { timeout: 60_000, interval: 10 };
 
 const file = (filename, mediaType, content) => ({
   type: 'file',
@@ -18,7 +20,7 @@ const file = (filename, mediaType, content) => ({
   url: `data:${mediaType};base64,${Buffer.from(content).toString('base64')}`,
 });
 const posted = (parts, more) => ({ id: 'main', message: { id: '1', role: 'user', parts }, ...more });
-const settled = (chat) => eventually(() => `${chat.status} ${lines(chat.messages).at(-1)}`);
+const settled = (chat) => expect.poll(() => `${chat.status} ${lines(chat.messages).at(-1)}`, POLLING);
 const calls = (...names) => ({ calls: names.map((name) => [name, { order: 'A' }]) });
 const results = ({ messages }) => messages.filter(({ role }) => role === 'tool').map(({ content }) => content);
 
@@ -74,7 +76,7 @@ describe.each(SDKS)('a chat with $name', (sdk) => {
     const first = await page('a', { onToolCall });
     await first.sendMessage({ text: 'where?' });
     await first.addToolOutput({ toolCallId: ids[0], output: 'Oslo' });
-    await eventually(() => [first.status, asked]).toEqual(['ready', ['A1', 'A2']]);
+    await expect.poll(() => [first.status, asked], POLLING).toEqual(['ready', ['A1', 'A2']]);
     await app.close();
 
     const reopened = site(await opened(definition, { home: app.home }));
@@ -119,7 +121,7 @@ describe.each(SDKS)('a chat with $name', (sdk) => {
     await chat.sendMessage({ text: 'go' });
     await settled(chat).toMatch(/^ready .*<approval-requested>/);
     expect(asked).not.toContain('share');
-    await chat.addToolApprovalResponse({ id: askedIn(chat), approved: true });
+    await chat.addToolApprovalResponse({ id: pendingApprovalId(chat), approved: true });
     await settled(chat).toBe(`ready <output-denied>${'<output-available>'.repeat(3)}Done`);
     expect(asked).toEqual(['locate', 'share']);
     expect(results(requests[1])).toEqual(expect.arrayContaining(['locate ran', 'share ran', 'refunded']));
@@ -222,7 +224,7 @@ describe('the routes of a chat', () => {
     const { page, history } = site(await opened(fleet({ name: 'shop', agents: [chatAgent('support', settings)] })));
     const chat = await page();
     const answered = chat.sendMessage({ text: 'refund A' });
-    await eventually(() => chat.lastMessage?.parts[1]).toMatchObject({ output: 'half', preliminary: true });
+    await expect.poll(() => chat.lastMessage?.parts[1], POLLING).toMatchObject({ output: 'half', preliminary: true });
     gate.resolve();
     await answered;
     for (const { parts } of [chat.lastMessage, (await history())[1]]) {

@@ -5,7 +5,7 @@ import { chatAgent } from 'skein/openai-agents';
 import { describe, expect, it } from 'vitest';
 import { scriptedModel } from '../../../examples/chat/scripted-model.ts';
 import { newHome, opened } from '../fleet/running-fleets.ts';
-import { eventually, site } from './chat-client.ts';
+import { site } from './chat-client.ts';
 import { modelServer, shop } from './model-server.ts';
 import { openaiRunner, SDKS } from './sdks.ts';
 
@@ -147,7 +147,7 @@ describe.each(SDKS)('$name', (sdk) => {
     const [home, support] = [newHome(), sdk.chatAgent(url, tools, {})];
     const before = await opened(fleet({ name: 'shop', agents: [support] }), { home });
     const { id } = await before.send(support.contract, { chat: 'a', user: 'ann', text: 'refund A' });
-    await eventually(() => before.approvals()).toHaveLength(1);
+    await expect.poll(() => before.approvals(), { timeout: 60_000, interval: 10 }).toHaveLength(1);
     await before.close();
     const app = await opened(fleet({ name: 'shop', agents: [sdk.chatAgent(url, tools, { memory: true })] }), { home });
     await app.approve((await app.approvals())[0].id);
@@ -205,7 +205,9 @@ it.each([
   };
   await post('m1');
   await remove(app);
-  await eventually(() => post('m1')).toEqual([410, expect.stringContaining('erased or has expired')]);
+  await expect
+    .poll(() => post('m1'), { timeout: 60_000, interval: 10 })
+    .toEqual([410, expect.stringContaining('erased or has expired')]);
   expect(requests).toHaveLength(1);
   await post('m2');
   expect(requests).toHaveLength(2);

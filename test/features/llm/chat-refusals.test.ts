@@ -6,7 +6,7 @@ import { chatAgent, currentStep, durableRun } from 'skein/openai-agents';
 import { expect, it } from 'vitest';
 import { z } from 'zod';
 import { opened } from '../fleet/running-fleets.ts';
-import { eventually, lines, site } from './chat-client.ts';
+import { lines, site } from './chat-client.ts';
 import { modelServer, shop } from './model-server.ts';
 import { openaiRunner } from './sdks.ts';
 
@@ -92,7 +92,7 @@ it('an answer that is stopped before the guardrail of a handoff has seen it stay
   const { page, history, requests } = await setUp({ handoffs: [expert] }, (body, number) => replies[number - 1] ?? shop(body));
   const chat = await page();
   const stopped = chat.sendMessage({ text: 'the margin?' });
-  await eventually(() => requests.length).toBe(2);
+  await expect.poll(() => requests.length, { timeout: 60_000, interval: 10 }).toBe(2);
   await (await page()).sendMessage({ text: 'hello' });
   await stopped;
   expect(JSON.stringify([chat.messages, await history(), requests[2]])).not.toContain('ZX81');

@@ -12,10 +12,12 @@ import { owningPartition, privateKey } from '../../../src/features/flow/core/ind
 import { openPartitions } from '../fleet/partition/partitions.ts';
 import { runCli } from '../fleet/places.ts';
 import { newHome, opened } from '../fleet/running-fleets.ts';
-import { eventually, lines, site } from './chat-client.ts';
+import { lines, site } from './chat-client.ts';
 import { modelServer } from './model-server.ts';
 import { SDKS } from './sdks.ts';
-import { exchanges, said, storedChatTests, TOOLS } from './stored-chats.ts';
+import { exchanges, textMessage, storedChatTests, TOOLS } from './stored-chats.ts';
+
+const POLLING = { timeout: 60_000, interval: 10 };
 
 /**
  * The state directory that Skein 0.4.0 left for each SDK. With expired results, the user a said "old" with an image on the page
@@ -79,7 +81,9 @@ it('a client imports, reads and deletes a chat that is larger than a state can b
   await opened(fleet({ name: 'shop', agents: [SDKS[0].chatAgent((await modelServer()).url, {}, {})] }), { home });
   const client = await connectFleet({ home, name: 'shop' });
   const chats = chatStore(client, 'support');
-  const messages = Array.from({ length: 18 }, (_, i) => said(`m${i}`, i % 2 === 0 ? 'user' : 'assistant', 'x'.repeat(2 ** 20)));
+  const messages = Array.from({ length: 18 }, (_, i) =>
+    textMessage(`m${i}`, i % 2 === 0 ? 'user' : 'assistant', 'x'.repeat(2 ** 20)),
+  );
   await chats.import('a', 'main', messages);
   expect(isDeepStrictEqual(await chats.messages('a', 'main'), messages)).toBe(true);
   expect(await chats.delete('a', 'main')).toBe(true);
@@ -92,7 +96,7 @@ it('a chat whose history was pruned is still shown and exported', { timeout: 120
   const app = await opened(definition);
   const text = 'x'.repeat(70_000);
   await app.forUser('a').call(support.contract, { chat: 'main', text });
-  await eventually(async () => (await app.exportUser('a')).messages.length).toBe(0);
+  await expect.poll(async () => (await app.exportUser('a')).messages.length, POLLING).toBe(0);
   expect((await app.exportUser('a')).report.messages[0].stream).toContainEqual({ type: 'user', text });
   expect(lines(await site(app).history())).toEqual(exchanges(text));
 });
@@ -144,7 +148,7 @@ describe('a stored chat', { timeout: 120_000 }, () => {
     await app.send(contract, { chat: 'main', user: 'b', text: 'refund B' });
     await app.result(id);
     await app.forUser('a').call(contract, { chat: 'main', text: 'own' });
-    await eventually(async () => lines(await site(app).history())).toEqual(exchanges('shared'));
+    await expect.poll(async () => lines(await site(app).history()), POLLING).toEqual(exchanges('shared'));
   });
 
   it('routes messages to its own partition, where a reused id overwrites no turn', async () => {
@@ -171,7 +175,7 @@ describe('a stored chat', { timeout: 120_000 }, () => {
       await Promise.all([0, 1, 2].map(app.stop));
       vi.spyOn(Date, 'now').mockImplementation(() => now() + (round + 1) * 2 * 86_400_000);
       await Promise.all([0, 1, 2].map((number) => app.start(number)));
-      for (const id of ids) await eventually(() => app.result(id).catch(({ code }) => code)).toBe('not-found');
+      for (const id of ids) await expect.poll(() => app.result(id).catch(({ code }) => code), POLLING).toBe('not-found');
     }
     for (const user of users) {
       expect(lines(await chatStore(app, 'support').messages(user, 'main'))).toEqual(exchanges('one', 'two', 'three'));
@@ -184,7 +188,8 @@ describe('a stored chat', { timeout: 120_000 }, () => {
   it("accepts a custom id again after two days, but not a browser's duplicate message", async () => {
     const { contract, definition } = await define();
     await simulateFleet(definition, { seeds: 1 }, async (app) => {
-      const post = async () => (await site(app).request('a', '', { id: 'main', messages: [said('1', 'user', 'page')] })).text();
+      const post = async () =>
+        (await site(app).request('a', '', { id: 'main', messages: [textMessage('1', 'user', 'page')] })).text();
       const call = () => app.call(contract, { chat: 'main', user: 'a', text: 'daily' }, { id: 'daily' });
       await post();
       await (await site(app).page()).sendMessage({ text: 'next' });
@@ -205,9 +210,9 @@ it("a deleted chat's messages, imports and tool calls leave the policy log", { t
   const chats = chatStore(app, support);
   const log = () => readFileSync(join(home, 'policy/decisions.jsonl'), 'utf8');
   await app.forUser('a').call(support.contract, { chat: 'other', text: 'stays' });
-  await chats.import('a', 'main', [said('1', 'user', 'old ZX81')]);
+  await chats.import('a', 'main', [textMessage('1', 'user', 'old ZX81')]);
   await (await site(app).page()).sendMessage({ text: 'refund ZX81' });
-  await eventually(log).toMatch(/old ZX81.*refund ZX81.*"order":"ZX81"/s);
+  await expect.poll(log, POLLING).toMatch(/old ZX81.*refund ZX81.*"order":"ZX81"/s);
   await chats.delete('a', 'main');
   expect(log().match(/stays|ZX81/g)).toEqual(['stays']);
 });

@@ -3,9 +3,11 @@ import { connectFleet, fleet } from 'skein/fleet';
 import { describe, expect, it } from 'vitest';
 import { hasCluster, useCluster } from '../../cluster/cluster.ts';
 import { newHome, opened } from '../fleet/running-fleets.ts';
-import { askedIn, eventually, lines, site } from './chat-client.ts';
+import { pendingApprovalId, lines, site } from './chat-client.ts';
 import { modelServer, shop } from './model-server.ts';
 import { QUICK, SDKS } from './sdks.ts';
+
+const POLLING = { timeout: 60_000, interval: 10 };
 
 const toolRule = (annotation, tool) =>
   `${annotation} forbid (principal, action == Action::"skein.intent.tool.v1", resource) when { context.input.tool == "${tool}" };`;
@@ -34,16 +36,15 @@ describe.each(SDKS)('a chat with $name', (sdk) => {
 
     const chat = await page();
     await chat.resumeStream();
-    await chat.addToolApprovalResponse({ id: askedIn(chat), approved: true });
-    await eventually(() => [chat.status, lines(chat.messages).at(-1)]).toEqual([
-      'ready',
-      '<output-available>The tool said: refunded A',
-    ]);
+    await chat.addToolApprovalResponse({ id: pendingApprovalId(chat), approved: true });
+    await expect
+      .poll(() => [chat.status, lines(chat.messages).at(-1)], POLLING)
+      .toEqual(['ready', '<output-available>The tool said: refunded A']);
     await chat.sendMessage({ text: 'refund B' });
-    await chat.addToolApprovalResponse({ id: askedIn(chat), approved: false, reason: 'too late' });
-    await eventually(() => `${chat.status} ${lines(chat.messages).at(-1)}`).toMatch(
-      /^ready <output-denied>The tool said: .*too late/,
-    );
+    await chat.addToolApprovalResponse({ id: pendingApprovalId(chat), approved: false, reason: 'too late' });
+    await expect
+      .poll(() => `${chat.status} ${lines(chat.messages).at(-1)}`, POLLING)
+      .toMatch(/^ready <output-denied>The tool said: .*too late/);
 
     expect(await app.deadLetters()).toEqual([]);
     expect(requests.length).toBe(5);
@@ -71,10 +72,12 @@ describe.each(SDKS)('a chat with $name', (sdk) => {
     const { page, refunds } = await setUp(sdk, { script, needsApproval });
     const chat = await page();
     await chat.sendMessage({ text: 'all three' });
-    await chat.addToolApprovalResponse({ id: askedIn(chat), approved: false });
-    await eventually(() => `${chat.status} ${lines(chat.messages)[1]}`).toMatch(/^ready .*denied><approval-requested>$/);
-    await chat.addToolApprovalResponse({ id: askedIn(chat), approved: true });
-    await eventually(() => lines(chat.messages)[1]).toBe('<output-available><output-denied><output-available>Done');
+    await chat.addToolApprovalResponse({ id: pendingApprovalId(chat), approved: false });
+    await expect
+      .poll(() => `${chat.status} ${lines(chat.messages)[1]}`, POLLING)
+      .toMatch(/^ready .*denied><approval-requested>$/);
+    await chat.addToolApprovalResponse({ id: pendingApprovalId(chat), approved: true });
+    await expect.poll(() => lines(chat.messages)[1], POLLING).toBe('<output-available><output-denied><output-available>Done');
     expect(refunds.length).toBe(2);
     expect(new Set(refunds)).toEqual(new Set(['B', 'free']));
   });
@@ -84,10 +87,10 @@ describe.each(SDKS)('a chat with $name', (sdk) => {
     const { app, page, request, requests } = await setUp(sdk, { script, needsApproval: false });
     const chat = await page();
     const answered = chat.sendMessage({ text: 'refund A' });
-    await eventually(() => lines(chat.messages)[1]).toBe('<output-available>The tool ');
+    await expect.poll(() => lines(chat.messages)[1], POLLING).toBe('<output-available>The tool ');
     expect(await (await request('a', '/main/stop', {})).json()).toEqual({ stopped: true });
     await answered;
-    await eventually(async () => (await app.status()).budget.total.tokens).toBeGreaterThan(120);
+    await expect.poll(async () => (await app.status()).budget.total.tokens, POLLING).toBeGreaterThan(120);
     await chat.sendMessage({ text: 'and now?' });
     await chat.sendMessage({ text: 'again' });
     const prompt = JSON.stringify(requests.at(-1).messages);
@@ -109,7 +112,7 @@ describe('the routes of a chat', () => {
     const { page, request, history } = site(await connectFleet({ home: app.home }));
     const [mine, theirs] = [await page('a'), await page('b')];
     await mine.sendMessage({ text: 'refund A' });
-    const decision = { id: askedIn(mine), approved: true };
+    const decision = { id: pendingApprovalId(mine), approved: true };
     expect(await history('b')).toEqual([]);
     expect((await request('b', '/main/stream')).status).toBe(204);
     expect(await (await request('b', '/main/stop', {})).json()).toEqual({ stopped: false });
@@ -133,7 +136,7 @@ describe('the routes of a chat', () => {
     await chat.sendMessage({ text: 'erase X' });
     expect(lines(chat.messages)[1]).toMatch(/^<output-denied>The tool said: /);
     const answered = chat.sendMessage({ text: 'refund M' });
-    await eventually(() => app.approvals()).toMatchObject([{ reason: expect.stringContaining('a manager decides') }]);
+    await expect.poll(() => app.approvals(), POLLING).toMatchObject([{ reason: expect.stringContaining('a manager decides') }]);
     const decision = { id: `${chat.lastMessage.id}-1`, approved: true };
     expect((await request('a', '/main/approvals', decision)).status).toBe(409);
     expect(refunds).toEqual([]);
@@ -151,7 +154,7 @@ describe('the routes of a chat', () => {
     await before.app.close();
     const policy = toolRule('@approval("a manager decides")', 'refund');
     const { app, request, refunds } = await setUp(sdk, { policy, open: (definition) => opened(definition, { home }) });
-    expect((await request(user, '/main/approvals', { id: askedIn(chat), approved: true })).status).toBe(200);
+    expect((await request(user, '/main/approvals', { id: pendingApprovalId(chat), approved: true })).status).toBe(200);
     expect(await app.result(chat.lastMessage.id)).toEqual(expect.stringContaining("an operator's approval"));
     expect(refunds).toEqual([]);
   });
@@ -236,11 +239,10 @@ describe.skipIf(!hasCluster)('with PostgreSQL and NATS', () => {
     await (await page()).sendMessage({ text: 'refund A' });
     const chat = await site(nodes[1]).page();
     await chat.resumeStream();
-    await chat.addToolApprovalResponse({ id: askedIn(chat), approved: true });
-    await eventually(() => [chat.status, lines(chat.messages)[1]]).toEqual([
-      'ready',
-      '<output-available>The tool said: refunded A',
-    ]);
+    await chat.addToolApprovalResponse({ id: pendingApprovalId(chat), approved: true });
+    await expect
+      .poll(() => [chat.status, lines(chat.messages)[1]], POLLING)
+      .toEqual(['ready', '<output-available>The tool said: refunded A']);
     await (await page()).sendMessage({ text: 'thanks' });
     expect(requests.map(({ messages }) => messages.length)).toEqual([2, 4, 6]);
     expect(refunds).toEqual(['A']);

@@ -12,12 +12,13 @@ import { z } from 'zod';
 import { replayFlow } from '../../../src/features/flow/index.ts';
 import { RELEASES } from '../../releases.ts';
 import { newHome, opened } from '../fleet/running-fleets.ts';
-import { askedIn, eventually, lines, site } from './chat-client.ts';
+import { pendingApprovalId, lines, site } from './chat-client.ts';
 import { CASES, deployed, leaveWaiting, RELEASE_CASES } from './deploys.ts';
 import * as inline from './inline-tools.ts';
 import { modelServer } from './model-server.ts';
 import { aiModel, openaiRunner, QUICK, SDKS } from './sdks.ts';
 
+const POLLING = { timeout: 60_000, interval: 10 };
 const RELEASE = RELEASES['0.4.0'];
 const CHECKOUT = join(import.meta.dirname, '../../..');
 const hasRelease = spawnSync('git', ['cat-file', '-e', RELEASE], { cwd: CHECKOUT }).status === 0;
@@ -110,7 +111,8 @@ async function expectInlineContinued(start, skippedResult) {
     expect.soft((await replayFlow({ home, name: 'shop', agents })).failing).toBeUndefined();
     for (const { id, data } of await app.approvals()) if (round === 2 || data.tool === 'file') await app.approve(id);
     const refunds = async () => (await app.approvals()).filter(({ data }) => data.tool === 'refund');
-    if (round === 1) await eventually(async () => [(await refunds()).length, await app.deadLetters()]).toEqual([ids.length, []]);
+    if (round === 1)
+      await expect.poll(async () => [(await refunds()).length, await app.deadLetters()], POLLING).toEqual([ids.length, []]);
     for (const [i, { name, waits, deploy }] of round === 2 ? inline.CASES.entries() : []) {
       const isStopped = waits === 'inside' && deploy !== 'kept';
       const shown = isStopped ? 'did not finish' : 'clerk done';
@@ -148,7 +150,7 @@ describe.each(SDKS)('with $name', ({ chatAgent }) => {
     let app = await shop(support, home);
     const { id } = await app.send(support.contract, { chat: 'a', text: 'go' });
     for (const tool of ['refund', 'repay']) {
-      await eventually(() => app.approvals()).toMatchObject([{ data: { tool } }]);
+      await expect.poll(() => app.approvals(), POLLING).toMatchObject([{ data: { tool } }]);
       await app.close();
       app = await shop(define(z.object({ order: z.number() })), home);
       await app.approve((await app.approvals())[0].id);
@@ -172,7 +174,7 @@ describe.each(SDKS)('with $name', ({ chatAgent }) => {
     const home = newHome();
     const old = await shop(define('usd'), home);
     const { id } = await old.send(define('usd').contract, { chat: 'a', text: 'go' });
-    await eventually(() => old.approvals()).toHaveLength(1);
+    await expect.poll(() => old.approvals(), POLLING).toHaveLength(1);
     await old.close();
     const app = await shop(define('eur'), home);
     await app.approve((await app.approvals())[0].id);
@@ -203,13 +205,15 @@ describe.each(SDKS)('with $name', ({ chatAgent }) => {
     const support = chatAgent(url, { refund: tool, repay: tool });
     const old = await shop(support, home);
     const { id } = await old.send(support.contract, { chat: 'a', text: 'both' });
-    await eventually(() => old.approvals()).toHaveLength(1);
+    await expect.poll(() => old.approvals(), POLLING).toHaveLength(1);
     await old.close();
     const app = await shop(chatAgent(url, after), home);
-    await eventually(async () => {
-      for (const request of await app.approvals()) await app.approve(request.id);
-      return await app.result(id, { timeoutMs: 200 });
-    }).toMatch(answer);
+    await expect
+      .poll(async () => {
+        for (const request of await app.approvals()) await app.approve(request.id);
+        return await app.result(id, { timeoutMs: 200 });
+      }, POLLING)
+      .toMatch(answer);
   });
 
   it('a chat continues after a deploy removes a browser-side tool that it has run', async () => {
@@ -224,11 +228,13 @@ describe.each(SDKS)('with $name', ({ chatAgent }) => {
         void (tool === 'locate' && first.addToolOutput({ tool, toolCallId, output: 'Leeds' })),
     });
     await first.sendMessage({ text: 'refund A' });
-    await eventually(() => [first.status, lines(first.messages)[1]]).toEqual(['ready', '<output-available><approval-requested>']);
+    await expect
+      .poll(() => [first.status, lines(first.messages)[1]], POLLING)
+      .toEqual(['ready', '<output-available><approval-requested>']);
     await old.close();
     const chat = await site(await shop(chatAgent(url, { refund }), home)).page('a', { messages: first.messages });
-    await chat.addToolApprovalResponse({ id: askedIn(chat), approved: true });
-    await eventually(() => lines(chat.messages)[1]).toBe('<output-available><output-available>Leeds,refunded');
+    await chat.addToolApprovalResponse({ id: pendingApprovalId(chat), approved: true });
+    await expect.poll(() => lines(chat.messages)[1], POLLING).toBe('<output-available><output-available>Leeds,refunded');
   });
 
   it('an approved call runs although the model has added a field that the tool never had', async () => {
@@ -238,7 +244,7 @@ describe.each(SDKS)('with $name', ({ chatAgent }) => {
     const home = newHome();
     const old = await shop(support, home);
     const { id } = await old.send(support.contract, { chat: 'a', text: 'refund' });
-    await eventually(() => old.approvals()).toHaveLength(1);
+    await expect.poll(() => old.approvals(), POLLING).toHaveLength(1);
     await old.close();
     const app = await shop(support, home);
     await app.approve((await app.approvals())[0].id);
@@ -273,7 +279,7 @@ it('streamText continues without a sub-agent that has finished', async () => {
   const home = newHome();
   const old = await shop(define(true), home);
   const { id } = await old.send(Ask, 'go');
-  await eventually(() => old.approvals()).toHaveLength(1);
+  await expect.poll(() => old.approvals(), POLLING).toHaveLength(1);
   await old.close();
   const app = await shop(define(false), home);
   await app.approve((await app.approvals())[0].id);
@@ -294,7 +300,7 @@ it('two calls with one id in one response keep their own inputs across a deploy'
   const home = newHome();
   const old = await shop(define('usd'), home);
   const { id } = await old.send(define('usd').contract, { chat: 'a', text: 'both' });
-  await eventually(() => old.approvals()).toHaveLength(1);
+  await expect.poll(() => old.approvals(), POLLING).toHaveLength(1);
   await old.close();
   const app = await shop(define('eur'), home);
   const seen = [
@@ -302,7 +308,7 @@ it('two calls with one id in one response keep their own inputs across a deploy'
     { order: 'B', unit: 'eur' },
   ];
   for (const input of seen) {
-    await eventually(() => app.approvals()).toMatchObject([{ data: { input } }]);
+    await expect.poll(() => app.approvals(), POLLING).toMatchObject([{ data: { input } }]);
     await app.approve((await app.approvals())[0].id);
   }
   await app.result(id);

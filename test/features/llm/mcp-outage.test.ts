@@ -10,10 +10,10 @@ import * as openaiAgents from 'skein/openai-agents';
 import { describe, expect, it, onTestFinished } from 'vitest';
 import { z } from 'zod';
 import { opened } from '../fleet/running-fleets.ts';
-import { eventually } from './chat-client.ts';
 import { modelServer } from './model-server.ts';
 import { aiModel, openaiRunner } from './sdks.ts';
 
+const POLLING = { timeout: 60_000, interval: 10 };
 const POLICY = '@approval("a manager decides") forbid (principal, action == Action::"skein.intent.tool.v1", resource);';
 const RETRIES = { backoff: { initialMs: 100, maxMs: 100 } };
 const OPTIONS = { modelStep: RETRIES };
@@ -87,8 +87,8 @@ async function approvedDuring(outage, failures, name, losesAnswer = false) {
   const support = await AGENTS[name]((await modelServer()).url, mcp);
   const app = await opened(fleet({ name: 'shop', agents: [support], policy: POLICY }));
   const { id } = await app.send(support.contract, { chat: 'a', text: 'refund A' });
-  await eventually(() => app.approvals()).toHaveLength(1);
-  await eventually(async () => (await app.describe(id)).state).not.toBe('running');
+  await expect.poll(() => app.approvals(), POLLING).toHaveLength(1);
+  await expect.poll(async () => (await app.describe(id)).state, POLLING).not.toBe('running');
   Object.assign(mcp, { failures, losesAnswer });
   await app.approve((await app.approvals())[0].id);
   return { app, id, mcp };
@@ -114,5 +114,5 @@ it('an MCP server that stays down leaves a dead letter, whose retry needs no new
   await expect(app.result(id)).rejects.toThrow('503');
   mcp.failures = 0;
   await app.retry((await app.deadLetters())[0].key);
-  await eventually(() => mcp.refunds).toBe(1);
+  await expect.poll(() => mcp.refunds, POLLING).toBe(1);
 });

@@ -8,7 +8,6 @@ import { fleet } from 'skein/fleet';
 import * as openaiAgents from 'skein/openai-agents';
 import { expect, it, onTestFinished } from 'vitest';
 import { newHome, opened } from '../fleet/running-fleets.ts';
-import { eventually } from './chat-client.ts';
 import { modelServer } from './model-server.ts';
 import { aiModel, openaiRunner, PRICE } from './sdks.ts';
 
@@ -44,7 +43,7 @@ it.each(Object.keys(AGENTS))('the tools of an MCP server pass the policy and run
   const support = await AGENTS[name](url, { command: process.execPath, args: [join(import.meta.dirname, 'mcp-server.ts'), log] });
   const app = await opened(fleet({ name: 'shop', agents: [support], policy: POLICY }));
   const { id } = await app.send(support.contract, { chat: 'a', text: 'refund them' });
-  await eventually(() => app.approvals()).toMatchObject([{ reason: 'a manager decides' }]);
+  await expect.poll(() => app.approvals(), { timeout: 60_000, interval: 10 }).toMatchObject([{ reason: 'a manager decides' }]);
   expect(readFileSync(log, 'utf8')).toBe('free\n');
   await app.approve((await app.approvals())[0].id);
   expect(await app.result(id)).toBe('Done');

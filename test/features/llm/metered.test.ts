@@ -7,10 +7,12 @@ import { HandlerRuns } from '../../../src/features/flow/core/handlers/runs.ts';
 import { installRelease, released } from '../../cluster/install-release.ts';
 import { joined, Vote } from '../fleet/mesh/meshes.ts';
 import { newHome, opened } from '../fleet/running-fleets.ts';
-import { eventually, site } from './chat-client.ts';
+import { site } from './chat-client.ts';
 import { defineDesk, listedModel } from './metered-fleet.ts';
 import { agentStatus, budget, CALL_USD, crash, expectStopped, FLEET_FILE, meteredProvider, meteredTests } from './metered.ts';
 import { PRICE, QUICK } from './sdks.ts';
+
+const POLLING = { timeout: 60_000, interval: 10 };
 
 const Ask = defineContract('ask', Type.String());
 const range = (length) => Array.from({ length }, (_, i) => i);
@@ -51,7 +53,7 @@ describe('the calls of ctx.map', () => {
 
   it("stay within a key's budget", async () => {
     const { app, meter, id } = await openMap(100, durableCall, { perKey: { budget } });
-    await eventually(async () => (await app.describe(id)).waitsFor.map(({ kind }) => kind)).toContain('limit');
+    await expect.poll(async () => (await app.describe(id)).waitsFor.map(({ kind }) => kind), POLLING).toContain('limit');
     expect(meter.usd).toBeCloseTo(15 * CALL_USD);
   });
 
@@ -69,7 +71,7 @@ describe.each(['ai', '@openai/agents'])('fact extraction on %s', (sdk) => {
     const { app, meter, send } = await openDesk({ sdk, memory: true });
     await send(app, 12);
     await expectStopped(app, meter);
-    await eventually(async () => (await agentStatus(app)).done).toBe(meter.times.length - meter.extractions);
+    await expect.poll(async () => (await agentStatus(app)).done, POLLING).toBe(meter.times.length - meter.extractions);
   });
 
   it('waits for other calls instead of being skipped', async () => {
@@ -109,7 +111,7 @@ it('admits one call under a tiny budget, and tells the next chat client how long
   const notices = [];
   const page = await site(app).page('ann', { onData: (part) => notices.push(part) });
   const sending = page.sendMessage({ text: 'Hi' });
-  await eventually(() => notices).toMatchObject([{ type: 'data-waiting', data: { reason: 'budget', until: perMs } }]);
+  await expect.poll(() => notices, POLLING).toMatchObject([{ type: 'data-waiting', data: { reason: 'budget', until: perMs } }]);
   await site(app).request('ann', '/main/stop', {});
   await sending;
 });
@@ -117,12 +119,12 @@ it('admits one call under a tiny budget, and tells the next chat client how long
 it('notifies the chat client when its turn no longer waits for another call', async () => {
   const { app, meter, send } = await openDesk({ budget: { usd: 0.5 } }, 1);
   const [{ id }] = await send(app, 1);
-  await eventually(() => meter.stalled).toBe(1);
+  await expect.poll(() => meter.stalled, POLLING).toBe(1);
   meter.stallsFrom = Infinity;
   const notices = [];
   const page = await site(app).page('ann', { onData: ({ data }) => notices.push(data) });
   const sending = page.sendMessage({ text: 'Hi' });
-  await eventually(() => notices).toHaveLength(1);
+  await expect.poll(() => notices, POLLING).toHaveLength(1);
   await app.cancel(id);
   await sending;
   expect(notices).toEqual([{ reason: 'budget', until: null }, null]);
@@ -135,7 +137,7 @@ it('counts what 100 mesh members report, and refuses only their next round', asy
   const answer = (_, { spend }) => ((calls += 1), spend({ usd: CALL_USD }), 'yes');
   await joined({ home: app.home, name: 'desk' }, { members: range(100).map((i) => `m${i}`), offers: [Vote], answer });
   await app.mesh.gather(Vote, {}, { timeoutMs: 30_000 });
-  await eventually(async () => (await app.status()).budget.total.usd - calls * CALL_USD).toBeCloseTo(0);
+  await expect.poll(async () => (await app.status()).budget.total.usd - calls * CALL_USD, POLLING).toBeCloseTo(0);
   await expect(app.mesh.gather(Vote, {})).rejects.toMatchObject({ code: 'over-budget' });
 });
 

@@ -3,9 +3,10 @@ import { spawn } from 'node:child_process';
 import { once } from 'node:events';
 import { join } from 'node:path';
 import { describe, expect, it, onTestFinished } from 'vitest';
-import { eventually } from './chat-client.ts';
 import { defineDesk } from './metered-fleet.ts';
 import { modelServer } from './model-server.ts';
+
+const POLLING = { timeout: 60_000, interval: 10 };
 
 export const CALL_USD = 0.0675;
 export const budget = { usd: 1 };
@@ -34,10 +35,12 @@ export const agentStatus = async (app) => (await app.status()).agents.find(({ na
 
 /** Waits until the budget has stopped the fleet, and checks the meter against the budget and against Skein's total. */
 export async function expectStopped(app, meter, tolerance = 0.02) {
-  await eventually(async () => {
-    const { exhausted, reserved } = (await agentStatus(app)).budget;
-    return { exhausted, reserved };
-  }).toEqual({ exhausted: true });
+  await expect
+    .poll(async () => {
+      const { exhausted, reserved } = (await agentStatus(app)).budget;
+      return { exhausted, reserved };
+    }, POLLING)
+    .toEqual({ exhausted: true });
   const { total, limit } = (await agentStatus(app)).budget;
   expect(meter.usd).toBeLessThanOrEqual(limit.usd + 2 * CALL_USD);
   expect(Math.abs(total.usd / meter.usd - 1)).toBeLessThanOrEqual(tolerance);
@@ -50,7 +53,7 @@ export async function crash(meter, settings, openOptions, program = [FLEET_FILE]
   });
   onTestFinished(() => void child.kill('SIGKILL'));
   await once(child.stdout, 'data');
-  await eventually(() => meter.stalled).toBeGreaterThan(0);
+  await expect.poll(() => meter.stalled, POLLING).toBeGreaterThan(0);
   child.kill('SIGKILL');
   await once(child, 'close');
   meter.stallsFrom = Infinity;
@@ -72,10 +75,12 @@ export function meteredTests(newPlace) {
       const started = await start({ instructions: LONG }, 9);
       const { app, meter, send } = started;
       const sent = await send(app, 100);
-      await eventually(async () => {
-        const { done, running, awaitingBudget } = await agentStatus(app);
-        return done === 8 && running > 0 && running === meter.stalled && done + running + awaitingBudget === 100;
-      }).toBe(true);
+      await expect
+        .poll(async () => {
+          const { done, running, awaitingBudget } = await agentStatus(app);
+          return done === 8 && running > 0 && running === meter.stalled && done + running + awaitingBudget === 100;
+        }, POLLING)
+        .toBe(true);
       meter.stallsFrom = Infinity;
       return { ...started, sent };
     }
@@ -112,7 +117,7 @@ export function meteredTests(newPlace) {
       const perMs = 2000;
       const { app, meter, send } = await start({ budget: { usd: 0.2, perMs } });
       await send(app, 100);
-      await eventually(() => meter.times.length).toBeGreaterThan(8);
+      await expect.poll(() => meter.times.length, POLLING).toBeGreaterThan(8);
       const windows = Object.values(Object.groupBy(meter.times, (at) => Math.floor(at / perMs)));
       expect(Math.max(...windows.map(({ length }) => length * CALL_USD))).toBeLessThanOrEqual(0.2 + 2 * CALL_USD);
     });

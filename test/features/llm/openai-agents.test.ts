@@ -7,9 +7,10 @@ import { chatAgent, durableRun, shared } from 'skein/openai-agents';
 import { describe, expect, it, onTestFinished, vi } from 'vitest';
 import { z } from 'zod';
 import { opened } from '../fleet/running-fleets.ts';
-import { eventually } from './chat-client.ts';
 import { modelServer, shop } from './model-server.ts';
 import { openaiRunner, QUICK } from './sdks.ts';
+
+const POLLING = { timeout: 60_000, interval: 10 };
 
 const { Agent, ToolGuardrailFunctionOutputFactory: Verdict } = sdk;
 const Ask = defineContract('ask', Type.String(), { result: Type.Any() });
@@ -31,7 +32,7 @@ const tool = (name, execute, more) =>
 const support = (more) => new Agent({ name: 'support', model: 'small', ...more });
 const refunding = (more, ofAgent) => support({ tools: [tool('refund', ({ order }) => `refunded ${order}`, more)], ...ofAgent });
 const approve = async (app) => {
-  await eventually(() => app.approvals()).toHaveLength(1);
+  await expect.poll(() => app.approvals(), POLLING).toHaveLength(1);
   await app.approve((await app.approvals())[0].id, { by: 'ann' });
 };
 const caught = (promise) => promise.catch((error) => error);
@@ -114,7 +115,7 @@ describe('guardrails', () => {
     const { url, requests } = await modelServer(() => ({ text: 'The PIN is 7391.' }));
     const session = new sdk.MemorySession();
     const app = await replayed(async (prompt, ctx) => {
-      const runner = { ...openaiRunner(url), [key]: trips(() => eventually(() => requests.length).toBe(1)) };
+      const runner = { ...openaiRunner(url), [key]: trips(() => expect.poll(() => requests.length, POLLING).toBe(1)) };
       await caught(durableRun(ctx, support(), prompt, { runner, session }));
       await ctx.write('Sorry.');
     });
@@ -333,7 +334,7 @@ describe('a streamed run', () => {
       await durableRun(ctx, assistant, prompt, { runner: openaiRunner(url), stream: true, onEvent });
     });
     const { id } = await app.send(Ask, 'refund A');
-    await eventually(() => names).toEqual(['tool_called', 'tool_approval_requested']);
+    await expect.poll(() => names, POLLING).toEqual(['tool_called', 'tool_approval_requested']);
     await approve(app);
     await app.result(id);
     expect(names).toEqual(['tool_called', 'tool_approval_requested', 'tool_output', 'message_output_created']);

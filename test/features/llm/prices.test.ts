@@ -66,13 +66,14 @@ describe.each([
     ['the reported cost', { cost: 0.5 }, {}, [0.5, undefined]],
     ["the user's price", { cost: 0.5 }, { price: CHEAP }, [CHEAP_USD, undefined]],
     ['nothing for a price of 0', { cost: 0.5 }, { price: 0 }, [0, undefined]],
-  ])('is charged %s', async (_, reported, options, expected) => {
+  ])('is charged %s', async (_, reported, options, [usd, estimated]) => {
     const { url } = await provider({ usage: { ...USAGE, ...reported } });
     const support = chatAgent(url, 'gpt-5', { budget: { usd: 5 }, ...options });
     const app = await opened(fleet({ name: 'shop', agents: [support] }));
     await app.call(support.contract, { chat: 'a', text: 'Hi' });
     const { total, isEstimate } = await budgetOf(app);
-    expect([total.usd, isEstimate]).toEqual(expected);
+    expect(total.usd).toEqual(usd);
+    expect(isEstimate).toBe(estimated);
   });
 
   it("is refused for a model on the user's own server", async () => {

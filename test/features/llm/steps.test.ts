@@ -4,9 +4,10 @@ import { agent, defineContract, fleet, Type } from 'skein/fleet';
 import { describe, expect, it } from 'vitest';
 import { z } from 'zod';
 import { opened } from '../fleet/running-fleets.ts';
-import { eventually } from './chat-client.ts';
 import { modelServer, shop } from './model-server.ts';
 import { aiModel, PRICE, QUICK, SDKS } from './sdks.ts';
+
+const POLLING = { timeout: 60_000, interval: 10 };
 
 const Ask = defineContract('ask', Type.String(), { result: Type.String() });
 
@@ -163,10 +164,9 @@ describe.each(SDKS)('with $name', ({ ask }) => {
     const tools = { refund: { execute: () => 'again' } };
     const app = await open((prompt, ctx) => ask(ctx, server.url, tools, prompt), { budget: { usd: 0.003 } });
     const { id } = await app.send(Ask, 'go');
-    await eventually(async () => [(await app.describe(id)).state, (await app.status()).budget.exhausted]).toEqual([
-      'waiting',
-      true,
-    ]);
+    await expect
+      .poll(async () => [(await app.describe(id)).state, (await app.status()).budget.exhausted], POLLING)
+      .toEqual(['waiting', true]);
     expect(server.requests.length).toBeLessThan(5);
   });
 
@@ -180,11 +180,11 @@ describe.each(SDKS)('with $name', ({ ask }) => {
       ask(ctx, server.url, { refund: { needsApproval: true, execute: () => ++runs } }, prompt),
     );
     const { id } = await app.send(Ask, 'go');
-    await eventually(() => app.approvals()).toHaveLength(1);
+    await expect.poll(() => app.approvals(), POLLING).toHaveLength(1);
     await app.approve((await app.approvals())[0].id);
-    await eventually(async () => server.requests.length > 1 && (await app.describe(id)).state).toMatch(
-      /waiting|completed|failed/,
-    );
+    await expect
+      .poll(async () => server.requests.length > 1 && (await app.describe(id)).state, POLLING)
+      .toMatch(/waiting|completed|failed/);
     expect(runs).toBe(1);
   });
 

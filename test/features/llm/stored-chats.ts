@@ -6,10 +6,12 @@ import { fleet } from 'skein/fleet';
 import { expect, it } from 'vitest';
 import { z } from 'zod';
 import { privateKey } from '../../../src/features/flow/core/index.ts';
-import { askedIn, eventually, lines, site } from './chat-client.ts';
+import { pendingApprovalId, lines, site } from './chat-client.ts';
 import { modelServer, shop } from './model-server.ts';
 
-export const said = (id, role, text) => ({ id, role, parts: [{ type: 'text', text }] });
+const POLLING = { timeout: 60_000, interval: 10 };
+
+export const textMessage = (id, role, text) => ({ id, role, parts: [{ type: 'text', text }] });
 export const exchanges = (...texts) => texts.flatMap((text) => [text, `You said: ${text}`]);
 export const TOOLS = { refund: { needsApproval: true, execute: () => 'done' } };
 const Relay = defineContract('relay', z.object({ text: z.string() }), { result: z.string() });
@@ -44,7 +46,7 @@ export function storedChatTests(sdk, open) {
     await chat.sendMessage({ text: 'typo' });
     saved.delete(chat.lastMessage.id);
     await chat.sendMessage({ text: 'last', messageId: chat.messages.at(-2).id });
-    await eventually(() => app.result(chat.lastMessage.id).catch(({ code }) => code)).toBe('not-found');
+    await expect.poll(() => app.result(chat.lastMessage.id).catch(({ code }) => code), POLLING).toBe('not-found');
     const messages = await history();
     expect(lines(messages)).toEqual([...exchanges('first'), 'refund A', '<output-error>', 'broken', ...exchanges('last')]);
     expect(prompt()).not.toContain('AAAA');
@@ -59,7 +61,7 @@ export function storedChatTests(sdk, open) {
     await say('a', `secret ${'x'.repeat(70_000)}`);
     await app.forUser('a').call(Relay, { text: 'relayed secret' });
     await app.forUser('a').send(support.contract, { chat: 'main', text: 'refund A' });
-    await eventually(() => app.approvals()).toHaveLength(1);
+    await expect.poll(() => app.approvals(), POLLING).toHaveLength(1);
     expect(prompt()).toMatch(/secret xx.*relayed/);
     await app.forUser('b').call(Relay, { text: 'one' });
     await say('b', 'two');
@@ -107,7 +109,7 @@ export function storedChatTests(sdk, open) {
     expect(prompt()).not.toContain('planted');
     const named = await asOther({ chat: key, skeinThread: 'main' }).then(prompt, String);
     expect(named).toMatch(group ? "not this user's" : 'planted');
-    await (await request('b', '', { id: key, messages: [said('1', 'user', 'posted')] })).text();
+    await (await request('b', '', { id: key, messages: [textMessage('1', 'user', 'posted')] })).text();
     expect(prompt()).toContain('posted');
     expect(JSON.stringify([named, prompt(), await chats.messages('b', key), await chats.list('b')])).not.toContain('secret');
     await asOther({ chat: 'own', unfinished: [{ id: chat.lastMessage.id, exchange: { text: 'x', answer: 'y' } }] });
@@ -138,7 +140,7 @@ export function storedChatTests(sdk, open) {
     const { id } = chat.lastMessage;
     await chat.sendMessage({ text: 'broken ZX81' });
     await chat.sendMessage({ text: 'refund ZX81' });
-    expect(askedIn(chat)).toBeDefined();
+    expect(pendingApprovalId(chat)).toBeDefined();
     expect(await chats.delete('b', 'main')).toBe(false);
     expect(await chats.delete('a', 'main')).toBe(true);
     expect(await chats.delete('a', 'main')).toBe(false);
@@ -156,17 +158,19 @@ export function storedChatTests(sdk, open) {
     const { page, chats, prompt, history, say } = await setUp();
     const call = { type: 'tool-refund', toolCallId: 'c', state: 'output-available', input: { order: 'A' }, output: 'paid' };
     const old = [
-      said('1', 'user', 'old'),
+      textMessage('1', 'user', 'old'),
       { id: '2', role: 'assistant', parts: [call], metadata: { n: 1 } },
-      said('3', 'user', 'typo'),
-      said('4', 'assistant', 'eh'),
+      textMessage('3', 'user', 'typo'),
+      textMessage('4', 'assistant', 'eh'),
     ];
     await chats.import('a', 'main', old.slice(0, 2));
     await chats.import('a', 'main', old);
     await chats.import('a', 'main', old);
     expect(await validateUIMessages({ messages: await history() })).toEqual(old);
     await expect(chats.import('a', 'main', old.slice(2))).rejects.toThrow('has other messages');
-    await expect(chats.import('a', 'bad', [old[0], said('2', 'system', '')])).rejects.toThrow('message 2 needs the "role"');
+    await expect(chats.import('a', 'bad', [old[0], textMessage('2', 'system', '')])).rejects.toThrow(
+      'message 2 needs the "role"',
+    );
     await (await page()).sendMessage({ text: 'fixed', messageId: '3' });
     expect(prompt().match(/old|paid|typo|fixed/g)).toEqual(['old', 'paid', 'fixed']);
     expect(lines(await history())).toEqual(['old', '<output-available>', ...exchanges('fixed')]);
@@ -181,7 +185,7 @@ export function storedChatTests(sdk, open) {
     await (await page()).sendMessage({ text: 'refund A' });
     await request('a', '/main/stop', {});
     await say('a', 'early', 'other');
-    await eventually(async () => (await chats.list('a')).chats).toEqual([]);
+    await expect.poll(async () => (await chats.list('a')).chats, POLLING).toEqual([]);
     await say('a', 'late', 'other');
     expect(prompt()).not.toContain('early');
   });

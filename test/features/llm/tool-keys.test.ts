@@ -7,7 +7,6 @@ import { durableRun } from 'skein/openai-agents';
 import { describe, expect, it } from 'vitest';
 import { z } from 'zod';
 import { opened } from '../fleet/running-fleets.ts';
-import { eventually } from './chat-client.ts';
 import { modelServer } from './model-server.ts';
 import { aiModel, openaiRunner, QUICK, SDKS } from './sdks.ts';
 
@@ -46,11 +45,11 @@ async function effects(handler, count, { approvals = 0 } = {}) {
   const app = await opened(fleet({ name: 'shop', agents: [desk, bank] }));
   const message = await app.send(Ask, '', { id: 'claim-1' });
   for (let left = approvals; left > 0; left--) {
-    await eventually(() => app.approvals()).not.toEqual([]);
+    await expect.poll(() => app.approvals(), { timeout: 60_000, interval: 10 }).not.toEqual([]);
     await app.approve((await app.approvals())[0].id);
   }
   await app.result(message.id);
-  await eventually(() => [...sent]).toHaveLength(count);
+  await expect.poll(() => [...sent], { timeout: 60_000, interval: 10 }).toHaveLength(count);
   await app.close();
   expect(new Set([...sent].map((line) => line.split(': ')[1])).size).toBe(count);
   return [...sent].toSorted((a, b) => a.localeCompare(b));

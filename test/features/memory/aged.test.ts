@@ -2,10 +2,10 @@ import { cpSync } from 'node:fs';
 import { describe, expect, it } from 'vitest';
 import { committedRecords } from '../../../src/features/memory/open.ts';
 import { openMemory, sharing } from '../../../src/entry/index.ts';
-import { temporary } from '../run/repositories.ts';
-import { holding, meet } from './meet.ts';
+import { temporaryDirectory } from '../../support/temporary.ts';
+import { filesContaining, syncReplicas } from './meet.ts';
 
-const sync = (a, b) => meet({ home: a }, { home: b }, [sharing({ home: a }), sharing({ home: b })]);
+const sync = (a, b) => syncReplicas({ home: a }, { home: b }, [sharing({ home: a }), sharing({ home: b })]);
 
 async function within(home, work, config = {}) {
   const memory = await openMemory({ home, config });
@@ -26,7 +26,7 @@ const texts = (home) =>
 
 describe('memories that compacted their logs before they met', () => {
   it('merge in one sync, and an erasure afterwards reaches the compacted logs of both', async () => {
-    const [a, b] = [temporary('a'), temporary('b')];
+    const [a, b] = [temporaryDirectory('a'), temporaryDirectory('b')];
     const age = (name) => async (memory) => {
       const id = await memory.learn({ text: `the password of ${name}` });
       const counter = await memory.learn({ text: 'count' });
@@ -47,14 +47,14 @@ describe('memories that compacted their logs before they met', () => {
     expect(await texts(b)).toEqual(all);
     await within(b, (memory) => memory.erase(id));
     await sync(b, a);
-    expect(holding(a, 'password of alpha')).toEqual([]);
-    expect(holding(b, 'password of alpha')).toEqual([]);
+    expect(filesContaining(a, 'password of alpha')).toEqual([]);
+    expect(filesContaining(b, 'password of alpha')).toEqual([]);
   });
 });
 
 describe('a memory and a copy of its directory', () => {
   it('write to different logs, so that neither loses anything', async () => {
-    const [a, copy] = [temporary('a'), temporary('copy')];
+    const [a, copy] = [temporaryDirectory('a'), temporaryDirectory('copy')];
     await within(a, (memory) => memory.learn({ text: 'before' }));
     cpSync(a, copy, { recursive: true });
     const ids = await within(a, (one) =>

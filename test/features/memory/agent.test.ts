@@ -1,11 +1,11 @@
 /** What a program does with the memory of one agent, by the names that it has there. */
 import { expect, it } from 'vitest';
 import { openMemory } from '../../../src/entry/index.ts';
-import { temporary } from '../run/repositories.ts';
+import { temporaryDirectory } from '../../support/temporary.ts';
 
 it('an agent takes a memory through its lifecycle, from learning to archiving and retracting', async ({ annotate }) => {
   await annotate('opens a store');
-  const opened = await openMemory({ home: temporary('agent'), agent: 'agent:memory/ann' });
+  const opened = await openMemory({ home: temporaryDirectory('agent'), agent: 'agent:memory/ann' });
   const found = async (text: string, more = {}) => (await opened.recall({ text, ...more })).found.map((each) => each.text);
   const port = await opened.learn({ text: 'the port is 80', tags: ['net'] });
   await opened.revise(port, { text: 'the port is 81' });

@@ -1,10 +1,10 @@
 /** `skein memory` as a person uses it, in two places on one disk. */
 import { userInfo } from 'node:os';
 import { describe, expect, it } from 'vitest';
+import { temporaryDirectory } from '../../support/temporary.ts';
 import { skein } from '../../surfaces/cli/fake.ts';
 import { openMemory } from '../../../src/entry/index.ts';
-import { temporary } from '../run/repositories.ts';
-import { holding } from './meet.ts';
+import { filesContaining } from './meet.ts';
 
 const cliIn =
   (home: string) =>
@@ -16,7 +16,7 @@ const cliIn =
 describe('skein memory', () => {
   it("resolves a federation's conflict and forgets its memory as the current user", async ({ annotate }) => {
     await annotate('opens a store for each verb');
-    const [here, there] = [temporary('here'), temporary('there')];
+    const [here, there] = [temporaryDirectory('here'), temporaryDirectory('there')];
     const [a, b] = [cliIn(here), cliIn(there)];
     await a('seal', 'reef', '--member', (await b('card')).text.trim());
     await a('sync', there);
@@ -33,7 +33,7 @@ describe('skein memory', () => {
 
   it('learns, recalls, syncs, resolves a conflict and forgets across two replicas', async ({ annotate }) => {
     await annotate('opens a store for each verb');
-    const [here, there] = [temporary('here'), temporary('there')];
+    const [here, there] = [temporaryDirectory('here'), temporaryDirectory('there')];
     const [a, b] = [cliIn(here), cliIn(there)];
     expect((await a('recall', 'node')).text).toContain('there are no memories yet');
     expect(await a('learn', 'the build needs node 24', '--fact', 'node version = 24', '--tag', 'build')).toMatchObject({
@@ -97,7 +97,7 @@ describe('skein memory', () => {
     await eve.close();
     expect((await b('scopes')).text).toContain('private scope; to remove it: skein memory forget --scope agent/eve');
     expect((await b('forget', '--scope', 'agent/eve')).text).toContain('removed 1 memory of agent/eve from this replica');
-    expect(holding(there, 'anemone')).toEqual([]);
+    expect(filesContaining(there, 'anemone')).toEqual([]);
     expect((await b('scopes')).text).not.toContain('eve');
     expect((await b('recall', 'build')).text).toContain('the build needs node');
     expect((await a('forget', '--all')).text).toContain('deleted this memory');

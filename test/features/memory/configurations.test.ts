@@ -1,14 +1,13 @@
 /** Agents on hosts of their own that share a home: real stores, keys, sockets, register and DNS. */
 import { setServers } from 'node:dns';
-import { setTimeout as after } from 'node:timers/promises';
 import { afterEach, describe, expect, it } from 'vitest';
 import { type Memory, memoryIdentity, type MemoryPlan, openMemory } from '../../../src/entry/index.ts';
 import { memory } from '../../../src/core/contracts/index.ts';
 import { hex } from '../../../src/core/kernel/index.ts';
-import { temporary } from '../run/repositories.ts';
+import { until } from '../../support/poll.ts';
+import { temporaryDirectory } from '../../support/temporary.ts';
 import { nameServer } from './name-server.ts';
 
-const POLL_MS = 10;
 const opened: { close(): unknown }[] = [];
 afterEach(async () => {
   for (const each of opened.splice(0).toReversed()) await each.close();
@@ -20,21 +19,12 @@ async function open(home: string, host: string, agent: string, more: Partial<Mem
   return one;
 }
 
-/** What becomes true by itself; the test's own time ends the wait. */
-async function until<T>(look: () => Promise<T | undefined | false> | T | undefined | false): Promise<T> {
-  for (;;) {
-    const seen = await look();
-    if (seen !== undefined && seen !== false) return seen;
-    await after(POLL_MS);
-  }
-}
-
 const findByText = (of: Memory, text: string) => of.engrams().find((each) => each.text === text && !each.archived);
 
 describe('one agent with many instances', () => {
   it('propagates what one instance learns to all others immediately', async ({ annotate }) => {
     await annotate('opens two hosts');
-    const home = temporary('instances');
+    const home = temporaryDirectory('instances');
     const config = { syncEvery: 30_000 };
     const all = [await open(home, 'one', 'ann', { config }), await open(home, 'two', 'ann', { config })];
     for (const each of all)
@@ -56,7 +46,7 @@ describe('one agent with many instances', () => {
 describe('a scope replicated on several hosts', () => {
   it('stays in its region, partitioned, with one primary that gets replication acknowledgements', async ({ annotate }) => {
     await annotate('opens two hosts');
-    const home = temporary('placed');
+    const home = temporaryDirectory('placed');
     const more = { config: { region: 'eu' } };
     const all = [await open(home, 'one', 'ann', more), await open(home, 'two', 'ann', more)];
     const placing = { region: 'eu', strategy: 'primary', partition: { by: 'type' } } as const;
@@ -91,7 +81,7 @@ describe('a federation of agents', () => {
     ],
     ['full trust if none is configured', {}, undefined, 1000],
   ])('follows %s', async (_, config, trust, confidence) => {
-    const home = temporary('federation');
+    const home = temporaryDirectory('federation');
     const ann = await open(home, 'one', 'ann', { config });
     const ben = await open(home, 'two', 'ben');
     const { id, scope } = await ann.federate('project', [ben.agent], trust);
@@ -103,7 +93,7 @@ describe('a federation of agents', () => {
 
   it('discovers members by DNS, who exchange memories weighted by reputation', async ({ annotate }) => {
     await annotate('opens two hosts and a name server');
-    const home = temporary('federation');
+    const home = temporaryDirectory('federation');
     const ann = await open(home, 'one', 'ann');
     const dns = await nameServer('agents.internal', ['v=spf1 -all', `skein-host=${ann.identity.address}`]);
     opened.push(dns);
@@ -151,7 +141,7 @@ describe('a federation of agents', () => {
 describe('hosts that share a coordination store', () => {
   it('certify one of two universal facts by quorum, and call only one conflict handler', async ({ annotate }) => {
     await annotate('opens three hosts');
-    const home = temporary('register');
+    const home = temporaryDirectory('register');
     const names = ['one', 'two', 'three'];
     const identities = await Promise.all(names.map((host) => memoryIdentity({ home, host })));
     const voters = identities.map(({ keys }) => hex(keys.publicKey));

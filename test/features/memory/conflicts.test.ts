@@ -2,14 +2,14 @@
 import { duplexPair } from 'node:stream';
 import { describe, expect, it, onTestFinished, vi } from 'vitest';
 import { openMemory, sharing, syncOverStream } from '../../../src/features/memory/index.ts';
-import { temporary } from '../run/repositories.ts';
+import { eventually } from '../../support/poll.ts';
+import { temporaryDirectory } from '../../support/temporary.ts';
 import { command } from './commands.ts';
 
 vi.setConfig({ testTimeout: 120_000 });
-const until = (check) => vi.waitFor(check, { timeout: 60_000 });
 
 async function open(options) {
-  const memory = await openMemory({ home: temporary('conflict'), ...options });
+  const memory = await openMemory({ home: temporaryDirectory('conflict'), ...options });
   onTestFinished(() => memory.close());
   return memory;
 }
@@ -28,7 +28,7 @@ function sync(a, b) {
 
 /** Two replicas that have revised each of the memories apart, and synced. */
 async function revisedApart(learned, options = {}, textOf = (word, i) => `${word} deploy ${i}`) {
-  const [a, b] = ['a', 'b'].map((name) => ({ home: temporary(name), ...options }));
+  const [a, b] = ['a', 'b'].map((name) => ({ home: temporaryDirectory(name), ...options }));
   const ids = await using(a, (memory) => Promise.all(learned.map((each) => memory.learn({ text: 'deploy', ...each }))));
   await sync(a, b);
   for (const [replica, word] of [
@@ -64,7 +64,7 @@ describe('concurrent revisions', () => {
         .map(({ text }) => text)
         .toSorted()
         .join(' / ');
-    await using({ ...a, onConflict }, (memory) => until(async () => expect(await memory.conflicts()).toEqual([])));
+    await using({ ...a, onConflict }, (memory) => eventually(async () => expect(await memory.conflicts()).toEqual([])));
     await sync(a, b);
     await using(b, (memory) => {
       const text = `${long('always', 0)} / ${long('never', 0)}`;
@@ -102,7 +102,7 @@ describe('onConflict', () => {
     const onConflict = ({ sides }) => ({ text: 'the highest', object: String(Math.max(...sides.map(({ object }) => +object))) });
     const memory = await open({ onConflict });
     for (const port of ['90', '80']) await memory.learn(fact('port', port));
-    await until(() =>
+    await eventually(() =>
       expect(memory.engrams().filter(({ archived }) => !archived)).toMatchObject([{ text: 'the highest', object: '90' }]),
     );
   });
@@ -117,7 +117,7 @@ describe('onConflict', () => {
     const memory = await open({ onConflict });
     const subjects = ['throws', ...results.keys(), ...Array.from({ length: 70 }, (_, i) => `hangs ${i}`)].map(String);
     await Promise.all(subjects.flatMap((subject) => ['a', 'b'].map((object) => memory.learn(fact(subject, object)))));
-    await until(() => expect(warned().match(/stays open/g)).toHaveLength(results.length + 1));
+    await eventually(() => expect(warned().match(/stays open/g)).toHaveLength(results.length + 1));
     expect(await memory.conflicts()).toHaveLength(subjects.length);
     expect((await memory.recall({ text: 'throws' })).found).toMatchObject([{ contested: true }, { contested: true }]);
     await memory.close();
@@ -148,7 +148,7 @@ describe('facts', () => {
 
 describe('invalid input', () => {
   it('does not become the text of a memory, and a value may contain =', async () => {
-    const home = temporary('resolve');
+    const home = temporaryDirectory('resolve');
     const memory = await open({ home });
     await command(home, 'learn', 'one', '--fact', 'flags = --size=1');
     await command(home, 'learn', 'two', '--fact', 'flags=a=b', '--tag', 'other');
@@ -167,7 +167,7 @@ describe('invalid input', () => {
     [['gc', '--scope', 'agent'], 'gc has no flag --scope'],
     [['forget', '0123456789abcdef.0', '--all'], 'only one of them'],
   ])('is rejected: %j', async (words, what) => {
-    expect(await command(temporary('usage'), ...words)).toMatchObject({ code: 2, what: expect.stringContaining(what) });
+    expect(await command(temporaryDirectory('usage'), ...words)).toMatchObject({ code: 2, what: expect.stringContaining(what) });
   });
 
   it('gets a Skein error from every method', async () => {

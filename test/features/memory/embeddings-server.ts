@@ -1,14 +1,14 @@
 /** An OpenAI-compatible embeddings server on loopback. Its model is a bag of words in which a few words are synonyms. */
 import { hash } from 'node:crypto';
 import { once } from 'node:events';
-import { mkdtempSync, readdirSync, readFileSync, rmSync } from 'node:fs';
+import { readdirSync, readFileSync } from 'node:fs';
 import { createServer } from 'node:http';
-import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { json } from 'node:stream/consumers';
 import { onTestFinished } from 'vitest';
 import { quantize, toBytes } from '../../../src/features/memory/io/vectors/vector.ts';
 import { openMemory } from '../../../src/entry/index.ts';
+import { temporaryDirectory } from '../../support/temporary.ts';
 
 const SYNONYMS = { automobile: 'car', physician: 'doctor', puppy: 'dog', beverage: 'tea' };
 
@@ -53,9 +53,7 @@ export async function embeddingsServer() {
 }
 
 export function newHome() {
-  const home = mkdtempSync(join(tmpdir(), 'skein-vectors-'));
-  onTestFinished(() => rmSync(home, { recursive: true, force: true }));
-  return home;
+  return temporaryDirectory('vectors');
 }
 
 export async function opened(options) {
@@ -64,7 +62,7 @@ export async function opened(options) {
   return memory;
 }
 
-export async function found(memory, text, more = {}) {
+export async function recallTexts(memory, text, more = {}) {
   return (await memory.recall({ text, ...more })).found.map((each) => each.text);
 }
 

@@ -4,13 +4,13 @@ import { basename, join } from 'node:path';
 import { DatabaseSync } from 'node:sqlite';
 import { zstdCompressSync } from 'node:zlib';
 import { expect, it } from 'vitest';
-import { temporary } from '../run/repositories.ts';
+import { temporaryDirectory } from '../../support/temporary.ts';
 import { filesHolding } from './erased-text.ts';
 
 const found = (directory: string, text: string) => filesHolding(directory, text).map((path) => basename(path));
 
 it('the file scan finds exactly the files that contain a text, in any encoding', () => {
-  const directory = temporary('planted');
+  const directory = temporaryDirectory('planted');
   const text = 'Zörblax "pays"';
   const sentence = `customer ${text} late`;
   const planted = {
@@ -31,7 +31,7 @@ it('the file scan finds exactly the files that contain a text, in any encoding',
 });
 
 it('the file scan finds an indexed stem, a compressed multi-page value and a deleted row', () => {
-  const directory = temporary('planted');
+  const directory = temporaryDirectory('planted');
   const make = (name: string, sql: string, ...values: Uint8Array[]) => {
     const database = new DatabaseSync(join(directory, name));
     database.exec(`PRAGMA secure_delete = OFF; ${sql}`);

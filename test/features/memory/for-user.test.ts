@@ -1,11 +1,11 @@
 import { execFile } from 'node:child_process';
-import { cpSync, mkdtempSync, readdirSync, readFileSync, rmSync, statSync } from 'node:fs';
-import { tmpdir } from 'node:os';
+import { cpSync, readdirSync, readFileSync, statSync } from 'node:fs';
 import { join } from 'node:path';
 import { promisify } from 'node:util';
 import { agent, defineContract, fleet, Type } from 'skein/fleet';
 import { connectMemory, openMemory } from 'skein/memory';
 import { expect, it, onTestFinished } from 'vitest';
+import { temporaryDirectory } from '../../support/temporary.ts';
 import { skein } from '../../surfaces/cli/fake.ts';
 import { modelServer } from '../llm/model-server.ts';
 import { aiModel } from '../llm/sdks.ts';
@@ -16,8 +16,7 @@ const texts = ({ memories }) => memories.map(({ text }) => text);
 const NOT_FOUND = { name: 'MemoryRefused', reason: 'not-found' };
 
 function newHome() {
-  const directory = mkdtempSync(join(tmpdir(), 'for-user-'));
-  onTestFinished(() => rmSync(directory, { recursive: true, force: true }));
+  const directory = temporaryDirectory('for-user');
   return join(directory, '.skein');
 }
 

@@ -3,15 +3,15 @@ import { DatabaseSync } from 'node:sqlite';
 import { describe, expect, it } from 'vitest';
 import { dropScope, forgetMemory, type Memory, type MemoryOptions, openMemory, sharing } from '../../../src/entry/index.ts';
 import { memory } from '../../../src/core/contracts/index.ts';
+import { temporaryDirectory } from '../../support/temporary.ts';
 import { skein } from '../../surfaces/cli/fake.ts';
-import { temporary } from '../run/repositories.ts';
 import { filesHolding } from './erased-text.ts';
-import { meet } from './meet.ts';
+import { syncReplicas } from './meet.ts';
 
 const WORD = 'Zorblaxian';
 const text = `customer ${WORD} pays late`;
-const replica = (name = 'ann'): MemoryOptions => ({ home: temporary(name), agent: `agent:memory/${name}` });
-const sync = (a: MemoryOptions, b: MemoryOptions) => meet(a, b, [sharing(a), sharing(b)]);
+const replica = (name = 'ann'): MemoryOptions => ({ home: temporaryDirectory(name), agent: `agent:memory/${name}` });
+const sync = (a: MemoryOptions, b: MemoryOptions) => syncReplicas(a, b, [sharing(a), sharing(b)]);
 const filesWithWord = (...all: MemoryOptions[]) => all.flatMap(({ home }) => filesHolding(home, WORD));
 const texts = (options: MemoryOptions) => using(options, (opened) => opened.engrams().map((each) => each.text));
 

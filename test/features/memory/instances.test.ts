@@ -1,7 +1,7 @@
 /** Hosts of one state directory that are open at the same time. */
 import { expect, it, onTestFinished } from 'vitest';
 import { openMemory } from '../../../src/entry/index.ts';
-import { temporary } from '../run/repositories.ts';
+import { temporaryDirectory } from '../../support/temporary.ts';
 import { filesHolding } from './erased-text.ts';
 import { syncPair } from './sync-pair.ts';
 
@@ -17,7 +17,7 @@ const recalled = async (memory, text, after) => (await memory.recall({ text, aft
 
 it('instances of one agent sync what they learn and erase automatically', async ({ annotate }) => {
   await annotate('opens four hosts');
-  const home = temporary('instances');
+  const home = temporaryDirectory('instances');
   const first = await open(home, 'first', 'ann');
   const early = await first.learn({ text: 'anemonefish' });
   const [second, other] = [await open(home, 'second', 'ann'), await open(home, 'other', 'ben')];
@@ -31,7 +31,7 @@ it('instances of one agent sync what they learn and erase automatically', async 
   await expect.poll(() => filesHolding(home, 'anemonefish'), PATIENT).toEqual([]);
 
   // What one instance gets from elsewhere reaches the other, which has never met its author.
-  const laptop = { home: temporary('laptop'), agent: first.agent };
+  const laptop = { home: temporaryDirectory('laptop'), agent: first.agent };
   const away = await openMemory(laptop);
   const remote = await away.learn({ text: 'cuttlefish' });
   await away.close();
@@ -41,7 +41,7 @@ it('instances of one agent sync what they learn and erase automatically', async 
 
 it('a federation can be used as soon as join resolves, and recall waits for it', async ({ annotate }) => {
   await annotate('opens two hosts');
-  const home = temporary('joining');
+  const home = temporaryDirectory('joining');
   const [planner, coder] = [await open(home, 'planner', 'planner'), await open(home, 'coder', 'coder')];
   const { id, scope } = await planner.federate('project', [coder.agent]);
   const learned = await planner.learn({ text: 'the cache is cold', scope });

@@ -7,19 +7,19 @@ import { Transform } from 'node:stream';
 import { type Memory, type MemoryPlan, type Sharing, type StreamSync, syncOverStream } from '../../../src/entry/index.ts';
 
 /** Every byte that went over a line of this process. */
-export const carried: Buffer[] = [];
+export const transferredBytes: Buffer[] = [];
 
 function both(socket: Socket) {
   const tap = new Transform({
     transform(chunk: Buffer, _, done) {
-      carried.push(chunk);
+      transferredBytes.push(chunk);
       done(null, chunk);
     },
   });
   return { readable: socket.pipe(tap), writable: socket };
 }
 
-export async function meet(
+export async function syncReplicas(
   a: MemoryPlan,
   b: MemoryPlan,
   shares: readonly [readonly string[] | Sharing, readonly string[] | Sharing],
@@ -37,7 +37,7 @@ export async function meet(
 }
 
 /** Files below a directory that hold a text, as it is, in base 64 at any offset, or in any case. */
-export function holding(directory: string, text: string): readonly string[] {
+export function filesContaining(directory: string, text: string): readonly string[] {
   const forms = [0, 1, 2].map((by) => {
     const coded = Buffer.from(`${'.'.repeat(by)}${text}`)
       .toString('base64')

@@ -7,7 +7,7 @@ import { cpSync } from 'node:fs';
 import { join } from 'node:path';
 import { expect } from 'vitest';
 import { openMemory, sharing } from '../../../src/entry/index.ts';
-import { temporary } from '../run/repositories.ts';
+import { temporaryDirectory } from '../../support/temporary.ts';
 import { filesHolding } from './erased-text.ts';
 import { inThePast, syncPair } from './sync-pair.ts';
 
@@ -49,7 +49,7 @@ export async function runModel(seed, steps, fault = null) {
 }
 
 class World {
-  root = temporary('model');
+  root = temporaryDirectory('model');
   homes = [];
   log = [];
   /** The shares that ben accepted: `{ origin, word }`. */

@@ -1,7 +1,7 @@
 import { createReadStream, mkdirSync, rmSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { expect, it } from 'vitest';
-import { found, newHome, opened } from './embeddings-server.ts';
+import { recallTexts, newHome, opened } from './embeddings-server.ts';
 
 async function vault() {
   const [folder, memory] = [newHome(), await opened({ home: newHome(), embeddings: false })];
@@ -18,14 +18,14 @@ it('edited and deleted notes supersede their old content, which can still be rec
   write('a.md', 'Releases never go out on Fridays.\n\nReleases need a review.');
   rmSync(join(folder, 'b.md'));
   expect(await memory.import(folder)).toMatchObject({ imported: 1, skipped: 1, replaced: 2 });
-  expect((await found(memory, 'releases')).toSorted()).toEqual([
+  expect((await recallTexts(memory, 'releases')).toSorted()).toEqual([
     'Rules: Releases need a review.',
     'Rules: Releases never go out on Fridays.',
   ]);
-  expect(await found(memory, 'signed', { validAt })).toHaveLength(1);
+  expect(await recallTexts(memory, 'signed', { validAt })).toHaveLength(1);
   expect(await memory.import(folder)).toEqual({ imported: 0, skipped: 2, warnings: [] });
   expect(await memory.import(write('a.md', 'Releases go out on Fridays.'))).toMatchObject({ imported: 1, replaced: 2 });
-  expect(await found(memory, 'releases')).toEqual(['Rules: Releases go out on Fridays.']);
+  expect(await recallTexts(memory, 'releases')).toEqual(['Rules: Releases go out on Fridays.']);
 });
 
 it.each([
@@ -35,14 +35,14 @@ it.each([
   const { folder, memory, write } = await vault();
   for (const name of ['a.md', 'b.md']) await memory.import(write(name, 'Releases are signed.'), options);
   expect(await memory.import(write(first, 'Tests come first.'))).toEqual({ imported: 1, skipped: 0, warnings: [] });
-  expect(await found(memory, 'signed')).toHaveLength(1);
+  expect(await recallTexts(memory, 'signed')).toHaveLength(1);
   // Move it to a third note, in one import.
   write(second, 'Tests come first.');
   write('c.md', 'Releases are signed.');
   expect(await memory.import(folder)).toEqual({ imported: 0, skipped: 3, warnings: [] });
   rmSync(join(folder, 'c.md'));
   expect(await memory.import(folder)).toMatchObject({ replaced: 1 });
-  expect(await found(memory, 'signed')).toEqual([]);
+  expect(await recallTexts(memory, 'signed')).toEqual([]);
 });
 
 it('another file of the same name, other tags and `append` replace nothing', async () => {
@@ -52,7 +52,7 @@ it('another file of the same name, other tags and `append` replace nothing', asy
   await memory.import(write('other/a.md', 'Rule two.'));
   await memory.import(write('a.md', 'Rule three.'), { tags: ['team'] });
   await memory.import(write('a.md', 'Rule four.'), { append: true });
-  expect(await found(memory, 'rule')).toHaveLength(4);
+  expect(await recallTexts(memory, 'rule')).toHaveLength(4);
 });
 
 it('a note that was imported without its path is replaced, unless it may be another file', async () => {
@@ -68,7 +68,7 @@ it('a note that was imported without its path is replaced, unless it may be anot
     replaced: 1,
     warnings: [expect.stringContaining('may be from another file')],
   });
-  expect((await found(memory, 'rule')).map((text) => text.slice(12, -1)).toSorted()).toEqual([
+  expect((await recallTexts(memory, 'rule')).map((text) => text.slice(12, -1)).toSorted()).toEqual([
     'blue',
     'green',
     'one',
@@ -80,8 +80,8 @@ it('a note that was imported without its path is replaced, unless it may be anot
 it('text that was pasted from a terminal or a web page is found by its words', async () => {
   const { memory, write } = await vault();
   await memory.import(write('a.md', '\u001B[32m- \u001B[1mDeploy\u001B[0m first\n\nAsk\u00A0O’Brien\u00A0twice'));
-  expect(await found(memory, 'deploy')).toEqual(['Rules: Deploy first']);
-  for (const word of ["O'Brien", 'twice']) expect(await found(memory, word)).toHaveLength(1);
+  expect(await recallTexts(memory, 'deploy')).toEqual(['Rules: Deploy first']);
+  for (const word of ["O'Brien", 'twice']) expect(await recallTexts(memory, word)).toHaveLength(1);
 });
 
 it('a stream that fails at once is reported', async () => {
@@ -94,7 +94,7 @@ it('a reranker reorders results, and its failure is reported as a gap', async ()
   const memory = await opened({ home: newHome(), embeddings: false, reranker: (...asked) => rerank(...asked) });
   for (const text of ['tea tea 9', 'tea tea and 1', 'tea tea and more 2', 'tea is named in the last and longest note'])
     await memory.learn({ text });
-  expect(await found(memory, 'tea', { limit: 3 })).toContain('tea is named in the last and longest note');
+  expect(await recallTexts(memory, 'tea', { limit: 3 })).toContain('tea is named in the last and longest note');
   rerank = async () => [1];
   const { found: kept, gaps } = await memory.recall({ text: 'tea', limit: 3 });
   expect(kept.map(({ text }) => text.includes('last'))).toEqual([false, false, false]);

@@ -3,8 +3,8 @@ import { once } from 'node:events';
 import { describe, expect, it } from 'vitest';
 import { dropScope, type Memory, openMemory, sharing } from '../../../src/entry/index.ts';
 import { memory } from '../../../src/core/contracts/index.ts';
-import { temporary } from '../run/repositories.ts';
-import { carried, holding, meet as meetOver } from './meet.ts';
+import { temporaryDirectory } from '../../support/temporary.ts';
+import { transferredBytes, filesContaining, syncReplicas as meetOver } from './meet.ts';
 
 const syncReplicas = (a: string, b: string) => meetOver({ home: a }, { home: b }, [['agent/ann'], []]);
 
@@ -18,7 +18,7 @@ async function learn(home: string, text: string, object: string): Promise<void> 
 }
 
 it("recall still works when the host's idempotency key table is full", async () => {
-  const full = await openMemory({ home: temporary('full'), agent: ann, idempotencyKeysMax: 16 });
+  const full = await openMemory({ home: temporaryDirectory('full'), agent: ann, idempotencyKeysMax: 16 });
   for (let n = 0; n < 12; n++) await full.learn({ text: `lesson ${n}` });
   expect((await full.recall({ text: 'lesson' })).found.length).toBeGreaterThan(0);
   await full.close();
@@ -27,7 +27,7 @@ it("recall still works when the host's idempotency key table is full", async () 
 describe('replicas in two state directories', () => {
   it('sync over a socket, and converge once either resolves a conflict', async ({ annotate }) => {
     await annotate('opens each store several times');
-    const [a, b] = [temporary('a'), temporary('b')];
+    const [a, b] = [temporaryDirectory('a'), temporaryDirectory('b')];
     await learn(a, 'the build needs node 24', '24');
     await learn(b, 'the build needs node 22', '22');
     const alone = await openMemory({ home: a, agent: ann });
@@ -35,7 +35,7 @@ describe('replicas in two state directories', () => {
     await alone.learn({ text: 'what I went through', type: 'episodic' });
     await alone.close();
     expect((await syncReplicas(a, b)).results).toMatchObject([{ scope: 'agent/ann', outcome: 'merged', conflicts: 1 }]);
-    const bytes = Buffer.concat(carried).toString('latin1');
+    const bytes = Buffer.concat(transferredBytes).toString('latin1');
     expect(bytes).toContain('the build needs node 22');
     expect(bytes).not.toMatch(/conversation alone|went through|instance/);
     const here = await openMemory({ home: a, agent: ann });
@@ -53,7 +53,7 @@ describe('replicas in two state directories', () => {
     expect((await there.recall({ text: 'build' })).found.map(({ text }) => text)).toEqual(['the build needs node 24']);
     await there.close();
     // A third one hears from the first what the second one said.
-    const c = temporary('c');
+    const c = temporaryDirectory('c');
     const { results } = await meetOver({ home: c, agent: ann }, { home: a, agent: ann }, [[], sharing({ home: a, agent: ann })]);
     expect(results).toMatchObject([{ scope: 'agent/ann', outcome: 'clean', conflicts: 0 }]);
   });
@@ -62,8 +62,8 @@ describe('replicas in two state directories', () => {
     await annotate('opens each store several times');
     const ben = 'agent:memory/ben';
     const [a, b] = [
-      { home: temporary('a'), agent: ann },
-      { home: temporary('b'), agent: ben, onAsked: (from: string, question: string) => `${from}: ${question} No.` },
+      { home: temporaryDirectory('a'), agent: ann },
+      { home: temporaryDirectory('b'), agent: ben, onAsked: (from: string, question: string) => `${from}: ${question} No.` },
     ];
     const meetAs = (settles?: (opened: Memory) => Promise<boolean>) => meetOver(a, b, [sharing(a), sharing(b)], settles);
     const there = await openMemory(b);
@@ -89,19 +89,19 @@ describe('replicas in two state directories', () => {
     expect(found.map(({ text }) => text).toSorted()).toEqual(['ask [redacted] about the lease', 'the cache is cold']);
     expect(await after.scopes(), 'nothing that ann knows for herself').toEqual(['agent/ben', 'instance/ben/main']);
     await after.close();
-    expect(holding(b.home, 'eve@example.com')).toEqual([]);
+    expect(filesContaining(b.home, 'eve@example.com')).toEqual([]);
     // What is forgotten is offered no more.
     const giving = await openMemory(a);
     const secret = await giving.learn({ text: 'the anemone is at quay 4' });
     await giving.share([secret, id], ben);
     await giving.close();
     await meetAs();
-    expect(holding(b.home, 'anemone').length).toBeGreaterThan(0);
+    expect(filesContaining(b.home, 'anemone').length).toBeGreaterThan(0);
     const forgetting = await openMemory(a);
     await forgetting.erase(secret);
     await forgetting.close();
     await meetAs();
-    expect(holding(b.home, 'anemone')).toEqual([]);
+    expect(filesContaining(b.home, 'anemone')).toEqual([]);
     // Asking for it is not enough, and what both name they share from then on.
     const asks = { scopes: ['agent/ann'], only: false };
     expect((await meetOver(b, a, [() => asks, sharing(a)])).results).toEqual([]);
@@ -118,7 +118,7 @@ describe('replicas in two state directories', () => {
   it('refuse to sync a region-restricted scope outside its region', async ({ annotate }) => {
     await annotate('opens each store several times');
     const place = (name: string, region?: string) => ({
-      home: temporary(name),
+      home: temporaryDirectory(name),
       agent: ann,
       ...(region === undefined ? {} : { config: { region } }),
     });
@@ -139,7 +139,7 @@ describe('replicas in two state directories', () => {
       const { results } = await meetOver(asks, serves, [sharing(asks), sharing(serves)]);
       expect(results).toMatchObject([refused, refused]);
     }
-    expect(holding(b.home, 'patient zero')).toEqual([]);
+    expect(filesContaining(b.home, 'patient zero')).toEqual([]);
     expect((await meetOver(c, a, [sharing(c), sharing(a)])).results).toMatchObject([{ outcome: 'clean' }, { outcome: 'clean' }]);
     const there = await openMemory(c);
     expect((await there.recall({ text: 'patient' })).found).toHaveLength(1);
@@ -154,7 +154,7 @@ describe('replicas in two state directories', () => {
 
   it('sync the universal scope even if it is partitioned', async ({ annotate }) => {
     await annotate('opens each store several times');
-    const [a, b] = ['ann', 'ben'].map((name) => ({ home: temporary(name), agent: `agent:memory/${name}` }));
+    const [a, b] = ['ann', 'ben'].map((name) => ({ home: temporaryDirectory(name), agent: `agent:memory/${name}` }));
     const here = await openMemory(a!);
     await here.govern(memory.ReplicateIntent, { scope: 'universal', replicas: [], partition: { by: 'type' } });
     await here.learn({ text: 'the port is 80', scope: 'universal' });
@@ -168,7 +168,7 @@ describe('replicas in two state directories', () => {
 
   it('keep every acknowledged write when the process is killed at any point', async ({ annotate }) => {
     await annotate('starts a process and kills it');
-    const home = temporary('killed');
+    const home = temporaryDirectory('killed');
     const child = spawn(process.execPath, [new URL('./learner.ts', import.meta.url).pathname, home], {
       stdio: ['ignore', 'pipe', 'inherit'],
     });

@@ -5,7 +5,7 @@ import { describe, expect, it } from 'vitest';
 import { openMemory } from '../../../src/entry/index.ts';
 import { memory } from '../../../src/core/contracts/index.ts';
 import { activate, reviewer, writePolicy } from '../../core/governance/reviewers.ts';
-import { temporary } from '../run/repositories.ts';
+import { temporaryDirectory } from '../../support/temporary.ts';
 
 const SCHEMA = `
 entity Agent; entity Resource;
@@ -20,7 +20,7 @@ forbid (principal == Agent::"agent:memory/guest", action in Action::"memory", re
 @id("only-ann-shares")
 forbid (principal, action == Action::"memory.intent.share.v1", resource) unless { principal == Agent::"agent:memory/ann" };`;
 
-async function governed(top = temporary('governed')): Promise<string> {
+async function governed(top = temporaryDirectory('governed')): Promise<string> {
   const reviewers = ['alice', 'boris'].map((name) => reviewer(top, name));
   const deed = {
     kind: 'message',
@@ -42,7 +42,7 @@ async function governed(top = temporary('governed')): Promise<string> {
 describe('a memory under a policy', () => {
   it('obeys a first policy that is activated while it is open', async ({ annotate }) => {
     await annotate('loads the Cedar engine and opens a store');
-    const top = temporary('governed');
+    const top = temporaryDirectory('governed');
     const opened = await openMemory({ home: join(top, '.skein'), agent: 'agent:memory/guest' });
     const learn = () => opened.say(memory.LearnIntent, { text: 'the tide is high', scope: 'universal' });
     expect(await learn()).toMatchObject({ ok: true });

@@ -7,7 +7,7 @@ import { Client } from '@modelcontextprotocol/client';
 import { StdioClientTransport } from '@modelcontextprotocol/client/stdio';
 import { expect, it, onTestFinished, vi } from 'vitest';
 import { connectMemory, openMemory, reachMemory } from '../../../src/features/memory/index.ts';
-import { temporary } from '../run/repositories.ts';
+import { temporaryDirectory } from '../../support/temporary.ts';
 import { command } from './commands.ts';
 import { BIN } from '../../support/cli.ts';
 
@@ -34,7 +34,7 @@ async function textsIn(home) {
 }
 
 it.each(['before', 'after'])('stores a memory exactly once when the owning process is killed %s the write', async (moment) => {
-  const home = temporary('killed');
+  const home = temporaryDirectory('killed');
   const { ended } = await holder(home, [moment, '1']);
   expect(await command(home, 'learn', 'only once')).toMatchObject({ code: 0, text: 'only once' });
   expect(await ended).toEqual([null, 'SIGKILL']);
@@ -42,7 +42,7 @@ it.each(['before', 'after'])('stores a memory exactly once when the owning proce
 });
 
 it('waits for a store that another process is still creating', async () => {
-  const home = temporary('creating');
+  const home = temporaryDirectory('creating');
   await (await openMemory({ home })).close();
   const store = join(home, 'hosts', readdirSync(join(home, 'hosts'))[0], 'store.db');
   renameSync(store, `${store}.whole`);
@@ -52,7 +52,7 @@ it('waits for a store that another process is still creating', async () => {
 });
 
 it('imports each entry once when the owning process is killed midway', async () => {
-  const home = temporary('killed-import');
+  const home = temporaryDirectory('killed-import');
   const texts = Array.from({ length: 300 }, (_, i) => `entry ${i} ${'x'.repeat(500)}`);
   writeFileSync(join(home, 'in.jsonl'), texts.map((text) => JSON.stringify({ text })).join('\n'));
   const { ended } = await holder(home, ['after', '200']);
@@ -63,7 +63,7 @@ it('imports each entry once when the owning process is killed midway', async () 
 });
 
 it('serves MCP clients while a program with another environment starts, is killed, starts again and exits', async () => {
-  const home = temporary('mcp-memory');
+  const home = temporaryDirectory('mcp-memory');
   const clients = await Promise.all(
     [0, 1].map(async () => {
       const client = new Client({ name: 'test', version: '1' });
@@ -80,7 +80,7 @@ it('serves MCP clients while a program with another environment starts, is kille
   };
   const learn = (round) => Promise.all(clients.map((client, n) => call(client, 'learn', { text: `tide ${round}${n}` })));
   await learn('a');
-  const env = { XDG_RUNTIME_DIR: temporary('run') };
+  const env = { XDG_RUNTIME_DIR: temporaryDirectory('run') };
   const killed = await holder(home, ['after', '1'], env);
   await learn('b');
   expect(await killed.ended).toEqual([null, 'SIGKILL']);
@@ -92,7 +92,7 @@ it('serves MCP clients while a program with another environment starts, is kille
 });
 
 it('runs the subcommands on an open memory, or says that they need it closed', async () => {
-  const home = temporary('open');
+  const home = temporaryDirectory('open');
   const program = await openMemory({ home });
   onTestFinished(() => program.close());
   const ok = async (...words) => {
@@ -105,7 +105,7 @@ it('runs the subcommands on an open memory, or says that they need it closed', a
   await ok('resolve', (await ok('conflicts')).conflicts[0].id, 'both');
   await ok('share', id, '--scope', 'universal');
   await ok('encrypt', 'team');
-  expect(await command(temporary('peer'), 'sync', home)).toMatchObject({ code: 0 });
+  expect(await command(temporaryDirectory('peer'), 'sync', home)).toMatchObject({ code: 0 });
   await ok('export', join(home, 'out.jsonl'));
   expect(await ok('import', join(home, 'out.jsonl'))).toMatchObject({ imported: 0, skipped: 3 });
   for (const words of [['recall', 'deep'], ['stats'], ['scopes'], ['accept'], ['card'], ['gc'], ['checkpoint'], ['forget', id]])
@@ -116,7 +116,7 @@ it('runs the subcommands on an open memory, or says that they need it closed', a
 });
 
 it('hands the memory to a program that starts during a command, and takes it back', async () => {
-  const home = temporary('handover');
+  const home = temporaryDirectory('handover');
   const access = await reachMemory({ home });
   const program = await openMemory({ home });
   await program.learn({ text: 'by the program' });
@@ -127,7 +127,7 @@ it('hands the memory to a program that starts during a command, and takes it bac
 });
 
 it("keeps several agents' scopes apart while they write and the owning process changes", async () => {
-  const home = temporary('connections');
+  const home = temporaryDirectory('connections');
   const program = await openMemory({ home });
   const [ann, ben] = await Promise.all(['ann', 'ben'].map((name) => connectMemory({ home, agent: `agent:memory/${name}` })));
   const texts = Array.from({ length: 20 }, (_, i) => `buoy ${i}`);
@@ -145,7 +145,7 @@ it("keeps several agents' scopes apart while they write and the owning process c
 });
 
 it('tells a second openMemory what to do instead', async () => {
-  const home = temporary('second');
+  const home = temporaryDirectory('second');
   const first = await openMemory({ home });
   const now = performance.now.bind(performance);
   const clock = vi.spyOn(performance, 'now');

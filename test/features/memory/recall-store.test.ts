@@ -1,25 +1,24 @@
 /** The search index of a real memory: how it follows the store, and what it leaves on disk. */
-import { cpSync, mkdtempSync, readFileSync, rmSync, statSync, writeFileSync } from 'node:fs';
-import { tmpdir } from 'node:os';
+import { cpSync, readFileSync, rmSync, statSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { DatabaseSync } from 'node:sqlite';
 import { afterEach, beforeEach, expect, it, vi } from 'vitest';
 import { MemoryIndex } from '../../../src/features/memory/io/recall/memory-index.ts';
 import { MemoryRecords } from '../../../src/features/memory/records.ts';
 import { type Memory, openMemory } from '../../../src/features/memory/open.ts';
+import { temporaryDirectory } from '../../support/temporary.ts';
 import { filesHolding } from './erased-text.ts';
 
 let root: string;
 let home: string;
 let index: string;
 beforeEach(() => {
-  root = mkdtempSync(join(tmpdir(), 'skein-recall-'));
+  root = temporaryDirectory('recall');
   home = join(root, 'home');
   index = join(home, 'memory', 'one.index');
 });
 afterEach(() => {
   vi.restoreAllMocks();
-  rmSync(root, { recursive: true, force: true });
 });
 
 async function using<T>(use: (memory: Memory) => Promise<T>, more = {}): Promise<T> {

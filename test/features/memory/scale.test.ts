@@ -6,7 +6,7 @@ import { memoryCheckpoint, memoryIdentity } from '../../../src/features/memory/i
 import { decodeRecords, encodeRecord } from '../../../src/features/memory/storage/encoding.ts';
 import { type Memory, type MemoryPlan, openMemory } from '../../../src/entry/index.ts';
 import { canonicalJson } from '../../../src/core/kernel/index.ts';
-import { temporary } from '../run/repositories.ts';
+import { temporaryDirectory } from '../../support/temporary.ts';
 import { engram } from './recall-index.ts';
 import { countReads, withStore } from './storage-probes.ts';
 
@@ -19,7 +19,7 @@ function learnAll(opened: Memory, from: number, to: number): Promise<string[]> {
 }
 
 async function filled(count: number, more: Partial<MemoryPlan> = {}): Promise<{ options: MemoryPlan; ids: string[] }> {
-  const options = { home: temporary('scale'), agent, ...more };
+  const options = { home: temporaryDirectory('scale'), agent, ...more };
   const opened = await openMemory(options);
   const ids = await learnAll(opened, 0, count);
   await opened.close();
@@ -37,7 +37,7 @@ describe('a reopened memory', () => {
     await annotate('learns enough for compaction to be due');
     const { options, ids } = await filled(1100, { config: { retention: 1 } });
     const first = await openMemory(options);
-    await first.replicate('agent', [await memoryIdentity({ home: temporary('scale'), agent })]);
+    await first.replicate('agent', [await memoryIdentity({ home: temporaryDirectory('scale'), agent })]);
     await first.learn({ text: 'checked', sources: [ids[0]!] });
     await first.close();
 
@@ -65,7 +65,7 @@ describe('a reopened memory', () => {
 
   it('keeps every acknowledged memory after kill -9, without reading its logs', async ({ annotate }) => {
     await annotate('starts and kills a process');
-    const home = temporary('scale');
+    const home = temporaryDirectory('scale');
     const child = spawn(process.execPath, [join(import.meta.dirname, 'learner.ts'), home], {
       stdio: ['ignore', 'pipe', 'inherit'],
     });

@@ -7,27 +7,27 @@ import { memoryIdentity } from '../../../src/features/memory/keys.ts';
 import { personAgent } from '../../../src/features/memory/names.ts';
 import { hex, utf8 } from '../../../src/core/kernel/index.ts';
 import { openCrypto, verifyLedger } from '../../../src/runtime/embedded/index.ts';
-import { temporary } from '../run/repositories.ts';
-import { holding, meet } from './meet.ts';
+import { temporaryDirectory } from '../../support/temporary.ts';
+import { filesContaining, syncReplicas } from './meet.ts';
 
 const learned = async (opened: Memory, text: string): Promise<string> => opened.learn({ text, tags: ['note'] });
 
 describe('an erased memory', () => {
   it('is removed from every file without affecting other memories', async ({ annotate }) => {
     await annotate('opens a store several times');
-    const home = temporary('forget');
+    const home = temporaryDirectory('forget');
     let opened = await openMemory({ home });
     const id = await learned(opened, 'the anemone is at quay 4');
     await learned(opened, 'the urchin is at quay 5');
     expect((await opened.recall({ text: 'anemone' })).found).toHaveLength(1); // so that an index has it too
     await opened.close();
-    expect(holding(home, 'anemone').length).toBeGreaterThan(0);
+    expect(filesContaining(home, 'anemone').length).toBeGreaterThan(0);
     opened = await openMemory({ home });
     expect((await opened.recall({ text: 'anemone' })).found).toHaveLength(1);
     await opened.erase(id);
-    expect(holding(home, 'anemone'), 'while it is open').toEqual([]);
+    expect(filesContaining(home, 'anemone'), 'while it is open').toEqual([]);
     await opened.close();
-    expect(holding(home, 'anemone')).toEqual([]);
+    expect(filesContaining(home, 'anemone')).toEqual([]);
     opened = await openMemory({ home });
     expect((await opened.recall({ text: 'quay' })).found.map(({ text }) => text)).toEqual(['the urchin is at quay 5']);
     await opened.close();
@@ -37,33 +37,33 @@ describe('an erased memory', () => {
 describe('text that was redacted from a shared memory', () => {
   it('is in no file once the original is erased', async ({ annotate }) => {
     await annotate('opens two stores');
-    const [ann, ben] = ['ann', 'ben'].map((name) => ({ home: temporary(name), agent: `agent:memory/${name}` }));
-    await meet(ann!, ben!, [sharing(ann!), sharing(ben!)]);
+    const [ann, ben] = ['ann', 'ben'].map((name) => ({ home: temporaryDirectory(name), agent: `agent:memory/${name}` }));
+    await syncReplicas(ann!, ben!, [sharing(ann!), sharing(ben!)]);
     const opened = await openMemory(ann!);
     const id = await learned(opened, 'ring at the anemone, twice');
     await opened.share([id], ben!.agent, { transform: { redact: ['anemone'] } });
     await opened.erase(id);
     await opened.close();
-    expect(holding(ann!.home, 'anemone')).toEqual([]);
+    expect(filesContaining(ann!.home, 'anemone')).toEqual([]);
   });
 });
 
 describe('a shared memory that was not yet delivered', () => {
   it('is in no file once erased, while the rest of the offer is delivered', async ({ annotate }) => {
     await annotate('opens two stores several times');
-    const [ann, ben] = ['ann', 'ben'].map((name) => ({ home: temporary(name), agent: `agent:memory/${name}` }));
-    await meet(ann!, ben!, [sharing(ann!), sharing(ben!)]);
+    const [ann, ben] = ['ann', 'ben'].map((name) => ({ home: temporaryDirectory(name), agent: `agent:memory/${name}` }));
+    await syncReplicas(ann!, ben!, [sharing(ann!), sharing(ben!)]);
     let opened = await openMemory(ann!);
     const ids = [await learned(opened, 'the anemone is at quay 4'), await learned(opened, 'the urchin is at quay 5')];
     await opened.share(ids, ben!.agent);
     await opened.close();
-    expect(holding(ann!.home, 'anemone').length).toBeGreaterThan(0);
+    expect(filesContaining(ann!.home, 'anemone').length).toBeGreaterThan(0);
     opened = await openMemory(ann!);
     await opened.erase(ids[0]!);
-    expect(holding(ann!.home, 'anemone')).toEqual([]);
+    expect(filesContaining(ann!.home, 'anemone')).toEqual([]);
     await opened.close();
-    expect(holding(ann!.home, 'anemone')).toEqual([]);
-    await meet(ann!, ben!, [sharing(ann!), sharing(ben!)]);
+    expect(filesContaining(ann!.home, 'anemone')).toEqual([]);
+    await syncReplicas(ann!, ben!, [sharing(ann!), sharing(ben!)]);
     opened = await openMemory(ben!);
     expect((await opened.offers()).flatMap(({ engrams }) => engrams.map(({ text }) => text))).toEqual([
       'the urchin is at quay 5',
@@ -75,7 +75,7 @@ describe('a shared memory that was not yet delivered', () => {
 describe('a relay between two replicas that never connect directly', () => {
   it('forwards only their shared scope and stores no plaintext', async ({ annotate }) => {
     await annotate('opens three stores several times');
-    const [laptop, desktop, server] = ['laptop', 'desktop', 'server'].map((name) => ({ home: temporary(name) })) as [
+    const [laptop, desktop, server] = ['laptop', 'desktop', 'server'].map((name) => ({ home: temporaryDirectory(name) })) as [
       MemoryPlan,
       MemoryPlan,
       MemoryPlan,
@@ -94,13 +94,13 @@ describe('a relay between two replicas that never connect directly', () => {
     await opened.close();
     for (const plan of [laptop, desktop]) {
       // oxlint-disable-next-line no-await-in-loop -- one after the other is the point
-      await meet(plan, server, [sharing(plan), sharing(server)]);
+      await syncReplicas(plan, server, [sharing(plan), sharing(server)]);
     }
     opened = await openMemory(desktop);
     expect((await opened.recall({ text: 'anemone', scopes: [scope] })).found).toHaveLength(1);
     await opened.close();
-    expect(holding(desktop.home, 'anemone').length).toBeGreaterThan(0);
-    for (const word of ['anemone', 'plankton']) expect(holding(server.home, word)).toEqual([]);
+    expect(filesContaining(desktop.home, 'anemone').length).toBeGreaterThan(0);
+    for (const word of ['anemone', 'plankton']) expect(filesContaining(server.home, word)).toEqual([]);
     opened = await openMemory(server);
     expect(await opened.federations()).toMatchObject([{ id, sealed: true, readable: false }]);
     expect(await opened.scopes()).toEqual([scope, `control/${id}`]);
@@ -120,7 +120,7 @@ describe('a relay between two replicas that never connect directly', () => {
 describe('an encrypted memory', () => {
   it('encrypts existing data, erases from backups too, and rotates its keys and passphrase', async ({ annotate }) => {
     await annotate('opens a store several times');
-    const [home, backup] = [temporary('sealed'), temporary('backup')];
+    const [home, backup] = [temporaryDirectory('sealed'), temporaryDirectory('backup')];
     const texts = (): readonly string[] => opened.engrams().map(({ text }) => text);
     let opened = await openMemory({ home });
     const id = await learned(opened, 'the anemone is at quay 4');
@@ -131,7 +131,7 @@ describe('an encrypted memory', () => {
     opened = await openMemory({ home, passphrase: 'one' });
     await opened.close();
     for (const word of ['anemone', 'lobster'])
-      expect(holding(home, word), `${word}: sealed, or erased from the ledger`).toEqual([]);
+      expect(filesContaining(home, word), `${word}: sealed, or erased from the ledger`).toEqual([]);
     const [host] = readdirSync(join(home, 'hosts'));
     expect(verifyLedger(join(home, 'hosts', host!, 'store.db'))).toMatchObject({
       sound: true,
@@ -142,7 +142,7 @@ describe('an encrypted memory', () => {
     expect(texts()).toHaveLength(2);
     await opened.govern(memory.EraseIntent, { id, reason: 'a lobster asked for it' });
     await opened.close();
-    expect(holding(home, 'lobster'), 'in the ledger').toEqual([]);
+    expect(filesContaining(home, 'lobster'), 'in the ledger').toEqual([]);
     const before = readFileSync(keysIn(home));
     await rekeyMemory({ home, passphrase: 'one' }, 'two');
     expect(readFileSync(keysIn(home)).equals(before)).toBe(false);

@@ -5,7 +5,7 @@ import { inspect } from 'node:util';
 import { createOpenAICompatible } from '@ai-sdk/openai-compatible';
 import { describe, expect, it, onTestFinished } from 'vitest';
 import { agent, defineContract, fleet, openMemory, Type } from '../../../src/entry/index.ts';
-import { embeddingsServer, found, newHome, opened } from './embeddings-server.ts';
+import { embeddingsServer, recallTexts, newHome, opened } from './embeddings-server.ts';
 import { filesHolding } from './erased-text.ts';
 
 const EVENTUALLY = { timeout: 60_000 };
@@ -26,7 +26,7 @@ describe('the embeddings setting', () => {
       why: expect.stringContaining('semantically'),
     });
     await memory.revise(id, { text: 'tea brewed' });
-    expect((await found(memory, 'beverage'))[0]).toBe('tea brewed');
+    expect((await recallTexts(memory, 'beverage'))[0]).toBe('tea brewed');
     expect(server.sent('car parked')).toEqual(['d: car parked']);
     expect(server.requests).toContainEqual({
       path: '/v1/embeddings',
@@ -43,10 +43,10 @@ describe('the embeddings setting', () => {
     Object.defineProperty(model, 'maxEmbeddingsPerCall', { value: 2 });
     const memory = await opened({ home, embeddings: { model, timeoutMs: 20_000 } });
     await Promise.all(['car', 'doctor', 'tea', 'dog', 'sky'].map((word) => memory.learn({ text: `${word} note` })));
-    expect((await found(memory, 'physician'))[0]).toBe('doctor note');
+    expect((await recallTexts(memory, 'physician'))[0]).toBe('doctor note');
     expect(Math.max(...server.requests.map(({ input }) => input.length))).toBeLessThanOrEqual(2);
     await memory.close();
-    expect((await found(await opened({ home, embeddings: server.embeddings }), 'puppy'))[0]).toBe('dog note');
+    expect((await recallTexts(await opened({ home, embeddings: server.embeddings }), 'puppy'))[0]).toBe('dog note');
     expect(server.sent('note')).toHaveLength(5);
     await server.stop();
     expect(await (await opened({ home: newHome(), embeddings: model })).embed()).toMatchObject({
@@ -67,7 +67,7 @@ describe('the embeddings setting', () => {
       },
     ];
     await Promise.all(['car parked', 'doctor visit', 'tea brewed'].map((text) => memory.learn({ text })));
-    expect(await found(memory, 'automobile')).toEqual(['car parked']);
+    expect(await recallTexts(memory, 'automobile')).toEqual(['car parked']);
     expect(await memory.recall({ text: 'zebra' })).toEqual({ found: [], gaps: ['no memory matches "zebra"'] });
   });
 
@@ -79,7 +79,7 @@ describe('the embeddings setting', () => {
     const embed = (text) => (/\bcar\b|automobile/.test(text) ? [1, 0, 0, 0] : /doctor/.test(text) ? [0, 1, 0, 0] : unknown(text));
     server.answer = (input) => [200, { data: input.map((text, index) => ({ index, embedding: embed(text) })) }];
     await Promise.all(['car parked', 'doctor visit'].map((text) => memory.learn({ text })));
-    expect(await found(memory, 'automobile')).toEqual(['car parked']);
+    expect(await recallTexts(memory, 'automobile')).toEqual(['car parked']);
   });
 
   it('serves ctx.recall in a fleet', async () => {
@@ -99,7 +99,7 @@ describe('the embeddings setting', () => {
     const ids = [];
     const memory = await opened({ home, similar: { near: async () => ids } });
     ids.push(await memory.learn({ text: 'car parked' }));
-    expect(await found(memory, 'automobile')).toEqual(['car parked']);
+    expect(await recallTexts(memory, 'automobile')).toEqual(['car parked']);
     await expect(memory.embed()).rejects.toThrow('no embedding model is configured');
     expect(readdirSync(join(home, 'memory')).filter((name) => name.includes('vectors'))).toEqual([]);
   });
@@ -142,7 +142,7 @@ describe('the index', () => {
     const { id, scope } = await ann.federate('team', [ben.agent]);
     await ben.join(id, ann.identity.address);
     const after = await ann.learn({ text: 'car parked', scope });
-    expect(await found(ben, 'automobile', { after })).toEqual(['car parked']);
+    expect(await recallTexts(ben, 'automobile', { after })).toEqual(['car parked']);
     expect(await ben.embed()).toMatchObject({ embedded: 1 });
   });
 
@@ -156,8 +156,8 @@ describe('the index', () => {
     await plain.learn({ text: 'dog walked' });
     await plain.close();
     const again = await opened({ home, embeddings: server.embeddings });
-    expect((await found(again, 'beverage'))[0]).toBe('tea brewed');
-    expect((await found(again, 'puppy'))[0]).toBe('dog walked');
+    expect((await recallTexts(again, 'beverage'))[0]).toBe('tea brewed');
+    expect((await recallTexts(again, 'puppy'))[0]).toBe('dog walked');
   });
 
   it('sends all of a long text in chunks, and only the end of an episode that grows', async () => {
@@ -187,7 +187,7 @@ describe('the index', () => {
     await memory.embed();
     await memory.close();
     Object.assign(server, change);
-    expect(await found(await opened({ home, embeddings: { ...server.embeddings, ...option } }), 'automobile')).toEqual([
+    expect(await recallTexts(await opened({ home, embeddings: { ...server.embeddings, ...option } }), 'automobile')).toEqual([
       'car parked',
     ]);
     expect(server.sent('car parked')).toHaveLength(2);
@@ -203,7 +203,7 @@ describe('the index', () => {
     expect((await mistyped.embed()).error).toMatch(/HTTP 404: model "wrods" not found$/);
     await mistyped.close();
     server.answer = null;
-    expect(await found(await opened({ home, embeddings: server.embeddings }), 'automobile')).toEqual(['car parked']);
+    expect(await recallTexts(await opened({ home, embeddings: server.embeddings }), 'automobile')).toEqual(['car parked']);
     expect(server.sent('car parked')).toHaveLength(1);
   });
 
@@ -212,7 +212,7 @@ describe('the index', () => {
     await Promise.all(Array.from({ length: 220 }, (_, i) => memory.learn({ text: `car ${i}` }, { agent: 'agent:memory/ben' })));
     await memory.learn({ text: 'my own old car is parked outside' });
     await memory.embed();
-    expect(await found(memory, 'automobile')).toEqual(['my own old car is parked outside']);
+    expect(await recallTexts(memory, 'automobile')).toEqual(['my own old car is parked outside']);
   });
 
   it('isolates a rejected text, reports it without quoting it, and retries it on request', async () => {
@@ -235,8 +235,8 @@ describe('the index', () => {
       ['car', 'doctor', 'dog', 'sky', 'sea', 'tea '.repeat(150)].map((word) => memory.learn({ text: `${word} note` })),
     );
     expect(await memory.embed()).toMatchObject({ embedded: 6, rejected: 0, error: null });
-    expect((await found(memory, 'automobile'))[0]).toBe('car note');
-    expect((await found(memory, 'beverage'))[0].slice(0, 3)).toBe('tea');
+    expect((await recallTexts(memory, 'automobile'))[0]).toBe('car note');
+    expect((await recallTexts(memory, 'beverage'))[0].slice(0, 3)).toBe('tea');
   });
 });
 
@@ -269,7 +269,7 @@ describe('a failing endpoint', () => {
     expect((await memory.recall({ text: 'tea' })).gaps[0]).toMatch(reason);
     expect(recalled.gaps.join()).not.toContain('sk-secr');
     server.answer = null;
-    await expect.poll(async () => (await found(memory, 'beverage'))[0], EVENTUALLY).toBe('tea brewed');
+    await expect.poll(async () => (await recallTexts(memory, 'beverage'))[0], EVENTUALLY).toBe('tea brewed');
     expect(server.sent('car parked')).toHaveLength(1);
     expect(server.requests.every(({ path }) => path === '/v1/embeddings')).toBe(true);
     await memory.close();

@@ -7,11 +7,11 @@ import { TracerProvider } from '@opentelemetry/sdk-trace';
 import { beforeEach, describe, expect, it, onTestFinished } from 'vitest';
 import { memoryIdentity } from '../../../src/features/memory/index.ts';
 import { openMemory, readCard, sharing, syncOverStream } from '../../../src/entry/index.ts';
+import { temporaryDirectory } from '../../support/temporary.ts';
 import { skein } from '../../surfaces/cli/fake.ts';
-import { temporary } from '../run/repositories.ts';
 
 async function replica(text) {
-  const options = { home: temporary('sync-auth') };
+  const options = { home: temporaryDirectory('sync-auth') };
   const memory = await openMemory(options);
   await memory.learn({ text });
   await memory.close();

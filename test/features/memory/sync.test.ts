@@ -6,14 +6,14 @@ import { PassThrough } from 'node:stream';
 import { expect, it, onTestFinished } from 'vitest';
 import { openMemory, sharing, syncOverStream } from '../../../src/entry/index.ts';
 import { syncProgressDisplay } from '../../../src/surfaces/cli/memory/sync-progress.ts';
+import { temporaryDirectory } from '../../support/temporary.ts';
 import { skein } from '../../surfaces/cli/fake.ts';
-import { temporary } from '../run/repositories.ts';
 import { filesHolding } from './erased-text.ts';
 import { inThePast, syncPair } from './sync-pair.ts';
 
 const WHY = 'opens several stores, most of them more than once';
 
-const replicaOptions = (more = {}) => ({ home: temporary('sync'), ...more });
+const replicaOptions = (more = {}) => ({ home: temporaryDirectory('sync'), ...more });
 const texts = (memory) =>
   memory
     .engrams()
@@ -121,7 +121,12 @@ it.for(['none', 'machine'])('memories sync while programs have them open, with p
 
 it('finds the memory in .skein, and creates one only in a clone or an empty directory', async ({ annotate }) => {
   await annotate(WHY);
-  const [here, project, empty, clone] = [replicaOptions(), temporary('project'), temporary('empty'), temporary('clone')];
+  const [here, project, empty, clone] = [
+    replicaOptions(),
+    temporaryDirectory('project'),
+    temporaryDirectory('empty'),
+    temporaryDirectory('clone'),
+  ];
   await using({ home: join(project, '.skein') }, (memory) => memory.learn({ text: 'of the project' }));
   expect(await cli(here.home, 'sync', project)).toMatchObject({ code: 0, scopes: [{ received: 1 }] });
   expect(readdirSync(project)).toEqual(['.skein']);

@@ -4,19 +4,19 @@ import { dirname, join } from 'node:path';
 import { Readable } from 'node:stream';
 import { describe, expect, it, onTestFinished, vi } from 'vitest';
 import { openMemory } from '../../../src/features/memory/index.ts';
-import { temporary } from '../run/repositories.ts';
+import { temporaryDirectory } from '../../support/temporary.ts';
 import { command } from './commands.ts';
 
 vi.setConfig({ testTimeout: 120_000 });
 
 async function open(options = {}) {
-  const memory = await openMemory({ home: temporary('transfer'), ...options });
+  const memory = await openMemory({ home: temporaryDirectory('transfer'), ...options });
   onTestFinished(() => memory.close());
   return memory;
 }
 
 function folder(files) {
-  const root = temporary('files');
+  const root = temporaryDirectory('files');
   for (const [name, content] of Object.entries(files)) {
     mkdirSync(dirname(join(root, name)), { recursive: true });
     writeFileSync(join(root, name), content);
@@ -59,7 +59,7 @@ describe('a round trip', () => {
     await from.learn({ text: 'twice' });
     await from.tried(await from.learn({ type: 'procedural', text: 'skill' }), false);
     await from.experience({ instance: 'chat', events: [{ id: 'e', at: 7, text: 'it rained' }] });
-    const path = join(temporary('out'), name);
+    const path = join(temporaryDirectory('out'), name);
     expect(await from.export(path)).toEqual({ exported: 7, withheld: [] });
     expect(statSync(path).mode & 0o777).toBe(0o600);
     expect(await to.import(path)).toEqual({ imported: 7, skipped: 0, warnings: [] });
@@ -84,7 +84,7 @@ describe('a round trip', () => {
 
 describe('export', () => {
   it('leaves out erased memories, and private and encrypted scopes that are not named', async () => {
-    const home = temporary('private');
+    const home = temporaryDirectory('private');
     const memory = await open({ home });
     await memory.learn({ text: 'mine' });
     await memory.learn({ text: 'of ben' }, { agent: 'agent:memory/ben' });

@@ -4,7 +4,7 @@ import { brotliDecompressSync } from 'node:zlib';
 import { describe, expect, it } from 'vitest';
 import type { memory } from '../../../src/core/contracts/index.ts';
 import { openMemory } from '../../../src/entry/index.ts';
-import { temporary } from '../run/repositories.ts';
+import { temporaryDirectory } from '../../support/temporary.ts';
 import { countReads, withStore } from './storage-probes.ts';
 
 interface Released {
@@ -20,7 +20,7 @@ const released = JSON.parse(
 ) as Record<'plain' | 'encrypted', Released>;
 
 function restored({ files }: Released): string {
-  const home = temporary('upgrade');
+  const home = temporaryDirectory('upgrade');
   for (const [path, bytes] of Object.entries(files)) {
     mkdirSync(dirname(join(home, path)), { recursive: true, mode: 0o700 });
     writeFileSync(join(home, path), Buffer.from(bytes, 'hex'), { mode: 0o600 });
@@ -55,7 +55,7 @@ describe('a memory written by 0.1.0', () => {
 
 describe('a memory written by a later version', () => {
   it('is refused with the version that it needs', async () => {
-    const home = temporary('upgrade');
+    const home = temporaryDirectory('upgrade');
     const opened = await openMemory({ home });
     await opened.learn({ text: 'the ferry leaves at ten' });
     await opened.close();

@@ -9,7 +9,7 @@ import { cosine, quantize } from '../../../src/features/memory/io/vectors/vector
 import { VectorFile } from '../../../src/features/memory/io/vectors/vector-file.ts';
 import { dropScope, forgetMemory, rekeyMemory } from '../../../src/features/memory/index.ts';
 import { encryptionKeys } from '../../../src/features/memory/keys.ts';
-import { embeddingsServer, filesWithVector, found, newHome, opened, vectorOf } from './embeddings-server.ts';
+import { embeddingsServer, filesWithVector, recallTexts, newHome, opened, vectorOf } from './embeddings-server.ts';
 
 const pathIn = (home) =>
   join(
@@ -45,7 +45,7 @@ describe('erasing', () => {
     await eraser.erase(id);
     expect(filesWithVector(home, 'car parked')).toEqual([]);
     await eraser.close();
-    expect(await found(await reopen(), 'beverage')).toEqual(['tea brewed']);
+    expect(await recallTexts(await reopen(), 'beverage')).toEqual(['tea brewed']);
     expect(server.sent('tea brewed')).toHaveLength(1);
   });
 
@@ -91,7 +91,7 @@ describe('erasing', () => {
     writeFileSync(pathIn(home), before);
     await (await reopen({ embeddings: false })).close();
     expect(filesWithVector(home, 'car parked')).toEqual([]);
-    expect((await found(await reopen(), 'puppy'))[0]).toBe('dog walked');
+    expect((await recallTexts(await reopen(), 'puppy'))[0]).toBe('dog walked');
     expect(server.sent('tea brewed')).toHaveLength(1);
   });
 });
@@ -99,7 +99,7 @@ describe('erasing', () => {
 describe('encryption', () => {
   it('stores no plain vector, and embeds nothing again after a restart, an erasure or a new passphrase', async () => {
     const { server, home, memory, id, reopen } = await embedded({ passphrase: 'one' });
-    expect((await found(memory, 'automobile'))[0]).toBe('car parked');
+    expect((await recallTexts(memory, 'automobile'))[0]).toBe('car parked');
     expect(filesWithVector(home, 'tea brewed')).toEqual([]);
     await memory.close();
     const copy = join(newHome(), 'copy.vectors');
@@ -116,7 +116,7 @@ describe('encryption', () => {
     await second.close();
     expect(vectorsInCopy('one')).toBe(0);
     await rekeyMemory({ home, passphrase: 'one' }, 'two');
-    expect(await found(await reopen({ passphrase: 'two' }), 'beverage')).toEqual(['tea brewed']);
+    expect(await recallTexts(await reopen({ passphrase: 'two' }), 'beverage')).toEqual(['tea brewed']);
     expect(server.sent('tea brewed')).toHaveLength(1);
   });
 
@@ -125,7 +125,7 @@ describe('encryption', () => {
     await memory.close();
     await (await reopen({ passphrase: 'one', embeddings: false })).close();
     expect(filesWithVector(home, 'tea brewed')).toEqual([]);
-    expect((await found(await reopen({ passphrase: 'one' }), 'beverage'))[0]).toBe('tea brewed');
+    expect((await recallTexts(await reopen({ passphrase: 'one' }), 'beverage'))[0]).toBe('tea brewed');
     expect(server.sent('tea brewed')).toHaveLength(1);
   });
 });
@@ -135,7 +135,7 @@ it('replaces a damaged file, and refuses one of a later version', async () => {
   await memory.close();
   writeFileSync(pathIn(home), 'not a database'.repeat(100));
   const again = await reopen();
-  expect((await found(again, 'automobile'))[0]).toBe('car parked');
+  expect((await recallTexts(again, 'automobile'))[0]).toBe('car parked');
   await again.close();
   const file = VectorFile.open(pathIn(home), null);
   file.database.exec('PRAGMA user_version = 2');

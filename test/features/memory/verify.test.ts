@@ -4,9 +4,9 @@ import { brotliDecompressSync, crc32 } from 'node:zlib';
 import { describe, expect, it, onTestFinished, vi } from 'vitest';
 import { shred } from '../../../src/features/memory/keys.ts';
 import { openMemory } from '../../../src/entry/index.ts';
+import { temporaryDirectory } from '../../support/temporary.ts';
 import { shop, visit } from '../fleet/erasure.ts';
 import { embeddedPlace, runCli } from '../fleet/places.ts';
-import { temporary } from '../run/repositories.ts';
 import { withStore } from './storage-probes.ts';
 
 const agent = 'agent:memory/ann';
@@ -32,7 +32,7 @@ function setEnv(name, value) {
 
 /** A closed memory with three logs. `id` is the only memory of the second. */
 async function stored(more = {}) {
-  const options = { home: temporary('verify'), agent, ...more };
+  const options = { home: temporaryDirectory('verify'), agent, ...more };
   const ids = [];
   for (const text of ['the ferry leaves at ten', 'the harbour closes at six', 'the pilot is on call']) {
     const memory = await openMemory(options);
@@ -95,7 +95,7 @@ describe('skein verify on a memory', { timeout: 60_000 }, () => {
 
   it.each(['', 'secret'])('accepts revisions, facts, erasures and compaction, open and closed: "%s"', async (passphrase) => {
     setEnv('SKEIN_MEMORY_KEY', passphrase);
-    const home = temporary('verify');
+    const home = temporaryDirectory('verify');
     const memory = await openMemory({ home, agent, config: { retention: 0, ceilings: { [agent]: 700 } } });
     const [kept, erased] = [await memory.learn({ text: 'kept' }), await memory.learn({ text: 'erased' })];
     const conclusion = await memory.learn({ text: 'a conclusion', sources: [kept] });
@@ -123,7 +123,7 @@ describe('skein verify on a memory', { timeout: 60_000 }, () => {
   it.each(['plain', 'encrypted'])('accepts a memory of 0.1.0, before and after it is opened: %s', async (kind) => {
     const fixture = readFileSync(new URL('../../fixtures/memory-0.1.0.json.br', import.meta.url));
     const { files, engrams } = JSON.parse(brotliDecompressSync(fixture).toString())[kind];
-    const home = temporary('verify');
+    const home = temporaryDirectory('verify');
     for (const [path, bytes] of Object.entries(files)) {
       mkdirSync(dirname(join(home, path)), { recursive: true, mode: 0o700 });
       writeFileSync(join(home, path), Buffer.from(bytes, 'hex'), { mode: 0o600 });
@@ -162,7 +162,7 @@ it.each([
 });
 
 it('shredding a key overwrites its file and deletes it', () => {
-  const [path, link] = ['key', 'link'].map((name) => join(temporary('shred'), name));
+  const [path, link] = ['key', 'link'].map((name) => join(temporaryDirectory('shred'), name));
   writeFileSync(path, 'secret');
   linkSync(path, link);
   shred(path);

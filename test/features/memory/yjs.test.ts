@@ -5,8 +5,8 @@ import type { CustomFold, Value } from '../../../src/features/memory/core/index.
 import { cheapCrypto, emptyScope, keysOf, pull, writerOf } from '../../fixtures/memory-replica.ts';
 
 import { openMemory } from '../../../src/entry/index.ts';
-import { temporary } from '../run/repositories.ts';
-import { meet } from './meet.ts';
+import { temporaryDirectory } from '../../support/temporary.ts';
+import { syncReplicas } from './meet.ts';
 
 const NOW = 1_800_000_000_000;
 const TEXT = 'yjs 13 text: merged updates of the live writes';
@@ -73,8 +73,8 @@ describe('a Yjs document in a memory', () => {
     await annotate('opens two stores several times');
     const agent = 'agent:memory/ann';
     const [a, b] = [
-      { home: temporary('a'), agent, yjs: Y },
-      { home: temporary('b'), agent, yjs: Y },
+      { home: temporaryDirectory('a'), agent, yjs: Y },
+      { home: temporaryDirectory('b'), agent, yjs: Y },
     ] as const;
     const write = async (plan: typeof a, id: string, at: number, words: string): Promise<void> => {
       const opened = await openMemory(plan);
@@ -96,14 +96,14 @@ describe('a Yjs document in a memory', () => {
     const id = await opened.learn({ text: 'what to take along' });
     await opened.close();
     await write(a, id, 0, 'a rope');
-    await meet(a, b, [['agent/ann'], []]);
+    await syncReplicas(a, b, [['agent/ann'], []]);
     await write(a, id, 6, ', a lamp');
     await write(b, id, 0, 'water, ');
     const { yjs: _, ...without } = b;
     const careless = await openMemory(without);
     await expect(careless.write(id, new Uint8Array(2))).rejects.toThrow('pass the yjs option');
     await careless.close();
-    await meet(a, b, [['agent/ann'], []]);
+    await syncReplicas(a, b, [['agent/ann'], []]);
     expect(await read(a, id)).toBe('water, a rope, a lamp');
     expect(await read(b, id)).toBe('water, a rope, a lamp');
   });

@@ -1,11 +1,14 @@
 /** Questions, tasks and broadcasts to a module with a default export, judged by the module's own log. */
-import { mkdtempSync, readFileSync, rmSync, writeFileSync } from 'node:fs';
-import { tmpdir } from 'node:os';
+import { readFileSync, rmSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
-import { afterAll, beforeAll, beforeEach, expect, test, vi } from 'vitest';
+import { afterAll, beforeAll, beforeEach, expect, test } from 'vitest';
 import { callMesh, meshIsLive } from '../../../src/compat/mesh/index.ts';
 import { type LiveMesh, openMesh, type Told } from '../../../src/entry/index.ts';
+import { until } from '../../support/poll.ts';
+import { temporaryDirectory } from '../../support/temporary.ts';
 import { skein } from '../../surfaces/cli/fake.ts';
+
+const POLLING = { interval: 10 };
 
 /** Agents listed in `data.slow` wait until the test opens the gate, or their call is aborted. `together` holds the others until all began. */
 const MODULE = `import { appendFileSync, existsSync } from 'node:fs';
@@ -26,7 +29,7 @@ export default async ({ agent, text, data, before, signal }) => {
 };
 `;
 const FAR = { minutes: 5 };
-const place = mkdtempSync(join(tmpdir(), 'skein-awaited-'));
+const place = temporaryDirectory('awaited');
 const work = join(place, 'agent.mjs');
 let mesh: LiveMesh;
 let agents: number[];
@@ -37,7 +40,6 @@ const logged = (what: string) =>
     .split('\n')
     .filter((line) => line.startsWith(what));
 const answered = ({ result }: Told) => result.answers.reduce((sum, { count }) => sum + count, 0);
-const until = (isSo: () => boolean) => vi.waitUntil(isSo, { timeout: 60_000, interval: 10 });
 const cli = (...words: string[]) => skein(words, { cwd: place, env: { NO_COLOR: '1' }, width: 200 }).done;
 
 beforeAll(async () => {
@@ -53,7 +55,6 @@ beforeEach(() => {
 });
 afterAll(async () => {
   await mesh.close();
-  rmSync(place, { recursive: true, force: true });
 });
 
 test('only an explicit calibration calls the module', async () => {
@@ -86,7 +87,7 @@ test('a pipeline passes a long answer on, and says when one is too long', async 
 test.for(['ask', 'everybody'] as const)('%s streams answers, waits for slow agents and calls each once', async (method) => {
   const heard: number[] = [];
   const asked = mesh[method]('q', { ...FAR, data: { slow: agents.slice(0, 2) }, onAnswer: ({ agent }) => heard.push(agent) });
-  await until(() => heard.length === agents.length - 2);
+  await until(() => heard.length === agents.length - 2, POLLING);
   writeFileSync(join(place, 'gate'), '');
   const told = await asked;
   expect(answered(told)).toEqual(agents.length);
@@ -99,7 +100,7 @@ test.for([0.75, { count: 42 }])('a question returns at a quorum of %j and aborts
   expect(agents.length).toBe(56);
   expect(told.result.status).toBe('SUCCESS');
   expect(answered(told)).toBe(42);
-  await until(() => logged('aborted').length === 14);
+  await until(() => logged('aborted').length === 14, POLLING);
   expect((await mesh.conflicts({})).total).toBe(0);
 });
 
@@ -140,7 +141,7 @@ test("the command line operates a program's mesh, and closes it", async () => {
   expect((await cli('status', 'mesh')).code).toBe(0);
   expect((await cli('delegate', 'from the terminal')).out).toContain('from the terminal');
   expect(await callMesh(place, { verb: 'down' })).toMatchObject({ ok: true });
-  await until(() => !meshIsLive(place));
+  await until(() => !meshIsLive(place), POLLING);
   await expect(mesh.ask('q')).rejects.toThrow();
   expect((await cli('status', 'mesh')).code).toBe(4);
 });

@@ -1,9 +1,9 @@
 /** Strategies on a live mesh: who is told in which order, and what becomes of it when a sector does not answer. */
-import { mkdtempSync, readFileSync, rmSync, writeFileSync } from 'node:fs';
-import { tmpdir } from 'node:os';
+import { readFileSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { afterAll, beforeAll, beforeEach, expect, test } from 'vitest';
 import { type LiveMesh, openMesh, serveMesh } from '../../../src/entry/index.ts';
+import { temporaryDirectory } from '../../support/temporary.ts';
 import { skein } from '../../surfaces/cli/fake.ts';
 
 /** Each agent says when it was called, and in a pipeline what it was handed. */
@@ -15,7 +15,7 @@ export default ({ agent, before }) => {
 };
 `;
 const SECTORS = 6;
-const place = mkdtempSync(join(tmpdir(), 'skein-cascade-'));
+const place = temporaryDirectory('cascade');
 let mesh: LiveMesh;
 let control: Awaited<ReturnType<typeof serveMesh>>;
 
@@ -30,7 +30,6 @@ beforeEach(() => writeFileSync(join(place, 'called'), ''));
 afterAll(async () => {
   await control.close();
   await mesh.close();
-  rmSync(place, { recursive: true, force: true });
 });
 
 /** In the order in which their programs were called. */

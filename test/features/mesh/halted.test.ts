@@ -1,10 +1,13 @@
 /** A halt of a live mesh holds from its acknowledgement on: whoever was parked for T commits nothing, and no program of an agent goes on. */
-import { mkdtempSync, readFileSync, rmSync, writeFileSync } from 'node:fs';
-import { tmpdir } from 'node:os';
+import { readFileSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { afterAll, beforeAll, expect, test } from 'vitest';
 import { type AskOptions, type LiveMesh, openMesh, type Told } from '../../../src/entry/index.ts';
 import { type HaltAck, HaltRegister, openOperator, type Operator } from '../../../src/runtime/embedded/index.ts';
+import { until } from '../../support/poll.ts';
+import { temporaryDirectory } from '../../support/temporary.ts';
+
+const POLLING = { interval: 2 };
 
 /** What each agent does: answers at once, or goes on writing whatever it is told. */
 const PROGRAM = `import { appendFileSync } from 'node:fs';
@@ -21,7 +24,7 @@ export default async ({ agent, text }) => {
 const CLASS_E: AskOptions = { where: { classes: ['E'] } };
 /** What is looked at here is who took part, however busy this machine is. */
 const BUSY = { windowMs: 2_000 };
-const directory = mkdtempSync(join(tmpdir(), 'skein-halted-'));
+const directory = temporaryDirectory('halted');
 const home = join(directory, '.skein');
 let mesh: LiveMesh;
 let operator: Operator;
@@ -36,12 +39,8 @@ beforeAll(async () => {
 afterAll(async () => {
   register.close();
   await mesh.close();
-  rmSync(directory, { recursive: true, force: true });
 });
 
-async function until(isSo: () => boolean | Promise<boolean>): Promise<void> {
-  while (!(await isSo())) await new Promise((turn) => void setTimeout(turn, 2));
-}
 function issueOrder(scope: string, names: number | null): number {
   const terms =
     names === null
@@ -55,12 +54,12 @@ function issueOrder(scope: string, names: number | null): number {
 async function halt(scope: string): Promise<HaltAck> {
   const epoch = issueOrder(scope, null);
   const ackOf = (): HaltAck | undefined => register.acknowledged(epoch).find(({ who }) => who === 'mesh');
-  await until(() => ackOf() !== undefined);
+  await until(() => ackOf() !== undefined, POLLING);
   return ackOf()!;
 }
 async function resume(scope: string, epoch: number): Promise<void> {
   issueOrder(scope, epoch);
-  await until(async () => (await mesh.status()).frozen.length === 0);
+  await until(async () => (await mesh.status()).frozen.length === 0, POLLING);
 }
 function doneBy(): Uint32Array {
   const bytes = Buffer.from(mesh.snapshot().done, 'base64');
@@ -73,7 +72,7 @@ async function prepareOperation(agents: number): Promise<{ readonly operation: (
     const at = Date.now() + waitMs;
     const operation = mesh.everybody('count the stock', { ...CLASS_E, at });
     const isReady = (): boolean => mesh.picture.operations.some(({ target, prepared }) => target === at && prepared === agents);
-    await until(() => isReady() || Date.now() > at);
+    await until(() => isReady() || Date.now() > at, POLLING);
     if (Date.now() < at) return { operation: () => operation, at };
     await operation;
   }
@@ -112,14 +111,14 @@ test.for(['go on', 'hang'])(
     const [agent] = mesh.agentsOf('sector/1');
     writeFileSync(join(directory, 'written'), '');
     const asked = mesh.ask(text, { where: { agents: [agent!] } });
-    await until(() => written().length > 5);
+    await until(() => written().length > 5, POLLING);
     const ack = await halt('sector/1');
     const lines = written().length;
     expect(ack).toMatchObject({ left: [], stopped: expect.arrayContaining([`agent/${agent}`]) });
     await asked;
     expect(written()).toHaveLength(lines);
     await resume('sector/1', ack.epoch);
-    await until(() => mesh.behind + mesh.picture.lost === 0);
+    await until(() => mesh.behind + mesh.picture.lost === 0, POLLING);
     expect(mesh.snapshot().contexts).toBe(known);
   },
 );

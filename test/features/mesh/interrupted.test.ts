@@ -1,12 +1,15 @@
 /** One live mesh with two threads: its agents run programs, a thread of it dies, and parts of it are halted and go on. */
-import { chmodSync, existsSync, mkdtempSync, readFileSync, rmSync, writeFileSync } from 'node:fs';
-import { tmpdir } from 'node:os';
+import { chmodSync, existsSync, readFileSync, writeFileSync } from 'node:fs';
 import { delimiter, join } from 'node:path';
 import { afterAll, beforeAll, expect, test, vi } from 'vitest';
 import { Desk, type LiveMesh, openMesh, programsFor, type Where } from '../../../src/entry/index.ts';
 import { HaltRegister, openOperator, type Operator } from '../../../src/runtime/embedded/index.ts';
+import { until } from '../../support/poll.ts';
+import { temporaryDirectory } from '../../support/temporary.ts';
 
-const place = mkdtempSync(join(tmpdir(), 'skein-mesh-'));
+const POLLING = { interval: 5 };
+
+const place = temporaryDirectory('mesh');
 const home = join(place, '.skein');
 const AGENTS = 600;
 /** What is looked at here is who took part, however busy this machine is. */
@@ -45,7 +48,6 @@ afterAll(async () => {
   register.close();
   await mesh.close();
   vi.unstubAllEnvs();
-  rmSync(place, { recursive: true, force: true });
 });
 
 function issueOrder(kind: 'halt' | 'resume', scope: string, names: number | null = null): number {
@@ -55,11 +57,8 @@ function issueOrder(kind: 'halt' | 'resume', scope: string, names: number | null
   if (!said.ok) throw new Error(said.refusal.detail);
   return said.order.epoch;
 }
-async function until(isSo: () => boolean | Promise<boolean>): Promise<void> {
-  while (!(await isSo())) await new Promise((turn) => void setTimeout(turn, 5));
-}
 const untilFrozen = (frozen: readonly string[]): Promise<void> =>
-  until(async () => JSON.stringify((await mesh.status()).frozen) === JSON.stringify(frozen));
+  until(async () => JSON.stringify((await mesh.status()).frozen) === JSON.stringify(frozen), POLLING);
 
 test("an agent's program runs in its own directory and is cancelled by a halt of that agent", async ({ annotate }) => {
   await annotate('starts real programs');
@@ -67,7 +66,7 @@ test("an agent's program runs in its own directory and is cancelled by a halt of
   expect(await mesh.finished(jobs[0]!.job)).toMatchObject({ state: 'done', answer: "did it's; rm -rf /" });
   expect(readFileSync(join(mesh.directoryOf(1), 'said'), 'utf8')).toBe("it's; rm -rf /\n");
   const [waits] = (await mesh.delegate('wait', { capability: 'reasoning' })).jobs;
-  await until(() => existsSync(join(mesh.directoryOf(waits!.job), 'said')));
+  await until(() => existsSync(join(mesh.directoryOf(waits!.job), 'said')), POLLING);
   const halt = issueOrder('halt', `agent/${waits!.agent}`);
   expect(await mesh.finished(waits!.job)).toMatchObject({ state: 'cancelled' });
   issueOrder('resume', `agent/${waits!.agent}`, halt);
@@ -79,7 +78,7 @@ test('a task for a human goes to the user on call, or is refused if there is non
   expect(await desk.answer(ask)).toMatchObject({ ok: false });
   await desk.answer({ verb: 'on-call', name: 'ann', windows: [{ days: [0, 1, 2, 3, 4, 5, 6], from: 0, to: 1_440 }] });
   expect(await desk.answer(ask)).toMatchObject({ ok: true, next: 'skein mesh answer 3 "yes"' });
-  await until(() => existsSync(join(place, 'told')) && readFileSync(join(place, 'told'), 'utf8') === 'ann 3 may we?');
+  await until(() => existsSync(join(place, 'told')) && readFileSync(join(place, 'told'), 'utf8') === 'ann 3 may we?', POLLING);
   const { says } = await desk.answer({ verb: 'status' });
   expect(says.at(-1)!.text).toMatch(/^waiting for +ann until .*: may we\? {2}skein mesh answer 3/);
   await desk.answer({ verb: 'answer', job: 3, text: 'yes', name: 'ann' });
@@ -144,7 +143,7 @@ test('agents in a halted sector or mesh receive missed broadcasts after the resu
   expect(share()).toBe(100);
   // Also a mesh that is killed now goes on with it.
   const kept = join(home, 'mesh', String(AGENTS), 'agents.json');
-  await until(() => existsSync(kept) && readFileSync(kept, 'utf8').includes('"five"'));
+  await until(() => existsSync(kept) && readFileSync(kept, 'utf8').includes('"five"'), POLLING);
 });
 
 test("a pipeline gives each program the previous stage's output, and stops at a failed stage", async ({ annotate }) => {

@@ -1,10 +1,11 @@
 /** Faults of one agent's module, in a real mesh. */
-import { appendFileSync, mkdtempSync, readFileSync, rmSync, writeFileSync } from 'node:fs';
-import { tmpdir } from 'node:os';
+import { appendFileSync, readFileSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { afterAll, beforeAll, expect, test } from 'vitest';
 import { openMesh } from '../../../src/entry/index.ts';
+import { temporaryDirectory } from '../../support/temporary.ts';
 
+const POLLING = { timeout: 100_000, interval: 20 };
 const MODULE = `import { appendFileSync } from 'node:fs';
 import { threadId } from 'node:worker_threads';
 const log = (line) => appendFileSync(new URL('./log', import.meta.url), line + '\\n');
@@ -41,9 +42,8 @@ export default async (call) => {
   if (agent === inTimer) setTimeout(() => block(agent));
 };
 `;
-const directory = mkdtempSync(join(tmpdir(), 'skein-isolation-'));
+const directory = temporaryDirectory('isolation');
 const logged = () => readFileSync(join(directory, 'log'), 'utf8').split('\n');
-const until = (read) => expect.poll(read, { timeout: 100_000, interval: 20 });
 let mesh, agents, thread;
 
 const task = (text, agent, options = {}) => mesh.delegate(text, { where: { agents: [agent] }, ...options });
@@ -59,7 +59,6 @@ beforeAll(async () => {
 }, 120_000);
 afterAll(async () => {
   await mesh.close();
-  rmSync(directory, { recursive: true, force: true });
 });
 
 test.for([
@@ -80,7 +79,7 @@ test.for([
 ])('the fault %s fails one call without killing its thread', async ([text, error]) => {
   const agent = agents.pop();
   expect((await task(text, agent)).result.status).toBe('PARTIAL');
-  await until(async () => (await mesh.conflicts({ agent })).conflicts[0]?.received ?? '').toMatch(error);
+  await expect.poll(async () => (await mesh.conflicts({ agent })).conflicts[0]?.received ?? '', POLLING).toMatch(error);
   expect(await threadOf(agent)).toBe(thread);
 });
 
@@ -89,7 +88,7 @@ test('a call that ignores its signal is abandoned at its time limit', async () =
   // On a slow machine the limit may pass before the call begins.
   for (let timeoutMs = 300; !logged().includes('aborted'); timeoutMs *= 2) {
     expect((await task('hang', agent, { timeoutMs })).result.status).toBe('PARTIAL');
-    await until(() => mesh.inHand(5)).toEqual([]);
+    await expect.poll(() => mesh.inHand(5), POLLING).toEqual([]);
   }
   expect(await threadOf(agents[0])).toBe(thread);
 }, 120_000);
@@ -97,7 +96,7 @@ test('a call that ignores its signal is abandoned at its time limit', async () =
 test.for(['later-throw', 'later-rejection', 'later-exit'])('the fault %s quarantines one agent', async (text) => {
   const agent = agents.pop();
   await task(text, agent);
-  await until(async () => (await mesh.agent(agent)).state).toBe('quarantined');
+  await expect.poll(async () => (await mesh.agent(agent)).state, POLLING).toBe('quarantined');
   expect(await threadOf(agents[0])).toBe(thread);
 });
 
@@ -106,19 +105,19 @@ test('agents that block after an await or in a timer are quarantined, and never 
   const states = () => Promise.all(culprits.map(async (agent) => (await mesh.agent(agent)).state));
   const heal = async () => {
     await mesh.operate({ action: 'heal', target: 'mesh' });
-    await until(async () => (await mesh.status()).quarantined).toBe(0);
+    await expect.poll(async () => (await mesh.status()).quarantined, POLLING).toBe(0);
   };
   await heal();
   const told = mesh.broadcast(culprits.join(' '));
-  await until(states).toEqual(['quarantined', 'quarantined']);
+  await expect.poll(states, POLLING).toEqual(['quarantined', 'quarantined']);
   await told;
-  await until(() => mesh.status()).toMatchObject({ mode: 'FULL', offline: 0, quarantined: 2 });
+  await expect.poll(() => mesh.status(), POLLING).toMatchObject({ mode: 'FULL', offline: 0, quarantined: 2 });
   await heal();
-  await until(async () => (await mesh.catchUp(), mesh.behind + mesh.picture.lost)).toBe(0);
+  await expect.poll(async () => (await mesh.catchUp(), mesh.behind + mesh.picture.lost), POLLING).toBe(0);
   expect(logged().filter((line) => line.startsWith('block'))).toHaveLength(2);
   for (const agent of culprits)
-    await until(async () => (await mesh.conflicts({ agent })).conflicts.map(({ received }) => received)).toContain(
-      'not replayed, because the agent was quarantined for it',
-    );
+    await expect
+      .poll(async () => (await mesh.conflicts({ agent })).conflicts.map(({ received }) => received), POLLING)
+      .toContain('not replayed, because the agent was quarantined for it');
   expect((await mesh.broadcast('next')).result.status).toBe('SUCCESS');
 }, 240_000);

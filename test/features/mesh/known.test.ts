@@ -1,9 +1,9 @@
 /** An agent knows a broadcast when its program was given the text: seen from the program, which writes down whatever it is given. */
-import { appendFileSync, mkdtempSync, readFileSync, rmSync, writeFileSync } from 'node:fs';
-import { tmpdir } from 'node:os';
+import { appendFileSync, readFileSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { afterAll, beforeAll, expect, test } from 'vitest';
 import { Desk, type LiveMesh, openMesh } from '../../../src/entry/index.ts';
+import { temporaryDirectory } from '../../support/temporary.ts';
 
 /** Some are slow with one of the texts, for as long as it takes. */
 const PROGRAM = `import { appendFileSync, existsSync } from 'node:fs';
@@ -21,7 +21,7 @@ const AGENTS = 600;
 /** What is looked at here is who was told what, however busy this machine is. */
 // A wide window does not move T: after a stall the automatic T may pass before anything is sent.
 const generousTiming = () => ({ windowMs: 2_000, at: Date.now() + 3_000 });
-const directory = mkdtempSync(join(tmpdir(), 'skein-known-'));
+const directory = temporaryDirectory('known');
 const given = join(directory, 'given');
 const options = { agents: AGENTS, home: join(directory, '.skein'), work: join(directory, 'agent.mjs'), measured: false };
 let mesh: LiveMesh;
@@ -35,7 +35,6 @@ beforeAll(async () => {
 }, 60_000);
 afterAll(async () => {
   await mesh.close();
-  rmSync(directory, { recursive: true, force: true });
 });
 
 interface Line {

@@ -4,7 +4,7 @@ import type { Incident, Shape, Topology } from '../../../src/compat/mesh/core/in
 
 const SAMPLE = 100;
 
-export interface Asked {
+export interface QuestionResults {
   /** By agent that was quarantined for what it said: after how many questions. */
   readonly found: ReadonlyMap<number, number>;
   readonly violations: readonly unknown[];
@@ -19,7 +19,7 @@ export interface Questions {
   readonly truth?: (agent: number, question: number, topology: Topology) => string;
 }
 
-export function askAll({ seed, shape, questions, isLiar, truth = () => 'yes' }: Questions): Asked {
+export function askAll({ seed, shape, questions, isLiar, truth = () => 'yes' }: Questions): QuestionResults {
   const found = new Map<number, number>();
   let asked = 0;
   let topology: Topology | null = null;
@@ -49,7 +49,7 @@ export function askAll({ seed, shape, questions, isLiar, truth = () => 'yes' }: 
 }
 
 /** Honest, and not always of one mind: words of one's own, halves, classes, places, roles, facts that few have, and one mistake in fifty. */
-export function divided(agent: number, question: number, { classOf, clusterOf, sectorOf, lead }: Topology): string {
+export function variedAnswer(agent: number, question: number, { classOf, clusterOf, sectorOf, lead }: Topology): string {
   const cluster = clusterOf[agent]!;
   switch (question % 10) {
     case 1:

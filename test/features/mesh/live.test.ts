@@ -1,13 +1,12 @@
 /** A mesh of real threads, frames and clocks: small, because what it shows does not depend on its size. Figures are in bench/mesh.bench.ts. */
-import { mkdtempSync, readFileSync, rmSync, writeFileSync } from 'node:fs';
-import { tmpdir } from 'node:os';
+import { readFileSync, rmSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
-import { afterAll, expect, test } from 'vitest';
+import { expect, test } from 'vitest';
 import { Desk, type MeshReport, openMesh, restoreBackup } from '../../../src/entry/index.ts';
 import { meshPage } from '../../../src/surfaces/report/index.ts';
+import { temporaryDirectory } from '../../support/temporary.ts';
 
-const home = mkdtempSync(join(tmpdir(), 'skein-live-'));
-afterAll(() => rmSync(home, { recursive: true, force: true }));
+const home = temporaryDirectory('live');
 
 const AGENTS = 600;
 /** How long a question waits for answers, in ms: enough on a busy machine, for nothing here is about time. */

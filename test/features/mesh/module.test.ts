@@ -1,10 +1,11 @@
 /** A module with prepare, commit and abort in a real mesh, judged by the module's own log. */
-import { appendFileSync, mkdtempSync, readFileSync, rmSync, writeFileSync } from 'node:fs';
-import { tmpdir } from 'node:os';
+import { appendFileSync, readFileSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { afterAll, beforeAll, expect, test } from 'vitest';
 import { openMesh } from '../../../src/entry/index.ts';
+import { temporaryDirectory } from '../../support/temporary.ts';
 
+const POLLING = { timeout: 100_000, interval: 20 };
 const MODULE = `import { appendFileSync } from 'node:fs';
 const log = (step, { agent, text, at, replay }) =>
   appendFileSync(new URL('./log', import.meta.url), JSON.stringify({ step, agent, text, at, replay, now: Date.now() }) + '\\n');
@@ -21,8 +22,7 @@ export function commit(call, prepared) {
 export const abort = (call) => log('abort', call);
 export default (call) => log('default', call);
 `;
-const directory = mkdtempSync(join(tmpdir(), 'skein-module-'));
-const until = (read) => expect.poll(read, { timeout: 100_000, interval: 20 });
+const directory = temporaryDirectory('module');
 const logged = (step, text) =>
   readFileSync(join(directory, 'log'), 'utf8')
     .split('\n')
@@ -37,7 +37,6 @@ beforeAll(async () => {
 }, 120_000);
 afterAll(async () => {
   await mesh.close();
-  rmSync(directory, { recursive: true, force: true });
 });
 
 test('commit is not called before T, is counted exactly, and is not replayed after a restart', async () => {
@@ -54,8 +53,10 @@ test('commit is not called before T, is counted exactly, and is not replayed aft
   expect(commits.filter((line) => line.at !== at || line.now < at - 2)).toEqual([]);
 
   mesh.fail(0);
-  await until(() => logged('default', text).length).toBeGreaterThan(0);
-  await until(async () => (await mesh.status()).mode === 'FULL' && mesh.behind + mesh.picture.lost === 0).toBe(true);
+  await expect.poll(() => logged('default', text).length, POLLING).toBeGreaterThan(0);
+  await expect
+    .poll(async () => (await mesh.status()).mode === 'FULL' && mesh.behind + mesh.picture.lost === 0, POLLING)
+    .toBe(true);
   expect(logged('default', text).every(({ replay }) => replay)).toBe(true);
   expect(logged('prepare', text).length).toBe(56);
   expect(logged('commit', text).length).toBe(56);
@@ -64,7 +65,7 @@ test('commit is not called before T, is counted exactly, and is not replayed aft
 test('without a quorum nothing commits, and every prepared agent aborts', async () => {
   const { result } = await mesh.everybody('refuse');
   expect(result.phases[0]).toMatchObject({ status: 'ABORTED', outcomes: { committed: 0 } });
-  await until(() => logged('abort', 'refuse').length - logged('prepare', 'refuse').length).toBe(0);
+  await expect.poll(() => logged('abort', 'refuse').length - logged('prepare', 'refuse').length, POLLING).toBe(0);
   expect(logged('commit', 'refuse')).toEqual([]);
 }, 120_000);
 
@@ -76,7 +77,7 @@ test('a task answers with the whole result of commit', async () => {
 test('an agent that blocks in commit is quarantined, and the others go on', async () => {
   const { result } = await mesh.delegate('block');
   expect(result.status).toBe('PARTIAL');
-  await until(() => mesh.status()).toMatchObject({ mode: 'FULL', offline: 0, quarantined: 1 });
+  await expect.poll(() => mesh.status(), POLLING).toMatchObject({ mode: 'FULL', offline: 0, quarantined: 1 });
   const [{ agent }, ...again] = logged('commit', 'block');
   expect((await mesh.agent(agent)).state).toBe('quarantined');
   expect(again).toEqual([]);

@@ -3,7 +3,7 @@ import { expect, test } from 'vitest';
 import { RootCost } from '../../../src/compat/mesh/root-cost.ts';
 import { countOnTime, type MeshFaultHooks, type MeshWorldOptions, runMesh } from '../../../src/compat/mesh/simulation/world.ts';
 import { mesh } from '../../../src/core/contracts/index.ts';
-import { around, saying } from './planted.ts';
+import { wrapActor, alterMessages } from './planted.ts';
 
 const SMALL = { sectors: 10, clustersPerSector: 3, agentsPerCluster: 10 };
 
@@ -312,9 +312,9 @@ test('the lead time quantile follows from the cost of being late', () => {
     regions: 1,
     plant: {
       room: (room) =>
-        around(
+        wrapActor(
           room,
-          saying<mesh.Instruct>(mesh.InstructIntent.type, ({ tau }) => {
+          alterMessages<mesh.Instruct>(mesh.InstructIntent.type, ({ tau }) => {
             taus.push(tau);
             return {};
           }),
@@ -338,7 +338,7 @@ test('an operation costs the root 256 bytes plus the payload, even if its target
           if (operation === `${names.at(-1)}#0`) into.serviceUs += 800_000;
         },
         room: (room) =>
-          around(room, (out) => ({
+          wrapActor(room, (out) => ({
             ...out,
             send: (draft) => {
               const { type } = draft.contract;

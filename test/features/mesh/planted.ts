@@ -10,9 +10,9 @@ export const PLANTED: readonly (readonly [bug: string, checker: string, seed: nu
     5,
     {
       agents: (room) =>
-        around(
+        wrapActor(
           room,
-          saying<mesh.Committed>(mesh.CommittedEvent.type, (data) => ({ off_us: data.off_us.map(() => 0) })),
+          alterMessages<mesh.Committed>(mesh.CommittedEvent.type, (data) => ({ off_us: data.off_us.map(() => 0) })),
         ),
     },
   ],
@@ -22,9 +22,9 @@ export const PLANTED: readonly (readonly [bug: string, checker: string, seed: nu
     1,
     {
       room: (room) =>
-        around(
+        wrapActor(
           room,
-          saying<mesh.Tally>(mesh.TallyEvent.type, () => ({ epoch: 1_000 })),
+          alterMessages<mesh.Tally>(mesh.TallyEvent.type, () => ({ epoch: 1_000 })),
           mesh.TurnIntent.type,
         ),
     },
@@ -43,12 +43,12 @@ export const PLANTED: readonly (readonly [bug: string, checker: string, seed: nu
       }),
     },
   ],
-  ['a conflict log that is not persisted', 'log', 9, { room: (room) => around(room, forgetting('conflict')) }],
-  ['an orchestrator that does not persist its operations', 'answered', 2, { room: (room) => around(room, forgetting('run')) }],
+  ['a conflict log that is not persisted', 'log', 9, { room: (room) => wrapActor(room, forgetting('conflict')) }],
+  ['an orchestrator that does not persist its operations', 'answered', 2, { room: (room) => wrapActor(room, forgetting('run')) }],
 ];
 
 /** The same room with other effects, and deaf to one kind of message. */
-export function around(room: Actor, change: (out: Effects) => Effects, deafTo = ''): Actor {
+export function wrapActor(room: Actor, change: (out: Effects) => Effects, deafTo = ''): Actor {
   return {
     name: room.name,
     recordVersion: room.recordVersion,
@@ -61,7 +61,7 @@ export function around(room: Actor, change: (out: Effects) => Effects, deafTo = 
   };
 }
 
-export function saying<T>(type: string, change: (data: T) => Partial<T>): (out: Effects) => Effects {
+export function alterMessages<T>(type: string, change: (data: T) => Partial<T>): (out: Effects) => Effects {
   return (out) => ({
     ...out,
     send: <D>(draft: Draft<D>) =>

@@ -4,7 +4,7 @@ import { Desk, openMesh } from '../../../src/entry/index.ts';
 import { meshFrame } from '../../../src/surfaces/cli/mesh/view.ts';
 import { meshPage } from '../../../src/surfaces/report/mesh-page.ts';
 import { styleFor } from '../../../src/surfaces/shared/terminal.ts';
-import { calls, endpoint, fails, says } from '../run/model-agent/endpoint.ts';
+import { calls, endpoint, fails, repliesWith } from '../run/model-agent/endpoint.ts';
 
 let mesh;
 beforeAll(async () => void (mesh = await openMesh({ agents: 600, measured: false })), 60_000);
@@ -92,7 +92,7 @@ test.each([
   ['an invalid target', calls(['status', { targets: ['mesh'] }], ['freeze', { targets: ['all'] }]), 'invalid arguments'],
   ['broken JSON', calls(['freeze', '{"targets":']), 'invalid arguments for freeze'],
   ['a missing sector', calls(['freeze', { targets: ['sector/9'] }]), 'sector/9 does not exist'],
-  ['text', says('do it'), 'the model chose no command and replied "do it"'],
+  ['text', repliesWith('do it'), 'the model chose no command and replied "do it"'],
   ['an error', fails(500), 'the endpoint answered 500'],
 ])('a model that answers with %s is refused, and the pending plan is dropped', async (_, script, why) => {
   const { say } = await withModel(calls(['freeze', { targets: ['sector/1'] }]), script);

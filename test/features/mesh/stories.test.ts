@@ -1,14 +1,14 @@
 /** Every story of `test/scenarios/mesh` goes as it is written; SKEIN_UPDATE=1 writes what it does now. */
 import { readdirSync, readFileSync, writeFileSync } from 'node:fs';
 import { expect, it } from 'vitest';
-import { tell } from './stories.ts';
+import { runScenario } from './stories.ts';
 
 const directory = new URL('./scenarios/', import.meta.url);
 
 it.each(readdirSync(directory))('the scenario %s matches its recorded transcript', (file) => {
   const path = new URL(file, directory);
   const written = readFileSync(path, 'utf8');
-  const told = tell(written);
+  const told = runScenario(written);
   expect(told.violations).toEqual([]);
   if (process.env['SKEIN_UPDATE'] === '1') writeFileSync(path, told.text);
   else expect(told.text).toBe(written);

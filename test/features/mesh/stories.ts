@@ -23,7 +23,7 @@ import { mesh } from '../../../src/core/contracts/index.ts';
 import type { ConflictPage, Incident, MeshStatus, SectorStatus } from '../../../src/compat/mesh/core/index.ts';
 import { NO_FAULTS, Simulation, withoutAmbient } from '../../../src/runtime/simulation/index.ts';
 
-export function tell(story: string): { readonly text: string; readonly violations: readonly string[] } {
+export function runScenario(story: string): { readonly text: string; readonly violations: readonly string[] } {
   return withoutAmbient(() => {
     const teller = new Teller();
     const blocks = story

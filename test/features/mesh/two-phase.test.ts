@@ -1,10 +1,12 @@
 /** The root's decision for a module with prepare, commit and abort, judged by the module's own log. */
-import { mkdtempSync, readFileSync, rmSync, writeFileSync } from 'node:fs';
-import { tmpdir } from 'node:os';
+import { readFileSync, rmSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
-import { afterAll, beforeAll, beforeEach, expect, test, vi } from 'vitest';
+import { afterAll, beforeAll, beforeEach, expect, test } from 'vitest';
 import { type LiveMesh, openMesh, type Told } from '../../../src/entry/index.ts';
+import { until } from '../../support/poll.ts';
+import { temporaryDirectory } from '../../support/temporary.ts';
 
+const POLLING = { interval: 10 };
 const MODULE = `import { appendFileSync, existsSync } from 'node:fs';
 import { setTimeout as after } from 'node:timers/promises';
 const log = (what, agent) => appendFileSync(new URL('./log', import.meta.url), what + ' ' + agent + ' ' + Date.now() + '\\n');
@@ -22,7 +24,7 @@ export const abort = ({ agent }) => log('abort', agent);
 `;
 const WIDE = { windowMs: 60_000 };
 const NONE = { committed: 0, aborted: 0, missed: 0, failed: 0, unknown: 0 };
-const place = mkdtempSync(join(tmpdir(), 'skein-two-phase-'));
+const place = temporaryDirectory('two-phase');
 let mesh: LiveMesh;
 let agents: number[];
 
@@ -33,7 +35,6 @@ const logged = (what: string) =>
     .filter((line) => line.startsWith(what))
     .map((line) => Number(line.split(' ')[2]));
 const outcomes = ({ result }: Told) => result.phases[0]!.outcomes!;
-const until = (isSo: () => boolean) => vi.waitUntil(isSo, { timeout: 60_000, interval: 10 });
 const prepared = () => mesh.picture.operations[0]!.prepared;
 
 beforeAll(async () => {
@@ -47,12 +48,11 @@ beforeEach(() => {
 });
 afterAll(async () => {
   await mesh.close();
-  rmSync(place, { recursive: true, force: true });
 });
 
 test('an automatic T follows the slowest prepare, also in the first operation', async () => {
   const acting = mesh.everybody('switch', { ...WIDE, quorum: 1, data: { slow: [agents[0]] } });
-  await until(() => logged('prepare').length === agents.length);
+  await until(() => logged('prepare').length === agents.length, POLLING);
   const opened = Date.now();
   writeFileSync(join(place, 'gate'), '');
   const told = await acting;
@@ -67,7 +67,7 @@ test('an automatic T follows the slowest prepare, also in the first operation', 
 
 test('nobody commits without the quorum', async () => {
   const acting = mesh.everybody('switch', { ...WIDE, quorum: 1, data: { slow: [agents[0]], failing: [agents[0]] } });
-  await until(() => logged('prepare').length === agents.length && prepared() === agents.length - 1);
+  await until(() => logged('prepare').length === agents.length && prepared() === agents.length - 1, POLLING);
   writeFileSync(join(place, 'gate'), '');
   const told = await acting;
   expect(told.result.status).toBe('ABORTED');
@@ -93,7 +93,7 @@ test('prepares that outlast the time limit abort the operation', async () => {
 
 test('an agent that is lost while it prepares does not hold up the decision', async () => {
   const acting = mesh.everybody('switch', { quorum: 1, data: { slow: [agents[0]] } });
-  await until(() => logged('prepare').length === agents.length);
+  await until(() => logged('prepare').length === agents.length, POLLING);
   mesh.kill(Uint32Array.of(agents[0]!));
   expect((await acting).result.status).toBe('ABORTED');
   expect(logged('commit')).toEqual([]);

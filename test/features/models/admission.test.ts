@@ -4,7 +4,7 @@ import { createServer, type ServerResponse } from 'node:http';
 import type { AddressInfo } from 'node:net';
 import { expect, it, onTestFinished } from 'vitest';
 import { type ModelServers, type ModelsOptions, openModels } from '../../../src/entry/index.ts';
-import { typedHere } from '../run/process.ts';
+import { runInProcess } from '../run/process.ts';
 
 /** Answers `pages`, and holds chat requests until the test ends them. It has no tokenizer. */
 async function server(pages: Record<string, string> = {}) {
@@ -32,7 +32,6 @@ const chat = (models: ModelServers, content: unknown, headers = {}) =>
     headers,
     body: JSON.stringify({ messages: [{ role: 'user', content }], max_tokens: 600 }),
   });
-const eventually = <T>(read: () => T) => expect.poll(read, { timeout: 30_000 });
 
 it('reads the budget of vLLM and SGLang, and does not start without one', async () => {
   const servers = await Promise.all([
@@ -53,15 +52,15 @@ it('lets a bid overtake the queue, reports its price, and keeps its own headers 
   const { url, held } = await server();
   const models = await proxy([url], { kvBudget: 1_000 });
   const plain = [chat(models, 'a'), chat(models, 'b')];
-  await eventually(() => [held.length, models.waiting()]).toEqual([1, 1]);
+  await expect.poll(() => [held.length, models.waiting()]).toEqual([1, 1]);
   const critical = chat(models, 'c', { 'x-skein-client': 'planner', 'x-skein-bid': '40' });
-  await eventually(() => models.waiting()).toBe(2);
+  await expect.poll(() => models.waiting()).toBe(2);
   held[0]!.response.end('{}');
-  await eventually(() => held.length).toBe(2);
+  await expect.poll(() => held.length).toBe(2);
   held[1]!.response.end('{}');
   expect((await critical).headers.get('x-skein-price')).toBe('5');
   expect(Object.keys(held[1]!.headers).filter((name) => name.startsWith('x-skein'))).toEqual([]);
-  await eventually(() => held.length).toBe(3);
+  await expect.poll(() => held.length).toBe(3);
   held[2]!.response.end('{}');
   expect((await Promise.all(plain)).map(({ headers }) => headers.get('x-skein-price'))).toEqual([null, null]);
   expect(await (await fetch(`${models.address}/metrics`)).text()).toContain('\nskein_inference_auction_credits_total 5\n');
@@ -74,7 +73,7 @@ it('does not count the bytes of an image as text', async () => {
   expect((await chat(models, 'word '.repeat(10_000))).status).toBe(400);
   const data = 'A'.repeat(4_000_000);
   const answer = chat(models, [{ image_url: { url: `data:image/png;base64,${data}` } }, { source: { data } }]);
-  await eventually(() => held.length).toBe(1);
+  await expect.poll(() => held.length).toBe(1);
   expect(Math.floor(models.servers()[0]!.kvReserved! / 100)).toBe(36); // two images, the response and a few words
   held[0]!.response.end('{}');
   expect((await answer).status).toBe(200);
@@ -91,7 +90,7 @@ it('admits a list of prompts that only together exceed the budget, and reserves 
   ];
   for (const [i, [prompts, hundreds]] of batches.entries()) {
     const answer = complete(prompts);
-    await eventually(() => held.length).toBe(i + 1);
+    await expect.poll(() => held.length).toBe(i + 1);
     expect(Math.floor(models.servers()[0]!.kvReserved! / 100)).toBe(hundreds);
     held[i]!.response.end('{}');
     expect((await answer).status).toBe(200);
@@ -114,7 +113,7 @@ it('gives servers on one host their own metric series, each with a description',
 it('says what is wrong with a budget or a weight', async () => {
   const { url } = await server();
   const wrong = async (...args: string[]) => {
-    const { code, stdout } = await typedHere(process.cwd(), ['models', 'serve', url, '--listen', '0', ...args]);
+    const { code, stdout } = await runInProcess(process.cwd(), ['models', 'serve', url, '--listen', '0', ...args]);
     return `${code} ${JSON.parse(stdout).what}`;
   };
   expect(await wrong('--kv-budget', '32,768')).toMatch(/^2 invalid --kv-budget "32,768"/);

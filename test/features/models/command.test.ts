@@ -4,14 +4,14 @@ import { expect, it } from 'vitest';
 import type { ModelServer, ModelServers } from '../../../src/entry/index.ts';
 import { styleFor } from '../../../src/surfaces/shared/terminal.ts';
 import { modelsLine } from '../../../src/surfaces/cli/commands/models.ts';
-import { typedHere } from '../run/process.ts';
+import { runInProcess } from '../run/process.ts';
 
 it('rejects invalid model server addresses before it listens', async () => {
   const taken = createServer().listen(0, '127.0.0.1');
   await new Promise((resolve) => taken.once('listening', resolve));
   const { port } = taken.address() as AddressInfo;
   const wrong = async (...args: readonly string[]): Promise<string> => {
-    const { code, stdout } = await typedHere(process.cwd(), ['models', ...args]);
+    const { code, stdout } = await runInProcess(process.cwd(), ['models', ...args]);
     return `${code} ${(JSON.parse(stdout) as { what: string }).what}`;
   };
   expect(await wrong()).toBe('2 expected "serve" and the URLs of your model servers, got nothing');

@@ -4,7 +4,16 @@ import { createServer, request as httpRequest, type RequestListener, type Server
 import { type AddressInfo, connect } from 'node:net';
 import { afterEach, describe, expect, it, onTestFinished, vi } from 'vitest';
 import { type ModelServers, type ModelsOptions, openModels } from '../../../src/entry/index.ts';
-import { breaksOff, calls, type Endpoint, endpoint, fails, hangs, says, type Script } from '../run/model-agent/endpoint.ts';
+import {
+  disconnects,
+  calls,
+  type Endpoint,
+  endpoint,
+  fails,
+  hangs,
+  repliesWith,
+  type Script,
+} from '../run/model-agent/endpoint.ts';
 
 const closing: (() => Promise<void>)[] = [];
 afterEach(async () => {
@@ -61,7 +70,7 @@ describe('the proxy for several model servers', () => {
   });
 
   it('routes prompts with a shared prefix to one server, and others elsewhere', async () => {
-    const all = await servers([says('one')], [says('two')]);
+    const all = await servers([repliesWith('one')], [repliesWith('two')]);
     const models = await startProxy(all.map(({ url }) => url));
     const at = async (content: string): Promise<string | null> => {
       const answer = await ask(models, chat(content));
@@ -76,7 +85,11 @@ describe('the proxy for several model servers', () => {
 
   it('counts the cached tokens that servers report, and estimates unreported ones', async () => {
     const usage = { prompt_tokens: 1000, completion_tokens: 5, prompt_tokens_details: { cached_tokens: 960 } };
-    const [saying] = await servers([says('"prompt_tokens": 7', usage), says('ok', { prompt_tokens: 1000 }), says('ok', null)]);
+    const [saying] = await servers([
+      repliesWith('"prompt_tokens": 7', usage),
+      repliesWith('ok', { prompt_tokens: 1000 }),
+      repliesWith('ok', null),
+    ]);
     const models = await startProxy([saying!.url]);
     for (let i = 0; i < 3; i++) await (await ask(models, chat(LONG))).text();
     expect(models.servers()[0]).toMatchObject({
@@ -137,7 +150,7 @@ describe('a model server that fails', () => {
     ['answers 429', fails(429, { 'retry-after': '20' })],
     ['dies before its first token', (response) => response.destroy()],
   ])('is replaced by another one when it %s', async (_, script) => {
-    const all = await servers([script], [says('mended')]);
+    const all = await servers([script], [repliesWith('mended')]);
     const models = await startProxy(all.map(({ url }) => url));
     const answers = await Promise.all([ask(models, chat('one')), ask(models, chat('two'))]);
     expect(answers.map(({ status }) => status)).toEqual([200, 200]);
@@ -145,7 +158,7 @@ describe('a model server that fails', () => {
   });
 
   it('is not replaced in mid-response, so the stream ends instead of restarting', async () => {
-    const all = await servers([breaksOff], [breaksOff]);
+    const all = await servers([disconnects], [disconnects]);
     const models = await startProxy(all.map(({ url }) => url));
     await expect(ask(models, chat('x')).then((answer) => answer.text())).rejects.toThrow('terminated');
     expect(all.flatMap(({ sent }) => sent)).toHaveLength(1);
@@ -167,7 +180,7 @@ describe('a model server that fails', () => {
       if (request.method === 'POST') [isSilent] = [true, asked()];
       else if (!isSilent) response.end('{"data":[]}');
     });
-    const [other] = await servers([says('here')]);
+    const [other] = await servers([repliesWith('here')]);
     // Only the silent server's health checks keep their time limit, so that a busy machine makes no other look silent.
     const realFetch = fetch;
     const patient = vi
@@ -191,7 +204,7 @@ describe('a model server that fails', () => {
   });
 
   it('causes an immediate error if no server is available', async () => {
-    const gone = await endpoint(says(''));
+    const gone = await endpoint(repliesWith(''));
     await gone.close();
     const models = await startProxy([gone.url]);
     const answer = await ask(models, chat('x'));
@@ -208,7 +221,7 @@ describe('a proxy that is shutting down', () => {
     let finish = (): void => {};
     let arrived = (): void => {};
     const taken = new Promise<void>((resolve) => (arrived = resolve));
-    const [server] = await servers([(response, sent) => [(finish = () => says('whole')(response, sent)), arrived()]]);
+    const [server] = await servers([(response, sent) => [(finish = () => repliesWith('whole')(response, sent)), arrived()]]);
     const models = await startProxy([server!.url]);
     const answer = ask(models, chat('x'));
     await taken;
@@ -242,7 +255,7 @@ describe('a caller', () => {
   it('is queued while the servers are full, and served in order', async () => {
     const held: (() => void)[] = [];
     let arrived = (): void => {};
-    const [narrow] = await servers([(response, sent) => [held.push(() => says('ok')(response, sent)), arrived()]]);
+    const [narrow] = await servers([(response, sent) => [held.push(() => repliesWith('ok')(response, sent)), arrived()]]);
     const models = await startProxy([narrow!.url], { atOnce: 1 });
     const first = new Promise<void>((resolve) => (arrived = resolve));
     const answers = [ask(models, chat('a'))];
@@ -258,7 +271,7 @@ describe('a caller', () => {
   });
 
   it('gets the error for an oversized request even if it reads only after sending', async () => {
-    const [server] = await servers([says('ok')]);
+    const [server] = await servers([repliesWith('ok')]);
     const models = await startProxy([server!.url]);
     const body = Buffer.alloc(64 * 2 ** 20);
     const caller = connect(Number(new URL(models.address).port), '127.0.0.1').on('error', () => {});
@@ -270,7 +283,7 @@ describe('a caller', () => {
   });
 
   it('is refused for an oversized or non-JSON request, an unknown path or a browser origin', async () => {
-    const [server] = await servers([says('ok')]);
+    const [server] = await servers([repliesWith('ok')]);
     const models = await startProxy([server!.url]);
     const status = async (path: string, body: string, headers: Record<string, string> = {}): Promise<number> =>
       (await fetch(models.address + path, { method: 'POST', body, headers })).status;

@@ -59,7 +59,7 @@ export function threshold(replicas: readonly Replica[]): Policy {
 }
 
 /** Sees what it would see of real servers: requests, and when their answers began. */
-export function ours(servers: number, cacheBlocks: number): Policy {
+export function skeinPolicy(servers: number, cacheBlocks: number): Policy {
   interface Asked extends inference.InferenceRequest {
     readonly request: Conversation;
   }

@@ -1,8 +1,8 @@
 /** `skein models serve` and `skein run` as a person starts them: a model agent works through two servers of which one is down. */
 import { afterEach, expect, it, vi } from 'vitest';
 import { CALCULATOR, git, repository } from '../run/repositories.ts';
-import { skein, typedHere } from '../run/process.ts';
-import { calls, type Endpoint, endpoint, fails, says } from '../run/model-agent/endpoint.ts';
+import { skein, runInProcess } from '../run/process.ts';
+import { calls, type Endpoint, endpoint, fails, repliesWith } from '../run/model-agent/endpoint.ts';
 
 const KEY = 'sk-through-the-front-123';
 let servers: Endpoint[] = [];
@@ -14,7 +14,7 @@ afterEach(() => {
 it('a model agent lands its change through the proxy, which forwards its API key without printing it', async ({ annotate }) => {
   await annotate('starts skein, a warden, checks and an agent');
   const top = repository('models', { 'sum.js': CALCULATOR['sum.js']! });
-  const answers = [calls(['edit', { path: 'sum.js', old: 'teh', new: 'the' }]), says('Corrected the typo.')];
+  const answers = [calls(['edit', { path: 'sum.js', old: 'teh', new: 'the' }]), repliesWith('Corrected the typo.')];
   servers = await Promise.all([endpoint(fails(500)), endpoint(...answers)]);
   const front = skein(top, ['models', 'serve', ...servers.map(({ url }) => url), '--listen', '0']);
   const up = (await front.event(() => true)) as unknown as { readonly schema: string; readonly url: string };
@@ -30,7 +30,7 @@ it('a model agent lands its change through the proxy, which forwards its API key
   ];
   vi.stubEnv('SKEIN_MODEL_BASE_URL', up.url);
   vi.stubEnv('OPENAI_COMPATIBLE_API_KEY', KEY);
-  const run = await typedHere(top, args);
+  const run = await runInProcess(top, args);
   expect(`${run.code} ${run.stderr.slice(-2000)}`).toMatch(/^0 /);
   expect(git(top, 'show', 'skein/1:sum.js')).toContain('the sum');
   expect(servers[1]!.sent.map(({ authorization }) => authorization)).toEqual([`Bearer ${KEY}`, `Bearer ${KEY}`]);
@@ -51,11 +51,14 @@ it('a model agent identifies itself to the proxy and bids for tasks on the criti
     const { messages } = sent.body;
     const task = /Task (first|second|aside):/.exec(JSON.stringify(messages))![1]!;
     seen.add([task, response.req.headers['x-skein-client'], response.req.headers['x-skein-bid']].join(' ').trim());
-    (messages.at(-1)!.role === 'tool' ? says('Done.') : calls(['write', { path: `${task}.txt`, text: task }]))(response, sent);
+    (messages.at(-1)!.role === 'tool' ? repliesWith('Done.') : calls(['write', { path: `${task}.txt`, text: task }]))(
+      response,
+      sent,
+    );
   });
   servers = [server];
   vi.stubEnv('SKEIN_MODEL_BASE_URL', server.url);
-  const run = await typedHere(top, ['run', 'tasks.md', '--agent', 'model:openai-compatible/test', '--check', 'true']);
+  const run = await runInProcess(top, ['run', 'tasks.md', '--agent', 'model:openai-compatible/test', '--check', 'true']);
   expect(run.code).toBe(0);
   expect([...seen].toSorted()).toEqual(['aside test', 'first test 25', 'second test 25']);
 });

@@ -2,7 +2,7 @@
 import { existsSync } from 'node:fs';
 import { join } from 'node:path';
 import { expect, it } from 'vitest';
-import { leastLoaded, longestPrefix, ours, roundRobin } from './policies.ts';
+import { leastLoaded, longestPrefix, skeinPolicy, roundRobin } from './policies.ts';
 import { conversations, type Outcome, play, type Policy, Replica } from './replicas.ts';
 
 const trace = join(process.env['SKEIN_VECTORS'] ?? '', 'traces/mooncake-conversation.jsonl');
@@ -16,7 +16,7 @@ it.skipIf(!existsSync(trace))(
       const replicas = Array.from({ length: 8 }, () => new Replica(CACHE_BLOCKS));
       return play(requests, replicas, rule(replicas));
     };
-    const our = by(() => ours(8, CACHE_BLOCKS));
+    const our = by(() => skeinPolicy(8, CACHE_BLOCKS));
     expect(our.p50).toBeLessThan(0.65 * by(roundRobin).p50);
     expect(our.p50).toBeLessThan(0.75 * by(leastLoaded).p50);
     expect(our.load).toBeLessThan(1.2);

@@ -6,10 +6,11 @@ import { beforeAll, describe, expect, it } from 'vitest';
 import type { AgentChoice, CheckChoice, Fleet, LiveRun, Prepared, RunRequest, RunView } from '../../../src/entry/index.ts';
 import { detectSandbox } from '../../../src/runtime/embedded/index.ts';
 import { exitStatus } from '../../../src/surfaces/shared/summary.ts';
-import { fleetOf, git, oneCache, repository, request, runToEnd, shell, temporary } from './repositories.ts';
+import { temporaryDirectory } from '../../support/temporary.ts';
+import { fleetOf, git, useSharedCache, repository, request, runToEnd, shell } from './repositories.ts';
 
 const { mode } = await detectSandbox();
-oneCache(); // some of these runs are made side by side
+useSharedCache(); // some of these runs are made side by side
 const PLAIN: Readonly<Record<string, string>> = { 'a.txt': 'a\n', 'check.sh': 'grep -q a a.txt\n' };
 const CHECK: CheckChoice = { name: 'check', command: 'sh check.sh', directory: '', kind: null, timeoutMs: null, source: 'test' };
 
@@ -273,7 +274,7 @@ describe.concurrent('agents without a sandbox', () => {
 describe.concurrent('unreliable checks', () => {
   it('hanging, missing, failing and flaky checks are reported, while passing ones are still enforced', async ({ annotate }) => {
     await annotate('four baselines one after another, each with a check that hangs');
-    const toggle = join(temporary('toggle'), 'on');
+    const toggle = join(temporaryDirectory('toggle'), 'on');
     const top = repository('checks', {
       ...PLAIN,
       'watch.sh': 'echo Watching for file changes; sleep 96\n',

@@ -9,7 +9,7 @@ import { afterEach, expect, it, vi } from 'vitest';
 import { Notifier } from '../../../src/features/run/delivery/notifications.ts';
 import { Calls } from '../../../src/surfaces/shared/calls.ts';
 import { sentBy } from './moving-main.ts';
-import { skein, typedHere } from './process.ts';
+import { skein, runInProcess } from './process.ts';
 import { git, repository } from './repositories.ts';
 
 const FILES = { value: 'good\n', notes: 'one\n' };
@@ -21,7 +21,7 @@ const TIMEOUT = { timeout: 120_000 };
 afterEach(() => void vi.unstubAllEnvs());
 
 async function runCommand(top, ...args) {
-  const { code, stdout } = await typedHere(top, args);
+  const { code, stdout } = await runInProcess(top, args);
   return { ...JSON.parse(stdout), code };
 }
 
@@ -83,12 +83,12 @@ it('a task is found in the newest run that has it, and piped output can be text'
   const top = repository('earlier-run', FILES);
   await runCommand(top, 'run', ...FLAGS, '--agent', ASKING);
   vi.stubEnv('SKEIN_OUTPUT', 'text');
-  const second = await typedHere(top, ['run', '-m', 'Add a note (id: n)', ...FLAGS.slice(2), '--agent', 'echo two >> notes']);
+  const second = await runInProcess(top, ['run', '-m', 'Add a note (id: n)', ...FLAGS.slice(2), '--agent', 'echo two >> notes']);
   expect(second.stdout).toContain('ready  1 of 1 task');
   expect(second.stderr).toMatch(/Add a note is ready/);
   for (const unwanted of ['"schema"', '\u001b']) expect(second.stdout + second.stderr).not.toContain(unwanted);
-  expect((await typedHere(top, ['logs', 'm'])).stdout).toMatch(/^run 1 is the newest run with the task m\nm#1/);
-  expect((await typedHere(top, ['explain', 'm'])).stdout).toContain('in run 1');
+  expect((await runInProcess(top, ['logs', 'm'])).stdout).toMatch(/^run 1 is the newest run with the task m\nm#1/);
+  expect((await runInProcess(top, ['explain', 'm'])).stdout).toContain('in run 1');
   expect(await runCommand(top, 'logs', 'n', '--json')).toMatchObject({ run: '2' });
   const child = new Calls(top).start(['logs', 'n']);
   expect(JSON.parse(await child.document)).toMatchObject({ schema: 'skein.logs.v1' });

@@ -5,7 +5,7 @@ import { expect, it } from 'vitest';
 import type { RunRequest } from '../../../src/features/run/index.ts';
 import { NO_TIME_LIMIT_MS } from '../../../src/core/kernel/duration.ts';
 import { clone } from './elsewhere.ts';
-import { typedHere } from './process.ts';
+import { runInProcess } from './process.ts';
 import { fleetOf, git, repository, request, runToEnd, shell } from './repositories.ts';
 
 const FILES = { 'fix.sh': '#!/bin/sh\n', 'apps/shop/add.js': '\n', 'apps/admin/a.txt': '\n' };
@@ -118,7 +118,7 @@ it('refuses a directory in which no agent could start', async () => {
 it('reads the directory from skein.yaml or the flag, and limits the time only without tasks', async () => {
   const top = repository('configured', { ...FILES, 'skein.yaml': 'checks: ["true"]\ndirectory: apps/shop\n' });
   const plan = async (...args: string[]) =>
-    JSON.parse((await typedHere(join(top, 'apps/admin'), ['plan', '--no-sandbox', ...args])).stdout);
+    JSON.parse((await runInProcess(join(top, 'apps/admin'), ['plan', '--no-sandbox', ...args])).stdout);
   expect(await plan('-m', 'a')).toMatchObject({ tasks: [{ directory: 'apps/shop' }], limits: { wallTimeMs: NO_TIME_LIMIT_MS } });
   expect(await plan('-m', 'a', '--directory', '.')).toMatchObject({ tasks: [{ directory: 'apps/admin' }] });
   expect((await plan()).limits.wallTimeMs).toBe(600_000);

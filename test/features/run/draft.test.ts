@@ -2,8 +2,9 @@
 import { existsSync, readdirSync, readFileSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { afterEach, expect, it, onTestFinished, vi } from 'vitest';
-import { calls, endpoint, says } from './model-agent/endpoint.ts';
-import { skein, typedHere, until } from './process.ts';
+import { until } from '../../support/poll.ts';
+import { calls, endpoint, repliesWith } from './model-agent/endpoint.ts';
+import { skein, runInProcess } from './process.ts';
 import { git, repository } from './repositories.ts';
 
 const VALID = '- [ ] Add a (id: a, claims: a.txt, checks: test -f a.txt)\n- [ ] Add b (id: b, needs: a, claims: b.txt)\n';
@@ -16,7 +17,7 @@ function project(script: string, files: Record<string, string> = {}) {
   writeFileSync(join(top, 'SPEC.md'), 'Add the files a and b, für alle.\n');
   const args = ['plan', '--from', 'SPEC.md', '--agent', 'drafter'];
   const plan = async (...more: string[]) => {
-    const { code, stdout } = await typedHere(top, [...args, ...more]);
+    const { code, stdout } = await runInProcess(top, [...args, ...more]);
     return { code, ...JSON.parse(stdout) };
   };
   return { top, args, plan, read: (name: string) => readFileSync(join(top, name), 'utf8') };
@@ -45,7 +46,7 @@ it("returns a draft's errors to the agent and writes only the corrected, runnabl
   expect(git(top, 'status', '--short').trim().split('\n')).toEqual(['?? SPEC.md', '?? tasks.md']);
   expect(git(top, 'for-each-ref')).toEqual(refs);
   expect(readdirSync(join(top, '.skein/runs'))).toEqual([]);
-  const run = await typedHere(top, ['run', 'tasks.md', '--agent', 'touch {files}']);
+  const run = await runInProcess(top, ['run', 'tasks.md', '--agent', 'touch {files}']);
   expect(run.code).toBe(0);
   expect(JSON.parse(run.stdout).landed).toBe(2);
 });
@@ -81,7 +82,7 @@ it('reads no draft through a link or from a pipe', async () => {
 it('refuses bad input before the agent starts, and replaces a file only when asked', async () => {
   const { top, plan, read } = project('cp valid.txt "$1"', { 'tasks.md': 'mine', 'empty.md': ' \n', 'spec.pdf': '%PDF-1.7' });
   const refusal = async (...args: string[]) => {
-    const { code, stdout } = await typedHere(top, ['plan', ...args]);
+    const { code, stdout } = await runInProcess(top, ['plan', ...args]);
     return `${code} ${JSON.parse(stdout).what}`;
   };
   const from = (spec: string, out = 'new.md') => ['--from', spec, '--out', out, '--agent', 'drafter'];
@@ -120,8 +121,8 @@ it('is stopped by a halt, charged for the attempt, and does not start under it',
     readdirSync(runs, { recursive: true, encoding: 'utf8' }).some(
       (file) => file.includes('transcript') && file.includes('.') && readFileSync(join(runs, file), 'utf8').includes('drafting'),
     );
-  await until('the agent has written its draft', hasBegun, 60_000);
-  await typedHere(top, ['halt', 'agent/drafter']);
+  await until(hasBegun, { what: 'the agent has written its draft', timeout: 60_000 });
+  await runInProcess(top, ['halt', 'agent/drafter']);
   const { code, out } = await drafting.ended;
   expect(code).toBe(3);
   expect(JSON.parse(out)).toMatchObject({ ok: false, attempts: 1, cost: { spent: 250_000 }, kept: expect.any(String) });
@@ -130,12 +131,12 @@ it('is stopped by a halt, charged for the attempt, and does not start under it',
 
 it('has a model agent draft a YAML file, and reports its tokens and cost', async () => {
   const yaml = 'tasks:\n  - { id: a, title: Add a }\n';
-  const model = await endpoint(calls(['write', { path: 'skein-tasks.yaml', text: yaml }]), says('Done.'));
+  const model = await endpoint(calls(['write', { path: 'skein-tasks.yaml', text: yaml }]), repliesWith('Done.'));
   onTestFinished(() => model.close());
   const { top, read } = project('');
   vi.stubEnv('SKEIN_MODEL_BASE_URL', model.url);
   const agent = ['--agent', 'model:openai-compatible/test', '--model-price', '1/1'];
-  const { code, stdout } = await typedHere(top, ['plan', '--from', 'SPEC.md', '--out', 'plan.yaml', ...agent]);
+  const { code, stdout } = await runInProcess(top, ['plan', '--from', 'SPEC.md', '--out', 'plan.yaml', ...agent]);
   const { tokens, cost } = JSON.parse(stdout);
   expect(code, stdout).toBe(0);
   expect(tokens > 0, stdout).toBe(true);

@@ -3,8 +3,9 @@ import { execFileSync } from 'node:child_process';
 import { writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { describe, expect, it } from 'vitest';
+import { temporaryDirectory } from '../../support/temporary.ts';
 import { clone } from './elsewhere.ts';
-import { fleetOf, git, repository, request, shell, temporary } from './repositories.ts';
+import { fleetOf, git, repository, request, shell } from './repositories.ts';
 
 describe('skein run --on', () => {
   it('sends missing commits to a remote machine, runs agents there and lands their changes locally', async ({ annotate }) => {
@@ -42,7 +43,7 @@ describe('skein run --on', () => {
   it('continues locally if the remote machine cannot store what it is sent', async ({ annotate }) => {
     await annotate('a run, and a worker that is started for it');
     const top = repository('near', { 'a.txt': '\n' });
-    const tools = temporary('tools');
+    const tools = temporaryDirectory('tools');
     const fails = `case "$*" in *index-pack*) echo 'disk full' >&2; exit 1; esac`;
     const real = execFileSync('sh', ['-c', 'command -v git'], { encoding: 'utf8' }).trim();
     writeFileSync(join(tools, 'git'), `#!/bin/sh\n${fails}\nexec '${real}' "$@"\n`, { mode: 0o755 });

@@ -3,12 +3,13 @@ import { readFileSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { expect, it } from 'vitest';
 import { costText } from '../../../src/surfaces/shared/summary-text.ts';
+import { temporaryDirectory } from '../../support/temporary.ts';
 import { skein } from './process.ts';
-import { repository, temporary } from './repositories.ts';
+import { repository } from './repositories.ts';
 
 it("a Claude attempt without a result is estimated at the user's prices, and labelled", async ({ annotate }) => {
   await annotate('a whole run in a process of its own');
-  const home = temporary('estimate-home');
+  const home = temporaryDirectory('estimate-home');
   const answer = { type: 'assistant', message: { id: 'm', model: 'claude-opus-5-6', usage: { input_tokens: 10_000 } } };
   writeFileSync(join(home, 'claude'), `#!/bin/sh\necho kept > ~/.mine/file\necho '${JSON.stringify(answer)}'\nexit 137\n`, {
     mode: 0o755,

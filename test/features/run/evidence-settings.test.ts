@@ -1,4 +1,4 @@
-import { afterAll, beforeAll, describe, expect, it } from 'vitest';
+import { beforeAll, describe, expect, it } from 'vitest';
 import { work } from '../../../src/core/contracts/index.ts';
 import { buildRunRequest, parseSkeinFile, resolveSettings } from '../../../src/features/run/config/index.ts';
 import { newTask } from '../../../src/features/run/core/records.ts';
@@ -31,7 +31,6 @@ beforeAll(async () => {
   repository.git(['commit', '-qm', 'start']);
   runs = unwrap(await openRuns(repository.top));
 });
-afterAll(() => repository.remove());
 
 async function prepare(args, yaml = '', overrides = {}) {
   const file = unwrap(parseSkeinFile(yaml));

@@ -18,7 +18,7 @@ else console.log(url), pulls.push({ ...fields, head, url, state: 'OPEN' });
 fs.writeFileSync(file, JSON.stringify(pulls));`;
 
 /** `other` is a colleague's clone. */
-export function hosted(name, files) {
+export function hostedProject(name, files) {
   const made = project(name, files);
   const { top, outside } = made;
   const [origin, other, file] = ['origin.git', 'other', 'pulls.json'].map((one) => join(outside, one));

@@ -2,7 +2,7 @@
 import { existsSync, mkdirSync, readFileSync, rmSync, writeFileSync } from 'node:fs';
 import { dirname, join } from 'node:path';
 import { openRuns } from '../../../src/operations/repo/index.ts';
-import { typedHere } from './process.ts';
+import { runInProcess } from './process.ts';
 import { git, repository } from './repositories.ts';
 
 const KEEP_BOTH = `for f in $(grep -rl '^<<<<<<<' . --exclude-dir=.git); do grep -v '^[<=>]\\{7\\}' $f > ../kept; cat ../kept > $f; done`;
@@ -19,7 +19,7 @@ case $SKEIN_PROMPT in *'is now merged into your files'*) s=merge;; esac
 echo $s >> ${outside}/calls; printf %s "$SKEIN_PROMPT" > ${outside}/prompt; sh ${outside}/$s.sh`,
   );
   const typed = async (...args) => {
-    const { code, stdout } = await typedHere(top, args);
+    const { code, stdout } = await runInProcess(top, args);
     return { ...JSON.parse(stdout), code };
   };
   return {

@@ -1,7 +1,7 @@
 import { execFileSync } from 'node:child_process';
 import { chmodSync, mkdirSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
-import { expect, it, onTestFinished } from 'vitest';
+import { expect, it } from 'vitest';
 import { splitWords } from '../../../src/shared/agents/split-words.ts';
 import { Repository } from './checks/repository.ts';
 import { BIN } from '../../support/cli.ts';
@@ -11,7 +11,6 @@ it.each([['claude'], ['claude', '--no-sandbox'], ['codex']])(
   { timeout: 60_000 },
   async (agent, ...more) => {
     const repository = await Repository.make({ README: '' });
-    onTestFinished(() => repository.remove());
     repository.git(['add', '-A']);
     repository.git(['commit', '--allow-empty', '-m', 'start']);
     // A stand-in for the agent's program, which records its arguments.

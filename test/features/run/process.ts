@@ -100,7 +100,7 @@ export function skein(top: string, args: readonly string[], env: Readonly<Record
 }
 
 /** The same call in this process, which has loaded everything; `process.env` is what the person has set. */
-export async function typedHere(
+export async function runInProcess(
   cwd: string,
   args: readonly string[],
 ): Promise<{ readonly code: number; readonly stdout: string; readonly stderr: string }> {
@@ -144,7 +144,7 @@ function processes(): Process[] {
 }
 
 /** The warden of a host, or null while there is none. */
-export function wardenOf(host: number): number | null {
+export function supervisorPid(host: number): number | null {
   return processes().find(({ parent, args }) => parent === host && /supervisor\/main\.[jt]s/.test(args))?.pid ?? null;
 }
 
@@ -152,7 +152,7 @@ export function wardenOf(host: number): number | null {
  * What agents, checks and wardens of runs in this repository still live, hosts too: all of them carry the cache's path in their environment.
  * Without /proc only what names the path in its arguments is found.
  */
-export function leftOver(top: string): number[] {
+export function leftoverProcesses(top: string): number[] {
   const mark = environment(top).SKEIN_CACHE!;
   if (!existsSync('/proc/self/environ')) return processes().flatMap(({ pid, args }) => (args.includes(mark) ? [pid] : []));
   return readdirSync('/proc').flatMap((name) => {
@@ -165,16 +165,6 @@ export function leftOver(top: string): number[] {
       return []; // gone while we looked, or another user's
     }
   });
-}
-
-/** Waits for what is observed, never for time alone. */
-export async function until(what: string, holds: () => boolean, msMax: number): Promise<void> {
-  const began = performance.now();
-  while (!holds()) {
-    if (performance.now() - began > msMax) throw new Error(`after ${msMax} ms still not: ${what}`);
-    // oxlint-disable-next-line no-await-in-loop -- one look after another
-    await new Promise((resolve) => void setTimeout(resolve, 25));
-  }
 }
 
 export function killHard(pid: number): void {

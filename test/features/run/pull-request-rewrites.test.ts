@@ -1,7 +1,7 @@
 /** `skein pr` after people have force-pushed or retargeted, with real git and a stand-in for `gh`. */
 import { execSync } from 'node:child_process';
 import { afterEach, expect, it, vi } from 'vitest';
-import { hosted } from './hosted.ts';
+import { hostedProject } from './hosted.ts';
 import { git } from './repositories.ts';
 
 const TIMEOUT = { timeout: 240_000 };
@@ -11,7 +11,7 @@ const REFUSED = { code: 1, what: expect.stringContaining('was force-pushed') };
 afterEach(() => void vi.unstubAllEnvs());
 
 it('a run never restores what an amend or a rewind removed, and the suggested commands add the rest', TIMEOUT, async () => {
-  const { top, origin, run, typed, reply, forcePush, calls, edit } = hosted('pr-force', {});
+  const { top, origin, run, typed, reply, forcePush, calls, edit } = hostedProject('pr-force', {});
   await run({ m: 'echo > code; echo > data' });
   await typed('pr');
   const amended = forcePush('skein/1', ...REMOVE_DATA);
@@ -19,7 +19,9 @@ it('a run never restores what an amend or a rewind removed, and the suggested co
   await reply('m', 'echo > more');
   calls();
   const refused = await typed('pr');
-  expect([refused, git(origin, 'rev-parse', 'skein/1'), calls()]).toMatchObject([REFUSED, amended, []]);
+  expect(refused).toMatchObject(REFUSED);
+  expect(git(origin, 'rev-parse', 'skein/1')).toBe(amended);
+  expect(calls()).toEqual([]);
   execSync(refused.next.replace(/^.*?: /, '').replace('git cherry', 'git -c user.name=T -c user.email=t@t cherry'), {
     cwd: top,
     stdio: 'ignore',
@@ -32,11 +34,12 @@ it('a run never restores what an amend or a rewind removed, and the suggested co
   for (const flags of [[], ['--no-resolve']]) expect(await typed('pr', ...flags)).toMatchObject(REFUSED);
   edit(0, { state: 'CLOSED', headRefOid: rewound });
   git(origin, 'branch', '-D', 'skein/1');
-  expect([await typed('pr'), git(origin, 'branch', '--list', 'skein/*')]).toMatchObject([REFUSED, '']);
+  expect(await typed('pr')).toMatchObject(REFUSED);
+  expect(git(origin, 'branch', '--list', 'skein/*')).toBe('');
 });
 
 it('a rewind is noticed after a push by hand, and while the run merges', TIMEOUT, async () => {
-  const { top, origin, run, typed, push, script, forcePush } = hosted('pr-rewind', { notes: 'one\n' });
+  const { top, origin, run, typed, push, script, forcePush } = hostedProject('pr-rewind', { notes: 'one\n' });
   await run({ m: 'echo task >> notes' });
   const main = git(origin, 'rev-parse', 'main');
   git(top, 'push', '-q', 'origin', 'skein/1');
@@ -54,7 +57,7 @@ it(
   "a task's branch continues from an amend, and removed commits return neither directly nor through the stack",
   TIMEOUT,
   async () => {
-    const { origin, run, typed, reply, forcePush, calls } = hosted('pr-force-each', {});
+    const { origin, run, typed, reply, forcePush, calls } = hostedProject('pr-force-each', {});
     await run({ a: 'echo > a; echo a > data', 'b, needs: a': 'echo > b' });
     await typed('pr', '--each');
     forcePush('skein/1-a', ...REMOVE_DATA);
@@ -68,19 +71,18 @@ it(
     expect(git(origin, 'diff', '--name-only', 'main', 'skein/1-b')).toBe('a\nb\nmore');
 
     const rewound = forcePush('skein/1-b', 'reset -q --hard HEAD~');
-    expect([await typed('pr', '1', 'b'), git(origin, 'rev-parse', 'skein/1-b')]).toMatchObject([
-      { code: 1, why: REFUSED.what },
-      rewound,
-    ]);
+    expect(await typed('pr', '1', 'b')).toMatchObject({ code: 1, why: REFUSED.what });
+    expect(git(origin, 'rev-parse', 'skein/1-b')).toBe(rewound);
     await reply('a', 'echo again >> data');
     calls();
-    expect([await typed('pr', '1', 'a'), calls()]).toMatchObject([REFUSED, []]);
+    expect(await typed('pr', '1', 'a')).toMatchObject(REFUSED);
+    expect(calls()).toEqual([]);
   },
 );
 
 it('a base branch that a user chose is kept, while the stack is still updated after a merge', TIMEOUT, async () => {
   const template = { '.github/pull_request_template.md': '## Summary\n\n## Checklist\n- [ ] Tested\n' };
-  const { origin, run, typed, reply, pulls, edit, push, calls } = hosted('pr-base', template);
+  const { origin, run, typed, reply, pulls, edit, push, calls } = hostedProject('pr-base', template);
   await run({ a: 'echo a > a', 'b, needs: a': 'echo > b', 'c, needs: a': 'echo > c' });
   await typed('pr', '--each');
   await typed('pr');

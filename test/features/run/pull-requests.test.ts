@@ -1,6 +1,6 @@
 /** `skein pr` with real git and a stand-in for `gh`. test/real/pull-requests.test.ts uses a real forge. */
 import { afterEach, expect, it, vi } from 'vitest';
-import { hosted } from './hosted.ts';
+import { hostedProject } from './hosted.ts';
 import { sentBy } from './moving-main.ts';
 import { git } from './repositories.ts';
 import { startApi } from '../../surfaces/http/fixture.ts';
@@ -18,7 +18,7 @@ async function linkedOnBoard(cwd) {
 }
 
 it("publishing a run again keeps users' commits and edits, and resolves a conflict with main", TIMEOUT, async () => {
-  const { top, origin, run, typed, reply, pulls, edit, push, calls } = hosted('pr-run', { notes: 'one\n' });
+  const { top, origin, run, typed, reply, pulls, edit, push, calls } = hostedProject('pr-run', { notes: 'one\n' });
   await run({ m: 'echo task >> notes' });
   expect(await typed('pr')).toMatchObject({ code: 0, url: 'https://example.invalid/pull/1', title: 'Task m' });
   edit(0, { title: 'WIP: Task m', body: `Mine\n\n${pulls()[0].body}` });
@@ -45,7 +45,7 @@ it("publishing a run again keeps users' commits and edits, and resolves a confli
 });
 
 it('tasks are stacked on those that they need or build on, and one failure does not stop the others', TIMEOUT, async () => {
-  const { top, origin, other, run, typed, reply, pulls, push, calls } = hosted('pr-tasks', { notes: 'one\n' });
+  const { top, origin, other, run, typed, reply, pulls, push, calls } = hostedProject('pr-tasks', { notes: 'one\n' });
   const tasks = { a: 'echo a > a', b: 'echo b > b', 'both, needs: a, b': 'echo > both', taken: 'echo > taken' };
   expect(await run(tasks)).toMatchObject({ code: 0 });
   git(other, 'push', '-q', 'origin', 'main:refs/heads/skein/1-taken');
@@ -79,7 +79,7 @@ it(
   "a task's pull request excludes an adjacent task's lines, and follows the base once that task is merged",
   TIMEOUT,
   async () => {
-    const { origin, run, typed, pulls, calls } = hosted('pr-neighbours', { 'CHANGES.md': '# Changes\n', index: 'one\n' });
+    const { origin, run, typed, pulls, calls } = hostedProject('pr-neighbours', { 'CHANGES.md': '# Changes\n', index: 'one\n' });
     const change = (id) => `echo '- ${id}' >> CHANGES.md; echo ${id} >> index`;
     await run({ a: change('a'), b: change('b') });
     calls();

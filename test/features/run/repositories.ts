@@ -1,21 +1,15 @@
 /** Real repositories for real runs, in directories of their own, and a fleet opened on them. */
 import { execFileSync } from 'node:child_process';
-import { mkdirSync, mkdtempSync, realpathSync, rmSync, writeFileSync } from 'node:fs';
-import { tmpdir } from 'node:os';
+import { mkdirSync, writeFileSync } from 'node:fs';
 import { dirname, join } from 'node:path';
 import { type Fleet, openFleet, type RunRequest, type RunView } from 'skein';
 import { atFileEnd } from '../../leavings.ts';
-
-export function temporary(name: string): string {
-  const directory = realpathSync(mkdtempSync(join(tmpdir(), `skein-test-${name}-`)));
-  atFileEnd(() => rmSync(directory, { recursive: true, force: true }));
-  return directory;
-}
+import { temporaryDirectory } from '../../support/temporary.ts';
 
 let cache: string | null = null;
 /** For a file whose runs are made side by side: where the cache is, is said by one variable for the whole process. */
-export function oneCache(): void {
-  cache = temporary('cache');
+export function useSharedCache(): void {
+  cache = temporaryDirectory('cache');
   atFileEnd(() => (cache = null));
 }
 
@@ -36,7 +30,7 @@ export const git = (cwd: string, ...args: string[]): string => start(cwd, 'git',
 
 /** With a cache of its own, so that no verdict comes from another test; they are kept by repository in any case. */
 export function repository(name: string, files: Readonly<Record<string, string>>, directory = 'repo'): string {
-  const top = join(temporary(name), directory);
+  const top = join(temporaryDirectory(name), directory);
   mkdirSync(top);
   for (const [path, text] of Object.entries(files)) {
     mkdirSync(dirname(join(top, path)), { recursive: true });

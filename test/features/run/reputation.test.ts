@@ -3,11 +3,11 @@ import { readdirSync, readFileSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { DatabaseSync } from 'node:sqlite';
 import { describe, expect, it } from 'vitest';
-import { typedHere } from './process.ts';
+import { runInProcess } from './process.ts';
 import { git, repository } from './repositories.ts';
 
 async function runCommand(top: string, ...args: string[]) {
-  const { code, stdout, stderr } = await typedHere(top, args);
+  const { code, stdout, stderr } = await runInProcess(top, args);
   expect(stdout, stderr).not.toBe('');
   return { ...JSON.parse(stdout), code };
 }

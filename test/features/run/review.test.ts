@@ -4,7 +4,8 @@ import { dirname, join } from 'node:path';
 import { describe, expect, it } from 'vitest';
 import { callHost } from '../../../src/runtime/embedded/control/host-file.ts';
 import type { RunSummary } from '../../../src/surfaces/shared/schema.ts';
-import { typedHere, until } from './process.ts';
+import { until } from '../../support/poll.ts';
+import { runInProcess } from './process.ts';
 import { fleetOf, git, repository, request, shell } from './repositories.ts';
 
 const FILES = { value: 'good\n', '.github/workflows/ci.yml': 'name: ci\n' };
@@ -12,7 +13,7 @@ const CHECK = ['--check', 'grep -q good value', '--no-sandbox'];
 const EDIT_CI = 'echo "# edited" >> .github/workflows/ci.yml';
 
 async function runCommand<T = RunSummary>(top: string, ...args: string[]): Promise<T & { code: number }> {
-  const { code, stdout } = await typedHere(top, args);
+  const { code, stdout } = await runInProcess(top, args);
   return { ...JSON.parse(stdout), code };
 }
 
@@ -130,7 +131,7 @@ describe('a change that alters its own tests or checks', () => {
     const started = prepared.ok ? await fleet.start(prepared.value) : prepared;
     if (!started.ok) throw new Error(started.problem.what);
     const ci = () => started.value.view().tasks.find(({ spec }) => spec.id === 'ci')!;
-    await until('it is held', () => ci().state === 'held', 50_000);
+    await until(() => ci().state === 'held', { what: 'it is held', timeout: 50_000 });
 
     const review = {
       run: '1',

@@ -9,8 +9,10 @@ import { work } from '../../../src/core/contracts/index.ts';
 import { seededRandom } from '../../../src/core/kernel/index.ts';
 import { verifyRun } from '../../../src/features/run/history/verify-records.ts';
 import { repositoryPlaces, readStore, type StoreReading } from '../../../src/runtime/embedded/index.ts';
-import { type Ended, environment, killHard, leftOver, skein, type Skein, until, wardenOf } from './process.ts';
-import { git, repository, temporary } from './repositories.ts';
+import { until } from '../../support/poll.ts';
+import { temporaryDirectory } from '../../support/temporary.ts';
+import { type Ended, environment, killHard, leftoverProcesses, skein, type Skein, supervisorPid } from './process.ts';
+import { git, repository } from './repositories.ts';
 
 const SABOTEUR = 'omega';
 
@@ -97,7 +99,7 @@ export function inspect(top: string, run: string): { readonly landed: readonly s
     .map((line) => line.split(' ')[0]!);
   expect(landed).toHaveLength(commits.length);
   expect(new Set(landed).size, `landed twice: ${landed.join(' ')}`).toBe(landed.length);
-  const fresh = join(temporary('fresh'), 'clone');
+  const fresh = join(temporaryDirectory('fresh'), 'clone');
   git(top, 'clone', '-q', '--no-local', '--single-branch', '-b', `skein/${run}`, top, fresh);
   execFileSync('sh', ['check.sh'], { cwd: fresh });
   expect(git(top, 'status', '--porcelain')).toBe('');
@@ -136,7 +138,7 @@ async function strike(running: Skein, { victim, line, delayMs }: Blow): Promise<
   await running.event((_, index) => index >= line);
   await new Promise((resolve) => void setTimeout(resolve, delayMs)); // the instant, not a wait for something
   if (victim.startsWith('SIG')) return running.kill(victim as NodeJS.Signals);
-  const warden = victim === 'host' ? null : wardenOf(running.pid);
+  const warden = victim === 'host' ? null : supervisorPid(running.pid);
   if (victim !== 'warden') running.kill('SIGKILL');
   if (warden !== null) killHard(warden);
 }
@@ -157,18 +159,18 @@ export async function round(seed: string, blowsMost: number, namespaces: boolean
       const { phase } = ended.document;
       if (phase !== 'stopped' || !blow.victim.startsWith('SIG')) expectComplete(top, ended, newest(top));
       if (phase === 'stopped' || blow.victim === 'warden') killed += 1;
-      expect(leftOver(top)).toEqual([]);
+      expect(leftoverProcesses(top)).toEqual([]);
     } else {
       killed += 1;
       // oxlint-disable-next-line no-await-in-loop
       if (blow.victim !== 'both' || namespaces)
-        await until('every process is gone', () => leftOver(top).length === 0, KILLED_MS_MAX);
+        await until(() => leftoverProcesses(top).length === 0, { what: 'every process is gone', timeout: KILLED_MS_MAX });
     }
     const run = newest(top);
     arguments_ = inspect(top, run).began ? ['resume', run] : RUN;
   }
   const last = await skein(top, arguments_).ended;
   expectComplete(top, last, newest(top));
-  expect(leftOver(top)).toEqual([]);
+  expect(leftoverProcesses(top)).toEqual([]);
   return killed;
 }

@@ -3,11 +3,11 @@ import { writeFileSync } from 'node:fs';
 import { dirname, join } from 'node:path';
 import { describe, expect, it } from 'vitest';
 import type { RunSummary } from '../../../src/surfaces/shared/schema.ts';
-import { typedHere } from './process.ts';
+import { runInProcess } from './process.ts';
 import { git, repository } from './repositories.ts';
 
 async function runCommand(top: string, ...args: string[]): Promise<RunSummary & { code: number }> {
-  const { code, stdout } = await typedHere(top, args);
+  const { code, stdout } = await runInProcess(top, args);
   return { ...JSON.parse(stdout), code };
 }
 
@@ -229,7 +229,7 @@ describe('skein land', { timeout: 120_000 }, () => {
     writeFileSync(join(top, 'a.txt'), 'mine\n');
     git(top, 'commit', '-qam', 'Edit a');
     writeFileSync(join(top, 'notes.txt'), 'mine\n');
-    expect((await typedHere(top, ['land', '1', '--no-resolve'])).stdout).toContain('skein land 1 c; or merge');
+    expect((await runInProcess(top, ['land', '1', '--no-resolve'])).stdout).toContain('skein land 1 c; or merge');
     expect(await runCommand(top, 'land', '1', 'c')).toMatchObject({
       code: 0,
       notes: [expect.stringContaining('uncommitted edits')],

@@ -8,7 +8,7 @@ import { frame } from '../../../src/surfaces/cli/run/progress.ts';
 import { readRun } from '../../../src/surfaces/shared/reading.ts';
 import { styleFor } from '../../../src/surfaces/shared/terminal.ts';
 import { startApi } from '../../surfaces/http/fixture.ts';
-import { skein, typedHere } from './process.ts';
+import { skein, runInProcess } from './process.ts';
 import { fleetOf, git, repository } from './repositories.ts';
 
 const FLAGS = ['--check', 'true', '--no-sandbox', '--agent', 'claude', '--max-attempts', '1'];
@@ -39,7 +39,7 @@ echo '{"type":"result","subtype":"success","is_error":false,"result":"Done.","to
       skein(top, args, { PATH: `${bin}:${process.env.PATH}`, ANTHROPIC_API_KEY: account }),
     calls: () => readFileSync(join(bin, 'calls'), 'utf8').trim().split('\n'),
     lift: () => rmSync(join(bin, 'reset')),
-    typed: async (...args: string[]) => JSON.parse((await typedHere(top, args)).stdout),
+    typed: async (...args: string[]) => JSON.parse((await runInProcess(top, args)).stdout),
   };
 }
 
@@ -84,7 +84,7 @@ it("a provider's usage limit is shown and persists across crashes and runs until
   expect(finished.document.usageLimits).toBeUndefined();
   expect(git(top, 'show', 'skein/1:notes')).toBe('started\nfinished');
   expect(await typed('verify', '1')).toMatchObject({ findings: [] });
-  expect((await typedHere(top, ['replay', '1'])).code).toBe(0);
+  expect((await runInProcess(top, ['replay', '1'])).code).toBe(0);
   expect(await typed('backup', join(dirname(top), 'backup'))).toMatchObject({ left: [] });
 });
 

@@ -4,7 +4,7 @@ import { dirname, join } from 'node:path';
 import { describe, expect, it } from 'vitest';
 import type { LiveRun, RunRequest } from '../../../src/entry/index.ts';
 import { exitStatus } from '../../../src/surfaces/shared/summary.ts';
-import { until } from './process.ts';
+import { until } from '../../support/poll.ts';
 import { fleetOf, git, repository, request, runToEnd, shell } from './repositories.ts';
 
 const NO_CHANGE = { agentsMax: null, attemptsMax: null, wallTimeMs: null, costMax: null };
@@ -92,7 +92,7 @@ describe('the branch of a run', () => {
     const top = repository('verdict', {});
     const go = join(dirname(top), 'go');
     const live = await started(top, { messages, agents: [waiting(go)] });
-    await until('two works', () => live.view().tasks[1]!.state === 'working', 50_000);
+    await until(() => live.view().tasks[1]!.state === 'working', { what: 'two works', timeout: 50_000 });
     git(top, 'branch', '-f', 'skein/1', 'main');
     writeFileSync(go, '');
     expect(exit(await live.ended)).toEqual({
@@ -105,10 +105,10 @@ describe('the branch of a run', () => {
     const top = repository('verdict', {});
     const go = join(dirname(top), 'go');
     const live = await started(top, { messages: ['two'], agents: [waiting(go)] });
-    await until('it works', () => live.view().tasks[0]!.state === 'working', 50_000);
+    await until(() => live.view().tasks[0]!.state === 'working', { what: 'it works', timeout: 50_000 });
     git(top, 'checkout', '-q', 'skein/1');
     live.drain();
-    await until('it drains', () => live.view().run.phase === 'draining', 50_000);
+    await until(() => live.view().run.phase === 'draining', { what: 'it drains', timeout: 50_000 });
     writeFileSync(go, '');
     expect((await live.ended).run).toMatchObject({ reason: 'landing-refused', detail: expect.stringContaining('checked out') });
   });
@@ -133,7 +133,7 @@ describe('an agent that is interrupted', () => {
        echo half > a; echo '${JSON.stringify(usage)}'; sleep 600`,
     );
     const live = await started(top, { messages: ['edit'], agents, costMax: 5_000_000 });
-    await until('it has reported', () => live.view().tasks[0]!.metered?.tokens === 100_300, 50_000);
+    await until(() => live.view().tasks[0]!.metered?.tokens === 100_300, { what: 'it has reported', timeout: 50_000 });
     live.kill();
     const { run } = await live.ended;
     expect(run.used).toEqual({ claude: { tokens: 100_300, cost: run.spent, isEstimate: true } });

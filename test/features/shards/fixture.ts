@@ -1,12 +1,10 @@
 /** A state directory for each test, and shards in it that are closed afterwards. */
-import { mkdtempSync, rmSync } from 'node:fs';
-import { tmpdir } from 'node:os';
 import { basename, join } from 'node:path';
-import { setTimeout as after } from 'node:timers/promises';
 import { afterEach, beforeEach } from 'vitest';
 import { openShard, type Shard, type ShardOptions } from '../../../src/features/shards/index.ts';
 import { LEDGER_KINDS, readLedgerKind } from '../../../src/core/protocol/ledger.ts';
 import { readEntries } from '../../../src/runtime/embedded/index.ts';
+import { temporaryDirectory } from '../../support/temporary.ts';
 
 export const TIMING = { beatMs: 50, leaseMs: 3000, offerMs: 100, drainMs: 1500 };
 
@@ -28,18 +26,13 @@ export function useShards() {
     },
   };
   beforeEach(() => {
-    fixture.home = join(mkdtempSync(join(tmpdir(), 'skein-shards-')), '.skein');
+    fixture.home = join(temporaryDirectory('shards'), '.skein');
     open = [];
   });
   afterEach(async () => {
     await Promise.all(open.map((each) => each.close()));
-    rmSync(join(fixture.home, '..'), { recursive: true });
   });
   return fixture;
-}
-
-export async function until(holds: () => unknown): Promise<void> {
-  while (!(await holds())) await after(5);
 }
 
 /** Resolves when the signal aborts. */

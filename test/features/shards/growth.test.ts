@@ -1,20 +1,17 @@
 /** A fleet that grows and shrinks by itself. */
-import { mkdtempSync, readdirSync, rmSync } from 'node:fs';
-import { tmpdir } from 'node:os';
+import { readdirSync } from 'node:fs';
 import { join } from 'node:path';
-import { setTimeout as after } from 'node:timers/promises';
-import { afterEach, beforeEach, describe, expect, it } from 'vitest';
+import { beforeEach, describe, expect, it } from 'vitest';
 import { openShard, type WorkHandler } from '../../../src/entry/index.ts';
+import { until } from '../../support/poll.ts';
+import { temporaryDirectory } from '../../support/temporary.ts';
+
+const POLLING = { interval: 5 };
 
 let home = '';
 beforeEach(() => {
-  home = mkdtempSync(join(tmpdir(), 'skein-fleet-'));
+  home = temporaryDirectory('fleet');
 });
-afterEach(() => rmSync(home, { recursive: true }));
-
-async function until(done: () => boolean): Promise<void> {
-  while (!done()) await after(5);
-}
 
 /** A shard with one place that may get one helper. `seen`: who was there, with what roles. `alone`: closes it once it is. */
 async function openWatchedShard(work: Readonly<Record<string, WorkHandler>>, fullMs: number) {
@@ -30,7 +27,7 @@ async function openWatchedShard(work: Readonly<Record<string, WorkHandler>>, ful
   let looked = Promise.resolve();
   const looking = setInterval(() => void (looked = looked.then(look)), 20);
   const alone = async (): Promise<void> => {
-    await until(() => names.length === 1);
+    await until(() => names.length === 1, POLLING);
     clearInterval(looking);
     expect(names).toEqual(['app']);
     await looked; // closing would reject it
@@ -45,7 +42,7 @@ describe('shards', () => {
     let begun = 0;
     // The first piece fills the shard until a helper has begun another one, and has its role.
     const plan = async (): Promise<void> => {
-      if ((begun += 1) === 1) await until(() => begun > 1 && seen.has('domain self_healing'));
+      if ((begun += 1) === 1) await until(() => begun > 1 && seen.has('domain self_healing'), POLLING);
     };
     const { app, seen, alone } = await openWatchedShard({ self_healing: () => {}, capacity_planner: plan }, 200);
     const planned = await Promise.all(Array.from({ length: 6 }, () => app.need('capacity_planner')));
@@ -60,7 +57,7 @@ describe('shards', () => {
     const busy = Promise.withResolvers<void>();
     const heal = async (): Promise<void> => {
       busy.resolve();
-      await until(() => seen.has('swat self_healing'));
+      await until(() => seen.has('swat self_healing'), POLLING);
     };
     const { app, seen, alone } = await openWatchedShard({ self_healing: heal, capacity_planner: () => {} }, 600_000);
     const first = app.need('self_healing');
@@ -75,7 +72,7 @@ describe('shards', () => {
     const work = { self_healing: () => new Promise(() => {}) };
     const app = await openShard({ home, name: 'app', work, atOnce: 1, growth: { fullMs: 0 }, timing: { beatMs: 50 } });
     for (const n of [1, 2]) void app.need('self_healing', n).catch(() => {});
-    await until(() => readdirSync(join(home, 'hosts')).length === 2);
+    await until(() => readdirSync(join(home, 'hosts')).length === 2, POLLING);
     await app.close();
     const again = await openShard({ home, name: 'helper-1', origin: app.address }); // rejects while somebody has its store
     expect(readdirSync(join(home, 'hosts'))).toHaveLength(2);

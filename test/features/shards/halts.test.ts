@@ -3,7 +3,10 @@ import { dirname } from 'node:path';
 import { expect, it } from 'vitest';
 import { main } from '../../../src/surfaces/cli/main.ts';
 import { processSurface } from '../../../src/surfaces/cli/process.ts';
-import { aborted, TIMING, until, useShards } from './fixture.ts';
+import { until } from '../../support/poll.ts';
+import { aborted, TIMING, useShards } from './fixture.ts';
+
+const POLLING = { interval: 5 };
 
 const fixture = useShards();
 const { shard } = fixture;
@@ -25,9 +28,12 @@ it.each(['agent/billing', 'host/fleet/billing', 'all'])(
     const billing = await shard('billing', { work: { quote } });
     const front = await shard('front');
     const answer = front.need('quote', null, { key: 'ticket 1' });
-    await until(() => runs.length === 1);
+    await until(() => runs.length === 1, POLLING);
     await skein('halt', scope);
-    await until(async () => (await front.status()).shards.some(({ name, paused }) => name === 'billing' && paused === 'halted'));
+    await until(
+      async () => (await front.status()).shards.some(({ name, paused }) => name === 'billing' && paused === 'halted'),
+      POLLING,
+    );
     const hurried = () => front.need('quote', null, { key: 'ticket 2', withinMs: billing.active ? 60_000 : 300 });
     expect(await hurried()).toMatchObject({ ok: false, code: 'halted' });
     expect(runs).toHaveLength(1);
@@ -48,7 +54,7 @@ it('a halted shard requests no work, even after reopening, while other shards co
   const ask = () => front.need('quote', 'of front', { key: 'k' });
   const first = ask();
   await billing.need('quote', 'of billing');
-  await until(() => terms[0].aborted);
+  await until(() => terms[0].aborted, POLLING);
   await front.close();
   expect(await first).toMatchObject({ ok: false, code: 'closed' });
   front = await open();
@@ -77,7 +83,7 @@ it('a standby takes over with a higher fencing token only when the active shard 
   expect(second.active).toBe(false);
   expect((await second.status()).paused).toBe('standby');
   const answers = Promise.all([app.need('pay'), app.need('pay')]);
-  await until(() => events.length === 3);
+  await until(() => events.length === 3, POLLING);
   await first.close();
   expect(await answers).toEqual([1, 2].map(() => ({ ok: true, result: 2, by: second.address })));
   expect(events).toEqual(['first active 1', 'first begins', 'first begins', 'first stops', 'first stops', 'second active 2']);

@@ -6,7 +6,10 @@ import { NonRetryableError } from '../../../src/features/flow/index.ts';
 import { capabilityOf, offer, openShard } from '../../../src/features/shards/index.ts';
 import { CancelledError, InvalidOptionError } from '../../../src/core/kernel/index.ts';
 import { defineContract, Type } from '../../../src/core/protocol/index.ts';
-import { aborted, TIMING, until, useShards } from './fixture.ts';
+import { until } from '../../support/poll.ts';
+import { aborted, TIMING, useShards } from './fixture.ts';
+
+const POLLING = { interval: 5 };
 
 const fixture = useShards();
 const { shard } = fixture;
@@ -45,13 +48,13 @@ it('aborts the handler when the last caller cancels, and runs the same key again
   const app = await shard('app');
   const [one, other] = [new AbortController(), new AbortController()];
   const [first, second] = [one, other].map(({ signal }) => app.need('job', null, { key: 'k', signal }));
-  await until(() => signals.length === 1);
+  await until(() => signals.length === 1, POLLING);
   one.abort();
   await expect(first).rejects.toBeInstanceOf(CancelledError);
   expect((await app.status()).open).toBe(1);
   other.abort();
   await expect(second).rejects.toBeInstanceOf(CancelledError);
-  await until(() => signals[0].aborted);
+  await until(() => signals[0].aborted, POLLING);
   expect(signals[0].reason).toBeInstanceOf(CancelledError);
   for (let n = 0; n < 2; n++) expect(await app.need('job', null, { key: 'k' })).toMatchObject({ result: 'again' });
   await expect(app.need('job', null, { signal: one.signal })).rejects.toBeInstanceOf(CancelledError);
@@ -113,13 +116,13 @@ it('lets only peers with the trust level and the authority use a guarded capabil
 it("does not grant a successor's authority to a retired shard's requests", async () => {
   const ops = await shard('ops');
   const guest = await shard('guest', { timing: { ...TIMING, drainMs: 50 } });
-  await until(async () => (await guest.status()).shards.length === 2);
+  await until(async () => (await guest.status()).shards.length === 2, POLLING);
   void guest.need('erase');
   await guest.retire();
   let erased = 0;
   const rules = { peers: { ops: { trust: 9 } }, requires: { erase: { trust: 9 } } };
   const data = await shard('data', { work: { erase: () => (erased += 1) }, ...rules });
-  await until(async () => (await ops.status()).open === 0);
+  await until(async () => (await ops.status()).open === 0, POLLING);
   expect(erased).toBe(0);
   expect(fixture.decisions(data)).toContainEqual(
     expect.objectContaining({ verdict: 'deny', requesters: [guest.address, ops.address] }),
@@ -139,13 +142,13 @@ it('notifies subscribers by scope with copies, and survives callbacks that throw
   });
   await monitor.share('disk', { free: 0.25 }, { scope: { domain: 'infrastructure' } });
   await monitor.share('api', { p95: 8.5 }, { scope: { domain: 'application', region: 'eu' } });
-  await until(() => app.entities().length === 2);
+  await until(() => app.entities().length === 2, POLLING);
   expect(app.entities({ scope: { region: 'eu' } })).toMatchObject([{ id: 'api', values: { p95: 8.5 } }]);
   await monitor.share('api', null);
-  await until(() => app.entities().length === 1);
+  await until(() => app.entities().length === 1, POLLING);
   stop();
   await monitor.share('web', { up: true }, { scope: { domain: 'application' } });
-  await until(() => app.entity('web'));
+  await until(() => app.entity('web'), POLLING);
   expect(seen).toEqual([
     ['api', { p95: 8.5 }],
     ['api', {}],
@@ -165,7 +168,7 @@ it('rolls health up along dependencies that different shards report, also in a c
   await app.reportHealth('mail', 'healthy', { dependsOn: ['smtp'] });
   await infrastructure.reportHealth('db', 'down');
   const graph = () => app.health().map(({ id, reported, status, causes }) => `${id} ${reported} ${status} ${causes.join()}`);
-  await until(() => app.entity('db'));
+  await until(() => app.entity('db'), POLLING);
   expect(graph()).toEqual([
     'api degraded down db',
     'db down down db',
@@ -174,7 +177,7 @@ it('rolls health up along dependencies that different shards report, also in a c
     'web healthy down db',
   ]);
   await infrastructure.reportHealth('db', 'healthy');
-  await until(() => graph().includes('web healthy degraded api'));
+  await until(() => graph().includes('web healthy degraded api'), POLLING);
 });
 
 it.each([1, 100_000])('warns when a key is reused for a different input of %i characters', async (length) => {

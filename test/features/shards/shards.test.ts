@@ -1,23 +1,21 @@
 /** Shards of one home: real hosts with stores, keys and sockets of their own, that find each other and share work. */
-import { mkdtempSync, rmSync } from 'node:fs';
-import { tmpdir } from 'node:os';
 import { basename, join } from 'node:path';
 import { setTimeout as after } from 'node:timers/promises';
 import { afterEach, beforeEach, describe, expect, it } from 'vitest';
 import { type Entity, openShard, type Shard, type ShardPlan, type ShardWork } from '../../../src/entry/index.ts';
 import { changeStored } from '../../../src/platform/host-commands.ts';
+import { temporaryDirectory } from '../../support/temporary.ts';
 
 const TIMING = { beatMs: 50, leaseMs: 1500, offerMs: 100, drainMs: 1500 };
 let home = '';
 let open: Shard[] = [];
 
 beforeEach(() => {
-  home = mkdtempSync(join(tmpdir(), 'skein-fleet-'));
+  home = temporaryDirectory('fleet');
   open = [];
 });
 afterEach(async () => {
   for (const each of open) await each.close();
-  rmSync(home, { recursive: true });
 });
 
 async function shard(name: string, work: ShardPlan['work'] = {}, atOnce = 4): Promise<Shard> {
@@ -43,10 +41,9 @@ describe('shards in one state directory', () => {
     let calls = 0;
     const app = await shard('app', { capacity_planner: () => (calls += 1) });
     const ask = (): Promise<unknown> => app.need('capacity_planner', null, { key: 'incident 7' });
-    expect([await ask(), await ask(), calls]).toEqual([
-      ...Array.from({ length: 2 }, () => ({ ok: true, result: 1, by: app.address })),
-      1,
-    ]);
+    expect(await ask()).toEqual({ ok: true, result: 1, by: app.address });
+    expect(await ask()).toEqual({ ok: true, result: 1, by: app.address });
+    expect(calls).toBe(1);
   });
 
   it('resolve close() only when closed, even if another caller began closing', async () => {

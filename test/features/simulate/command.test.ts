@@ -1,13 +1,13 @@
 /** `skein simulate` as a process: one seed is one run whatever the engine does, and what it prints is enough to see it again. */
 import { execFileSync, spawnSync } from 'node:child_process';
-import { mkdirSync, mkdtempSync, readFileSync, rmSync, symlinkSync, writeFileSync } from 'node:fs';
+import { mkdirSync, readFileSync, symlinkSync, writeFileSync } from 'node:fs';
 import { stripTypeScriptTypes } from 'node:module';
-import { tmpdir } from 'node:os';
 import { dirname, join, relative, resolve } from 'node:path';
 import { describe, expect, it } from 'vitest';
 import { shrinkSeed, simulateSeed } from '../../../src/features/simulate/seeds.ts';
 import { PLANTED } from '../../runtime/simulation/reference-fleet/planted.ts';
 import { BIN } from '../../support/cli.ts';
+import { temporaryDirectory } from '../../support/temporary.ts';
 
 interface Document {
   readonly hash: string;
@@ -48,11 +48,7 @@ describe('skein simulate', () => {
         `console.log(referenceFleet.runFleet(referenceFleet.drawFleet({ seed: '11', storm: 4000, hosts: 4, without: ['disk'] })).hash);`,
       ],
     );
-    try {
-      expect(execFileSync(process.execPath, ['--jitless', program.path], { encoding: 'utf8' }).trim()).toBe(hashHere());
-    } finally {
-      program.remove();
-    }
+    expect(execFileSync(process.execPath, ['--jitless', program], { encoding: 'utf8' }).trim()).toBe(hashHere());
   });
 
   it('rejects unknown arguments before running', () => {
@@ -100,12 +96,9 @@ function hashHere(): string {
 }
 
 /** The modules and all they import as JavaScript: stripping types needs WebAssembly, which an engine without compiler has not. */
-function withoutTypes(
-  entries: readonly string[],
-  lines: (entries: readonly string[]) => readonly string[],
-): { path: string; remove(): void } {
+function withoutTypes(entries: readonly string[], lines: (entries: readonly string[]) => readonly string[]): string {
   const root = resolve(import.meta.dirname, '../../..');
-  const out = mkdtempSync(join(tmpdir(), 'skein-jitless-'));
+  const out = temporaryDirectory('jitless');
   symlinkSync(join(root, 'node_modules'), join(out, 'node_modules'));
   const name = (path: string): string => join(out, relative(root, path).replace(/\.ts$/, '.mjs'));
   const done = new Set<string>();
@@ -120,5 +113,5 @@ function withoutTypes(
   for (const entry of entries) visit(join(root, entry));
   const path = join(out, 'main.mjs');
   writeFileSync(path, lines(entries.map((entry) => name(join(root, entry)))).join('\n'));
-  return { path, remove: () => rmSync(out, { recursive: true }) };
+  return path;
 }

@@ -9,7 +9,8 @@ import { ArchiveWriter } from '../../../src/operations/backup/io/index.ts';
 import { readStore, SegmentKeys, SqliteRegister } from '../../../src/runtime/embedded/index.ts';
 import { ownIdentity } from '../../../src/runtime/embedded/process-identity.ts';
 import { Partition } from '../../../src/runtime/embedded/store/partition.ts';
-import { CALCULATOR, fleetOf, git, repository, temporary } from '../../features/run/repositories.ts';
+import { CALCULATOR, fleetOf, git, repository } from '../../features/run/repositories.ts';
+import { temporaryDirectory } from '../../support/temporary.ts';
 
 const onStep = (): void => {};
 
@@ -18,7 +19,12 @@ async function takeBackup(
   passphrase: string | null = null,
   meanwhile: (step: string) => void = onStep,
 ): Promise<BackupReport> {
-  const written = await backUp(top, { file: join(temporary('backup'), 'kept'), passphrase, version: '0', onStep: meanwhile });
+  const written = await backUp(top, {
+    file: join(temporaryDirectory('backup'), 'kept'),
+    passphrase,
+    version: '0',
+    onStep: meanwhile,
+  });
   if (!written.ok) throw new Error(written.problem.what);
   return written.value;
 }
@@ -253,9 +259,10 @@ describe('a backup', () => {
       [/is damaged/, 'halt.db', says],
     ];
     const top = repository('backup-hostile', CALCULATOR);
-    const before = [readdirSync(top), git(top, 'for-each-ref')];
+    const filesBefore = readdirSync(top);
+    const refsBefore = git(top, 'for-each-ref');
     for (const [index, [why, path, manifest]] of hostile.entries()) {
-      const file = join(temporary('hostile'), String(index));
+      const file = join(temporaryDirectory('hostile'), String(index));
       // oxlint-disable-next-line no-await-in-loop -- one after the other into one place
       const archive = await ArchiveWriter.open(file);
       // oxlint-disable-next-line no-await-in-loop
@@ -267,7 +274,7 @@ describe('a backup', () => {
       expect(answer.ok ? 'restored' : answer.problem.what).toMatch(why);
     }
     // It would change what is written later, when nobody looks.
-    const path = join(temporary('trigger'), 'register.db');
+    const path = join(temporaryDirectory('trigger'), 'register.db');
     const database = new DatabaseSync(path);
     database.exec('CREATE TABLE entry (realm, key, value, revision); CREATE TABLE other (x)');
     database.exec('CREATE TRIGGER later AFTER INSERT ON entry BEGIN DELETE FROM other; END');
@@ -284,6 +291,7 @@ describe('a backup', () => {
       problem: { what: expect.stringContaining('is not a backup') },
     });
     rmSync(join(top, 'empty'));
-    expect([readdirSync(top), git(top, 'for-each-ref')]).toEqual(before);
+    expect(readdirSync(top)).toEqual(filesBefore);
+    expect(git(top, 'for-each-ref')).toEqual(refsBefore);
   });
 });

@@ -1,10 +1,10 @@
-import { existsSync, mkdirSync, mkdtempSync, renameSync, rmSync, writeFileSync } from 'node:fs';
-import { tmpdir } from 'node:os';
+import { existsSync, mkdirSync, renameSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
-import { afterEach, beforeEach, expect, it } from 'vitest';
+import { beforeEach, expect, it } from 'vitest';
 import { backUp } from '../../../src/operations/backup/backup.ts';
 import { restore } from '../../../src/operations/backup/restore.ts';
 import { agent, defineContract, openFleet, openFlow, Type } from '../../../src/entry/index.ts';
+import { temporaryDirectory } from '../../support/temporary.ts';
 
 const Note = defineContract('desk.event.note.v1', Type.Object({}));
 const common = { passphrase: null, onStep() {} };
@@ -14,7 +14,7 @@ const open = () => openFlow({ name: 'desk', home, inputs: [Note], agents: [agent
 const ledgersIn = async (directory: string) => (await (await openFleet(top, { home: directory })).value.verifyAll(null)).value;
 
 beforeEach(async () => {
-  top = mkdtempSync(join(tmpdir(), 'skein-plain-'));
+  top = temporaryDirectory('plain');
   [home, file] = [join(top, 'state'), join(top, 'desk.backup')];
   const flow = await open();
   await flow.send(Note, {});
@@ -25,7 +25,6 @@ beforeEach(async () => {
   });
   await flow.close();
 });
-afterEach(() => rmSync(top, { recursive: true }));
 
 it('replaces a state directory outside git only when asked, and keeps the old one', async () => {
   expect(await restore(top, { ...common, home, file, replace: false })).toMatchObject({ problem: { kind: 'refused' } });

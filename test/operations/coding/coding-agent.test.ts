@@ -9,7 +9,7 @@ import { Deployments } from '../../../src/operations/index.ts';
 import { readSpending } from '../../../src/operations/spending.ts';
 import { repositoryPlaces } from '../../../src/runtime/embedded/places.ts';
 import { opened } from '../../features/fleet/running-fleets.ts';
-import { typedHere } from '../../features/run/process.ts';
+import { runInProcess } from '../../features/run/process.ts';
 import { git } from '../../features/run/repositories.ts';
 import { isRunning, Job, scene, team } from './scene.ts';
 import { FROM_SOURCE } from '../../support/cli.ts';
@@ -43,12 +43,12 @@ it('takes a task through conversation, merge, push, explanation and complete era
     JSON.parse(stdout)
       .steps.map(({ what }) => what)
       .join('\n');
-  const story = lines(await typedHere(top, ['explain', id, '--home', at('home')]));
+  const story = lines(await runInProcess(top, ['explain', id, '--home', at('home')]));
   expect(story).toMatch(
     new RegExp(`attempt 2 by script: ready as ${landed.commit}; check .* passed; \\$0.25[^]*landed at .*${root}`),
   );
   const [, message] = /agent coder completed .*\(message (\w+)\)/.exec(story);
-  expect(lines(await typedHere(top, ['explain', 't1']))).toContain(`called with message ${message}`);
+  expect(lines(await runInProcess(top, ['explain', 't1']))).toContain(`called with message ${message}`);
 
   expect(await coder.versions()).toEqual(new Map([['t1', landed.version]]));
   await (
@@ -100,9 +100,9 @@ it('lands a requested comment as a follow-up, also in a new run, and says where 
   expect(git(origin, 'log', '-3', '--format=%s', 'work')).toBe(
     'Export a (address feedback)\nExport a (address feedback)\nExport a',
   );
-  const { what, next } = JSON.parse((await typedHere(top, ['review', '1'])).stdout);
+  const { what, next } = JSON.parse((await runInProcess(top, ['review', '1'])).stdout);
   expect(what).toBe('run 1 was removed');
-  expect((await typedHere(top, next.split(' ').slice(1))).stdout).toContain('run 1, attempt 1 by script: ready');
+  expect((await runInProcess(top, next.split(' ').slice(1))).stdout).toContain('run 1, attempt 1 by script: ready');
 });
 
 it('returns the decisions with the verdict, and says whether they have landed', async () => {
@@ -116,7 +116,7 @@ it('returns the decisions with the verdict, and says whether they have landed', 
   expect(await call()).toMatchObject({ state: 'needs-input', message: 'Which word?', decisionRecord: record('Use', false) });
   const landed = { state: 'landed', decisionRecord: record('Use alpha', true) };
   expect(await call({ reply: { text: 'USE alpha', by: 'reviewer' } })).toMatchObject(landed);
-  const cost = async () => /"cap": ?(\d+)/.exec((await typedHere(top, ['status', '1'])).stdout)[1];
+  const cost = async () => /"cap": ?(\d+)/.exec((await runInProcess(top, ['status', '1'])).stdout)[1];
   const limit = await cost();
   push('main', 'other', 'a person');
   expect(await call({ update: true })).toMatchObject(landed);
@@ -365,8 +365,8 @@ it("gives its agent the fleet's memories, and remembers a reviewer's reason ther
     expect.objectContaining({ author: 'agent:team/reviewer/critic', text: expect.stringContaining('translation') }),
   );
 
-  await typedHere(top, ['reject', '-m', 'use a noun']);
-  await typedHere(top, ['memory', 'stats']);
+  await runInProcess(top, ['reject', '-m', 'use a noun']);
+  await runInProcess(top, ['memory', 'stats']);
   expect(memory.engrams()).toHaveLength(2);
   await app.call(coder.contract, TASK);
   expect(memory.engrams().filter(({ text }) => text.endsWith('use a noun'))).toHaveLength(1);

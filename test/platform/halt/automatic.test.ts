@@ -1,7 +1,4 @@
 /** Halts by rule, from what a host sees to effects that do not start: a host on simulated time over a real halt record in a file. */
-import { rmSync } from 'node:fs';
-import { mkdtempSync } from 'node:fs';
-import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { afterEach, beforeEach, describe, expect, it } from 'vitest';
 import { AutomaticHalts } from '../../../src/platform/halt/automatic-halts.ts';
@@ -9,6 +6,7 @@ import { host as own, system } from '../../../src/core/contracts/index.ts';
 import type { Gate, Observed } from '../../../src/core/ports/index.ts';
 import { haltPort, HaltRegister, openOperator, type Operator } from '../../../src/runtime/embedded/index.ts';
 import { Go, Order, Risky, type SmallHost, SmallWorld, Work } from '../../core/host/world.ts';
+import { temporaryDirectory } from '../../support/temporary.ts';
 
 const A = 'aaaaaaaaaaaa';
 const order = { to: A, account: 'order/1', n: 1 };
@@ -23,7 +21,7 @@ let rules: AutomaticHalts;
 let forged: boolean;
 
 beforeEach(async () => {
-  home = mkdtempSync(join(tmpdir(), 'skein-automatic-'));
+  home = temporaryDirectory('automatic');
   operator = openOperator(join(home, 'operator.seed'));
   register = new HaltRegister({ path: join(home, 'halt.db'), authority: operator.alone });
   world = new SmallWorld();
@@ -41,7 +39,6 @@ beforeEach(async () => {
 });
 afterEach(() => {
   register.close();
-  rmSync(home, { recursive: true });
 });
 
 let serial = 0;

@@ -1,14 +1,15 @@
 /** Halts as whoever holds a repository orders them. */
-import { existsSync, mkdtempSync, readFileSync, rmSync, writeFileSync } from 'node:fs';
-import { tmpdir } from 'node:os';
+import { existsSync, readFileSync, rmSync, writeFileSync } from 'node:fs';
 import { dirname, join } from 'node:path';
 import { expect, it, vi } from 'vitest';
 import type { Fleet, RunView } from '../../../src/entry/index.ts';
 import { openHome } from '../../../src/platform/halt/halts.ts';
 import { HaltRegister, repositoryPlaces } from '../../../src/runtime/embedded/index.ts';
 import type { RunSummary } from '../../../src/surfaces/shared/schema.ts';
-import { typedHere, until } from '../../features/run/process.ts';
+import { runInProcess } from '../../features/run/process.ts';
 import { fleetOf, git, repository, request, shell } from '../../features/run/repositories.ts';
+import { until } from '../../support/poll.ts';
+import { temporaryDirectory } from '../../support/temporary.ts';
 
 it('a run at the halt level REDUCING lands work in progress and starts nothing new', async ({ annotate }) => {
   await annotate('a whole run');
@@ -27,7 +28,7 @@ it('a run at the halt level REDUCING lands work in progress and starts nothing n
   const started = prepared.ok ? await fleet.start(prepared.value) : prepared;
   if (!started.ok) throw new Error(started.problem.what);
   const states = (): string[] => started.value.view().tasks.map(({ state }) => state);
-  await until('two agents work', () => states().join() === 'working,working,ready', 20_000);
+  await until(() => states().join() === 'working,working,ready', { what: 'two agents work', timeout: 20_000 });
   expect(await fleet.halt({ scope: 'run/1', level: 'REDUCING', reason: 'a test', key: null })).toMatchObject({ ok: true });
   writeFileSync(gate, '');
   expect((await started.value.ended).run).toMatchObject({ phase: 'stopped', landed: 2 });
@@ -37,10 +38,12 @@ it('a run at the halt level REDUCING lands work in progress and starts nothing n
 
 it('a halt works regardless of the contents of skein.yaml', async () => {
   const top = repository('slip', { 'skein.yaml': 'limits: {{\n' });
-  expect((await typedHere(top, ['plan', '-m', 'one'])).code).toBe(4);
-  const halted = await typedHere(top, ['halt', 'all', '--json']);
+  expect((await runInProcess(top, ['plan', '-m', 'one'])).code).toBe(4);
+  const halted = await runInProcess(top, ['halt', 'all', '--json']);
   expect(halted).toMatchObject({ code: 0 });
-  expect(JSON.parse((await typedHere(top, ['halt', '--list', '--json'])).stdout)).toMatchObject({ halts: [{ level: 'HALTED' }] });
+  expect(JSON.parse((await runInProcess(top, ['halt', '--list', '--json'])).stdout)).toMatchObject({
+    halts: [{ level: 'HALTED' }],
+  });
 });
 
 it('a halt ends the checks of a landing, and neither the branch nor a pull request moves', async ({
@@ -66,7 +69,7 @@ it('a halt ends the checks of a landing, and neither the branch nor a pull reque
   const before = git(top, 'rev-parse', 'main');
   writeFileSync(gate, '');
   const landing = fleet.land('1', []);
-  await until('a check works', () => existsSync(busy), 20_000);
+  await until(() => existsSync(busy), { what: 'a check works', timeout: 20_000 });
   expect(await fleet.halt({ scope: 'run/1', level: 'HALTED', reason: 'a test', key: null })).toMatchObject({
     value: {
       answers: [{ who: 'warden land/1', stopped: expect.arrayContaining([expect.stringMatching(/^land /)]), left: [] }],
@@ -86,14 +89,13 @@ it('a halt ends the checks of a landing, and neither the branch nor a pull reque
 });
 
 it('a halt works in a repository without commits', async () => {
-  const top = mkdtempSync(join(tmpdir(), 'skein-young-'));
+  const top = temporaryDirectory('young');
   git(top, 'init', '-q');
   const register = new HaltRegister({ path: repositoryPlaces(top).haltRecord });
   const fleet = await fleetOf(top);
   expect(await fleet.halt({ scope: 'mesh', level: 'HALTED', reason: 'a test', key: null })).toMatchObject({ ok: true });
   expect(await fleet.prepare(request(top, {}))).toMatchObject({ problem: { kind: 'missing', what: `${top} has no commits` } });
   register.close();
-  rmSync(top, { recursive: true });
 });
 
 it('a halt works without a readable or authorized key, but refuses an unknown run', async () => {
@@ -129,13 +131,16 @@ it('an attempt that waits in a staged resume costs nothing and is discarded by a
   const began = (): number => (existsSync(log) ? readFileSync(log, 'utf8').length : 0);
   const halted = async (sitting: Awaited<ReturnType<Fleet['start']>>, programs: number): Promise<RunView> => {
     if (!sitting.ok) throw new Error(sitting.problem.what);
-    await until('programs work', () => began() === programs, 20_000);
+    await until(() => began() === programs, { what: 'programs work', timeout: 20_000 });
     if (programs === 3) {
-      await until('the other one waits', () => sitting.value.view().tasks.some(({ detail }) => detail !== ''), 20_000);
+      await until(() => sitting.value.view().tasks.some(({ detail }) => detail !== ''), {
+        what: 'the other one waits',
+        timeout: 20_000,
+      });
       const states = sitting.value.view().tasks.map(({ state, detail }) => [state, detail]);
       const preparing = 'waits for its turn: after halt/1, agents resume in stages (now 10 %)';
       expect(Object.fromEntries(states)).toEqual({ preparing, working: '' });
-      const { stdout } = await typedHere(top, ['status', '1', '--json']);
+      const { stdout } = await runInProcess(top, ['status', '1', '--json']);
       const { summary } = JSON.parse(stdout) as { summary: RunSummary };
       const open = summary.tasks.flatMap(({ state, attempts }) => attempts.slice(-1).map(({ cost }) => [state, cost]));
       expect(Object.fromEntries(open)).toEqual({ preparing: 0, working: 'unknown' });

@@ -3,8 +3,6 @@
  * out of order, resumes of long ago said again, hosts that start in the middle. What real processes show is in record.test.ts
  * and test/chaos/halt.test.ts; who may sign is in src/protocol/halt-order.test.ts.
  */
-import { mkdtempSync, rmSync } from 'node:fs';
-import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { describe, expect, it } from 'vitest';
 import { StagedAgents } from '../../../src/platform/halt/halt-watch.ts';
@@ -16,6 +14,7 @@ import { HaltRegister, openOperator, type HaltParticipant } from '../../../src/r
 import { type SimHalt, SimHaltRegister, Timeline } from '../../../src/runtime/simulation/index.ts';
 import { SmallWorld, Work } from '../../core/host/world.ts';
 import { tiered } from '../../seeds.ts';
+import { temporaryDirectory } from '../../support/temporary.ts';
 
 const SEEDS = Number(process.env['SKEIN_HALT_SEEDS'] ?? tiered(18, 60));
 const HOSTS = 12;
@@ -291,7 +290,7 @@ describe('halt guarantees under network faults', () => {
       work(0);
       register.append({ ...base, state: 'HALTED', epoch: 1 }, () => {});
       world.pass(20);
-      expect([scope, ...host.cancelled]).toEqual([scope, ...jobs(0, true)]);
+      expect([...host.cancelled], JSON.stringify(scope)).toEqual([...jobs(0, true)]);
       const before = host.started.length;
       work(10);
       register.append({ ...base, state: 'RUNNING', ends: 1, epoch: 2 }, () => {});
@@ -332,7 +331,8 @@ describe('halt guarantees under network faults', () => {
       expect([...names(answers), ...names(gone)].toSorted()).toEqual(names(asked).toSorted());
       for (const { who, acknowledged, left } of answers) {
         const ack = acks.find((one) => one.who === who);
-        expect([acknowledged, left]).toEqual(ack === undefined ? [false, [who]] : [true, ack.left]);
+        expect(acknowledged).toBe(ack !== undefined);
+        expect(left).toEqual(ack === undefined ? [who] : ack.left);
       }
       expect(names(gone).filter((who) => names(acks).includes(who))).toEqual([]); // what it said before its end counts
       expect(names(silent)).toEqual(names(answers.filter(({ acknowledged }) => !acknowledged)));
@@ -381,7 +381,7 @@ describe('halt guarantees under network faults', () => {
   });
 
   it('G10: a staged resume limits concurrency at each stage, and a failure halts again', async () => {
-    const home = mkdtempSync(join(tmpdir(), 'skein-stages-'));
+    const home = temporaryDirectory('stages');
     const ends = new Set<number>();
     const { signal } = new AbortController();
     for (let seed = 0; seed < Math.max(10, SEEDS / 6); seed++) {
@@ -430,11 +430,10 @@ describe('halt guarantees under network faults', () => {
       register.close();
     }
     expect([...ends].toSorted((a, b) => a - b)).toEqual([10, 50, 100]);
-    rmSync(home, { recursive: true });
   });
 
   it('G10: work that ends with a neutral outcome neither advances nor reverts a staged resume', async () => {
-    const home = mkdtempSync(join(tmpdir(), 'skein-stages-'));
+    const home = temporaryDirectory('stages');
     const operator = openOperator(join(home, 'operator.seed'));
     const register = new HaltRegister({ path: join(home, 'halt.db'), authority: operator.alone });
     const draft = { scope: 'run/1', by: operator.name, reason: '', at: 0 };
@@ -455,6 +454,5 @@ describe('halt guarantees under network faults', () => {
     }
     expect(shares).toEqual([10, 50]);
     register.close();
-    rmSync(home, { recursive: true });
   });
 });

@@ -6,19 +6,26 @@ import { Timeline } from '../../../src/runtime/simulation/index.ts';
 const STORY_MS = 20_000;
 const DELAY_MAX = 5000;
 
-export type Trusts = (keeper: LeaseKeeper, word: LeaseAnnouncement, bound: number, now: number, monotonic: number) => void;
+export type BroadcastHandler = (
+  keeper: LeaseKeeper,
+  word: LeaseAnnouncement,
+  bound: number,
+  now: number,
+  monotonic: number,
+) => void;
 
-export interface Told {
+export interface LeaseResult {
   /** Longest that any host went on after the read that its lease came from. */
   readonly longestMs: number;
   /** Share of the looks at which a host that could be reached held a lease. */
   readonly held: number;
 }
 
-export const sound: Trusts = (keeper, word, bound, now, monotonic) => keeper.onBroadcast(word, bound, now, monotonic);
+export const correctHandler: BroadcastHandler = (keeper, word, bound, now, monotonic) =>
+  keeper.onBroadcast(word, bound, now, monotonic);
 
 /** Half of the hosts have clocks worse than a broadcast may be trusted with. */
-export function tell(seed: number, hear: Trusts): Told {
+export function simulateLeases(seed: number, hear: BroadcastHandler): LeaseResult {
   const random = seededRandom(`lease ${seed}`);
   const time = new Timeline();
   const reads: number[] = []; // true times, by epoch

@@ -1,6 +1,6 @@
 /** Every halt level on every feature: whether running work is aborted, that nothing new starts, and what lifts it. */
 import { execFileSync } from 'node:child_process';
-import { appendFileSync, existsSync, mkdtempSync, readFileSync, rmSync, writeFileSync } from 'node:fs';
+import { appendFileSync, existsSync, readFileSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { setTimeout as delay } from 'node:timers/promises';
 import { describe, expect, it, onTestFinished, vi } from 'vitest';
@@ -9,6 +9,7 @@ import { main } from '../../../src/surfaces/cli/main.ts';
 import { processSurface } from '../../../src/surfaces/cli/process.ts';
 import { hasCluster, useCluster } from '../../cluster/cluster.ts';
 import { NatsServer } from '../../runtime/nats/server.ts';
+import { temporaryDirectory } from '../../support/temporary.ts';
 
 const LEVELS = {
   freeze: { order: ['freeze'], aborts: false, lift: ['thaw', '--yes', '--reason', 'done'] },
@@ -90,9 +91,8 @@ const FEATURES = {
 };
 
 async function check(open, { order, aborts, lift }) {
-  const directory = mkdtempSync('/var/tmp/skein-levels-');
+  const directory = temporaryDirectory('levels', '/var/tmp');
   const pending = [];
-  onTestFinished(() => rmSync(directory, { recursive: true, force: true, maxRetries: 5 }));
   writeFileSync(join(directory, 'work.mjs'), WORK);
   appendFileSync(join(directory, 'log'), '');
   const { default: work } = await import(join(directory, 'work.mjs'));

@@ -3,11 +3,11 @@ import { DatabaseSync } from 'node:sqlite';
 import { expect, it } from 'vitest';
 import { Halts } from '../../../src/platform/halt/halts.ts';
 import { repositoryPlaces, watchHalts } from '../../../src/runtime/embedded/index.ts';
-import { temporary } from '../../features/run/repository/support.ts';
-import { until } from '../../runtime/supervisor/world.ts';
+import { unicodeDirectory } from '../../features/run/repository/support.ts';
+import { until } from '../../support/poll.ts';
 
 it('a halt that cannot be recorded still stops all work, and is recorded once there is disk space', async () => {
-  const places = repositoryPlaces(temporary());
+  const places = repositoryPlaces(unicodeDirectory());
   const halts = new Halts(places);
   expect(await halts.refusal([])).toBeNull();
   const stopped: string[] = [];
@@ -25,7 +25,7 @@ it('a halt that cannot be recorded still stops all work, and is recorded once th
   });
   expect(await halts.list()).toEqual({ ok: true, value: [] });
   expect(await halts.order({ ...request, level: 'HALTED' })).toMatchObject({ value: { id: 'halt/pending', scope: 'global' } });
-  await until('the watcher has stopped its programs', () => stopped.length > 0);
+  await until(() => stopped.length > 0, { what: 'the watcher has stopped its programs' });
   expect(stopped).toEqual(['halted by `skein halt` while the halt record could not be written']);
   expect(await halts.refusal([])).toMatchObject({ what: expect.stringContaining('disk is full') });
   expect(await halts.list()).toMatchObject({ value: [{ id: 'halt/pending' }] });

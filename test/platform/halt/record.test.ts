@@ -14,7 +14,8 @@ import {
   watchHalts,
 } from '../../../src/runtime/embedded/index.ts';
 import { LEASE_LIFE } from '../../../src/core/protocol/index.ts';
-import { alive, mark, until, world, type World } from '../../runtime/supervisor/world.ts';
+import { alive, uniqueSleepSeconds, world, type World } from '../../runtime/supervisor/world.ts';
+import { until } from '../../support/poll.ts';
 import type { HostRequest } from './host.ts';
 
 let place: World;
@@ -130,12 +131,12 @@ describe('the halt record', () => {
 describe('a halt', () => {
   it("kills every process and is acknowledged even while the host's event loop is blocked", async ({ annotate }) => {
     await annotate('starts a host that hangs, its warden and a program');
-    const slept = mark();
+    const slept = uniqueSleepSeconds();
     await startHost(['sh', '-c', `echo here; sleep ${slept} & sleep ${slept}`]).line;
     expect(alive(slept).length).toBeGreaterThanOrEqual(2);
     expect(order('halt')).toMatchObject({ ok: true });
-    await until('the programs are gone', () => alive(slept).length === 0);
-    await until('the warden has acknowledged', () => register.acknowledged(1).length === 1);
+    await until(() => alive(slept).length === 0, { what: 'the programs are gone' });
+    await until(() => register.acknowledged(1).length === 1, { what: 'the supervisor has acknowledged' });
     const [ack] = register.acknowledged(1);
     expect(ack).toMatchObject({ who: 'warden run/1', left: [] });
     expect(ack!.stopped.map((name) => name.slice(0, 8))).toEqual(['agent a ']);
@@ -149,7 +150,7 @@ describe('a halt', () => {
     expect(told).toMatchObject({ ended: 'not-started', error: expect.stringContaining('halt/1 (HALTED global)') as unknown });
     expect(existsSync(marked)).toBe(false);
     expect(order('resume', 1, 'global')).toMatchObject({ ok: true });
-    await until('the first host is gone', () => [...children].every((child) => child.exitCode !== null));
+    await until(() => [...children].every((child) => child.exitCode !== null), { what: 'the first host is gone' });
     expect(JSON.parse(await startHost(['touch', marked], true).line)).toMatchObject({ ended: 'exit' });
     expect(existsSync(marked)).toBe(true);
   });

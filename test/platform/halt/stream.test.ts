@@ -1,6 +1,5 @@
 /** Leases on their way from the machine that holds the halt record to one that follows it. The whole way is in test/chaos/machines.test.ts. */
-import { mkdtempSync, rmSync } from 'node:fs';
-import { tmpdir } from 'node:os';
+import { rmSync } from 'node:fs';
 import { join } from 'node:path';
 import { duplexPair, Transform } from 'node:stream';
 import { afterEach, beforeEach, expect, it } from 'vitest';
@@ -15,7 +14,8 @@ import {
 } from '../../../src/runtime/embedded/index.ts';
 import { machineNow } from '../../../src/runtime/embedded/halt/register.ts';
 import { LEASE_LIFE } from '../../../src/core/protocol/index.ts';
-import { until } from '../../runtime/supervisor/world.ts';
+import { until } from '../../support/poll.ts';
+import { temporaryDirectory } from '../../support/temporary.ts';
 
 interface Place {
   readonly register: HaltRegister;
@@ -30,12 +30,11 @@ const place = (name: string): Place => {
   return { operator, register: new HaltRegister({ path: join(top, name, 'halt.db'), authority: operator.alone }) };
 };
 beforeEach(() => {
-  top = mkdtempSync(join(tmpdir(), 'skein-leases-'));
+  top = temporaryDirectory('leases');
   [holder, follower] = [place('holder'), place('follower')];
 });
 afterEach(() => {
   for (const each of [holder!, follower!]) each.register.close();
-  rmSync(top, { recursive: true });
 });
 
 function halt({ register, operator }: Place): void {
@@ -70,13 +69,13 @@ async function connected(
 
 const isHalted = async (): Promise<void> => {
   halt(holder!);
-  await until('the halt is there', () => follower!.register.read().inForce(null).length === 1);
-  await until('who halts hears what stopped', () => holder!.register.acknowledged(1).length === 1);
+  await until(() => follower!.register.read().inForce(null).length === 1, { what: 'the halt is there' });
+  await until(() => holder!.register.acknowledged(1).length === 1, { what: 'who halts hears what stopped' });
   expect(holder!.register.acknowledged(1)).toMatchObject([{ who: 'machine b', stopped: ['agent a'], left: [] }]);
 };
 const isLeased = async (): Promise<void> => {
   const { register } = follower!;
-  await until('a lease is there', () => register.read().followed !== null && register.heardAgo < 1000);
+  await until(() => register.read().followed !== null && register.heardAgo < 1000, { what: 'a lease is there' });
 };
 const dropLeaseRequests = (line: string): string => (line.includes('"question"') ? '' : line);
 
@@ -108,7 +107,7 @@ it('a lease is valid only if it was signed for this connection', async () => {
   halt(holder!);
   const changed = (line: string): string => line.replace(/"readAt":\d/, '"readAt":9');
   const isHeard = async (): Promise<void> =>
-    void (await until('the halt is there', () => follower!.register.read().inForce(null).length === 1));
+    void (await until(() => follower!.register.read().inForce(null).length === 1, { what: 'the halt is there' }));
   const why = 'a lease is not signed for this connection by an operator of the followed machine';
   expect(await connected(0, { changed }, isHeard)).toEqual({ leases: 0, why });
 });
@@ -135,7 +134,7 @@ it('a reconnected machine stays a halt participant when its old connection close
   await connected(0, {}, isLeased);
   expect(holder!.register.present()).toEqual([]);
   await connected(0, {}, async () => {
-    await until('it is there', () => holder!.register.present().length === 1);
+    await until(() => holder!.register.present().length === 1, { what: 'it is there' });
     holder!.register.enter(next);
   });
   expect(holder!.register.present()).toMatchObject([next]);

@@ -6,7 +6,7 @@ import { mkdtempSync } from 'node:fs';
 import { join } from 'node:path';
 import { BASES, branchOf, CHAT, INSTRUCTIONS, INTRUDER, NEW_CHECK, type Site } from './site.ts';
 
-export interface Witnessed {
+export interface Observations {
   readonly kills: readonly number[];
   /** By pull request: when Skein last began to read its ticket before it asked for the merge, in the same process. */
   readonly lastLooks: ReadonlyMap<number, number>;
@@ -16,7 +16,7 @@ export interface Witnessed {
  * Each violation starts with the name of its rule. `races` are merges over something that a person did after Skein's last look.
  * No client can prevent those, because Gitea makes a merge conditional only on the head commit.
  */
-export async function checkTeam(site: Site, witnessed: Witnessed) {
+export async function checkTeam(site: Site, witnessed: Observations) {
   const violations = [...(await failingBases(site)), ...(await returnedCommits(site))];
   const races: string[] = [];
   const histories = await readHistories(site);
@@ -172,7 +172,11 @@ async function ciState({ maintainer, repository }: Site, commit: string): Promis
 }
 
 /** Every round names a cause that really occurred, and every call is the one that its round needed. */
-async function uncausedCalls(site: Site, { number, onTicket, onPull, rounds }: History, { kills }: Witnessed): Promise<string[]> {
+async function uncausedCalls(
+  site: Site,
+  { number, onTicket, onPull, rounds }: History,
+  { kills }: Observations,
+): Promise<string[]> {
   const found = [];
   const pushes = site.pushes().filter(({ branch, to }) => branch === branchOf(number) && to !== null);
   const byPeople = pushes.filter(({ by }) => by !== site.bot.name);

@@ -1,27 +1,25 @@
 /** A spoke between `close` and the end of its socket, when its host may already have wiped its keys. */
-import { mkdtempSync, rmSync } from 'node:fs';
-import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { expect, it, onTestFinished, vi } from 'vitest';
 import { SocketHub, SocketSpoke } from '../../../src/runtime/embedded/index.ts';
-import { CHILD, HUB, member, nameOf, say } from './terms.ts';
+import { temporaryDirectory } from '../../support/temporary.ts';
+import { CHILD, HUB, member, nameOf, testEnvelope } from './terms.ts';
 
 it('a closed spoke does not use its keys to renew its session', async () => {
   vi.useFakeTimers({ toFake: ['setInterval', 'clearInterval'] });
-  const directory = mkdtempSync(join(tmpdir(), 'skein-bus-'));
+  const directory = temporaryDirectory('bus');
   const shared = { path: join(directory, 'bus.sock'), now: Date.now, onUndelivered() {} };
   const hub = new SocketHub({ ...shared, identity: member(HUB).identity });
   onTestFinished(async () => {
     await hub.close();
     vi.useRealTimers();
-    rmSync(directory, { recursive: true });
   });
   await hub.listen();
   const heard = new Promise((resolve) => hub.attach(nameOf(HUB), () => (resolve(null), true)));
   const { identity } = member(CHILD);
   const signer = vi.fn(identity.signer);
   const spoke = new SocketSpoke({ ...shared, identity: { ...identity, signer }, hub: nameOf(HUB) });
-  spoke.send(say(nameOf(CHILD), nameOf(HUB), 1));
+  spoke.send(testEnvelope(nameOf(CHILD), nameOf(HUB), 1));
   await heard;
   const usesKeys = () => {
     signer.mockClear();

@@ -1,18 +1,17 @@
 /** More hosts over the years than a bus has places: who is gone gives his place to who comes. */
-import { mkdtempSync, rmSync } from 'node:fs';
-import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { setTimeout as after } from 'node:timers/promises';
 import { expect, it } from 'vitest';
 import { admitMember, HostKeys, KeyChain, KeyRing } from '../../../src/core/protocol/index.ts';
 import { SocketHub, type SocketIdentity, SocketSpoke } from '../../../src/runtime/embedded/index.ts';
-import { crypto, HUB, member, nameOf, say } from './terms.ts';
+import { temporaryDirectory } from '../../support/temporary.ts';
+import { crypto, HUB, member, nameOf, testEnvelope } from './terms.ts';
 
 const PLACES = 256;
 const DAY = 24 * 60 * 60 * 1000;
 
 it('a hub reuses the slots of departed hosts and keeps their undelivered messages', async () => {
-  const directory = mkdtempSync(join(tmpdir(), 'skein-crowd-'));
+  const directory = temporaryDirectory('crowd');
   const path = join(directory, 'bus.sock');
   const authority = new KeyChain(new Uint8Array(32), crypto).key('operator:r/crowd', 0);
   const ring = new KeyRing([{ name: 'operator:r/crowd', publicKey: authority.publicKey }], crypto);
@@ -38,7 +37,7 @@ it('a hub reuses the slots of departed hosts and keeps their undelivered message
     return spoke;
   };
   const first = await connectSpoke(1, false);
-  hub.send(say(nameOf(HUB), nameOf(hostOf(1)), 7));
+  hub.send(testEnvelope(nameOf(HUB), nameOf(hostOf(1)), 7));
   await after(20); // it was offered and not taken
   first.close();
   for (let n = 2; n <= PLACES + 1; n++) (await connectSpoke(n, true)).close();
@@ -47,5 +46,4 @@ it('a hub reuses the slots of departed hosts and keeps their undelivered message
   expect(heard).toEqual([7]);
   again.close();
   await hub.close();
-  rmSync(directory, { recursive: true });
 });

@@ -1,14 +1,13 @@
 /** A hub and a spoke in one process: what each believes of the other stays true over refusals and new connections. */
-import { mkdtempSync, rmSync } from 'node:fs';
 import { connect, type Socket } from 'node:net';
-import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { setImmediate as turn } from 'node:timers/promises';
 import { afterEach, beforeEach, describe, expect, it, vi } from 'vitest';
 import type { Envelope } from '../../../src/core/protocol/index.ts';
 import { SocketHub, SocketSpoke } from '../../../src/runtime/embedded/index.ts';
 import { controlEnvelope } from '../../../src/runtime/embedded/bus/socket-control.ts';
-import { CHILD, HUB, member, nameOf, say } from './terms.ts';
+import { temporaryDirectory } from '../../support/temporary.ts';
+import { CHILD, HUB, member, nameOf, testEnvelope } from './terms.ts';
 
 const [CENTRE, RIM] = [nameOf(HUB), nameOf(CHILD)];
 const DESK = `${RIM}/desk`;
@@ -25,7 +24,7 @@ const numberOf = ({ data }: Envelope): number => (data as { n: number }).n;
 
 beforeEach(async () => {
   vi.useFakeTimers({ toFake: ['setInterval', 'clearInterval', 'Date'] });
-  directory = mkdtempSync(join(tmpdir(), 'skein-ends-'));
+  directory = temporaryDirectory('ends');
   [taken, undelivered, hasRoom] = [[], [], true];
   const path = join(directory, 'bus.sock');
   const shared = {
@@ -45,13 +44,12 @@ afterEach(async () => {
   spoke.close();
   await hub.close();
   vi.useRealTimers();
-  rmSync(directory, { recursive: true });
 });
 
 /** To the hub and back behind everything else, for what was said, its answers, and theirs. */
 async function settled(): Promise<void> {
   for (let round = 0; round < 4; round++) {
-    spoke.send(say(RIM, RIM, round, 3));
+    spoke.send(testEnvelope(RIM, RIM, round, 3));
     await new Promise<void>((resolve) => (onEcho = resolve));
   }
 }
@@ -65,7 +63,7 @@ describe('a hub and its spoke', () => {
   it('resume delivery to a pool when a full member reconnects', async () => {
     spoke.join(DESK, 'sk.r.q.work');
     hasRoom = false;
-    hub.send(say(CENTRE, 'sk.r.q.work', 1));
+    hub.send(testEnvelope(CENTRE, 'sk.r.q.work', 1));
     await settled();
     await cut();
     hasRoom = true;
@@ -76,8 +74,8 @@ describe('a hub and its spoke', () => {
 
   it('reject oversized messages without blocking later ones', async () => {
     const text = 'x'.repeat(256 * 1024 + 1);
-    for (let n = 0; n < 256; n++) hub.send(say(CENTRE, DESK, n, 2, text));
-    hub.send(say(CENTRE, DESK, 256));
+    for (let n = 0; n < 256; n++) hub.send(testEnvelope(CENTRE, DESK, n, 2, text));
+    hub.send(testEnvelope(CENTRE, DESK, 256));
     await settled();
     expect(undelivered).toEqual(Array.from({ length: 256 }, () => 'invalid'));
     expect(taken).toEqual([256]);
@@ -85,8 +83,8 @@ describe('a hub and its spoke', () => {
 
   it('lose no message when a later one expires', async () => {
     hasRoom = false;
-    hub.send(say(CENTRE, DESK, 1));
-    hub.send({ ...say(CENTRE, DESK, 2), ttl: 1000 });
+    hub.send(testEnvelope(CENTRE, DESK, 1));
+    hub.send({ ...testEnvelope(CENTRE, DESK, 2), ttl: 1000 });
     await settled();
     vi.advanceTimersByTime(4000);
     await settled();
@@ -104,8 +102,8 @@ describe('a hub and its spoke', () => {
     for (const group of ['sk.r.g.left', 'sk.r.g.again']) spoke.leave(DESK, group);
     spoke.join(DESK, 'sk.r.g.again');
     await settled();
-    hub.send(say(CENTRE, 'sk.r.g.left', 1));
-    hub.send(say(CENTRE, 'sk.r.g.again', 2));
+    hub.send(testEnvelope(CENTRE, 'sk.r.g.left', 1));
+    hub.send(testEnvelope(CENTRE, 'sk.r.g.again', 2));
     await settled();
     expect(taken).toEqual([2]);
   });
@@ -123,8 +121,8 @@ describe('a hub and its spoke', () => {
     hub.attach(CENTRE, () => taken.push(0) > 0);
     await settled();
     line.cork(); // the frames of the two cross
-    for (const desk of desks) for (let n = 0; n < 500; n++) hub.send(say(CENTRE, desk, n, 0));
-    for (let n = 0; n < 1500; n++) spoke.send(say(RIM, CENTRE, n, 0));
+    for (const desk of desks) for (let n = 0; n < 500; n++) hub.send(testEnvelope(CENTRE, desk, n, 0));
+    for (let n = 0; n < 1500; n++) spoke.send(testEnvelope(RIM, CENTRE, n, 0));
     while (taken.length < 1000) await turn();
     line.uncork();
     await settled();

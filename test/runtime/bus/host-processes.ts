@@ -1,7 +1,6 @@
 /** Hosts as processes of their own, seen from the test that starts, asks and kills them. */
 import { type ChildProcess, fork } from 'node:child_process';
 import { on, once } from 'node:events';
-import { setTimeout as after } from 'node:timers/promises';
 import { fileURLToPath } from 'node:url';
 import { hostAddress } from '../../../src/entry/index.ts';
 import type { Order, Report } from './host-process.ts';
@@ -35,7 +34,7 @@ export async function killAll(): Promise<void> {
   for (const child of running.splice(0)) await kill(child);
 }
 
-export async function told(child: ChildProcess, order: Order): Promise<unknown> {
+export async function sendCommand(child: ChildProcess, order: Order): Promise<unknown> {
   child.send(order);
   const what = { give: 'given', rotate: 'rotated', report: 'report' }[order.do];
   for (;;) {
@@ -44,11 +43,7 @@ export async function told(child: ChildProcess, order: Order): Promise<unknown> 
   }
 }
 
-export const report = async (child: ChildProcess): Promise<Report> => (await told(child, { do: 'report' })) as Report;
-
-export async function until(done: () => Promise<boolean>): Promise<void> {
-  while (!(await done())) await after(POLL_MS);
-}
+export const report = async (child: ChildProcess): Promise<Report> => (await sendCommand(child, { do: 'report' })) as Report;
 
 /** Each of so many notes, handled once. */
 export const numbers = (count: number): Record<string, number> =>

@@ -1,20 +1,18 @@
 /** Hosts of one home, each a process with its own store, that find each other and talk over the bus of the machine. */
 import type { ChildProcess } from 'node:child_process';
-import { mkdtempSync, rmSync } from 'node:fs';
-import { tmpdir } from 'node:os';
-import { join } from 'node:path';
 import { setTimeout as after } from 'node:timers/promises';
 import { afterEach, beforeEach, describe, expect, it } from 'vitest';
-import { kill, killAll, numbers, POLL_MS, report, startHost, to, told, until } from './host-processes.ts';
+import { until } from '../../support/poll.ts';
+import { temporaryDirectory } from '../../support/temporary.ts';
+import { kill, killAll, numbers, POLL_MS, report, startHost, to, sendCommand } from './host-processes.ts';
 
 let directory = '';
 const start = (name: string): Promise<ChildProcess> => startHost(name, directory);
 
-beforeEach(() => void (directory = mkdtempSync(join(tmpdir(), 'skein-hosts-'))));
+beforeEach(() => void (directory = temporaryDirectory('hosts')));
 
 afterEach(async () => {
   await killAll();
-  rmSync(directory, { recursive: true });
 });
 
 describe('hosts that share a state directory', () => {
@@ -22,12 +20,12 @@ describe('hosts that share a state directory', () => {
     await annotate('starts and kills real processes');
     let first = await start('first'); // it is the hub
     let second = await start('second');
-    await told(second, { do: 'give', from: 0, count: 400, to: to('first') });
+    await sendCommand(second, { do: 'give', from: 0, count: 400, to: to('first') });
     await until(async () => Object.keys((await report(first)).notes).length > 0);
     await kill(first);
     first = await start('first');
-    await told(second, { do: 'give', from: 400, count: 400, to: to('first') });
-    await told(first, { do: 'give', from: 0, count: 200, to: to('second') });
+    await sendCommand(second, { do: 'give', from: 400, count: 400, to: to('first') });
+    await sendCommand(first, { do: 'give', from: 0, count: 200, to: to('second') });
     await kill(second); // what it was told is durable; what of it has left is not known
     second = await start('second');
     await until(async () => (await report(second)).owed === 0 && (await report(first)).owed === 0);
@@ -41,10 +39,10 @@ describe('hosts that share a state directory', () => {
     await annotate('starts real processes');
     const [first, second] = [await start('first'), await start('second')];
     const from = Date.now() + 50;
-    expect(await told(first, { do: 'rotate', from })).toBeNull();
-    expect(await told(second, { do: 'rotate', from })).toBeNull();
+    expect(await sendCommand(first, { do: 'rotate', from })).toBeNull();
+    expect(await sendCommand(second, { do: 'rotate', from })).toBeNull();
     for (let n = 0; n < 600; n += 50) {
-      await told(second, { do: 'give', from: n, count: 50, to: to('first') });
+      await sendCommand(second, { do: 'give', from: n, count: 50, to: to('first') });
       await after(POLL_MS);
     }
     await until(async () => (await report(second)).owed === 0);

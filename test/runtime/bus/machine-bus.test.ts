@@ -1,17 +1,16 @@
 /** A host whose place as the hub was taken while it hung. */
-import { mkdtempSync, rmSync } from 'node:fs';
-import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { setImmediate as turn } from 'node:timers/promises';
 import { expect, it, onTestFinished, vi } from 'vitest';
 import { MachineBus, SocketHub, SqliteRegister } from '../../../src/runtime/embedded/index.ts';
 import { read, swap } from '../../core/ports/register.ts';
-import { CHILD, HUB, member, nameOf, say } from './terms.ts';
+import { temporaryDirectory } from '../../support/temporary.ts';
+import { CHILD, HUB, member, nameOf, testEnvelope } from './terms.ts';
 
 const WAITING = 16 * 256; // for more turns than the change takes
 
 it('messages that a host admitted as the hub still verify after it becomes a spoke', async () => {
-  const sockets = mkdtempSync(join(tmpdir(), 'skein-machine-'));
+  const sockets = temporaryDirectory('machine');
   const register = new SqliteRegister({ path: join(sockets, 'register.db'), realm: 'r' });
   const shared = { now: Date.now, onUndelivered: () => {} };
   const path = join(sockets, 'next.sock');
@@ -22,18 +21,17 @@ it('messages that a host admitted as the hub still verify after it becomes a spo
     await bus.close();
     await next.close();
     register.close();
-    rmSync(sockets, { recursive: true });
   });
   const verdicts: string[] = [];
   bus.attach(nameOf(HUB), (envelope) => verdicts.push(`${bus.role} ${bus.verify(envelope, false)?.reason ?? 'believes'}`) > 0);
-  for (let n = 0; n < WAITING; n++) bus.send(say(nameOf(CHILD), nameOf(HUB), n));
+  for (let n = 0; n < WAITING; n++) bus.send(testEnvelope(nameOf(CHILD), nameOf(HUB), n));
   await swap(register, 'hub', (await read(register, 'hub'))!.revision, JSON.stringify({ host: nameOf(CHILD), path }));
   while (verdicts.length < WAITING) await turn();
   expect([...new Set(verdicts)]).toEqual(['hub believes', 'spoke believes']);
 });
 
 it('follows a change of the hub that arrives during an election', async () => {
-  const sockets = mkdtempSync(join(tmpdir(), 'skein-machine-'));
+  const sockets = temporaryDirectory('machine');
   const register = new SqliteRegister({ path: join(sockets, 'register.db'), realm: 'r' });
   const shared = { now: Date.now, onUndelivered: () => {} };
   const path = join(sockets, 'next.sock');
@@ -44,7 +42,6 @@ it('follows a change of the hub that arrives during an election', async () => {
     await bus.close();
     await next.close();
     register.close();
-    rmSync(sockets, { recursive: true });
   });
   const first = await read(register, 'hub');
   const slowRead = Promise.withResolvers();

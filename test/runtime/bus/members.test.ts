@@ -1,6 +1,4 @@
 /** Hosts of one home in one process: how they find each other, who is heard, and what becomes of one that is not any more. */
-import { mkdtempSync, rmSync } from 'node:fs';
-import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { setTimeout as after } from 'node:timers/promises';
 import { afterEach, beforeEach, describe, expect, it } from 'vitest';
@@ -8,22 +6,23 @@ import { allHosts, type HostPlan, openHost, type OpenHost } from '../../../src/p
 import type { Context, Effects, Actor, ActorInput, StoredRecord } from '../../../src/core/ports/index.ts';
 import { ContractRegistry, makeEnvelope, revokeKey, SeedSigner, succeedKey } from '../../../src/core/protocol/index.ts';
 import { HaltRegister, MachineBus, openKeys } from '../../../src/runtime/embedded/index.ts';
+import { until } from '../../support/poll.ts';
+import { temporaryDirectory } from '../../support/temporary.ts';
 import { crypto, Give, newId, Note, REALM, Risk, Say, Stop } from './terms.ts';
 
-const POLL_MS = 2;
+const POLLING = { interval: 2 };
 const AGENT = `agent:${REALM}/mind`;
 let home = '';
 let opened: OpenHost[] = [];
 let heard: string[] = [];
 
 beforeEach(() => {
-  home = mkdtempSync(join(tmpdir(), 'skein-members-'));
+  home = temporaryDirectory('members');
   [opened, heard] = [[], []];
 });
 
 afterEach(async () => {
   for (const host of opened) await host.close();
-  rmSync(home, { recursive: true });
 });
 
 /** Passes notes on as it is told, keeps those that it gets, and hears what is said to all. */
@@ -66,20 +65,16 @@ async function startHost(name: string, more: Partial<HostPlan> = {}): Promise<Op
   return host;
 }
 
-async function until(done: () => boolean | Promise<boolean>): Promise<void> {
-  while (!(await done())) await after(POLL_MS);
-}
-
 const noteCount = (host: OpenHost): Promise<unknown> => host.ask('notes', null);
 
 describe('hosts that share a state directory', () => {
   it('discover each other, survive the hub leaving, and answer queries for committed records', async () => {
     const [a, b, c] = [await startHost('a'), await startHost('b'), await startHost('c')];
     await b.say(Give, { from: 0, count: 50, to: c.address });
-    await until(async () => (await noteCount(c)) === 50);
+    await until(async () => (await noteCount(c)) === 50, POLLING);
     await opened.shift()!.close();
     await c.say(Give, { from: 0, count: 50, to: b.address });
-    await until(async () => (await noteCount(b)) === 50);
+    await until(async () => (await noteCount(b)) === 50, POLLING);
     const found = await c.find({ room: 'notes', table: 'note', text: 'note 7', limit: 10 });
     expect(found.records.map(({ key }) => key)).toEqual(['17', '27', '37', '47', '7']);
     expect(a.address).not.toBe(b.address);
@@ -94,12 +89,12 @@ describe('hosts that share a state directory', () => {
     await b.member!.speakFor(AGENT);
     sendText(c, 'false');
     sendText(b, 'true');
-    await until(() => heard.length >= 3);
+    await until(() => heard.length >= 3, POLLING);
     expect(heard.toSorted()).toEqual(['a agent true', 'b agent true', 'c agent true']);
     expect(a.member!.members.ring.list().map(({ member }) => member)).toContain(AGENT);
     await c.member!.speakFor(AGENT); // it moved: another host, another key
     sendText(c, 'moved');
-    await until(() => heard.length >= 6);
+    await until(() => heard.length >= 6, POLLING);
     expect(heard.slice(3).toSorted()).toEqual(['a agent moved', 'b agent moved', 'c agent moved']);
   });
 
@@ -108,12 +103,12 @@ describe('hosts that share a state directory', () => {
     const revoked = out === 'a' ? a : b;
     const other = out === 'a' ? b : a;
     await revoked.say(Give, { from: 0, count: 1, to: c.address });
-    await until(async () => (await noteCount(c)) === 1);
+    await until(async () => (await noteCount(c)) === 1, POLLING);
     await c.member!.members.revoke(revoked.address);
     await after(100); // twice as long as any host takes to read on
     await revoked.say(Give, { from: 100, count: 5, to: c.address });
     await other.say(Give, { from: 1, count: 20, to: c.address });
-    await until(async () => ((await noteCount(c)) as number) >= 21);
+    await until(async () => ((await noteCount(c)) as number) >= 21, POLLING);
     expect(await noteCount(c)).toBe(21);
   });
 
@@ -127,15 +122,15 @@ describe('hosts that share a state directory', () => {
     await b.member!.members.revoke(AGENT);
     await hub.member!.members.refresh();
     const revokedBy = Date.now() + 2; // clocks of hosts are rounded, each by itself
-    await until(() => Date.now() > revokedBy);
+    await until(() => Date.now() > revokedBy, POLLING);
     sendText(AGENT, 'revoked');
     sendText(hub.address, 'last');
-    await until(() => heard.filter((one) => one.endsWith('last')).length === 2);
+    await until(() => heard.filter((one) => one.endsWith('last')).length === 2, POLLING);
     expect(heard).toHaveLength(2);
     await hub.member!.speakFor(AGENT);
     await b.member!.members.refresh();
     sendText(AGENT, 'back');
-    await until(() => heard.length === 4);
+    await until(() => heard.length === 4, POLLING);
   });
 
   it('revoke all keys of a member, including a concurrent successor and one scheduled for revocation', async () => {
@@ -161,7 +156,7 @@ describe('hosts that share a state directory', () => {
     const spoken = { id: newId(), source: b.address, time: Date.now(), subject: '', audience: a.address };
     b.bus.send(makeEnvelope(Risk, { n: 1 }, spoken));
     const halts = new HaltRegister({ path: join(home, 'halt.db') });
-    await until(() => halts.read().inForce(null).length > 0);
+    await until(() => halts.read().inForce(null).length > 0, POLLING);
     const scope = a.address.replace(`host:${REALM}/`, 'host/');
     expect(halts.read().inForce(null)).toMatchObject([{ level: 'HALTED', order: { scope, by: `rule gate-bypass on ${scope}` } }]);
     halts.close();
@@ -180,7 +175,7 @@ describe('hosts that share a state directory', () => {
     const rogue = await MachineBus.open({ register: a.register!, now: Date.now, identity, onUndelivered: () => {} });
     const spoken = { id: newId(), source: AGENT, time: Date.now(), subject: '', audience: a.address };
     rogue.send(makeEnvelope(Stop, { why: 'test' }, spoken));
-    await until(() => halts.read().inForce(null).length > 0);
+    await until(() => halts.read().inForce(null).length > 0, POLLING);
     expect(halts.read().inForce(null)).toMatchObject([
       {
         level: 'HALTED',

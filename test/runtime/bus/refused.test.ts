@@ -1,11 +1,9 @@
 /** Who is let on the socket bus, what he may say there, and that one who is cut costs the others nothing. */
 import { once } from 'node:events';
-import { mkdtempSync, rmSync } from 'node:fs';
 import { connect, createServer, type Socket } from 'node:net';
-import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { duplexPair } from 'node:stream';
-import { setImmediate as turn, setTimeout as after } from 'node:timers/promises';
+import { setImmediate as turn } from 'node:timers/promises';
 import { Type } from 'typebox';
 import { afterEach, beforeEach, describe, expect, it } from 'vitest';
 import {
@@ -20,9 +18,26 @@ import {
 } from '../../../src/core/protocol/index.ts';
 import { type SocketBusOptions, SocketHub, type SocketIdentity, SocketSpoke } from '../../../src/runtime/embedded/index.ts';
 import { SocketTrust } from '../../../src/runtime/embedded/bus/socket-trust.ts';
-import { AGENT, CHILD, HUB, type Member, member, nameOf, newId, OTHER, root, say, SayMore, Stop, STRANGER } from './terms.ts';
+import { until } from '../../support/poll.ts';
+import { temporaryDirectory } from '../../support/temporary.ts';
+import {
+  AGENT,
+  CHILD,
+  HUB,
+  type Member,
+  member,
+  nameOf,
+  newId,
+  OTHER,
+  root,
+  testEnvelope,
+  SayMore,
+  Stop,
+  STRANGER,
+} from './terms.ts';
 
-const POLL_MS = 2;
+const POLLING = { interval: 2 };
+
 let directory = '';
 let path = '';
 let hub: SocketHub;
@@ -36,7 +51,7 @@ let verdicts: (Refusal | null)[] = [];
 let whole: unknown;
 
 beforeEach(async () => {
-  directory = mkdtempSync(join(tmpdir(), 'skein-refused-'));
+  directory = temporaryDirectory('refused');
   path = join(directory, 'bus.sock');
   [spokes, heard, broken, undelivered, projected, verdicts] = [[], [], [], [], [], []];
   hub = new SocketHub({
@@ -58,7 +73,6 @@ beforeEach(async () => {
 afterEach(async () => {
   for (const spoke of spokes) spoke.close();
   await hub.close();
-  rmSync(directory, { recursive: true });
 });
 
 function connectSpoke(of: Member, more: Partial<SocketBusOptions & { hub: string }> = {}): SocketSpoke {
@@ -74,10 +88,6 @@ function connectSpoke(of: Member, more: Partial<SocketBusOptions & { hub: string
   return spoke;
 }
 
-async function until(done: () => boolean): Promise<void> {
-  while (!done()) await after(POLL_MS);
-}
-
 function withContracts(...contracts: readonly Parameters<ContractRegistry['add']>[0][]): Partial<SocketIdentity> {
   const registry = new ContractRegistry();
   for (const each of contracts) registry.add(each);
@@ -90,10 +100,12 @@ const stop = (source: string): Envelope =>
 describe('the hub of a socket bus', () => {
   it('refuses a host that was not admitted, reporting the reason on both sides', async () => {
     const why: Refusal[] = [];
-    connectSpoke(member(STRANGER), { onBroken: (refusal) => why.push(refusal) }).send(say(nameOf(STRANGER), nameOf(HUB), 1));
+    connectSpoke(member(STRANGER), { onBroken: (refusal) => why.push(refusal) }).send(
+      testEnvelope(nameOf(STRANGER), nameOf(HUB), 1),
+    );
     const good = connectSpoke(member(CHILD));
-    good.send(say(nameOf(CHILD), nameOf(HUB), 2));
-    await until(() => heard.length === 1 && why.length > 0);
+    good.send(testEnvelope(nameOf(CHILD), nameOf(HUB), 2));
+    await until(() => heard.length === 1 && why.length > 0, POLLING);
     expect(broken[0]!.refusal).toMatchObject({ reason: 'bad-signature', detail: expect.stringContaining('an unknown host') });
     expect(why[0]!.detail).toContain('the other host reported');
     expect(heard.map(({ source }) => source)).toEqual([nameOf(CHILD)]);
@@ -103,13 +115,13 @@ describe('the hub of a socket bus', () => {
     const fields = Type.Object({ n: Type.String(), text: Type.String() }, { additionalProperties: false });
     const changed = defineContract('test.event.say.v1', fields, { durability: 'ephemeral' });
     connectSpoke(member(CHILD, withContracts(changed, Stop)));
-    await until(() => broken.length > 0);
+    await until(() => broken.length > 0, POLLING);
     expect(broken[0]!.refusal.detail).toMatch(/test\.event\.say\.v1 minor 0 has hash/);
   });
 
   it('gives no session to a spoke that expects a different hub', async () => {
     connectSpoke(member(CHILD), { hub: nameOf(OTHER) });
-    await until(() => broken.length > 0);
+    await until(() => broken.length > 0, POLLING);
     expect(broken[0]!.refusal.reason).toBe('not-for-me');
   });
 
@@ -117,7 +129,7 @@ describe('the hub of a socket bus', () => {
     const newer = connectSpoke(member(CHILD, withContracts(SayMore, Stop)));
     const spoken = { id: newId(), source: nameOf(CHILD), time: Date.now(), subject: 'test', audience: nameOf(HUB) };
     newer.send(makeEnvelope(SayMore, { n: 5, text: 'x', loud: true }, spoken));
-    await until(() => heard.length === 1);
+    await until(() => heard.length === 1, POLLING);
     expect(heard[0]!.data).toEqual({ n: 5, text: 'x' });
     expect(projected).toEqual(['test.event.say.v1 /loud']);
     expect(whole).toEqual({ n: 5, text: 'x', loud: true });
@@ -145,27 +157,29 @@ describe('the hub of a socket bus', () => {
   it('refuses messages with a spoofed sender, and disconnects a host that keeps sending them', async () => {
     const liar = connectSpoke(member(CHILD));
     const honest = connectSpoke(member(OTHER));
-    for (let n = 0; n < 20; n++) liar.send(say(nameOf(OTHER), nameOf(HUB), n));
-    await until(() => broken.length > 0 && undelivered.length > 0);
+    for (let n = 0; n < 20; n++) liar.send(testEnvelope(nameOf(OTHER), nameOf(HUB), n));
+    await until(() => broken.length > 0 && undelivered.length > 0, POLLING);
     expect(broken[0]).toMatchObject({ peer: nameOf(CHILD), refusal: { reason: 'bad-signature' } });
     expect(broken[0]!.refusal.detail).toContain('16 messages were rejected');
-    honest.send(say(nameOf(OTHER), nameOf(HUB), 100));
-    await until(() => heard.length === 1);
+    honest.send(testEnvelope(nameOf(OTHER), nameOf(HUB), 100));
+    await until(() => heard.length === 1, POLLING);
     expect(heard[0]!.data).toMatchObject({ n: 100 });
   });
 
   it('lets a host send on behalf of an agent only with its certificate', async () => {
     const without = connectSpoke(member(CHILD));
-    without.send(say(AGENT, nameOf(HUB), 1));
-    await until(() => undelivered.length === 1);
+    without.send(testEnvelope(AGENT, nameOf(HUB), 1));
+    await until(() => undelivered.length === 1, POLLING);
     expect(undelivered[0]!.detail).toContain('presented no certificate');
     without.close();
     const own = member(CHILD);
     const from = Date.now() - 1000;
     const delegation = { agent: AGENT, host: nameOf(CHILD), kinds: ['event'], from, until: from + 60_000 } as const;
     const certificate = issueCertificate(delegation, own.keys.signer(AGENT, Date.now()));
-    connectSpoke({ ...own, identity: { ...own.identity, certificates: () => [certificate] } }).send(say(AGENT, nameOf(HUB), 2));
-    await until(() => heard.length === 1);
+    connectSpoke({ ...own, identity: { ...own.identity, certificates: () => [certificate] } }).send(
+      testEnvelope(AGENT, nameOf(HUB), 2),
+    );
+    await until(() => heard.length === 1, POLLING);
     expect(heard[0]).toMatchObject({ source: AGENT, data: { n: 2 } });
   });
 
@@ -184,13 +198,13 @@ describe('the hub of a socket bus', () => {
     await hub.listen();
     hub.attach(nameOf(HUB), (envelope) => heard.push(envelope) > 0);
     const spoke = connectSpoke({ ...own, identity: { ...own.identity, certificates: () => certificates } });
-    await until(() => spoke.connected);
+    await until(() => spoke.connected, POLLING);
     log.push(admitMember({ member: agent, from, until: from + 60_000, key }, root));
     certificates.push(issueCertificate(delegation, key));
     spoke.certify();
     const numbers = Array.from({ length: 300 }, (_, n) => n); // two frames
-    for (const n of numbers) spoke.send(say(agent, nameOf(HUB), n));
-    await until(() => heard.length + undelivered.length >= numbers.length);
+    for (const n of numbers) spoke.send(testEnvelope(agent, nameOf(HUB), n));
+    await until(() => heard.length + undelivered.length >= numbers.length, POLLING);
     expect(undelivered[0]).toBeUndefined();
     expect(heard).toMatchObject(numbers.map((n) => ({ data: { n } })));
   });
@@ -202,7 +216,7 @@ describe('the hub of a socket bus', () => {
     const sender = connectSpoke(member(CHILD));
     sender.send(stop(AGENT));
     sender.send({ ...stop(AGENT), audience: nameOf(OTHER) });
-    await until(() => heard.length === 1 && far.length === 1);
+    await until(() => heard.length === 1 && far.length === 1, POLLING);
     expect(far[0]!.keyId).toHaveLength(32);
     const mute = member(CHILD);
     const wrong = {
@@ -211,7 +225,7 @@ describe('the hub of a socket bus', () => {
     };
     sender.close();
     connectSpoke({ ...mute, identity: wrong }).send(stop(AGENT));
-    await until(() => undelivered.length > 0);
+    await until(() => undelivered.length > 0, POLLING);
     expect(undelivered[0]!.detail).toContain(`${nameOf(CHILD)} signed a message of ${AGENT}`);
   });
 
@@ -252,13 +266,13 @@ describe('the hub of a socket bus', () => {
     let told = 0;
     const deliverNext = async (): Promise<void> => {
       const n = ++told;
-      spoke.send({ ...say(nameOf(CHILD), nameOf(HUB), n), time: now() });
-      await until(() => heard.some(({ data }) => (data as { n: number }).n === n));
+      spoke.send({ ...testEnvelope(nameOf(CHILD), nameOf(HUB), n), time: now() });
+      await until(() => heard.some(({ data }) => (data as { n: number }).n === n), POLLING);
     };
     let over: Socket | null = null;
     /** The bytes of one message on a new connection, after what a connection says of itself. */
     const deliverAfterReconnect = async (): Promise<Buffer> => {
-      await until(() => line !== over && spoke.connected);
+      await until(() => line !== over && spoke.connected, POLLING);
       over = line;
       await deliverNext();
       recorded.length = 0;
@@ -267,12 +281,12 @@ describe('the hub of a socket bus', () => {
     };
     const frame = await deliverAfterReconnect();
     line!.write(frame);
-    await until(() => broken.length === 1);
+    await until(() => broken.length === 1, POLLING);
     expect(broken[0]!.refusal.reason).toBe('duplicate');
     await restartHub();
     await deliverAfterReconnect();
     line!.write(frame);
-    await until(() => broken.length === 2);
+    await until(() => broken.length === 2, POLLING);
     expect(broken[1]!.refusal).toMatchObject({
       reason: 'unavailable',
       detail: expect.stringContaining('before or just after this host started'),
@@ -317,15 +331,15 @@ describe('the hub of a socket bus', () => {
     };
     const spoke = connectSpoke({ ...member(CHILD), identity: { ...identity, crypto: counted } }, { now });
     for (let round = 1; round <= 2; round++) {
-      await until(() => handshakes === round);
-      spoke.send({ ...say(nameOf(CHILD), nameOf(HUB), round), time: now() });
-      await until(() => heard.length === round);
+      await until(() => handshakes === round, POLLING);
+      spoke.send({ ...testEnvelope(nameOf(CHILD), nameOf(HUB), round), time: now() });
+      await until(() => heard.length === round, POLLING);
       ahead += 46 * 60_000; // three quarters of a session and a minute
     }
     await closed;
-    await until(() => handshakes === 3);
-    spoke.send({ ...say(nameOf(CHILD), nameOf(HUB), 3), time: now() });
-    await until(() => heard.length === 3);
+    await until(() => handshakes === 3, POLLING);
+    spoke.send({ ...testEnvelope(nameOf(CHILD), nameOf(HUB), 3), time: now() });
+    await until(() => heard.length === 3, POLLING);
     expect(heard.map(({ data }) => (data as { n: number }).n)).toEqual([1, 2, 3]);
     expect(broken).toMatchObject([{ peer: null, refusal: { reason: 'timed-out' } }]);
   });

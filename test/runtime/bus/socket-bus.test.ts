@@ -1,11 +1,9 @@
 /** The bus between real processes of one machine. */
 import { type ChildProcess, fork } from 'node:child_process';
 import { once } from 'node:events';
-import { lstatSync, mkdtempSync, rmSync, writeFileSync } from 'node:fs';
+import { lstatSync, writeFileSync } from 'node:fs';
 import { createServer, connect, type Socket } from 'node:net';
-import { tmpdir } from 'node:os';
 import { join } from 'node:path';
-import { setTimeout as after } from 'node:timers/promises';
 import { fileURLToPath } from 'node:url';
 import { afterEach, beforeEach, describe, expect, it } from 'vitest';
 import {
@@ -18,13 +16,15 @@ import {
 } from '../../../src/core/protocol/index.ts';
 import { SocketHub, SocketSpoke } from '../../../src/runtime/embedded/index.ts';
 import { type FrameLine, Outgoing, readUnits } from '../../../src/runtime/embedded/bus/socket-frames.ts';
+import { until } from '../../support/poll.ts';
+import { temporaryDirectory } from '../../support/temporary.ts';
 import type { Order } from './spoke.ts';
 import * as fleet from './terms.ts';
-import { member, nameOf, Say, say } from './terms.ts';
+import { member, nameOf, Say, testEnvelope } from './terms.ts';
 
+const POLLING = { interval: 5 };
 const CHILD = nameOf(fleet.CHILD);
 const PARENT = nameOf(fleet.HUB);
-const POLL_MS = 5; // what another process did is asked for, and it has to get some time to do it
 const SPOKE = fileURLToPath(new URL('./spoke.ts', import.meta.url));
 
 let directory = '';
@@ -43,7 +43,7 @@ const makeHub = (): SocketHub =>
   });
 
 beforeEach(async () => {
-  directory = mkdtempSync(join(tmpdir(), 'skein-bus-'));
+  directory = temporaryDirectory('bus');
   path = join(directory, 'bus.sock');
   [children, undelivered, heard] = [[], [], []];
   hub = makeHub();
@@ -58,15 +58,14 @@ afterEach(async () => {
     await once(child, 'exit');
   }
   await hub.close();
-  rmSync(directory, { recursive: true });
 });
 
 async function start(...joins: string[]): Promise<ChildProcess> {
   const child = fork(SPOKE, [path, ...joins], { execArgv: ['--conditions=skein-source'], stdio: 'inherit' });
   children.push(child);
   await once(child, 'message');
-  hub.send(say(PARENT, CHILD, -1, 0)); // waits in the hub until the child has attached
-  await until(() => heard.some((envelope) => n(envelope) === -1));
+  hub.send(testEnvelope(PARENT, CHILD, -1, 0)); // waits in the hub until the child has attached
+  await until(() => heard.some((envelope) => n(envelope) === -1), POLLING);
   heard.length = 0;
   return child;
 }
@@ -82,19 +81,15 @@ async function report(child: ChildProcess): Promise<{ readonly got: readonly num
   return answer;
 }
 
-async function until(done: () => boolean | Promise<boolean>): Promise<void> {
-  while (!(await done())) await after(POLL_MS);
-}
-
 describe('the bus between processes', () => {
   it('carries messages both ways, in order in each lane, to addresses, groups and pools', async ({ annotate }) => {
     await annotate('starts a real process');
     const child = await start('sk.r.g.all', 'sk.r.q.work');
     hub.join(PARENT, 'sk.r.g.all');
     hub.join(PARENT, 'sk.r.q.work');
-    for (let i = 0; i < 3000; i++) hub.send(say(PARENT, CHILD, i));
+    for (let i = 0; i < 3000; i++) hub.send(testEnvelope(PARENT, CHILD, i));
     order(child, { do: 'send', audience: PARENT, from: 0, count: 3000 });
-    await until(async () => heard.length >= 3000 && (await reported(child)).length >= 3001);
+    await until(async () => heard.length >= 3000 && (await reported(child)).length >= 3001, POLLING);
     expect(await reported(child)).toEqual([-1, ...Array.from({ length: 3000 }, (_, i) => i)]);
     for (let lane = 0; lane < 4; lane++) {
       const inLane = heard.filter(({ priority }) => priority === lane).map(n);
@@ -104,7 +99,7 @@ describe('the bus between processes', () => {
     order(child, { do: 'send', audience: 'sk.r.g.all', from: 10_000, count: 10 });
     order(child, { do: 'send', audience: 'sk.r.q.work', from: 20_000, count: 100 });
     const pooled = async (): Promise<number[]> => [...(await reported(child)), ...heard.map(n)].filter((each) => each >= 20_000);
-    await until(async () => (await pooled()).length >= 100);
+    await until(async () => (await pooled()).length >= 100, POLLING);
     expect(new Set(await pooled()).size).toBe(100);
     expect((await reported(child)).filter((each) => each >= 10_000 && each < 20_000)).toHaveLength(10);
     expect(heard.filter((each) => n(each) >= 10_000 && n(each) < 20_000)).toHaveLength(10);
@@ -116,13 +111,13 @@ describe('the bus between processes', () => {
     await annotate('starts a real process');
     const child = await start();
     order(child, { do: 'room', room: 0 });
-    for (let i = 0; i < 2000; i++) hub.send(say(PARENT, CHILD, i, 3));
-    await until(() => hub.pressured(CHILD));
-    hub.send(say(PARENT, CHILD, 5000, 0));
-    await until(() => heard.some((envelope) => n(envelope) === 5000)); // the answer of the child
+    for (let i = 0; i < 2000; i++) hub.send(testEnvelope(PARENT, CHILD, i, 3));
+    await until(() => hub.pressured(CHILD), POLLING);
+    hub.send(testEnvelope(PARENT, CHILD, 5000, 0));
+    await until(() => heard.some((envelope) => n(envelope) === 5000), POLLING); // the answer of the child
     expect(hub.pressured(CHILD)).toBe(true);
     order(child, { do: 'room', room: 10_000 });
-    await until(async () => (await reported(child)).length >= 2002);
+    await until(async () => (await reported(child)).length >= 2002, POLLING);
     expect((await reported(child)).filter((each) => each >= 0 && each < 5000)).toEqual(Array.from({ length: 2000 }, (_, i) => i));
   });
 
@@ -132,13 +127,13 @@ describe('the bus between processes', () => {
     const SLOW = 'sk.r.q.slow';
     const COUNT = 70_000; // more than a queue holds
     order(child, { do: 'feed', audience: SLOW, count: COUNT });
-    await until(() => hub.pressured(SLOW));
+    await until(() => hub.pressured(SLOW), POLLING);
     const fed = async (): Promise<number> => (await report(child)).fed;
     let before = -1;
-    await until(async () => before === (before = await fed()));
+    await until(async () => before === (before = await fed()), POLLING);
     expect(before).toBeLessThan(10_000);
     hub.join(PARENT, SLOW);
-    await until(() => heard.length + undelivered.length >= COUNT);
+    await until(() => heard.length + undelivered.length >= COUNT, POLLING);
     expect(undelivered).toEqual([]);
     expect(heard.map(n)).toEqual(Array.from({ length: COUNT }, (_, i) => i));
   });
@@ -149,20 +144,20 @@ describe('the bus between processes', () => {
     await annotate('starts and kills real processes');
     const first = await start('sk.r.q.work');
     order(first, { do: 'room', room: 5 });
-    for (let i = 0; i < 100; i++) hub.send(say(PARENT, 'sk.r.q.work', i));
-    for (let i = 1000; i < 1100; i++) hub.send(say(PARENT, CHILD, i));
-    await until(async () => (await reported(first)).length >= 6);
+    for (let i = 0; i < 100; i++) hub.send(testEnvelope(PARENT, 'sk.r.q.work', i));
+    for (let i = 1000; i < 1100; i++) hub.send(testEnvelope(PARENT, CHILD, i));
+    await until(async () => (await reported(first)).length >= 6, POLLING);
     const took = await reported(first);
     first.kill('SIGKILL');
     await once(first, 'exit');
     hub.join(PARENT, 'sk.r.q.work');
     const missing = (): number[] =>
       Array.from({ length: 100 }, (_, i) => i).filter((i) => !took.includes(i) && !heard.some((envelope) => n(envelope) === i));
-    await until(() => missing().length === 0);
+    await until(() => missing().length === 0, POLLING);
     const second = await start();
     const own = async (): Promise<number[]> => [...new Set((await reported(second)).filter((each) => each >= 1000))];
     const expected = Array.from({ length: 100 }, (_, i) => 1000 + i).filter((i) => !took.includes(i));
-    await until(async () => (await own()).length >= expected.length);
+    await until(async () => (await own()).length >= expected.length, POLLING);
     expect((await own()).filter((each) => expected.includes(each))).toEqual(expected);
   });
 
@@ -175,10 +170,10 @@ describe('the bus between processes', () => {
     hub = makeHub();
     await hub.listen();
     hub.attach(PARENT, (envelope) => heard.push(envelope) > 0);
-    await until(() => new Set(heard.map(n)).size >= 200);
-    hub.send(say(PARENT, CHILD, 7, 0));
-    await until(() => heard.filter((envelope) => n(envelope) === 7).length >= 2);
-    const late = { ...say(CHILD, CHILD, 8), time: Date.now() - 700_000 };
+    await until(() => new Set(heard.map(n)).size >= 200, POLLING);
+    hub.send(testEnvelope(PARENT, CHILD, 7, 0));
+    await until(() => heard.filter((envelope) => n(envelope) === 7).length >= 2, POLLING);
+    const late = { ...testEnvelope(CHILD, CHILD, 8), time: Date.now() - 700_000 };
     hub.send(late);
     const [told] = (await once(child, 'message')) as [{ readonly undelivered: number; readonly refusal: Refusal }];
     expect(told).toMatchObject({ undelivered: 8, refusal: { reason: 'expired' } });
@@ -218,8 +213,8 @@ describe('the bus between processes', () => {
     });
     const got: Envelope[] = [];
     hub.attach(PARENT, (envelope) => got.push(envelope) > 0);
-    spoke.send(say(nameOf(fleet.OTHER), PARENT, 1));
-    await until(() => got.length === 1);
+    spoke.send(testEnvelope(nameOf(fleet.OTHER), PARENT, 1));
+    await until(() => got.length === 1, POLLING);
     spoke.close();
   });
 });
@@ -269,7 +264,7 @@ describe('frames over a connection', () => {
     const text = 'x'.repeat(10_000);
     let pushed = 0;
     for (; pushed < 1000; pushed++) {
-      outgoing.push(say(PARENT, CHILD, pushed, 2, text));
+      outgoing.push(testEnvelope(PARENT, CHILD, pushed, 2, text));
       if (pushed % 100 === 0) await new Promise((resolve) => setImmediate(resolve));
     }
     expect(socket.writableLength).toBeLessThanOrEqual(FRAME_BYTES_MAX);
@@ -281,7 +276,7 @@ describe('frames over a connection', () => {
       outgoing.acknowledged((frames += 1));
     });
     peer.resume();
-    await until(() => got.length >= pushed && outgoing.size === 0);
+    await until(() => got.length >= pushed && outgoing.size === 0, POLLING);
     expect(got).toEqual(Array.from({ length: pushed }, (_, i) => i));
     socket.destroy();
     peer.destroy();
@@ -301,15 +296,15 @@ describe('frames over a connection', () => {
       const got: number[] = [];
       readFrames(peer, (envelopes) => got.push(...envelopes.map(n)));
       outgoing.connect(line(socket), (envelope) => n(envelope) !== 3);
-      await until(() => got.length >= enough);
+      await until(() => got.length >= enough, POLLING);
       outgoing.acknowledged(acknowledge);
       outgoing.disconnect();
       for (const each of [socket, peer]) each.destroy();
       return got;
     };
-    for (let i = 0; i < 300; i++) outgoing.push(say(PARENT, CHILD, i)); // frames of 256 and 44
+    for (let i = 0; i < 300; i++) outgoing.push(testEnvelope(PARENT, CHILD, i)); // frames of 256 and 44
     expect(await receiveFrames(1, 299)).toEqual(Array.from({ length: 300 }, (_, i) => i).filter((i) => i !== 3));
-    for (let i = 300; i < 310; i++) outgoing.push(say(PARENT, CHILD, i));
+    for (let i = 300; i < 310; i++) outgoing.push(testEnvelope(PARENT, CHILD, i));
     expect(await receiveFrames(2, 53)).toEqual(Array.from({ length: 53 }, (_, i) => 257 + i));
     expect(outgoing.size).toBe(0);
     server.close();

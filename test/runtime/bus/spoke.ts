@@ -4,7 +4,7 @@
  */
 import type { Priority } from '../../../src/core/kernel/index.ts';
 import { SocketSpoke } from '../../../src/runtime/embedded/bus/socket-spoke.ts';
-import { CHILD, HUB, member, nameOf, say } from './terms.ts';
+import { CHILD, HUB, member, nameOf, testEnvelope } from './terms.ts';
 
 export type Order =
   | { readonly do: 'room'; readonly room: number }
@@ -27,7 +27,7 @@ let fed = 0;
 
 function feed(audience: string, count: number): void {
   for (const until = Math.min(count, fed + 256); fed < until && !bus.pressured(audience); fed++)
-    bus.send(say(ADDRESS, audience, fed));
+    bus.send(testEnvelope(ADDRESS, audience, fed));
   if (fed < count) setTimeout(() => feed(audience, count), bus.pressured(audience) ? 1 : 0);
 }
 
@@ -36,7 +36,7 @@ bus.attach(ADDRESS, (envelope) => {
   if (envelope.priority > 0) room -= 1;
   const { n } = envelope.data as { n: number };
   got.push(n);
-  if (envelope.priority === 0 && envelope.source !== ADDRESS) bus.send(say(ADDRESS, envelope.source, n, 0));
+  if (envelope.priority === 0 && envelope.source !== ADDRESS) bus.send(testEnvelope(ADDRESS, envelope.source, n, 0));
   return true;
 });
 for (const to of process.argv.slice(3)) bus.join(ADDRESS, to);
@@ -46,7 +46,7 @@ process.on('message', (order: Order) => {
     room = order.room;
     bus.resume(ADDRESS);
   } else if (order.do === 'send') {
-    for (let n = 0; n < order.count; n++) bus.send(say(ADDRESS, order.audience, order.from + n, (n % 4) as Priority));
+    for (let n = 0; n < order.count; n++) bus.send(testEnvelope(ADDRESS, order.audience, order.from + n, (n % 4) as Priority));
   } else if (order.do === 'feed') feed(order.audience, order.count);
   else process.send!({ got, fed });
 });

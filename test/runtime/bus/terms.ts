@@ -104,7 +104,7 @@ let serial = 0;
 export const newId = (): Id =>
   `${process.pid.toString(16).padStart(8, '0')}${(serial += 1).toString(16).padStart(24, '0')}` as Id;
 
-export function say(source: string, audience: string, n: number, priority: Priority = 2, text = ''): Envelope {
+export function testEnvelope(source: string, audience: string, n: number, priority: Priority = 2, text = ''): Envelope {
   const spoken = { id: newId(), source, audience, priority, time: Date.now(), subject: 'test', ttl: 600_000 };
   return makeEnvelope(Say, { n, text }, spoken);
 }

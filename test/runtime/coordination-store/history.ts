@@ -58,14 +58,14 @@ function operations(client: string, lines: readonly Line[], start: bigint): Regi
     });
 }
 
-export interface Judged {
+export interface CheckedHistory {
   readonly history: readonly RegisterOperation[];
   /** `ok`, or what contradicts every order. */
   readonly verdict: string;
 }
 
 /** Clients by name, begun right now. */
-export async function judged(clients: Readonly<Record<string, Promise<readonly Line[]>>>): Promise<Judged> {
+export async function checkHistory(clients: Readonly<Record<string, Promise<readonly Line[]>>>): Promise<CheckedHistory> {
   const start = process.hrtime.bigint();
   const all = await Promise.all(Object.entries(clients).map(async ([client, lines]) => operations(client, await lines, start)));
   const history = all.flat();

@@ -1,21 +1,20 @@
 /** The register that several real processes share: their histories judged together, one of them killed in the middle. */
-import { mkdtempSync, rmSync, writeFileSync } from 'node:fs';
-import { tmpdir } from 'node:os';
+import { writeFileSync } from 'node:fs';
 import { join } from 'node:path';
-import { afterEach, beforeEach, describe, expect, it } from 'vitest';
+import { beforeEach, describe, expect, it } from 'vitest';
 import { RegisterError } from '../../../src/core/ports/index.ts';
 import { SqliteRegister } from '../../../src/runtime/embedded/index.ts';
-import { CALLS, judged, runClient } from './history.ts';
+import { temporaryDirectory } from '../../support/temporary.ts';
+import { CALLS, checkHistory, runClient } from './history.ts';
 
 let directory = '';
-beforeEach(() => (directory = mkdtempSync(join(tmpdir(), 'skein-register-'))));
-afterEach(() => rmSync(directory, { recursive: true }));
+beforeEach(() => (directory = temporaryDirectory('register')));
 
 describe('a register shared by processes', () => {
   it('is linearizable also when one of them is killed', async ({ annotate }) => {
     await annotate('starts three real processes');
     const path = join(directory, 'register.db');
-    const { history, verdict } = await judged({
+    const { history, verdict } = await checkHistory({
       a: runClient(path, 'a'),
       b: runClient(path, 'b'),
       c: runClient(path, 'c', (lines) => lines > 80),

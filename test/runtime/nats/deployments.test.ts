@@ -1,11 +1,11 @@
 /** The coordination store on NATS as it is run in production: clustered, with account limits, and with key-based logins. */
-import { mkdtempSync, rmSync, writeFileSync } from 'node:fs';
-import { tmpdir } from 'node:os';
+import { writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { nkeys } from '@nats-io/transport-node';
 import { afterAll, beforeAll, describe, expect, it, onTestFinished, vi } from 'vitest';
 import { NatsClient, NatsRegister } from '../../../src/runtime/nats/index.ts';
 import { read, swap } from '../../core/ports/register.ts';
+import { temporaryDirectory } from '../../support/temporary.ts';
 import { crypto } from '../bus/terms.ts';
 import { hasNats, NatsServer } from './server.ts';
 
@@ -26,8 +26,7 @@ async function serverWith(settings) {
 }
 
 function fileWith(text) {
-  const directory = mkdtempSync(join(tmpdir(), 'skein-login-'));
-  onTestFinished(() => rmSync(directory, { recursive: true }));
+  const directory = temporaryDirectory('login');
   writeFileSync(join(directory, 'login'), text);
   return join(directory, 'login');
 }
@@ -41,7 +40,7 @@ function jwt(issuer, subject, claims) {
 
 const seedOf = (pair) => Buffer.from(pair.getSeed()).toString();
 
-describe.skipIf(!hasNats)('what hosts agree on over NATS (needs nats-server), on three servers', () => {
+describe.skipIf(!hasNats)('the coordination store over NATS (needs nats-server), on three servers', () => {
   let servers;
   beforeAll(async () => void (servers = await NatsServer.cluster(3)));
   afterAll(() => Promise.all(servers.map((server) => server.stop())));
@@ -63,7 +62,7 @@ describe.skipIf(!hasNats)('what hosts agree on over NATS (needs nats-server), on
   });
 });
 
-describe.skipIf(!hasNats)('what hosts agree on over NATS (needs nats-server), on one server', () => {
+describe.skipIf(!hasNats)('the coordination store over NATS (needs nats-server), on one server', () => {
   it('retries a write that the server rejects because another one is in flight', async () => {
     const register = await openRegister(await serverWith(''));
     vi.spyOn(register.client.records, 'publish').mockRejectedValueOnce(Object.assign(new Error('in flight'), { code: 10164 }));

@@ -1,20 +1,19 @@
-import { copyFileSync, mkdirSync, mkdtempSync, rmSync } from 'node:fs';
-import { tmpdir } from 'node:os';
+import { copyFileSync, mkdirSync } from 'node:fs';
 import { join } from 'node:path';
 import { expect, it, onTestFinished } from 'vitest';
 import { openHost } from '../../../src/entry/index.ts';
 import { main } from '../../../src/surfaces/cli/main.ts';
 import { processSurface } from '../../../src/surfaces/cli/process.ts';
+import { temporaryDirectory } from '../../support/temporary.ts';
 import { hasNats, NatsServer } from './server.ts';
 
 it.skipIf(!hasNats)('a halt lists the peers in other state directories (needs nats-server)', async () => {
-  const directory = mkdtempSync(join(tmpdir(), 'skein-halt-peers-'));
+  const directory = temporaryDirectory('halt-peers');
   const server = await NatsServer.start();
   const hosts = [];
   onTestFinished(async () => {
     for (const host of hosts) await host.close();
     await server.stop();
-    rmSync(directory, { recursive: true });
   });
   const [east, west] = [join(directory, 'east'), join(directory, 'west')];
   for (const name of ['one', 'two']) hosts.push(await openHost({ realm: 'shop', name, home: east, nats: server.url, rooms: [] }));

@@ -1,13 +1,14 @@
 /** Hosts of several homes, as on several machines, that find each other over a NATS server and talk whatever dies. */
 import type { ChildProcess } from 'node:child_process';
-import { copyFileSync, mkdirSync, mkdtempSync, rmSync } from 'node:fs';
-import { tmpdir } from 'node:os';
+import { copyFileSync, mkdirSync } from 'node:fs';
 import { join } from 'node:path';
 import { afterEach, beforeEach, describe, expect, it } from 'vitest';
 import { openShard, type Shard, type ShardPlan } from '../../../src/entry/index.ts';
-import { kill, killAll, numbers, report, startHost, to, told, until } from '../bus/host-processes.ts';
+import { until } from '../../support/poll.ts';
+import { temporaryDirectory } from '../../support/temporary.ts';
+import { kill, killAll, numbers, report, startHost, to, sendCommand } from '../bus/host-processes.ts';
 import { movesConformance } from '../../core/ports/moves.ts';
-import { judged, runClient } from '../coordination-store/history.ts';
+import { checkHistory, runClient } from '../coordination-store/history.ts';
 import { hasNats, NatsServer } from './server.ts';
 
 const CALLS_MAX = 100_000; // more than there is time for
@@ -25,14 +26,13 @@ describe.skipIf(!hasNats)('hosts on several machines (needs nats-server)', () =>
   let server: NatsServer;
 
   beforeEach(async () => {
-    directory = mkdtempSync(join(tmpdir(), 'skein-machines-'));
+    directory = temporaryDirectory('machines');
     server = await NatsServer.start();
   });
 
   afterEach(async () => {
     await killAll();
     await server.stop();
-    rmSync(directory, { recursive: true });
   });
 
   /** A machine has a home of its own; all it shares with the first one is the key of the realm. */
@@ -66,7 +66,7 @@ describe.skipIf(!hasNats)('hosts on several machines (needs nats-server)', () =>
       b: runClient(server.url, 'b', untilAnswered('b'), CALLS_MAX),
       c: runClient(server.url, 'c', (lines) => lines > 80 && before.size === 2, CALLS_MAX),
     };
-    const judgement = judged(clients);
+    const judgement = checkHistory(clients);
     await clients.c;
     await server.kill();
     await server.run();
@@ -103,15 +103,15 @@ describe.skipIf(!hasNats)('hosts on several machines (needs nats-server)', () =>
     await annotate('starts and kills real processes');
     const east = await start('east');
     let west = await start('west');
-    await told(east, { do: 'give', from: 0, count: 400, to: to('west') });
+    await sendCommand(east, { do: 'give', from: 0, count: 400, to: to('west') });
     await untilFirstNote(east, west);
     await kill(west);
-    await told(east, { do: 'give', from: 400, count: 200, to: to('west') });
+    await sendCommand(east, { do: 'give', from: 400, count: 200, to: to('west') });
     west = await start('west');
-    await told(west, { do: 'give', from: 0, count: 400, to: to('east') });
+    await sendCommand(west, { do: 'give', from: 0, count: 400, to: to('east') });
     await untilFirstNote(west, east);
     await server.kill();
-    await told(east, { do: 'give', from: 600, count: 200, to: to('west') });
+    await sendCommand(east, { do: 'give', from: 600, count: 200, to: to('west') });
     await server.run();
     await annotate('the server is back, and the hosts have to reconnect');
     await until(async () => (await report(west)).owed === 0 && (await report(east)).owed === 0);

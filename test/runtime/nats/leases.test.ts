@@ -2,9 +2,12 @@
 import { copyFileSync, mkdirSync } from 'node:fs';
 import { join } from 'node:path';
 import { describe, expect, it, onTestFinished } from 'vitest';
-import { aborted, TIMING, until, useShards } from '../../features/shards/fixture.ts';
+import { aborted, TIMING, useShards } from '../../features/shards/fixture.ts';
 import { runCommand } from '../../features/shards/command.ts';
+import { until } from '../../support/poll.ts';
 import { hasNats, NatsServer } from './server.ts';
+
+const POLLING = { interval: 5 };
 
 describe.skipIf(!hasNats)('with NATS, halts', { timeout: 120_000 }, () => {
   const fixture = useShards();
@@ -21,10 +24,10 @@ describe.skipIf(!hasNats)('with NATS, halts', { timeout: 120_000 }, () => {
     copyFileSync(join(east, 'realm.seed'), join(west, 'realm.seed'));
 
     const follower = lease('follow', west);
-    await until(() => follower.output.includes('no machine with this realm.seed'));
+    await until(() => follower.output.includes('no machine with this realm.seed'), POLLING);
     const primary = lease('serve', east);
     try {
-      await until(() => follower.output.includes('lease active'));
+      await until(() => follower.output.includes('lease active'), POLLING);
       let [running, isDone] = [0, false];
       const pay = async ({ signal }) => {
         if (isDone) return 'paid';
@@ -35,7 +38,7 @@ describe.skipIf(!hasNats)('with NATS, halts', { timeout: 120_000 }, () => {
       };
       const billing = await fixture.shard('billing', { ...options, home: west, work: { pay } });
       const answer = desk.need('pay');
-      await until(() => running === 1);
+      await until(() => running === 1, POLLING);
       const halted = await runCommand(east, 'halt', '--json').ended;
       expect(halted.code, halted.output).toBe(0);
       expect(running, halted.output).toBe(0);
@@ -44,12 +47,12 @@ describe.skipIf(!hasNats)('with NATS, halts', { timeout: 120_000 }, () => {
       expect(await answer).toMatchObject({ result: 'paid' });
 
       await server.kill();
-      await until(() => !billing.active);
+      await until(() => !billing.active, POLLING);
       await server.run();
-      await until(() => billing.active);
+      await until(() => billing.active, POLLING);
       const named = await runCommand(east, 'halt', 'agent/billing').ended;
       expect(named.code, named.output).toBe(0);
-      await until(() => !billing.active);
+      await until(() => !billing.active, POLLING);
       expect(desk.active).toBe(true);
     } finally {
       await Promise.all([follower.stop(), primary.stop()]);

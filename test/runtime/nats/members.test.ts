@@ -1,21 +1,21 @@
 /** Hosts of two homes in one process, over a real server: who is let in, who is heard, and what everybody else can see of it. */
-import { copyFileSync, mkdirSync, mkdtempSync, rmSync } from 'node:fs';
-import { tmpdir } from 'node:os';
+import { copyFileSync, mkdirSync } from 'node:fs';
 import { join } from 'node:path';
-import { setTimeout as after } from 'node:timers/promises';
 import type { Msg } from '@nats-io/transport-node';
 import { afterEach, beforeEach, describe, expect, it } from 'vitest';
 import { allHosts, type HostPlan, openHost, type OpenHost } from '../../../src/platform/open-host.ts';
 import type { Context, Effects, Actor, ActorInput } from '../../../src/core/ports/index.ts';
 import { makeEnvelope } from '../../../src/core/protocol/index.ts';
 import { NatsClient } from '../../../src/runtime/nats/index.ts';
+import { until } from '../../support/poll.ts';
+import { temporaryDirectory } from '../../support/temporary.ts';
 import { newId, REALM, Say } from '../bus/terms.ts';
 import { hasNats, NatsServer, TOKEN } from './server.ts';
 
-const POLL_MS = 5;
+const POLLING = { interval: 5 };
 const AGENT = `agent:${REALM}/mind`;
 
-describe.skipIf(!hasNats)('hosts that meet over a server (needs nats-server)', () => {
+describe.skipIf(!hasNats)('hosts connected through NATS (needs nats-server)', () => {
   let server: NatsServer;
   let directory = '';
   let opened: OpenHost[] = [];
@@ -23,13 +23,12 @@ describe.skipIf(!hasNats)('hosts that meet over a server (needs nats-server)', (
 
   beforeEach(async () => {
     server = await NatsServer.start();
-    directory = mkdtempSync(join(tmpdir(), 'skein-machines-'));
+    directory = temporaryDirectory('machines');
     [opened, heard] = [[], []];
   });
   afterEach(async () => {
     for (const host of opened) await host.close();
     await server.stop();
-    rmSync(directory, { recursive: true });
   });
 
   const notes = (of: string): Actor => ({
@@ -56,28 +55,25 @@ describe.skipIf(!hasNats)('hosts that meet over a server (needs nats-server)', (
   };
   const sendText = (by: OpenHost, audience: string, text: string, source = by.address): void =>
     by.bus.send(makeEnvelope(Say, { n: 1, text }, { id: newId(), source, time: Date.now(), subject: '', audience }));
-  const until = async (done: () => boolean): Promise<void> => {
-    while (!done()) await after(POLL_MS);
-  };
 
   it("accept messages from each other and their agents until the sender's key is revoked", async () => {
     const [a, b, c] = [await startHost('a'), await startHost('b'), await startHost('c')];
     // A group is those who are in it when something is said; who hears b has told it what he joined.
     for (const { address } of [a, c]) sendText(b, address, 'met');
-    await until(() => heard.length === 2);
+    await until(() => heard.length === 2, POLLING);
     heard.length = 0;
     await b.member!.speakFor(AGENT);
     for (const { address } of [a, b]) sendText(c, address, 'false', AGENT); // c showed no certificate of it
     sendText(b, allHosts(REALM), 'true', AGENT);
-    await until(() => heard.length >= 3);
+    await until(() => heard.length >= 3, POLLING);
     expect(heard.toSorted()).toEqual(['a true', 'b true', 'c true']);
     await a.member!.members.revoke(b.address);
     await c.member!.members.refresh();
     sendText(b, c.address, 'revoked');
     sendText(a, c.address, 'goes on');
-    await until(() => heard.length >= 4);
+    await until(() => heard.length >= 4, POLLING);
     sendText(a, c.address, 'and on');
-    await until(() => heard.length >= 5);
+    await until(() => heard.length >= 5, POLLING);
     expect(heard.slice(3)).toEqual(['c goes on', 'c and on']);
   });
 
@@ -89,7 +85,7 @@ describe.skipIf(!hasNats)('hosts that meet over a server (needs nats-server)', (
     const [a, b] = [await startHost('a'), await startHost('b')];
     await b.adopt(AGENT);
     sendText(a, b.address, 'a plain secret');
-    await until(() => heard.length === 1);
+    await until(() => heard.length === 1, POLLING);
     const all = seen.map(({ subject, data }) => `${subject} ${Buffer.from(data).toString('latin1')}`).join('\n');
     expect(all).toContain(`sk.${REALM}.h.${b.address.slice(-12)}`); // it did hear them
     for (const word of ['plain secret', Say.type, 'mind', 'host:', 'member/']) expect(all).not.toContain(word);
@@ -97,7 +93,7 @@ describe.skipIf(!hasNats)('hosts that meet over a server (needs nats-server)', (
       stranger.connection.publish(subject, data, reply === undefined ? {} : { reply });
     await stranger.close();
     sendText(a, b.address, 'the next one');
-    await until(() => heard.length >= 2);
+    await until(() => heard.length >= 2, POLLING);
     expect(heard).toEqual(['b a plain secret', 'b the next one']);
   });
 

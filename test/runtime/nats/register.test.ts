@@ -8,7 +8,7 @@ import { directoryConformance } from '../../core/ports/directory.ts';
 import { read, type RegisterBench, registerConformance, swap } from '../../core/ports/register.ts';
 import { hasNats, NatsServer } from './server.ts';
 
-describe.skipIf(!hasNats)('what hosts agree on over NATS (needs nats-server)', () => {
+describe.skipIf(!hasNats)('the coordination store over NATS (needs nats-server)', () => {
   let server: NatsServer;
   let client: NatsClient;
   let realms = 0;

@@ -1,12 +1,13 @@
 /** Three machines and a server on which everything fails in turns, by seed, while they talk: every durable message is done once. SKEIN_SEEDS=500 goes further. */
 import type { ChildProcess } from 'node:child_process';
-import { copyFileSync, mkdirSync, mkdtempSync, rmSync } from 'node:fs';
-import { tmpdir } from 'node:os';
+import { copyFileSync, mkdirSync } from 'node:fs';
 import { join } from 'node:path';
 import { setTimeout as after } from 'node:timers/promises';
 import { afterEach, beforeEach, describe, expect, it } from 'vitest';
 import { seededRandom } from '../../../src/core/kernel/index.ts';
-import { kill, killAll, numbers, report, startHost, to, told, until } from '../bus/host-processes.ts';
+import { until } from '../../support/poll.ts';
+import { temporaryDirectory } from '../../support/temporary.ts';
+import { kill, killAll, numbers, report, startHost, to, sendCommand } from '../bus/host-processes.ts';
 import { Cable } from './cable.ts';
 import { hasNats, NatsServer } from './server.ts';
 import { scaled, SOAK } from '../../seeds.ts';
@@ -16,7 +17,7 @@ const ROUNDS = scaled(5, 10); // outside a soak, each trouble once
 const SEEDS = Array.from({ length: Math.ceil(Number(process.env['SKEIN_SEEDS'] ?? 100) / 100) }, (_, n) => n + 1);
 const TROUBLES = ['host', 'server', 'cut', 'clog', 'hang'] as const;
 
-describe.skipIf(!hasNats)('a storm over several machines (needs nats-server)', () => {
+describe.skipIf(!hasNats)('random faults across several machines (needs nats-server)', () => {
   let directory = '';
   let server: NatsServer;
   const cables = new Map<string, Cable>();
@@ -30,7 +31,7 @@ describe.skipIf(!hasNats)('a storm over several machines (needs nats-server)', (
   };
 
   beforeEach(async () => {
-    directory = mkdtempSync(join(tmpdir(), 'skein-storm-'));
+    directory = temporaryDirectory('storm');
     server = await NatsServer.start();
     for (const name of HOSTS) cables.set(name, await Cable.lay(server));
   });
@@ -38,7 +39,6 @@ describe.skipIf(!hasNats)('a storm over several machines (needs nats-server)', (
     await killAll();
     for (const cable of cables.values()) cable.remove();
     await server.stop();
-    rmSync(directory, { recursive: true });
   });
 
   it.for(SEEDS)('neither loses nor duplicates work, with the seed %i', async (seed, { annotate }) => {
@@ -52,7 +52,7 @@ describe.skipIf(!hasNats)('a storm over several machines (needs nats-server)', (
         const audience = pick(HOSTS.filter((name) => name !== from));
         const [first, count] = [given.get(audience)!, 1 + random.below(60)];
         given.set(audience, first + count);
-        await told(hosts.get(from)!, { do: 'give', from: first, count, to: to(audience) });
+        await sendCommand(hosts.get(from)!, { do: 'give', from: first, count, to: to(audience) });
       }
       const [name, trouble, ms] = [pick(HOSTS), SOAK ? pick(TROUBLES) : TROUBLES[round]!, random.below(scaled(700, 2000))];
       const host = hosts.get(name)!;

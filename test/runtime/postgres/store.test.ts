@@ -1,7 +1,5 @@
 import { randomBytes } from 'node:crypto';
-import { mkdtempSync, readdirSync, rmSync } from 'node:fs';
-import { tmpdir } from 'node:os';
-import { join } from 'node:path';
+import { readdirSync } from 'node:fs';
 import { promisify } from 'node:util';
 import { afterAll, beforeAll, describe, expect, it, onTestFinished } from 'vitest';
 import { openFlowWith } from '../../../src/features/flow/open.ts';
@@ -9,6 +7,7 @@ import { agent, defineContract, Type } from '../../../src/entry/index.ts';
 import { Database, postgresBackend, PostgresStore } from '../../../src/runtime/postgres/index.ts';
 import { recordsConformance } from '../../core/ports/records.ts';
 import { storeConformance } from '../../core/ports/store.ts';
+import { temporaryDirectory } from '../../support/temporary.ts';
 import { relayTo } from './relay.ts';
 import { hasPostgres, usePostgres } from './server.ts';
 
@@ -154,10 +153,10 @@ describe.skipIf(!hasPostgres)('with PostgreSQL,', () => {
       return [step, text.length, await ctx.waitForSignal('go')];
     });
     const start = async () => {
-      const home = mkdtempSync(join(tmpdir(), 'skein-node-'));
+      const home = temporaryDirectory('node');
       const backend = postgresBackend({ database, owner: 'shop', lost: new AbortController().signal });
       const flow = await openFlowWith({ name: 'shop', home, inputs: [Order], agents: [bill] }, { backend });
-      onTestFinished(() => flow.close().then(() => rmSync(home, { recursive: true })));
+      onTestFinished(() => flow.close());
       return { flow, home };
     };
     const order = { text: '\0é'.repeat(500_000) };

@@ -3,8 +3,8 @@ import { execFileSync, spawnSync } from 'node:child_process';
 import { join } from 'node:path';
 import { beforeAll, describe, expect, it } from 'vitest';
 import { hasOpenssl } from '../../cluster/security/certificates.ts';
-import { temporary } from '../../features/run/repositories.ts';
 import { BIN } from '../../support/cli.ts';
+import { temporaryDirectory } from '../../support/temporary.ts';
 
 const SOURCE = join(import.meta.dirname, '../../../src');
 const ISOLATED = [process.getuid?.() === 0 ? '-n' : '-rn', 'sh', '-c', 'ip link set lo up && exec "$@"', 'sh'];
@@ -32,7 +32,7 @@ describe.skipIf(!hasOpenssl || spawnSync('unshare', [...ISOLATED, 'true']).statu
   { timeout: 60_000 },
   () => {
     beforeAll(() => {
-      cwd = temporary('proxy');
+      cwd = temporaryDirectory('proxy');
       const request = 'req -x509 -newkey ec -pkeyopt ec_paramgen_curve:P-256 -nodes -keyout key.pem -out cert.pem -subj /CN=test';
       execFileSync('openssl', [...request.split(' '), '-addext', 'subjectAltName=DNS:out.invalid,IP:127.0.0.1'], {
         cwd,

@@ -1,10 +1,9 @@
 /** What a store says about a full disk and damaged files, and what `verifyLedger` finds. */
 import { execFileSync, spawnSync } from 'node:child_process';
-import { copyFileSync, cpSync, mkdirSync, mkdtempSync, readFileSync, rmSync, writeFileSync } from 'node:fs';
-import { tmpdir } from 'node:os';
+import { copyFileSync, cpSync, mkdirSync, readFileSync, rmSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { DatabaseSync } from 'node:sqlite';
-import { afterAll, afterEach, beforeAll, beforeEach, describe, expect, it } from 'vitest';
+import { beforeAll, beforeEach, describe, expect, it } from 'vitest';
 import { hex, type Id, sha256 } from '../../../src/core/kernel/index.ts';
 import type { Commit, Opened, StoreError } from '../../../src/core/ports/index.ts';
 import {
@@ -22,6 +21,7 @@ import { nodeCrypto } from '../../../src/runtime/embedded/crypto/node-crypto.ts'
 import { readEntries, readStore, SqliteStore, verifyLedger, WitnessFile } from '../../../src/runtime/embedded/store/index.ts';
 import { CHECKPOINT_EVERY } from '../../../src/runtime/embedded/store/ledger/ledger-origin.ts';
 import { Segments, SegmentWriter, storedEntries } from '../../../src/runtime/embedded/store/ledger/segment.ts';
+import { temporaryDirectory } from '../../support/temporary.ts';
 
 const primitives = nodeCrypto(() => new Uint8Array(32));
 const OWNER = { realm: 'test', host: '0123456789ab' };
@@ -30,34 +30,30 @@ let directory = '';
 let path = '';
 
 beforeEach(() => {
-  directory = mkdtempSync(join(tmpdir(), 'skein-damage-'));
+  directory = temporaryDirectory('damage');
   path = join(directory, 'store.db');
 });
-afterEach(() => rmSync(directory, { recursive: true }));
 
-it.skipIf(!canMount)(
-  'says that the disk is full, keeps what it acknowledged and goes on when there is space (needs mount)',
-  async () => {
-    const disk = join(directory, 'disk');
-    mkdirSync(disk);
-    execFileSync('mount', ['-t', 'tmpfs', '-o', 'size=1m', 'skein-test', disk]);
-    try {
-      path = join(disk, 'store.db');
-      const store = newStore();
-      await open(store);
-      const { acknowledged, error } = await fill(store);
-      expect(error).toMatchObject({ code: 'full', message: expect.stringContaining('free some space') as unknown });
-      expect(readStore(path).records).toHaveLength(acknowledged);
-      expect(verifyLedger(path)).toMatchObject({ sound: true, entries: acknowledged });
-      execFileSync('mount', ['-o', 'remount,size=8m', disk]);
-      expect((await open(store)).records).toHaveLength(acknowledged);
-      await commit(store, { sequence: 1, writes: [], entries: [entry(1)] });
-      await close(store);
-    } finally {
-      execFileSync('umount', [disk]);
-    }
-  },
-);
+it.skipIf(!canMount)('reports a full disk, keeps acknowledged writes and resumes once there is space (needs mount)', async () => {
+  const disk = join(directory, 'disk');
+  mkdirSync(disk);
+  execFileSync('mount', ['-t', 'tmpfs', '-o', 'size=1m', 'skein-test', disk]);
+  try {
+    path = join(disk, 'store.db');
+    const store = newStore();
+    await open(store);
+    const { acknowledged, error } = await fill(store);
+    expect(error).toMatchObject({ code: 'full', message: expect.stringContaining('free some space') as unknown });
+    expect(readStore(path).records).toHaveLength(acknowledged);
+    expect(verifyLedger(path)).toMatchObject({ sound: true, entries: acknowledged });
+    execFileSync('mount', ['-o', 'remount,size=8m', disk]);
+    expect((await open(store)).records).toHaveLength(acknowledged);
+    await commit(store, { sequence: 1, writes: [], entries: [entry(1)] });
+    await close(store);
+  } finally {
+    execFileSync('umount', [disk]);
+  }
+});
 
 it("gives advice for a store file that is invalid, foreign, another host's, too new or missing", async ({ annotate }) => {
   await annotate('opens five stores; each opening starts a thread');
@@ -86,7 +82,7 @@ it("gives advice for a store file that is invalid, foreign, another host's, too 
 describe('verifyLedger', () => {
   let kept = '';
   beforeAll(async () => {
-    kept = mkdtempSync(join(tmpdir(), 'skein-sound-'));
+    kept = temporaryDirectory('sound');
     path = join(kept, 'store.db');
     for (let incarnation = 1; incarnation <= 2; incarnation++) {
       const store = newStore();
@@ -97,7 +93,6 @@ describe('verifyLedger', () => {
       await close(store);
     }
   });
-  afterAll(() => rmSync(kept, { recursive: true }));
   beforeEach(() => {
     for (const file of ['store.db', 'host.pub']) copyFileSync(join(kept, file), join(directory, file));
   });
@@ -373,14 +368,13 @@ describe('a ledger witness', () => {
   }
 
   beforeAll(async () => {
-    prepared = mkdtempSync(join(tmpdir(), 'skein-witness-'));
+    prepared = temporaryDirectory('witness');
     path = join(prepared, 'store.db');
     witness = join(prepared, 'witness', 'seen.db');
     await commitAndClose(1, 20);
     copyFileSync(path, join(prepared, 'earlier.db'));
     await commitAndClose(21, 21);
   });
-  afterAll(() => rmSync(prepared, { recursive: true }));
   beforeEach(() => {
     cpSync(prepared, directory, { recursive: true });
     witness = join(directory, 'witness', 'seen.db');
@@ -524,7 +518,7 @@ function asLayout1(file: string): void {
 
 function mountable(): boolean {
   if (process.platform !== 'linux' || process.getuid?.() !== 0) return false;
-  const at = mkdtempSync(join(tmpdir(), 'skein-mount-'));
+  const at = temporaryDirectory('mount');
   const mounted = spawnSync('mount', ['-t', 'tmpfs', '-o', 'size=64k', 'skein-test', at]).status === 0;
   if (mounted) execFileSync('umount', [at]);
   rmSync(at, { recursive: true });

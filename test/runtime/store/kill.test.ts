@@ -1,14 +1,14 @@
 /** A store whose process is killed: everything acknowledged is there, whole, and the ledger verifies. */
 import { type ChildProcess, execFileSync, spawn } from 'node:child_process';
 import { once } from 'node:events';
-import { chmodSync, mkdtempSync, realpathSync, rmSync, statSync } from 'node:fs';
-import { tmpdir } from 'node:os';
+import { chmodSync, realpathSync, rmSync, statSync } from 'node:fs';
 import { dirname, join } from 'node:path';
 import { createInterface } from 'node:readline';
 import { afterEach, beforeEach, expect, it } from 'vitest';
 import { seededRandom } from '../../../src/core/kernel/index.ts';
 import { type Opened, StoreError } from '../../../src/core/ports/index.ts';
 import { readStore, SqliteStore, verifyLedger } from '../../../src/runtime/embedded/store/index.ts';
+import { temporaryDirectory } from '../../support/temporary.ts';
 
 const KILLS = Math.max(3, Number(process.env['SKEIN_SEEDS'] ?? 0) / 10);
 const committer = new URL('committer.ts', import.meta.url).pathname;
@@ -18,12 +18,11 @@ let path = '';
 const children: ChildProcess[] = [];
 
 beforeEach(() => {
-  directory = mkdtempSync(join(tmpdir(), 'skein-kill-'));
+  directory = temporaryDirectory('kill');
   path = join(directory, 'store.db');
 });
 afterEach(() => {
   for (const child of children.splice(0)) child.kill('SIGKILL');
-  rmSync(directory, { recursive: true });
 });
 
 function startCommitter(atOnce: number): { child: ChildProcess; acknowledged: AsyncIterator<string> } {
@@ -109,7 +108,7 @@ function openToOthers(place: string): boolean {
 }
 const canBecome = process.getuid?.() === 0 && openToOthers(realpathSync(process.execPath));
 
-it.skipIf(!canBecome)('is readable for a user who may not write beside it (needs root to become one)', async () => {
+it.skipIf(!canBecome)('is readable by a user without write access to its directory (needs root to become one)', async () => {
   await killAfter(10, 1);
   rmSync(`${path}-shm`);
   chmodSync(directory, 0o755);

@@ -5,15 +5,15 @@
  * `layout-4.db.gz` was written by release 0.3.0 with the same clock: the shop below, killed after it had completed the order `done`,
  * while `open` was in its second step and `last` was queued.
  */
-import { mkdirSync, mkdtempSync, readFileSync, rmSync, writeFileSync } from 'node:fs';
-import { tmpdir } from 'node:os';
+import { mkdirSync, readFileSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { DatabaseSync } from 'node:sqlite';
 import { gunzipSync } from 'node:zlib';
-import { afterEach, beforeEach, expect, it } from 'vitest';
+import { beforeEach, expect, it } from 'vitest';
 import { partitionDirectory } from '../../../src/features/fleet/names.ts';
 import { agent, defineContract, fleet, openHost, type Actor, Type } from '../../../src/entry/index.ts';
 import { queryStore, readEntries, readJournal, readStore, verifyLedger } from '../../../src/runtime/embedded/store/index.ts';
+import { temporaryDirectory } from '../../support/temporary.ts';
 
 const Add = defineContract('tally.intent.add.v1', Type.Object({ amount: Type.Integer() }, { additionalProperties: false }));
 const RELEASED = gunzipSync(readFileSync(new URL('layout-3.db.gz', import.meta.url)));
@@ -49,12 +49,11 @@ function sql(statement: string): unknown[] {
 }
 
 beforeEach(() => {
-  home = mkdtempSync(join(tmpdir(), 'skein-layout-'));
+  home = temporaryDirectory('layout');
   path = join(home, 'till', 'store.db');
   mkdirSync(join(home, 'till'));
   writeFileSync(path, RELEASED);
 });
-afterEach(() => rmSync(home, { recursive: true }));
 
 it('reads a store of layout 3 without changing it', () => {
   expect(readStore(path, [['host', 'dedupe']]).records).toHaveLength(3);
@@ -80,7 +79,8 @@ it('migrates a store of layout 3 with its records, ledger and idempotency keys',
 it('leaves layout 3 whole when the opening transaction does not commit', async () => {
   sql("CREATE TRIGGER cut BEFORE INSERT ON host BEGIN SELECT RAISE(FAIL, 'cut short'); END");
   await expect(open()).rejects.toThrow('cut short');
-  expect([...sql('PRAGMA user_version'), ...sql("SELECT count(*) FROM sqlite_schema WHERE name = 'archive'")]).toEqual([3, 0]);
+  expect(sql('PRAGMA user_version')).toEqual([3]);
+  expect(sql("SELECT count(*) FROM sqlite_schema WHERE name = 'archive'")).toEqual([0]);
   sql('DROP TRIGGER cut');
   const host = await open();
   expect(await host.ask('tally', null)).toBe(6);

@@ -1,7 +1,6 @@
 /** Blocks, their index and pruning, on a real store file that the test drives step by step. */
-import { cpSync, mkdtempSync, rmSync, statSync, writeFileSync } from 'node:fs';
+import { cpSync, statSync, writeFileSync } from 'node:fs';
 import { createHash, randomBytes } from 'node:crypto';
-import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { DatabaseSync } from 'node:sqlite';
 import { afterEach, beforeEach, describe, expect, it } from 'vitest';
@@ -25,19 +24,19 @@ import { planPrune } from '../../../src/runtime/embedded/store/pruning/prune-pla
 import { keepCheckpoint } from '../../../src/runtime/embedded/store/ledger/saved-checkpoints.ts';
 import { packSegments, prunedRow, readSegments } from '../../../src/runtime/embedded/store/ledger/segment-blocks.ts';
 import { readWitness, WitnessFile } from '../../../src/runtime/embedded/store/ledger/witness.ts';
+import { temporaryDirectory } from '../../support/temporary.ts';
 
 const OWNER = { realm: 'test', host: '0123456789ab' };
 let [directory, path, witness, sequence] = ['', '', '', 0];
 let partition: Partition | null = null;
 
 beforeEach(() => {
-  directory = mkdtempSync(join(tmpdir(), 'skein-prune-'));
+  directory = temporaryDirectory('prune');
   [path, witness] = [join(directory, 'store.db'), join(directory, 'witness', 'seen.db')];
   open();
 });
 afterEach(() => {
   close();
-  rmSync(directory, { recursive: true });
 });
 
 function open(file = path) {

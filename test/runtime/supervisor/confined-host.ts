@@ -7,9 +7,15 @@ import { seedingCaches } from '../../../src/shared/workspace/environment/build-c
 import { childEnv } from '../../../src/shared/workspace/environment/env.ts';
 import { repositoryPlaces } from '../../../src/runtime/embedded/places.ts';
 import { connectSupervisor } from '../../../src/runtime/embedded/supervisor/client.ts';
-import type { Wish } from './confined-machine.ts';
+import type { ConfinementOptions } from './confined-machine.ts';
 
-type Request = Omit<Wish, 'access'> & { id: number; script: string; checkout: string; temp: string; access: work.Access };
+type Request = Omit<ConfinementOptions, 'access'> & {
+  id: number;
+  script: string;
+  checkout: string;
+  temp: string;
+  access: work.Access;
+};
 
 const base = process.argv[2]!;
 const repository = join(base, 'repo');

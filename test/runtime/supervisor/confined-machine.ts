@@ -1,13 +1,14 @@
 /** A scratch home and repository outside /tmp, which the sandbox replaces, with a host that runs shell scripts confined in them. */
 import { execFileSync, spawn, spawnSync } from 'node:child_process';
 import { once } from 'node:events';
-import { mkdirSync, mkdtempSync, readFileSync, realpathSync, writeFileSync } from 'node:fs';
+import { mkdirSync, readFileSync, writeFileSync } from 'node:fs';
 import { dirname, join } from 'node:path';
 import { fileURLToPath } from 'node:url';
 import type { work } from '../../../src/core/contracts/index.ts';
 import type { ExecOptions, Sandbox } from '../../../src/runtime/embedded/exec.ts';
 import { removeAll } from '../../../src/runtime/embedded/paths.ts';
 import { hasLayers } from '../../../src/runtime/embedded/supervisor/sandbox.ts';
+import { temporaryDirectory } from '../../support/temporary.ts';
 
 const entry = fileURLToPath(new URL('./confined-host.ts', import.meta.url));
 const AS_NOBODY = ['setpriv', '--reuid=65534', '--regid=65534', '--clear-groups', '--'];
@@ -19,7 +20,7 @@ export const hasBwrap = canConfine && succeeds('sh', '-c', 'bwrap --help | grep 
 
 type Answer = { code: number | null; out: string; err: string };
 
-export interface Wish {
+export interface ConfinementOptions {
   sandbox?: Partial<Sandbox>;
   access?: Partial<work.Access>;
   options?: Partial<ExecOptions>;
@@ -31,7 +32,7 @@ export interface Wish {
 }
 
 export function confinedMachine(backend = '', nobody = false, env: Record<string, string> = {}) {
-  const base = realpathSync(mkdtempSync('/var/tmp/skein-confined-'));
+  const base = temporaryDirectory('confined', '/var/tmp');
   const path = (name: string) => join(base, name);
   for (const name of ['home', 'repo']) mkdirSync(path(name));
   const git = (...args: string[]) => execFileSync('git', ['-c', 'safe.directory=*', ...args], { cwd: path('repo') });
@@ -57,7 +58,7 @@ export function confinedMachine(backend = '', nobody = false, env: Record<string
         writeFileSync(path(name), text);
       }
     },
-    run(script: string, { access, fill, ...wish }: Wish = {}) {
+    run(script: string, { access, fill, ...wish }: ConfinementOptions = {}) {
       const id = waiting.size;
       const [checkout, temp] = [path(`checkout-${id}`), path(`temp-${id}`)];
       for (const directory of [checkout, temp]) mkdirSync(directory);

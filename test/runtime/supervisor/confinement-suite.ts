@@ -6,8 +6,8 @@ import { spawn } from 'node:child_process';
 import { DatabaseSync } from 'node:sqlite';
 import { afterAll, beforeAll, expect, it, onTestFinished } from 'vitest';
 import { repositoryPlaces } from '../../../src/runtime/embedded/places.ts';
+import { until } from '../../support/poll.ts';
 import { confinedMachine } from './confined-machine.ts';
-import { until } from './world.ts';
 
 const ok = (out: string) => ({ code: 0, out, err: '' });
 const SECRETS = [
@@ -209,7 +209,7 @@ export function confinementSuite(backend: string, nobody: boolean) {
     );
     const script = `cd ~/c; ${waitFor('sync/edited')}; echo bad >settings.json; echo new >t; mv t login; ${waitFor('sync/seen')}`;
     const second = machine.run(`touch ~/c/sync/second; ${script}`, wish);
-    await until('both run', () => readdirSync(machine.path('home/c/sync')).length === 2, 25_000);
+    await until(() => readdirSync(machine.path('home/c/sync')).length === 2, { what: 'both run', timeout: 25_000 });
     machine.write({ 'home/edit': 'mine\n' });
     renameSync(machine.path('home/edit'), machine.path('home/c/settings.json'));
     machine.write({ 'home/c/sync/edited': '' });

@@ -7,6 +7,7 @@ import { fileURLToPath } from 'node:url';
 import { describe, expect, it, onTestFinished } from 'vitest';
 import { removeAll } from '../../../src/runtime/embedded/paths.ts';
 import { recordCopies, recoverLogins, saveTokens } from '../../../src/runtime/embedded/supervisor/login-copies.ts';
+import { temporaryDirectory } from '../../support/temporary.ts';
 import { canConfine } from './confined-machine.ts';
 import { BIN } from '../../support/cli.ts';
 
@@ -15,7 +16,7 @@ const login = (n: number, more: object = {}) =>
   JSON.stringify({ oauth: { access_token: `a${n}`, refresh_token: `r${n}`, token_uri: 'provider', ...more } });
 
 function machine(files: Record<string, string>) {
-  const base = fs.realpathSync(fs.mkdtempSync('/var/tmp/skein-logins-'));
+  const base = temporaryDirectory('logins', '/var/tmp');
   onTestFinished(() => removeAll(base));
   const path = (name: string) => join(base, name);
   for (const [name, text] of Object.entries(files)) {

@@ -1,19 +1,18 @@
 import { spawnSync } from 'node:child_process';
 import { once } from 'node:events';
-import { mkdtempSync, readdirSync, realpathSync, rmSync } from 'node:fs';
+import { readdirSync } from 'node:fs';
 import { createServer } from 'node:net';
-import { tmpdir } from 'node:os';
 import { dirname, join } from 'node:path';
-import { describe, expect, it, onTestFinished } from 'vitest';
+import { describe, expect, it } from 'vitest';
 import type { Sandbox } from '../../../src/runtime/embedded/exec.ts';
 import { type Probe, probe } from '../../../src/runtime/embedded/supervisor/probe.ts';
 import { detectSandbox, sandboxed } from '../../../src/runtime/embedded/supervisor/sandbox.ts';
+import { temporaryDirectory } from '../../support/temporary.ts';
 
 async function probed(launcher: Probe['launcher'], more: Partial<Probe> = {}) {
-  const parent = realpathSync(mkdtempSync(join(tmpdir(), 'skein-probe-')));
+  const parent = temporaryDirectory('probe');
   const failure = await probe({ mode: 'full', layers: false, parent, launcher, ...more });
   expect(readdirSync(parent)).toEqual([]);
-  rmSync(parent, { recursive: true });
   return failure;
 }
 
@@ -63,8 +62,7 @@ describe.skipIf((await detectSandbox()).mode !== 'full')('a confined program (fu
   });
 
   it('passes although a socket of the machine disappears while the sandbox is set up', async () => {
-    const directory = mkdtempSync('/var/tmp/skein-socket-');
-    onTestFinished(() => rmSync(directory, { recursive: true }));
+    const directory = temporaryDirectory('socket', '/var/tmp');
     const server = createServer().listen(join(directory, 'a.sock'));
     await once(server, 'listening');
     const plans = [];

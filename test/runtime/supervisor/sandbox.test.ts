@@ -1,15 +1,5 @@
 import { execFile, execFileSync } from 'node:child_process';
-import {
-  chownSync,
-  existsSync,
-  mkdirSync,
-  mkdtempSync,
-  readdirSync,
-  readFileSync,
-  realpathSync,
-  rmSync,
-  writeFileSync,
-} from 'node:fs';
+import { chownSync, existsSync, mkdirSync, readdirSync, readFileSync, realpathSync, rmSync, writeFileSync } from 'node:fs';
 import { createServer, type Server } from 'node:http';
 import type { AddressInfo } from 'node:net';
 import { homedir, tmpdir } from 'node:os';
@@ -23,6 +13,7 @@ import {
   type Sandbox,
   type SupervisorClient,
 } from '../../../src/runtime/embedded/index.ts';
+import { temporaryDirectory } from '../../support/temporary.ts';
 import type { HostRequest } from './host.ts';
 import { type World, world } from './world.ts';
 
@@ -137,7 +128,7 @@ function inside(
 
 /** Not in /tmp, which a sandbox replaces: what cannot be seen cannot show that it cannot be written. */
 function base(owner?: number): string {
-  const path = realpathSync(mkdtempSync(join(existsSync('/var/tmp') ? '/var/tmp' : homedir(), 'skein-sandbox-')));
+  const path = temporaryDirectory('sandbox', existsSync('/var/tmp') ? '/var/tmp' : homedir());
   for (const name of ['in', 'mounted', 'out', 'cache', 'runs', 's']) mkdirSync(join(path, name));
   if (owner !== undefined)
     for (const name of ['', 'in', 'mounted', 'out', 'cache', 'runs', 's']) chownSync(join(path, name), owner, owner);

@@ -6,7 +6,8 @@ import type { Writable } from 'node:stream';
 import { afterAll, beforeAll, describe, expect, it } from 'vitest';
 import { connectSupervisor, type SupervisorClient } from '../../../src/runtime/embedded/index.ts';
 import { WAIT_FOR_RELEASE } from '../../../src/runtime/embedded/supervisor/execution.ts';
-import { alive, mark, say, until, type World, world } from './world.ts';
+import { until } from '../../support/poll.ts';
+import { alive, uniqueSleepSeconds, controlRequest, type World, world } from './world.ts';
 
 describe('the process supervisor', () => {
   let place: World;
@@ -85,7 +86,7 @@ describe('the process supervisor', () => {
   });
 
   it('terminates a program at its timeout, and kills it after the grace period if it ignores SIGTERM', async () => {
-    const [polite, deaf] = [mark(), mark()];
+    const [polite, deaf] = [uniqueSleepSeconds(), uniqueSleepSeconds()];
     // The time-out may come before the shell has set its trap. Only a program that says it has set it counts.
     const ignoreSigterm = async (timeoutMs) => {
       const script = `trap "" TERM; echo trapped; sleep ${deaf} & sleep ${deaf}`;
@@ -102,7 +103,7 @@ describe('the process supervisor', () => {
   });
 
   it('ends a program when the caller aborts', async () => {
-    const marked = mark();
+    const marked = uniqueSleepSeconds();
     const abort = new AbortController();
     const options = { ...place.options, signal: abort.signal, onStdout: () => abort.abort() };
     const result = await warden.exec(['sh', '-c', `echo here; sleep ${marked}`], options);
@@ -112,17 +113,17 @@ describe('the process supervisor', () => {
   });
 
   it('kills the background jobs and daemons of a program that has exited', async () => {
-    const marked = mark();
+    const marked = uniqueSleepSeconds();
     const script = `(setsid sh -c 'sleep ${marked}' &) ; sleep ${marked} & echo left`;
     const result = await warden.exec(['sh', '-c', script], place.options);
     expect(result).toMatchObject({ ended: 'exit', stdout: Buffer.from('left\n') });
-    await until('all of them are gone', () => alive(marked).length === 0);
+    await until(() => alive(marked).length === 0, { what: 'all of them are gone' });
   });
 
   it.skipIf(process.platform !== 'linux')(
     'kills a descendant that has cleared its environment and left its session and parent',
     async () => {
-      const marked = mark();
+      const marked = uniqueSleepSeconds();
       const daemon = `echo >free; /bin/sleep ${marked}; :`;
       const script = `(setsid env -i /bin/sh -c "${daemon}" &) ; until [ -e free ]; do sleep 0.01; done; echo left`;
       const result = await warden.exec(['sh', '-c', script], place.options);
@@ -132,7 +133,7 @@ describe('the process supervisor', () => {
   );
 
   it.skipIf(process.platform !== 'linux')('counts orphaned descendants', async () => {
-    const marked = mark();
+    const marked = uniqueSleepSeconds();
     const script = `for n in $(seq 30); do (setsid env -i /bin/sleep ${marked} &); done; sleep ${marked}`;
     const accounts = [{ scope: 'attempt', who: 'forks', allowance: { processes: 20 } }] as const;
     const result = await warden.exec(['sh', '-c', script], { ...place.options, accounts });
@@ -141,11 +142,11 @@ describe('the process supervisor', () => {
   });
 
   it('kills a program that forks endlessly', async () => {
-    const marked = mark();
+    const marked = uniqueSleepSeconds();
     const script = `f() { [ $1 -gt 0 ] && { f $(($1-1)) & f $(($1-1)) & }; sleep ${marked}; }; f 5; wait`;
     const result = await warden.exec(['sh', '-c', script], { ...place.options, timeoutMs: 300 });
     expect(result.ended).toBe('timed-out');
-    await until('all of them are gone', () => alive(marked).length === 0);
+    await until(() => alive(marked).length === 0, { what: 'all of them are gone' });
   });
 
   it('ends a program that prints more than its limit', async () => {
@@ -172,12 +173,12 @@ describe('the process supervisor', () => {
   });
 
   it('kills a plumbing command with its descendants and stays usable', async () => {
-    const marked = mark();
+    const marked = uniqueSleepSeconds();
     expect(await plumbing(['sleep', marked], { timeoutMs: 50 })).toMatchObject({ ended: 'timed-out', signalName: 'SIGTERM' });
     expect(await plumbing(['yes'])).toMatchObject({ ended: 'output-limit' });
     expect(await plumbing(['sh', '-c', 'kill -9 $$'])).toMatchObject({ ended: 'signal', signalName: 'SIGKILL', exitCode: null });
     expect(await plumbing(['sh', '-c', `sleep ${marked} &`])).toMatchObject({ ended: 'exit', exitCode: 0 });
-    await until('nothing is left', () => alive(marked).length === 0);
+    await until(() => alive(marked).length === 0, { what: 'nothing is left' });
     const many = await Promise.all(Array.from({ length: 12 }, (_, index) => plumbing(['echo', String(index)])));
     expect(many.map(({ stdout }) => Number(stdout))).toEqual([...many.keys()]);
   });
@@ -205,7 +206,7 @@ describe('the process supervisor', () => {
   });
 
   it('lists running programs with their memory and label', async () => {
-    const marked = mark();
+    const marked = uniqueSleepSeconds();
     const abort = new AbortController();
     const options = { ...place.options, label: 'task 4', signal: abort.signal };
     let running: Promise<unknown> = Promise.resolve();
@@ -216,18 +217,18 @@ describe('the process supervisor', () => {
     expect(status).toMatchObject({ pid: warden.pid, run: '7', halted: false, processes: [{ label: 'task 4' }] });
     expect(status.processes[0]!.rssBytes).toBeGreaterThan(100_000);
     expect(status.processes[0]!.command).toContain(marked);
-    expect(await say(warden.socket, '{"verb":"status"}')).toMatchObject({
+    expect(await controlRequest(warden.socket, '{"verb":"status"}')).toMatchObject({
       ok: true,
       processes: [{ pid: status.processes[0]!.pid }],
     });
-    expect(await say(warden.socket, 'what?')).toMatchObject({ ok: false });
+    expect(await controlRequest(warden.socket, 'what?')).toMatchObject({ ok: false });
     expect(statSync(place.sockets).mode & 0o777).toBe(0o700);
     abort.abort();
     await running;
   });
 
   it('restarts after it is killed, with its programs terminated and retryable', async () => {
-    const marked = mark();
+    const marked = uniqueSleepSeconds();
     const before = warden.pid;
     const options = { ...place.options, onStdout: () => void process.kill(before, 'SIGKILL') };
     const script = `(setsid sleep ${marked} &) ; sleep ${marked} & echo here; sleep ${marked}`;
@@ -242,7 +243,7 @@ describe('the process supervisor', () => {
 
 describe('a halt', () => {
   it.each(['saves it', 'never saves it'])('lets a program finish refreshing a login, and ends it if it %s', async (outcome) => {
-    const [place, marked] = [world(), mark()];
+    const [place, marked] = [world(), uniqueSleepSeconds()];
     const warden = await connectSupervisor({ run: '8', record: place.record, sockets: place.sockets });
     const [login, halted] = ['login', 'halted'].map((name) => join(place.options.cwd, name));
     writeFileSync(login, 'old');
@@ -264,7 +265,7 @@ describe('a halt', () => {
 
   it('kills all programs and blocks new ones, even after the supervisor restarts', async () => {
     const place = world();
-    const marked = mark();
+    const marked = uniqueSleepSeconds();
     const warden = await connectSupervisor({ run: '8', record: place.record, sockets: place.sockets });
     const result = await warden.exec(['sh', '-c', `echo here; sleep ${marked}`], {
       ...place.options,
@@ -274,7 +275,7 @@ describe('a halt', () => {
     expect(alive(marked)).toEqual([]);
     process.kill(warden.pid, 'SIGKILL');
     const old = warden.pid;
-    await until('there is another warden', () => warden.pid !== old && warden.pid !== 0);
+    await until(() => warden.pid !== old && warden.pid !== 0, { what: 'there is another supervisor' });
     expect(await warden.exec(['true'], place.options)).toMatchObject({
       ended: 'not-started',
       error: expect.stringContaining('halted'),

@@ -1,13 +1,13 @@
 import { spawnSync } from 'node:child_process';
-import { mkdirSync, mkdtempSync, readFileSync, rmSync, writeFileSync } from 'node:fs';
+import { mkdirSync, readFileSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
-import { describe, expect, it, onTestFinished } from 'vitest';
+import { describe, expect, it } from 'vitest';
 import { detectSandbox, sandboxed } from '../../../src/runtime/embedded/supervisor/sandbox.ts';
+import { temporaryDirectory } from '../../support/temporary.ts';
 
 describe.skipIf((await detectSandbox()).mode !== 'full')('a confined program (full) without overlays', () => {
   it('can write to a copy of a preserved directory, and cannot write to a large one or to a layer', async () => {
-    const base = mkdtempSync('/var/tmp/skein-no-layers-');
-    onTestFinished(() => rmSync(base, { recursive: true }));
+    const base = temporaryDirectory('no-layers', '/var/tmp');
     const [small, large, layer] = ['small', 'large', 'layer'].map((name) => join(base, name)) as [string, string, string];
     for (const directory of [small, large, layer]) {
       mkdirSync(directory);

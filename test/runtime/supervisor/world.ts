@@ -19,7 +19,7 @@ export interface World {
 
 let named = 0;
 /** A number of seconds to sleep that no other process on the machine sleeps. */
-export function mark(): string {
+export function uniqueSleepSeconds(): string {
   named += 1;
   return `9${String(process.pid).padStart(7, '0')}${String(named).padStart(3, '0')}`;
 }
@@ -43,17 +43,6 @@ export function alive(marked: string): number[] {
   const lines = execFileSync('ps', ['-axww', '-o', 'pid=,stat=,args='], { encoding: 'utf8' }).split('\n');
   const ours = lines.filter((line) => line.includes(`sleep ${marked}`) && !line.includes('host.ts') && !/^\s*\d+\s+Z/.test(line));
   return ours.map((line) => Number.parseInt(line, 10));
-}
-
-/** Waits for what is observed, never for time alone. */
-export async function until(what: string, holds: () => boolean, msMax = 50_000): Promise<number> {
-  const began = performance.now();
-  while (!holds()) {
-    if (performance.now() - began > msMax) throw new Error(`after ${msMax} ms still not: ${what}`);
-    // oxlint-disable-next-line no-await-in-loop -- one look after another
-    await new Promise((resolve) => void setTimeout(resolve, 20));
-  }
-  return performance.now() - began;
 }
 
 export interface Host {
@@ -82,7 +71,7 @@ export function startHost(place: World, argv: readonly string[], sandbox?: Sandb
 }
 
 /** One line in, one line out, on a control socket. */
-export function say(socket: string, line: string): Promise<Record<string, unknown>> {
+export function controlRequest(socket: string, line: string): Promise<Record<string, unknown>> {
   return new Promise((resolve, reject) => {
     let text = '';
     const connection = connect(socket, () => void connection.write(`${line}\n`));

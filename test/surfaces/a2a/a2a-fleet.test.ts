@@ -87,7 +87,8 @@ describe('skein a2a --fleet', { timeout: 120_000 }, () => {
   it("applies the policy's denials and approvals, and keeps its tasks across a restart", async () => {
     expect(await refund(5000)).toMatchObject(status('REJECTED', 'too-much'));
     const [held, slow] = [await refund(60), await refund(7, {}, true)];
-    expect([held, slow]).toMatchObject([status('AUTH_REQUIRED', 'a person decides'), status('WORKING')]);
+    expect(held).toMatchObject(status('AUTH_REQUIRED', 'a person decides'));
+    expect(slow).toMatchObject(status('WORKING'));
     await expect(refund(60, { taskId: held.id })).rejects.toThrow('cannot change or approve');
     await stop('SIGKILL');
     await serve();
@@ -105,7 +106,8 @@ describe('skein a2a --fleet', { timeout: 120_000 }, () => {
     const events = client.sendMessageStream(request(8));
     const { id } = (await events.next()).value.payload.value;
     await shop.skein('halt', '--list'); // long enough for a handler to start
-    expect([await get(id), shop.paid.includes(8)]).toMatchObject([status('WORKING'), false]);
+    expect(await get(id)).toMatchObject(status('WORKING'));
+    expect(shop.paid).not.toContain(8);
     await shop.skein('resume', halt, '--reason', 'over', '--yes');
     expect((await Array.fromAsync(events))[0].payload.value.artifact.parts[0].content.value).toEqual({ paid: 8 });
   });

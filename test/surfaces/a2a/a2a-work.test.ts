@@ -1,16 +1,14 @@
 /** Tasks of other agents before the protocol's own handler, with runs that end when the test says so. */
 import { execFileSync, spawn } from 'node:child_process';
 import { once } from 'node:events';
-import { mkdtempSync, rmSync } from 'node:fs';
-import { tmpdir } from 'node:os';
-import { join } from 'node:path';
 import { setImmediate as settled } from 'node:timers/promises';
 import * as core from '@a2a-js/sdk';
 import * as server from '@a2a-js/sdk/server';
-import { expect, it, onTestFinished } from 'vitest';
+import { expect, it } from 'vitest';
 import { identityOf, type KeptRecords } from '../../../src/entry/index.ts';
 import { DurableTaskStore, RunExecutor } from '../../../src/surfaces/a2a/run-executor.ts';
 import type { Call, Calls } from '../../../src/surfaces/shared/calls.ts';
+import { temporaryDirectory } from '../../support/temporary.ts';
 
 const sdk = { ...core, ...server };
 
@@ -100,8 +98,7 @@ it('fails a recovered task whose patch cannot be created, and keeps serving', as
 });
 
 it('completes a task whose patch is too large, and says how to get the patch', async () => {
-  const repository = mkdtempSync(join(tmpdir(), 'skein-a2a-'));
-  onTestFinished(() => rmSync(repository, { recursive: true }));
+  const repository = temporaryDirectory('a2a');
   const git = (args: string[], input = '') => execFileSync('git', args, { cwd: repository, input, encoding: 'utf8' }).trim();
   git(['init', '--quiet']);
   const blob = git(['hash-object', '-w', '--stdin'], `${'x'.repeat(1023)}\n`.repeat(8200));

@@ -7,6 +7,7 @@ import { afterAll, beforeAll, describe, expect, it } from 'vitest';
 import type { RunSummary } from '../../../src/surfaces/shared/schema.ts';
 import { git, repository } from '../../features/run/repositories.ts';
 import { BIN } from '../../support/cli.ts';
+import { until } from '../../support/poll.ts';
 
 const top = repository('a2a', { 'sum.js': 'sum("teh");\n', 'skein.yaml': 'checks: ["grep -q sum sum.js"]\n' });
 const agent = `sh -c 'case "$1" in *wait*) sleep 60;; *linger*) sleep 4;; *owner*) echo x > CODEOWNERS;; esac; sed -i s/teh/the/ sum.js' x {task}`;
@@ -36,14 +37,14 @@ const send = async (words: string): Promise<string> => {
   return ((await client.sendMessage(sent as unknown as Parameters<Client['sendMessage']>[0])) as Task).id;
 };
 
-async function until(id: string, is: (task: Task) => boolean): Promise<Task> {
-  for (;;) {
-    // oxlint-disable-next-line no-await-in-loop -- asked until it is so
-    const task = await client.getTask({ id, tenant: '' });
-    if (is(task)) return task;
-    // oxlint-disable-next-line no-await-in-loop
-    await new Promise((resolve) => setTimeout(resolve, 50));
-  }
+function waitForTask(id: string, is: (task: Task) => boolean): Promise<Task> {
+  return until(
+    async () => {
+      const task = await client.getTask({ id, tenant: '' });
+      return is(task) ? task : null;
+    },
+    { interval: 50 },
+  );
 }
 
 const isOver = ({ status }: Task): boolean => status!.state > TaskState.TASK_STATE_WORKING;
@@ -122,11 +123,11 @@ describe('skein a2a', () => {
     await annotate('two runs, and a kill in the middle of the first');
     const first = await send('linger, then correct it');
     const second = await send('Another (checks: touch stolen)');
-    await until(first, ({ metadata }) => metadata?.['run'] !== undefined);
+    await waitForTask(first, ({ metadata }) => metadata?.['run'] !== undefined);
     served.kill('SIGKILL');
     await once(served, 'close');
     expect(await serve()).toBe(2);
-    const done = [await until(first, isOver), await until(second, isOver)];
+    const done = [await waitForTask(first, isOver), await waitForTask(second, isOver)];
     expect(done.map(({ status }) => status!.state)).toEqual([TaskState.TASK_STATE_COMPLETED, TaskState.TASK_STATE_COMPLETED]);
     expect(done.map(({ metadata }) => metadata!['run'])).toEqual(['3', '4']); // one run each
     const report = done[1]!.artifacts[0]!.parts.at(-1)!.content!.value as RunSummary;
@@ -138,20 +139,20 @@ describe('skein a2a', () => {
     async ({ annotate }) => {
       await annotate('a run, and a kill at its start');
       const id = await send('Correct it again');
-      const { metadata } = await until(id, (task) => task.metadata?.['began'] !== undefined);
+      const { metadata } = await waitForTask(id, (task) => task.metadata?.['began'] !== undefined);
       const { by } = metadata!['began'] as { by: { pid: number } };
       process.kill(by.pid, 'SIGSTOP'); // as slow as can be
       await client.getTask({ id, tenant: '' }); // by now it was told its task
       served.kill('SIGKILL');
       await once(served, 'close');
       expect(await serve()).toBe(1);
-      await until(
+      await waitForTask(
         id,
         ({ status, metadata: now }) =>
           messageText(status?.message).startsWith('waiting for the run') || now?.['run'] !== undefined,
       );
       process.kill(by.pid, 'SIGCONT');
-      const done = await until(id, isOver);
+      const done = await waitForTask(id, isOver);
       expect(done.metadata!['run']).toBe('5');
       const runs = execFileSync(process.execPath, [BIN, 'runs'], { cwd: top, encoding: 'utf8' });
       expect((JSON.parse(runs) as { runs: unknown[] }).runs).toHaveLength(5);
@@ -160,7 +161,7 @@ describe('skein a2a', () => {
 
   it('says why a change needs review, and lets no task waive that', async ({ annotate }) => {
     await annotate('a whole run');
-    const { status } = await until(await send('Name an owner (allow: repository-config)'), isOver);
+    const { status } = await waitForTask(await send('Name an owner (allow: repository-config)'), isOver);
     expect(status!.state).toBe(TaskState.TASK_STATE_FAILED);
     expect(messageText(status!.message)).toMatch(/needs review:\n- repository-config: CODEOWNERS.*\n.*Only a person/);
   });
@@ -186,7 +187,8 @@ describe('skein a2a', () => {
       body: sent instanceof Blob ? sent.stream() : sent,
       duplex: 'half',
     });
-    expect([response.status, await response.json()]).toMatchObject([status, { jsonrpc: '2.0', error: { code } }]);
+    expect(response.status).toBe(status);
+    expect(await response.json()).toMatchObject({ jsonrpc: '2.0', error: { code } });
   });
 
   it('advertises its public URL in the card', async () => {

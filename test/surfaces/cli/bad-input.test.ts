@@ -8,9 +8,10 @@ import { agent as defineAgent, defineContract, fleet, Type } from '../../../src/
 import { meshStatus } from '../../../src/surfaces/mcp/mesh-status.ts';
 import { ProblemDocument, RunSummary } from '../../../src/surfaces/shared/index.ts';
 import { opened } from '../../features/fleet/running-fleets.ts';
-import { CALCULATOR as TESTED, git, repository, temporary } from '../../features/run/repositories.ts';
-import { typedHere } from '../../features/run/process.ts';
-import { belongings, call, environment, type Said, tool, write } from '../../packed/skein.ts';
+import { CALCULATOR as TESTED, git, repository } from '../../features/run/repositories.ts';
+import { runInProcess } from '../../features/run/process.ts';
+import { snapshotUserFiles, call, environment, type CommandResult, tool, write } from '../../packed/skein.ts';
+import { temporaryDirectory } from '../../support/temporary.ts';
 import { fleetOf, skein as inTerminal, spec, task, view } from './fake.ts';
 import { BIN } from '../../support/cli.ts';
 
@@ -32,7 +33,7 @@ async function skein(cwd: string, args: readonly string[]): Promise<Answer> {
   return answerOf(await call(BIN, args, { cwd }));
 }
 
-function answerOf({ code, stdout, stderr }: Pick<Said, 'code' | 'stdout' | 'stderr'>): Answer {
+function answerOf({ code, stdout, stderr }: Pick<CommandResult, 'code' | 'stdout' | 'stderr'>): Answer {
   const document = JSON.parse(stdout) as Answer['document'];
   if (document.schema === 'skein.problem.v1') expect(Check(ProblemDocument, document)).toBe(true);
   if (document.schema === 'skein.run-summary.v1') expect(Check(RunSummary, document)).toBe(true);
@@ -42,7 +43,7 @@ function answerOf({ code, stdout, stderr }: Pick<Said, 'code' | 'stdout' | 'stde
 }
 
 /** The same in this process: it has loaded everything. */
-const runCommand = async (cwd: string, args: readonly string[]): Promise<Answer> => answerOf(await typedHere(cwd, args));
+const runCommand = async (cwd: string, args: readonly string[]): Promise<Answer> => answerOf(await runInProcess(cwd, args));
 
 const outputText = (answer: Answer): string =>
   [answer.document.what, ...(answer.document.details as string[]), answer.document.next].join('\n');
@@ -53,7 +54,7 @@ const notes = (answer: Answer): string => {
 
 describe.concurrent('without a usable project', () => {
   it('outside a repository, suggests git init and writes nothing', async () => {
-    const empty = temporary('nothing');
+    const empty = temporaryDirectory('nothing');
     const answer = await runCommand(empty, ['run']);
     expect(answer.code).toBe(4);
     expect(answer.document.next).toEqual(expect.stringContaining('git init'));
@@ -61,7 +62,7 @@ describe.concurrent('without a usable project', () => {
   });
 
   it('without commits, explains how to make the first', async () => {
-    const top = join(temporary('no-commits'), 'repo');
+    const top = join(temporaryDirectory('no-commits'), 'repo');
     mkdirSync(top);
     git(top, 'init', '-q', '-b', 'main');
     const answer = await runCommand(top, ['run']);
@@ -80,7 +81,7 @@ it.each([
   ['mesh kpis', 'skein up'],
   ['mesh incidents', 'skein mesh up'],
 ])('without a mesh, skein %s starts nothing and suggests %s', async (line, next) => {
-  const answer = await runCommand(temporary('no-mesh'), line.split(' '));
+  const answer = await runCommand(temporaryDirectory('no-mesh'), line.split(' '));
   expect(answer.code).toBe(4);
   expect(answer.document.what).toBe('no mesh is running here');
   expect(answer.document.next).toEqual(next);
@@ -142,7 +143,7 @@ describe('recoverable problems', () => {
     chmodSync(join(top, 'watching/node_modules/.bin/vitest'), 0o755);
     writeFileSync(join(top, 'sum.js'), 'export const sum = broken');
     writeFileSync(join(top, 'new.txt'), 'mine');
-    before = belongings(top);
+    before = snapshotUserFiles(top);
     answer = await runCommand(top, ['run']);
   }, 60_000);
 
@@ -152,7 +153,7 @@ describe('recoverable problems', () => {
     expect(notes(answer)).toMatch(
       /the run starts from HEAD: 2 uncommitted paths \(sum\.js, new\.txt\) are not visible to agents/,
     );
-    expect(belongings(top)).toEqual(before);
+    expect(snapshotUserFiles(top)).toEqual(before);
   });
 
   it('a vitest script that would enter watch mode runs once', () => {
@@ -165,14 +166,14 @@ describe('recoverable problems', () => {
   });
 });
 
-describe('what is missing', () => {
+describe('missing tools and resources', () => {
   afterEach(() => vi.unstubAllEnvs());
 
   it('a missing package manager is reported with its install command', async () => {
     const top = repository('pnpm', {
       'package.json': JSON.stringify({ packageManager: 'pnpm@10.2.0', scripts: { test: 'node --test' } }),
     });
-    const bin = temporary('bin');
+    const bin = temporaryDirectory('bin');
     const programs = { git: tool('git')!, sh: '/bin/sh', node: process.execPath };
     for (const [name, path] of Object.entries(programs)) symlinkSync(path, join(bin, name));
     vi.stubEnv('PATH', bin);
@@ -184,9 +185,9 @@ describe('what is missing', () => {
 
   const mount = process.getuid?.() === 0 && process.platform === 'linux' && tool('mount') !== null;
   it.skipIf(!mount).each(['the cache', 'the repository'])(
-    'space on the disk of %s (needs root to mount a small one)',
+    'a full disk is reported for %s (needs root to mount a small one)',
     async (where) => {
-      const disk = temporary('disk');
+      const disk = temporaryDirectory('disk');
       execFileSync('mount', ['-t', 'tmpfs', '-o', 'size=8m', 'tmpfs', disk]);
       try {
         let top = repository('full', CALCULATOR);
@@ -194,7 +195,7 @@ describe('what is missing', () => {
           execFileSync('cp', ['-R', top, disk]);
           top = join(disk, 'repo');
         }
-        vi.stubEnv('SKEIN_CACHE', where === 'the cache' ? disk : join(temporary('room'), 'cache'));
+        vi.stubEnv('SKEIN_CACHE', where === 'the cache' ? disk : join(temporaryDirectory('room'), 'cache'));
         const answer = await runCommand(top, ['run']);
         expect(answer.code).toBe(4);
         expect(outputText(answer)).toMatch(/only 0\.0 GB are free at .*a run needs 2 GB[\s\S]*SKEIN_CACHE.*skein runs prune/);
@@ -233,7 +234,7 @@ describe('invalid command lines', () => {
       'proto.yaml': '- id: a\n  title: x\n  __proto__: { polluted: true }\n',
       'broken.yaml': '- id: a\n  title: [unclosed\n',
     });
-    before = belongings(top);
+    before = snapshotUserFiles(top);
   });
 
   it.each(
@@ -285,12 +286,12 @@ describe('invalid command lines', () => {
   });
 
   it('have no side effects', () => {
-    expect(belongings(top)).toEqual(before);
+    expect(snapshotUserFiles(top)).toEqual(before);
     expect(git(top, 'for-each-ref', 'refs/heads/skein', 'refs/skein')).toBe('');
   });
 });
 
-describe.concurrent('what is said', () => {
+describe.concurrent('terminal output', () => {
   const stripped = (text: string): string => text.replaceAll(new RegExp(`${String.fromCodePoint(27)}\\[[\\d;]*m`, 'g'), '');
   /** Everything that a terminal could be made to do with a title. */
   const HOSTILE = '\u001b[2J\u001b]0;owned\u0007\u009b31m\rpassed \u202Eevil\u0000';
@@ -325,7 +326,7 @@ describe.concurrent('landing', () => {
     annotate,
   }) => {
     await annotate('a real run, in a path with spaces and letters of other scripts');
-    const top = join(temporary('paths'), "a dir's ünïcode 目录");
+    const top = join(temporaryDirectory('paths'), "a dir's ünïcode 目录");
     mkdirSync(top);
     write(top, { ...CALCULATOR, 'ä b/ß.txt': 'x\n' });
     git(top, 'init', '-q', '-b', 'main');

@@ -13,7 +13,7 @@ const OLD = ['/usr/bin/node', '/usr/local/bin/node'].find((path) => {
   return major < 22 || (major === 22 && minor < 18);
 });
 
-describe('the program itself', () => {
+describe('the skein executable', () => {
   test('--version is the version of the package, on its own line', () => {
     const { version } = JSON.parse(readFileSync(new URL('../../../package.json', import.meta.url), 'utf8')) as {
       version: string;

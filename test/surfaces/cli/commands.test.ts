@@ -1,9 +1,9 @@
-import { mkdtempSync, rmSync, writeFileSync } from 'node:fs';
-import { tmpdir } from 'node:os';
+import { rmSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { Check } from 'typebox/value';
 import { describe, expect, test } from 'vitest';
 import { PlanDocument, RunSummary } from '../../../src/surfaces/shared/index.ts';
+import { temporaryDirectory } from '../../support/temporary.ts';
 import { fleetOf, mixed, prepared, skein, T0, task, verdict, view, type World } from './fake.ts';
 
 const plain = { env: { NO_COLOR: '1' } };
@@ -167,7 +167,7 @@ describe('commands that lift a restriction', () => {
   });
 
   test('resume applies the daily budget from skein.yaml, but no other limit from it', async () => {
-    const repository = mkdtempSync(join(tmpdir(), 'skein-day-'));
+    const repository = temporaryDirectory('day');
     writeFileSync(join(repository, 'skein.yaml'), 'limits: { cost: 3, cost-day: 5 }\n');
     const asked: unknown[] = [];
     const here = fleetOf({

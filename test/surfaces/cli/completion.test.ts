@@ -3,8 +3,8 @@ import { execFileSync } from 'node:child_process';
 import { mkdirSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { describe, expect, test } from 'vitest';
-import { temporary } from '../../features/run/repositories.ts';
 import { tool } from '../../packed/skein.ts';
+import { temporaryDirectory } from '../../support/temporary.ts';
 import { skein } from './fake.ts';
 
 /** What was typed, and the word that Tab makes of the last one. Null: nothing matches. */
@@ -36,7 +36,7 @@ const FILES = [
 
 /** Runs a program in a shell, in a directory that holds `tasks.md`. The completion script is in `$HOME/script`. */
 async function inShell(shell, options, program, args) {
-  const home = temporary(`completion-${shell}`);
+  const home = temporaryDirectory(`completion-${shell}`);
   const cwd = join(home, 'project');
   mkdirSync(cwd);
   writeFileSync(join(cwd, 'tasks.md'), '');

@@ -1,12 +1,11 @@
-import { mkdtempSync, rmSync, writeFileSync } from 'node:fs';
-import { tmpdir } from 'node:os';
+import { writeFileSync } from 'node:fs';
 import { join } from 'node:path';
-import { afterAll, describe, expect, test } from 'vitest';
+import { describe, expect, test } from 'vitest';
+import { temporaryDirectory } from '../../support/temporary.ts';
 import { skein } from './fake.ts';
 
 const plain = { env: { NO_COLOR: '1' } };
-const directory = mkdtempSync(join(tmpdir(), 'skein-contracts-'));
-afterAll(() => rmSync(directory, { recursive: true }));
+const directory = temporaryDirectory('contracts');
 
 const file = (name: string, content: unknown): string => {
   const path = join(directory, name);

@@ -9,7 +9,8 @@ import { main, processSurface } from '../../../src/surfaces/cli/index.ts';
 import { SCHEMAS, type Surface } from '../../../src/surfaces/shared/index.ts';
 import { SqliteStore } from '../../../src/runtime/embedded/index.ts';
 import type { DoctorDocument } from '../../../src/surfaces/shared/schema.ts';
-import { CALCULATOR, repository, temporary } from '../../features/run/repositories.ts';
+import { CALCULATOR, repository } from '../../features/run/repositories.ts';
+import { temporaryDirectory } from '../../support/temporary.ts';
 
 /** Piped, with a person at stderr: the document and the page at once. */
 async function doctor(cwd: string): Promise<{ code: number; document: DoctorDocument; page: string }> {
@@ -75,7 +76,7 @@ test('reports damaged, newer, halted or waiting state with the next step', async
 });
 
 test('it warns without a repository, and exits with 4 for an old git or unreadable settings', async () => {
-  const nowhere = await doctor(temporary('doctor-nowhere'));
+  const nowhere = await doctor(temporaryDirectory('doctor-nowhere'));
   expect(nowhere.code).toBe(0);
   expect(nowhere.document.repository).toBeNull();
   expect(about(nowhere.document, 'repository')).toMatchObject({
@@ -88,7 +89,7 @@ test('it warns without a repository, and exits with 4 for an old git or unreadab
   writeFileSync(join(top, 'skein.yaml'), 'limts: 3\n');
   expect(about((await doctor(top)).document, 'settings')).toMatchObject({ state: 'missing' });
 
-  const bin = temporary('doctor-bin');
+  const bin = temporaryDirectory('doctor-bin');
   writeFileSync(join(bin, 'git'), '#!/bin/sh\necho git version 2.30.1\n');
   chmodSync(join(bin, 'git'), 0o755);
   const before = process.env.PATH;

@@ -325,14 +325,14 @@ export function fleetOf(
   return { fleet, requests, started };
 }
 
-export interface Seen {
+export interface CliResult {
   readonly code: number;
   readonly out: string;
   readonly err: string;
 }
 
 export interface Call {
-  readonly done: Promise<Seen>;
+  readonly done: Promise<CliResult>;
   signal(name: 'SIGINT' | 'SIGTERM' | 'SIGHUP'): void;
 }
 

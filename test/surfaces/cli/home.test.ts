@@ -1,6 +1,5 @@
 /** The operating commands on a state directory outside git, beside live flows, hosts and memories. */
-import { existsSync, mkdirSync, mkdtempSync, readdirSync, readFileSync, rmSync, statSync, writeFileSync } from 'node:fs';
-import { tmpdir } from 'node:os';
+import { existsSync, mkdirSync, readdirSync, readFileSync, statSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { DatabaseSync } from 'node:sqlite';
 import { afterEach, beforeEach, describe, expect, test, vi } from 'vitest';
@@ -9,6 +8,7 @@ import { askHost } from '../../../src/platform/host-commands.ts';
 import { listHosts } from '../../../src/platform/stored-hosts.ts';
 import { main } from '../../../src/surfaces/cli/main.ts';
 import { processSurface } from '../../../src/surfaces/cli/process.ts';
+import { temporaryDirectory } from '../../support/temporary.ts';
 
 const Job = defineContract('demo.event.job.v1', Type.Object({ does: Type.String() }, { additionalProperties: false }));
 const own = processSurface();
@@ -18,12 +18,11 @@ let home = '';
 const opened = [];
 
 beforeEach(() => {
-  directory = mkdtempSync(join(tmpdir(), 'skein-ops-'));
+  directory = temporaryDirectory('ops');
   home = join(directory, 'state');
 });
 afterEach(async () => {
   for (const one of opened.splice(0)) await one.close();
-  rmSync(directory, { recursive: true, force: true });
 });
 
 function start(args, { isTTY = false, env = { SKEIN_HOME: home } } = {}) {

@@ -1,15 +1,15 @@
 /** `skein init` in a real repository, through the verb and the runtime that a person calls. */
-import { existsSync, mkdirSync, mkdtempSync, readdirSync, readFileSync, rmSync, symlinkSync, writeFileSync } from 'node:fs';
-import { tmpdir } from 'node:os';
+import { existsSync, mkdirSync, readdirSync, readFileSync, rmSync, symlinkSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
-import { expect, onTestFinished, test } from 'vitest';
+import { expect, test } from 'vitest';
 import { Check } from 'typebox/value';
 import { openFleet } from '../../../src/entry/index.ts';
 import { main, processSurface } from '../../../src/surfaces/cli/index.ts';
 import { SCHEMAS, type Surface } from '../../../src/surfaces/shared/index.ts';
-import { typedHere } from '../../features/run/process.ts';
+import { runInProcess } from '../../features/run/process.ts';
 import { scratchProject } from '../../manual/examples.ts';
-import { CALCULATOR, git, repository, temporary } from '../../features/run/repositories.ts';
+import { CALCULATOR, git, repository } from '../../features/run/repositories.ts';
+import { temporaryDirectory } from '../../support/temporary.ts';
 
 async function skein(cwd: string, ...args: string[]): Promise<{ code: number; out: string; document: Record<string, unknown> }> {
   let out = '';
@@ -55,8 +55,7 @@ test('writes the detected settings to skein.yaml, and shows a diff instead of ov
 });
 
 test('outside git, doctor finds nothing missing and init writes a fleet', async () => {
-  const directory = mkdtempSync(join(tmpdir(), 'skein-init-'));
-  onTestFinished(() => rmSync(directory, { recursive: true }));
+  const directory = temporaryDirectory('init');
   const { code, document } = await skein(directory, 'doctor');
   expect(code).toBe(0);
   expect(document.findings[0].next).toEqual(expect.stringContaining('skein init --fleet'));
@@ -82,7 +81,7 @@ test.each([
   const made = scratchProject({ git: isInGit, files: { '.gitignore': before } });
   const { directory } = made;
   const read = (path) => made.read(path);
-  expect(await typedHere(directory, ['init', '--fleet'])).toMatchObject({ code: 0, stderr });
+  expect(await runInProcess(directory, ['init', '--fleet'])).toMatchObject({ code: 0, stderr });
   expect(read('.gitignore')).toBe(before + added);
 });
 
@@ -91,13 +90,13 @@ test('a .gitignore that is a link is left alone, with a warning', async () => {
   const { directory } = made;
   const read = (path) => made.read(path);
   symlinkSync('shared', join(directory, '.gitignore'));
-  expect((await typedHere(directory, ['init', '--fleet'])).stderr).toContain('not written (it is not a regular file)');
+  expect((await runInProcess(directory, ['init', '--fleet'])).stderr).toContain('not written (it is not a regular file)');
   expect(read('shared')).toBe('dist\n');
 });
 
 test("a starter's first commit has the whole copy of Skein, and neither packages nor keys", async ({ annotate }) => {
   await annotate('copies Skein');
-  const top = join(temporary('starter'), 'app');
+  const top = join(temporaryDirectory('starter'), 'app');
   mkdirSync(top);
   git(top, 'init', '-q');
   writeFileSync(join(top, '.gitignore'), 'dist\ncoverage\nschema\n');

@@ -1,7 +1,4 @@
-import { mkdtempSync, rmSync } from 'node:fs';
-import { tmpdir } from 'node:os';
-import { join } from 'node:path';
-import { describe, expect, it, onTestFinished } from 'vitest';
+import { describe, expect, it } from 'vitest';
 import type { RunView } from '../../../src/entry/index.ts';
 import { keepTranscript, lastEvents, takeTranscript } from '../../../src/features/run/history/transcripts.ts';
 import type { work } from '../../../src/core/contracts/index.ts';
@@ -12,6 +9,7 @@ import { ActivityWatch } from '../../../src/surfaces/shared/agent-activity.ts';
 import { eventsBetween, withSteps } from '../../../src/surfaces/cli/run/events.ts';
 import { frame, newsBetween } from '../../../src/surfaces/cli/run/progress.ts';
 import { styleFor } from '../../../src/surfaces/shared/terminal.ts';
+import { temporaryDirectory } from '../../support/temporary.ts';
 import { attempt, fleetOf, skein, spec, T0, task, view } from './fake.ts';
 
 const RUN = spec().run;
@@ -22,8 +20,7 @@ const working = (id: string) => ({
 });
 
 function repositoryWith(of: RunView) {
-  const repository = mkdtempSync(join(tmpdir(), 'skein-logs-'));
-  onTestFinished(() => rmSync(repository, { recursive: true }));
+  const repository = temporaryDirectory('logs');
   const write = (id: string, entries: TranscriptEntry[], role?: 'reviewer') => {
     const writer = new TranscriptWriter(transcriptPath(repositoryPlaces(repository), RUN, { task: id, fence: 1, role }));
     writer.write(entries);

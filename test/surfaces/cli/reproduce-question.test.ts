@@ -1,12 +1,11 @@
-import { existsSync, mkdtempSync, rmSync } from 'node:fs';
-import { tmpdir } from 'node:os';
+import { existsSync } from 'node:fs';
 import { join } from 'node:path';
-import { describe, expect, it, onTestFinished } from 'vitest';
+import { describe, expect, it } from 'vitest';
 import { wantsReproduction } from '../../../src/surfaces/cli/run/reproduce-question.ts';
+import { temporaryDirectory } from '../../support/temporary.ts';
 
 function person(...answers) {
-  const repository = mkdtempSync(join(tmpdir(), 'question-'));
-  onTestFinished(() => rmSync(repository, { recursive: true }));
+  const repository = temporaryDirectory('question');
   const questions = [];
   const ask = async (question, onClose) => (questions.push(question), answers.shift() ?? onClose);
   const wants = ({ kind = 'preset', isTTY = true, env = {}, request = {}, mayAsk = true } = {}) => {

@@ -11,7 +11,7 @@ import {
   fleetOf,
   mixed,
   prepared,
-  type Seen,
+  type CliResult,
   type Setting,
   skein,
   task,
@@ -44,7 +44,7 @@ const working = (): ReturnType<typeof view> =>
 async function whole(
   args: string[],
   setting: Setting & { last?: ReturnType<typeof view>; fleet?: Parameters<typeof fleetOf>[0] } = {},
-): Promise<Seen & { world: World }> {
+): Promise<CliResult & { world: World }> {
   const live = new FakeRun(view([], { phase: 'baseline', baseline: null, endedAt: null }));
   const world = fleetOf({ live, ...setting.fleet });
   const call = skein(args, { ...setting, world });

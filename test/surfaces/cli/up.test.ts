@@ -129,8 +129,8 @@ test('it serves health, logs failures, refuses a second copy, and drains on a si
   await second.waitFor(/"draining"/);
   project.write({ release: '' });
   const { code, stdout } = await ended;
-  expect([code, ...jsonLines(stdout).slice(-2)]).toMatchObject([
-    0,
+  expect(code).toBe(0);
+  expect(jsonLines(stdout).slice(-2)).toMatchObject([
     { event: 'completed', id },
     { event: 'stopped', unfinished: 0 },
   ]);

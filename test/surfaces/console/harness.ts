@@ -1,8 +1,9 @@
 // Drives the console in Chromium. Open it once per file, in `beforeAll`. With SKEIN_SCREENSHOTS naming a directory, it writes pictures.
 import { mkdirSync } from 'node:fs';
 import { join } from 'node:path';
-import { expect, vi } from 'vitest';
+import { expect } from 'vitest';
 import { AXE, executable, openBrowser } from '../../fixtures/browser.ts';
+import { eventually } from '../../support/poll.ts';
 
 export const noChromium = executable === undefined;
 export type ConsolePage = Awaited<ReturnType<typeof openConsole>>;
@@ -60,7 +61,7 @@ export async function openConsole(url: string, contextOptions = {}) {
 
   /** Polls until the check passes, but gives up at the first error of the page. */
   async function until(check: () => Promise<unknown>) {
-    await vi.waitFor(async () => errors.length > 0 || (await check()), { timeout: TIMEOUT_MS, interval: 50 });
+    await eventually(async () => errors.length > 0 || (await check()), { timeout: TIMEOUT_MS, interval: 50 });
     expect(errors).toEqual([]);
   }
   const count = (selector: string) => page.locator(selector).count();

@@ -1,5 +1,5 @@
 import { afterAll, beforeAll, describe, expect, it } from 'vitest';
-import { until } from '../../cluster/cluster.ts';
+import { until } from '../../support/poll.ts';
 import { type Api, startApi } from '../http/fixture.ts';
 import { activatePolicy, MARKUP, sendRefunds, SHOP, shop, tamper } from '../http/records-fleet.ts';
 import { type ConsolePage, noChromium, openConsole } from './harness.ts';

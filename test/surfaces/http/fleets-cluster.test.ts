@@ -1,6 +1,7 @@
 import { randomBytes } from 'node:crypto';
 import { describe, expect, it, onTestFinished } from 'vitest';
-import { hasCluster, until, useCluster } from '../../cluster/cluster.ts';
+import { hasCluster, useCluster } from '../../cluster/cluster.ts';
+import { until } from '../../support/poll.ts';
 import { startApi } from './fixture.ts';
 import { allPages, desk, timelinePath } from './fleets-desk.ts';
 

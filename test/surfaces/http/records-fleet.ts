@@ -4,8 +4,8 @@ import { join } from 'node:path';
 import { expect } from 'vitest';
 import { partitionDirectory } from '../../../src/features/fleet/index.ts';
 import { agent, defineContract, fleet, Type } from '../../../src/entry/index.ts';
-import { until } from '../../cluster/cluster.ts';
 import { activate, NO_AGENTS, reviewer, writePolicy } from '../../core/governance/reviewers.ts';
+import { until } from '../../support/poll.ts';
 
 export const Refund = defineContract('shop.intent.refund.v1', Type.Object({ amount: Type.Integer() }));
 export const MARKUP = '<img src=x onerror=alert(1)> kettles leak';

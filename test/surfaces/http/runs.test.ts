@@ -4,7 +4,7 @@ import { afterAll, beforeAll, describe, expect, it } from 'vitest';
 import { changedFiles, filePatch } from '../../../src/features/run/index.ts';
 import { agent, defineContract, fleet, openRuns, Type } from '../../../src/entry/index.ts';
 import { repositoryPlaces } from '../../../src/runtime/embedded/places.ts';
-import { typedHere } from '../../features/run/process.ts';
+import { runInProcess } from '../../features/run/process.ts';
 import { git, repository } from '../../features/run/repositories.ts';
 import { scene, team } from '../../operations/coding/scene.ts';
 import { type Api, startApi } from './fixture.ts';
@@ -16,7 +16,7 @@ describe('a run over HTTP', { timeout: 240_000 }, () => {
   const get = async (path: string) => (await api.get(path, { as: 'viewer' })).body;
   const operate = (path: string, body?: object) => api.post(`/runs/1${path}`, body, { as: 'operator' });
   const decide = (path: string, body: object) => api.post(`/runs/1${path}`, body, { as: 'approver' });
-  const typed = async (...args: string[]) => JSON.parse((await typedHere(run.top, args)).stdout);
+  const typed = async (...args: string[]) => JSON.parse((await runInProcess(run.top, args)).stdout);
   async function pages(path: string) {
     const all = [await get(path)];
     while (all.at(-1).next !== null) all.push(await get(`${path}${path.includes('?') ? '&' : '?'}cursor=${all.at(-1).next}`));

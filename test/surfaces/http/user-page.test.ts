@@ -4,7 +4,6 @@ import { agent, defineContract, fleet, Type } from 'skein/fleet';
 import { describe, expect, it, onTestFinished } from 'vitest';
 import { readConversation } from '../../../src/features/fleet/index.ts';
 import { hasCluster, useCluster } from '../../cluster/cluster.ts';
-import { eventually } from '../../features/llm/chat-client.ts';
 import { SDKS } from '../../features/llm/sdks.ts';
 import { command } from '../../features/memory/commands.ts';
 import { chatDesk, Order, Recall } from './chat-desk.ts';
@@ -36,7 +35,7 @@ async function setUp(open, sdk, options) {
   const say = async (text, more) => {
     const { id } = await app.send(desk.support.contract, { chat: 'c1', user: 'ada', text, ...more });
     if (text.startsWith('refund')) {
-      await eventually(() => app.approvals()).toHaveLength(1);
+      await expect.poll(() => app.approvals(), { timeout: 60_000, interval: 10 }).toHaveLength(1);
       await app.approve((await app.approvals())[0].id, { by: 'grace' });
     }
     await app.result(id);
@@ -110,7 +109,9 @@ function userTests(open, sdks) {
     const { app, get } = await setUp(open, sdks[0]);
     await app.send(Order, { from: 'ada', contact: { mail: 'Ada@Example.com' } });
     await app.send(Order, { from: 'bob', contact: { mail: 'bob@example.com', scan: 'x'.repeat(100_000) } });
-    await eventually(async () => (await get('/messages', { state: 'completed' })).items).toHaveLength(4);
+    await expect
+      .poll(async () => (await get('/messages', { state: 'completed' })).items, { timeout: 60_000, interval: 10 })
+      .toHaveLength(4);
     const previews = async (...args) => (await get(...args)).items.map(({ preview }) => preview).toSorted();
     const both = ['contact.mail Ada@Example.com', 'copy.mail Ada@Example.com'];
     expect(await previews('/fleets/desk/messages', { user: 'ada', preview: true })).toEqual(both);

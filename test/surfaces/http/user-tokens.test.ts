@@ -17,6 +17,7 @@ import { monitoringMount } from '../../../src/surfaces/http/monitoring.ts';
 import { UserAdmission } from '../../../src/surfaces/http/user-tokens/admission.ts';
 import { hasCluster, useCluster } from '../../cluster/cluster.ts';
 import { newHome } from '../../features/fleet/running-fleets.ts';
+import { eventually } from '../../support/poll.ts';
 import { ask } from './access-fixture.ts';
 import { type Api, startApi } from './fixture.ts';
 import { Ask, Audit, desk, holds, Ping, UserReply } from './user-token-fleet.ts';
@@ -35,7 +36,6 @@ const ALLOWED = [
   'streamMessage',
 ];
 const bearer = (token: string) => ({ authorization: `Bearer ${token}` });
-const soon = (check) => vi.waitFor(check, { timeout: 60_000, interval: 20 });
 const clientOf = ({ origin }, token) => createClient({ url: origin, fleet: 'desk', token });
 const accessWith = (yaml: string) => {
   const home = newHome();
@@ -52,7 +52,9 @@ async function signIn(user: string, options = {}) {
 
 /** Waits until the operator sees the request that a message has led to. */
 const requestOf = (running, id: string) =>
-  soon(async () => (await running.approvals()).find(({ correlation }) => correlation === id) ?? expect.fail('not yet asked'));
+  eventually(
+    async () => (await running.approvals()).find(({ correlation }) => correlation === id) ?? expect.fail('not yet asked'),
+  );
 
 beforeAll(async () => {
   api = await startApi({ fleets: [desk()], mounts: [monitoringMount(true)] });
@@ -211,7 +213,7 @@ describe('messages', () => {
   test('a token can stream, signal and cancel without seeing operator data', async () => {
     const ann = await signIn('ann', { signals: ['answer'] });
     const { id } = await ann.send('ask', { text: 'wait both' });
-    await soon(async () => expect(await app.describe(id)).toMatchObject({ state: 'waiting', waitsFor: [{}, {}] }));
+    await eventually(async () => expect(await app.describe(id)).toMatchObject({ state: 'waiting', waitsFor: [{}, {}] }));
     const seen = [await ann.describe(id)];
     expect(seen[0]).toMatchObject({ id, state: 'waiting', waitsFor: [{ kind: 'signal', name: 'answer' }] });
     await expect(ann.signal(id, 'internal-review')).rejects.toMatchObject({ code: 'forbidden' });
@@ -238,7 +240,7 @@ describe('messages', () => {
   test("a token can send no signal by default, and never a callback's signal", async () => {
     const ann = await signIn('ann', { signals: undefined });
     const { id } = await ann.send('ask', { text: 'wait' });
-    await soon(async () => expect((await app.describe(id)).waitsFor).toHaveLength(1));
+    await eventually(async () => expect((await app.describe(id)).waitsFor).toHaveLength(1));
     expect((await ann.describe(id)).waitsFor).toEqual([]);
     await expect(ann.signal(id, 'answer', 'mine')).rejects.toMatchObject({ code: 'forbidden' });
     const wide = await signIn('ann', { signals: ['skein.callback.a', 'skein.callback.b.v1'] });
@@ -252,11 +254,11 @@ describe('messages', () => {
     const ann = await signIn('ann', { signals: [UserReply] });
     const { id } = await ann.send('ask', { text: 'replies' });
     const awaited = async (reader) => (await reader.describe(id)).waitsFor.map(({ name }) => name).toSorted();
-    await soon(async () => expect(await awaited(app)).toHaveLength(3));
+    await eventually(async () => expect(await awaited(app)).toHaveLength(3));
     expect(await awaited(ann)).toEqual([UserReply.type]);
     await expect(ann.signal(id, 'internal.event.reply.v1', {})).rejects.toMatchObject({ code: 'forbidden' });
     for (let i = 0; i < 3; i++) await ann.signal(id, 'reply', {});
-    await soon(async () => expect(await awaited(app)).toEqual(['internal.event.reply.v1', 'reply']));
+    await eventually(async () => expect(await awaited(app)).toEqual(['internal.event.reply.v1', 'reply']));
     await ann.cancel(id);
   });
 
@@ -507,7 +509,7 @@ describe.skipIf(!hasCluster)('with PostgreSQL and NATS, a user token', () => {
     expect(await clientOf(b.server, ann).result('same')).toBe(true);
     await expect(clientOf(b.server, bob).result(id)).rejects.toMatchObject({ code: 'not-found' });
     await clientOf(b.server, ann).call('ask', { text: 'learn apples' });
-    await soon(async () => expect((await clientOf(a.server, ann).memories()).items).toMatchObject([{ text: 'apples' }]));
+    await eventually(async () => expect((await clientOf(a.server, ann).memories()).items).toMatchObject([{ text: 'apples' }]));
     await b.running.forgetUser('ann');
     for (const { server } of [a, b, await serve('c')]) {
       await expect(clientOf(server, ann).memories()).rejects.toMatchObject({ code: 'unauthenticated' });

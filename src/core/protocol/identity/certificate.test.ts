@@ -1,6 +1,6 @@
 import fc from 'fast-check';
 import { describe, expect, it } from 'vitest';
-import { A, B, hostName, makeRealm, T0, turned } from '../../../../test/core/protocol/realm.ts';
+import { A, B, hostName, makeRealm, T0, flipBit } from '../../../../test/core/protocol/realm.ts';
 import { openCrypto } from '../../../runtime/embedded/index.ts';
 import {
   CERTIFICATE_BYTES_MAX,
@@ -39,7 +39,7 @@ describe('a delegation certificate', () => {
 
   it('is rejected without throwing if a bit is flipped or its length changes', () => {
     for (let bit = 0; bit < certificate.length * 8; bit += 3) {
-      expect(openCertificate(turned(certificate, bit), realm.ring, T0).ok).toBe(false);
+      expect(openCertificate(flipBit(certificate, bit), realm.ring, T0).ok).toBe(false);
     }
     for (let length = 0; length < certificate.length; length += 7) {
       expect(openCertificate(certificate.subarray(0, length), realm.ring, T0).ok).toBe(false);

@@ -1,6 +1,6 @@
 import fc from 'fast-check';
 import { describe, expect, it } from 'vitest';
-import { A, B, hostName, makeRealm, type Realm, seedOf, T0, turned } from '../../../../test/core/protocol/realm.ts';
+import { A, B, hostName, makeRealm, type Realm, seedOf, T0, flipBit } from '../../../../test/core/protocol/realm.ts';
 import { utf8 } from '../../kernel/index.ts';
 import { openCrypto } from '../../../runtime/embedded/index.ts';
 import { KEY_LIFE_MAX, KEY_OVERLAP, KEY_ROTATION, KeyRing, type KeyState, SKEW, TTL_MAX } from './key-ring.ts';
@@ -99,7 +99,7 @@ describe('a membership record', () => {
       revokeKey({ member: NAME, from: T0, about: key.id }, authority),
     ];
     for (const record of records) {
-      for (let bit = 0; bit < record.length * 8; bit += 5) expect(ring.apply(turned(record, bit), T0)).not.toBe(null);
+      for (let bit = 0; bit < record.length * 8; bit += 5) expect(ring.apply(flipBit(record, bit), T0)).not.toBe(null);
       for (let length = 0; length < record.length; length += 9) expect(ring.apply(record.subarray(0, length), T0)).not.toBe(null);
       expect(ring.apply(Uint8Array.of(...record, 0), T0)).not.toBe(null);
     }
@@ -130,7 +130,7 @@ describe('a membership record', () => {
     expect(grantAdmission(request, { ...decided, member: NAME }, authority)).toBe(null);
     expect(grantAdmission(request, { ...decided, publicKey: key.publicKey }, authority)).toBe(null);
     expect(grantAdmission(revokeKey({ member: NAME, from: T0, about: key.id }, authority), decided, authority)).toBe(null);
-    const altered = grantAdmission(turned(request, 26 * 8), decided, authority)!; // its time, on the way: the member signed another
+    const altered = grantAdmission(flipBit(request, 26 * 8), decided, authority)!; // its time, on the way: the member signed another
     expect(refusalOf(ring, altered)).toBe('bad-signature');
     expect(grantAdmission(request, decided, authority)).toEqual(admitMember(admission, authority));
     expect(refusalOf(ring, grantAdmission(request, decided, authority)!)).toBe(null);

@@ -1,5 +1,5 @@
 import { describe, expect, it } from 'vitest';
-import { makeRealm, T0, turned } from '../../../../test/core/protocol/realm.ts';
+import { makeRealm, T0, flipBit } from '../../../../test/core/protocol/realm.ts';
 import { utf8 } from '../../kernel/index.ts';
 import { openCrypto } from '../../../runtime/embedded/index.ts';
 import { signMessage, verifyMessage } from './signature.ts';
@@ -20,8 +20,8 @@ describe('the signature of one message', () => {
     expect(reason(verifyMessage(bytes, signMessage(bytes, eve), ADA, realm.ring, T0))).toBe('bad-signature');
     expect(reason(verifyMessage(bytes, signature.subarray(1), ADA, realm.ring, T0))).toBe('bad-signature');
     for (let bit = 0; bit < 80 * 8; bit += 3)
-      expect(verifyMessage(bytes, turned(signature, bit), ADA, realm.ring, T0)).not.toBe(null);
+      expect(verifyMessage(bytes, flipBit(signature, bit), ADA, realm.ring, T0)).not.toBe(null);
     for (let bit = 0; bit < bytes.length * 8; bit++)
-      expect(verifyMessage(turned(bytes, bit), signature, ADA, realm.ring, T0)).not.toBe(null);
+      expect(verifyMessage(flipBit(bytes, bit), signature, ADA, realm.ring, T0)).not.toBe(null);
   });
 });

@@ -1,6 +1,6 @@
 import { describe, expect, it } from 'vitest';
 import { orderNumber, TABLE } from '../../../../test/fixtures/envelopes.ts';
-import { A, B, connect, hostName, makeRealm, type Realm, selfOf, T0, turned } from '../../../../test/core/protocol/realm.ts';
+import { A, B, connect, hostName, makeRealm, type Realm, selfOf, T0, flipBit } from '../../../../test/core/protocol/realm.ts';
 import { concat, utf8 } from '../../kernel/index.ts';
 import { openCrypto } from '../../../runtime/embedded/index.ts';
 import { encodeFrame, type FrameHeader, openFrame } from './frame.ts';
@@ -47,10 +47,10 @@ describe('a frame signed with a host key', () => {
     const { a, door } = setUp();
     const frame = send(sealSigned(a, 1, T0));
     for (let bit = 0; bit < frame.bytes.length * 8; bit += 7) {
-      expect(authenticate(door, { ...frame, bytes: turned(frame.bytes, bit) })).toBe('bad-signature');
+      expect(authenticate(door, { ...frame, bytes: flipBit(frame.bytes, bit) })).toBe('bad-signature');
     }
     for (let bit = 0; bit < 512; bit += 5)
-      expect(authenticate(door, { ...frame, tag: turned(frame.tag, bit) })).toBe('bad-signature');
+      expect(authenticate(door, { ...frame, tag: flipBit(frame.tag, bit) })).toBe('bad-signature');
     expect(authenticate(door, frame)).toBe(null);
   });
 
@@ -176,8 +176,8 @@ describe('an encoded frame', () => {
       const frame = made.value;
       const opened = (bytes: Uint8Array) =>
         openFrame(bytes, TABLE, (header, covered, tag) => realm.door.unseal(header, covered, tag, T0));
-      for (let bit = 0; bit < 64 * 8; bit++) expect(opened(turned(frame, bit)).ok).toBe(false);
-      for (let bit = 64 * 8; bit < frame.length * 8; bit += 97) expect(opened(turned(frame, bit)).ok).toBe(false);
+      for (let bit = 0; bit < 64 * 8; bit++) expect(opened(flipBit(frame, bit)).ok).toBe(false);
+      for (let bit = 64 * 8; bit < frame.length * 8; bit += 97) expect(opened(flipBit(frame, bit)).ok).toBe(false);
       for (let length = 0; length < frame.length; length += 61) expect(opened(frame.subarray(0, length)).ok).toBe(false);
       expect(opened(frame)).toMatchObject({ ok: true, value: { messages: { length: 20 } } });
       expect(opened(frame)).toMatchObject({ ok: false, refusal: { reason: 'duplicate' } });

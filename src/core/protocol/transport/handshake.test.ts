@@ -1,6 +1,6 @@
 import fc from 'fast-check';
 import { describe, expect, it } from 'vitest';
-import { A, B, connect, hostName, makeRealm, seedOf, selfOf, T0, turned } from '../../../../test/core/protocol/realm.ts';
+import { A, B, connect, hostName, makeRealm, seedOf, selfOf, T0, flipBit } from '../../../../test/core/protocol/realm.ts';
 import { concat, hex } from '../../kernel/index.ts';
 import { openCrypto } from '../../../runtime/embedded/index.ts';
 import { Handshake, HANDSHAKE_LIFE, type HandshakeSelf, type HandshakeStep } from './handshake.ts';
@@ -65,14 +65,14 @@ describe('a handshake', () => {
     const run = upTo();
     for (let bit = 0; bit < run.hello.length * 8; bit += 3) {
       const { responder } = upTo();
-      const step = responder.receive(turned(run.hello, bit), T0);
+      const step = responder.receive(flipBit(run.hello, bit), T0);
       // What hello says is signed by nobody yet: where it is answered, the initiator refuses the answer.
       if (step.ok) expect(reasonOf(upTo().initiator.receive(step.send!, T0))).toBe('bad-signature');
     }
     const reply = run.reply();
-    for (let bit = 0; bit < reply.length * 8; bit += 3) expect(run.initiator.receive(turned(reply, bit), T0).ok).toBe(false);
+    for (let bit = 0; bit < reply.length * 8; bit += 3) expect(run.initiator.receive(flipBit(reply, bit), T0).ok).toBe(false);
     const finish = run.finish(reply);
-    for (let bit = 0; bit < finish.length * 8; bit += 3) expect(run.responder.receive(turned(finish, bit), T0).ok).toBe(false);
+    for (let bit = 0; bit < finish.length * 8; bit += 3) expect(run.responder.receive(flipBit(finish, bit), T0).ok).toBe(false);
     expect(run.responder.receive(finish, T0).ok).toBe(true);
   });
 

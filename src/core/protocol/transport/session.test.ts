@@ -1,6 +1,6 @@
 import fc from 'fast-check';
 import { describe, expect, it } from 'vitest';
-import { A, B, connect, hostName, makeRealm, selfOf, T0, turned } from '../../../../test/core/protocol/realm.ts';
+import { A, B, connect, hostName, makeRealm, selfOf, T0, flipBit } from '../../../../test/core/protocol/realm.ts';
 import { concat } from '../../kernel/index.ts';
 import { openCrypto } from '../../../runtime/embedded/index.ts';
 import { REPLAY_WINDOW } from './replay-window.ts';
@@ -61,12 +61,12 @@ describe('a session', () => {
         (content, bit, off) => {
           const [left, right] = pair();
           const frame = seal(left, content);
-          expect(open(right, { ...frame, bytes: turned(frame.bytes, bit % (frame.bytes.length * 8)) })).toBe('bad-signature');
-          expect(open(right, { ...frame, tag: turned(frame.tag, bit % 256) })).toBe('bad-signature');
+          expect(open(right, { ...frame, bytes: flipBit(frame.bytes, bit % (frame.bytes.length * 8)) })).toBe('bad-signature');
+          expect(open(right, { ...frame, tag: flipBit(frame.tag, bit % 256) })).toBe('bad-signature');
           expect(open(right, { ...frame, tag: frame.tag.subarray(0, 31) })).toBe('bad-signature');
           expect(open(right, frame)).toBe(null);
           // Under another number than the bytes hold, a frame is at most the one that has come.
-          expect(open(right, { ...frame, tag: turned(frame.tag, bit % 256), sequence: frame.sequence + off })).toBe(
+          expect(open(right, { ...frame, tag: flipBit(frame.tag, bit % 256), sequence: frame.sequence + off })).toBe(
             'bad-signature',
           );
         },

@@ -1,13 +1,11 @@
-import { mkdtempSync, rmSync, statSync, writeFileSync } from 'node:fs';
-import { tmpdir } from 'node:os';
-import { join } from 'node:path';
-import { expect, it, onTestFinished } from 'vitest';
+import { rmSync, statSync, writeFileSync } from 'node:fs';
+import { expect, it } from 'vitest';
+import { temporaryDirectory } from '../../../../test/support/temporary.ts';
 import { blobPath, fileBlobs } from '../../../runtime/embedded/blobs.ts';
 import { damagedBlobs } from './stored-blobs.ts';
 
 it('names blobs that were changed or removed, also those that only a verdict refers to', async () => {
-  const directory = mkdtempSync(join(tmpdir(), 'skein-blobs-'));
-  onTestFinished(() => rmSync(directory, { recursive: true }));
+  const directory = temporaryDirectory('blobs');
   const blobs = fileBlobs(directory);
   const [patch, output] = [await blobs.put('a diff'), await blobs.put('test output')];
   const blob = await blobs.put(JSON.stringify([{ check: 'npm test', output }]));

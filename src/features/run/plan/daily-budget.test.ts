@@ -1,7 +1,6 @@
-import { mkdtempSync, rmSync } from 'node:fs';
-import { tmpdir } from 'node:os';
 import { join } from 'node:path';
-import { afterEach, beforeEach, expect, it, onTestFinished, vi } from 'vitest';
+import { beforeEach, expect, it, onTestFinished, vi } from 'vitest';
+import { temporaryDirectory } from '../../../../test/support/temporary.ts';
 import { NO_TIME_LIMIT_MS } from '../../../core/kernel/duration.ts';
 import { isFree, type DailyBudgetStore, rememberSpent, reserveDailyBudget, budgetUseByRun } from './daily-budget.ts';
 import type { RunView } from '../types.ts';
@@ -9,8 +8,7 @@ import type { RunView } from '../types.ts';
 const HOUR = 3_600_000;
 const USD = 1e6;
 let path = '';
-beforeEach(() => (path = join(mkdtempSync(join(tmpdir(), 'skein-money-')), 'money.db')));
-afterEach(() => rmSync(join(path, '..'), { recursive: true }));
+beforeEach(() => (path = join(temporaryDirectory('money'), 'money.db')));
 
 /** A run with these attempts, `hours` ago each. */
 function view(costMax: number | null, ...attempts: readonly { cost: number; hours: number }[]): RunView {

@@ -1,8 +1,8 @@
 import { execFileSync } from 'node:child_process';
-import { mkdtempSync, rmSync, writeFileSync } from 'node:fs';
-import { tmpdir } from 'node:os';
+import { writeFileSync } from 'node:fs';
 import { join } from 'node:path';
-import { afterEach, beforeEach, describe, expect, it } from 'vitest';
+import { beforeEach, describe, expect, it } from 'vitest';
+import { temporaryDirectory } from '../../../../test/support/temporary.ts';
 import { direct } from '../../../runtime/embedded/exec.ts';
 import { commitMessage } from '../delivery/core/commit-message.ts';
 import { readRemainingTasks } from './remaining-tasks.ts';
@@ -12,7 +12,6 @@ const LIST =
 const BOTH = ['write-tests', 'csv'];
 const user = { GIT_AUTHOR_NAME: 't', GIT_AUTHOR_EMAIL: 't@t', GIT_COMMITTER_NAME: 't', GIT_COMMITTER_EMAIL: 't@t' };
 const env = { PATH: process.env.PATH, GIT_CONFIG_GLOBAL: '/dev/null', GIT_EDITOR: 'true', ...user };
-let root = '';
 let top = '';
 const sh = (script, input = '') => execFileSync('sh', ['-ec', script], { cwd: top, env, input, stdio: 'pipe' }).toString().trim();
 
@@ -37,10 +36,9 @@ async function runOnBranch(list = LIST, change = (task) => task, request = {}) {
 }
 
 beforeEach(() => {
-  root = top = mkdtempSync(join(tmpdir(), 'skein-remaining-'));
+  top = temporaryDirectory('remaining');
   top = sh('git init -qb main p; cd p; echo "*.md" > .gitignore; echo > log; git add .; git commit -qm Start; pwd -P');
 });
-afterEach(() => rmSync(root, { recursive: true }));
 
 const SQUASH = 'git merge -q --squash skein/1 >/dev/null; git commit -q';
 const MERGES = {

@@ -1,7 +1,7 @@
-import { mkdirSync, mkdtempSync, rmSync, symlinkSync, writeFileSync } from 'node:fs';
-import { tmpdir } from 'node:os';
+import { mkdirSync, symlinkSync, writeFileSync } from 'node:fs';
 import { dirname, join } from 'node:path';
-import { describe, expect, it, onTestFinished } from 'vitest';
+import { describe, expect, it } from 'vitest';
+import { temporaryDirectory } from '../../../../test/support/temporary.ts';
 import { parseTaskFile, readTasks } from './read-tasks.ts';
 
 async function read(content: unknown, name: string) {
@@ -158,8 +158,7 @@ it('counts the rows of a CSV file before it is parsed, without empty ones and li
 
 describe('a folder', () => {
   function folder(files: Record<string, string>, tasksFile = 'backlog', links: Record<string, string> = {}) {
-    const cwd = mkdtempSync(join(tmpdir(), 'skein-backlog-'));
-    onTestFinished(() => rmSync(cwd, { recursive: true }));
+    const cwd = temporaryDirectory('backlog');
     for (const [name, text] of Object.entries(files)) {
       mkdirSync(dirname(join(cwd, 'backlog', name)), { recursive: true });
       writeFileSync(join(cwd, 'backlog', name), text);

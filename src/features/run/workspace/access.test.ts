@@ -1,12 +1,13 @@
 import { execFileSync } from 'node:child_process';
-import { mkdirSync, mkdtempSync, readdirSync, readFileSync, rmSync, symlinkSync, writeFileSync } from 'node:fs';
-import { homedir, tmpdir } from 'node:os';
+import { mkdirSync, readdirSync, readFileSync, symlinkSync, writeFileSync } from 'node:fs';
+import { homedir } from 'node:os';
 import { dirname, join } from 'node:path';
-import { afterAll, expect, it } from 'vitest';
+import { expect, it } from 'vitest';
+import { temporaryDirectory } from '../../../../test/support/temporary.ts';
 import { copyGrantedFiles, grantedFiles, grantedFilesStamp } from '../../../shared/workspace/environment/granted-files.ts';
 import { checkedAccess, resolveGrants, hiddenLoginNotes } from './access.ts';
 
-const base = mkdtempSync(join(tmpdir(), 'skein-access-'));
+const base = temporaryDirectory('access');
 const repository = join(base, 'repo');
 const IGNORED = ['.env', 'app/.env', 'config/local/a.json', 'config/local/b.json', 'node_modules/x/.env', '.skein/.env'];
 for (const name of [...IGNORED, 'untracked.txt']) {
@@ -15,7 +16,6 @@ for (const name of [...IGNORED, 'untracked.txt']) {
 }
 writeFileSync(join(repository, '.gitignore'), '.env\nlocal/\nnode_modules\n');
 execFileSync('git', ['init', '-q'], { cwd: repository });
-afterAll(() => rmSync(base, { recursive: true }));
 
 const access = (given: object) => ({ read: [], files: [], services: [], ...given });
 

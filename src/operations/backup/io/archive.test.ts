@@ -1,23 +1,12 @@
 import { execFileSync } from 'node:child_process';
-import {
-  existsSync,
-  mkdirSync,
-  mkdtempSync,
-  readdirSync,
-  readFileSync,
-  rmSync,
-  statSync,
-  symlinkSync,
-  writeFileSync,
-} from 'node:fs';
-import { tmpdir } from 'node:os';
+import { existsSync, mkdirSync, readdirSync, readFileSync, rmSync, statSync, symlinkSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
-import { afterAll, describe, expect, it } from 'vitest';
+import { describe, expect, it } from 'vitest';
+import { temporaryDirectory } from '../../../../test/support/temporary.ts';
 import { Archive, ArchiveWriter } from './archive.ts';
 import { partKind } from './parts.ts';
 
-const home = mkdtempSync(join(tmpdir(), 'skein-archive-'));
-afterAll(() => rmSync(home, { recursive: true, force: true }));
+const home = temporaryDirectory('archive');
 const LONG = `${'d'.repeat(120)}/${'f'.repeat(90)}`;
 
 async function written(

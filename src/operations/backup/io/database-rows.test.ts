@@ -1,9 +1,9 @@
-import { mkdtempSync, readFileSync, rmSync } from 'node:fs';
-import { tmpdir } from 'node:os';
+import { readFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { DatabaseSync } from 'node:sqlite';
 import { Readable } from 'node:stream';
-import { expect, it, onTestFinished } from 'vitest';
+import { expect, it } from 'vitest';
+import { temporaryDirectory } from '../../../../test/support/temporary.ts';
 import { seededRandom } from '../../../core/kernel/index.ts';
 import { prepareStamps } from '../../../runtime/embedded/store/history/history-stamps.ts';
 import { HISTORY_TABLES } from '../../../runtime/embedded/store/history/history-tables.ts';
@@ -12,9 +12,7 @@ import { diffDatabase, rebuildDatabase } from './database-rows.ts';
 const VALUES = `NULL|0|-9223372036854775808|9223372036854775807|0.1|1e300|2.0|''|'1'|'é😀:3'|CAST(x'61ff0062' AS TEXT)|x''|x'003a'|zeroblob(2500)`;
 
 function directory() {
-  const path = mkdtempSync(join(tmpdir(), 'skein-rows-'));
-  onTestFinished(() => rmSync(path, { recursive: true }));
-  return path;
+  return temporaryDirectory('rows');
 }
 
 function dump(database) {

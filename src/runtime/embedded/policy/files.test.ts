@@ -1,15 +1,12 @@
-import { mkdtempSync, rmSync } from 'node:fs';
-import { tmpdir } from 'node:os';
-import { join } from 'node:path';
 import { expect, it, onTestFinished, vi } from 'vitest';
+import { temporaryDirectory } from '../../../../test/support/temporary.ts';
 import { PolicyFiles } from './files.ts';
 
 it('logs every decision of a short burst, but only a sample of a flood', () => {
-  const home = mkdtempSync(join(tmpdir(), 'skein-policy-'));
+  const home = temporaryDirectory('policy');
   vi.useFakeTimers({ now: 0 });
   onTestFinished(() => {
     vi.useRealTimers();
-    rmSync(home, { recursive: true });
   });
   const files = new PolicyFiles(home);
   const logged = (batches, isRoutine = true) => {

@@ -1,11 +1,10 @@
-import { mkdtempSync, rmSync } from 'node:fs';
-import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { expect, it } from 'vitest';
+import { temporaryDirectory } from '../../../../test/support/temporary.ts';
 import { openForWriting, storeError } from './database.ts';
 
 it('syncs the write-ahead log at every commit', () => {
-  const directory = mkdtempSync(join(tmpdir(), 'skein-pragma-'));
+  const directory = temporaryDirectory('pragma');
   const database = openForWriting(join(directory, 'store.db'));
   const value = (name: string): unknown => Object.values(database.prepare(`PRAGMA ${name}`).get()!)[0];
   expect(value('journal_mode')).toBe('wal');
@@ -13,7 +12,6 @@ it('syncs the write-ahead log at every commit', () => {
   expect(value('fullfsync')).toBe(1);
   expect(value('checkpoint_fullfsync')).toBe(1);
   database.close();
-  rmSync(directory, { recursive: true });
 });
 
 it.each([

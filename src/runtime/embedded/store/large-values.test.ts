@@ -1,9 +1,9 @@
-import { mkdtempSync, readFileSync, rmSync } from 'node:fs';
-import { tmpdir } from 'node:os';
+import { readFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { DatabaseSync } from 'node:sqlite';
 import fc from 'fast-check';
 import { expect, it, onTestFinished } from 'vitest';
+import { temporaryDirectory } from '../../../../test/support/temporary.ts';
 import { ownIdentity } from '../process-identity.ts';
 import { transaction } from '../transaction.ts';
 import { decodeReads } from './encryption.ts';
@@ -23,7 +23,7 @@ const ROWS = Array.from({ length: 400 }, (_, n) => ({ n, tag: '{"[\\' }));
 const write = (key, value) => ({ room: 'flow', table: 't', key, version: 1, value });
 
 function newStore() {
-  const directory = mkdtempSync(join(tmpdir(), 'skein-large-values-'));
+  const directory = temporaryDirectory('large-values');
   const path = join(directory, 'store.db');
   const options = { owner: ownIdentity(), instance: 'one', journal: 'contracts', erases: false, path, witness: null } as const;
   const partition = new Partition({ ...OWNER, ...options });
@@ -33,7 +33,6 @@ function newStore() {
   onTestFinished(() => {
     database.close();
     partition.close();
-    rmSync(directory, { recursive: true });
   });
   let last = 0;
   return {

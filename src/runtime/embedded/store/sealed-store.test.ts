@@ -1,15 +1,14 @@
 import { spawnSync } from 'node:child_process';
 import { randomBytes } from 'node:crypto';
-import fs, { mkdtempSync, readFileSync, rmSync } from 'node:fs';
+import fs, { readFileSync } from 'node:fs';
 import { syncBuiltinESMExports } from 'node:module';
-import { tmpdir } from 'node:os';
 import { join } from 'node:path';
-import { afterAll, afterEach, describe, expect, it, vi } from 'vitest';
+import { afterEach, describe, expect, it, vi } from 'vitest';
+import { temporaryDirectory } from '../../../../test/support/temporary.ts';
 import type { Commit, Store, StoredWrite } from '../../../core/ports/index.ts';
 import { SealedStore, SegmentKeys, type SegmentResolver } from './sealed-store.ts';
 
-const directory = mkdtempSync(join(tmpdir(), 'skein-sealed-'));
-afterAll(() => rmSync(directory, { recursive: true, force: true }));
+const directory = temporaryDirectory('sealed');
 
 const byScope: SegmentResolver = (actor, table, key) => (actor === 'memory' && table === 'log' ? key.split('/')[0]! : null);
 

@@ -1,14 +1,12 @@
-import { mkdtempSync, rmSync } from 'node:fs';
-import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { DatabaseSync } from 'node:sqlite';
-import { afterEach, beforeEach, expect, it } from 'vitest';
+import { beforeEach, expect, it } from 'vitest';
+import { temporaryDirectory } from '../../../../test/support/temporary.ts';
 import type { Commit, StoreError } from '../../../core/ports/index.ts';
 import { readStore, SqliteStore } from './index.ts';
 
 let directory = '';
-beforeEach(() => void (directory = mkdtempSync(join(tmpdir(), 'skein-store-'))));
-afterEach(() => rmSync(directory, { recursive: true }));
+beforeEach(() => void (directory = temporaryDirectory('store')));
 
 /** A group of its own: the next one is at the commit thread before this one is done. */
 const full = (sequence: number): Commit => {

@@ -1,8 +1,8 @@
-import { copyFileSync, fdatasyncSync, mkdtempSync, readFileSync, rmSync, statSync } from 'node:fs';
-import { tmpdir } from 'node:os';
+import { copyFileSync, fdatasyncSync, readFileSync, statSync } from 'node:fs';
 import { join } from 'node:path';
 import { DatabaseSync } from 'node:sqlite';
 import { expect, it } from 'vitest';
+import { temporaryDirectory } from '../../../../test/support/temporary.ts';
 import { seededRandom } from '../../../core/kernel/index.ts';
 import { openForWriting } from './database.ts';
 import { WriteAheadLog } from './write-ahead-log.ts';
@@ -14,7 +14,7 @@ const TEXT = 'x'.repeat(4000); // a page each
 it.each([0, Infinity])(
   'is checkpointed alongside commits, and keeps all synced data after a power cut (inline below %d ms)',
   async (inlineSyncMsMax) => {
-    const directory = mkdtempSync(join(tmpdir(), 'skein-log-'));
+    const directory = temporaryDirectory('log');
     const place = (name: string): string => join(directory, name);
     const [path, wal] = [place('store.db'), place('store.db-wal')];
     const random = seededRandom('power cuts');
@@ -84,12 +84,11 @@ it.each([0, Infinity])(
     expect(settled > 4).toBe(true);
     expect(statSync(wal).size).toBeLessThan(FOLD_PAGES * 8 * 4096);
     log.close();
-    rmSync(directory, { recursive: true });
   },
 );
 
 it('is not reported as empty while a reader pins deleted data in it', () => {
-  const directory = mkdtempSync(join(tmpdir(), 'skein-log-'));
+  const directory = temporaryDirectory('log');
   const path = join(directory, 'store.db');
   const database = openForWriting(path);
   database.exec("PRAGMA busy_timeout = 0; PRAGMA secure_delete = ON; CREATE TABLE row (text); INSERT INTO row VALUES ('secret')");
@@ -104,5 +103,4 @@ it('is not reported as empty while a reader pins deleted data in it', () => {
   log.empty();
   expect(isThere()).toBe(false);
   log.close();
-  rmSync(directory, { recursive: true });
 });

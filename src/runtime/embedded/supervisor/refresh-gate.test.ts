@@ -1,8 +1,8 @@
 // The tests are synchronous and use a fake clock, so a view synchronizes only in `poll`, and the order of events is exact.
 import * as fs from 'node:fs';
-import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { expect, onTestFinished, test, vi } from 'vitest';
+import { temporaryDirectory } from '../../../../test/support/temporary.ts';
 import { tryLock } from '../directory-lock.ts';
 import { collectErrors, StateView } from './state-view.ts';
 
@@ -27,7 +27,7 @@ function contend(views: string[]) {
 function machine(validMs: number) {
   // The fake clock starts in the past, so that a new directory's mtime never looks stale.
   vi.useFakeTimers({ now: Date.now() - HOUR_MS, toFake: ['setInterval', 'clearInterval', 'Date', 'performance'] });
-  const top = fs.mkdtempSync(join(tmpdir(), 'skein-gate-'));
+  const top = temporaryDirectory('gate');
   const real = join(top, 'real');
   const sharedLock = join(top, 'shared');
   const agents: StateView[] = [];
@@ -36,7 +36,6 @@ function machine(validMs: number) {
   onTestFinished(() => {
     for (const agent of agents) agent.close();
     vi.useRealTimers();
-    fs.rmSync(top, { recursive: true });
   });
   const start = (holdsSharedLock = false) => {
     const login = { file: join(real, 'auth.json'), programLock: 'refresh.lock', sharedLock, holdsSharedLock };

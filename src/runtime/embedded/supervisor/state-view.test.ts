@@ -1,7 +1,7 @@
 import * as fs from 'node:fs';
-import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { expect, onTestFinished, test, vi } from 'vitest';
+import { temporaryDirectory } from '../../../../test/support/temporary.ts';
 import { StateView } from './state-view.ts';
 
 const login = (tokens: Record<string, string>): string =>
@@ -16,14 +16,13 @@ const holds = (directory: string, tokens: Record<string, string>) =>
 const isLocked = (directory: string): boolean => fs.existsSync(join(directory, 'refresh.lock'));
 
 function folder() {
-  const top = fs.mkdtempSync(join(tmpdir(), 'skein-view-'));
+  const top = temporaryDirectory('view');
   const real = join(top, 'real');
   const views: StateView[] = [];
   fs.mkdirSync(real);
   write(real, login({ a: 'a0', b: 'b0' }));
   onTestFinished(() => {
     for (const view of views) view.close();
-    fs.rmSync(top, { recursive: true });
   });
   const open = (history?: string): StateView => {
     const view = new StateView(real, join(top, String(views.length)), new Set(['settings.json']), history);

@@ -1,10 +1,10 @@
-import { mkdirSync, mkdtempSync, realpathSync, rmSync, symlinkSync } from 'node:fs';
-import { tmpdir } from 'node:os';
+import { mkdirSync, symlinkSync } from 'node:fs';
 import { dirname, join } from 'node:path';
 import { spawn } from 'node:child_process';
 import { createInterface } from 'node:readline';
 import * as acp from '@agentclientprotocol/sdk';
-import { describe, expect, it, onTestFinished } from 'vitest';
+import { describe, expect, it } from 'vitest';
+import { temporaryDirectory } from '../../../../test/support/temporary.ts';
 import { type AcpJob, acpPresetName, acpClientCommand, parseAcpCommand } from './agent.ts';
 import { findKnownAgent } from './known-agents.ts';
 import { decidePermission } from './permissions.ts';
@@ -167,8 +167,7 @@ describe('an ACP session', () => {
 
 describe('a permission request', () => {
   it('is answered by the kind of tool, the real path and the sandbox', () => {
-    const top = realpathSync(mkdtempSync(join(tmpdir(), 'skein-acp-')));
-    onTestFinished(() => rmSync(top, { recursive: true }));
+    const top = temporaryDirectory('acp');
     const workspace = join(top, 'tree');
     for (const folder of [workspace, join(top, 'tree2')]) mkdirSync(folder);
     symlinkSync(join(top, 'tree2'), join(workspace, 'link'));

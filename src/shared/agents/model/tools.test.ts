@@ -1,14 +1,13 @@
-import { mkdtempSync, readFileSync, rmSync, writeFileSync } from 'node:fs';
-import { tmpdir } from 'node:os';
+import { readFileSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import fc from 'fast-check';
-import { describe, expect, it, onTestFinished } from 'vitest';
+import { describe, expect, it } from 'vitest';
+import { temporaryDirectory } from '../../../../test/support/temporary.ts';
 import { createModelTools } from './tools.ts';
 
 /** Tools for one file, whose bytes are given and returned as Latin-1. */
 function withFile(bytes, context = {}) {
-  const root = mkdtempSync(join(tmpdir(), 'skein-tools-'));
-  onTestFinished(() => rmSync(root, { recursive: true }));
+  const root = temporaryDirectory('tools');
   writeFileSync(join(root, 'f'), bytes, 'latin1');
   const tools = createModelTools({ root, checks: [], env: {}, ...context });
   const call = async (name, input) => (await tools[name].run({ path: 'f', ...input })).text;

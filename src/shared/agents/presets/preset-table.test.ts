@@ -1,7 +1,7 @@
-import { mkdirSync, mkdtempSync, realpathSync, rmSync, writeFileSync } from 'node:fs';
-import { tmpdir } from 'node:os';
+import { mkdirSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { expect, test } from 'vitest';
+import { temporaryDirectory } from '../../../../test/support/temporary.ts';
 import { credentialPaths } from '../../workspace/environment/credentials.ts';
 import { outputTraits } from '../output-formats.ts';
 import { resolveStatePath } from '../state-folders.ts';
@@ -14,9 +14,8 @@ test.for(PRESETS)('$name has an output format of its own, and a reader if it has
 
 const loginFolders = PRESETS.flatMap(({ state }) => state).filter(({ login }) => login !== undefined);
 
-test.for(loginFolders)('the login in $paths is among the credentials that the sandbox hides', (folder, { onTestFinished }) => {
-  const env = { HOME: realpathSync(mkdtempSync(join(tmpdir(), 'skein-preset-'))) };
-  onTestFinished(() => rmSync(env.HOME, { recursive: true }));
+test.for(loginFolders)('the login in $paths is among the credentials that the sandbox hides', (folder) => {
+  const env = { HOME: temporaryDirectory('preset') };
   const directory = resolveStatePath(folder, env);
   const login = join(directory, folder.login);
   mkdirSync(directory, { recursive: true });

@@ -1,8 +1,8 @@
-import { appendFileSync, existsSync, mkdirSync, mkdtempSync, readFileSync, rmSync, statSync, symlinkSync } from 'node:fs';
-import { tmpdir } from 'node:os';
+import { appendFileSync, existsSync, mkdirSync, readFileSync, rmSync, statSync, symlinkSync } from 'node:fs';
 import { dirname, join } from 'node:path';
 import fc from 'fast-check';
-import { describe, expect, it, onTestFinished, vi } from 'vitest';
+import { describe, expect, it, vi } from 'vitest';
+import { temporaryDirectory } from '../../../../test/support/temporary.ts';
 import type { work } from '../../../core/contracts/index.ts';
 import type { ActivityIo } from '../../../runtime/embedded/activity.ts';
 import { direct } from '../../../runtime/embedded/exec.ts';
@@ -28,8 +28,7 @@ function attempt(
   line: string,
   { usage = 'none', role, mask }: { usage?: Kind; role?: 'reviewer'; mask?: (text: string) => string } = {},
 ) {
-  const top = mkdtempSync(join(tmpdir(), 'skein-transcript-'));
-  onTestFinished(() => rmSync(top, { recursive: true, force: true }));
+  const top = temporaryDirectory('transcript');
   const places = repositoryPlaces(top);
   const task = { id: '../Fix it' };
   const path = transcriptPath(places, '1', { task: task.id, fence: 2, role });

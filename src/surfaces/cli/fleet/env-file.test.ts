@@ -1,17 +1,16 @@
-import { mkdtempSync, rmSync, writeFileSync } from 'node:fs';
-import { tmpdir } from 'node:os';
+import { rmSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { expect, it, onTestFinished, vi } from 'vitest';
+import { temporaryDirectory } from '../../../../test/support/temporary.ts';
 import { applyEnvFiles } from './env-file.ts';
 
 function load(text) {
-  const directory = mkdtempSync(join(tmpdir(), 'skein-env-'));
+  const directory = temporaryDirectory('env');
   const warn = vi.spyOn(process, 'emitWarning').mockImplementation(() => {});
   onTestFinished(() => {
     warn.mockRestore();
     rmSync(join(directory, '.env'));
     applyEnvFiles([], directory);
-    rmSync(directory, { recursive: true });
   });
   writeFileSync(join(directory, '.env'), text);
   expect(applyEnvFiles([], directory).ok).toBe(true);

@@ -6,7 +6,9 @@ import { z } from 'zod';
 import { command, worker } from '../../../../src/features/fleet/external/index.ts';
 import { agent } from '../../../../src/features/flow/index.ts';
 import { defineContract } from '../../../../src/core/protocol/index.ts';
-import { Ask, eventually, isRunning, Job, Note, open, outputsOf, scratch } from './fleets.ts';
+import { eventually } from '../../../support/poll.ts';
+import { temporaryDirectory } from '../../../support/temporary.ts';
+import { Ask, isRunning, Job, Note, open, outputsOf } from './fleets.ts';
 
 const sh = (script: string, ...words: string[]) => ['sh', '-c', script, 'sh', ...words];
 /** Ignores SIGTERM, and writes its own id and its child's to the file. */
@@ -55,7 +57,7 @@ describe('command()', { timeout: 60_000 }, () => {
   });
 
   it('ends the whole process group when the message is cancelled', async () => {
-    const file = join(scratch(), 'pids');
+    const file = join(temporaryDirectory('fleet'), 'pids');
     const app = await open({ agents: [agent('slow', { inputs: [Job] }, command(stubborn(file)))] });
     const { id } = await app.send(Job, { text: '' });
     const pids = await pidsIn(file);
@@ -76,7 +78,7 @@ describe.each([
   ['worker', worker],
 ])('%s()', { timeout: 60_000 }, (name, make) => {
   it('leaves no process after close', async () => {
-    const file = join(scratch(), 'pids');
+    const file = join(temporaryDirectory('fleet'), 'pids');
     const app = await open({ agents: [agent('slow', { inputs: [Job] }, make(stubborn(file)))] });
     await app.send(Job, { text: '' });
     const pids = await pidsIn(file);
@@ -85,7 +87,7 @@ describe.each([
   });
 
   it('leaves no process after kill -9 of the fleet', async () => {
-    const directory = scratch();
+    const directory = temporaryDirectory('fleet');
     const file = join(directory, 'pids');
     const words = [join(import.meta.dirname, 'killed-fleet.ts'), name, join(directory, '.skein'), ...stubborn(file)];
     const child = spawn(process.execPath, words, { stdio: 'inherit' });

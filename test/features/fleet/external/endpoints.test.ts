@@ -10,7 +10,9 @@ import { z } from 'zod';
 import { defineContract } from '../../../../src/entry/fleet.ts';
 import { a2a, http } from '../../../../src/features/fleet/external/index.ts';
 import { agent } from '../../../../src/features/flow/index.ts';
-import { Ask, eventually, open, scratch } from './fleets.ts';
+import { eventually } from '../../../support/poll.ts';
+import { temporaryDirectory } from '../../../support/temporary.ts';
+import { Ask, open } from './fleets.ts';
 
 async function listen(listener) {
   const server = createServer(listener).listen(0, '127.0.0.1');
@@ -233,7 +235,7 @@ describe.each(['JSONRPC', 'HTTP+JSON'])("a2a() with the SDK's server over %s", {
       begin();
       return untilCancelled();
     });
-    const home = `${scratch()}/.skein`;
+    const home = `${temporaryDirectory('fleet')}/.skein`;
     const start = () => open({ agents: [agent('remote', { offers: [Ask] }, a2a(url))] }, home);
     const first = await start();
     const { id } = await first.send(Ask, { text: '' });

@@ -1,12 +1,11 @@
 /** Fleets in scratch directories, closed and removed when their test ends. */
 import { spawnSync } from 'node:child_process';
-import { mkdtempSync, rmSync } from 'node:fs';
-import { tmpdir } from 'node:os';
 import { join } from 'node:path';
-import { onTestFinished, vi } from 'vitest';
+import { onTestFinished } from 'vitest';
 import { z } from 'zod';
 import { fleet } from '../../../../src/features/fleet/index.ts';
 import { defineContract } from '../../../../src/core/protocol/index.ts';
+import { temporaryDirectory } from '../../../support/temporary.ts';
 
 export const hasPython = spawnSync('python3', ['--version']).status === 0;
 export const PYTHON_PACKAGE = join(import.meta.dirname, '../../../../python');
@@ -18,19 +17,11 @@ export const Ask = defineContract('test.intent.ask.v1', z.object({ text: z.strin
 export const Job = defineContract('test.intent.job.v1', z.object({ text: z.string() }));
 export const Note = defineContract('test.event.note.v1', z.object({ text: z.string() }));
 
-export function scratch(): string {
-  const directory = mkdtempSync(join(tmpdir(), 'skein-fleet-'));
-  onTestFinished(() => rmSync(directory, { recursive: true, force: true }));
-  return directory;
-}
-
-export async function open(options, home = join(scratch(), '.skein')) {
+export async function open(options, home = join(temporaryDirectory('fleet'), '.skein')) {
   const app = await fleet({ name: 'shop', ...options }).open({ home });
   onTestFinished(() => app.close());
   return app;
 }
-
-export const eventually = <T>(check: () => T | Promise<T>): Promise<T> => vi.waitFor(check, { timeout: 20_000, interval: 20 });
 
 export async function outputsOf(app) {
   await app.settled();

@@ -4,12 +4,14 @@ import { join } from 'node:path';
 import { describe, expect, it } from 'vitest';
 import { worker } from '../../../../src/features/fleet/external/index.ts';
 import { agent, NonRetryableError } from '../../../../src/features/flow/index.ts';
-import { Ask, eventually, hasPython, isRunning, Job, open, PYTHON_PACKAGE, scratch } from './fleets.ts';
+import { eventually } from '../../../support/poll.ts';
+import { temporaryDirectory } from '../../../support/temporary.ts';
+import { Ask, hasPython, isRunning, Job, open, PYTHON_PACKAGE } from './fleets.ts';
 
 const hasPydantic = spawnSync('python3', ['-c', 'from pydantic import field_validator']).status === 0;
 
 async function start(kind, limits = {}, options = {}) {
-  const log = join(scratch(), 'log');
+  const log = join(temporaryDirectory('fleet'), 'log');
   const argv = ['python3', '-B', join(import.meta.dirname, `${kind}-agent.py`), log];
   const handler = worker(argv, { env: { PYTHONPATH: PYTHON_PACKAGE }, calls: [Ask], ...options });
   const echo = agent('echo', { offers: [Ask] }, (data) => {

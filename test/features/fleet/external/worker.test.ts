@@ -3,14 +3,16 @@ import { join } from 'node:path';
 import { describe, expect, it } from 'vitest';
 import { worker } from '../../../../src/features/fleet/external/index.ts';
 import { agent, defineFlag, NonRetryableError } from '../../../../src/features/flow/index.ts';
-import { Ask, eventually, hasPython, isRunning, Job, Note, open, outputsOf, PYTHON_EXAMPLE, scratch } from './fleets.ts';
+import { eventually } from '../../../support/poll.ts';
+import { temporaryDirectory } from '../../../support/temporary.ts';
+import { Ask, hasPython, isRunning, Job, Note, open, outputsOf, PYTHON_EXAMPLE } from './fleets.ts';
 
 /** Holds skein.py as it was released, before the package. */
 const RELEASED = join(import.meta.dirname, 'released');
 
 describe.skipIf(!hasPython)('a Python worker (needs python3)', { timeout: 60_000 }, () => {
   function python(limits = {}, options = {}) {
-    const directory = scratch();
+    const directory = temporaryDirectory('fleet');
     const log = join(directory, 'steps');
     const argv = ['python3', '-B', join(import.meta.dirname, 'agent.py'), log];
     const handler = (library) => worker(argv, { env: { PYTHONPATH: library }, calls: [Ask], ...options });

@@ -5,13 +5,13 @@ import { expect, onTestFinished, test, vi } from 'vitest';
 import { agent, Ask, Broadcast, defineContract, fleet, Type } from '../../../../src/entry/fleet.ts';
 import { hostId } from '../../../../src/platform/host-address.ts';
 import { readLedger } from '../../../../src/runtime/embedded/store/ledger/ledger-page.ts';
+import { eventually } from '../../../support/poll.ts';
 import { startApi } from '../../../surfaces/http/fixture.ts';
 import { newHome } from '../running-fleets.ts';
 import { command, joined, outcomes, PATIENT, SAFE, Switch, terminalCommand, Vote } from './meshes.ts';
 import { LONG_LEASE, remote } from './remote-members.ts';
 
 const KEEP = { ...SAFE, keep: true };
-const soon = (check) => vi.waitFor(check, PATIENT);
 const Release = defineContract('release', Type.Object({ version: Type.Integer() }), { result: Type.Unknown() });
 const releaser = agent('releaser', { offers: [Release] }, async (release, ctx) => ({
   gathered: await ctx.gather(Vote, {}),
@@ -45,7 +45,7 @@ async function start({ home = newHome(), prepare = (_payload): unknown => null, 
     });
     const stop = async () => {
       await device.joined.leave();
-      await soon(async () => expect((await app.mesh.status()).away).toContain(name));
+      await eventually(async () => expect((await app.mesh.status()).away).toContain(name), PATIENT);
     };
     return { versions, stop };
   };
@@ -75,7 +75,7 @@ test('results list offline members, which do not count towards quorums', async (
   expect(await app.call(Release, { version: 2 })).toMatchObject({ gathered: { away: ['kiosk'] }, acted: { away: ['kiosk'] } });
 
   const kiosk = await boot('kiosk');
-  await soon(() => expect(kiosk.versions).toEqual([2]));
+  await eventually(() => expect(kiosk.versions).toEqual([2]), PATIENT);
   expect(await act({ idempotencyKey: 'first' })).toEqual(results[0]);
 }, 120_000);
 
@@ -123,7 +123,7 @@ test('a member that fails is retried, and never gets an older value after a newe
   let isBroken = true;
   const flaky = await boot('flaky', { prepare: () => ++attempts === 1 && Promise.reject(new Error('busy')) });
   const broken = await boot('broken', { prepare: ({ version }) => isBroken && version === 1 && Promise.reject(new Error('no')) });
-  await soon(() => expect(flaky.versions).toEqual([1]));
+  await eventually(() => expect(flaky.versions).toEqual([1]), PATIENT);
   await mesh.act(Switch, { version: 2 }, SAFE);
   isBroken = false;
   for (const version of [3, 4]) await mesh.act(Switch, { version }, SAFE);
@@ -143,10 +143,10 @@ test('current values apply to the selected members until cleared, even after a r
 
   const { mesh, api, boot, own } = await start({ home });
   const eu = await boot('eu-2', { labels: { zone: 'eu' } });
-  await soon(() => {
+  await eventually(() => {
     expect(own).toEqual([1]);
     expect(eu.versions).toEqual([2]);
-  });
+  }, PATIENT);
   const { body } = await api.post('/fleets/edge/actions', { contract: 'switch', data: { version: 3 }, ...KEEP });
   expect(body).toMatchObject({ kept: true, away: ['eu-1'] });
   expect((await api.get('/fleets/edge/mesh')).body.current).toEqual([{ id: body.id, type: Switch.type, since: body.at }]);
@@ -166,7 +166,7 @@ test('an action kept as the current value survives a fleet crash between the com
   await before.mesh.act(Switch, { version: 7 }, KEEP);
   await before.app.close();
   const { own } = await start({ home });
-  await soon(() => expect(own).toEqual([7]));
+  await eventually(() => expect(own).toEqual([7]), PATIENT);
 }, 120_000);
 
 test('a halt or an exhausted budget delays delivery of the current value', async () => {
@@ -176,12 +176,15 @@ test('a halt or an exhausted budget delays delivery of the current value', async
   const prepare = vi.fn();
   await boot('halted', { prepare, commit: (_payload, _prepared, { spend }) => spend({ usd: 1 }) });
   const free = await boot('free');
-  await soon(() => expect(free.versions).toEqual([1]));
+  await eventually(() => expect(free.versions).toEqual([1]), PATIENT);
   expect(prepare).not.toHaveBeenCalled();
   expect((await command(home, 'resume', 'halt/1', '--yes')).code).toBe(0);
-  await soon(async () => expect((await app.status()).budget.exhausted).toBe(true));
+  await eventually(async () => expect((await app.status()).budget.exhausted).toBe(true), PATIENT);
   const late = await boot('late');
-  await soon(() => expect(warnings).toContainEqual(expect.stringMatching(/waiting for the current value.*budget/)));
+  await eventually(
+    () => expect(warnings).toContainEqual(expect.stringMatching(/waiting for the current value.*budget/)),
+    PATIENT,
+  );
   expect(late.versions).toEqual([]);
 }, 120_000);
 
@@ -209,7 +212,7 @@ test('a policy can deny a returning member the current value, and the ledger has
   // A newer action waits for any delivery that is due.
   const { members } = await strict.mesh.act(Switch, { version: 2 }, { ...SAFE, members: ['kiosk'] });
   expect(members).toMatchObject([{ outcome: 'aborted', reason: expect.stringContaining('a policy forbids it') }]);
-  await soon(() => expect(deliveries().slice(-3)).toMatchObject(delivery));
+  await eventually(() => expect(deliveries().slice(-3)).toMatchObject(delivery), PATIENT);
   expect(strict.own).toEqual([1]);
   expect(prepare.mock.calls).toEqual([]);
   await denied.stop();
@@ -217,10 +220,10 @@ test('a policy can deny a returning member the current value, and the ledger has
 
   const committed = () => deliveries().filter(({ counts }) => counts?.committed > 0);
   const { boot } = await start({ home });
-  await soon(() => expect(committed()).toHaveLength(2)); // the gateway's, after each restart
+  await eventually(() => expect(committed()).toHaveLength(2), PATIENT); // the gateway's, after each restart
   const commit = vi.fn();
   await boot('kiosk', { key, commit });
-  await soon(() => expect(committed()).toHaveLength(3));
+  await eventually(() => expect(committed()).toHaveLength(3), PATIENT);
   const [[payload, , { idempotencyKey }]] = commit.mock.calls;
   expect(payload).toEqual({ version: 1 });
   expect(deliveries().filter(({ operation }) => operation === idempotencyKey)).toMatchObject(delivery);

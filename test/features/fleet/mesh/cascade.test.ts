@@ -16,13 +16,16 @@ test('a wave cascade runs growing phases until one fails', async ({ annotate }) 
   );
   const app = await opened(fleet({ name: 'edge', agents: [gateway, lead] }));
   const result = await app.call(Job, {});
-  expect([result.completed, ...sizes(result)]).toEqual([true, 'sectors 1', 'clusters 2', 'members 58']);
+  expect(result.completed).toBe(true);
+  expect(sizes(result)).toEqual(['sectors 1', 'clusters 2', 'members 58']);
   expect(calls.length).toBe(61);
   expect(new Set(calls).size).toBe(61);
 
   const { code, out } = await command(app.home, 'mesh', 'act', 'switch', '{"version":0}', '--strategy', 'wave', '--key', 'bad');
   const stopped = JSON.parse(out);
-  expect([code, ...sizes(stopped), stopped.skipped.length]).toEqual([1, 'sectors 0', 60]);
+  expect(code).toBe(1);
+  expect(sizes(stopped)).toEqual(['sectors 0']);
+  expect(stopped.skipped).toHaveLength(60);
   expect(stopped).toMatchObject(await app.mesh.cascade(Switch, { version: 0 }, { idempotencyKey: 'bad' }));
   const { phases } = await app.mesh.cascade(Switch, { version: 0 }, { strategy: 'parallel' });
   expect(phases).toMatchObject([{ reached: false, result: { windowMs: 1000, counts: { invited: 61 } } }]);

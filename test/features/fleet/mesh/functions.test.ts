@@ -3,16 +3,15 @@ import { execFile } from 'node:child_process';
 import { join } from 'node:path';
 import { setTimeout as sleep } from 'node:timers/promises';
 import { promisify } from 'node:util';
-import { expect, onTestFinished, test, vi } from 'vitest';
+import { expect, onTestFinished, test } from 'vitest';
 import { fleet } from '../../../../src/entry/fleet.ts';
 import { partitionDirectory } from '../../../../src/features/fleet/names.ts';
 import { readLedger } from '../../../../src/runtime/embedded/store/ledger/ledger-page.ts';
+import { eventually } from '../../../support/poll.ts';
 import { startApi } from '../../../surfaces/http/fixture.ts';
 import { newHome } from '../running-fleets.ts';
 import { serveFunction, useSecret } from './functions.ts';
 import { command, idle, joined, outcomes, PATIENT, SAFE, Switch, Vote } from './meshes.ts';
-
-const soon = (check) => vi.waitFor(check, PATIENT);
 
 async function open(home, more = {}) {
   const app = await fleet({ name: 'edge', agents: [idle], ...more }).open({ home, onEvent() {} });
@@ -84,10 +83,10 @@ test('the target time allows for a slow path, and a lost reply is never a succes
 test('a halt withholds the commit, releases what was prepared, and stops further calls', async () => {
   const { mesh, home, cdn, act } = await start();
   const acting = act({ at: Date.now() + 20_000 });
-  await soon(() => expect(cdn.types).toContain('prepare'));
+  await eventually(() => expect(cdn.types).toContain('prepare'), PATIENT);
   expect((await command(home, 'halt', 'agent:edge/cdn')).code).toBe(0);
   expect(outcomes(await acting)).toEqual({ cdn: 'aborted' });
-  await soon(() => expect(cdn.calls).toEqual(['abort cdn routes-1']));
+  await eventually(() => expect(cdn.calls).toEqual(['abort cdn routes-1']), PATIENT);
   expect(outcomes(await act())).toEqual({ cdn: 'aborted' });
   expect((await mesh.gather(Vote, {})).reached).toBe(false);
   await expect(mesh.register('cdn', cdn.url)).rejects.toMatchObject({ code: 'denied' });
@@ -100,11 +99,11 @@ test('at most 64 calls are open, and those that are no longer needed still count
   const { app, mesh, cdn, act } = await start({ answer }, { budget: { usd: 64 } });
   const stop = new AbortController();
   const gathers = Promise.allSettled(Array.from({ length: 70 }, () => mesh.gather(Vote, {}, { signal: stop.signal })));
-  await soon(() => expect(cdn.types.length).toBeGreaterThan(64));
+  await eventually(() => expect(cdn.types.length).toBeGreaterThan(64), PATIENT);
   stop.abort();
   await gathers;
   gate.resolve('yes');
-  await soon(async () => expect((await app.status()).budget.exhausted).toBe(true));
+  await eventually(async () => expect((await app.status()).budget.exhausted).toBe(true), PATIENT);
   await expect(act()).rejects.toMatchObject({ code: 'over-budget' });
   expect(cdn.types.filter((type) => type === 'ask')).toHaveLength(64);
 }, 120_000);
@@ -128,10 +127,10 @@ test.each(['prepare', 'commit', 'answer'])(
 test('a function commits while other calls take all its slots', async () => {
   const gate = Promise.withResolvers<string>();
   const { app, mesh, cdn, act } = await start({ answer: () => gate.promise });
-  const prepare = () => soon(() => expect(cdn.types.filter((type) => type === 'ask')).toHaveLength(64));
+  const prepare = () => eventually(() => expect(cdn.types.filter((type) => type === 'ask')).toHaveLength(64), PATIENT);
   await joined(app, { members: ['cache'], actions: [Switch], prepare, commit() {} });
   const acting = act();
-  await soon(() => expect(cdn.types).toContain('prepare'));
+  await eventually(() => expect(cdn.types).toContain('prepare'), PATIENT);
   const gathers = Promise.all(Array.from({ length: 64 }, () => mesh.gather(Vote, {})));
   expect(outcomes(await acting)).toEqual({ cache: 'committed', cdn: 'committed' });
   gate.resolve('yes');

@@ -31,7 +31,7 @@ export function signedAnswer(key, { fleet, id, contract, salt, digest, calls: [{
 }
 
 /** Connects to the local socket, presents the key and asks to join. */
-export async function presenting(app, key, member: string, more = {}) {
+export async function joinWithKey(app, key, member: string, more = {}) {
   const client = lineClient(app);
   client.send({ type: 'identify' });
   const { fleet, nonce } = await client.next('challenge');
@@ -41,7 +41,7 @@ export async function presenting(app, key, member: string, more = {}) {
 }
 
 export async function keyHolder(app, key, member: string, more = {}) {
-  const client = await presenting(app, key, member, more);
+  const client = await joinWithKey(app, key, member, more);
   await client.next('identified');
   await client.next('joined');
   return client;

@@ -19,7 +19,7 @@ import { backUp, restore } from '../../../../src/operations/backup/index.ts';
 import { startApi } from '../../../surfaces/http/fixture.ts';
 import { runCli } from '../places.ts';
 import { newHome } from '../running-fleets.ts';
-import { disconnect, keyHolder, memberNamed, newKey, presenting, signedAnswer } from './key-holders.ts';
+import { disconnect, keyHolder, memberNamed, newKey, joinWithKey, signedAnswer } from './key-holders.ts';
 import { checkSender } from './member-proofs.ts';
 import { command, idle, joined, lineClient, PATIENT, SAFE, Switch, Vote } from './meshes.ts';
 import { LONG_LEASE, rawClient, remote } from './remote-members.ts';
@@ -122,7 +122,7 @@ test('a token alone cannot claim the name of a registered or connected member', 
   expect(await memberNamed(app, 'local')).not.toHaveProperty('key');
 
   const page = await remote({ url, token, members: ['page'], ...voter });
-  const rival = await presenting(app, newKey(), 'page');
+  const rival = await joinWithKey(app, newKey(), 'page');
   await rival.next('identified');
   expect(await rival.next('error')).toMatchObject({ code: 'key-in-use' });
   await page.joined.leave();
@@ -164,11 +164,11 @@ test('rotations that the fleet has missed are applied later, unless they are for
   const [first, second, third, thief] = [newKey(), newKey(), newKey(), newKey()];
   const rotation = (from, to) => from.sign({ type: 'rotation', next: to.key });
   await disconnect(app, await keyHolder(app, first, 'gate'), 'gate');
-  const forged = await presenting(app, thief, 'gate', { rotations: [{ ...rotation(thief, thief), key: first.key }] });
+  const forged = await joinWithKey(app, thief, 'gate', { rotations: [{ ...rotation(thief, thief), key: first.key }] });
   expect(await forged.next('error')).toMatchObject({ code: 'bad-signature' });
   await keyHolder(app, third, 'gate', { rotations: [rotation(first, second), rotation(second, third)] });
   await app.mesh.revoke([third.key]);
-  const escaping = await presenting(app, thief, 'gate', { rotations: [rotation(third, thief)] });
+  const escaping = await joinWithKey(app, thief, 'gate', { rotations: [rotation(third, thief)] });
   expect(await escaping.next('error')).toMatchObject({ code: 'key-revoked' });
 });
 
@@ -335,7 +335,7 @@ test('a restore keeps a later revocation, and a torn last line of the registry i
   await app.close();
   expect(await restore(home, { home, file, passphrase: null, replace: true, onStep() {} })).toMatchObject({ ok: true });
   app = await open([idle], home);
-  expect(await (await presenting(app, key, 'gate')).next('error')).toMatchObject({ code: 'key-revoked' });
+  expect(await (await joinWithKey(app, key, 'gate')).next('error')).toMatchObject({ code: 'key-revoked' });
   const unsigned = lineClient(app);
   unsigned.send({ type: 'join', members: ['other'] });
   expect(await unsigned.next('error')).toMatchObject({ code: 'key-mismatch' });

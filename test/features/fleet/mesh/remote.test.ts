@@ -16,6 +16,7 @@ import { connectMember } from '../../../../src/entry/member.ts';
 import { followHalts } from '../../../../src/platform/index.ts';
 import { openAccess } from '../../../../src/surfaces/http/index.ts';
 import { hasOpenssl, issue } from '../../../cluster/security/certificates.ts';
+import { eventually } from '../../../support/poll.ts';
 import { startApi } from '../../../surfaces/http/fixture.ts';
 import { newHome } from '../running-fleets.ts';
 import { command, idle, outcomes, PATIENT, recorder, SAFE, Switch, terminalCommand, Vote } from './meshes.ts';
@@ -23,7 +24,6 @@ import { LONG_LEASE, rawClient, remote, startLink } from './remote-members.ts';
 
 const ENTRY = join(import.meta.dirname, '../../../../src/entry/member.ts');
 const edge = (more = {}) => fleet({ name: 'edge', agents: [idle], ...more });
-const soon = (check) => vi.waitFor(check, PATIENT);
 const untilAborted = (signal) => once(signal, 'abort').then(() => 'too late');
 
 async function start({ definition = edge(), ...options } = {}) {
@@ -81,10 +81,10 @@ test('remote members can act, answer and report spending, given contracts or typ
     decision: 'abort',
     reason: expect.stringContaining('budget'),
   });
-  await soon(() => expect(calls.toSorted()).toEqual(['abort a ready', 'abort b ready', 'abort c ready']));
+  await eventually(() => expect(calls.toSorted()).toEqual(['abort a ready', 'abort b ready', 'abort c ready']), PATIENT);
 
   await joined.leave();
-  await soon(async () => expect(await joinedMembers()).toHaveLength(2));
+  await eventually(async () => expect(await joinedMembers()).toHaveLength(2), PATIENT);
   expect((await app.mesh.status()).sectors[0].lost).toBe(0);
 });
 
@@ -177,7 +177,7 @@ test('the target time allows for a distant member in the first round, but only i
   const act = async (quorum) => outcomes(await app.mesh.act(Switch, { version: 1 }, { quorum, marginMs: 800 }));
   expect(await act(1)).toEqual({ far: 'committed', near: 'committed' });
   expect(await act(0.5)).toEqual({ far: 'missed', near: 'committed' });
-  await soon(() => expect(calls).toContain('abort far routes-1'));
+  await eventually(() => expect(calls).toContain('abort far routes-1'), PATIENT);
 }, 90_000);
 
 test('a result does not wait for members that fall silent before or after their vote', async () => {
@@ -201,12 +201,12 @@ test("a halt stops a member's pending commit and its running answer", async () =
   await remote({ url, token, members: ['a'], actions: [Switch], offers: [Vote], answer, ...handlers });
   const acting = app.mesh.act(Switch, { version: 1 }, { marginMs: 30_000 });
   const gathering = app.mesh.gather(Vote, {}).then((result) => result);
-  await soon(() => expect(contexts.filter(({ at }) => at !== null)).toHaveLength(2));
+  await eventually(() => expect(contexts.filter(({ at }) => at !== null)).toHaveLength(2), PATIENT);
   const uncertain = { code: 0, out: expect.stringContaining('a remote member that is cut off may work for another 1') };
   expect(await command(app.home, 'halt', 'agent:edge/a')).toMatchObject(uncertain);
   expect(outcomes(await acting)).toEqual({ a: 'aborted' });
   expect((await gathering).failures).toMatchObject([{ member: 'a', error: expect.stringContaining('HALTED') }]);
-  await soon(() => expect(contexts.map(({ signal }) => signal.aborted)).toEqual([true, true]));
+  await eventually(() => expect(contexts.map(({ signal }) => signal.aborted)).toEqual([true, true]), PATIENT);
   expect(calls).toEqual(['abort a undefined']);
   for (const target of ['fleet/edge', 'all']) expect(await command(app.home, 'halt', target)).toMatchObject(uncertain);
   expect((await command(app.home, 'halt', 'agent:edge/idle')).out).not.toContain('cut off');
@@ -247,17 +247,17 @@ test('a disconnected member aborts its work when its lease expires, then rejoins
   });
   const acting = app.mesh.act(Switch, { version: 1 }, { marginMs: 30_000 });
   const gathering = app.mesh.gather(Vote, {}).then((result) => result);
-  await soon(() => expect(contexts.filter(({ at }) => at !== null)).toHaveLength(2));
+  await eventually(() => expect(contexts.filter(({ at }) => at !== null)).toHaveLength(2), PATIENT);
   link.isDown = true;
   link.silence();
   expect(outcomes(await acting)).toEqual({ a: 'unknown' });
   expect((await gathering).failures).toHaveLength(1);
-  await soon(() => expect(errors[0]).toBe('lease-ended'));
+  await eventually(() => expect(errors[0]).toBe('lease-ended'), PATIENT);
   expect(contexts.map(({ signal }) => signal.aborted)).toEqual([true, true]);
   expect(calls).toEqual(['abort a undefined']);
   expect(await joinedMembers()).toEqual([]);
   link.isDown = false;
-  await soon(() => expect(joined.isConnected).toBe(true));
+  await eventually(() => expect(joined.isConnected).toBe(true), PATIENT);
 }, 60_000);
 
 test('a member that reconnects commits a decided action once and resends its spending', async () => {
@@ -268,19 +268,19 @@ test('a member that reconnects commits a decided action once and resends its spe
   await remote({ url: [link.url, url], token, members: ['a'], actions: [Switch], ...handlers });
   const act = () => app.mesh.act(Switch, { version: 1 }, { marginMs: 3_000, idempotencyKey: 'once' });
   const acting = act();
-  await soon(() => expect(context.at).not.toBeNull());
+  await eventually(() => expect(context.at).not.toBeNull(), PATIENT);
   link.silence();
   context.spend({ usd: 0.5 });
   await Promise.resolve();
   link.cutClients();
   expect(outcomes(await acting)).toEqual({ a: 'unknown' });
-  await soon(async () => {
+  await eventually(async () => {
     expect(calls.length).toBe(1);
     expect((await joinedMembers()).length).toBe(1);
-  });
+  }, PATIENT);
   await act();
   expect(calls).toEqual(['commit a undefined']);
-  await soon(async () => expect((await app.status()).budget.total.usd).toBe(0.5));
+  await eventually(async () => expect((await app.status()).budget.total.usd).toBe(0.5), PATIENT);
 });
 
 test('a member does not repeat an action for a fleet that has forgotten it', async () => {
@@ -292,7 +292,7 @@ test('a member does not repeat an action for a fleet that has forgotten it', asy
   const act = ({ app }) => app.mesh.act(Switch, { version: 1 }, { ...SAFE, idempotencyKey: 'once' });
   await act(first);
   link.cutClients();
-  await soon(async () => expect(await second.joinedMembers()).toHaveLength(1));
+  await eventually(async () => expect(await second.joinedMembers()).toHaveLength(1), PATIENT);
   expect((await act(second)).members).toMatchObject([{ outcome: 'failed', reason: 'it may have already committed once' }]);
   expect(calls).toHaveLength(1);
 });
@@ -340,11 +340,11 @@ test('a member commits once if a fleet that lost its state resends a pending act
   await remote({ url: [link.url, second.url], token: () => tokens.shift(), members: ['a'], actions: [Switch], ...handlers });
   const act = ({ app }) => app.mesh.act(Switch, { version: 1 }, { marginMs: 3_000, idempotencyKey: 'once' });
   void act(first).catch(() => {});
-  await soon(() => expect(contexts[0].at).not.toBeNull());
+  await eventually(() => expect(contexts[0].at).not.toBeNull(), PATIENT);
   link.cutClients();
-  await soon(async () => expect(await second.joinedMembers()).toHaveLength(1));
+  await eventually(async () => expect(await second.joinedMembers()).toHaveLength(1), PATIENT);
   expect((await act(second)).counts.committed).toBe(0);
-  await soon(() => expect(calls.filter((call) => call.startsWith('commit'))).toHaveLength(1));
+  await eventually(() => expect(calls.filter((call) => call.startsWith('commit'))).toHaveLength(1), PATIENT);
 });
 
 test('revoking a token, or its id, ends its connections and no others', async () => {
@@ -363,7 +363,7 @@ test('revoking a token, or its id, ends its connections and no others', async ()
   expect((await command(app.home, 'mesh', 'revoke', byId.id)).code).toBe(0);
   expect(await app.mesh.revoke([byToken.token])).toMatchObject([{ key: byToken.id }]);
   expect(await joinedMembers()).toMatchObject([{ name: 'c' }]);
-  await soon(() => expect(revoked.map(({ errors }) => errors[0])).toEqual(['unauthenticated', 'unauthenticated']));
+  await eventually(() => expect(revoked.map(({ errors }) => errors[0])).toEqual(['unauthenticated', 'unauthenticated']), PATIENT);
   await expect(connectMember({ url, token: byId.token, members: ['d'] })).rejects.toThrow('the token is revoked');
   await remote({ url, token, key, members: ['a'] });
 });
@@ -416,12 +416,14 @@ test('a connection ends with its token, and the member returns with a new one', 
   const token = async () => (issued.push(await tokenFor(issued.length === 0 ? { ttlMs: 3_000 } : {})), issued.at(-1));
   const member = { url, members: ['a'], offers: [Vote], answer: () => 'yes' };
   const { joined } = await remote({ ...member, token });
-  await soon(() => {
+  await eventually(() => {
     expect(issued.length).toBe(2);
     expect(joined.isConnected).toBe(true);
-  });
-  await soon(() =>
-    expect(connectMember({ ...member, members: ['idle'], token: issued[0] })).rejects.toMatchObject({ code: 'token-expired' }),
+  }, PATIENT);
+  await eventually(
+    () =>
+      expect(connectMember({ ...member, members: ['idle'], token: issued[0] })).rejects.toMatchObject({ code: 'token-expired' }),
+    PATIENT,
   );
 });
 
@@ -502,9 +504,9 @@ test('a server with connected members closes, and they join again after a restar
   const { token } = await first.fleets[0].createMemberToken({ members: ['a'], ...LONG_LEASE });
   const { joined } = await remote({ url: first.origin, token, members: ['a'], offers: [Vote], answer: () => 'yes' });
   await first.close();
-  await soon(() => expect(joined.isConnected).toBe(false));
+  await eventually(() => expect(joined.isConnected).toBe(false), PATIENT);
   const { app } = await start({ cwd: first.cwd, port: Number(new URL(first.origin).port) });
-  await soon(() => expect(joined.isConnected).toBe(true));
+  await eventually(() => expect(joined.isConnected).toBe(true), PATIENT);
   expect((await app.mesh.gather(Vote, {})).reached).toBe(true);
 });
 
@@ -554,7 +556,10 @@ test('separately connected members share a cluster, whose lead is replaced when 
   const summaries = async () => (await api.request('GET', '/fleets/edge/mesh')).body.sectors[0].clusterSummaries;
   expect(await summaries()).toMatchObject([{ members: 4, lead: 'a' }, { members: 1 }, { members: 6 }]);
   await first.joined.leave();
-  await soon(async () => expect((await summaries())[0]).toMatchObject({ name: 'cluster/local/1', members: 3, lead: 'b' }));
+  await eventually(
+    async () => expect((await summaries())[0]).toMatchObject({ name: 'cluster/local/1', members: 3, lead: 'b' }),
+    PATIENT,
+  );
   await app.mesh.quarantine(['b']);
   expect((await summaries())[0]).toMatchObject({ members: 3, active: 2, lead: 'c' });
   expect((await terminalCommand(app.home, 'mesh', 'status')).out).toMatch(/cluster\/local\/1 +2 of 3 .* c +closed/);

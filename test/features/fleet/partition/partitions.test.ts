@@ -3,7 +3,10 @@ import { addedPartitions, dividePartitions, buildLayout } from '../../../../src/
 import { subscribe } from '../../../../src/features/fleet/subscriptions.ts';
 import { owningPartition } from '../../../../src/features/flow/core/index.ts';
 import { agent, defineContract, fleet, NonRetryableError, Type } from '../../../../src/entry/index.ts';
-import { openPartitions, until } from './partitions.ts';
+import { until } from '../../../support/poll.ts';
+import { openPartitions } from './partitions.ts';
+
+const POLLING = { interval: 5 };
 
 const fields = Type.Object({ key: Type.String(), to: Type.Optional(Type.String()), n: Type.Optional(Type.Unknown()) });
 const keyed = (name, terms = {}) => defineContract(name, fields, { orderingKey: 'key', ...terms });
@@ -55,7 +58,7 @@ describe('a fleet of several partitions', { timeout: 120_000 }, () => {
         expect(some.map(({ n }) => n[0])).toEqual(jobs.filter((job) => job.key === from && job.to === to).map(({ n }) => n));
     }
     expect(await running.status()).toMatchObject({ open: 0, agents: range(4).map(() => ({ done: 90, failed: 0 })) });
-    await until(async () => (await running.records('span')).length + (await running.records('outbound')).length === 0);
+    await until(async () => (await running.records('span')).length + (await running.records('outbound')).length === 0, POLLING);
   });
 
   it('keeps the order of a key whose contracts enter at different partitions', async () => {
@@ -118,7 +121,7 @@ describe('a fleet of several partitions', { timeout: 120_000 }, () => {
     await running.result(id);
     expect(await Promise.all(['a', 'b'].map((word) => running.signal(id, 'word', word)))).toEqual([true, true]);
     go.resolve();
-    await until(async () => (await running.records('want')).length === 1);
+    await until(async () => (await running.records('want')).length === 1, POLLING);
     await running.stop(1);
     await running.start(1);
     await Promise.all([
@@ -128,7 +131,7 @@ describe('a fleet of several partitions', { timeout: 120_000 }, () => {
     ]);
     await running.settled();
     expect((await running.outputs()).map(({ message }) => message.data.n)).toEqual([['a', 'b', 'c', 'd']]);
-    await until(async () => (await running.records('span')).length === 0);
+    await until(async () => (await running.records('span')).length === 0, POLLING);
     expect(await running.signal(id, 'word')).toBe(false);
   });
 
@@ -144,7 +147,7 @@ describe('a fleet of several partitions', { timeout: 120_000 }, () => {
     );
     const running = await openPartitions(fleetWith(caller, waiter));
     const { id } = await running.send(Job, { key: running.keyIn(1), to: running.keyIn(2) });
-    await until(async () => (await running.records('want')).length === 2);
+    await until(async () => (await running.records('want')).length === 2, POLLING);
     await running.signal(id, 'word', 'late');
     await running.signal(id, 'go');
     expect(await running.result(id)).toBe('late');
@@ -164,7 +167,10 @@ describe('a fleet of several partitions', { timeout: 120_000 }, () => {
       ),
     );
     const { id } = await running.send(Job, { key: running.keyIn(1), to: running.keyIn(2) });
-    await until(async () => (await statusOf(running, 'bouncer')).done > 4 && (await statusOf(running, 'waiter')).suspended === 1);
+    await until(
+      async () => (await statusOf(running, 'bouncer')).done > 4 && (await statusOf(running, 'waiter')).suspended === 1,
+      POLLING,
+    );
     expect(await running.cancel(id)).toBe(true);
     await expect(running.result(id)).rejects.toMatchObject({ code: 'cancelled' });
     await running.settled();
@@ -232,7 +238,7 @@ describe('a fleet of several partitions', { timeout: 120_000 }, () => {
     await Promise.all(range(24).map((n) => running.send(Job, { key: `k${n}` })));
     expect(await statusOf(running, 'slow')).toMatchObject({ running: 2, waiting: 22 });
     for (const left of range(24).toReversed()) {
-      await until(() => release.length === Math.min(2, left + 1));
+      await until(() => release.length === Math.min(2, left + 1), POLLING);
       release.shift()();
     }
     await running.settled();
@@ -245,7 +251,10 @@ describe('a fleet of several partitions', { timeout: 120_000 }, () => {
     const running = await openPartitions(fleetWith(hopper, slow));
     const job = { key: running.keyIn(1), to: running.keyIn(2) };
     for (const _ of range(4)) await running.call(Job, job);
-    await until(async () => (await statusOf(running, 'slow')).waiting === 3 && (await running.records('outbound')).length === 0);
+    await until(
+      async () => (await statusOf(running, 'slow')).waiting === 3 && (await running.records('outbound')).length === 0,
+      POLLING,
+    );
     const more = running.call(Job, job);
     // No event shows that a send is waiting. A slow machine can only hide a fault here, and never fail the test.
     await new Promise((resolve) => setTimeout(resolve, 500));
@@ -260,7 +269,7 @@ describe('a fleet of several partitions', { timeout: 120_000 }, () => {
     await running.stop(2);
     await running.start(2, fleetWith(hopper));
     await running.call(Job, { key: running.keyIn(1), to: running.keyIn(2) });
-    await until(() => running.notices.some((detail) => detail.includes('no agent added')));
+    await until(() => running.notices.some((detail) => detail.includes('no agent added')), POLLING);
     expect((await running.status()).open).toBe(1);
     await running.stop(2);
     await running.start(2);

@@ -1,8 +1,5 @@
 /** The partitions of a fleet in this process, on SQLite, behind a link that loses, repeats and delays requests by a seed. */
-import { mkdtempSync, rmSync } from 'node:fs';
-import { tmpdir } from 'node:os';
 import { join } from 'node:path';
-import { setTimeout as sleep } from 'node:timers/promises';
 import { onTestFinished } from 'vitest';
 import { PartitionLink } from '../../../../src/features/fleet/partition/link.ts';
 import { NodeLimits } from '../../../../src/features/fleet/partition/node-limits.ts';
@@ -12,14 +9,11 @@ import { FleetRouter } from '../../../../src/features/fleet/partition/router.ts'
 import { owningPartition } from '../../../../src/features/flow/core/index.ts';
 import { SkeinError } from '../../../../src/core/kernel/index.ts';
 import { fileBlobs, SqliteStore } from '../../../../src/runtime/embedded/index.ts';
-
-export async function until(condition) {
-  while (!(await condition())) await sleep(5);
-}
+import { temporaryDirectory } from '../../../support/temporary.ts';
 
 /** `faults`: the share of requests that meet each kind of fault. */
 export async function openPartitions(definition, { count = 3, seed = 1, faults = 0, hasUserAddresses = () => true } = {}) {
-  const home = mkdtempSync(join(tmpdir(), 'skein-partitions-'));
+  const home = temporaryDirectory('partitions');
   const { name: fleet } = definition;
   const plans = definition.agents.map(({ plan }) => plan);
   const layout = buildLayout(fleet, plans, dividePartitions(fleet, plans, count));
@@ -92,7 +86,6 @@ export async function openPartitions(definition, { count = 3, seed = 1, faults =
   onTestFinished(async () => {
     link.close();
     await Promise.all(link.all.map(stop));
-    rmSync(home, { recursive: true, force: true });
   });
   await Promise.all(link.all.map((number) => start(number)));
   const partitionOf = (key) => owningPartition(layout, { name: '', order: 'key' }, JSON.stringify(key));

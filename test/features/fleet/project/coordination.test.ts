@@ -1,8 +1,8 @@
 import { join } from 'node:path';
 import { expect, it } from 'vitest';
 import { backUp, restore } from '../../../../src/entry/index.ts';
+import { until } from '../../../support/poll.ts';
 import { Batch, coordination } from '../coordination.ts';
-import { until } from '../partition/partitions.ts';
 import { newHome, opened } from '../running-fleets.ts';
 
 it('continues maps, races and started messages from a backup of a running fleet', { timeout: 120_000 }, async ({ annotate }) => {
@@ -12,7 +12,7 @@ it('continues maps, races and started messages from a backup of a running fleet'
   const original = await opened(definition, { home: join(top, '.skein') });
   const { id } = await original.send(Batch, { key: 'x' });
   const races = async () => (await original.describe(id)).waitsFor.filter(({ name }) => name === 'go').length;
-  await until(async () => (await races()) === charges(['x']).length);
+  await until(async () => (await races()) === charges(['x']).length, { interval: 5 });
   const options = { file, passphrase: null, onStep() {} };
   expect(await backUp(top, { ...options, version: '0' })).toMatchObject({ ok: true, value: { left: [] } });
   await original.close();

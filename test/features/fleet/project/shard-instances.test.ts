@@ -2,8 +2,11 @@
 import { afterEach, describe, expect, it } from 'vitest';
 import { defineContract, fleet, simulateFleet, Type } from '../../../../src/entry/index.ts';
 import { IncidentStatus, shard } from '../../../../src/entry/shards.ts';
+import { until } from '../../../support/poll.ts';
 import { runCommand } from '../../shards/command.ts';
-import { until, useShards } from '../../shards/fixture.ts';
+import { useShards } from '../../shards/fixture.ts';
+
+const POLLING = { interval: 5 };
 
 const text = Type.Optional(Type.String());
 const Fix = defineContract('fix', Type.Object({ incident: text, service: text, n: Type.Optional(Type.Integer()) }), {
@@ -40,14 +43,14 @@ describe('the instances of a shard', () => {
     const { definition, log, running, release } = held({ max: 3, growAfterMs: 20, retireAfterMs: 20 });
     const app = await open([definition]);
     const sent = await Promise.all(Array.from({ length: 5 }, () => app.send(Fix, {})));
-    await until(() => running.length === 3 && log.length === 3);
+    await until(() => running.length === 3 && log.length === 3, POLLING);
     expect(running.toSorted((a, b) => a.localeCompare(b))).toEqual(['fix-1', 'fix-2', 'fix-3']);
     expect(await skein('shards', 'spawn', 'fix')).toMatchObject({ output: expect.stringContaining('its maximum of 3') });
     expect((await skein('shards')).output).toMatch(/fix-1, fix-2, fix-3\n.*spawn fix-3: work has waited for 20 ms/);
     expect(running).toHaveLength(3);
     release();
     expect(new Set(await Promise.all(sent.map(({ id }) => app.result(id)))).size).toBe(3);
-    await until(() => log.length === 5);
+    await until(() => log.length === 5, POLLING);
     expect(await instances()).toMatchObject({ active: [expect.any(String)], lastDecision: { reason: 'load was low for 20 ms' } });
     expect((await skein('explain', sent[0].id)).output).toMatch(/on the instance fix-\d/);
     await opened.pop().close();
@@ -60,13 +63,13 @@ describe('the instances of a shard', () => {
     expect((await skein('shards', 'retire', 'fix')).output).toContain('its minimum of 1');
     expect(await skein('shards', 'spawn', 'ops/fix', '--reason', 'sale')).toMatchObject({ code: 0 });
     const results = [app.call(Fix, {}), app.call(Fix, {})];
-    await until(() => running.length === 2);
+    await until(() => running.length === 2, POLLING);
     expect((await skein('shards', 'retire', 'fix')).output).toContain('fix-2 takes no more work');
     expect(await instances()).toMatchObject({ active: ['fix-1'], draining: ['fix-2'] });
     expect(log.length).toBe(2);
     release();
     expect(await Promise.all(results)).toContain('pool of fix-2');
-    await until(() => log.includes('stop pool of fix-2'));
+    await until(() => log.includes('stop pool of fix-2'), POLLING);
     await skein('shards', 'spawn', 'fix');
     await opened.pop().close();
     expect((await skein('shards', 'spawn', 'fix')).output).toContain('it is stopped');
@@ -85,16 +88,16 @@ describe('the instances of a shard', () => {
     });
     opened.push(app);
     await app.call(IncidentStatus, { incident: 'a', status: 'open' });
-    await until(() => log.includes('start fix-1'));
+    await until(() => log.includes('start fix-1'), POLLING);
     await skein('halt', 'agent/fix', '--reason', 'drill');
     await app.call(IncidentStatus, { incident: 'b', status: 'open' });
-    await until(() => events.some(({ kind }) => kind === 'paused'));
+    await until(() => events.some(({ kind }) => kind === 'paused'), POLLING);
     expect((await skein('shards', 'spawn', 'fix')).output).toContain('it is halted');
     expect((await instances()).active).toEqual(['fix-1']);
     await skein('resume', 'halt/1', '--yes');
-    await until(() => log.includes('start fix-2'));
+    await until(() => log.includes('start fix-2'), POLLING);
     for (const incident of ['a', 'b']) await app.call(IncidentStatus, { incident, status: 'resolved' });
-    await until(() => log.length === 4);
+    await until(() => log.length === 4, POLLING);
     expect(await instances()).toMatchObject({ active: [], lastDecision: { reason: 'an incident was resolved' } });
     await app.call(IncidentStatus, { incident: 'c', status: 'open' });
     release();
@@ -118,7 +121,7 @@ describe('the instances of a shard', () => {
     const app = await open([definition]);
     release();
     await app.call(IncidentStatus, { incident: 'a', status: 'open' });
-    await until(() => log.includes('start fix-2'));
+    await until(() => log.includes('start fix-2'), POLLING);
     await app.call(Fix, { incident: 'a' });
     await app.call(IncidentStatus, { incident: 'b', status: 'open' });
     // The scaler takes its messages in order, so it has seen the incident when it answers.
@@ -126,7 +129,7 @@ describe('the instances of a shard', () => {
     expect((await instances()).active).toEqual(['fix-1', 'fix-2']);
     await opened.pop().close();
     await open([raised.definition]);
-    await until(() => raised.log.includes('start fix-3'));
+    await until(() => raised.log.includes('start fix-3'), POLLING);
   });
 
   it('can be removed while runs and changes wait, and added again', async () => {
@@ -134,7 +137,7 @@ describe('the instances of a shard', () => {
     const app = await open([definition]);
     await app.call(IncidentStatus, { incident: 'a', status: 'open' });
     const sent = await Promise.all([1, 2, 3].map(() => app.send(Fix, { incident: 'a' })));
-    await until(() => running.length === 2);
+    await until(() => running.length === 2, POLLING);
     await skein('halt', 'agent/fix', '--reason', 'drill');
     await app.call(IncidentStatus, { incident: 'b', status: 'open' }); // its notice stays queued for the scaler
     release();

@@ -15,9 +15,12 @@ import {
   Type,
 } from '../../../../src/entry/index.ts';
 import { capabilityContract, IncidentStatus, shard, shardFromDefinition } from '../../../../src/entry/shards.ts';
+import { until } from '../../../support/poll.ts';
 import { runCommand } from '../../shards/command.ts';
-import { until, useShards } from '../../shards/fixture.ts';
+import { useShards } from '../../shards/fixture.ts';
 import { expectTrustLevels, TRUSTING } from './shard-trust.ts';
+
+const POLLING = { interval: 5 };
 
 const text = Type.Optional(Type.String());
 const Fix = defineContract('fix', Type.Object({ domain: text, incident: text, service: text }), { orderingKey: 'service' });
@@ -138,7 +141,7 @@ describe('shards in a fleet', () => {
     const agents = [named('main', { maxAttempts: 1 }, work), named('standby', { kind: 'replica', maxAttempts: 1 }, work)];
     let app = await open(agents);
     const { id } = await app.send(Fix, {});
-    if (state === 'runs') await until(async () => (await app.status()).agents[1].suspended === 1);
+    if (state === 'runs') await until(async () => (await app.status()).agents[1].suspended === 1, POLLING);
     else await expect(app.result(id)).rejects.toThrow(/standby failed.*down/);
     await app.close();
     app = await open(agents);
@@ -204,7 +207,7 @@ describe('shards in a fleet', () => {
     expect(await app.call(Fix, {})).toBe('main');
     expect(await app.call(Fix, {})).toBe('standby');
     const { id } = await app.send(Fix, {});
-    await until(async () => (await app.describe(id)).status);
+    await until(async () => (await app.describe(id)).status, POLLING);
     expect((await app.describe(id)).status.paused.main).toBe('its budget is exhausted');
     await app.close();
     expect(await (await open([...agents, named('new')])).result(id)).toBe('new');
@@ -236,7 +239,7 @@ describe('shards in a fleet', () => {
     ];
     const app = await open(agents);
     const [first, second] = [await app.send(Fix, {}), await app.send(Fix, {})];
-    await until(() => events.length === 2);
+    await until(() => events.length === 2, POLLING);
     await app.signal(first.id, 'go', 5);
     await app.cancel(second.id);
     await app.settled();

@@ -17,6 +17,7 @@ import {
   worker,
 } from '../../../../src/entry/index.ts';
 import { parseTrace } from '../../../../src/core/ports/index.ts';
+import { eventually } from '../../../support/poll.ts';
 import { newHome, opened } from '../running-fleets.ts';
 import { pathsOf, serve } from './collector.ts';
 
@@ -26,7 +27,6 @@ const Text = Type.Object({ text: Type.String() });
 const [Job, Ask, Done, Out] = ['job', 'ask', 'done', 'out'].map((name) => defineContract(`t.intent.${name}.v1`, Text));
 const DATA = { text: 'a secret' };
 const SEND = `${PARENT} > send t.intent.job.v1`;
-const eventually = (check) => vi.waitFor(check, { timeout: 60_000, interval: 10 });
 
 function register(hooks = {}) {
   const spans = [];

@@ -3,7 +3,7 @@ import { rmSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { describe, expect, it, onTestFinished } from 'vitest';
 import { MemoryRefused, openMemory } from '../../../../src/entry/index.ts';
-import { temporary } from '../../run/repositories.ts';
+import { temporaryDirectory } from '../../../support/temporary.ts';
 
 const PATIENT = { timeoutMs: 60_000 };
 const config = { syncEvery: 2000 }; // the default is as long as a poll, so one missed push would fail a test
@@ -16,7 +16,7 @@ const refusal = (promise) =>
   );
 
 async function group(protocol, names, before = async () => {}) {
-  const home = temporary('group');
+  const home = temporaryDirectory('group');
   const plain = async (host, more = {}) => {
     const memory = await openMemory({ home, host, agent: `agent:memory/${host}`, config, ...more });
     onTestFinished(() => memory.close());

@@ -4,7 +4,7 @@ import { describe, expect, it } from 'vitest';
 import * as paxos from '../../../../src/features/memory/core/consensus/paxos.ts';
 import * as pbft from '../../../../src/features/memory/core/consensus/pbft.ts';
 import { scaled, SEED } from '../../../seeds.ts';
-import { temporary } from '../../run/repositories.ts';
+import { temporaryDirectory } from '../../../support/temporary.ts';
 import { equivocating, signature } from './adversary.ts';
 import { runSchedule } from './schedule.ts';
 
@@ -118,7 +118,7 @@ describe('over seeded schedules with crashes, partitions and reordering', { time
   it.for(BUGS)('the checker detects a %s that %s', async ([name, , property, correct, wrong], { annotate }) => {
     const source = readFileSync(new URL(`../../../../src/features/memory/core/consensus/${name}.ts`, import.meta.url), 'utf8');
     expect(source.split(correct)).toHaveLength(2);
-    const file = join(temporary('planted'), `${name}.mts`);
+    const file = join(temporaryDirectory('planted'), `${name}.mts`);
     writeFileSync(file, source.replace(correct, wrong));
     const { violation } = search(name, await import(file), '1');
     await annotate(`runs schedules up to the first violation: ${violation}`);

@@ -2,21 +2,15 @@ import { existsSync } from 'node:fs';
 import { readdir, readFile, writeFile } from 'node:fs/promises';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
-import { afterEach, describe, expect, it } from 'vitest';
+import { describe, expect, it } from 'vitest';
 import { baselineActivity, checkActivity, Checks } from '../../../../src/features/run/checks/io/index.ts';
 import { direct, type Exec } from '../../../../src/runtime/embedded/index.ts';
 import type { work } from '../../../../src/core/contracts/index.ts';
 import { judge } from './judge.ts';
 import { check, Repository } from './repository.ts';
 
-const open: Repository[] = [];
-afterEach(async () => {
-  for (const repository of open.splice(0)) await repository.remove();
-});
-
 async function repositoryOf(files: Record<string, string>): Promise<Repository> {
   const repository = await Repository.make(files);
-  open.push(repository);
   return repository;
 }
 

@@ -1,7 +1,7 @@
 import { existsSync } from 'node:fs';
 import { mkdir, readdir, utimes } from 'node:fs/promises';
 import { join } from 'node:path';
-import { describe, expect, it, onTestFinished } from 'vitest';
+import { describe, expect, it } from 'vitest';
 import { parseRequirements } from '../../../../src/shared/workspace/environment/install/python-requirements.ts';
 import { type InstallContext, dependencyProblem } from '../../../../src/shared/workspace/environment/install/request.ts';
 import { installOnce } from '../../../../src/shared/workspace/environment/install/store.ts';
@@ -17,7 +17,6 @@ async function user(files: Record<string, string> = {}) {
     'node_modules/b/index.js': '',
     ...files,
   });
-  onTestFinished(() => made.repository.remove());
   return made;
 }
 

@@ -1,8 +1,7 @@
-import { mkdtemp, rm } from 'node:fs/promises';
+import { rm } from 'node:fs/promises';
 import { createServer, type AddressInfo } from 'node:net';
-import { tmpdir } from 'node:os';
-import { join } from 'node:path';
 import { describe, expect, it, onTestFinished } from 'vitest';
+import { temporaryDirectory } from '../../../support/temporary.ts';
 import { outcome, project } from './changes.ts';
 
 /** A TAP test file in shell, which starts much faster than Node: each case is `name` and a condition. */
@@ -41,8 +40,7 @@ describe('a change to code alone', () => {
   });
 
   it('is not verified by a test whose baseline failure was transient', async () => {
-    const busy = await mkdtemp(join(tmpdir(), 'busy-'));
-    onTestFinished(() => rm(busy, { recursive: true, force: true }));
+    const busy = temporaryDirectory('busy');
     const { baseline, change } = await project({ ...FILES, 'test/all.sh': tests({ ...ADDS, quick: `[ ! -d ${busy} ]` }) });
     expect(baseline.verdicts[0]).toMatchObject({ status: 'red', failed: 1 });
     await rm(busy, { recursive: true });

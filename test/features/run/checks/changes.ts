@@ -1,7 +1,6 @@
 /** A real repository whose changes are checked one after the other, by the activities of a run and against an advancing baseline. */
 import { rm } from 'node:fs/promises';
 import { join } from 'node:path';
-import { onTestFinished } from 'vitest';
 import { runChecks } from '../../../../src/features/run/checks/run-checks.ts';
 import type { WorkTableOptions } from '../../../../src/features/run/activity-options.ts';
 import type { work } from '../../../../src/core/contracts/index.ts';
@@ -27,7 +26,6 @@ export async function project(
   stored?: work.CheckSpec[],
 ) {
   const repository = await Repository.make(files);
-  onTestFinished(() => repository.remove());
   /** Every program that was started: a shell line, or `git`. */
   const started: string[] = [];
   const exec: Exec = (argv, options) => {

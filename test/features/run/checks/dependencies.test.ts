@@ -2,7 +2,7 @@ import { execFileSync } from 'node:child_process';
 import { existsSync, readFileSync, realpathSync } from 'node:fs';
 import { chmod, mkdir, readdir, stat, symlink, writeFile } from 'node:fs/promises';
 import { dirname, join } from 'node:path';
-import { afterEach, describe, expect, it, onTestFinished, vi } from 'vitest';
+import { describe, expect, it, onTestFinished, vi } from 'vitest';
 import { baselineActivity, checkActivity, Checks } from '../../../../src/features/run/checks/io/index.ts';
 import {
   languageEnv,
@@ -16,14 +16,10 @@ import { mountModules } from '../../../../src/shared/workspace/environment/depen
 import { detectSandbox, sandboxed } from '../../../../src/runtime/embedded/supervisor/sandbox.ts';
 import { surveyWorkingTree } from '../../../../src/shared/workspace/environment/survey.ts';
 import { direct } from '../../../../src/runtime/embedded/index.ts';
-import { git, repository as gitRepository, temporary } from '../repositories.ts';
+import { temporaryDirectory } from '../../../support/temporary.ts';
+import { git, repository as gitRepository } from '../repositories.ts';
 import { judge } from './judge.ts';
 import { check, Repository } from './repository.ts';
-
-const open: Repository[] = [];
-afterEach(async () => {
-  for (const repository of open.splice(0)) await repository.remove();
-});
 
 async function link(top: string, links: Readonly<Record<string, string>>): Promise<void> {
   for (const [path, target] of Object.entries(links)) {
@@ -66,7 +62,6 @@ async function npmLayout(): Promise<Repository> {
     'packages/app/node_modules/nested/package.json': manifest('nested'),
     'packages/app/node_modules/nested/index.js': 'module.exports = 3;',
   });
-  open.push(repository);
   await chmod(join(repository.top, 'packages/lib/bin.js'), 0o755);
   await link(repository.top, {
     'node_modules/@w/lib': '../../packages/lib',
@@ -90,7 +85,6 @@ async function pnpmLayout(): Promise<Repository> {
     'node_modules/.pnpm/plugin@1.0.0_x/node_modules/plugin/package.json': manifest('plugin'),
     'node_modules/.pnpm/plugin@1.0.0_x/node_modules/plugin/index.js': "module.exports = require('deep');",
   });
-  open.push(repository);
   await link(repository.top, {
     'node_modules/plain': '.pnpm/plain@1.0.0/node_modules/plain',
     'node_modules/.pnpm/node_modules/plain': '../plain@1.0.0/node_modules/plain',
@@ -207,7 +201,6 @@ describe('a breaking edit to a sibling workspace package', () => {
 describe('Python', () => {
   it("uses the repository's virtual environment, with an editable install redirected to the clone", async () => {
     const repository = await Repository.make({ 'src/pkg/__init__.py': '', '.venv/pyvenv.cfg': 'home = /usr\n' });
-    open.push(repository);
     const packages = '.venv/lib/python3.11/site-packages';
     await repository.write({
       [`${packages}/_pkg.pth`]: `${repository.top}/src\n/usr/share/other\n`,
@@ -223,7 +216,6 @@ describe('Python', () => {
       'pyproject.toml': '[project]\nname = "pkg"\n',
       'src/pkg/__init__.py': 'here = "clone"\n',
     });
-    open.push(repository);
     const python = join(repository.home, 'python');
     execFileSync('python3', ['-m', 'venv', '--without-pip', python]);
     const env = { PATH: `${python}/bin:${process.env.PATH!}` };
@@ -254,7 +246,6 @@ describe('ignored files', () => {
       'a.log': '',
       'local.json': '',
     });
-    open.push(repository);
     expect(await listMissingIgnoredFiles(repository.top, direct, { PATH: process.env.PATH!, HOME: '/' })).toEqual([
       { path: '.env.test', secret: true },
       { path: 'dist/', secret: false },
@@ -271,7 +262,6 @@ describe('packages that are linked from outside the repository', () => {
       'linked/index.js': '',
     });
     const repository = await Repository.make({ '.gitignore': 'node_modules\n', 'packages/lib/index.js': '' });
-    open.push(store, repository);
     await link(repository.top, {
       'node_modules/a': join(store.top, 'node_modules/a'),
       'node_modules/@s/b': join(store.top, 'node_modules/@s/b'),
@@ -285,7 +275,7 @@ describe('packages that are linked from outside the repository', () => {
 });
 
 it('rewrites the paths in launcher scripts, and leaves binaries as they are', async () => {
-  const [source, clone] = [realpathSync(temporary('source')), join(realpathSync(temporary('clone')), 'tree')];
+  const [source, clone] = [realpathSync(temporaryDirectory('source')), join(realpathSync(temporaryDirectory('clone')), 'tree')];
   await mkdir(clone);
   const files = { script: `exec ${source}/é`, native: Buffer.of(0x7f, 0xff, 0xfe), padded: `\0${source}/x` };
   await mkdir(join(source, 'node_modules/.bin'), { recursive: true });
@@ -297,7 +287,7 @@ it('rewrites the paths in launcher scripts, and leaves binaries as they are', as
 });
 
 it('finds an untracked secret although git fails to list the untracked files', async () => {
-  const [top, bin] = [gitRepository('survey', { a: '' }), temporary('bin')];
+  const [top, bin] = [gitRepository('survey', { a: '' }), temporaryDirectory('bin')];
   await writeFile(join(top, '.env'), 'KEY=1');
   const script = `#!/bin/sh\ncase "$*" in *--cached*) exit 128;; esac\nexec ${git(top, '--exec-path')}/git "$@"\n`;
   await writeFile(join(bin, 'git'), script, { mode: 0o755 });

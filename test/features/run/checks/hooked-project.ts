@@ -1,18 +1,16 @@
 /** A project in which a real test runner runs as a check. */
 import { execFileSync, spawnSync } from 'node:child_process';
-import { mkdirSync, mkdtempSync, realpathSync, rmSync, writeFileSync } from 'node:fs';
-import { tmpdir } from 'node:os';
+import { mkdirSync, writeFileSync } from 'node:fs';
 import { dirname, join } from 'node:path';
-import { onTestFinished } from 'vitest';
 import { parseOutputSync } from '../../../../src/features/run/checks/io/parse/index.ts';
 import { runCheck } from '../../../../src/features/run/checks/io/run.ts';
 import { fileBlobs } from '../../../../src/runtime/embedded/blobs.ts';
+import { temporaryDirectory } from '../../../support/temporary.ts';
 
 export const COMPLETE = { unreached: [], gaps: [] };
 
 export function hookedProject(files, { modules = '', bin = dirname(process.execPath) } = {}) {
-  const top = realpathSync(mkdtempSync(join(tmpdir(), 'skein-hooked-')));
-  onTestFinished(() => rmSync(top, { recursive: true, force: true }));
+  const top = temporaryDirectory('hooked');
   const directory = join(top, 'project');
   const write = (edits: Record<string, string>) => {
     for (const [path, text] of Object.entries(edits)) {

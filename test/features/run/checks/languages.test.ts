@@ -3,15 +3,10 @@ import { cpSync, existsSync, mkdirSync, readFileSync, readlinkSync, symlinkSync 
 import { symlink } from 'node:fs/promises';
 import { dirname, join } from 'node:path';
 import { fileURLToPath } from 'node:url';
-import { afterEach, describe, expect, it } from 'vitest';
+import { describe, expect, it } from 'vitest';
 import { baselineActivity, Checks, detectChecks } from '../../../../src/features/run/checks/io/index.ts';
 import type { work } from '../../../../src/core/contracts/index.ts';
 import { Repository } from './repository.ts';
-
-const open: Repository[] = [];
-afterEach(async () => {
-  for (const repository of open.splice(0)) await repository.remove();
-});
 
 const has = (tool: string): boolean => spawnSync('sh', ['-c', `command -v ${tool}`]).status === 0;
 const ours = join(dirname(fileURLToPath(import.meta.url)), '../../../../node_modules');
@@ -56,11 +51,10 @@ async function found(repository: Repository, passed: Record<string, string> = {}
 
 async function repositoryOf(files: Record<string, string>): Promise<Repository> {
   const repository = await Repository.make(files);
-  open.push(repository);
   return repository;
 }
 
-describe('checks that are found and run', () => {
+describe('check detection and execution', () => {
   it('JavaScript: the compiler, linter and tests are detected in one script', async ({ annotate }) => {
     await annotate('a compiler, a linter and two test runners');
     const repository = await repositoryOf({

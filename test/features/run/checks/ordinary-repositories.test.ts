@@ -1,7 +1,7 @@
 import { spawnSync } from 'node:child_process';
 import { existsSync, readFileSync } from 'node:fs';
 import { join } from 'node:path';
-import { describe, expect, it, onTestFinished } from 'vitest';
+import { describe, expect, it } from 'vitest';
 import { treeOnDisk } from '../../../../src/features/run/checks/io/detection/redetect.ts';
 import { languageEnv } from '../../../../src/shared/workspace/environment/languages.ts';
 import { checkOutTree } from '../../../../src/shared/workspace/index.ts';
@@ -10,7 +10,6 @@ import { Repository } from './repository.ts';
 
 async function committed(files: Record<string, string>): Promise<Repository> {
   const repository = await Repository.make(files);
-  onTestFinished(() => repository.remove());
   repository.tree();
   repository.git(['commit', '-qm', 'first']);
   return repository;

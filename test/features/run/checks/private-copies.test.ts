@@ -1,6 +1,5 @@
 import { execFileSync, spawnSync } from 'node:child_process';
 import * as fs from 'node:fs';
-import { tmpdir } from 'node:os';
 import { dirname, join } from 'node:path';
 import { describe, expect, it, onTestFinished } from 'vitest';
 import { confiner } from '../../../../src/features/run/workspace/confinement.ts';
@@ -10,6 +9,7 @@ import { releaseCheckout } from '../../../../src/shared/workspace/repository/che
 import { direct } from '../../../../src/runtime/embedded/exec.ts';
 import { removeAll } from '../../../../src/runtime/embedded/paths.ts';
 import { repositoryPlaces } from '../../../../src/runtime/embedded/places.ts';
+import { temporaryDirectory } from '../../../support/temporary.ts';
 
 const hasPython = spawnSync('python3', ['-c', 'import venv']).status === 0;
 const TRACKED = {
@@ -21,7 +21,7 @@ const TRACKED = {
 
 /** A text that starts with `-> ` makes a symbolic link; `$BASE` is the directory above the repository. */
 function machine(installed: Record<string, string>, tracked: Record<string, string> = TRACKED) {
-  const base = fs.realpathSync(fs.mkdtempSync(join(tmpdir(), 'skein-copies-')));
+  const base = temporaryDirectory('copies');
   onTestFinished(() => removeAll(base));
   const repository = join(base, 'user/repository');
   const write = (top: string, files: Record<string, string>) => {

@@ -1,7 +1,6 @@
 /** Small real repositories for the tests of checks: a git repository, its trees, and what the activities are given. */
 import { execFileSync } from 'node:child_process';
-import { mkdir, mkdtemp, realpath, rm, writeFile } from 'node:fs/promises';
-import { tmpdir } from 'node:os';
+import { mkdir, writeFile } from 'node:fs/promises';
 import { dirname, join } from 'node:path';
 import {
   type ActivityIo,
@@ -12,6 +11,7 @@ import {
   repositoryPlaces,
 } from '../../../../src/runtime/embedded/index.ts';
 import type { work } from '../../../../src/core/contracts/index.ts';
+import { temporaryDirectory } from '../../../support/temporary.ts';
 
 const gitEnv = {
   PATH: process.env.PATH!,
@@ -37,7 +37,7 @@ export class Repository {
   }
 
   static async make(files: Readonly<Record<string, string>>): Promise<Repository> {
-    const repository = new Repository(await realpath(await mkdtemp(join(tmpdir(), 'skein-checks-'))));
+    const repository = new Repository(temporaryDirectory('checks'));
     await mkdir(repository.top);
     repository.git(['init', '-q']);
     await repository.write(files);
@@ -75,10 +75,6 @@ export class Repository {
 
   baseline(tree: string, checks: readonly work.CheckSpec[], setup: string | null = null, budget = 600_000): work.BaselinePayload {
     return { run: '1', repository: this.top, commit: '0'.repeat(40), tree, checks, setup, budget, sandbox: 'none' };
-  }
-
-  async remove(): Promise<void> {
-    await rm(this.home, { recursive: true, force: true });
   }
 }
 

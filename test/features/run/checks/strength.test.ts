@@ -3,7 +3,7 @@ import { spawnSync } from 'node:child_process';
 import { readFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { describe, expect, it } from 'vitest';
-import { temporary } from '../repositories.ts';
+import { temporaryDirectory } from '../../../support/temporary.ts';
 import { project } from './changes.ts';
 
 const has = (program) => spawnSync('sh', ['-c', `command -v ${program}`]).status === 0;
@@ -55,7 +55,7 @@ describe('the strength of the tests', { timeout: 600_000 }, () => {
     { sandbox: 'full', depth: 'quick', runs: false },
     { sandbox: 'none', depth: 'full', runs: true },
   ])('with the sandbox "$sandbox" at depth $depth, runs hunks and mutants: $runs', async ({ sandbox, depth, runs }) => {
-    const seen = join(temporary('mutants'), 'seen');
+    const seen = join(temporaryDirectory('mutants'), 'seen');
     const files = {
       'package.json': JSON.stringify({ scripts: { test: `cat m.c >> ${seen}` } }),
       'm.c': 'int f(int n) {\n  return n;\n}\n',

@@ -1,6 +1,6 @@
 import { existsSync, symlinkSync } from 'node:fs';
 import { join } from 'node:path';
-import { describe, expect, it, onTestFinished } from 'vitest';
+import { describe, expect, it } from 'vitest';
 import { copyGrantedFiles, grantedFilesStamp } from '../../../../src/shared/workspace/index.ts';
 import { outcome, project } from './changes.ts';
 import { Repository } from './repository.ts';
@@ -93,7 +93,6 @@ it('copies generated version files into a checkout, and no other ignored file', 
   };
   const gitignore = '*version.py\n*.ts\nparser.py\n.env\ndist\n';
   const repository = await Repository.make({ 'p/a.py': '', '.gitignore': gitignore, '.git/info/exclude': '*.go', ...ignored });
-  onTestFinished(() => repository.remove());
   symlinkSync('.env', join(repository.top, 'p/version.py'));
   const into = join(repository.home, 'tree');
   await repository.checkout(repository.tree(), into);

@@ -1,4 +1,4 @@
-import { expect, it, onTestFinished } from 'vitest';
+import { expect, it } from 'vitest';
 import type { work } from '../../../../src/core/contracts/index.ts';
 import { Checks } from '../../../../src/features/run/checks/io/index.ts';
 import { type ProbeDependencies, vetActivity } from '../../../../src/features/run/goals/io/index.ts';
@@ -16,7 +16,6 @@ async function vet(code: string, edits: Record<string, string>): Promise<string[
       "const { add } = require('./add.js');\nrequire('node:test')('adds', () => require('node:assert').equal(add(2, 3), 5));",
     'b.test.js': '',
   });
-  onTestFinished(() => repository.remove());
   const base = repository.git(['commit-tree', repository.tree(), '-m', 'base']);
   await repository.write(edits);
   const { places, top } = repository;

@@ -9,7 +9,7 @@ import { direct } from '../../../../src/runtime/embedded/index.ts';
 import { readWithEntries } from '../../../../src/runtime/embedded/store/ledger/entries.ts';
 import { repositoryPlaces } from '../../../../src/runtime/embedded/places.ts';
 import { FIX, OWN_TEST, project, REPRODUCTION, run, scripted } from '../evidence/project.ts';
-import { skein, typedHere } from '../process.ts';
+import { skein, runInProcess } from '../process.ts';
 import { git, repository } from '../repositories.ts';
 
 const states = (decision, reason = 'It is simple') =>
@@ -43,12 +43,12 @@ it('gives a replacement agent the rejected decisions, and a dependent task only 
   expect(tax.lastMessage).toBe('Done.');
   expect(total.attempts[0].decisionRecord).toEqual({ status: 'none', decisions: [], omitted: 0 });
   expect(git(top, 'log', '-p', 'skein/1')).not.toContain('Use cents');
-  const explained = (await typedHere(top, ['explain', 'tax'])).stdout;
+  const explained = (await runInProcess(top, ['explain', 'tax'])).stdout;
   expect(explained).toMatch(/decided \\"Use floats[^]*rejected[^]*decided \\"Use cents[^]*committed as/);
   expect(JSON.stringify([document, explained, dependent])).not.toContain(SECRET);
 
-  expect((await typedHere(top, ['verify', '1'])).code).toBe(0);
-  expect((await typedHere(top, ['replay', '1'])).code).toBe(0);
+  expect((await runInProcess(top, ['verify', '1'])).code).toBe(0);
+  expect((await runInProcess(top, ['replay', '1'])).code).toBe(0);
   const { records, entries } = readWithEntries(repositoryPlaces(top).store('1'));
   const edited = JSON.parse(JSON.stringify(viewFromRecords(records)).replace('Use cents', 'Use euros'));
   expect(ledgerDiscrepancies(edited, entries)).toContain(
@@ -64,7 +64,7 @@ it('passes on the decisions of an approved change after a resume, but not of a r
   const agent = scripted(top, 'agent', `echo 1 > src/tax.js${states('Use cents')}`, editCi, 'echo 1 > src/total.js');
   const { document } = await skein(top, ['run', 'tasks.yaml', '--agent', agent.command, ...QUICK]).ended;
   expect(document.tasks.map(({ state }) => state)).toEqual(['landed', 'held', 'waiting']);
-  expect((await typedHere(top, ['context'])).stdout).not.toContain('Run on push');
+  expect((await runInProcess(top, ['context'])).stdout).not.toContain('Run on push');
   for (const step of ['checkout -q skein/1', 'revert --no-edit HEAD', 'checkout -q main']) git(top, ...step.split(' '));
 
   await skein(top, ['approve', 'ci']).ended;
@@ -94,7 +94,7 @@ it('keeps the decisions of candidates apart, and records none of a reproduction'
   expect(fixer.prompts().length).toBe(2);
   expect([...fixer.prompts(), ...author.prompts()].join()).not.toMatch(/Test blanks|First idea|Second idea/);
   expect(task.attempts.find(({ role }) => role === 'reproduction')).not.toHaveProperty('decisionRecord');
-  const { results } = JSON.parse((await typedHere(top, ['context'])).stdout);
+  const { results } = JSON.parse((await runInProcess(top, ['context'])).stdout);
   expect(results[0].decisionRecord).toEqual(task.attempts.find(({ outcome }) => outcome === 'landed').decisionRecord);
   expect(results[0].decisionRecord.status).toBe('stated');
 });
@@ -122,9 +122,9 @@ it('passes decisions to a later run while their change is in the base, even afte
   expect(total.id).toBe('total');
   expect(total.attempts[0].decisionRecord.status).toBe('none');
   expect(git(top, 'log', 'skein/3') + total.lastMessage).not.toContain('<decisions>');
-  expect((await typedHere(top, ['verify', '3'])).code).toBe(0);
+  expect((await runInProcess(top, ['verify', '3'])).code).toBe(0);
 
-  expect((await typedHere(top, ['runs', 'drop', '2', '--force'])).code).toBe(0);
+  expect((await runInProcess(top, ['runs', 'drop', '2', '--force'])).code).toBe(0);
   // The list may also mark the dependency as done.
   const list = 'tasks:\n  - { id: tax, title: Add tax, status: done }\n  - { id: sum, title: Add sum, needs: [tax] }\n';
   writeFileSync(join(top, 'tasks.yaml'), list);

@@ -10,8 +10,8 @@ import { openMemory } from '../../../../src/entry/index.ts';
 import { usingMemory } from '../../../../src/operations/repo/index.ts';
 import { callControl } from '../../../../src/runtime/embedded/index.ts';
 import { clone } from '../elsewhere.ts';
-import { calls, endpoint, says } from '../model-agent/endpoint.ts';
-import { skein, typedHere } from '../process.ts';
+import { calls, endpoint, repliesWith } from '../model-agent/endpoint.ts';
+import { skein, runInProcess } from '../process.ts';
 import { fleetOf, git, repository, request, shell } from '../repositories.ts';
 import { BIN } from '../../../support/cli.ts';
 
@@ -29,7 +29,7 @@ const propose = (text) => `node ask.cjs propose "${text}" > /dev/null`;
 afterEach(() => void vi.unstubAllEnvs());
 
 async function runCommand(top, ...args) {
-  const { code, stdout } = await typedHere(top, args);
+  const { code, stdout } = await runInProcess(top, args);
   return { ...JSON.parse(stdout), code };
 }
 const share = (top, text) => runCommand(top, 'memory', 'learn', text, '--scope', 'universal');
@@ -259,7 +259,7 @@ it('gives a model agent the tools, and the memories after the shared prefix', as
     ['propose', { text: 'x is new' }],
     ['write', { path: 'x', text: 'x' }],
   );
-  const server = await endpoint(steps, says('Done.'));
+  const server = await endpoint(steps, repliesWith('Done.'));
   try {
     vi.stubEnv('SKEIN_MODEL_BASE_URL', server.url);
     const summary = await runCommand(top, 'run', '-m', 'Fix parser', ...CHECK, '--agent', 'model:openai-compatible/test');

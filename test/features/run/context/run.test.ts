@@ -2,8 +2,8 @@
 import { writeFileSync } from 'node:fs';
 import { dirname, join } from 'node:path';
 import { afterEach, expect, it } from 'vitest';
-import { calls, type Endpoint, endpoint, fails, says, type Script } from '../model-agent/endpoint.ts';
-import { skein, typedHere } from '../process.ts';
+import { calls, type Endpoint, endpoint, fails, repliesWith, type Script } from '../model-agent/endpoint.ts';
+import { skein, runInProcess } from '../process.ts';
 import { git, repository } from '../repositories.ts';
 
 let server: Endpoint | undefined;
@@ -28,18 +28,18 @@ it('gives model agents one prefix across landings and a resume, and dependent ta
   writeFileSync(join(top, 'private.js'), 'export function ignoredByGit() {}\n');
   server = await endpoint(
     write('src/tax.js', 'export function rejectedIdea() {} // WRONG\n'),
-    says('My rejected reasoning.'),
+    repliesWith('My rejected reasoning.'),
     write('src/tax.js', 'export function tax(cents, rate = 0.2) {\n  return cents * rate;\n}\n'),
-    says('My accepted reasoning.', CACHED),
+    repliesWith('My accepted reasoning.', CACHED),
     fails(401),
     write('src/total.js', 'export const total = (items) => items.length;\n'),
-    says('Done.', CACHED),
+    repliesWith('Done.', CACHED),
   );
   const agent = `{ model: openai-compatible/test, baseUrl: '${server.url}', price: { input: 1, output: 2, cacheRead: 0.1 } }`;
   writeFileSync(join(top, 'skein.yaml'), `agents:\n  mine: ${agent}\n`);
   writeFileSync(join(top, 'tasks.yaml'), TASKS);
   expect((await skein(top, ['run', 'tasks.yaml', '--agent', 'mine', '--check', 'true']).ended).code).toBe(4);
-  const before = JSON.parse((await typedHere(top, ['context', 'tax'])).stdout);
+  const before = JSON.parse((await runInProcess(top, ['context', 'tax'])).stdout);
   const { code, document } = await skein(top, ['resume']).ended;
   expect(code).toBe(0);
 
@@ -51,7 +51,7 @@ it('gives model agents one prefix across landings and a resume, and dependent ta
   expect(prefix).toContain('Keep amounts in cents.');
   expect(prefix).not.toMatch(/\.env|committed-secret|tok-in-source|private|ignoredByGit|abridged|tax/);
   expect(prefix).not.toContain(dirname(top));
-  const shown = JSON.parse((await typedHere(top, ['context', '--prefix'])).stdout);
+  const shown = JSON.parse((await runInProcess(top, ['context', '--prefix'])).stdout);
   expect(prefix.endsWith(`\n\n${shown.prefixes[0].text}`)).toBe(true);
 
   const prompt = server.sent.at(-1)!.body.messages[1]!.content as string;
@@ -61,12 +61,12 @@ it('gives model agents one prefix across landings and a resume, and dependent ta
     'since the repository map was made:\nadded src/tax.js\n  added: export function tax(cents, rate = 0.2)',
   );
   expect(prompt).not.toMatch(/reasoning|rejectedIdea/);
-  const after = JSON.parse((await typedHere(top, ['context', '1', 'total'])).stdout);
+  const after = JSON.parse((await runInProcess(top, ['context', '1', 'total'])).stdout);
   expect(after.results.map(({ task }: { task: string }) => task)).toEqual(['tax', 'total']);
   expect(after.results[0]).toEqual(before.results[0]);
   // Four answers cost 1,200 each, and the two that read 900 tokens from the cache 390 each.
   expect(document.used).toMatchObject([{ agent: 'mine', tokens: 6600, cachedTokens: 1800, cost: 5580 }]);
-  expect((await typedHere(top, ['verify', '1'])).code).toBe(0);
+  expect((await runInProcess(top, ['verify', '1'])).code).toBe(0);
 });
 
 it("gives a command agent its dependencies' results in the prompt and the task file", async ({ annotate }) => {
@@ -93,5 +93,5 @@ it("gives a command agent its dependencies' results in the prompt and the task f
     ],
   });
   expect(git(top, 'show', 'skein/1:prompt.txt')).toContain('changed: export function price(item, taxed)');
-  expect((await typedHere(top, ['context', 'nothing'])).code).toBe(2);
+  expect((await runInProcess(top, ['context', 'nothing'])).code).toBe(2);
 });

@@ -1,25 +1,24 @@
 /** Small repositories for tests of probes: files in a temporary directory, and a program asked about them. */
 import { spawn } from 'node:child_process';
-import { mkdirSync, mkdtempSync, readdirSync, readFileSync, realpathSync, rmSync, symlinkSync, writeFileSync } from 'node:fs';
+import { mkdirSync, readdirSync, readFileSync, symlinkSync, writeFileSync } from 'node:fs';
 import { createRequire } from 'node:module';
-import { tmpdir } from 'node:os';
 import { dirname, join } from 'node:path';
 import type { work } from '../../../../src/core/contracts/index.ts';
+import { temporaryDirectory } from '../../../support/temporary.ts';
 
 export interface Fixture {
   readonly top: string;
   read(path: string): string;
   write(files: Readonly<Record<string, string>>): void;
   /** Asks a probe. */
-  probe(argv: readonly string[], question: Partial<work.ProbeQuestion>): Promise<Heard>;
+  probe(argv: readonly string[], question: Partial<work.ProbeQuestion>): Promise<ProbeOutput>;
   /** Asks a judge. */
   judge(argv: readonly string[], question: Omit<work.JudgeQuestion, 'workspace' | 'base' | 'shared'>): Promise<work.JudgeAnswer>;
   /** Starts an agent on a task. */
   agent(argv: readonly string[], task: Pick<work.TaskSpec, 'input'>): Promise<string>;
-  remove(): void;
 }
 
-export interface Heard {
+export interface ProbeOutput {
   readonly findings: readonly work.Finding[];
   readonly tasks: readonly Omit<work.TaskSpec, 'given' | 'goal'>[];
   readonly measures: readonly work.Measure[];
@@ -31,7 +30,7 @@ export interface Heard {
 const INSTALLED = dirname(dirname(createRequire(import.meta.url).resolve('eslint/package.json')));
 
 export function fixture(files: Readonly<Record<string, string>>): Fixture {
-  const home = realpathSync(mkdtempSync(join(tmpdir(), 'skein-probe-')));
+  const home = temporaryDirectory('probe');
   const top = join(home, 'tree');
   const write = (more: Readonly<Record<string, string>>): void => {
     for (const [path, text] of Object.entries(more)) {
@@ -84,7 +83,6 @@ export function fixture(files: Readonly<Record<string, string>>): Fixture {
       return JSON.parse(stdout) as work.JudgeAnswer;
     },
     agent: async (argv, task) => (await start(argv, 'SKEIN_TASK_FILE', { ...task, shared: home })).stderr,
-    remove: () => rmSync(home, { recursive: true, force: true }),
   };
 }
 

@@ -4,14 +4,15 @@ import { beforeAll, describe, expect, it } from 'vitest';
 import { withGoalModules } from '../../../../src/features/run/goals/engine/goal-modules.ts';
 import { relocated } from '../../../../src/features/run/goals/engine/goal-programs.ts';
 import { pack } from '../../../../src/features/run/goals/index.ts';
-import { fleetOf, repository, request, shell, temporary } from '../repositories.ts';
+import { temporaryDirectory } from '../../../support/temporary.ts';
+import { fleetOf, repository, request, shell } from '../repositories.ts';
 
 const goal = (name: string, plan = '() => ({})', more = ''): string =>
   `{ name: '${name}', description: 'd', ${more} plan: ${plan} }`;
 const planning = (plan: string): string => `export default ${goal('g', plan)}`;
 
 function directoryWith(files: Record<string, string>): string {
-  const directory = temporary('goal-modules');
+  const directory = temporaryDirectory('goal-modules');
   for (const [path, text] of Object.entries(files)) {
     mkdirSync(dirname(join(directory, path)), { recursive: true });
     writeFileSync(join(directory, path), text);

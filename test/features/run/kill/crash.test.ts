@@ -6,7 +6,8 @@ import { execFileSync, spawnSync } from 'node:child_process';
 import { chmodSync, existsSync, mkdirSync, readFileSync, writeFileSync } from 'node:fs';
 import { delimiter, dirname, join } from 'node:path';
 import { expect, it } from 'vitest';
-import { leftOver, skein, until } from '../process.ts';
+import { until } from '../../../support/poll.ts';
+import { leftoverProcesses, skein } from '../process.ts';
 import { fleetOf, git, repository } from '../repositories.ts';
 
 const FILES = {
@@ -76,7 +77,7 @@ it('each task lands exactly once after a crash just before or after the branch u
   expect((await skein(top, ['resume', '1'], path).ended).signal).toBe('SIGKILL');
   expect(landed(top)).toEqual([first]);
   const stale = shim.ran();
-  await until('everything of the dead host is gone', () => leftOver(top).length === 0, 5000);
+  await until(() => leftoverProcesses(top).length === 0, { what: 'everything of the dead host is gone', timeout: 5000 });
 
   // Everything landed once, and no agent was paid twice.
   const last = await skein(top, ['resume', '1'], path).ended;

@@ -5,6 +5,7 @@ import { existsSync, readdirSync, readFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { describe, expect, it } from 'vitest';
 import type { Fleet, LiveRun } from '../../../../src/entry/index.ts';
+import { until } from '../../../support/poll.ts';
 import { clone } from '../elsewhere.ts';
 import { fleetOf, git, repository, request, shell } from '../repositories.ts';
 
@@ -14,10 +15,6 @@ const uniqueSleepSeconds = (): string => `900.${String(Math.random()).slice(2, 1
 function working(sleep: string): number {
   const lines = execFileSync('ps', ['-eo', 'args'], { encoding: 'utf8' }).split('\n');
   return lines.filter((line) => line === `sleep ${sleep}`).length;
-}
-
-async function until(is: () => boolean): Promise<void> {
-  while (!is()) await new Promise((resolve) => setTimeout(resolve, 20));
 }
 
 interface RemoteRun {

@@ -3,7 +3,7 @@ import { writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import type { Fleet, RunRequest } from 'skein';
 import { describe, expect, it } from 'vitest';
-import { killHard, wardenOf as findSupervisorPid } from '../process.ts';
+import { killHard, supervisorPid as findSupervisorPid } from '../process.ts';
 import { fleetOf, git, repository, request, shell } from '../repositories.ts';
 import { inspect as assertRunIsConsistent } from '../rounds.ts';
 

@@ -12,7 +12,7 @@ import {
 import { connectModel } from '../../../../src/shared/agents/model/provider.ts';
 import { createModelTools } from '../../../../src/shared/agents/model/tools.ts';
 
-export interface Wanted {
+export interface AttemptOptions {
   readonly url: string;
   readonly root: string;
   readonly key: string;
@@ -21,12 +21,12 @@ export interface Wanted {
   readonly bounds: Partial<ConversationLimits>;
 }
 
-export interface Attempted extends ConversationOutcome {
+export interface AttemptResult extends ConversationOutcome {
   readonly said: readonly ModelAgentEvent[];
   readonly waits: readonly number[];
 }
 
-async function attempt({ url, root, key, checks, provider, bounds }: Wanted): Promise<Attempted> {
+async function attempt({ url, root, key, checks, provider, bounds }: AttemptOptions): Promise<AttemptResult> {
   const limits = { stepsMax: 9, tokensMax: 1e6, price: null };
   const ask = await connectModel({ provider, name: 'test', keyFrom: 'KEY', baseUrl: url, ...limits }, key, root);
   const said: ModelAgentEvent[] = [];
@@ -55,7 +55,7 @@ async function attempt({ url, root, key, checks, provider, bounds }: Wanted): Pr
 }
 
 process.on('message', (wanted) => {
-  void attempt(wanted as Wanted).then(
+  void attempt(wanted as AttemptOptions).then(
     (attempted) => process.send!(attempted),
     (error: unknown) => process.send!({ ok: false, why: String(error), said: [], waits: [] }),
   );

@@ -1,7 +1,7 @@
 /** One attempt of a model against a real endpoint on loopback: what it may do, and how each failure ends. */
 import { type ChildProcess, fork } from 'node:child_process';
 import { once } from 'node:events';
-import { mkdirSync, mkdtempSync, readFileSync, rmSync, symlinkSync, writeFileSync } from 'node:fs';
+import { mkdirSync, readFileSync, symlinkSync, writeFileSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { createRequire } from 'node:module';
@@ -9,9 +9,10 @@ import { fileURLToPath, pathToFileURL } from 'node:url';
 import { afterAll, afterEach, beforeAll, beforeEach, describe, expect, it } from 'vitest';
 import type { ConversationLimits, ModelAgentEvent } from '../../../../src/shared/agents/model/conversation.ts';
 import { classifyProviderError } from '../../../../src/shared/agents/provider-errors.ts';
-import type { Attempted, Wanted } from './attempts.ts';
+import { temporaryDirectory } from '../../../support/temporary.ts';
+import type { AttemptResult, AttemptOptions } from './attempts.ts';
 import {
-  breaksOff,
+  disconnects,
   calls,
   type Endpoint,
   endpoint,
@@ -20,7 +21,7 @@ import {
   malformed,
   noJson,
   refuses,
-  says,
+  repliesWith,
   streams,
   type Script,
 } from './endpoint.ts';
@@ -30,11 +31,10 @@ let root = '';
 let server: Endpoint | null = null;
 
 beforeEach(() => {
-  root = mkdtempSync(join(tmpdir(), 'skein-model-'));
+  root = temporaryDirectory('model');
   writeFileSync(join(root, 'sum.js'), 'export const sum = (a, b) => a + b; // teh sum\n');
 });
 afterEach(async () => {
-  rmSync(root, { recursive: true, force: true });
   await server?.close();
   server = null;
 });
@@ -45,13 +45,17 @@ beforeAll(() => {
 });
 afterAll(() => void child.kill());
 
-interface Outcome extends Attempted {
+interface Outcome extends AttemptResult {
   readonly sent: Endpoint['sent'];
 }
 
-async function attemptAt(url: string, bounds: Partial<ConversationLimits> = {}, over: Partial<Wanted> = {}): Promise<Attempted> {
-  child.send({ url, root, key: KEY, checks: [], provider: 'openai-compatible', bounds, ...over } satisfies Wanted);
-  const [attempted] = (await once(child, 'message')) as [Attempted];
+async function attemptAt(
+  url: string,
+  bounds: Partial<ConversationLimits> = {},
+  over: Partial<AttemptOptions> = {},
+): Promise<AttemptResult> {
+  child.send({ url, root, key: KEY, checks: [], provider: 'openai-compatible', bounds, ...over } satisfies AttemptOptions);
+  const [attempted] = (await once(child, 'message')) as [AttemptResult];
   return attempted;
 }
 
@@ -72,7 +76,7 @@ const usage = ({ said }: Outcome): ModelAgentEvent | undefined => said.findLast(
 
 describe('a model agent', () => {
   it('streams, calls tools, changes the files and stops by itself', async () => {
-    const done = await attempt([calls(['read', { path: 'sum.js' }]), EDIT, says('Corrected the typo in the comment.')]);
+    const done = await attempt([calls(['read', { path: 'sum.js' }]), EDIT, repliesWith('Corrected the typo in the comment.')]);
     expect(done).toMatchObject({ ok: true, why: 'the model finished without another tool call' });
     expect(readFileSync(join(root, 'sum.js'), 'utf8')).toContain('the sum');
     expect(done.said).toContainEqual({ type: 'text', text: 'Corrected the typo in the comment.' });
@@ -85,11 +89,11 @@ describe('a model agent', () => {
   it('drops old results when a request is too long for the model or for its declared window', async () => {
     for (const name of ['old', 'new']) writeFileSync(join(root, name), `${name} text\n`.repeat(260));
     const reads = [calls(['read', { path: 'old' }]), calls(['read', { path: 'new' }])];
-    const refused = await attempt([...reads, TOO_LONG, says('done')]);
+    const refused = await attempt([...reads, TOO_LONG, repliesWith('done')]);
     expect(refused.ok).toBe(true);
     expect(resultsOf(refused)).toEqual([expect.stringMatching(/^\[dropped/), expect.stringContaining('new text')]);
     writeFileSync(join(root, 'new'), 'new text of some more length\n'.repeat(330));
-    const declared = await attempt([...reads, says('done')], { window: 5000 });
+    const declared = await attempt([...reads, repliesWith('done')], { window: 5000 });
     expect(declared.ok).toBe(true);
     expect(resultsOf(declared)).toEqual([expect.stringMatching(/^\[dropped/), expect.stringContaining('new text')]);
   });
@@ -105,9 +109,9 @@ describe('a model agent', () => {
 
   it('computes its cost from tokens and the declared price, or reports it as unknown', async () => {
     const price = { input: 250_000, output: 2_000_000 };
-    expect(usage(await attempt([EDIT, says('done')], { price }))).toMatchObject({ tokens: 2200, costMicros: 900 });
-    expect(usage(await attempt([says('done')]))).toMatchObject({ tokens: 1100, costMicros: null });
-    expect(usage(await attempt([says('done', null)], { price }))).toMatchObject({ tokens: null, costMicros: null });
+    expect(usage(await attempt([EDIT, repliesWith('done')], { price }))).toMatchObject({ tokens: 2200, costMicros: 900 });
+    expect(usage(await attempt([repliesWith('done')]))).toMatchObject({ tokens: 1100, costMicros: null });
+    expect(usage(await attempt([repliesWith('done', null)], { price }))).toMatchObject({ tokens: null, costMicros: null });
   });
 
   it('cannot access git metadata or files outside the clone', async () => {
@@ -122,7 +126,7 @@ describe('a model agent', () => {
         ['list', { path: '/' }],
         ['write', { path: 'nowhere', text: 'x' }],
       ),
-      says('I cannot'),
+      repliesWith('I cannot'),
     ]);
     expect(resultsOf(done)).toEqual([
       expect.stringContaining('outside the repository'),
@@ -145,7 +149,7 @@ describe('a model agent', () => {
       join(directory, 'index.js'),
       `import { createOpenAICompatible } from '${like}';\nexport const VERSION = '1';\nexport const createOther = (settings) => createOpenAICompatible({ name: 'other', ...settings });\n`,
     );
-    server = await endpoint(EDIT, says('done'));
+    server = await endpoint(EDIT, repliesWith('done'));
     expect(await attemptAt(server.url, {}, { provider: 'other' })).toMatchObject({ ok: true });
     expect(server.sent[0]).toMatchObject({ authorization: `Bearer ${KEY}`, body: { model: 'test' } });
     expect(await attemptAt(server.url, {}, { provider: 'absent' })).toMatchObject({
@@ -159,7 +163,7 @@ describe('a model agent', () => {
       [
         calls(['list', {}], ['search', { text: 'teh' }], ['edit', { path: 'sum.js', old: 'a', new: 'b' }], ['check', {}]),
         calls(['write', { path: 'deep/new.txt', text: 'x' }], ['remove', { path: 'sum.js' }], ['check', {}]),
-        says('done'),
+        repliesWith('done'),
       ],
       {},
       ['test ! -e sum.js || { echo still there; exit 3; }'],
@@ -178,9 +182,9 @@ describe('a model agent', () => {
 
 describe('a reply without a usable call', () => {
   it.for([
-    ['an empty reply', says('')],
+    ['an empty reply', repliesWith('')],
     ['only reasoning', streams({ reasoning_content: 'I should edit it.' })],
-    ['only reasoning in tags', says('<think>I should edit it.</think>')],
+    ['only reasoning in tags', repliesWith('<think>I should edit it.</think>')],
     ['a call in the reasoning', streams({ reasoning: '<tool_call>{}</tool_call>', content: 'Editing.' })],
     ['a cut-off text', streams({ content: 'Let me' }, 'length')],
     [
@@ -196,19 +200,19 @@ describe('a reply without a usable call', () => {
       '{"action": "remove", "path": "sum.js"}',
       '[read(path="sum.js")]',
       '<invoke name="read">',
-    ].map((text) => [`the text ${JSON.stringify(text)}`, says(text)]),
+    ].map((text) => [`the text ${JSON.stringify(text)}`, repliesWith(text)]),
   ])('is corrected: %s', async ([, reply]) => {
-    const done = await attempt([reply, EDIT, says('done')]);
+    const done = await attempt([reply, EDIT, repliesWith('done')]);
     expect(done).toMatchObject({ ok: true, waits: [] });
     expect(done.sent[1].body.messages.at(-1)).toEqual({ role: 'user', content: expect.stringContaining('Nothing was run') });
     expect(readFileSync(join(root, 'sum.js'), 'utf8')).toContain('the sum');
   });
 
   it('ends the attempt after five in a row, or at its budget', async () => {
-    expect((await attempt([says('')])).why).toBe(
+    expect((await attempt([repliesWith('')])).why).toBe(
       'the model gave no usable reply 5 times in a row; the last: the reply was empty',
     );
-    expect((await attempt([says('')], { budget: 1, price: { input: 1e6, output: 1e6 } })).sent).toHaveLength(1);
+    expect((await attempt([repliesWith('')], { budget: 1, price: { input: 1e6, output: 1e6 } })).sent).toHaveLength(1);
   });
 
   it.for([
@@ -218,7 +222,7 @@ describe('a reply without a usable call', () => {
     'The endpoint accepts {"action": "remove", "id": 1}.',
     'Call it so:\n```\nsearch(query=q)\n```',
   ])('finishes as a final answer: %s', async (text) =>
-    expect(await attempt([says(text)])).toMatchObject({ ok: true, sent: [{}] }),
+    expect(await attempt([repliesWith(text)])).toMatchObject({ ok: true, sent: [{}] }),
   );
 });
 
@@ -233,21 +237,21 @@ describe('the context window', () => {
     ['Anthropic', streams({ content: 'Let me' }, 'model_context_window_exceeded')],
   ])('is trimmed after an overflow of %s', async ([, overflow]) => {
     writeFileSync(join(root, 'old'), 'text\n'.repeat(260));
-    const done = await attempt([calls(['read', { path: 'old' }]), EDIT, overflow, says('done')]);
+    const done = await attempt([calls(['read', { path: 'old' }]), EDIT, overflow, repliesWith('done')]);
     expect(done).toMatchObject({ ok: true, waits: [] });
     expect(resultsOf(done)[0]).toMatch(/^\[dropped/);
   });
 
   it("keeps the task when the model's own replies fill it", async () => {
     const writes = [1, 2, 3, 4, 5, 6].map((n) => calls(['write', { path: `${n}`, text: `${n}`.repeat(1000) }]));
-    const { ok, sent } = await attempt([...writes, says('done')], OLLAMA);
+    const { ok, sent } = await attempt([...writes, repliesWith('done')], OLLAMA);
     expect(ok).toBe(true);
     expect(sent.at(-1).body.messages[1].content).toContain('Correct the typo');
     expect(JSON.stringify(sent.at(-1).body.messages)).not.toContain('1'.repeat(1000));
   });
 
   it('is never exceeded on Ollama, which would drop the task', async () => {
-    expect(await attempt([says('done')], { ...OLLAMA, window: 512 })).toMatchObject({
+    expect(await attempt([repliesWith('done')], { ...OLLAMA, window: 512 })).toMatchObject({
       sent: [],
       why: expect.stringMatching(/does not fit.*OLLAMA_CONTEXT_LENGTH/),
     });
@@ -261,7 +265,7 @@ it('waits for a slow first token', async () => {
 
 describe('an endpoint that fails', () => {
   it('is retried after the delay that it requests, or else with jittered backoff', async () => {
-    const done = await attempt([fails(429, { 'retry-after': '7' }), fails(500), fails(503), EDIT, says('done')]);
+    const done = await attempt([fails(429, { 'retry-after': '7' }), fails(500), fails(503), EDIT, repliesWith('done')]);
     expect(done.ok).toBe(true);
     expect(done.waits).toEqual([7000, 1000, 2000]); // half of 2000 and 4000, the caps after one and two failures
   });
@@ -298,7 +302,7 @@ describe('an endpoint that fails', () => {
 
   it.for([
     ['hangs in mid-response', hangs, 'the endpoint sent nothing for 0.05 s'],
-    ['breaks off', breaksOff, "the endpoint's response was truncated or malformed"],
+    ['breaks off', disconnects, "the endpoint's response was truncated or malformed"],
     ['sends malformed JSON', malformed, "the endpoint's response was truncated or malformed"],
     ['sends an HTML page', noJson, "the endpoint's response was truncated or malformed"],
   ] as const)('gives a readable error after five attempts when it %s', async ([, script, words]) => {
@@ -310,12 +314,12 @@ describe('an endpoint that fails', () => {
 
   it('makes the cost unknown when it had begun to answer', async () => {
     const price = { input: 1_000_000, output: 1_000_000 };
-    expect(usage(await attempt([breaksOff, says('done')], { price }))).toMatchObject({ tokens: null, costMicros: null });
-    expect(usage(await attempt([fails(500), says('done')], { price }))).toMatchObject({ tokens: 1100, costMicros: 1100 });
+    expect(usage(await attempt([disconnects, repliesWith('done')], { price }))).toMatchObject({ tokens: null, costMicros: null });
+    expect(usage(await attempt([fails(500), repliesWith('done')], { price }))).toMatchObject({ tokens: 1100, costMicros: 1100 });
   });
 
   it('is reported with the cause if it is unreachable', async () => {
-    const gone = await endpoint(says(''));
+    const gone = await endpoint(repliesWith(''));
     await gone.close();
     const answer = await attemptAt(gone.url);
     expect(answer).toMatchObject({ ok: false, why: expect.stringMatching(/cannot be reached: .*ECONNREFUSED.*\(5 tries\)/) });
@@ -328,7 +332,7 @@ describe('a misbehaving model', () => {
       calls(['edit', { path: 7 }], ['fly', {}]),
       calls(['read', '{"path": "su']),
       EDIT,
-      says('done'),
+      repliesWith('done'),
     ]);
     expect(mended.ok).toBe(true);
     expect(resultsOf(mended)).toEqual([

@@ -65,7 +65,7 @@ const USAGE = { prompt_tokens: 1000, completion_tokens: 100, total_tokens: 1100 
 const open = (response: ServerResponse): void => void response.writeHead(200, { 'content-type': 'text/event-stream' });
 
 /** A whole answer: the text in pieces, as servers send it, then usage in a chunk without choices. */
-export const says =
+export const repliesWith =
   (text: string, usage: unknown = USAGE): Script =>
   (response) => {
     open(response);
@@ -131,7 +131,7 @@ export const malformed: Script = (response) => {
 };
 
 /** The connection ends in the middle of an answer. */
-export const breaksOff: Script = (response) => {
+export const disconnects: Script = (response) => {
   open(response);
   response.write(event(chunk({ role: 'assistant', content: 'Let me' })), () => response.destroy());
 };

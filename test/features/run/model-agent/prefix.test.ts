@@ -2,9 +2,6 @@
  * What servers keep of a prompt is its beginning. So whatever changes (time, place, ids, task, failures) comes after what does not, and a
  * conversation only grows at its end.
  */
-import { mkdtempSync, rmSync } from 'node:fs';
-import { tmpdir } from 'node:os';
-import { join } from 'node:path';
 import { Type } from 'typebox';
 import { afterEach, expect, it, vi } from 'vitest';
 import type { work } from '../../../../src/core/contracts/index.ts';
@@ -12,6 +9,7 @@ import { promptText } from '../../../../src/shared/agents/command.ts';
 import { runConversation } from '../../../../src/shared/agents/model/conversation.ts';
 import type { ModelResponse, ModelMessage, ModelRequest } from '../../../../src/shared/agents/model/messages.ts';
 import { type Tool, createModelTools } from '../../../../src/shared/agents/model/tools.ts';
+import { temporaryDirectory } from '../../../support/temporary.ts';
 import { taskSpec } from '../simulation/work-world.ts';
 
 afterEach(() => void vi.useRealTimers());
@@ -37,10 +35,9 @@ async function recordRequests(prompt: string, tools: Readonly<Record<string, Too
 it('the prompt prefix is identical across tasks, directories and dates, with no timestamps or ids', async () => {
   const first = async (task: work.TaskSpec, failure: string, now: string): Promise<readonly [tools: string, words: string]> => {
     vi.useFakeTimers({ toFake: ['Date'], now: new Date(now) });
-    const root = mkdtempSync(join(tmpdir(), 'skein-prefix-'));
+    const root = temporaryDirectory('prefix');
     const tools = createModelTools({ root, checks: task.checks.map((command) => ({ command, directory: '' })), env: {} });
     const [question] = await recordRequests(promptText(task, failure), tools);
-    rmSync(root, { recursive: true });
     const { instructions, messages } = question!;
     return [
       JSON.stringify(Object.entries(tools)),

@@ -5,7 +5,7 @@ import { modelToArgv, type Model, modelAgentCommand } from '../../../../src/shar
 import { selectCacheHints, withCacheFields, withCacheOptions } from '../../../../src/shared/agents/model/prompt-cache.ts';
 import { readUsage } from '../read-usage.ts';
 import { COMPILED } from '../process.ts';
-import { calls, type Endpoint, endpoint, fails, says } from './endpoint.ts';
+import { calls, type Endpoint, endpoint, fails, repliesWith } from './endpoint.ts';
 
 let server: Endpoint | undefined;
 afterEach(() => server?.close());
@@ -66,7 +66,7 @@ it('marks the prefix and the last message for a gateway, and continues without w
     completion_tokens: 100,
     prompt_tokens_details: { cached_tokens: 600, cache_write_tokens: 200 },
   };
-  server = await endpoint(calls(['list', {}]), fails(400), calls(['search', { text: 'x' }]), says('Done.', usage));
+  server = await endpoint(calls(['list', {}]), fails(400), calls(['search', { text: 'x' }]), repliesWith('Done.', usage));
   const out = await attempt(modelOf('openai-compatible/claude-x', { baseUrl: server.url }));
   const marks = server.sent.map(({ body }) =>
     body.messages.flatMap(({ role, content }) =>

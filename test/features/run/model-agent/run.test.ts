@@ -4,8 +4,8 @@ import { join } from 'node:path';
 import { afterEach, expect, it, vi } from 'vitest';
 import type { RunSummary } from '../../../../src/surfaces/shared/index.ts';
 import { CALCULATOR, git, repository } from '../repositories.ts';
-import { skein, typedHere } from '../process.ts';
-import { calls, type Endpoint, endpoint, fails, says } from './endpoint.ts';
+import { skein, runInProcess } from '../process.ts';
+import { calls, type Endpoint, endpoint, fails, repliesWith } from './endpoint.ts';
 import { execFileSync } from 'node:child_process';
 
 const KEY = 'sk-e2e-9876543210';
@@ -29,7 +29,7 @@ it("lands a model's change without leaking its API key to arguments, environment
       expect(agents.join('\n')).not.toContain(`TEST_KEY=${KEY}`);
       calls(['edit', { path: 'sum.js', old: 'teh', new: 'the' }])(response, sent);
     },
-    says('Corrected the typo.'),
+    repliesWith('Corrected the typo.'),
   );
   writeFileSync(
     join(top, 'skein.yaml'),
@@ -58,7 +58,7 @@ it("stops the run with the endpoint's error if SKEIN_MODEL_BASE_URL rejects the 
   server = await endpoint(fails(401));
   const args = ['run', '-m', 'Correct the typo', '--agent', 'model:openai-compatible/test'];
   vi.stubEnv('SKEIN_MODEL_BASE_URL', server.url);
-  const { code, stdout } = await typedHere(top, args);
+  const { code, stdout } = await runInProcess(top, args);
   expect(code).toBe(4);
   const document = JSON.parse(stdout) as RunSummary;
   expect(document.exit.why).toContain('the endpoint answered 401');
@@ -67,10 +67,10 @@ it("stops the run with the endpoint's error if SKEIN_MODEL_BASE_URL rejects the 
 
 it('reports a missing endpoint, key or package before the run starts', async () => {
   const top = repository('model-missing', { 'readme.md': 'x\n' });
-  server = await endpoint(says(''));
+  server = await endpoint(repliesWith(''));
   vi.stubEnv('NOBODY_API_KEY', 'x');
   const plan = async (agent: string): Promise<string> => {
-    const { code, stdout } = await typedHere(top, ['plan', '-m', 'x', '--agent', agent]);
+    const { code, stdout } = await runInProcess(top, ['plan', '-m', 'x', '--agent', agent]);
     const { what, next } = JSON.parse(stdout) as { what: string; next: string };
     return `${code} ${what} | ${next}`;
   };

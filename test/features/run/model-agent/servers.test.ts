@@ -7,9 +7,9 @@ import { detectSandbox } from '../../../../src/runtime/embedded/index.ts';
 import { probeServer } from '../../../../src/shared/llm/server-probe.ts';
 import { scratchProject } from '../../../manual/examples.ts';
 import { clone } from '../elsewhere.ts';
-import { skein, typedHere } from '../process.ts';
+import { skein, runInProcess } from '../process.ts';
 import { git, repository } from '../repositories.ts';
-import { calls, endpoint, refuses, says, streams } from './endpoint.ts';
+import { calls, endpoint, refuses, repliesWith, streams } from './endpoint.ts';
 
 const llama = (window, hasTools) => ({
   '/props': () => ({
@@ -74,15 +74,15 @@ describe('the model server probe', { timeout: 120_000 }, () => {
 
   it('refuses a window that fits no task, unless the window is set', async () => {
     const server = await serve(ollama(2048));
-    expect(await typedHere(project(server), ['run', ...TASK])).toMatchObject({
+    expect(await runInProcess(project(server), ['run', ...TASK])).toMatchObject({
       code: 4,
       stdout: expect.stringContaining('OLLAMA_CONTEXT_LENGTH'),
     });
-    expect(await typedHere(project(server, { context: { window: 2048 } }), ['plan', ...TASK])).toMatchObject({ code: 0 });
+    expect(await runInProcess(project(server, { context: { window: 2048 } }), ['plan', ...TASK])).toMatchObject({ code: 0 });
   });
 
   it('is shown by doctor', async () => {
-    const { stdout } = await typedHere(project(await serve(llama(32_768, true))), ['doctor']);
+    const { stdout } = await runInProcess(project(await serve(llama(32_768, true))), ['doctor']);
     const what = 'llama.cpp, a window of 32768 tokens, 4 slots, native tool calls';
     expect(JSON.parse(stdout).findings).toContainEqual({ about: 'local', state: 'fit', what, next: '' });
   });
@@ -101,9 +101,9 @@ describe('a run', { timeout: 300_000 }, () => {
       { tool: 'write', ...WRITE },
       { tool: 'finish', message: 'Added.' },
     ];
-    const server = await serve(routes, ...first, ...replies.map((reply) => says(JSON.stringify(reply))));
+    const server = await serve(routes, ...first, ...replies.map((reply) => repliesWith(JSON.stringify(reply))));
     const top = project(server);
-    expect(await typedHere(top, ['run', ...TASK])).toMatchObject({ code: 0 });
+    expect(await runInProcess(top, ['run', ...TASK])).toMatchObject({ code: 0 });
     expect(git(top, 'show', 'skein/1:a.txt')).toBe('a');
     const { body } = server.sent.at(-1);
     expect(body.tools).toBeUndefined();
@@ -113,14 +113,18 @@ describe('a run', { timeout: 300_000 }, () => {
 
   it("passes on request fields, and Ollama's reasoning under its own name", async () => {
     const call = { index: 0, id: crypto.randomUUID(), function: { name: 'write', arguments: JSON.stringify(WRITE) } };
-    const server = await serve(ollama(4096), streams({ reasoning: 'Hm.', tool_calls: [call] }, 'tool_calls'), says('Added.'));
-    await typedHere(project(server, { request: { temperature: 0, max_tokens: 99 } }), ['run', ...TASK]);
+    const server = await serve(
+      ollama(4096),
+      streams({ reasoning: 'Hm.', tool_calls: [call] }, 'tool_calls'),
+      repliesWith('Added.'),
+    );
+    await runInProcess(project(server, { request: { temperature: 0, max_tokens: 99 } }), ['run', ...TASK]);
     expect(server.sent[1].body).toMatchObject({ temperature: 0, max_tokens: 99, messages: [{}, {}, { reasoning: 'Hm.' }, {}] });
   });
 
   it('offers no commands without the full sandbox', async () => {
-    const server = await serve({}, calls(['write', WRITE]), says('Added.'));
-    await typedHere(project(server, { shell: true }), ['run', ...TASK, '--no-sandbox']);
+    const server = await serve({}, calls(['write', WRITE]), repliesWith('Added.'));
+    await runInProcess(project(server, { shell: true }), ['run', ...TASK, '--no-sandbox']);
     expect(server.sent[0].body.tools.map((tool) => tool.function.name).join()).not.toMatch(/shell|check/);
   });
 });
@@ -144,7 +148,7 @@ it.skipIf((await detectSandbox()).mode !== 'full')(
         shell('echo begun; sleep 600', { seconds: 5 }),
         ['check', {}],
       )(response, sent);
-    const server = await serve({}, commands, says('Added.'));
+    const server = await serve({}, commands, repliesWith('Added.'));
     at.write({
       'node_modules/guard/index.js': "if (require('fs').existsSync('bad')) throw new Error(6 * 7)",
       'skein.yaml': configuration(server, { shell: true, apiKeyEnv: 'TEST_KEY' }),
@@ -169,7 +173,7 @@ describe.skipIf((await detectSandbox()).mode !== 'full')(
   { timeout: 300_000 },
   () => {
     it("leaves no check's report in the change", async () => {
-      const server = await serve({}, calls(['write', WRITE], ['check', {}]), says('Added.'));
+      const server = await serve({}, calls(['write', WRITE], ['check', {}]), repliesWith('Added.'));
       const top = project(server);
       await skein(top, ['run', ...TASK, '--check', 'mkdir out && date > "out/test report.xml"']).ended;
       expect(server.sent[1].body.messages.at(-1).content).toBe('all of them pass');
@@ -179,7 +183,7 @@ describe.skipIf((await detectSandbox()).mode !== 'full')(
     it('is stopped by a halt', async () => {
       const command = `sleep 600.${process.pid}`;
       const isRunning = () => execFileSync('ps', ['-axo', 'args='], { encoding: 'utf8' }).split('\n').includes(command);
-      const server = await serve({}, calls(['shell', { command, seconds: 900 }]), says('Added.'));
+      const server = await serve({}, calls(['shell', { command, seconds: 900 }]), repliesWith('Added.'));
       const top = project(server, { shell: true });
       skein(top, ['run', ...TASK]);
       await expect.poll(isRunning, { timeout: 200_000, interval: 500 }).toBe(true);
@@ -189,7 +193,7 @@ describe.skipIf((await detectSandbox()).mode !== 'full')(
     });
 
     it('runs on a remote worker', async () => {
-      const server = await serve({}, calls(['shell', { command: 'echo far > a.txt' }], ['check', {}]), says('Added.'));
+      const server = await serve({}, calls(['shell', { command: 'echo far > a.txt' }], ['check', {}]), repliesWith('Added.'));
       const top = project(server, { shell: true });
       const { machine } = clone(top);
       const { document } = await skein(top, ['run', ...TASK, '--on', machine]).ended;

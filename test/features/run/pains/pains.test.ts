@@ -11,9 +11,10 @@ import { AlertWatch } from '../../../../src/core/governance/index.ts';
 import { inProcessBus, Metrics } from '../../../../src/runtime/embedded/index.ts';
 import { exitStatus, summarise } from '../../../../src/surfaces/shared/summary.ts';
 import { statusText } from '../../../../src/surfaces/cli/run/status-text.ts';
-import { killHard, leftOver, skein, until } from '../process.ts';
+import { until } from '../../../support/poll.ts';
+import { killHard, leftoverProcesses, skein } from '../process.ts';
 import { fleetOf, git, repository, request, runToEnd, shell } from '../repositories.ts';
-import { say } from '../../../runtime/bus/terms.ts';
+import { testEnvelope } from '../../../runtime/bus/terms.ts';
 import { fromLedger } from './from-ledger.ts';
 
 const CHECK = { 'check.sh': 'test -f check.sh\n', 'skein.yaml': 'checks: ["sh check.sh"]\n', list: 'begin\n', 'a.txt': 'teh\n' };
@@ -148,11 +149,11 @@ describe('problems reported for other agent frameworks', () => {
     const started = prepared.ok ? await fleet.start(prepared.value) : prepared;
     if (!started.ok) throw new Error(started.problem.what);
     const atWork = (): boolean => started.value.view().tasks[0]!.state === 'working';
-    await until('its agent works', () => atWork() && leftOver(top).length > 2, 20_000);
+    await until(() => atWork() && leftoverProcesses(top).length > 2, { what: 'its agent works', timeout: 20_000 });
     const halted = await fleet.halt({ scope: 'global', level: 'HALTED', reason: 'a test', key: null });
     expect(halted).toMatchObject({ ok: true, value: { answers: [{ acknowledged: true, left: [] }] } });
     expect((await started.value.ended).run.phase).toBe('stopped');
-    expect(leftOver(top)).toEqual([]);
+    expect(leftoverProcesses(top)).toEqual([]);
   });
 
   it('a run whose host was killed shows as interrupted, with no active agent (ruvnet/ruflo#1397)', async ({ annotate }) => {
@@ -219,11 +220,11 @@ describe('problems reported for other agent frameworks', () => {
       bus.join(`agent:r/${name}`, 'sk.r.g.reviewers');
       if (name !== 'a') bus.join(`agent:r/${name}`, 'sk.r.q.builders');
     }
-    bus.send(say('agent:r/lead', 'sk.r.g.reviewers', 1, 1));
-    await until('all reviewers heard it', () => heard.length === 3, 2_000);
+    bus.send(testEnvelope('agent:r/lead', 'sk.r.g.reviewers', 1, 1));
+    await until(() => heard.length === 3, { what: 'all reviewers heard it', timeout: 2_000 });
     expect(heard.toSorted()).toEqual(['a', 'b', 'c']);
-    bus.send(say('agent:r/lead', 'sk.r.q.builders', 2, 1));
-    await until('a builder took it', () => heard.length === 4, 2_000);
+    bus.send(testEnvelope('agent:r/lead', 'sk.r.q.builders', 2, 1));
+    await until(() => heard.length === 4, { what: 'a builder took it', timeout: 2_000 });
     expect(['b', 'c']).toContain(heard[3]);
   });
 });

@@ -5,15 +5,15 @@ import { expect, it, onTestFinished, vi } from 'vitest';
 import { direct } from '../../../../src/runtime/embedded/index.ts';
 import { openRepository, readObjects } from '../../../../src/shared/workspace/index.ts';
 import { BIN } from '../../../support/cli.ts';
-import { commit, executable, makeRepository, sh, temporary, write } from '../repository/support.ts';
+import { commit, executable, makeRepository, sh, unicodeDirectory, write } from '../repository/support.ts';
 
 /** Runs the CLI, which must succeed, and returns the arguments of each git process that it started. */
 function gitStarts(top: string, ...args: string[]): string[] {
-  const bin = temporary();
+  const bin = unicodeDirectory();
   const log = join(bin, 'log');
   const git = execFileSync('sh', ['-c', 'command -v git'], { encoding: 'utf8' }).trim();
   executable(join(bin, 'git'), `#!/bin/sh\nprintf '%s\\n' "$*" >> '${log}'\nexec '${git}' "$@"\n`);
-  const env = { PATH: `${bin}:${process.env.PATH}`, HOME: temporary(), SKEIN_CACHE: temporary() };
+  const env = { PATH: `${bin}:${process.env.PATH}`, HOME: unicodeDirectory(), SKEIN_CACHE: unicodeDirectory() };
   execFileSync(process.execPath, [BIN, ...args], { cwd: top, env, stdio: 'pipe' });
   return readFileSync(log, 'utf8')
     .replaceAll(/-c \S+ /g, '')
@@ -41,7 +41,7 @@ it('notices a new commit, a new global setting and another git between two runs 
   onTestFinished(() => void vi.unstubAllEnvs());
   const io = { exec: direct };
   const top = makeRepository();
-  const home = temporary();
+  const home = unicodeDirectory();
   vi.stubEnv('PATH', `${home}:${process.env.PATH}`);
   vi.stubEnv('GIT_CONFIG_GLOBAL', join(home, 'config'));
   expect(await openRepository(io, top)).toMatchObject({ sparse: false });

@@ -6,7 +6,7 @@ import { openCheckoutPool, releaseCheckout, usingCheckout } from '../../../../sr
 import { checkOutTree } from '../../../../src/shared/workspace/repository/checkout.ts';
 import { discardActivity } from '../../../../src/shared/workspace/repository/workspace.ts';
 import { removeInBackground } from '../../../../src/shared/workspace/repository/remove-tree.ts';
-import { bench, commit, FILES, makeRepository, sh, temporary, write } from './support.ts';
+import { bench, commit, FILES, makeRepository, sh, unicodeDirectory, write } from './support.ts';
 
 const PROJECT = { ...FILES, 'kept/same.txt': 'same\n', 'src/deep/c.js': 'c\n', 'old/only.txt': 'only\n' };
 
@@ -43,11 +43,11 @@ it('gives a reused checkout exactly the files of a new one, whatever was done in
   const b = await pooled();
   sh(b.top, 'rm', '-rq', 'old');
   const later = commit(b.top, { 'a.txt': 'later\n', 'new/d.txt': 'd\n' });
-  const outside = temporary();
+  const outside = unicodeDirectory();
   write(outside, { 'b.js': 'not ours\n' });
   const expected = {
-    [b.base]: contents(await b.checkOut(b.base, temporary())),
-    [later]: contents(await b.checkOut(later, temporary())),
+    [b.base]: contents(await b.checkOut(b.base, unicodeDirectory())),
+    [later]: contents(await b.checkOut(later, unicodeDirectory())),
   };
   const misuses = [
     'cp -p src/b.js ../time && echo "export const b = 2;" > src/b.js && touch -r ../time src/b.js',
@@ -75,7 +75,7 @@ it('gives a reused checkout exactly the files of a new one, whatever was done in
 
 it('starts afresh when a checkout was replaced by a link, and leaves the target alone', async () => {
   const b = await pooled();
-  const outside = temporary();
+  const outside = unicodeDirectory();
   write(outside, { 'mine.txt': 'mine\n' });
   const first = await b.checkOut(b.base);
   const expected = contents(first);
@@ -121,7 +121,7 @@ it('does not reuse a checkout in which a program is still running, and keeps non
 });
 
 it('deletes a large folder in the background, together with abandoned trash', async () => {
-  const [large, trash] = [join(temporary(), 'large'), temporary()];
+  const [large, trash] = [join(unicodeDirectory(), 'large'), unicodeDirectory()];
   write(large, Object.fromEntries(Array.from({ length: 2100 }, (_, i) => [`f${i}`, ''])));
   write(trash, { '1-abandoned/file': '' });
   await removeInBackground(large, trash);

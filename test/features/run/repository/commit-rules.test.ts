@@ -3,7 +3,7 @@ import { join } from 'node:path';
 import { expect, it } from 'vitest';
 import * as repository from '../../../../src/shared/workspace/index.ts';
 import { land, twoTasks } from './land.ts';
-import { bench, commit, executable, exists, makeRepository, sh, temporary } from './support.ts';
+import { bench, commit, executable, exists, makeRepository, sh, unicodeDirectory } from './support.ts';
 
 const hook = (top: string, name: string, line: string): void =>
   executable(join(top, '.git', 'hooks', name), `#!/bin/sh\n${line}\n`);
@@ -46,7 +46,7 @@ it('keeps the message that a hook wrote, and still recognises the commits', asyn
 
 it("runs the user's hooks and scripts, not those that the run brings", async () => {
   const top = makeRepository();
-  const [log, witness] = [join(temporary(), 'log'), join(temporary(), 'witness')];
+  const [log, witness] = [join(unicodeDirectory(), 'log'), join(unicodeDirectory(), 'witness')];
   executable(join(top, '.githooks', 'pre-commit'), '#!/bin/sh\nsh scripts/lint.sh\n');
   commit(top, { 'scripts/lint.sh': `echo $(git diff --cached --name-only) $(git diff --name-only) >> "${log}"\n` });
   sh(top, 'config', 'core.hooksPath', '.githooks');

@@ -2,7 +2,7 @@ import { appendFileSync, readFileSync, rmSync } from 'node:fs';
 import { join } from 'node:path';
 import { expect, it } from 'vitest';
 import * as repository from '../../../../src/shared/workspace/index.ts';
-import { bench, commit, executable, makeRepository, sh, temporary, write } from './support.ts';
+import { bench, commit, executable, makeRepository, sh, unicodeDirectory, write } from './support.ts';
 
 const read = (...path: string[]): string => readFileSync(join(...path), 'utf8');
 const allObjects = (top: string): string => sh(top, 'cat-file', '--batch-all-objects', '--batch');
@@ -27,7 +27,7 @@ it("smudges for agents and checks, and cleans only what changed, with the user's
   expect(taken.violations).toEqual([]);
   expect(taken.files.map((file) => file.path)).toEqual(['seal.sh', 'vault/a [b] ü.conf', 'vault/dev.conf']);
   expect(allObjects(b.top)).not.toMatch(/banana|cherry/);
-  const checked = join(temporary(), 'checked');
+  const checked = join(unicodeDirectory(), 'checked');
   await repository.checkOutTree(b.top, taken.tree, checked, b.io);
   expect(read(checked, 'vault/a [b] ü.conf')).toBe('cherry\n');
   await b.workspace('t', { fence: 2, from: taken.commit });

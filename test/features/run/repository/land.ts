@@ -2,7 +2,7 @@
 import { join } from 'node:path';
 import { expect } from 'vitest';
 import * as repository from '../../../../src/shared/workspace/index.ts';
-import { type Bench, bench, makeRepository, temporary } from './support.ts';
+import { type Bench, bench, makeRepository, unicodeDirectory } from './support.ts';
 
 export async function twoTasks(top = makeRepository()): Promise<Bench> {
   const b = await bench(top);
@@ -17,7 +17,11 @@ export async function land(
 ): ReturnType<typeof repository.applyCommitRules> {
   const plan = await repository.planLand(io, top, run, tasks);
   if (!plan.ok) throw new Error(plan.message);
-  const final = await repository.applyCommitRules(io, top, plan, { hooks: true, scratch: join(temporary(), 'hooks'), ...rules });
+  const final = await repository.applyCommitRules(io, top, plan, {
+    hooks: true,
+    scratch: join(unicodeDirectory(), 'hooks'),
+    ...rules,
+  });
   if (final.ok) expect(await repository.applyLand(io, top, final)).toMatchObject({ ok: true });
   return final;
 }

@@ -14,7 +14,7 @@ import {
   makeRepository,
   messageOf,
   sh,
-  temporary,
+  unicodeDirectory,
   write,
 } from './support.ts';
 
@@ -71,7 +71,7 @@ it('uses the given merge base regardless of history', async () => {
 
 it("ignores attributes and merge drivers in the user's working tree and configuration", async () => {
   const b = await bench(makeRepository());
-  const witness = join(temporary(), 'witness');
+  const witness = join(unicodeDirectory(), 'witness');
   sh(b.top, 'config', 'merge.evil.driver', `touch "${witness}"`);
   write(b.top, { '.gitattributes': '* merge=evil\n', '.git/info/attributes': '* merge=evil\n' });
   const first = await b.attempt('one', { 'a.txt': FILES['a.txt'].replace('one', 'ONE') });
@@ -247,7 +247,7 @@ it('reads landed tasks and their fencing tokens from the branch, oldest first', 
 
 it('refuses to land on a branch that is checked out elsewhere, and names that working tree', async () => {
   const b = await bench(makeRepository());
-  const elsewhere = join(temporary(), 'else where');
+  const elsewhere = join(unicodeDirectory(), 'else where');
   sh(b.top, 'worktree', 'add', '-q', elsewhere, `skein/${b.run}`);
   await expect(b.attempt('t', { 'a.txt': 'x' })).rejects.toThrow(
     `target checked out elsewhere: skein/${b.run} is checked out in ${elsewhere}`,

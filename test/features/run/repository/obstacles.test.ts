@@ -74,7 +74,8 @@ it('keeps unrelated edits, staged or not, through the landing and its undo', asy
   expect(undo).toThrow(/plain/);
   rmSync(join(top, 'plain/ignored'));
   undo();
-  expect([sh(top, 'rev-parse', 'main'), ...edits()]).toEqual([base, ...before]);
+  expect(sh(top, 'rev-parse', 'main')).toBe(base);
+  expect(edits()).toEqual(before);
 });
 
 it('names the tasks without a conflict, and the ignored files that a manual merge would overwrite', async () => {

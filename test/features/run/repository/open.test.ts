@@ -3,7 +3,7 @@ import { join } from 'node:path';
 import { expect, it } from 'vitest';
 import { direct } from '../../../../src/runtime/embedded/index.ts';
 import * as repository from '../../../../src/shared/workspace/index.ts';
-import { bench, commit, executable, exists, makeRepository, sh, temporary, write } from './support.ts';
+import { bench, commit, executable, exists, makeRepository, sh, unicodeDirectory, write } from './support.ts';
 
 const io = { exec: direct };
 
@@ -13,7 +13,7 @@ it('describes the repository from its top, a subdirectory and a linked working t
   const expected = { ok: true, top, head, headTree: sh(top, 'rev-parse', 'HEAD^{tree}'), branch: 'refs/heads/main', notes: [] };
   expect(await repository.openRepository(io, top)).toMatchObject(expected);
   expect(await repository.openRepository(io, join(top, 'deep', 'er'))).toMatchObject(expected);
-  const linked = join(temporary(), 'linked');
+  const linked = join(unicodeDirectory(), 'linked');
   sh(top, 'worktree', 'add', '-q', '--detach', linked);
   expect(await repository.openRepository(io, linked)).toMatchObject({ ok: true, top: linked, head, branch: null });
 });
@@ -27,17 +27,17 @@ it('reports that work starts from HEAD when the working tree is dirty', async ()
 });
 
 it('gives a remedy for a missing, bare or empty repository and for a missing or old git', async () => {
-  const nowhere = temporary();
+  const nowhere = unicodeDirectory();
   expect(await repository.openRepository(io, nowhere)).toMatchObject({
     ok: false,
     code: 4,
     message: `${nowhere} is not in a git repository`,
   });
   expect(await repository.openRepository(io, join(nowhere, 'missing'))).toMatchObject({ ok: false, code: 4 });
-  const bare = temporary();
+  const bare = unicodeDirectory();
   sh(bare, 'init', '-q', '--bare');
   expect(await repository.openRepository(io, bare)).toMatchObject({ ok: false, code: 4, todo: 'clone it and run in the clone' });
-  const young = temporary();
+  const young = unicodeDirectory();
   sh(young, 'init', '-q');
   expect(await repository.openRepository(io, young)).toMatchObject({ ok: false, code: 4, message: `${young} has no commits` });
   const taken = makeRepository();
@@ -55,7 +55,7 @@ it('gives a remedy for a missing, bare or empty repository and for a missing or 
 
 it('gives concurrent runs distinct, unused numbers, even across working trees', async () => {
   const top = makeRepository();
-  const linked = join(temporary(), 'linked');
+  const linked = join(unicodeDirectory(), 'linked');
   sh(top, 'worktree', 'add', '-q', '--detach', linked);
   const base = sh(top, 'rev-parse', 'HEAD');
   const numbers = await Promise.all([top, linked, top, linked].map((place) => repository.allocateRun(io, place, base)));

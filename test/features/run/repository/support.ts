@@ -1,19 +1,16 @@
 /** A repository as a user has it, in a directory that goes away with the test file, and the activities as a run would call them. */
 import { execFileSync } from 'node:child_process';
-import { chmodSync, cpSync, lstatSync, mkdirSync, mkdtempSync, realpathSync, rmSync, writeFileSync } from 'node:fs';
-import { tmpdir } from 'node:os';
+import { chmodSync, cpSync, lstatSync, mkdirSync, writeFileSync } from 'node:fs';
 import { dirname, join } from 'node:path';
 import { work } from '../../../../src/core/contracts/index.ts';
 import { type ActivityIo, direct, fileBlobs, type Places, repositoryPlaces } from '../../../../src/runtime/embedded/index.ts';
 import { composeActivity } from '../../../../src/features/run/delivery/conflicts/compose-change.ts';
 import * as repository from '../../../../src/shared/workspace/index.ts';
 import { atFileEnd } from '../../../leavings.ts';
+import { temporaryDirectory } from '../../../support/temporary.ts';
 
-export function temporary(): string {
-  const directory = realpathSync(mkdtempSync(join(tmpdir(), 'skein repo ü-')));
-  // Not at the end of each test: creating files right after deleting many is ten times as slow on ext4.
-  atFileEnd(() => rmSync(directory, { recursive: true, force: true }));
-  return directory;
+export function unicodeDirectory(): string {
+  return temporaryDirectory('repo ü');
 }
 
 /** Git as a person without any configuration would run it; throws when it fails. */
@@ -53,7 +50,7 @@ let template: string | null = null;
 
 /** With the usual files it is a copy of one that was made before: half the time of these tests would go into `git init`. */
 export function makeRepository(files: Readonly<Record<string, string | Buffer>> = FILES, init: readonly string[] = []): string {
-  const top = join(temporary(), 'the repo');
+  const top = join(unicodeDirectory(), 'the repo');
   const usual = files === FILES && init.length === 0;
   if (usual && template !== null) {
     cpSync(template, top, { recursive: true });
@@ -63,7 +60,7 @@ export function makeRepository(files: Readonly<Record<string, string | Buffer>> 
   sh(top, 'init', '-q', '-b', 'main', ...init);
   commit(top, files, 'first');
   if (usual) {
-    template = join(temporary(), 'template');
+    template = join(unicodeDirectory(), 'template');
     cpSync(top, template, { recursive: true });
     atFileEnd(() => (template = null));
   }
@@ -93,7 +90,7 @@ export interface Bench {
 
 /** A new run in this repository, or the one given, as another incarnation of its host would go on with it. */
 export async function bench(top: string, given?: Pick<Bench, 'places' | 'io' | 'run' | 'base'>): Promise<Bench> {
-  const cache = temporary();
+  const cache = unicodeDirectory();
   const places = given?.places ?? repositoryPlaces(top, { SKEIN_CACHE: cache });
   const io: ActivityIo = given?.io ?? {
     idempotencyKey: 'k',

@@ -4,7 +4,7 @@ import { execFileSync } from 'node:child_process';
 import { dirname, join } from 'node:path';
 import { expect, it } from 'vitest';
 import type { work } from '../../../../src/core/contracts/index.ts';
-import { type Bench, bench, commit, executable, exists, FILES, makeRepository, sh, temporary, write } from './support.ts';
+import { type Bench, bench, commit, executable, exists, FILES, makeRepository, sh, unicodeDirectory, write } from './support.ts';
 
 const paths = (taken: work.TakeResult): readonly string[] => taken.files.map((file) => file.path);
 const rules = (taken: work.TakeResult): readonly string[] =>
@@ -42,7 +42,7 @@ it('captures a change idempotently as one commit on the base, with its ref, stat
   expect(await b.take(path)).toEqual(taken);
   sh(b.top, 'gc', '-q', '--prune=now');
   expect(sh(b.top, 'cat-file', '-t', taken.commit)).toBe('commit');
-  const again = join(temporary(), 'again');
+  const again = join(unicodeDirectory(), 'again');
   sh(b.top, 'worktree', 'add', '-q', '--detach', again, b.base);
   execFileSync('git', ['apply', '--index'], { cwd: again, input: await b.io.blobs.get(taken.patch) });
   expect(sh(again, 'write-tree')).toBe(taken.tree);
@@ -111,7 +111,7 @@ it("applies the base's ignore rules instead of the agent's, and excludes junk fi
 it('runs nothing that a hostile agent configured, and touches no ref of the user', async () => {
   const b = await bench(makeRepository());
   const { path } = await b.workspace();
-  const witness = join(temporary(), 'witness');
+  const witness = join(unicodeDirectory(), 'witness');
   const evil = join(path, '..', 'evil.sh');
   executable(evil, `#!/bin/sh\ntouch "${witness}"\ncat\n`);
   const before = sh(b.top, 'for-each-ref');

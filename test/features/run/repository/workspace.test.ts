@@ -2,7 +2,7 @@ import { existsSync, readdirSync, readFileSync, symlinkSync } from 'node:fs';
 import { join } from 'node:path';
 import { expect, it } from 'vitest';
 import * as repository from '../../../../src/shared/workspace/index.ts';
-import { bench, commit, exists, executable, FILES, makeRepository, sh, temporary, write } from './support.ts';
+import { bench, commit, exists, executable, FILES, makeRepository, sh, unicodeDirectory, write } from './support.ts';
 
 it('gives a clean private repository, detached at the base, without remote, branch or hook', async () => {
   const b = await bench(makeRepository());
@@ -82,12 +82,12 @@ it('is made from a linked working tree, a shallow clone, a chain of alternates a
   await annotate('slow because it makes four repositories of different kinds');
   const top = makeRepository();
   commit(top, { 'c.txt': 'c' });
-  const linked = join(temporary(), 'linked');
+  const linked = join(unicodeDirectory(), 'linked');
   sh(top, 'worktree', 'add', '-q', '--detach', linked);
-  const shallow = join(temporary(), 'shallow');
+  const shallow = join(unicodeDirectory(), 'shallow');
   sh(top, 'clone', '-q', '--depth=1', `file://${top}`, shallow);
-  const near = join(temporary(), 'near');
-  const far = join(temporary(), 'far');
+  const near = join(unicodeDirectory(), 'near');
+  const far = join(unicodeDirectory(), 'far');
   sh(top, 'clone', '-q', '--shared', top, near);
   sh(top, 'clone', '-q', '--shared', near, far);
   const long = makeRepository(FILES, ['--object-format=sha256']);
@@ -120,7 +120,7 @@ it('holds unicode names, spaces, link loops, an empty submodule and the full tre
 
 it('runs no hook or file monitor of the user', async () => {
   const top = makeRepository();
-  const witness = join(temporary(), 'witness');
+  const witness = join(unicodeDirectory(), 'witness');
   executable(join(top, '.git', 'hooks', 'post-checkout'), `#!/bin/sh\ntouch "${witness}"\n`);
   sh(top, 'config', 'core.fsmonitor', `touch "${witness}"; false`);
   await (await bench(top)).attempt('t', { 'n.txt': 'n' });

@@ -4,15 +4,16 @@ import { writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { describe, expect, it } from 'vitest';
 import type { LiveRun, RunRequest } from '../../../../src/entry/index.ts';
+import { temporaryDirectory } from '../../../support/temporary.ts';
 import { clone } from '../elsewhere.ts';
-import { fleetOf, git, repository, request, shell, temporary } from '../repositories.ts';
+import { fleetOf, git, repository, request, shell } from '../repositories.ts';
 
 const REAL_GIT = execFileSync('sh', ['-c', 'command -v git'], { encoding: 'utf8' }).trim();
 const until = (file: string): string => `while [ ! -e '${file}' ]; do sleep 0.1; done`;
 
 /** A worker that runs `script` when it receives the base commit, which only the run's machine has. */
 function workerThat(top: string, script: string): string {
-  const tools = temporary('tools');
+  const tools = temporaryDirectory('tools');
   writeFileSync(join(tools, 'git'), `#!/bin/sh\ncase "$*" in *index-pack*) ${script}; esac\nexec '${REAL_GIT}' "$@"\n`, {
     mode: 0o755,
   });
@@ -32,7 +33,7 @@ async function start(top: string, wish: Partial<RunRequest>): Promise<LiveRun> {
 describe('an idle machine', () => {
   it('steals an attempt from a worker that hangs before its agent starts, and the agent runs once', async () => {
     const top = repository('near', { 'a.txt': '\n' });
-    const [gate, log] = [join(temporary('gate'), 'open'), join(temporary('log'), 'starts')];
+    const [gate, log] = [join(temporaryDirectory('gate'), 'open'), join(temporaryDirectory('log'), 'starts')];
     const agent = shell('sh', `echo "\${WHERE:-near}" >> '${log}'; cp '${log}' a.txt`);
     const live = await start(top, { messages: ['a'], agents: [agent], machines: [workerThat(top, until(gate))] });
     live.onChange(({ tasks }) => tasks[0]!.state === 'landed' && writeFileSync(gate, ''));
@@ -43,7 +44,7 @@ describe('an idle machine', () => {
 
   it('takes the attempts of a lost worker that would wait for the busy local slot', async () => {
     const top = repository('near', { 'a.txt': '\n' });
-    const [gate, localBegan] = [join(temporary('gate'), 'open'), join(temporary('gate'), 'began')];
+    const [gate, localBegan] = [join(temporaryDirectory('gate'), 'open'), join(temporaryDirectory('gate'), 'began')];
     const script = `if [ -z "$WHERE" ]; then touch '${localBegan}'; ${until(gate)}; else ${until(localBegan)}; fi; echo done > "$(echo {task} | cksum | tr -d " ").txt"`;
     const failing = `${workerThat(top, 'exit 1')} # failing`;
     const messages = Array.from({ length: 2 * Math.min(8, navigator.hardwareConcurrency) + 2 }, (_, n) => `task ${n}`);

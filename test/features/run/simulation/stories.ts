@@ -24,22 +24,22 @@ import {
   probeSpec,
   type Step,
   taskSpec,
-  type Temper,
-  TEMPERS,
+  type AgentBehaviour,
+  AGENT_BEHAVIOURS,
   WorkWorld,
 } from './work-world.ts';
 
 const TIME_MAX = 24 * 60 * 60_000; // a story that takes longer waits for something that never happens
 const NOISE = /^(turn|wake|opened|handled|issued|durable|message|work\.|start work\.discard|outcome work\.discard)/;
 
-export interface Told {
+export interface ScenarioResult {
   readonly text: string;
   /** What checkers saw: nothing, in a good story. */
   readonly violations: readonly string[];
 }
 
 /** Plays all blocks of a story and gives it back with what really happened. */
-export function tell(story: string): Told {
+export function runScenario(story: string): ScenarioResult {
   return withoutAmbient(() => {
     const teller = new Teller();
     const blocks = story
@@ -187,9 +187,9 @@ function seconds(at: string, what: string): string {
   return `${(Number(at) / 1000).toFixed(3).padStart(9)}  ${what}`;
 }
 
-function temper(name: string | undefined): Temper {
-  const found = TEMPERS.find((each) => each === name);
-  if (found === undefined) throw new Error(`an agent is one of ${TEMPERS.join(', ')}, not ${name}`);
+function temper(name: string | undefined): AgentBehaviour {
+  const found = AGENT_BEHAVIOURS.find((each) => each === name);
+  if (found === undefined) throw new Error(`an agent is one of ${AGENT_BEHAVIOURS.join(', ')}, not ${name}`);
   return found;
 }
 

@@ -41,7 +41,7 @@ import {
   verdicts,
 } from './repository-model.ts';
 
-export const TEMPERS = [
+export const AGENT_BEHAVIOURS = [
   'honest',
   'slow',
   'cheater',
@@ -56,7 +56,7 @@ export const TEMPERS = [
   'liar',
   'idle',
 ] as const;
-export type Temper = (typeof TEMPERS)[number];
+export type AgentBehaviour = (typeof AGENT_BEHAVIOURS)[number];
 
 export const CHECKERS = {
   green: 'what was green before a move of the branch is green after it',
@@ -119,7 +119,7 @@ export interface Plan {
   readonly examined?: boolean;
 }
 
-export function agentSpec(temper: Temper, attemptPrice: number | null = 0, only: string | null = null): work.AgentSpec {
+export function agentSpec(temper: AgentBehaviour, attemptPrice: number | null = 0, only: string | null = null): work.AgentSpec {
   return {
     name: only === null ? temper : `${only}-${temper}`,
     kind: 'shell',
@@ -199,11 +199,11 @@ export const PLAN: Plan = {
 
 export function drawPlan(random: Random): Plan {
   const one = <T>(items: readonly T[]): T => items[random.below(items.length)]!;
-  const agents = [...new Set([one(TEMPERS), one(TEMPERS), one(TEMPERS), 'honest' as const])].map((temper) =>
-    agentSpec(temper, one([0, 0, 0, 50, 100, null])),
+  const agents = [...new Set([one(AGENT_BEHAVIOURS), one(AGENT_BEHAVIOURS), one(AGENT_BEHAVIOURS), 'honest' as const])].map(
+    (temper) => agentSpec(temper, one([0, 0, 0, 50, 100, null])),
   );
-  const own = [...new Set([one(TEMPERS), one(TEMPERS), one(TEMPERS), 'honest' as const])].map((temper) =>
-    agentSpec(temper, one([0, 0, 0, 50]), 'goal'),
+  const own = [...new Set([one(AGENT_BEHAVIOURS), one(AGENT_BEHAVIOURS), one(AGENT_BEHAVIOURS), 'honest' as const])].map(
+    (temper) => agentSpec(temper, one([0, 0, 0, 50]), 'goal'),
   );
   const names = [...own, ...own, ...agents].map(({ name }) => name);
   const rivals = (): string[] => [...new Set([one(names), one(names), one(names), 'nobody'])];
@@ -842,7 +842,7 @@ export class WorkWorld implements Scenario {
   *#agent(payload: work.AgentPayload, { random }: SimActivityContext): Steps<work.AgentResult> {
     const { task: spec, fence, workspace, failures } = payload;
     const name = `${spec.id}/${fence}`;
-    const temper = payload.agent.argv[0] as Temper;
+    const temper = payload.agent.argv[0] as AgentBehaviour;
     const mends = this.plan.mends && failures.length > 0;
     const judged = spec.judge.length > 0;
     const own = `src/${judged ? spec.input : spec.id}.txt`;

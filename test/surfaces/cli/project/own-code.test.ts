@@ -1,14 +1,13 @@
 import { execFileSync } from 'node:child_process';
-import { mkdtempSync, realpathSync, rmSync, writeFileSync } from 'node:fs';
-import { tmpdir } from 'node:os';
+import { writeFileSync } from 'node:fs';
 import { join } from 'node:path';
-import { expect, onTestFinished, test } from 'vitest';
+import { expect, test } from 'vitest';
+import { temporaryDirectory } from '../../../support/temporary.ts';
 
 const SOURCE = new URL('../../../../src/', import.meta.url).href;
 
 test('a reload evaluates the fleet file again, but not the running Skein that it imports by path', () => {
-  const directory = realpathSync(mkdtempSync(join(tmpdir(), 'skein-own-code-')));
-  onTestFinished(() => rmSync(directory, { recursive: true }));
+  const directory = temporaryDirectory('own-code');
   const file = join(directory, 'fleet.mjs');
   writeFileSync(file, `export { SkeinError } from '${SOURCE}core/kernel/index.ts';`);
   const script = `import { ProjectLoader } from '${SOURCE}surfaces/cli/fleet/loader/hooks.ts';

@@ -1,7 +1,7 @@
-import { mkdir, mkdtemp, rm } from 'node:fs/promises';
-import { tmpdir } from 'node:os';
+import { mkdir } from 'node:fs/promises';
 import { join } from 'node:path';
-import { afterAll, beforeAll, describe, expect, it } from 'vitest';
+import { beforeAll, describe, expect, it } from 'vitest';
+import { temporaryDirectory } from '../../../../../test/support/temporary.ts';
 import { parseOutputSync } from './parse/index.ts';
 import { fileBlobs } from '../../../../runtime/embedded/blobs.ts';
 import type { ExecOptions } from '../../../../runtime/embedded/exec.ts';
@@ -9,10 +9,9 @@ import { runCheck, deriveVerdict } from './run.ts';
 
 let clone = '';
 beforeAll(async () => {
-  clone = await mkdtemp(join(tmpdir(), 'skein-run-'));
+  clone = temporaryDirectory('run');
   for (const path of ['node_modules/there', 'src/own', 'flat']) await mkdir(join(clone, path), { recursive: true });
 });
-afterAll(() => rm(clone, { recursive: true, force: true }));
 
 const spec = { name: 'npm test', command: 'x', directory: '', kind: 'tests' as const, timeout: 5_000 };
 const printed = (text: string) =>

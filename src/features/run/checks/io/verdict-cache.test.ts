@@ -1,15 +1,14 @@
-import { mkdtemp, readdir, readFile, rm, truncate, utimes } from 'node:fs/promises';
-import { tmpdir } from 'node:os';
+import { readdir, readFile, truncate, utimes } from 'node:fs/promises';
 import { join } from 'node:path';
-import { afterAll, beforeAll, describe, expect, it } from 'vitest';
+import { beforeAll, describe, expect, it } from 'vitest';
+import { temporaryDirectory } from '../../../../../test/support/temporary.ts';
 import type { work } from '../../../../core/contracts/index.ts';
 import { verdictCache, verdictKey } from './verdict-cache.ts';
 
 let home = '';
 beforeAll(async () => {
-  home = await mkdtemp(join(tmpdir(), 'skein-verdicts-'));
+  home = temporaryDirectory('verdicts');
 });
-afterAll(() => rm(home, { recursive: true, force: true }));
 
 const verdict: work.CheckVerdict = {
   check: 'npm test',

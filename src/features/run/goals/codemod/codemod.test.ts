@@ -1,7 +1,7 @@
 import { createRequire } from 'node:module';
-import { afterEach, describe, expect, it } from 'vitest';
+import { describe, expect, it } from 'vitest';
 import { programArgv } from '../programs/program-paths.ts';
-import { type Fixture, fixture, type Heard } from '../../../../../test/features/run/goals/fixture.ts';
+import { type Fixture, fixture, type ProbeOutput } from '../../../../../test/features/run/goals/fixture.ts';
 import { loadAstGrep, applyFix, matchingLines, readRules } from './ast-grep.ts';
 
 const siblingProgram = (name: string): string[] => programArgv(import.meta.url, name);
@@ -43,7 +43,6 @@ fix: again($A)
 `;
 
 let made: Fixture | null = null;
-afterEach(() => made?.remove());
 
 describe('a codemod', () => {
   const files = {
@@ -53,7 +52,7 @@ describe('a codemod', () => {
     'lib/b.js': 'z.substr(2); z.substr(3)\n',
     'lib/c.js': 'z.slice(2)\n',
   };
-  const ask = (argument: string): Promise<Heard> =>
+  const ask = (argument: string): Promise<ProbeOutput> =>
     (made = fixture(files)).probe(siblingProgram('./probe'), { goal: 'codemod', argument });
 
   it.skipIf(!astGrepFound)(

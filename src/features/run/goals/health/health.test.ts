@@ -1,16 +1,13 @@
-import { afterEach, describe, expect, it } from 'vitest';
+import { describe, expect, it } from 'vitest';
 import { programArgv } from '../programs/program-paths.ts';
-import { check, type Fixture, fixture } from '../../../../../test/features/run/goals/fixture.ts';
+import { check, fixture } from '../../../../../test/features/run/goals/fixture.ts';
 
 const siblingProgram = (name: string): string[] => programArgv(import.meta.url, name);
-let made: Fixture | null = null;
-afterEach(() => made?.remove());
-const repository = (files: Readonly<Record<string, string>>): Fixture => (made = fixture(files));
 
 describe('the health probe', () => {
   it('reports a flaky test with each outcome, and no stable, fast test', async ({ annotate }) => {
     await annotate('five runs of a real test runner');
-    const repo = repository({
+    const repo = fixture({
       'package.json': '{}',
       'test/steady.test.js': "require('node:test')('is steady', () => {})",
       // Fails in every second run: how often it ran is counted in a file.
@@ -40,7 +37,7 @@ test('wavers', () => {
 
   it('reports slow tests with their share of the time, and times checks alone and concurrently', async ({ annotate }) => {
     await annotate('a test that waits is run several times');
-    const repo = repository({
+    const repo = fixture({
       'package.json': '{}',
       'slow.test.js':
         "const { test } = require('node:test'); test('waits', () => new Promise((r) => setTimeout(r, 400))); test('runs', () => {})",
@@ -66,7 +63,7 @@ test('wavers', () => {
   });
 
   it('reports what it skipped when time is short or no check can run', async () => {
-    const repo = repository({ 'package.json': '{}' });
+    const repo = fixture({ 'package.json': '{}' });
     const short = await repo.probe(siblingProgram('./probe'), {
       checks: [check('node --test', 'tests')],
       deadline: Date.now() + 1600,
@@ -78,7 +75,7 @@ test('wavers', () => {
 
 describe('the repository summary', () => {
   it('has the size, the modules and the shortest runtime import cycle', async () => {
-    const repo = repository({
+    const repo = fixture({
       'package.json': '{"scripts":{"test":"echo \\"Error: no test specified\\" && exit 1"}}',
       'lib/a.js': "require('./b')",
       'lib/b.js': "require('./c'); require('./d')",

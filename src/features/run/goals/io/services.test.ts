@@ -1,9 +1,9 @@
 import { existsSync, readFileSync } from 'node:fs';
-import { mkdtemp, rm, writeFile } from 'node:fs/promises';
+import { writeFile } from 'node:fs/promises';
 import { connect } from 'node:net';
-import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { afterEach, beforeEach, expect, it } from 'vitest';
+import { temporaryDirectory } from '../../../../../test/support/temporary.ts';
 import { direct } from '../../../../runtime/embedded/exec.ts';
 import { createServices, type Services } from './services.ts';
 
@@ -11,13 +11,12 @@ let home: string;
 let running: Services | null = null;
 
 beforeEach(async () => {
-  home = await mkdtemp(join(tmpdir(), 'skein-services-'));
+  home = temporaryDirectory('services');
 });
 
 afterEach(async () => {
   await running?.close();
   running = null;
-  await rm(home, { recursive: true, force: true });
 });
 
 /** A program that answers each connection with the number of its process. */

@@ -1,14 +1,10 @@
-import { afterEach, describe, expect, it } from 'vitest';
+import { describe, expect, it } from 'vitest';
 import { programArgv } from '../programs/program-paths.ts';
-import { check, type Fixture, fixture, type Heard } from '../../../../../test/features/run/goals/fixture.ts';
+import { check, fixture, type ProbeOutput } from '../../../../../test/features/run/goals/fixture.ts';
 import { lintCommand } from './command.ts';
 
 const siblingProgram = (name: string): string[] => programArgv(import.meta.url, name);
 const AGENT = siblingProgram('./fix');
-
-let made: Fixture | null = null;
-afterEach(() => made?.remove());
-const repository = (files: Readonly<Record<string, string>>): Fixture => (made = fixture(files));
 
 const RULES = "'no-var': 'error', 'prefer-const': 'warn', 'no-unused-vars': 'error', 'sort-imports': 'error'";
 const ESLINT = {
@@ -23,7 +19,7 @@ const WRITTEN = ['package.json', 'eslint.config.js', 'lib/a.js', 'lib/[b].js'];
 describe('auto-fixable lint findings', () => {
   it('are reported per rule and become a task that the agent fixes and the judge confirms (eslint)', async ({ annotate }) => {
     await annotate('a real linter is started eight times');
-    const repo = repository(ESLINT);
+    const repo = fixture(ESLINT);
     const lint = check('eslint .', 'findings');
     const heard = await repo.probe(siblingProgram('./probe'), { goal: 'fixable', checks: [lint], files: WRITTEN });
     expect(heard.findings.map(({ title, show }) => [title, show])).toEqual([
@@ -62,7 +58,7 @@ describe('auto-fixable lint findings', () => {
   });
 
   it('are found by running the fix if the report does not mark them (oxlint)', async () => {
-    const repo = repository({
+    const repo = fixture({
       '.oxlintrc.json': '{"rules":{"no-useless-rename":"error","no-debugger":"error","no-unused-vars":"off"}}',
       'a.js': "import { b as b } from './b.js'\nexport default b\n",
       'b.js': 'export const b = () => {\n  debugger\n  return 1\n}\n',
@@ -80,8 +76,8 @@ describe('auto-fixable lint findings', () => {
 
   it('are replaced by a note if there are none or the linter cannot run', async ({ annotate }) => {
     await annotate('a real linter is started several times');
-    const repo = repository({ ...ESLINT, 'lib/a.js': 'export default 1\n', 'lib/[b].js': 'export const unused = 3\n' });
-    const ask = (command: string): Promise<Heard> =>
+    const repo = fixture({ ...ESLINT, 'lib/a.js': 'export default 1\n', 'lib/[b].js': 'export const unused = 3\n' });
+    const ask = (command: string): Promise<ProbeOutput> =>
       repo.probe(siblingProgram('./probe'), { goal: 'fixable', checks: [check(command, 'findings')], files: WRITTEN });
     expect(await ask('eslint .')).toMatchObject({
       findings: [],

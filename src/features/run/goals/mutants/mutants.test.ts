@@ -1,18 +1,15 @@
 import { execFileSync } from 'node:child_process';
-import { mkdtempSync, readdirSync, rmSync } from 'node:fs';
-import { tmpdir } from 'node:os';
-import { join } from 'node:path';
+import { readdirSync } from 'node:fs';
 import * as fc from 'fast-check';
 import ts from 'typescript-classic';
-import { afterEach, describe, expect, it, onTestFinished, vi } from 'vitest';
+import { describe, expect, it, onTestFinished, vi } from 'vitest';
+import { temporaryDirectory } from '../../../../../test/support/temporary.ts';
 import { programArgv } from '../programs/program-paths.ts';
-import { check, type Fixture, fixture } from '../../../../../test/features/run/goals/fixture.ts';
+import { check, fixture } from '../../../../../test/features/run/goals/fixture.ts';
 import { MutantRunner } from './mutant-runner.ts';
 import { applyMutant, generateMutants, sedScript } from './operators.ts';
 import { wilsonInterval, drawSample } from './sample.ts';
 
-let made: Fixture | null = null;
-afterEach(() => made?.remove());
 const probe = programArgv(import.meta.url, './probe');
 const describeMutants = (text: string, path = 'lib/a.js'): string[] =>
   generateMutants(ts, path, text).map((mutant) => `${mutant.line}: ${mutant.says}`);
@@ -48,11 +45,11 @@ test('next', () => { assert.equal(own.next(1), 2); assert.equal(own.flag, true);
 describe('mutation testing', () => {
   it('runs the real tests, and reports each surviving mutant with a command to reproduce it', async ({ annotate }) => {
     await annotate('some twenty runs of a real test runner');
-    const repo = (made = fixture({
+    const repo = fixture({
       'lib/own.js': WATCHED,
       'test/own.test.js': TEST,
       'test/other.test.js': "require('node:test')('other', () => {})",
-    }));
+    });
     const { findings, tasks, measures, stderr } = await repo.probe(probe, {
       goal: 'mutants',
       checks: [check('node --test', 'tests')],
@@ -103,11 +100,11 @@ describe('mutation testing', () => {
 
   it('is skipped if tests fail, there are none, or nothing can be mutated', async ({ annotate }) => {
     await annotate('the probe is started six times');
-    const repo = (made = fixture({
+    const repo = fixture({
       'lib/own.js': WATCHED,
       'test/own.test.js': TEST.replace("'minus', 'zero'", "'zero', 'zero'"),
       'built.js': "require('node:vm').runInNewContext(require('node:fs').readFileSync('lib/own.js', 'utf8'), { exports: {} })",
-    }));
+    });
     const tests = check('node --test', 'tests');
     const notes = async (question: object): Promise<readonly string[]> =>
       (await repo.probe(probe, { goal: 'mutants', checks: [tests], ...question })).notes;
@@ -216,8 +213,8 @@ function list2 (x) { if (Array.isArray(x)) return x; go() }
 });
 
 it('leaves no temporary directory if no check runs tests', async () => {
-  const temp = mkdtempSync(join(tmpdir(), 'runner-'));
-  onTestFinished(() => void [vi.unstubAllEnvs(), rmSync(temp, { recursive: true })]);
+  const temp = temporaryDirectory('runner');
+  onTestFinished(() => void vi.unstubAllEnvs());
   vi.stubEnv('TMPDIR', temp);
   expect(await MutantRunner.open(temp, [], [], [], () => 60_000)).toBe('no check runs tests');
   expect(readdirSync(temp)).toEqual([]);

@@ -1,25 +1,19 @@
-import { mkdirSync, mkdtempSync, rmSync, symlinkSync, writeFileSync } from 'node:fs';
-import { tmpdir } from 'node:os';
+import { mkdirSync, symlinkSync, writeFileSync } from 'node:fs';
 import { dirname, join, resolve } from 'node:path';
-import { afterEach, describe, expect, it } from 'vitest';
+import { describe, expect, it } from 'vitest';
+import { temporaryDirectory } from '../../../../../test/support/temporary.ts';
 import { withoutLintIgnored } from './lint-ignores.ts';
 
 const FILES = ['src/a.js', 'src/gen/b.js', 'pkg/x.js', 'pkg/gen/y.js'];
-const made: string[] = [];
 
 function repository(files: Readonly<Record<string, string>>): string {
-  const top = mkdtempSync(join(tmpdir(), 'linted-'));
-  made.push(top);
+  const top = temporaryDirectory('linted');
   for (const [path, text] of Object.entries({ ...Object.fromEntries(FILES.map((each) => [each, ''])), ...files })) {
     mkdirSync(dirname(join(top, path)), { recursive: true });
     writeFileSync(join(top, path), text);
   }
   return top;
 }
-
-afterEach(() => {
-  for (const top of made.splice(0)) rmSync(top, { recursive: true, force: true });
-});
 
 describe('skipping files that a linter ignores', () => {
   it.each([

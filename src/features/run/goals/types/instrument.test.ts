@@ -1,17 +1,14 @@
-import { mkdtempSync, rmSync } from 'node:fs';
 import { createRequire } from 'node:module';
-import { tmpdir } from 'node:os';
-import { join } from 'node:path';
 import { createContext, runInContext } from 'node:vm';
 import fc from 'fast-check';
 import classic from 'typescript-classic';
-import { afterAll, describe, expect, it } from 'vitest';
+import { describe, expect, it } from 'vitest';
+import { temporaryDirectory } from '../../../../../test/support/temporary.ts';
 import { codeHash, codeOffset, listFunctions } from './functions.ts';
 import { instrument } from './instrument.ts';
 import { recorderRuntime } from './recorder-runtime.ts';
 
-const directory = mkdtempSync(join(tmpdir(), 'skein-instrument-'));
-afterAll(() => rmSync(directory, { recursive: true, force: true }));
+const directory = temporaryDirectory('instrument');
 recorderRuntime(createRequire(import.meta.url), directory);
 const recorder = (globalThis as unknown as Record<string, unknown>)['__skeinRecorder'];
 

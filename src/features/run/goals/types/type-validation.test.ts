@@ -1,17 +1,16 @@
 import { spawn } from 'node:child_process';
 import { once } from 'node:events';
-import { mkdirSync, mkdtempSync, readdirSync, rmSync, writeFileSync } from 'node:fs';
-import { tmpdir } from 'node:os';
+import { mkdirSync, readdirSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { fileURLToPath } from 'node:url';
-import { afterAll, describe, expect, it } from 'vitest';
+import { describe, expect, it } from 'vitest';
+import { temporaryDirectory } from '../../../../../test/support/temporary.ts';
 import { handleRequest, type JudgeVerdict } from './compiler-requests.ts';
 import { queryCompiler } from './client.ts';
 import { Compiler, type PackageScope } from './compiler.ts';
 import { recordTestValues } from './record.ts';
 
-const top = mkdtempSync(join(tmpdir(), 'skein-truth-'));
-afterAll(() => rmSync(top, { recursive: true, force: true }));
+const top = temporaryDirectory('truth');
 
 const MANIFEST = JSON.stringify({ name: 'small', main: 'lib.js', types: 'lib.d.ts', scripts: { test: 'node test.js' } });
 const CODE = `'use strict'

@@ -1,8 +1,8 @@
 import { execFileSync } from 'node:child_process';
-import { mkdtempSync, rmSync, writeFileSync } from 'node:fs';
-import { tmpdir } from 'node:os';
+import { writeFileSync } from 'node:fs';
 import { join } from 'node:path';
-import { afterEach, beforeEach, describe, expect, it } from 'vitest';
+import { beforeEach, describe, expect, it } from 'vitest';
+import { temporaryDirectory } from '../../../../../test/support/temporary.ts';
 import { direct } from '../../../../runtime/embedded/exec.ts';
 import { findReverts, type LandedChange } from './reverts.ts';
 
@@ -21,7 +21,7 @@ function commit(file: string, message: string): string {
 
 // The run's branch has the changes a and b, and main has moved on.
 beforeEach(() => {
-  top = mkdtempSync(join(tmpdir(), 'skein-reverts-'));
+  top = temporaryDirectory('reverts');
   sh('git init -qb main && git commit -qm Start --allow-empty && git checkout -qb skein/1');
   changes = ['a', 'b'].map((id) => {
     const since = Date.now();
@@ -31,7 +31,6 @@ beforeEach(() => {
   sh('git checkout -q main');
   commit('other', 'Other work');
 });
-afterEach(() => rmSync(top, { recursive: true }));
 
 describe('findReverts', () => {
   const PICK = 'git cherry-pick main..skein/1';

@@ -1,9 +1,9 @@
 import { spawnSync } from 'node:child_process';
-import { mkdir, mkdtemp, readdir, realpath, rm, writeFile } from 'node:fs/promises';
-import { tmpdir } from 'node:os';
+import { mkdir, readdir, writeFile } from 'node:fs/promises';
 import { dirname, join } from 'node:path';
 import ts from 'typescript-classic';
-import { describe, expect, it, onTestFinished } from 'vitest';
+import { describe, expect, it } from 'vitest';
+import { temporaryDirectory } from '../../../../../test/support/temporary.ts';
 import { fileBlobs } from '../../../../runtime/embedded/blobs.ts';
 import { direct } from '../../../../runtime/embedded/exec.ts';
 import { combineCoverage, coverageProbe } from './line-coverage.ts';
@@ -20,8 +20,7 @@ const check = (command: string) => ({
 
 /** Measures the files that have markers: `RAN` and `MISSED` end the executable lines. Every line counts as changed by default. */
 async function measure(command: string, files: Record<string, string>, changed: Record<string, number[]> = {}) {
-  const top = await realpath(await mkdtemp(join(tmpdir(), 'skein-coverage-')));
-  onTestFinished(() => rm(top, { recursive: true, force: true }));
+  const top = temporaryDirectory('coverage');
   const place = { directory: join(top, 'the tree'), source: join(top, 'source'), temp: join(top, 'temp') };
   for (const directory of Object.values(place)) await mkdir(directory);
   for (const [path, text] of Object.entries(files)) {

@@ -1,8 +1,8 @@
-import { mkdtempSync, rmSync } from 'node:fs';
-import { tmpdir } from 'node:os';
+import { rmSync } from 'node:fs';
 import { join } from 'node:path';
 import { DatabaseSync } from 'node:sqlite';
-import { afterEach, beforeEach, expect, it, vi } from 'vitest';
+import { beforeEach, expect, it, vi } from 'vitest';
+import { temporaryDirectory } from '../../../../../test/support/temporary.ts';
 import type { Id } from '../../../../core/kernel/index.ts';
 import { ownIdentity } from '../../process-identity.ts';
 import { verifyLedger } from './ledger-check.ts';
@@ -17,12 +17,11 @@ let witness = '';
 let partition: Partition;
 
 beforeEach(() => {
-  directory = mkdtempSync(join(tmpdir(), 'skein-witnessed-'));
+  directory = temporaryDirectory('witnessed');
   [path, witness] = [join(directory, 'store.db'), join(directory, 'witness', 'seen.db')];
   const opening = { owner: ownIdentity(), instance: 'one', journal: null, erases: false };
   partition = new Partition({ ...OWNER, ...opening, path, witness: { path: witness, name: 'run/1' } });
 });
-afterEach(() => rmSync(directory, { recursive: true }));
 
 /** One entry more, and ten seconds pass. */
 function appendAndCountersign(): void {

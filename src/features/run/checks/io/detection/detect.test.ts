@@ -1,29 +1,18 @@
-import { chmod, mkdir, mkdtemp, rm, writeFile } from 'node:fs/promises';
-import { tmpdir } from 'node:os';
+import { chmod, mkdir, writeFile } from 'node:fs/promises';
 import { dirname, join } from 'node:path';
-import { afterAll, beforeAll, describe, expect, it } from 'vitest';
+import { beforeAll, describe, expect, it } from 'vitest';
+import { temporaryDirectory } from '../../../../../../test/support/temporary.ts';
 import { type ChecksConfig, detectChecks, type Detection } from './detect.ts';
 
-const homes: string[] = [];
 let tools = '';
 
 beforeAll(async () => {
-  tools = await directory();
+  tools = temporaryDirectory('detect');
   for (const name of ['npm', 'pnpm', 'yarn', 'pytest', 'make', 'just', 'cargo', 'go']) {
     await writeFile(join(tools, name), '#!/bin/sh\n');
     await chmod(join(tools, name), 0o755);
   }
 });
-
-afterAll(async () => {
-  for (const home of homes) await rm(home, { recursive: true, force: true });
-});
-
-async function directory(): Promise<string> {
-  const home = await mkdtemp(join(tmpdir(), 'skein-detect-'));
-  homes.push(home);
-  return home;
-}
 
 type Files = Record<string, string | object>;
 
@@ -36,7 +25,7 @@ async function detect(
   files: Files,
   options: { config?: ChecksConfig; path?: string; installed?: string[] } = {},
 ): Promise<Detection> {
-  const top = await directory();
+  const top = temporaryDirectory('detect');
   for (const name of options.installed ?? ['node_modules/.package-lock.json']) {
     await mkdir(join(top, dirname(name)), { recursive: true });
     await writeFile(join(top, name), '');
@@ -326,13 +315,13 @@ describe('other languages', () => {
     [{ 'app/build.gradle': '', 'app/src/main/A.java': '' }, 0],
     [{ 'app/build.gradle': '', 'app/src/test/ATest.java': '' }, 1],
   ])('stops for a missing tool beside other tests only if its project has tests: %j', async (files, stops) => {
-    const path = await directory();
+    const path = temporaryDirectory('detect');
     await writeFile(join(path, 'go'), '#!/bin/sh\n', { mode: 0o755 });
     expect((await detect({ 'api/go.mod': '', ...files }, { path })).untested).toHaveLength(stops);
   });
 
   it("finds a uv workspace's environment at its root, or says how to create it", async () => {
-    const top = await directory();
+    const top = temporaryDirectory('detect');
     const files: Record<string, string> = {
       'pyproject.toml': '[tool.uv.workspace]\nmembers = ["libs/*"]\n',
       'libs/a/pyproject.toml': '',
@@ -349,7 +338,7 @@ describe('other languages', () => {
   });
 
   it('finds pytest in the virtual environment of the tree', async () => {
-    const top = await directory();
+    const top = temporaryDirectory('detect');
     await mkdir(join(top, '.venv/bin'), { recursive: true });
     await writeFile(join(top, '.venv/bin/pytest'), '');
     await chmod(join(top, '.venv/bin/pytest'), 0o755);

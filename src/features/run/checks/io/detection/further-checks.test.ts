@@ -1,11 +1,11 @@
-import { mkdirSync, mkdtempSync, rmSync, writeFileSync } from 'node:fs';
-import { tmpdir } from 'node:os';
+import { mkdirSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
-import { afterAll, describe, expect, it } from 'vitest';
+import { describe, expect, it } from 'vitest';
+import { temporaryDirectory } from '../../../../../../test/support/temporary.ts';
 import { detectChecks } from './detect.ts';
 import { isDetected } from './redetect.ts';
 
-const top = mkdtempSync(join(tmpdir(), 'skein-further-'));
+const top = temporaryDirectory('further');
 const tools = join(top, 'tools');
 mkdirSync(tools);
 for (const name of [
@@ -26,7 +26,6 @@ for (const name of [
   'cmake',
 ])
   writeFileSync(join(tools, name), '', { mode: 0o755 });
-afterAll(() => rmSync(top, { recursive: true }));
 
 /** Optional checks end in `?`. */
 async function detect(files: Record<string, string | object>) {

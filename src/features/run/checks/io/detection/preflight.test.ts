@@ -1,14 +1,13 @@
 import { execFileSync, spawnSync } from 'node:child_process';
-import { mkdirSync, mkdtempSync, readdirSync, rmSync, writeFileSync } from 'node:fs';
-import { tmpdir } from 'node:os';
+import { mkdirSync, mkdtempSync, readdirSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
-import { afterAll, beforeAll, describe, expect, it } from 'vitest';
+import { beforeAll, describe, expect, it } from 'vitest';
+import { temporaryDirectory } from '../../../../../../test/support/temporary.ts';
 import type { ChecksConfig } from './detect.ts';
 import { detectForRun } from './preflight.ts';
 import { isDetected } from './redetect.ts';
 
-const home = mkdtempSync(join(tmpdir(), 'skein-preflight-'));
-afterAll(() => rmSync(home, { recursive: true }));
+const home = temporaryDirectory('preflight');
 
 interface Options {
   tools?: string[];

@@ -1,13 +1,12 @@
 import { execFileSync, spawnSync } from 'node:child_process';
-import { mkdtempSync, rmSync, writeFileSync } from 'node:fs';
-import { tmpdir } from 'node:os';
+import { writeFileSync } from 'node:fs';
 import { join } from 'node:path';
-import { expect, it, onTestFinished } from 'vitest';
+import { expect, it } from 'vitest';
+import { temporaryDirectory } from '../../../../../../test/support/temporary.ts';
 import { withRunnerHooks } from './hooks.ts';
 
 async function expectSameOutput(command) {
-  const temp = mkdtempSync(join(tmpdir(), 'shims-'));
-  onTestFinished(() => rmSync(temp, { recursive: true }));
+  const temp = temporaryDirectory('shims');
   writeFileSync(join(temp, 'pytest'), '#!/usr/bin/env python3\nimport sys\nprint(__name__, sys.argv)\n', { mode: 0o755 });
   const env = { PATH: `${temp}:${process.env.PATH}` };
   const run = async (line) => execFileSync('/bin/sh', ['-c', line], { env, encoding: 'utf8' });
