@@ -87,7 +87,7 @@ describe.skipIf(!hasRealAgents).concurrent('real agent programs (needs root and 
   );
 
   it.for(['claude', 'codex'])(
-    '%s asks, and keeps its session through replies, also after its change has landed',
+    "%s asks a question, and keeps its session across the user's replies, even after its change has landed",
     async (name, { expect }) => {
       await using machine = await isolatedMachine({ uid: NOBODY, files: FILES });
       const { model } = machine;

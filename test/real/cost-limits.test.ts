@@ -81,7 +81,7 @@ describe.skipIf(!hasRealAgents)('cost limits (needs root and the agent programs)
     ['copilot', true],
     ['acp:gemini --acp --model gemini-2.5-pro', true],
     ['model:openai-compatible/gpt-5', true],
-  ])('stops %s within one answer', async ([agent, isEstimate]) => {
+  ])('stops %s within one model response of reaching --max-cost', async ([agent, isEstimate]) => {
     await using machine = await busyMachine();
     const result = await skein(machine, ['run', 'tasks.md', '--agent', agent, '--max-cost', '0.7']);
     expectCounted(machine, result);
@@ -90,7 +90,7 @@ describe.skipIf(!hasRealAgents)('cost limits (needs root and the agent programs)
     expect(result.cost.isEstimate).toBe(isEstimate);
   });
 
-  it.skipIf(!isAiderInstalled())('stops aider (needs Python) within one answer', async () => {
+  it.skipIf(!isAiderInstalled())('stops aider (needs Python) within one model response of reaching the cost limit', async () => {
     await using machine = await busyMachine({ onAnswer: (count) => ({ write: 'a.py', content: `def broken(${count}\n` }) });
     machine.model.tokens = { input: 10_000, cached: 0, output: 30_000 };
     const result = await skein(machine, ['run', 'tasks.md', '--agent', 'aider', '--max-cost', '0.7']);
@@ -98,7 +98,7 @@ describe.skipIf(!hasRealAgents)('cost limits (needs root and the agent programs)
     expectStoppedAt(machine, 0.7);
   });
 
-  it.for(['copilot', 'qwen'])('counts the compaction calls of %s', async (agent) => {
+  it.for(['copilot', 'qwen'])('counts the model calls that %s makes to compact its context', async (agent) => {
     await using machine = await busyMachine({ onAnswer: (count) => (count < 5 ? undefined : { say: 'Finished.' }) });
     Object.assign(machine.model, { latencyMs: 0, tokens: { input: 190_000, cached: 150_000, output: 7000 } });
     expectCounted(machine, await skein(machine, ['run', 'tasks.md', '--agent', agent, '--max-attempts', '1']));
@@ -131,14 +131,14 @@ describe.skipIf(!hasRealAgents)('cost limits (needs root and the agent programs)
     ['a reproduction', ['run', 'tasks.md', '--reproduce', '--check', 'node --test', '--agent', CODEX]],
     ['a review', ['run', 'tasks.md', '--agent', 'script', '--reviewer', CODEX]],
     ['planning', ['plan', '--from', 'a.md', '--out', 'new.md', '--agent', CODEX]],
-  ])('stops %s', async ([, args]) => {
+  ])('stops %s when it reaches --max-cost', async ([, args]) => {
     const settings = `${FILES['skein.yaml']}agents: { script: { command: 'echo b >> a.md', price: 0 } }\n`;
     await using machine = await busyMachine({ files: { 'skein.yaml': settings } });
     expectCounted(machine, await skein(machine, args.concat('--max-cost', '0.7')));
     expectStoppedAt(machine, 0.7);
   });
 
-  it('stops a ticket of skein watch', async () => {
+  it('stops the work on a ticket of skein watch at its cost limit', async () => {
     await using machine = await busyMachine();
     const stop = new AbortController();
     const service = machine.run(['sh', '-c', `exec skein watch --agent '${CODEX}' --max-cost 0.7 > ~/log 2>&1`], stop.signal);
@@ -179,7 +179,7 @@ describe.skipIf(!hasRealAgents)('cost limits (needs root and the agent programs)
     expect(cost.spent).toBe(100_000);
   });
 
-  it('charges a flat price, and warns that it is far too low', async () => {
+  it("charges an agent's configured price per attempt, and warns if its token usage costs far more", async () => {
     const files = { 'skein.yaml': `${FILES['skein.yaml']}agents: { flat: { preset: codex, args: [-m, gpt-5], price: 0.05 } }\n` };
     await using machine = await busyMachine({ files, onAnswer: () => ({ say: 'Finished.' }) });
     const { cost, notes } = await skein(machine, ['run', 'tasks.md', '--agent', 'flat', '--max-attempts', '1']);

@@ -208,7 +208,7 @@ describe.skipIf(!hasRealAgents)('evidence from real agent programs (needs root a
   );
 
   it.for(scaled(['codex', 'opencode'], ['claude', 'codex', 'gemini', 'opencode', 'copilot', 'qwen', 'pi']))(
-    '%s corrects its reproduction in the same session, which it cannot find when it fixes the task',
+    '%s corrects its reproduction in the same agent session, and cannot read that session when it writes the fix',
     { timeout: 900_000 },
     async (name, { expect }) => {
       const account = name === 'claude' || name === 'codex' ? name : null;

@@ -124,7 +124,7 @@ describe.skipIf(!hasGitea)('with Gitea', () => {
       },
     })));
 
-  it('reads every page of checks and reviews past hidden ones, and treats a draft as undecided', async () => {
+  it("reads every page of a pull request's checks and reviews, and reports a draft's conflict state as unknown", async () => {
     const head = await push('many', 'many.txt');
     const forge = await open();
     const { number } = await forge.publish({ branch: 'many', base: 'main', title: 'WIP: Many', body: '' });
@@ -158,7 +158,7 @@ describe.skipIf(!hasGitea)('with Gitea', () => {
     expect(await forge.publish({ ...draft, head })).toMatchObject({ isNew: true });
   });
 
-  it('finds a reopening behind pages of hidden events, and treats a warning as neither pass nor failure', async () => {
+  it("finds who reopened a pull request behind pages of hidden events, and treats a check's warning as skipped", async () => {
     const head = await push('hidden', 'hidden.txt');
     const forge = await open();
     const { number } = await forge.publish({ branch: 'hidden', base: 'main', title: 'Hidden', body: '' });
@@ -208,7 +208,7 @@ describe.skipIf(!hasGitea)('with Gitea', () => {
     expect((await forge.read(number)).comments.map(({ review }) => review)).toEqual(['commented', 'commented']);
   });
 
-  it('names each missing scope', async () => {
+  it('names each scope that the access token lacks', async () => {
     const missing = async (env: object) => (await (await open(env)).checkAccess!(NEEDS)).missing;
     for (const [scopes, expected] of [
       [
@@ -221,7 +221,7 @@ describe.skipIf(!hasGitea)('with Gitea', () => {
     expect(await missing({ SKEIN_FORGE_REPOSITORY: 'Ada/absent' })).toEqual(['write access to Ada/absent']);
   });
 
-  it('refuses to start skein watch without a permission, but only warns of a dead end or an outage', async () => {
+  it('skein watch refuses to start without a required permission, but only warns of other setup problems or an outage', async () => {
     const settings = `forge: gitea
 watch: { people: [ADA], base: main }
 checks: [{ command: sh -n agent.sh, kind: build }]

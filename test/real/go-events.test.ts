@@ -59,7 +59,7 @@ describe.skipIf(!GOCACHE || !existsSync(`${SECOND}/go`))("Go's events (needs two
       },
     );
 
-    it("reads the command's own -json", async () => {
+    it('reads the results of a `go test` command that already has -json', async () => {
       const verdict = await run('go test -json -run Pass -count=2 ./b', ORDINARY);
       expect(verdict.tests).toEqual({ 'm/b TestPass': 'pass', 'm/b TestPass (2)': 'pass' });
     });
@@ -109,7 +109,7 @@ describe.skipIf(!GOCACHE || !existsSync(`${SECOND}/go`))("Go's events (needs two
     });
   });
 
-  it('skein check says what a known panic hides, and rejects a new one', async () => {
+  it('skein check reports the tests that a panic on the base keeps from running, and rejects a new panic', async () => {
     const code = (first, last) => ({ 'a.go': `package p\nfunc First() { ${first} }\nfunc Last() { ${last} }\n` });
     const tests = ['', 'First()', 'panic(1)', 'Last()'].map((body, at) => `func Test${at}(t *testing.T) { ${body} }`);
     const files = { ...MODULE, ...code('', ''), 'a_test.go': source([], tests.join('\n')) };

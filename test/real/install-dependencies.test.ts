@@ -199,41 +199,44 @@ describe('npm', () => {
   });
 });
 
-it.skipIf(!has('go') || !has('python3'))('downloads a Go module only when it may (needs go and python3)', async () => {
-  const served = await registry();
-  const user = await userOf(
-    { 'go.mod': 'module app\ngo 1.19\n', 'main.go': 'package main\nfunc main() {}\n' },
-    { GOPROXY: served.url, GOSUMDB: 'off' },
-  );
-  const source = join(user.repository.home, 'module', 'source');
-  await writeFiles(source, {
-    'example.test/m@v1.0.0/go.mod': 'module example.test/m\n',
-    'example.test/m@v1.0.0/m.go': 'package m\n',
-  });
-  await user.sh(
-    "python3 -c \"import zipfile,glob; z=zipfile.ZipFile('../packed.zip','w'); [z.write(f) for f in glob.glob('*/*/*')]; z.close()\"",
-    source,
-  );
-  served.files.set('/example.test/m/@v/v1.0.0.zip', readFileSync(join(source, '../packed.zip')));
-  served.files
-    .set('/example.test/m/@v/v1.0.0.mod', 'module example.test/m\n')
-    .set('/example.test/m/@v/v1.0.0.info', json({ Version: 'v1.0.0' }));
-  const edits = {
-    'go.mod': 'module app\ngo 1.19\nrequire example.test/m v1.0.0\n',
-    'main.go': 'package main\nimport _ "example.test/m"\nfunc main() {}\n',
-  };
-  await writeFiles(join(source, '../agent'), edits);
-  const sum = await user.sh('go mod tidy && cat go.sum', join(source, '../agent'), { GOMODCACHE: join(source, '../cache') });
-  const change = { ...edits, 'go.sum': `${sum}\n` };
-  expect((await user.checkout(change)).problem?.kind).toBe('needs-network');
-  const online = await user.checkout(change, { online: true });
-  expect(online.problem).toBeNull();
-  expect(await online.run('GOPROXY=off go list -buildvcs=false -deps . | grep example')).toBe('example.test/m');
-  expect(existsSync(join(user.home, 'go/pkg/mod/example.test'))).toBe(false);
-  expect(await user.checkout({ 'go.mod': 'module app\ngo 1.18\n' })).toMatchObject({ problem: null, directories: [] });
-});
+it.skipIf(!has('go') || !has('python3'))(
+  "downloads a Go module only when it may install a change's dependencies online (needs go and python3)",
+  async () => {
+    const served = await registry();
+    const user = await userOf(
+      { 'go.mod': 'module app\ngo 1.19\n', 'main.go': 'package main\nfunc main() {}\n' },
+      { GOPROXY: served.url, GOSUMDB: 'off' },
+    );
+    const source = join(user.repository.home, 'module', 'source');
+    await writeFiles(source, {
+      'example.test/m@v1.0.0/go.mod': 'module example.test/m\n',
+      'example.test/m@v1.0.0/m.go': 'package m\n',
+    });
+    await user.sh(
+      "python3 -c \"import zipfile,glob; z=zipfile.ZipFile('../packed.zip','w'); [z.write(f) for f in glob.glob('*/*/*')]; z.close()\"",
+      source,
+    );
+    served.files.set('/example.test/m/@v/v1.0.0.zip', readFileSync(join(source, '../packed.zip')));
+    served.files
+      .set('/example.test/m/@v/v1.0.0.mod', 'module example.test/m\n')
+      .set('/example.test/m/@v/v1.0.0.info', json({ Version: 'v1.0.0' }));
+    const edits = {
+      'go.mod': 'module app\ngo 1.19\nrequire example.test/m v1.0.0\n',
+      'main.go': 'package main\nimport _ "example.test/m"\nfunc main() {}\n',
+    };
+    await writeFiles(join(source, '../agent'), edits);
+    const sum = await user.sh('go mod tidy && cat go.sum', join(source, '../agent'), { GOMODCACHE: join(source, '../cache') });
+    const change = { ...edits, 'go.sum': `${sum}\n` };
+    expect((await user.checkout(change)).problem?.kind).toBe('needs-network');
+    const online = await user.checkout(change, { online: true });
+    expect(online.problem).toBeNull();
+    expect(await online.run('GOPROXY=off go list -buildvcs=false -deps . | grep example')).toBe('example.test/m');
+    expect(existsSync(join(user.home, 'go/pkg/mod/example.test'))).toBe(false);
+    expect(await user.checkout({ 'go.mod': 'module app\ngo 1.18\n' })).toMatchObject({ problem: null, directories: [] });
+  },
+);
 
-it.skipIf(!has('cargo'))('downloads a crate only when it may (needs cargo)', async () => {
+it.skipIf(!has('cargo'))("downloads a crate only when it may install a change's dependencies online (needs cargo)", async () => {
   const served = await registry();
   const own = '[package]\nname = "app"\nversion = "0.1.0"\nedition = "2021"\n';
   const user = await userOf(

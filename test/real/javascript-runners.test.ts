@@ -119,7 +119,7 @@ describe.skipIf(!existsSync(join(VERSIONS, 'ready')))('runner events (needs the 
     ['TURBO_TELEMETRY_DISABLED=1 turbo run test', 'a > x'],
     ['TURBO_TELEMETRY_DISABLED=1 turbo run test --cache=local:rw', 'a > x'],
     ['NX_DAEMON=false nx run-many -t test', 'x (in packages/a/test.js)'],
-  ])('pass through %s, also the second time', async (command, name) => {
+  ])('are collected from tests started through %s, also on a second run', async (command, name) => {
     const files = {
       'package.json': '{"name":"root","packageManager":"npm@11.0.0","workspaces":["packages/*"]}',
       'package-lock.json': '{"name":"root","lockfileVersion":3,"packages":{"":{"name":"root"}}}',

@@ -53,7 +53,7 @@ describe.skipIf(!hasLlama)('KV-cache admission at a real model server (needs lla
   const statusesAt = (at: string) =>
     Promise.all('bcdefg'.split('').map(async (letter) => (await post(at, '/v1/chat/completions', chat(letter, 1_500))).status));
 
-  it('serves every request of a burst that overflows the cache without it', async ({ annotate }) => {
+  it('serves every request of a burst that would overflow the KV cache without admission control', async ({ annotate }) => {
     await annotate('the server reads twelve prompts');
     expect(await statusesAt((await proxy()).address)).toContain(500);
     const models = await proxy({ kvBudget: 'auto' });
@@ -71,7 +71,7 @@ describe.skipIf(!hasLlama)('KV-cache admission at a real model server (needs lla
     expect((await post(models.address, '/v1/chat/completions', chat('h', 1_900))).status).toBe(200);
   });
 
-  it('gives the tokens of a client that disconnects to the next one', async ({ annotate }) => {
+  it('frees the reserved tokens of a client that disconnects for the next request', async ({ annotate }) => {
     await annotate('waits for the server to notice the disconnect');
     const models = await proxy({ kvBudget: 'auto' });
     const leaving = new AbortController();

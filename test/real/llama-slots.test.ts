@@ -25,7 +25,7 @@ describe.skipIf(!hasLlamaServer())('a shared prefix on llama-server', { timeout:
     { flags: '--parallel 1', tasks: 4, agents: 4, ratio: 1.1 },
     { flags: '--parallel 1 --slot-prompt-similarity 0', tasks: 4, agents: 4, ratio: 0.6 },
   ])(
-    'costs $agents agents with $tasks tasks at most $ratio of the tokens, with the flags $flags',
+    'lets $agents agents with $tasks tasks process at most $ratio times the tokens of unshared prompts (flags: $flags)',
     async ({ flags, tasks, agents, ratio }) => {
       const measure = async (shares) => {
         const all = Array.from({ length: tasks }, (_, task) =>

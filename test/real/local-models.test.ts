@@ -12,29 +12,32 @@ import { BIN } from '../support/cli.ts';
 const models = process.env['SKEIN_TEST_MODELS'] ?? '';
 const reranker = join(models, 'reranker');
 
-it.skipIf(!existsSync(join(reranker, 'onnx', 'model.onnx')))('recall with trained local models', async () => {
-  vi.stubEnv('NODE_PATH', join(models, 'node_modules'));
-  vi.stubEnv('SKEIN_CACHE', join(models, 'cache'));
-  const home = newHome();
-  const memory = await opened({ home, embeddings: { local: true, timeoutMs: 20_000 }, reranker });
-  const texts = ['Ann drives a red Toyota', 'Ann is allergic to peanuts', 'The invoice is due in March', 'long '.repeat(3000)];
-  await Promise.all(texts.map((text) => memory.learn({ text })));
-  expect(await memory.embed()).toMatchObject({ embedded: 4, error: null });
-  for (const [i, question] of ['which automobile?', 'dietary restrictions', 'when must we pay the bill?'].entries())
-    expect((await recallTexts(memory, question))[0]).toBe(texts[i]);
-  await expect.poll(async () => (await memory.recall({ text: 'Ann long' })).gaps).toEqual([]);
-  expect(await recallTexts(memory, 'volcanic eruptions in Iceland')).toEqual([]);
-  await memory.close();
+it.skipIf(!existsSync(join(reranker, 'onnx', 'model.onnx')))(
+  'recall with trained local models finds memories by meaning, and falls back to keywords if a model is missing',
+  async () => {
+    vi.stubEnv('NODE_PATH', join(models, 'node_modules'));
+    vi.stubEnv('SKEIN_CACHE', join(models, 'cache'));
+    const home = newHome();
+    const memory = await opened({ home, embeddings: { local: true, timeoutMs: 20_000 }, reranker });
+    const texts = ['Ann drives a red Toyota', 'Ann is allergic to peanuts', 'The invoice is due in March', 'long '.repeat(3000)];
+    await Promise.all(texts.map((text) => memory.learn({ text })));
+    expect(await memory.embed()).toMatchObject({ embedded: 4, error: null });
+    for (const [i, question] of ['which automobile?', 'dietary restrictions', 'when must we pay the bill?'].entries())
+      expect((await recallTexts(memory, question))[0]).toBe(texts[i]);
+    await expect.poll(async () => (await memory.recall({ text: 'Ann long' })).gaps).toEqual([]);
+    expect(await recallTexts(memory, 'volcanic eruptions in Iceland')).toEqual([]);
+    await memory.close();
 
-  const missing = join(home, 'nothing');
-  const broken = await opened({ home, embeddings: { local: missing }, reranker: missing });
-  const { found: byWords, gaps } = await broken.recall({ text: 'Ann' });
-  expect(byWords.length).toBe(2);
-  expect(gaps).toEqual(Array(2).fill(expect.stringContaining('no onnx/model.onnx')));
-});
+    const missing = join(home, 'nothing');
+    const broken = await opened({ home, embeddings: { local: missing }, reranker: missing });
+    const { found: byWords, gaps } = await broken.recall({ text: 'Ann' });
+    expect(byWords.length).toBe(2);
+    expect(gaps).toEqual(Array(2).fill(expect.stringContaining('no onnx/model.onnx')));
+  },
+);
 
 it.skipIf(!existsSync(join(reranker, 'onnx', 'model.onnx')))(
-  'recall with trained local models that it downloads first',
+  'recall with trained local models downloads a missing model first, and again if its file is truncated',
   async () => {
     const hub = await modelHub((path) => readFileSync(join(reranker, path.split('/resolve/main/')[1])));
     const [home, cache] = [newHome(), newHome()];

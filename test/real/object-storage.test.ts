@@ -50,61 +50,64 @@ async function startStorage() {
 
 const noSeaweed = spawnSync('weed', ['version']).error !== undefined;
 
-it.skipIf(noSeaweed)('backups and checkpoints in a real SeaweedFS', async () => {
-  await startStorage();
-  const [place, temporary] = [embeddedPlace(), tmpdir()];
-  const work = async (who) => {
-    const app = await place.open(shop());
-    await visit(app, who, who);
-    await app.close();
-  };
-  await work('ann');
-  expect(await cli(place, 'backup', 's3://audit/day 1/é.backup')).toMatchObject({ code: 0, file: 's3://audit/day 1/é.backup' });
-  expect(await cli(place, 'backup', 's3://audit/day 1/é.backup')).toMatchObject({
-    what: expect.stringContaining('already exists'),
-  });
-  await work('bob');
-  expect((await cli(place, 'verify', '--all', '--checkpoint', '--to', 's3://audit/checkpoint')).code).toBe(0);
-  expect((await cli(place, 'verify', '--all', '--against', 's3://audit/checkpoint')).code).toBe(0);
+it.skipIf(noSeaweed)(
+  'backups and checkpoints in a real SeaweedFS are stored over S3 and never overwrite an existing object',
+  async () => {
+    await startStorage();
+    const [place, temporary] = [embeddedPlace(), tmpdir()];
+    const work = async (who) => {
+      const app = await place.open(shop());
+      await visit(app, who, who);
+      await app.close();
+    };
+    await work('ann');
+    expect(await cli(place, 'backup', 's3://audit/day 1/é.backup')).toMatchObject({ code: 0, file: 's3://audit/day 1/é.backup' });
+    expect(await cli(place, 'backup', 's3://audit/day 1/é.backup')).toMatchObject({
+      what: expect.stringContaining('already exists'),
+    });
+    await work('bob');
+    expect((await cli(place, 'verify', '--all', '--checkpoint', '--to', 's3://audit/checkpoint')).code).toBe(0);
+    expect((await cli(place, 'verify', '--all', '--against', 's3://audit/checkpoint')).code).toBe(0);
 
-  const copy = { flags: ['--home', join(newHome(), 'restored')] };
-  expect((await cli(copy, 'restore', 's3://audit/none')).what).toContain('does not exist');
-  expect((await cli(copy, 'restore', 's3://audit/day 1/é.backup')).code).toBe(0);
-  await expectVerified(copy);
-  expect((await cli(copy, 'verify', '--all', '--against', 's3://audit/checkpoint')).code).toBe(1);
+    const copy = { flags: ['--home', join(newHome(), 'restored')] };
+    expect((await cli(copy, 'restore', 's3://audit/none')).what).toContain('does not exist');
+    expect((await cli(copy, 'restore', 's3://audit/day 1/é.backup')).code).toBe(0);
+    await expectVerified(copy);
+    expect((await cli(copy, 'verify', '--all', '--against', 's3://audit/checkpoint')).code).toBe(1);
 
-  // The large file makes the first backup a multipart upload.
-  const bulk = randomBytes(20 * 2 ** 20);
-  mkdirSync(join(place.home, 'mesh/jobs/1'), { recursive: true });
-  writeFileSync(join(place.home, 'mesh/jobs/1/bulk'), bulk);
-  const unfinished = { flags: ['--home', join(newHome(), 'restored')] };
-  const last = { flags: ['--home', join(newHome(), 'restored')] };
-  expect((await cli(place, 'backup', 's3://audit/chain/0', '--incremental')).code).toBe(0);
-  await work('cy');
-  expect((await cli(place, 'backup', 's3://audit/chain/1', '--since', 's3://audit/chain/0')).bytes).toBeLessThan(2 ** 20 * 4);
-  vi.stubEnv('TMPDIR', join(newHome(), 'absent'));
-  expect((await cli(last, 'restore', 's3://audit/chain/1')).code).toBe(0);
-  expect((await cli(place, 'backup', 's3://audit/chain/0')).what).toContain('already exists');
-  vi.stubEnv('TMPDIR', temporary);
-  expect(bulk.equals(readFileSync(join(last.flags[1], 'mesh/jobs/1/bulk')))).toBe(true);
-  expect(await cli(last, 'verify', '--all', '--since', 's3://audit/checkpoint')).toMatchObject({ code: 0, partial: true });
-  await putObject('s3://audit/alone/1', Readable.from([await getObject('s3://audit/chain/1', buffer)]));
-  expect((await cli(unfinished, 'restore', 's3://audit/alone/1')).what).toContain('s3://audit/alone/0 is missing');
+    // The large file makes the first backup a multipart upload.
+    const bulk = randomBytes(20 * 2 ** 20);
+    mkdirSync(join(place.home, 'mesh/jobs/1'), { recursive: true });
+    writeFileSync(join(place.home, 'mesh/jobs/1/bulk'), bulk);
+    const unfinished = { flags: ['--home', join(newHome(), 'restored')] };
+    const last = { flags: ['--home', join(newHome(), 'restored')] };
+    expect((await cli(place, 'backup', 's3://audit/chain/0', '--incremental')).code).toBe(0);
+    await work('cy');
+    expect((await cli(place, 'backup', 's3://audit/chain/1', '--since', 's3://audit/chain/0')).bytes).toBeLessThan(2 ** 20 * 4);
+    vi.stubEnv('TMPDIR', join(newHome(), 'absent'));
+    expect((await cli(last, 'restore', 's3://audit/chain/1')).code).toBe(0);
+    expect((await cli(place, 'backup', 's3://audit/chain/0')).what).toContain('already exists');
+    vi.stubEnv('TMPDIR', temporary);
+    expect(bulk.equals(readFileSync(join(last.flags[1], 'mesh/jobs/1/bulk')))).toBe(true);
+    expect(await cli(last, 'verify', '--all', '--since', 's3://audit/checkpoint')).toMatchObject({ code: 0, partial: true });
+    await putObject('s3://audit/alone/1', Readable.from([await getObject('s3://audit/chain/1', buffer)]));
+    expect((await cli(unfinished, 'restore', 's3://audit/alone/1')).what).toContain('s3://audit/alone/0 is missing');
 
-  await withObjectStorage(async (storage) => {
-    const sink = await storage.create('s3://audit/abandoned', () => 0);
-    await sink.write(bulk);
-    await sink.abandon();
-    expect(await storage.open('s3://audit/abandoned')).toBeNull();
-  });
+    await withObjectStorage(async (storage) => {
+      const sink = await storage.create('s3://audit/abandoned', () => 0);
+      await sink.write(bulk);
+      await sink.abandon();
+      expect(await storage.open('s3://audit/abandoned')).toBeNull();
+    });
 
-  const large = randomBytes(20 * 2 ** 20);
-  await putObject('s3://audit/parts', Readable.from([large]));
-  await expect(putObject('s3://audit/parts', Readable.from([Buffer.alloc(large.length)]))).rejects.toThrow('already exists');
-  expect(large.equals(await getObject('s3://audit/parts', buffer))).toBe(true);
-  vi.stubEnv('AWS_SECRET_ACCESS_KEY', 'wrong');
-  expect((await cli(place, 'backup', 's3://audit/other')).what).toContain('cannot be written');
-});
+    const large = randomBytes(20 * 2 ** 20);
+    await putObject('s3://audit/parts', Readable.from([large]));
+    await expect(putObject('s3://audit/parts', Readable.from([Buffer.alloc(large.length)]))).rejects.toThrow('already exists');
+    expect(large.equals(await getObject('s3://audit/parts', buffer))).toBe(true);
+    vi.stubEnv('AWS_SECRET_ACCESS_KEY', 'wrong');
+    expect((await cli(place, 'backup', 's3://audit/other')).what).toContain('cannot be written');
+  },
+);
 
 it.skipIf(noSeaweed)('backups and checkpoints in a real SeaweedFS behind a gateway with fewer features', async () => {
   await startStorage();

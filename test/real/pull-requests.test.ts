@@ -6,7 +6,7 @@ import { git } from '../features/run/repositories.ts';
 import { hasGitea, startGitea } from './gitea.ts';
 
 it.skipIf(!hasGitea)(
-  'with Gitea, a stack follows a conflict, a squash merge and a later reply',
+  'with Gitea, stacked pull requests are updated after a conflict, a squash merge and a later reply',
   { timeout: 300_000 },
   async () => {
     await using gitea = await startGitea();
@@ -54,7 +54,7 @@ it.skipIf(!hasGitea)(
 );
 
 it.skipIf(!hasGitea)(
-  'with Gitea, a list skips the tasks of open and squashed pull requests, in any clone',
+  'with Gitea, rerunning a task list skips the tasks of open and squash-merged pull requests, in any clone',
   { timeout: 300_000 },
   async () => {
     await using gitea = await startGitea();

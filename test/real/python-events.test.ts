@@ -105,16 +105,19 @@ describe.skipIf(!isInstalled)("Python's events (needs the test runners)", { time
   ])('$releases', ({ bin }) => {
     const run = runnerIn(bin);
 
-    it.for(['pytest -W error', 'cd sub && pytest -v'])('gives the names and states that `%s` prints', async (command) => {
-      const verdict = await run(`${command} --doctest-modules --tb=no`, {
-        'pytest.ini': '',
-        'sub/test_a.py': PYTEST_STATES,
-        'sub/base.py': 'class Base:\n    def test_base(self): pass\n',
-      });
-      expect(verdict).toMatchObject({ counts: { passed: 5, failed: 4, skipped: 2 }, findings: [], report: COMPLETE });
-      // The summary counts the test with a failing teardown twice.
-      expect(verdict.tests).toEqual(readTests(verdict.tail.replace('2 errors', '0 errors')).tests);
-    });
+    it.for(['pytest -W error', 'cd sub && pytest -v'])(
+      'gives the same test names and results as `%s` prints',
+      async (command) => {
+        const verdict = await run(`${command} --doctest-modules --tb=no`, {
+          'pytest.ini': '',
+          'sub/test_a.py': PYTEST_STATES,
+          'sub/base.py': 'class Base:\n    def test_base(self): pass\n',
+        });
+        expect(verdict).toMatchObject({ counts: { passed: 5, failed: 4, skipped: 2 }, findings: [], report: COMPLETE });
+        // The summary counts the test with a failing teardown twice.
+        expect(verdict.tests).toEqual(readTests(verdict.tail.replace('2 errors', '0 errors')).tests);
+      },
+    );
 
     it('names the tests that pytest -x does not reach', async () => {
       expect((await run('pytest -x -qq', THREE)).report).toEqual({ unreached: ['test_a.py::test_3'], gaps: [] });
@@ -175,7 +178,7 @@ describe.skipIf(!isInstalled)("Python's events (needs the test runners)", { time
     expect(verdict.findings).toEqual([expect.stringContaining('coverage threshold')]);
   });
 
-  it("stays out of the project's coverage report", async () => {
+  it("keeps Skein's reporting hook out of the project's coverage report", async () => {
     const verdict = await runnerIn(FIRST)('coverage run -m pytest; coverage report --fail-under=100', THREE);
     expect(verdict).toMatchObject({ status: 'green', report: COMPLETE });
   });
@@ -187,26 +190,32 @@ describe.skipIf(!isInstalled)("Python's events (needs the test runners)", { time
     expect(verdict.findings).toEqual([]);
   });
 
-  it.for(['make -s', 'npm test', 'uv run --offline --no-project pytest', 'tox'])('works behind `%s`', async (command) => {
-    const files = {
-      ...THREE,
-      Makefile: 'test:\n\tPYTHONPATH=lib pytest -p registered\n',
-      'lib/sitecustomize.py': 'import sys\nsys.modules["registered"] = type(sys)("registered")\n',
-      'package.json': '{"scripts":{"test":"PYTHONPATH= python -m pytest"}}',
-      'tox.ini': '[testenv]\nskip_install = true\nsitepackages = true\ncommands = python -m pytest\n',
-    };
-    expect(await runnerIn(SECOND)(command, files, false)).toMatchObject({ tests: THREE_STATES, report: { unreached: [] } });
-  });
+  it.for(['make -s', 'npm test', 'uv run --offline --no-project pytest', 'tox'])(
+    'collects the results of tests that are started through `%s`',
+    async (command) => {
+      const files = {
+        ...THREE,
+        Makefile: 'test:\n\tPYTHONPATH=lib pytest -p registered\n',
+        'lib/sitecustomize.py': 'import sys\nsys.modules["registered"] = type(sys)("registered")\n',
+        'package.json': '{"scripts":{"test":"PYTHONPATH= python -m pytest"}}',
+        'tox.ini': '[testenv]\nskip_install = true\nsitepackages = true\ncommands = python -m pytest\n',
+      };
+      expect(await runnerIn(SECOND)(command, files, false)).toMatchObject({ tests: THREE_STATES, report: { unreached: [] } });
+    },
+  );
 
   it.for([
     ['python -I -m pytest', ''],
     [`PYTHONPATH=. ${FIRST}/pytest`, ''],
     ['pytest', 'import os\nos.path.relpath = None\n'],
-  ])('reads the text of `%s` where the hook is missing or fails', async ([command, conftest]) => {
-    const verdict = await runnerIn(FIRST)(command, { ...THREE, 'conftest.py': conftest });
-    expect(verdict.tests).toEqual(THREE_STATES);
-    expect(verdict.report).toBeUndefined();
-  });
+  ])(
+    "falls back to parsing the text output of `%s` if Skein's reporting hook is missing or fails",
+    async ([command, conftest]) => {
+      const verdict = await runnerIn(FIRST)(command, { ...THREE, 'conftest.py': conftest });
+      expect(verdict.tests).toEqual(THREE_STATES);
+      expect(verdict.report).toBeUndefined();
+    },
+  );
 
   describe('skein check on a base with a failing test', () => {
     const calc = (one, two) => ({ 'calc.py': `import logging, os\ndef one(): return ${one}\ndef two(): return ${two}\n` });

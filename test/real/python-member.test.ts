@@ -66,7 +66,7 @@ describe.skipIf(python === undefined)('with websockets and cryptography, Python'
     ['Member', false],
     ['AsyncMember', true],
   ])('%s', (_name, async) => {
-    it('acts, answers, spends and signs, and reports failures without losing its connection', async () => {
+    it('commits mesh actions, answers gathers, signs results, and reports costs and failures without disconnecting', async () => {
       const { app, url, token } = await start();
       const one = await joinedMember({ url, token, async, members: ['a', 'b'], labels: { zone: 'eu' } });
       const acted = await app.mesh.act(Loose, { version: 1, usd: 0.25, ...NUMBERS }, { ...SAFE, labels: { zone: 'eu' } });
@@ -98,7 +98,7 @@ describe.skipIf(python === undefined)('with websockets and cryptography, Python'
       await eventually(async () => expect(await app.mesh.members()).toMatchObject([{ name: 'idle' }]), PATIENT);
     });
 
-    it('is stopped by a halt after the decision, and in the middle of an answer', async () => {
+    it('aborts a decided mesh action and cancels its answer to a gather when it is halted', async () => {
       const { app, url, token } = await start();
       const one = await joinedMember({ url, token, async });
       const acting = app.mesh.act(Switch, { version: 1 }, { marginMs: 60_000 });
@@ -114,7 +114,7 @@ describe.skipIf(python === undefined)('with websockets and cryptography, Python'
     });
   });
 
-  it('aborts a decided action when its lease ends, moves to the next URL, and reports its spending there once', async () => {
+  it('aborts a decided mesh action when its lease ends, fails over to the next URL, and reports its spending once', async () => {
     const { app, url, newToken } = await start();
     const link = await startLink(url);
     const one = await joinedMember({ url: [link.url, url], token: await newToken({ leaseMs: 6000 }) });
@@ -132,7 +132,7 @@ describe.skipIf(python === undefined)('with websockets and cryptography, Python'
     expect(one.events('commit')).toMatchObject([{ prepared: 2 }]);
   });
 
-  it('commits a decided action without its connection, and never again for a fleet that has forgotten it', async () => {
+  it('commits a decided mesh action while disconnected, and refuses to repeat it for a fleet that has no record of it', async () => {
     const [first, second] = [await start(), await start()];
     const link = await startLink(first.url);
     const tokens = JSON.stringify([first.token, second.token]);
@@ -159,7 +159,7 @@ with skein.Member(**${JSON.stringify(options)}, token=lambda: next(tokens), prep
     await eventually(() => expect(lines).toEqual(['joined', 'decided', 'commit']), PATIENT);
   });
 
-  it('does not repeat an action after a restart, shares that log with skein/member, and needs it to commit', async () => {
+  it('repeats no mesh action after a restart, shares its commit log with skein/member, and aborts if it is unwritable', async () => {
     const key = join(newHome(), 'a.key');
     const act = async ({ app }, idempotencyKey) =>
       outcomes(await app.mesh.act(Switch, { version: 1 }, { ...SAFE, idempotencyKey })).a;
@@ -207,7 +207,7 @@ with skein.Member(**${JSON.stringify(options)}, token=lambda: next(tokens), prep
     expect((await second.seen('raised')).code).toBe('key-revoked');
   });
 
-  it('waits while another client has its key, and then returns', async () => {
+  it('waits while another client is connected with its member key, and then rejoins', async () => {
     const { app, url, newToken } = await start();
     const options = { url, token: await newToken({ leaseMs: 10_000 }), key: join(newHome(), 'a.key'), members: ['a'] };
     await joinedMember(options);
@@ -218,7 +218,7 @@ with skein.Member(**${JSON.stringify(options)}, token=lambda: next(tokens), prep
     await eventually(async () => expect((await app.mesh.ask('hi')).answered).toBe(1), PATIENT);
   });
 
-  it('names the cause of each refusal', async () => {
+  it('reports the cause whenever the fleet refuses it as a member', async () => {
     const { url, token, newToken } = await start();
     const damaged = join(newHome(), 'damaged.key');
     writeFileSync(damaged, '{"privateKey":"secret');
@@ -243,23 +243,26 @@ with skein.Member(**${JSON.stringify(options)}, token=lambda: next(tokens), prep
     expect(spawnSync(python, ['-c', plain], { env: PYTHON_ENV, encoding: 'utf8' }).stderr).toContain('token unencrypted');
   });
 
-  it.skipIf(!hasOpenssl)('checks the certificate, and is not early although its clock is hours off and jumps', async () => {
-    const home = newHome();
-    const { tlsCa: ca, tlsCert: httpsCert, tlsKey: httpsKey } = issue(home, ['server']);
-    const settings = { home, env: {}, host: '127.0.0.1', plainRemote: false, file: null, publicUrl: 'https://localhost' };
-    const { app, url, token } = await start({ access: await openAccess({ ...settings, httpsCert, httpsKey }) });
-    expect((await member({ url, token, timeout_ms: 4000 }).seen('raised')).message).toContain('CERTIFICATE_VERIFY_FAILED');
-    const one = await joinedMember({ url, token, ca, clock_error_s: -5 * 3600 });
-    const acting = app.mesh.act(Switch, { version: 1 }, { marginMs: 3000 });
-    await one.seen('prepare');
-    await one.tell('jump');
-    const { at, members } = await acting;
-    expect(members).toMatchObject([{ outcome: 'committed' }]);
-    // The mesh's clock may differ from the wall clock by two milliseconds.
-    expect((await one.seen('commit')).time).toBeGreaterThanOrEqual(at - members[0].clockBoundMs - 4);
-  });
+  it.skipIf(!hasOpenssl)(
+    'verifies the TLS certificate, and never commits before the target time although its clock is hours off and jumps',
+    async () => {
+      const home = newHome();
+      const { tlsCa: ca, tlsCert: httpsCert, tlsKey: httpsKey } = issue(home, ['server']);
+      const settings = { home, env: {}, host: '127.0.0.1', plainRemote: false, file: null, publicUrl: 'https://localhost' };
+      const { app, url, token } = await start({ access: await openAccess({ ...settings, httpsCert, httpsKey }) });
+      expect((await member({ url, token, timeout_ms: 4000 }).seen('raised')).message).toContain('CERTIFICATE_VERIFY_FAILED');
+      const one = await joinedMember({ url, token, ca, clock_error_s: -5 * 3600 });
+      const acting = app.mesh.act(Switch, { version: 1 }, { marginMs: 3000 });
+      await one.seen('prepare');
+      await one.tell('jump');
+      const { at, members } = await acting;
+      expect(members).toMatchObject([{ outcome: 'committed' }]);
+      // The mesh's clock may differ from the wall clock by two milliseconds.
+      expect((await one.seen('commit')).time).toBeGreaterThanOrEqual(at - members[0].clockBoundMs - 4);
+    },
+  );
 
-  it('runs the member of the manual', async () => {
+  it("runs the manual's example of a mesh member", async () => {
     const { app, url, token } = await start();
     const { text } = blockOf(blocksOf('docs/reference/python.md'), { file: 'sensor.py' });
     const { lines } = run(['-u', '-c', text], { cwd: newHome(), env: { ...PYTHON_ENV, FLEET_URL: url, MEMBER_TOKEN: token } });

@@ -75,7 +75,7 @@ describe.skipIf(!hasPip)('the Python package (needs pip and its registry)', () =
     });
   });
 
-  it('runs the example of its page', async () => {
+  it('runs the example in its documentation', async () => {
     const example = project(page, '');
     const server = example.start('exec skein up fleet.ts --listen 0');
     onTestFinished(async () => void (await server.stop()));

@@ -53,7 +53,7 @@ describe.skipIf(!existsSync(join(RUNNERS, 'ready')))('the changed lines (needs t
     { script: 'jest', flags: '' },
     { script: 'NODE_OPTIONS=--no-warnings jest', flags: '' },
     { script: 'jest --coverage --coverageReporters=text --coverageThreshold={}', flags: "--check 'npm test'" },
-  ])('Jest: $script $flags', async ({ script, flags }) => {
+  ])('Jest: reports the line that no test runs, with $script $flags', async ({ script, flags }) => {
     const result = await check(
       nodeProject({ test: script }, JEST, { jest: THRESHOLD }),
       { 'fee.js': commonJs(FEE + REFUND) },
@@ -94,7 +94,7 @@ describe.skipIf(!existsSync(join(RUNNERS, 'ready')))('the changed lines (needs t
   it.for([
     { script: 'vitest', flags: '', coverage: '{ thresholds: { lines: 100 } }' },
     { script: 'vitest run --coverage', flags: "--check 'npm test'", coverage: "{ reporter: ['text'] }" },
-  ])('Vitest: $script $flags', async ({ script, flags, coverage }) => {
+  ])('Vitest: reports the line that no test runs, with $script $flags', async ({ script, flags, coverage }) => {
     const result = await check(
       nodeProject({ test: script }, { ...VITEST, ...vitestConfig(coverage) }),
       { 'fee.ts': FEE + REFUND },
@@ -116,7 +116,7 @@ describe.skipIf(!existsSync(join(RUNNERS, 'ready')))('the changed lines (needs t
   it.for([
     { script: 'mocha', file: 'fee.js', convert: commonJs },
     { script: 'mocha --require ts-node/register/transpile-only', file: 'fee.ts', convert: String },
-  ])('Mocha: $script', async ({ script, file, convert }) => {
+  ])('Mocha: reports the line that no test runs, with $script', async ({ script, file, convert }) => {
     const test = "const m = require('../fee');\nit('fee', () => require('assert').equal(m.fee(1), 2));\n";
     const tsconfig = '{"compilerOptions":{"module":"commonjs","target":"es2022"}}';
     const at = nodeProject({ test: script }, { [file]: convert(FEE), 'test/fee.js': test, 'tsconfig.json': tsconfig });
@@ -145,7 +145,7 @@ describe.skipIf(!existsSync(join(RUNNERS, 'ready')))('the changed lines (needs t
   });
 
   it.for(['pytest', 'pytest --cov', 'pytest --cov=. --cov-report=term-missing -n 2', 'coverage run -m pytest'])(
-    'Python: %s',
+    'Python: reports the line that no test runs, with %s',
     async (command) => {
       const files = {
         'pytest.ini': '[pytest]\n',

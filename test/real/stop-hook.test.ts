@@ -53,7 +53,7 @@ describe.skipIf(!hasClaude)('the Stop hook of the guide (needs root and Claude C
     });
   });
 
-  it('sends it back only once, even if it stays rejected', async () => {
+  it('sends a change back to Claude Code only once, even if it stays rejected', async () => {
     expect(await turn(FILES, [BREAK])).toEqual({ reports: [false, false, true], hookExits: [2, 0], state: 'bad\n' });
   });
 

@@ -23,7 +23,7 @@ async function inReview(site) {
   };
 }
 
-withGitea('with Gitea, only required checks are awaited, and a failure of the base costs no round', async () => {
+withGitea('with Gitea, only required checks are awaited, and a check that also fails on the base starts no agent', async () => {
   using site = await watched('required', 'merge: true');
   const { repository, maintainer } = site;
   const rule = {

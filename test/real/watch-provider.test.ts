@@ -4,7 +4,7 @@ import { hasClaude, isolatedMachine } from './isolated-machine.ts';
 import { inOrder } from './scripted-model.ts';
 
 it.skipIf(!hasClaude)(
-  'a ticket with one attempt outlasts a 500 and a 401 (needs root and the agent programs)',
+  'a ticket with one attempt outlasts a 500 and a 401 from the model provider (needs root and the agent programs)',
   async () => {
     const files = {
       'skein.yaml': 'watch: { tickets: tasks.md, seconds: 1 }\nchecks: [{ command: "true", kind: build }]\n',

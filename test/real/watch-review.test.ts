@@ -16,7 +16,7 @@ const REVIEWED = `case "$(echo "$1" | grep -o 'DO-[a-z]*' | tail -1)" in
 esac
 `;
 
-withGitea('with Gitea, review happens on the pull request, and chat costs nothing', async () => {
+withGitea('with Gitea, review happens on the pull request, and conversational comments start no agent', async () => {
   const files = {
     'agent.sh': REVIEWED,
     '.gitea/pull_request_template.md': '## Summary\n\n## Checklist\n\n- [ ] Tried by hand\n',
@@ -85,31 +85,34 @@ withGitea('with Gitea, review happens on the pull request, and chat costs nothin
   await site.running.stop();
 });
 
-withGitea("with Gitea, an approval survives an update, which waits for CI and for a writer's consent", async () => {
-  using site = await watched('update', 'merge: approved');
-  const { repository, maintainer, stranger } = site;
-  await maintainer.api('PUT', `${repository.path}/collaborators/${stranger.name}`, { permission: 'write' });
-  const rule = { rule_name: 'main', enable_push: true, block_on_outdated_branch: true, dismiss_stale_approvals: true };
-  await maintainer.api('POST', `${repository.path}/branch_protections`, rule);
-  const ticket = await site.open('Change file-a');
-  await site.reaches(ticket, 'in-review');
-  const waitsFor = (text) => expect.poll(async () => (await site.written(ticket))[0], SLOWLY).toContain(`waits for ${text}`);
-  const { number, head } = await site.pullOf(ticket);
-  const moved = await repository.commit(maintainer, 'main', 'other.txt', 'other\n');
-  await repository.review(stranger, number, 'REQUEST_CHANGES', 'INTRUDER');
-  await repository.status(head.sha, 'ci', 'success');
-  await repository.review(maintainer, number, 'APPROVED', '');
-  await waitsFor(`the approval of everyone who requested changes: ${stranger.name}`);
-  await repository.review(stranger, number, 'APPROVED', '');
-  await waitsFor('CI to report on the latest commit: ci');
-  const updated = (await site.pullOf(ticket)).head.sha;
-  const { parents } = await maintainer.api('GET', `${repository.path}/git/commits/${updated}`);
-  expect(parents.map(({ sha }) => sha)).toEqual([head.sha, moved]);
-  await repository.status(updated, 'ci', 'success');
-  await site.reaches(ticket, 'merged');
-  expect((await site.written(ticket))[0]).toContain('1.00 USD');
-  await site.running.stop();
-});
+withGitea(
+  "with Gitea, a pull request's approval survives an update from its base, which waits for CI and for a writer's consent",
+  async () => {
+    using site = await watched('update', 'merge: approved');
+    const { repository, maintainer, stranger } = site;
+    await maintainer.api('PUT', `${repository.path}/collaborators/${stranger.name}`, { permission: 'write' });
+    const rule = { rule_name: 'main', enable_push: true, block_on_outdated_branch: true, dismiss_stale_approvals: true };
+    await maintainer.api('POST', `${repository.path}/branch_protections`, rule);
+    const ticket = await site.open('Change file-a');
+    await site.reaches(ticket, 'in-review');
+    const waitsFor = (text) => expect.poll(async () => (await site.written(ticket))[0], SLOWLY).toContain(`waits for ${text}`);
+    const { number, head } = await site.pullOf(ticket);
+    const moved = await repository.commit(maintainer, 'main', 'other.txt', 'other\n');
+    await repository.review(stranger, number, 'REQUEST_CHANGES', 'INTRUDER');
+    await repository.status(head.sha, 'ci', 'success');
+    await repository.review(maintainer, number, 'APPROVED', '');
+    await waitsFor(`the approval of everyone who requested changes: ${stranger.name}`);
+    await repository.review(stranger, number, 'APPROVED', '');
+    await waitsFor('CI to report on the latest commit: ci');
+    const updated = (await site.pullOf(ticket)).head.sha;
+    const { parents } = await maintainer.api('GET', `${repository.path}/git/commits/${updated}`);
+    expect(parents.map(({ sha }) => sha)).toEqual([head.sha, moved]);
+    await repository.status(updated, 'ci', 'success');
+    await site.reaches(ticket, 'merged');
+    expect((await site.written(ticket))[0]).toContain('1.00 USD');
+    await site.running.stop();
+  },
+);
 
 withGitea('with Gitea, a ticket says whether it waits for an agent or for the budget', async () => {
   using site = await watched('waits', '', '--max-agents 1 --max-cost-day 1');

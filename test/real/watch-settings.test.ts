@@ -46,7 +46,7 @@ withGitea('with Gitea, a check that is added on main judges the pull requests th
   expect(await site.file(failing, 'file-draft.txt')).toBe('');
 });
 
-withGitea('with Gitea, an invalid skein.yaml pauses, and a new agent command waits for the operator', async () => {
+withGitea('with Gitea, an invalid skein.yaml pauses skein watch, and a new agent command waits for the operator', async () => {
   using site = await service('operator', 'merge: approved');
   const approved = await site.open('Write tidy to file-first');
   await site.reaches(approved, 'in-review');

@@ -48,58 +48,64 @@ withGitea('with Gitea, only named people start, describe, approve and stop work'
   expect((await site.running.stop()).code).toBe(0);
 });
 
-withGitea("with Gitea, a collaborator's edits steer nothing, and the author is told what to do", async () => {
-  using site = await watched('edits');
-  const { repository, maintainer, stranger } = site;
-  await maintainer.api('PUT', `${repository.path}/collaborators/${stranger.name}`, { permission: 'write' });
-  const ticket = await repository.issue(maintainer, 'Change something', 'Soon');
-  const comment = await repository.comment(maintainer, ticket, 'Carefully');
-  await repository.edit(stranger, ticket, { body: 'Change file-intruder' });
-  await stranger.api('PATCH', `${repository.path}/issues/comments/${comment}`, { body: 'Change file-intruder' });
-  await repository.label(maintainer, ticket, 'skein');
-  await site.reaches(ticket, 'needs-description');
-  await repository.comment(maintainer, ticket, 'Change file-restated');
-  await site.reaches(ticket, 'in-review');
-  await repository.edit(stranger, ticket, { body: 'Change file-intruder now' });
-  const told = [
-    /the comment of `edits-maintainer`.*new comment/,
-    /in review/,
-    /Describe the work/,
-    /description were not given.*new comment/,
-  ];
-  await expect.poll(() => site.written(ticket), SLOWLY).toEqual(told.map((text) => expect.stringMatching(text)));
-  expect(await site.turns(ticket, 'file-restated')).toBe(1);
-  expect(site.states(ticket)).toEqual(['needs-description', 'working', 'in-review']);
-  await site.running.stop();
-});
+withGitea(
+  "with Gitea, a collaborator's edits to a ticket do not instruct the agent, and its author is told what to do",
+  async () => {
+    using site = await watched('edits');
+    const { repository, maintainer, stranger } = site;
+    await maintainer.api('PUT', `${repository.path}/collaborators/${stranger.name}`, { permission: 'write' });
+    const ticket = await repository.issue(maintainer, 'Change something', 'Soon');
+    const comment = await repository.comment(maintainer, ticket, 'Carefully');
+    await repository.edit(stranger, ticket, { body: 'Change file-intruder' });
+    await stranger.api('PATCH', `${repository.path}/issues/comments/${comment}`, { body: 'Change file-intruder' });
+    await repository.label(maintainer, ticket, 'skein');
+    await site.reaches(ticket, 'needs-description');
+    await repository.comment(maintainer, ticket, 'Change file-restated');
+    await site.reaches(ticket, 'in-review');
+    await repository.edit(stranger, ticket, { body: 'Change file-intruder now' });
+    const told = [
+      /the comment of `edits-maintainer`.*new comment/,
+      /in review/,
+      /Describe the work/,
+      /description were not given.*new comment/,
+    ];
+    await expect.poll(() => site.written(ticket), SLOWLY).toEqual(told.map((text) => expect.stringMatching(text)));
+    expect(await site.turns(ticket, 'file-restated')).toBe(1);
+    expect(site.states(ticket)).toEqual(['needs-description', 'working', 'in-review']);
+    await site.running.stop();
+  },
+);
 
-withGitea('with Gitea, feedback is bounded, and a push by a person is kept and merged only after an approval', async () => {
-  using site = await watched('rounds', 'rounds: 1, merge: true');
-  const { repository, maintainer } = site;
-  const ticket = await site.open('Change file-a');
-  await site.reaches(ticket, 'in-review');
-  const { number, head } = await site.pullOf(ticket);
-  await repository.status(head.sha, 'ci', 'failure');
-  await expect.poll(() => site.turns(ticket, 'file-a'), RARELY).toBe(2);
-  await site.reaches(ticket, 'in-review');
-  await repository.comment(maintainer, number, '/skein once more');
-  await site.reaches(ticket, 'paused');
-  expect(await site.turns(ticket, 'file-a')).toBe(2);
+withGitea(
+  'with Gitea, rounds of review feedback are limited, and a manual push is kept and merged only after an approval',
+  async () => {
+    using site = await watched('rounds', 'rounds: 1, merge: true');
+    const { repository, maintainer } = site;
+    const ticket = await site.open('Change file-a');
+    await site.reaches(ticket, 'in-review');
+    const { number, head } = await site.pullOf(ticket);
+    await repository.status(head.sha, 'ci', 'failure');
+    await expect.poll(() => site.turns(ticket, 'file-a'), RARELY).toBe(2);
+    await site.reaches(ticket, 'in-review');
+    await repository.comment(maintainer, number, '/skein once more');
+    await site.reaches(ticket, 'paused');
+    expect(await site.turns(ticket, 'file-a')).toBe(2);
 
-  await repository.commit(maintainer, `skein/ticket-${ticket}`, 'by-hand.txt', 'kept\n');
-  await repository.comment(maintainer, number, '/skein retry');
-  await expect.poll(() => site.turns(ticket, 'file-a'), RARELY).toBe(3);
-  await site.reaches(ticket, 'in-review');
-  const { work } = site.events().findLast(({ event }) => event === 'ticket');
-  expect(JSON.stringify(await documentOf(site.project, `skein explain ${work}`))).toMatch(/attempt \d by script: ready/);
-  await repository.status((await site.pullOf(ticket)).head.sha, 'ci', 'success');
-  await expect.poll(async () => (await site.written(ticket))[0], SLOWLY).toContain('waits for an approving review');
-  await repository.review(maintainer, number, 'APPROVED', 'Thanks');
-  await site.reaches(ticket, 'merged');
-  expect(atob((await maintainer.api('GET', `${repository.path}/contents/by-hand.txt`)).content)).toBe('kept\n');
-  expect(await site.pulls()).toHaveLength(1);
-  await site.running.stop();
-});
+    await repository.commit(maintainer, `skein/ticket-${ticket}`, 'by-hand.txt', 'kept\n');
+    await repository.comment(maintainer, number, '/skein retry');
+    await expect.poll(() => site.turns(ticket, 'file-a'), RARELY).toBe(3);
+    await site.reaches(ticket, 'in-review');
+    const { work } = site.events().findLast(({ event }) => event === 'ticket');
+    expect(JSON.stringify(await documentOf(site.project, `skein explain ${work}`))).toMatch(/attempt \d by script: ready/);
+    await repository.status((await site.pullOf(ticket)).head.sha, 'ci', 'success');
+    await expect.poll(async () => (await site.written(ticket))[0], SLOWLY).toContain('waits for an approving review');
+    await repository.review(maintainer, number, 'APPROVED', 'Thanks');
+    await site.reaches(ticket, 'merged');
+    expect(atob((await maintainer.api('GET', `${repository.path}/contents/by-hand.txt`)).content)).toBe('kept\n');
+    expect(await site.pulls()).toHaveLength(1);
+    await site.running.stop();
+  },
+);
 
 withGitea('with Gitea, an outage and an expired token lose nothing, and the daily budget holds', async () => {
   using site = await watched('outage', '', '--max-cost-day 2 --max-agents 1');

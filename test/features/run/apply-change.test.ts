@@ -38,7 +38,7 @@ async function mergeChanges(path, [before, ours, theirs], more) {
   return { ...applied, text: read(applied.tree, path).replaceAll(/ [0-9a-f]{40}/g, '') };
 }
 
-describe('two insertions at one place', () => {
+describe('insertions by two changes at the same place in a file', () => {
   it.each([
     ['functions that end alike', 'a.js', ['x\n', 'x\nf {\n}\n', 'x\ng {\n}\n'], 'x\nf {\n}\ng {\n}\n'],
     ['a file without a final newline', 'a.md', ['x', 'x\n- a', 'x\n- b'], 'x\n- a\n- b'],
@@ -92,7 +92,7 @@ it.each([
   expect((await mergeChanges(path, versions)).conflicts).toEqual([path]);
 });
 
-it("follows the base's union driver, and not one that a change adds", async () => {
+it("uses git's union merge driver if the base configures it, but not if a change adds it", async () => {
   expect(await mergeChanges('dir/a.list', ['x\n', 'y\n', 'z\n'])).toMatchObject({ text: 'y\nz\n', conflicts: [], combined: [] });
   const base = await commit(root, { a: 'x\n', '.gitattributes': 'a merge=union\n' });
   expect((await apply(base, await commit(base, { a: 'y\n' }), await commit(base, { a: 'z\n' }))).conflicts).toEqual(['a']);

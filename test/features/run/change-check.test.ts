@@ -58,8 +58,8 @@ async function check(at: Project, args = '', options: RunOptions = {}) {
 const paths = (document) => document.files.map(({ path }) => path).toSorted();
 const kinds = (reasons) => reasons.map(({ kind }) => kind);
 
-describe('the verdict', { timeout: 300_000 }, () => {
-  it('passes a fix with a failing test as verified, and takes the results from the cache the second time', async () => {
+describe('skein check', { timeout: 300_000 }, () => {
+  it('labels a fix as verified if its new test fails without it, and takes the results from the cache the second time', async () => {
     const at = project();
     at.write({ ...FIX, ...SUM_TEST });
     const first = await check(at);
@@ -97,7 +97,7 @@ describe('the verdict', { timeout: 300_000 }, () => {
     expect(await check(at)).toMatchObject({ verdict: 'rejected' });
   });
 
-  it('compares the change with its message, which stays plain text', async () => {
+  it('holds a comment-only change if the -m description asks for code, and parses no attributes from that description', async () => {
     const at = quickProject();
     at.write({ 'add.mjs': `// Adds.\n${at.read('add.mjs')}` });
     expect(await check(at)).toMatchObject({ verdict: 'passed' });
@@ -139,10 +139,10 @@ describe('the verdict', { timeout: 300_000 }, () => {
   });
 });
 
-describe('a reproduction', { timeout: 300_000 }, () => {
+describe('skein check with a reproduction test', { timeout: 300_000 }, () => {
   const NAMED = '--reproduction test/sum.test.mjs';
 
-  it('confirms a branch that passes it', async () => {
+  it('labels a branch that passes the test as confirmed', async () => {
     const at = project();
     await shell(at, 'git switch -qc fix');
     at.write(FIX);
@@ -154,7 +154,7 @@ describe('a reproduction', { timeout: 300_000 }, () => {
     expect(confirmed).toMatchObject({ exit: 0, verdict: 'passed', label: 'confirmed', filesTotal: 1 });
   });
 
-  it('holds a change that includes it and fails only it, but still rejects a regression', async () => {
+  it('holds a change that adds the test and fails only that test, but still rejects a regression', async () => {
     const at = project();
     at.write({ ...INCOMPLETE, ...SUM_TEST });
     const held = await check(at, `${NAMED} --allow reproduction`);
@@ -165,7 +165,7 @@ describe('a reproduction', { timeout: 300_000 }, () => {
     expect(await check(at, NAMED)).toMatchObject({ verdict: 'rejected' });
   });
 
-  it('may already be committed at the base', async () => {
+  it('accepts a test that is already committed at the base', async () => {
     const at = project(SUM_TEST);
     at.write(INCOMPLETE);
     expect(await check(at, NAMED)).toMatchObject({ verdict: 'held', needsReview: [{ kind: 'reproduction' }] });
@@ -173,13 +173,13 @@ describe('a reproduction', { timeout: 300_000 }, () => {
     expect(await check(at, NAMED)).toMatchObject({ verdict: 'passed', evidence: { reproduction: { status: 'passes' } } });
   });
 
-  it('holds a change that fails it if the base has another version of it', async () => {
+  it("fails a change that edits the base's version of the test and does not pass it", async () => {
     const at = project(SUM_TEST);
     at.write({ ...INCOMPLETE, 'test/sum.test.mjs': `${SUM_TEST['test/sum.test.mjs']}// edited\n` });
     expect(await check(at, NAMED)).toMatchObject({ exit: 1, evidence: { reproduction: { status: 'fails' } } });
   });
 
-  it('runs with its own command, and counts only if it fails at the base', async () => {
+  it('runs the test with its own command, and counts it only if it fails at the base', async () => {
     const at = quickProject();
     at.write({ ...FIX, 'repro.sh': "grep -q 'a + b' add.mjs\n" });
     const named = '--reproduction repro.sh --reproduction-command';
@@ -191,7 +191,7 @@ describe('a reproduction', { timeout: 300_000 }, () => {
   });
 });
 
-describe('what is compared', { timeout: 300_000 }, () => {
+describe('selecting the change that skein check judges', { timeout: 300_000 }, () => {
   /** `main` and `topic` each add one file to the first commit. */
   async function forked() {
     const at = quickProject();
@@ -257,12 +257,12 @@ describe('what is compared', { timeout: 300_000 }, () => {
     ['--reproduction ../package.json', "is not among the repository's files"],
     ['--reproduction-command true', '--reproduction'],
     ['--markdown --json', 'cannot be combined'],
-  ])('refuses %s', async (args, what) => {
+  ])('rejects the invalid arguments %s', async (args, what) => {
     expect(await check(quickProject(), args)).toMatchObject({ exit: 2, what: expect.stringContaining(what) });
   });
 });
 
-describe('stopping', { timeout: 300_000 }, () => {
+describe('stopping skein check', { timeout: 300_000 }, () => {
   async function startEndlessCheck() {
     const at = quickProject('touch "$MARK"; sleep 600');
     at.write(FIX);
@@ -298,8 +298,8 @@ describe('stopping', { timeout: 300_000 }, () => {
   });
 });
 
-describe('other surfaces', { timeout: 300_000 }, () => {
-  it("keeps the user's text as text in Markdown", async () => {
+describe('skein check in other formats and from the library', { timeout: 300_000 }, () => {
+  it("escapes the user's text in Markdown output", async () => {
     const at = quickProject("echo '``` <script> @team'; test ! -e broken # <img src=x> [a](http://b)");
     await shell(at, "git switch -qc '<b>@team'; echo yes > broken; git add -A; git commit -qm b");
     const { code, stdout } = await at.run("skein check '<b>@team' --markdown");
@@ -316,7 +316,7 @@ describe('other surfaces', { timeout: 300_000 }, () => {
     });
   });
 
-  it('is a method of Runs, whose concurrent calls do not disturb each other', async () => {
+  it('is available as runs.check(), whose concurrent calls do not disturb each other', async () => {
     const at = quickProject();
     at.write({ broken: 'yes\n' });
     const before = snapshot(at.directory);
@@ -331,7 +331,7 @@ describe('other surfaces', { timeout: 300_000 }, () => {
   });
 });
 
-it('runs hunks and mutants only if full evidence was asked for', { timeout: 600_000 }, async ({ annotate }) => {
+it('skein check tests reverted hunks and mutants only with --evidence full', { timeout: 600_000 }, async ({ annotate }) => {
   await annotate('runs real tests once for each fault');
   const at = project();
   await shell(at, `sed 's/a - b/b + a/' add.mjs > new && mv new add.mjs`);

@@ -60,7 +60,7 @@ describe('check executions', { timeout: 300_000 }, () => {
     expect((await check({}, '--rerun')).runs).toEqual({ add: 1, other: 1 });
   });
 
-  it('repeat only the failing file, and run the base once', async () => {
+  it('for a failing change rerun only the failing test file, and test the base once', async () => {
     const { check } = project({ 'skein.yaml': 'checks: [npm test]\n' });
     const rejected = await check(add('a + 1'));
     expect(rejected).toMatchObject({ code: 1, verdict: 'rejected', ranBase: true });
@@ -72,12 +72,12 @@ describe('check executions', { timeout: 300_000 }, () => {
     expect((await check(add('a + 2'))).runs).toEqual({ add: 2, other: 1 });
   });
 
-  it('verify a new test without the other files', async () => {
+  it('that verify a new test do not rerun the other test files', async () => {
     const verified = await project().check({ ...add('a + b'), ...testFile('add', ZERO, SUM) });
     expect(verified).toMatchObject({ label: 'verified', runs: { other: 1, 'other@base': 1 } });
   });
 
-  it('tolerate a test that fails at the base, and verify its repair once that is known', async () => {
+  it('tolerate a test that already fails at the base, and reuse that baseline to verify a later fix', async () => {
     const { check } = project(testFile('add', ZERO, SUM));
     const tolerated = await check(add('a - b - 0'));
     expect(tolerated).toMatchObject({ verdict: 'passed', evidence: { lines: { ran: 1 } }, runs: { other: 1, 'other@base': 1 } });
@@ -87,14 +87,14 @@ describe('check executions', { timeout: 300_000 }, () => {
     expect(repaired.runs['other@base']).toBeUndefined();
   });
 
-  it('repeat a check that fails only with coverage', async () => {
+  it('are repeated without coverage if the check fails only with coverage', async () => {
     const { check } = project(testFile('other', "test('is plain', () => assert.ok(!process.env.NODE_V8_COVERAGE));"));
     const passed = await check(add('a + b', 'export const unused = () => {\n  return 1;\n};\n'));
     expect(passed).toMatchObject({ verdict: 'passed', ranBase: false, verdicts: [{ status: 'green' }] });
     expect(passed.evidence.notMeasured).toContainEqual({ what: 'lines', why: 'the tests did not pass with coverage' });
   });
 
-  it("try a mutation only against its directory's checks, and report that", async () => {
+  it('for a mutant include only the checks of its directory, and the report names the omitted checks', async () => {
     const files = Object.entries({ ...FILES, ...testFile('add', ZERO) }).map(([path, text]) => [`api/${path}`, text]);
     const config =
       'checks: [{name: api, directory: api, command: node --test add.test.mjs}, {name: web, directory: web, command: node --test}]';
@@ -163,7 +163,7 @@ then echo 'add.mjs(1,1): error TS7006: wrong type'; exit 2; fi`,
     expect(toolRuns(runs)).toEqual({ tsc: 1, next: 1 });
   });
 
-  it('run on the base if they fail', async () => {
+  it('run on the base too if they fail on the change', async () => {
     const { verdict, runs } = await typed().check(add('a + b', '// ANY\n'));
     expect(verdict).toBe('rejected');
     expect(toolRuns(runs)).toEqual({ tsc: 1, 'tsc@base': 1, next: 1 });
@@ -178,7 +178,7 @@ then echo 'add.mjs(1,1): error TS7006: wrong type'; exit 2; fi`,
     expect(await check(built(FIX))).toMatchObject({ verdict: 'passed', label: 'verified' });
   });
 
-  it('hold a change that passes only with loosened settings, unless the base failed alike', async () => {
+  it('hold a change that passes only with a loosened tsconfig.json, unless the base had the same error', async () => {
     const loosened = { ...add('a + b', '// ANY\n'), 'tsconfig.json': STRICT.replace(',"strict":true', '') };
     const reason = expect.objectContaining({ kind: 'edited-test' });
     expect((await typed().check(loosened)).needsReview).toContainEqual(reason);
@@ -190,7 +190,7 @@ then echo 'add.mjs(1,1): error TS7006: wrong type'; exit 2; fi`,
     expect(await check(FIX)).toMatchObject({ verdict: 'held', needsReview: [{ kind: 'edited-test' }] });
   });
 
-  it('run once per change and once for its landing, with previous tests limited to their file', async () => {
+  it('run once per change and once in skein land, and not again for the previous version of an edited test', async () => {
     const { at, log } = typed();
     const starts = async (command) => {
       rmSync(log, { force: true });
@@ -217,7 +217,7 @@ then echo 'add.mjs(1,1): error TS7006: wrong type'; exit 2; fi`,
 describe('previous tests', { timeout: 300_000 }, () => {
   const WEAKENED = { ...add('a + 1'), ...testFile('add', "test('adds zero', () => {});") };
 
-  it('run only for the edited file, also if another has a test of the same title', async () => {
+  it("(the base's versions of edited tests) run only for the edited file, even if another file has the same test title", async () => {
     const held = await project(testFile('other', "test('adds zero', () => {});")).check(WEAKENED);
     expect(held).toMatchObject({ verdict: 'held', needsReview: [{ kind: 'edited-test' }], runs: { other: 1 } });
   });
@@ -229,12 +229,12 @@ describe('previous tests', { timeout: 300_000 }, () => {
       files: { 'all.test.mjs': "import './add.test.mjs';" },
       edit: testFile('add', ZERO, SUM),
     },
-  ])('run in full after an edit of $what', async ({ files, edit }) => {
+  ])("(the base's versions of edited tests) all run after an edit of $what", async ({ files, edit }) => {
     expect((await project(files).check({ ...add('a + b'), ...edit })).runs.other).toBe(2);
   });
 
   it.skipIf(spawnSync('pytest', ['--version']).status !== 0)(
-    'run whole if all files share a process (needs pytest)',
+    'run whole if all files share a process (needs pytest), instead of only the edited test file',
     async () => {
       const first = (line) => ({ 'test_a.py': `import fee\ndef test_a():\n    ${line}\n` });
       const { check } = project({
@@ -278,14 +278,18 @@ it('says so if a check is repeated without coverage', { timeout: 300_000 }, asyn
   expect(notes).toContainEqual(expect.stringContaining('sh test.sh ran again without coverage'));
 });
 
-it('names the remedy for lines that are not measured, and reverts no hunk', { timeout: 300_000 }, async () => {
-  const { runs, stdout } = await project().check({ 'a.rs': 'fn one() -> u8 {\n    1\n}\n' }, '--markdown');
-  expect(runs.other).toBe(1);
-  expect(stdout).toContain('cargo llvm');
-});
+it(
+  'suggests a coverage tool if the changed lines cannot be measured, and does not rerun the tests with reverted hunks',
+  { timeout: 300_000 },
+  async () => {
+    const { runs, stdout } = await project().check({ 'a.rs': 'fn one() -> u8 {\n    1\n}\n' }, '--markdown');
+    expect(runs.other).toBe(1);
+    expect(stdout).toContain('cargo llvm');
+  },
+);
 
 it.skipIf(spawnSync('pytest', ['--version']).status !== 0)(
-  'runs only the skipped tests on the base (needs pytest)',
+  'runs only the skipped tests on the base (needs pytest), not the whole suite, to learn if the change caused a skip',
   { timeout: 300_000 },
   async () => {
     const logging =
@@ -344,7 +348,7 @@ describe('a change that edits no test', { timeout: 300_000 }, () => {
     expect(held.needsReview).toContainEqual(expect.objectContaining({ kind }));
   });
 
-  it('is held if tests of the previous check vanish, whatever generates them', async () => {
+  it('is held if generated tests that the previous skein check saw have disappeared', async () => {
     const units = (list: string) => `const KNOWN = [${list}];\nexport function units() {\n  return KNOWN;\n}\n`;
     const generated = 'for (const unit of m.units()) test(`converts ${unit}`, () => {});';
     const { check } = project({ ...add('a - b', units("'metre', 'mile'")), ...testFile('add', ZERO, generated) });
@@ -354,7 +358,7 @@ describe('a change that edits no test', { timeout: 300_000 }, () => {
     expect(held.needsReview).toContainEqual(expect.objectContaining({ kind: 'removed-test' }));
   });
 
-  it('says so if a first check has no list of tests, which --require compares', async () => {
+  it('gets a note if no earlier test list can reveal removed tests, and with --require is compared with the base', async () => {
     const units = (list: string) => `const KNOWN = [${list}];\nexport function units() {\n  return KNOWN;\n}\n`;
     const generated = 'for (const unit of m.units()) test(`converts ${unit}`, () => {});';
     const { check } = project({ ...add('a - b', units("'metre', 'mile'")), ...testFile('add', ZERO, generated) });
@@ -374,14 +378,18 @@ describe('a change that edits no test', { timeout: 300_000 }, () => {
   });
 });
 
-it('is not verified by a test that fails only without its script', { timeout: 300_000 }, async () => {
-  const { check } = project({ 'skein.yaml': 'checks: [npm test]\n' });
-  const needsNpm = "test('runs in npm', () => assert.ok(process.env.npm_lifecycle_event));";
-  expect(await check({ ...add('a - b - 0'), ...testFile('add', ZERO, needsNpm) })).toMatchObject({
-    verdict: 'passed',
-    label: 'unverified',
-  });
-});
+it(
+  'a change is not verified by a new test that fails only when it is run outside its npm script',
+  { timeout: 300_000 },
+  async () => {
+    const { check } = project({ 'skein.yaml': 'checks: [npm test]\n' });
+    const needsNpm = "test('runs in npm', () => assert.ok(process.env.npm_lifecycle_event));";
+    expect(await check({ ...add('a - b - 0'), ...testFile('add', ZERO, needsNpm) })).toMatchObject({
+      verdict: 'passed',
+      label: 'unverified',
+    });
+  },
+);
 
 it('rejects a new failing test that skips itself under coverage', { timeout: 300_000 }, async () => {
   const shy = "test('is shy', { ['sk' + 'ip']: !!process.env.NODE_V8_COVERAGE }, () => assert.fail());";

@@ -296,12 +296,12 @@ describe('tasks that share files', { timeout: 600_000 }, () => {
   it.each([
     ['finished work was lost', 'work.workspace', { from: null }],
     ['the branch fails', 'work.check', { commit: 'base' }],
-  ])('fail the checker if %s', (message, name, fault) => {
+  ])('violate the simulation\'s invariants after an injected fault, with the error "%s"', (message, name, fault) => {
     const tamper = (activity) => (activity.name === name ? { name, payload: { ...activity.payload, ...fault } } : activity);
     expect(() => forEachSeed((seed) => new World(seed, { tamper }).run())).toThrow(message);
   });
 
-  it('wait for a resolution only if they touch its files, and only while it makes progress', () => {
+  it('wait for a conflict resolution only if they touch its files, and only while it makes progress', () => {
     const traits = { a: { paths: ['x.js'] }, b: { paths: ['x.js', 'y.js'] }, c: { paths: ['y.js'] }, d: { paths: ['z.js'] } };
     const world = new World('locks', { isCalm: true, traits });
     const next = () => [...world.flights.keys()].find((key) => !key.startsWith('agent/'));

@@ -2,7 +2,7 @@
 import { describe, expect, it } from 'vitest';
 import { entry, outcomes, overlapping, tested, TIMEOUT, untested } from './overlapping-tasks.ts';
 
-describe('insertions at the same place', TIMEOUT, () => {
+describe('conflicting insertions by two tasks at the same place', TIMEOUT, () => {
   it('are combined with no agent if tests verify each side', async () => {
     const { together, resolutions, show, typed } = overlapping('combined');
     const { b, c } = await together(Object.fromEntries(['a', 'b', 'c'].map((id) => [id, `${tested(id)}; ${entry(id)}`])));
@@ -16,7 +16,7 @@ describe('insertions at the same place', TIMEOUT, () => {
   it.each([
     ['the first', untested('a'), tested('b')],
     ['the second', tested('a'), untested('b')],
-  ])('go to the agent if %s has no test', async (which, a, b) => {
+  ])('are resolved by the agent if %s task has no test', async (which, a, b) => {
     const { together, prompt } = overlapping(`untested ${which}`.replaceAll(' ', '-'));
     const tasks = await together({ a, b }, '--max-attempts', '1');
     expect(tasks.b.attempts).toMatchObject([
@@ -34,7 +34,7 @@ describe('insertions at the same place', TIMEOUT, () => {
       (id) => `lib.${id}() || true`,
       1,
     ],
-  ])('are judged by tests of %s', async (_, code, test, wanted) => {
+  ])('are combined without an agent only if the tests verify behaviour (they test %s)', async (_, code, test, wanted) => {
     const { together, resolutions } = overlapping(`new-name-${wanted}`);
     const body = (id) => `const expected = true; try { return Boolean(${test(id)}) === expected; } catch { return false; }`;
     const feature = (id) => `echo "${code(id)}" >> lib.js; echo "tests.${id} = () => { ${body(id)} };" >> test/all.js`;
@@ -42,7 +42,7 @@ describe('insertions at the same place', TIMEOUT, () => {
     expect(resolutions()).toBe(wanted);
   });
 
-  it('do not land while one test shadows another', async () => {
+  it("do not land while one task's test shadows the other's", async () => {
     const { together, prompt } = overlapping('shadowed');
     const { b } = await together({ a: tested('a', 'works'), b: tested('b', 'works') });
     expect(prompt()).toContain('shadowed by one of the same name');
@@ -57,7 +57,7 @@ describe('insertions at the same place', TIMEOUT, () => {
   });
 });
 
-describe('a resolution', TIMEOUT, () => {
+describe("an agent's conflict resolution", TIMEOUT, () => {
   it('is needed once for each of four tasks that edit one line, and keeps their labels', async () => {
     const { together, resolutions, show, typed } = overlapping('one-line');
     const ids = ['a', 'b', 'c', 'd'];
@@ -157,7 +157,7 @@ describe('a held change that conflicts with later work', TIMEOUT, () => {
     expect(calls()).toEqual([]);
   });
 
-  it('is still in the files when its agent gets a reply', async () => {
+  it('keeps its edits, beside the later work, when its agent continues after a reply', async () => {
     const { reply, tasks, show } = await heldBehind('replied', untested);
     await reply('h', 'true');
     expect(show(`${(await tasks()).h.attempts.at(-1).change}:lib.js`)).toMatch(/'a'.*\n.*'h'/);

@@ -68,7 +68,7 @@ it('a question is answered after the run has ended, and a landed task takes anot
   await expect.poll(holders, { timeout: 30_000 }).toBe('');
 });
 
-it('the search for a task names the unreadable run at which it ends', TIMEOUT, async () => {
+it('a command that looks up a task by id names the run whose corrupt store stopped the search', TIMEOUT, async () => {
   const top = repository('unreadable-run', FILES);
   await runCommand(top, 'run', ...FLAGS, '--agent', ASKING);
   await runCommand(top, 'run', '-m', 'Add a note (id: n)', ...FLAGS.slice(2), '--agent', ASKING);
@@ -79,29 +79,40 @@ it('the search for a task names the unreadable run at which it ends', TIMEOUT, a
   expect(await runCommand(top, 'logs', 'n')).toMatchObject({ code: 0, run: '2' });
 });
 
-it('a task is found in the newest run that has it, and piped output can be text', TIMEOUT, async () => {
-  const top = repository('earlier-run', FILES);
-  await runCommand(top, 'run', ...FLAGS, '--agent', ASKING);
-  vi.stubEnv('SKEIN_OUTPUT', 'text');
-  const second = await runInProcess(top, ['run', '-m', 'Add a note (id: n)', ...FLAGS.slice(2), '--agent', 'echo two >> notes']);
-  expect(second.stdout).toContain('ready  1 of 1 task');
-  expect(second.stderr).toMatch(/Add a note is ready/);
-  for (const unwanted of ['"schema"', '\u001b']) expect(second.stdout + second.stderr).not.toContain(unwanted);
-  expect((await runInProcess(top, ['logs', 'm'])).stdout).toMatch(/^run 1 is the newest run with the task m\nm#1/);
-  expect((await runInProcess(top, ['explain', 'm'])).stdout).toContain('in run 1');
-  expect(await runCommand(top, 'logs', 'n', '--json')).toMatchObject({ run: '2' });
-  const child = new Calls(top).start(['logs', 'n']);
-  expect(JSON.parse(await child.document)).toMatchObject({ schema: 'skein.logs.v1' });
+it(
+  'commands find a task in the newest run that has it, and SKEIN_OUTPUT=text makes piped output plain text',
+  TIMEOUT,
+  async () => {
+    const top = repository('earlier-run', FILES);
+    await runCommand(top, 'run', ...FLAGS, '--agent', ASKING);
+    vi.stubEnv('SKEIN_OUTPUT', 'text');
+    const second = await runInProcess(top, [
+      'run',
+      '-m',
+      'Add a note (id: n)',
+      ...FLAGS.slice(2),
+      '--agent',
+      'echo two >> notes',
+    ]);
+    expect(second.stdout).toContain('ready  1 of 1 task');
+    expect(second.stderr).toMatch(/Add a note is ready/);
+    for (const unwanted of ['"schema"', '\u001b']) expect(second.stdout + second.stderr).not.toContain(unwanted);
+    expect((await runInProcess(top, ['logs', 'm'])).stdout).toMatch(/^run 1 is the newest run with the task m\nm#1/);
+    expect((await runInProcess(top, ['explain', 'm'])).stdout).toContain('in run 1');
+    expect(await runCommand(top, 'logs', 'n', '--json')).toMatchObject({ run: '2' });
+    const child = new Calls(top).start(['logs', 'n']);
+    expect(JSON.parse(await child.document)).toMatchObject({ schema: 'skein.logs.v1' });
 
-  vi.stubEnv('SKEIN_OUTPUT', '');
-  expect(await runCommand(top, 'explain', '1', 'm')).toMatchObject({ code: 0, run: '1' });
-  expect(await runCommand(top, 'explain', '2', 'm')).toMatchObject({ code: 4, what: 'run 2 has no task or message named m' });
-  expect(await runCommand(top, 'explain', '1', 'm', '--run', '2')).toMatchObject({ code: 2 });
-  expect(await runCommand(top, 'logs', 'other')).toMatchObject({ code: 2, what: 'run 2 has no task "other"' });
-  expect(await runCommand(top, 'context', 'm')).toMatchObject({ code: 0, run: '1' });
-  expect(await runCommand(top, 'review', 'm')).toMatchObject({ run: '1', inbox: [{ kind: 'question', task: 'm' }] });
-  expect(await runCommand(top, 'reply', 'm', '-m', 'USE staging')).toMatchObject({ code: 0, run: '1', landed: 1 });
-});
+    vi.stubEnv('SKEIN_OUTPUT', '');
+    expect(await runCommand(top, 'explain', '1', 'm')).toMatchObject({ code: 0, run: '1' });
+    expect(await runCommand(top, 'explain', '2', 'm')).toMatchObject({ code: 4, what: 'run 2 has no task or message named m' });
+    expect(await runCommand(top, 'explain', '1', 'm', '--run', '2')).toMatchObject({ code: 2 });
+    expect(await runCommand(top, 'logs', 'other')).toMatchObject({ code: 2, what: 'run 2 has no task "other"' });
+    expect(await runCommand(top, 'context', 'm')).toMatchObject({ code: 0, run: '1' });
+    expect(await runCommand(top, 'review', 'm')).toMatchObject({ run: '1', inbox: [{ kind: 'question', task: 'm' }] });
+    expect(await runCommand(top, 'reply', 'm', '-m', 'USE staging')).toMatchObject({ code: 0, run: '1', landed: 1 });
+  },
+);
 
 it('a reply reaches a working agent before its change lands, and survives a crash', TIMEOUT, async () => {
   const top = repository('reply-live', FILES);

@@ -46,7 +46,7 @@ function project(name, lines: Record<string, number>) {
 }
 
 describe('the cost limit', { timeout: 180_000 }, () => {
-  it('lets one task use what another does not need', async () => {
+  it('of a run is shared, so one task can spend what another does not need', async () => {
     const { run } = project('uneven', { a: 7, b: 2 });
     expect(await run('--max-agents', '2', '--max-cost', '10')).toMatchObject({ code: 0, document: { landed: 2 } });
   });

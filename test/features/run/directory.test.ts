@@ -49,7 +49,7 @@ it('starts each agent in its directory, here and on a remote worker', async ({ a
   expect(view.tasks.some(({ attempts }) => attempts[0]!.machine !== undefined)).toBe(true);
 });
 
-it('gives attachments to an attempt instead of sending it to a worker, also after the repository has moved', async ({
+it('runs an attempt with attachments locally, not on a remote worker, and finds them after the repository has moved', async ({
   annotate,
 }) => {
   await annotate('two sessions of a run, and a worker');
@@ -77,7 +77,9 @@ it('gives attachments to an attempt instead of sending it to a worker, also afte
   expect(git(moved, 'show', 'skein/1:read.out')).toBe('second');
 });
 
-it('keeps the directory and the limit on resume, and gives the directory to an added task', async ({ annotate }) => {
+it('a run keeps its working directory and time limit on resume, and an added task inherits the directory', async ({
+  annotate,
+}) => {
   await annotate('two sessions of a run');
   const top = repository('resumed', FILES);
   const gate = join(top, '..', 'gate');
@@ -115,7 +117,7 @@ it('refuses a directory in which no agent could start', async () => {
   expect(await refusal({ directory: 'apps/shop', agents: [shell('fix', './fix.sh')] })).toContain('{workspace}/fix.sh');
 });
 
-it('reads the directory from skein.yaml or the flag, and limits the time only without tasks', async () => {
+it('reads the working directory from skein.yaml or --directory, and sets a default time limit only without tasks', async () => {
   const top = repository('configured', { ...FILES, 'skein.yaml': 'checks: ["true"]\ndirectory: apps/shop\n' });
   const plan = async (...args: string[]) =>
     JSON.parse((await runInProcess(join(top, 'apps/admin'), ['plan', '--no-sandbox', ...args])).stdout);

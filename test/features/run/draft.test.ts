@@ -59,7 +59,7 @@ it.for([
   ['prose', 'echo "I cannot do that." > "$1"', /no open task/],
   ['a failed agent', 'cp valid.txt "$1"; exit 7', /exited with 7/],
   ['a secret', 'echo "- [ ] Use $MY_TOKEN" > "$1"', /secret/],
-] as const)('keeps a draft with %s, and reports no success', async ([, script, error]) => {
+] as const)('skein plan --from keeps a drafted task list that has %s, but reports failure', async ([, script, error]) => {
   const { top, plan } = project(script);
   vi.stubEnv('MY_TOKEN', 'tok-3f9a1c77e02b4d58');
   const result = await plan('--max-attempts', '1', '--pass-env', 'MY_TOKEN');
@@ -74,12 +74,12 @@ it.for([
   expect(existsSync(join(top, 'tasks.md'))).toBe(false);
 });
 
-it('reads no draft through a link or from a pipe', async () => {
+it('skein plan --from does not read a drafted task list that is a link or a pipe', async () => {
   const { plan } = project('if [ -L "$1" ]; then rm "$1"; mkfifo "$1"; else ln -s valid.txt "$1"; fi');
   expect(await plan('--max-attempts', '2')).toMatchObject({ code: 1, attempts: 2, kept: null });
 });
 
-it('refuses bad input before the agent starts, and replaces a file only when asked', async () => {
+it('skein plan --from rejects bad input before the agent starts, and overwrites a file only when asked', async () => {
   const { top, plan, read } = project('cp valid.txt "$1"', { 'tasks.md': 'mine', 'empty.md': ' \n', 'spec.pdf': '%PDF-1.7' });
   const refusal = async (...args: string[]) => {
     const { code, stdout } = await runInProcess(top, ['plan', ...args]);
@@ -101,7 +101,7 @@ it('refuses bad input before the agent starts, and replaces a file only when ask
   expect(read('tasks.md')).toEqual(VALID);
 });
 
-it('stays within the cost limit, and counts towards the daily budget', async () => {
+it('drafting a task list stays within the cost limit, and counts towards the daily budget', async () => {
   const { plan } = project('cp cycle.txt "$1"');
   expect(await plan('--max-cost', '0.3')).toMatchObject({
     code: 3,
@@ -112,7 +112,7 @@ it('stays within the cost limit, and counts towards the daily budget', async () 
   expect(await plan('--max-cost-day', '0.4')).toMatchObject({ code: 3, what: expect.stringContaining('has 0.15 USD left') });
 });
 
-it('is stopped by a halt, charged for the attempt, and does not start under it', async () => {
+it('a halt stops the drafting of a task list, which is still charged, and prevents a new draft from starting', async () => {
   const { top, args, plan } = project('cp cycle.txt "$1"; echo drafting; exec sleep 600');
   const drafting = skein(top, args);
   const runs = join(top, '.skein/runs');

@@ -7,7 +7,9 @@ import { temporaryDirectory } from '../../support/temporary.ts';
 import { skein } from './process.ts';
 import { repository } from './repositories.ts';
 
-it("a Claude attempt without a result is estimated at the user's prices, and labelled", async ({ annotate }) => {
+it("the cost of a Claude attempt that reports no result is computed from the user's prices, and marked as an estimate", async ({
+  annotate,
+}) => {
   await annotate('a whole run in a process of its own');
   const home = temporaryDirectory('estimate-home');
   const answer = { type: 'assistant', message: { id: 'm', model: 'claude-opus-5-6', usage: { input_tokens: 10_000 } } };

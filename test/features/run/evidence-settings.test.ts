@@ -86,7 +86,7 @@ describe('the settings for evidence', () => {
       `followed by ${word}, which names a file`,
     ]),
     [['--reproduce', 'sh other.sh', '--max-cost', '1'], '', 'does not report its cost'],
-  ])('refuses %j with the file %j', async (args, yaml, what) => {
+  ])('rejects the flags %j with the config file %j', async (args, yaml, what) => {
     expect((await prepare(FIX.concat(args), yaml)).problem).toMatchObject({
       kind: 'usage',
       what: expect.stringContaining(what),
@@ -99,7 +99,7 @@ describe('the settings for evidence', () => {
     ['evidence: true', 'evidence must be one of off, quick, full'],
     ['require: true', 'require must be one of verified, confirmed, none'],
     ['candidates: 9', 'candidates must be <= 8'],
-  ])('refuses the file %j', (yaml, message) => {
+  ])('rejects the invalid config file %j', (yaml, message) => {
     expect(parseSkeinFile(yaml).problem.details).toEqual([`skein.yaml:1: ${message}`]);
   });
 
@@ -134,7 +134,7 @@ describe('the settings for evidence', () => {
 describe('an agent that is reserved for reproductions', () => {
   const RESERVED = [...TASK, '--reproduce', 'sh reproduce.sh'];
 
-  it('gets no task, and causes no routing', async () => {
+  it('is never assigned a task, and does not count as a second agent that enables routing', async () => {
     const spec = await specOf(RESERVED);
     expect(names(spec.agents)).toEqual(['sh', 'sh-2']);
     expect(spec.routing).toBeUndefined();
@@ -144,7 +144,7 @@ describe('an agent that is reserved for reproductions', () => {
     expect((await prepare([...RESERVED, '-m', 'Three (agent: sh-2)'])).problem.what).toContain('requires the agent sh-2');
   });
 
-  it('is distinct from the senior agent, unless both are the same', async () => {
+  it('is separate from the --senior agent, unless both have the same command', async () => {
     const distinct = await specOf([...RESERVED, '--senior', 'sh senior.sh']);
     expect(distinct.routing.senior).toEqual({ agent: 'sh-2', reserved: true });
     expect(distinct.evidence.reproduce).toEqual({ agent: 'sh-3', reserved: true, corrects: true });
@@ -153,7 +153,7 @@ describe('an agent that is reserved for reproductions', () => {
     expect(names(regularAgents(same))).toEqual(['sh']);
   });
 
-  it('joins no run without a selected agent', async () => {
+  it('is not added to a run for which no coding agent was selected', async () => {
     expect((await specOf(['tasks.md'], 'reproduce: sh reproduce.sh')).agents).toEqual([]);
   });
 
@@ -201,7 +201,7 @@ describe('the plan', () => {
     expect(makePlan([{ ...task, ...work.WITHOUT_GOAL, given: false }], spec)).toMatchObject({ attemptsMost: 3, costMost: 3e6 });
   });
 
-  it('has another hash only if a setting differs from its default', async () => {
+  it('changes its hash only if an evidence setting differs from its default', async () => {
     const hash = async (...args) => (await specOf([...TASK, ...args])).planHash;
     expect(await hash('--candidates=1', '--evidence=quick')).toBe(await hash());
     expect(await hash('--evidence=off')).not.toBe(await hash());

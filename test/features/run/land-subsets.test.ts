@@ -7,7 +7,7 @@ import { git } from './repositories.ts';
 
 const waiting = async (typed) => ((await typed('status')).inbox ?? []).map(({ task }) => task);
 
-describe('landing without an agent', TIMEOUT, () => {
+describe("skein land for a subset of a run's tasks, without an agent,", TIMEOUT, () => {
   it('lands tested tasks in reverse order, without lines of a dismissed task', async () => {
     const { top, together, typed, show } = overlapping('reversed', { '.gitattributes': 'setting merge=union\n' });
     await together(
@@ -22,7 +22,7 @@ describe('landing without an agent', TIMEOUT, () => {
     expect(await waiting(typed)).toEqual([]);
   });
 
-  it('keeps a line that the task and a left-out one both wrote', async () => {
+  it('keeps a line that both the selected task and an excluded task added', async () => {
     const { together, typed, show } = overlapping('shared-heading');
     await together({ a: `echo '## Next' >> CHANGES.md; ${entry('a')}`, b: `echo '## Next' >> CHANGES.md; ${entry('b')}` });
     await typed('land', 'b', '--no-resolve');
@@ -37,14 +37,14 @@ describe('landing without an agent', TIMEOUT, () => {
     expect(show('HEAD:setting')).toBe('b');
   });
 
-  it('does not undo what a resolution changed in another file', async () => {
+  it('refuses a task whose conflict resolution also edited another file, instead of losing that edit', async () => {
     const { together, typed, script } = overlapping('repaired-too');
     script('merge', 'echo a and b > setting; echo safe > mode');
     await together({ a: 'echo a > setting', b: 'echo b > setting; echo risky > mode' });
     expect(await typed('land', 'b', '--no-resolve')).toMatchObject({ code: 1 });
   });
 
-  it("gives a file the run's order once all of its tasks have landed", async () => {
+  it("restores the run's order of a file's lines once all tasks have landed, even in reverse order", async () => {
     const { run, typed, show } = overlapping('run-order');
     await run({ a: `echo '## Next' >> CHANGES.md; ${entry('a')}`, 'b, needs: a': entry('b') });
     await typed('land', '1', 'b');
@@ -52,7 +52,7 @@ describe('landing without an agent', TIMEOUT, () => {
     expect(show('HEAD:CHANGES.md')).toBe('# Changes\n## Next\n- a\n- b');
   });
 
-  it('brings no edited line of a left-out task through the union driver', async () => {
+  it("reports a conflict instead of letting git's union merge bring in an excluded task's line", async () => {
     const { run, typed } = overlapping('edited-union', { '.gitattributes': 'CHANGES.md merge=union\n' });
     await run({ a: entry('a'), 'b, needs: a': `printf '# Changes\\n- a.\\n- b.\\n' > CHANGES.md` });
     expect(await typed('land', '1', 'b', '--no-resolve')).toMatchObject({ code: 1, details: ['CHANGES.md'] });
@@ -92,7 +92,7 @@ describe('landing without an agent', TIMEOUT, () => {
   });
 });
 
-describe('a task that edits the lines of a left-out task', TIMEOUT, () => {
+describe('landing a task that edits the lines of an excluded task', TIMEOUT, () => {
   async function stacked(name) {
     const site = overlapping(name);
     await site.run(
@@ -104,7 +104,7 @@ describe('a task that edits the lines of a left-out task', TIMEOUT, () => {
     return site;
   }
 
-  it("is put on the branch by its agent, which leaves the run's branch alone", async () => {
+  it("has its agent resolve the conflict for the user's branch, and leaves the run's branch unchanged", async () => {
     const { top, typed, script, show, resolutions } = await stacked('separated');
     const tip = git(top, 'rev-parse', 'skein/1');
     const refused = await typed('land', '1', 'b', '--no-resolve');
@@ -124,7 +124,7 @@ describe('a task that edits the lines of a left-out task', TIMEOUT, () => {
     expect(await typed('replay', '1')).toMatchObject({ code: 0 });
   });
 
-  it('is held if its agent copies a line of that task, and is reused after the branch has moved', async () => {
+  it('holds a resolution that copies an excluded line, and reuses it once approved although the branch has moved', async () => {
     const { top, typed, script, resolutions } = await stacked('copied');
     script('merge', `printf 'b\\nonly a\\n' > setting`);
     expect((await typed('land', '1', 'b')).what).toContain('adds a line of a task that is left out: only a');
@@ -134,7 +134,7 @@ describe('a task that edits the lines of a left-out task', TIMEOUT, () => {
     expect(resolutions()).toBe(1);
   });
 
-  it('keeps what a reply added to its resolution when the whole run lands', async () => {
+  it('keeps the edits that a reply added to the conflict resolution when the whole run lands later', async () => {
     const { typed, script, reply, show } = await stacked('amended');
     script('merge', 'echo b > setting; echo bad > value');
     await typed('land', '1', 'b');
@@ -145,7 +145,7 @@ describe('a task that edits the lines of a left-out task', TIMEOUT, () => {
     expect(show('HEAD:extra')).toBe('asked');
   });
 
-  it('leaves the list if its resolution failed and the whole run lands instead', async () => {
+  it('leaves no task waiting for the user if the conflict resolution fails and the whole run lands instead', async () => {
     const { typed, script } = await stacked('abandoned');
     script('merge', 'echo b > setting; echo bad > value');
     expect((await typed('land', '1', 'b')).what).toContain('is not done');
@@ -155,16 +155,20 @@ describe('a task that edits the lines of a left-out task', TIMEOUT, () => {
   });
 });
 
-it('starts an agent for a plan only if that plan included the resolution', TIMEOUT, async () => {
-  const { top, run, typed, show } = overlapping('planned');
-  await run({ a: untested('a') });
-  commit(top, { 'lib.js': 'exports.names = [];\nexports.mine = 1;\n' });
-  const { plan, conflicts } = (await (await openRuns(top)).value.land('1', [], { dryRun: true, plansResolution: true })).value;
-  expect(conflicts).toEqual([expect.stringContaining('in lib.js')]);
-  expect(await typed('land', '--plan', '0')).toMatchObject({ code: 1 });
-  expect(await typed('land', '--plan', plan)).toMatchObject({ code: 0 });
-  expect(show('HEAD:lib.js')).toMatch(/mine.*\n.*'a'/);
-});
+it(
+  'skein land --plan lets an agent resolve a conflict only if the previewed plan included that resolution',
+  TIMEOUT,
+  async () => {
+    const { top, run, typed, show } = overlapping('planned');
+    await run({ a: untested('a') });
+    commit(top, { 'lib.js': 'exports.names = [];\nexports.mine = 1;\n' });
+    const { plan, conflicts } = (await (await openRuns(top)).value.land('1', [], { dryRun: true, plansResolution: true })).value;
+    expect(conflicts).toEqual([expect.stringContaining('in lib.js')]);
+    expect(await typed('land', '--plan', '0')).toMatchObject({ code: 1 });
+    expect(await typed('land', '--plan', plan)).toMatchObject({ code: 0 });
+    expect(show('HEAD:lib.js')).toMatch(/mine.*\n.*'a'/);
+  },
+);
 
 it.each([
   ['keeps both sides of verified code', 'b', []],

@@ -44,36 +44,40 @@ it("publishing a run again keeps users' commits and edits, and resolves a confli
   expect(await typed('replay', '1')).toMatchObject({ code: 0 });
 });
 
-it('tasks are stacked on those that they need or build on, and one failure does not stop the others', TIMEOUT, async () => {
-  const { top, origin, other, run, typed, reply, pulls, push, calls } = hostedProject('pr-tasks', { notes: 'one\n' });
-  const tasks = { a: 'echo a > a', b: 'echo b > b', 'both, needs: a, b': 'echo > both', taken: 'echo > taken' };
-  expect(await run(tasks)).toMatchObject({ code: 0 });
-  git(other, 'push', '-q', 'origin', 'main:refs/heads/skein/1-taken');
-  expect(await typed('pr', '1', 'bth')).toMatchObject({ code: 2, what: expect.stringContaining('did you mean both') });
-  const all = await typed('pr', '--each');
-  expect(all.code).toBe(1);
-  expect(all.pullRequests.find(({ task }) => task === 'taken').why).toBe(
-    'origin has a branch skein/1-taken that is not from this run',
-  );
-  expect(
-    pulls()
-      .map(({ head, baseRefName }) => `${head} ${baseRefName}`)
-      .toSorted(),
-  ).toEqual(['skein/1-a main', 'skein/1-b main', 'skein/1-both skein/1-b']);
-  expect((await sentBy(top)).flatMap(({ url }) => url ?? [])).toEqual(pulls().map(({ url }) => url));
-  expect(await linkedOnBoard(top)).toMatchObject({ b: pulls().find(({ head }) => head === 'skein/1-b').url, taken: null });
-  const filesOf = (task) => git(origin, 'diff', '--name-only', `main...skein/1-${task}`).split('\n');
-  expect(['a', 'b', 'both'].map(filesOf)).toEqual([['a'], ['b'], ['a', 'b', 'both']]);
+it(
+  "a task's pull request is stacked on those of the tasks it builds on, and one failure does not stop the others",
+  TIMEOUT,
+  async () => {
+    const { top, origin, other, run, typed, reply, pulls, push, calls } = hostedProject('pr-tasks', { notes: 'one\n' });
+    const tasks = { a: 'echo a > a', b: 'echo b > b', 'both, needs: a, b': 'echo > both', taken: 'echo > taken' };
+    expect(await run(tasks)).toMatchObject({ code: 0 });
+    git(other, 'push', '-q', 'origin', 'main:refs/heads/skein/1-taken');
+    expect(await typed('pr', '1', 'bth')).toMatchObject({ code: 2, what: expect.stringContaining('did you mean both') });
+    const all = await typed('pr', '--each');
+    expect(all.code).toBe(1);
+    expect(all.pullRequests.find(({ task }) => task === 'taken').why).toBe(
+      'origin has a branch skein/1-taken that is not from this run',
+    );
+    expect(
+      pulls()
+        .map(({ head, baseRefName }) => `${head} ${baseRefName}`)
+        .toSorted(),
+    ).toEqual(['skein/1-a main', 'skein/1-b main', 'skein/1-both skein/1-b']);
+    expect((await sentBy(top)).flatMap(({ url }) => url ?? [])).toEqual(pulls().map(({ url }) => url));
+    expect(await linkedOnBoard(top)).toMatchObject({ b: pulls().find(({ head }) => head === 'skein/1-b').url, taken: null });
+    const filesOf = (task) => git(origin, 'diff', '--name-only', `main...skein/1-${task}`).split('\n');
+    expect(['a', 'b', 'both'].map(filesOf)).toEqual([['a'], ['b'], ['a', 'b', 'both']]);
 
-  const theirs = push('skein/1-b', { b: 'b\ntheirs\n' });
-  await reply('b', 'echo again >> b; echo b >> a');
-  calls();
-  const again = await typed('pr', '1', 'b');
-  expect(again).toMatchObject({ code: 0, task: 'b', updated: true, base: 'skein/1-a' });
-  expect(git(origin, 'rev-list', theirs, '^skein/1-b')).toBe('');
-  expect(calls()).toEqual(['merge']);
-  expect(['a', 'b'].map((file) => git(origin, 'show', `skein/1-b:${file}`))).toEqual(['a\nb', 'b\nagain\ntheirs']);
-});
+    const theirs = push('skein/1-b', { b: 'b\ntheirs\n' });
+    await reply('b', 'echo again >> b; echo b >> a');
+    calls();
+    const again = await typed('pr', '1', 'b');
+    expect(again).toMatchObject({ code: 0, task: 'b', updated: true, base: 'skein/1-a' });
+    expect(git(origin, 'rev-list', theirs, '^skein/1-b')).toBe('');
+    expect(calls()).toEqual(['merge']);
+    expect(['a', 'b'].map((file) => git(origin, 'show', `skein/1-b:${file}`))).toEqual(['a\nb', 'b\nagain\ntheirs']);
+  },
+);
 
 it(
   "a task's pull request excludes an adjacent task's lines, and follows the base once that task is merged",

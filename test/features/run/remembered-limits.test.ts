@@ -35,7 +35,7 @@ function project({ tasks = 3, price = 1, yaml = '', check = 'true', edit = 'echo
 
 const nextStep = ({ exit }: { exit: { why: string } }) => /skein resume .*$/.exec(exit.why)![0];
 
-describe("the run's limit and the daily budget", SLOW, () => {
+describe("a run's cost limit and the daily budget", SLOW, () => {
   it('a daily budget leaves the default limit of a run as it is', async () => {
     const site = project({ price: 10 });
     const stopped = await site.sh(`${RUN} --max-cost-day 200`);
@@ -55,7 +55,7 @@ describe("the run's limit and the daily budget", SLOW, () => {
     expect(await site.sh(nextStep(second))).toMatchObject({ code: 0, landed: 3 });
   });
 
-  it("a flag's daily budget binds resume, reply, land and the library, whatever skein.yaml and variables allow", async () => {
+  it('a daily budget set by a flag also limits resume, reply, land and the library, despite skein.yaml and the environment', async () => {
     const site = project({ tasks: 1, edit: 'echo $$ > same.txt', yaml: 'limits: { cost-day: 50 }\n' });
     await site.sh(`${RUN} --max-cost-day 1`);
     await site.sh('echo mine > same.txt && git add -A && git commit -qm mine');
@@ -83,7 +83,7 @@ describe("the run's limit and the daily budget", SLOW, () => {
     expect(site.billed()).toBe(2);
   });
 
-  it('an approval resolves no conflict beyond the daily budget', async () => {
+  it('approving a change starts no agent to resolve its conflict once the daily budget is spent', async () => {
     const site = project({ tasks: 2, edit: 'echo $$ > same.txt', yaml: 'quarantine: 5\n' });
     await site.sh(`${RUN} --max-cost-day 2`);
     expect(await site.sh('skein approve 1 --all')).toMatchObject({ code: 3, next: 'skein resume 1 --max-cost-day 4' });
@@ -131,7 +131,7 @@ describe('the other flags that a run was started with', SLOW, () => {
   });
 });
 
-describe('git clean -fdx', SLOW, () => {
+describe('deleting the state directory with git clean -fdx', SLOW, () => {
   it("keeps the day's spending, which all working trees share and count once", async () => {
     const site = project({ tasks: 1 });
     await site.sh(`(${RUN}; skein runs drop 1 --force; ${ANOTHER}) >&2; git clean -qfdx; git worktree add -q "$TMPDIR/other"`);
@@ -174,7 +174,7 @@ describe('git clean -fdx', SLOW, () => {
     expect((await halts.resume(id, '', key)).ok).toBe(true);
   });
 
-  it('starts nothing while the copy of a removed halt is damaged', async () => {
+  it('lets no run start while the backup of the halt file in .git is corrupt', async () => {
     const site = project({ tasks: 1 });
     await site.sh('skein halt && git clean -qfdx && echo { > .git/skein/halts.json');
     for (const command of [RUN, ANOTHER])
@@ -183,7 +183,7 @@ describe('git clean -fdx', SLOW, () => {
     expect((await site.sh(RUN)).code).toBe(0);
   });
 
-  it('the copy of the key is hidden in a full sandbox', async () => {
+  it("spares the backup of the operator's key in .git, which the full sandbox hides from agents", async () => {
     const site = project({ tasks: 1 });
     const git = join(site.at.directory, '.git');
     await site.sh('skein halt venue/x');

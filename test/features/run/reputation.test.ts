@@ -22,7 +22,7 @@ function editRecords(top: string, table: string, value: string): void {
 }
 
 describe('reputation', { timeout: 120_000 }, () => {
-  it('of a shell agent in a run without definitions ends the quarantine of that command only', async () => {
+  it('from an old run without agent definitions exempts only the same shell command from --quarantine review', async () => {
     const top = repository('reputation-old', { readme: '' });
     await run(top, 'echo > a');
     editRecords(top, 'run', "json_remove(value, '$.spec.agents[0].definition')");
@@ -73,7 +73,7 @@ describe('reputation', { timeout: 120_000 }, () => {
     expect(await repairedAfter('user')).toBe(1);
   });
 
-  it('leaves out a damaged store and a damaged file, and a run still starts', async () => {
+  it('skips a corrupt run store and a corrupt reputation file, and a run still starts', async () => {
     const top = repository('reputation-damaged', { readme: '' });
     await run(top, 'echo > a');
     await run(top, 'echo > a');

@@ -45,8 +45,8 @@ function project(name: string, files: Record<string, string>, settings: object):
 const states = ({ tasks }: RunSummary) => Object.fromEntries(tasks.map(({ id, state }) => [id, state]));
 const task = ({ tasks }: RunSummary, id: string) => tasks.find((each) => each.id === id)!;
 
-describe('quarantine', { timeout: 120_000 }, () => {
-  it('holds changes until enough of them were accepted, in this run or an earlier one', async () => {
+describe('the quarantine of a new agent', { timeout: 120_000 }, () => {
+  it('holds its changes for review until enough of them were accepted, in this run or an earlier one', async () => {
     const top = project('quarantine', {}, { quarantine: 2 });
     const first = await run(top, { a: 'echo > a', b: 'echo > b' });
     expect(states(first)).toEqual({ a: 'held', b: 'held' });
@@ -80,7 +80,7 @@ describe('flags', { timeout: 120_000 }, () => {
   });
 });
 
-describe('a scanner', { timeout: 120_000 }, () => {
+describe('a static analysis check', { timeout: 120_000 }, () => {
   const SCANNER = `const fs = require('fs');
 const results = fs.readFileSync('code.txt', 'utf8').split('\\n').flatMap((text, at) => !text.includes('eval') ? [] : {
   ruleId: 'no-eval', message: { text: 'eval on line ' + (at + 1) }, suppressions: text.includes('ok') ? [{ kind: 'inSource' }] : [],
@@ -107,7 +107,7 @@ if (!fs.existsSync('off')) fs.writeFileSync('out.sarif', JSON.stringify({ versio
   });
 });
 
-describe('derived files', { timeout: 120_000 }, () => {
+describe('files that a configured command regenerates', { timeout: 120_000 }, () => {
   // The first line of INDEX is written by hand.
   const GENERATOR = 'set -e; test ! -e src/bad || { echo bad source; exit 3; }; { head -1 INDEX; ls src; } > t; mv t INDEX\n';
   const FILES = { 'gen.sh': GENERATOR, 'src/0': '', INDEX: 'title\n0\n' };
@@ -153,7 +153,7 @@ describe('derived files', { timeout: 120_000 }, () => {
     expect(git(top, 'show', 'skein/1:INDEX')).toMatch(/^title (a b|b a)\n0$/);
   });
 
-  it('reject a change that breaks the command, makes it write elsewhere, or is undone by it', async () => {
+  it('cause a rejection if a change breaks the command, makes it write other paths, or is undone by it', async () => {
     const top = project('derived-broken', FILES, { regenerate });
     const tasks = { bad: 'echo > src/bad', wide: 'echo "echo > other" >> gen.sh', undone: 'echo x >> INDEX' };
     const done = await run(top, tasks, '--max-attempts', '1');
@@ -165,7 +165,7 @@ describe('derived files', { timeout: 120_000 }, () => {
     expect(done.landed).toBe(0);
   });
 
-  it("need review where the agent's own edit would, whoever edited the generator", async () => {
+  it('are held for review whenever the same edit by the agent would be', async () => {
     const files = {
       'gen.sh': 'for step in steps/*; do sh $step; done\n',
       'steps/0': '',
@@ -189,7 +189,7 @@ describe('derived files', { timeout: 120_000 }, () => {
     expect(git(top, 'show', 'skein/1:.travis.yml')).toBe('script: true');
   });
 
-  it('start no agent when the command fails on the base, and otherwise hold the change', async () => {
+  it('stop the run before any agent starts if the command fails on the base, or hold the change if that is allowed', async () => {
     const top = project('derived-unusable', { ...FILES, 'src/bad': '' }, { regenerate });
     const stopped = await run(top, { a: 'echo > src/a' });
     expect(task(stopped, 'a').attempts).toEqual([]);

@@ -24,29 +24,38 @@ function listed(name) {
   return { ...made, run: () => made.typed('run', ...flags), plan: (...more) => made.typed('plan', ...flags, ...more) };
 }
 
-it('runs only what has not landed, even if a hook rewrote the rebased commit', TIMEOUT, async () => {
-  const { top, run, plan, typed, calls } = listed('second-run');
-  await run();
-  commit(top, { 'tasks.md': FIRST + SECOND });
-  writeFileSync(join(top, '.git/hooks/commit-msg'), '#!/bin/sh\ngrep -v Skein-Identity "$1" > "$1.new"; mv "$1.new" "$1"', {
-    mode: 0o755,
-  });
-  expect(await typed('land')).toMatchObject({ code: 0, how: 'rebase' });
-  expect(git(top, 'log', '-1', '--format=%B')).toContain('Skein-Identity: ');
-  const skipped = [{ id: 'first', reason: 'landed', commit: git(top, 'rev-parse', 'HEAD') }];
-  expect(await run()).toMatchObject({ code: 0, skipped, tasks: [{ id: 'second', state: 'landed' }] });
-  expect(calls()).toEqual(['first', 'second']);
+it(
+  'a second run of a task list runs only the tasks that have not landed, even if a hook rewrote the rebased commit',
+  TIMEOUT,
+  async () => {
+    const { top, run, plan, typed, calls } = listed('second-run');
+    await run();
+    commit(top, { 'tasks.md': FIRST + SECOND });
+    writeFileSync(join(top, '.git/hooks/commit-msg'), '#!/bin/sh\ngrep -v Skein-Identity "$1" > "$1.new"; mv "$1.new" "$1"', {
+      mode: 0o755,
+    });
+    expect(await typed('land')).toMatchObject({ code: 0, how: 'rebase' });
+    expect(git(top, 'log', '-1', '--format=%B')).toContain('Skein-Identity: ');
+    const skipped = [{ id: 'first', reason: 'landed', commit: git(top, 'rev-parse', 'HEAD') }];
+    expect(await run()).toMatchObject({ code: 0, skipped, tasks: [{ id: 'second', state: 'landed' }] });
+    expect(calls()).toEqual(['first', 'second']);
 
-  git(top, 'merge', '--squash', 'skein/2');
-  git(top, 'commit', '-qm', 'A message of my own');
-  git(top, 'branch', '-D', 'skein/2');
-  const all = await run();
-  expect(all).toMatchObject({ code: 0, tasks: [], probes: [], exit: { why: expect.stringContaining('every task was skipped') } });
-  expect(calls()).toEqual([]);
-  expect((await plan('--rerun')).tasks).toHaveLength(2);
-});
+    git(top, 'merge', '--squash', 'skein/2');
+    git(top, 'commit', '-qm', 'A message of my own');
+    git(top, 'branch', '-D', 'skein/2');
+    const all = await run();
+    expect(all).toMatchObject({
+      code: 0,
+      tasks: [],
+      probes: [],
+      exit: { why: expect.stringContaining('every task was skipped') },
+    });
+    expect(calls()).toEqual([]);
+    expect((await plan('--rerun')).tasks).toHaveLength(2);
+  },
+);
 
-it('follows the state of a pull request that skein pr opened', TIMEOUT, async () => {
+it('a second run skips or repeats a task according to the state of the pull request that skein pr opened', TIMEOUT, async () => {
   const { top, outside, run, plan, typed, calls } = listed('second-run-pr');
   git(outside, 'clone', '-q', '--bare', top, 'origin.git');
   git(top, 'remote', 'add', 'origin', join(outside, 'origin.git'));

@@ -65,7 +65,7 @@ it('refuses a secret that a git filter hides, unless the file already held it', 
   expect((await take(b, path)).violations).toEqual([{ rule: 'secret', detail: expect.stringMatching(/^new\.enc: contains/) }]);
 });
 
-it('masks results, blobs and errors, and keeps the names by which verdicts are compared', async () => {
+it('masks secrets in results, blobs and errors, but keeps the names by which verdicts are compared', async () => {
   const b = await bench(makeRepository());
   const table = guard({
     'work.check': async (_payload, io) => {
@@ -96,7 +96,7 @@ it("masks the passwords in a proxy, a registry and an agent's endpoint, which ar
   );
 });
 
-it('withholds a change in which screening found a granted file, also when no secret is passed', async () => {
+it('withholds a change that contains a file from sandbox.files, even when no secret is passed', async () => {
   const b = await bench(makeRepository());
   const { path } = await b.workspace();
   write(path, { '.env': 'PASSWORD=dummy-in-a-file\n' });

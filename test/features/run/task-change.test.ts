@@ -37,7 +37,7 @@ it.each([
   expect(await ownLines(versions)).toBe(expected);
 });
 
-it('reports a round whose commit is missing', async () => {
+it("reading a task's diff reports an error if one of its commits is missing", async () => {
   const change = await readTaskChange(repository('rounds', { other: '' }), '1', [{ commit: '1'.repeat(40), tests: [] }]);
   expect(change.problem.what).toContain('cannot be read');
 });

@@ -58,7 +58,7 @@ describe("the tasks that need the user's attention", { timeout: 240_000 }, () =>
   });
 });
 
-describe('a ready task', { timeout: 240_000 }, () => {
+describe('a finished task that is ready to land', { timeout: 240_000 }, () => {
   const ran = ({ tasks }) => tasks.map(({ id }) => id);
 
   it('is skipped when its task list runs again, and later tasks start from its commit', async () => {

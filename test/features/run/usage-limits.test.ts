@@ -88,7 +88,7 @@ it("a provider's usage limit is shown and persists across crashes and runs until
   expect(await typed('backup', join(dirname(top), 'backup'))).toMatchObject({ left: [] });
 });
 
-it('a run continues by itself once the limit has reset', TIMEOUT, async () => {
+it("a run continues by itself once the provider's usage limit has reset", TIMEOUT, async () => {
   const { as, lift } = setUp('usage-limit-reset', inHours(0));
   const run = as('limited', 'run', '-m', 'Write notes', ...FLAGS);
   await run.event(isPause);
@@ -96,16 +96,20 @@ it('a run continues by itself once the limit has reset', TIMEOUT, async () => {
   expect((await run.ended).document).toMatchObject({ landed: 1, exit: { code: 0 } });
 });
 
-it('a halt ends the wait, and `waitForUsageLimit: false` stops the run without one', TIMEOUT, async () => {
-  const { top, as, typed } = setUp('usage-limit-stop', inHours(5), { 'skein.yaml': 'waitForUsageLimit: false\n' });
-  const { code, document } = await as('limited', 'run', '-m', 'Write notes', ...FLAGS).ended;
-  expect(code).toBe(3);
-  expect(document.exit.why).toEqual(expect.stringContaining('agent claude has reached its usage limit: Limit hit'));
+it(
+  'a halt ends the wait for a usage limit to reset, and `waitForUsageLimit: false` stops the run without waiting',
+  TIMEOUT,
+  async () => {
+    const { top, as, typed } = setUp('usage-limit-stop', inHours(5), { 'skein.yaml': 'waitForUsageLimit: false\n' });
+    const { code, document } = await as('limited', 'run', '-m', 'Write notes', ...FLAGS).ended;
+    expect(code).toBe(3);
+    expect(document.exit.why).toEqual(expect.stringContaining('agent claude has reached its usage limit: Limit hit'));
 
-  git(top, 'rm', '-q', 'skein.yaml');
-  git(top, 'commit', '-qm', 'Wait');
-  const waiting = as('limited', 'run', '-m', 'Write notes', ...FLAGS);
-  await waiting.event(isPause);
-  await typed('halt');
-  expect((await waiting.ended).code).toBe(3);
-});
+    git(top, 'rm', '-q', 'skein.yaml');
+    git(top, 'commit', '-qm', 'Wait');
+    const waiting = as('limited', 'run', '-m', 'Write notes', ...FLAGS);
+    await waiting.event(isPause);
+    await typed('halt');
+    expect((await waiting.ended).code).toBe(3);
+  },
+);

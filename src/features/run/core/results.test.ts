@@ -23,7 +23,7 @@ const attempt = (outcome: work.AttemptRecord['outcome'], path: string): work.Att
 });
 const landed = (id: string): work.TaskRecord => ({ ...newTask(spec(id), 0), state: 'landed', commit: 'c'.repeat(40) });
 
-it('lists the files of the landed attempt for a task that an earlier version landed, and nothing for a held one', () => {
+it('the result of a task that an earlier release landed lists the files of its landed attempt, and a held task has none', () => {
   const attempts = [attempt('landed', 'good.js'), attempt('outscored', 'other.js')];
   expect(landedTaskResult({ ...landed('a'), attempts })).toMatchObject({
     files: [{ path: 'good.js', status: 'modified' }],
@@ -32,7 +32,7 @@ it('lists the files of the landed attempt for a task that an earlier version lan
   expect(landedTaskResult({ ...landed('a'), state: 'held', attempts })).toBeNull();
 });
 
-it('bounds the results of 256 dependencies, and counts what it omits', () => {
+it('limits the size of the results that a task receives from 256 dependencies, and counts the omitted ones', () => {
   const files = Array.from({ length: 30 }, (_, i) => ({ path: `src/file-${i}.js`, status: 'added' as const }));
   const landedChange = { files, filesOmitted: 0, signatures: [], signaturesOmitted: 0 };
   const tasks = new Map(Array.from({ length: 256 }, (_, i) => [`t${i}`, { ...landed(`t${i}`), landedChange }]));

@@ -185,7 +185,7 @@ describe('editing the tasks of a live run', () => {
     run.send(work.AddTaskIntent, { task: id, by: 'ada', title: id, text: '', needs, claims: ['ci.yml'] });
   const ids = (run: Run) => [...run.records.keys()].filter((key) => key.startsWith('task/'));
 
-  it('an added task survives a restart, waits for what it needs, and waives no review', () => {
+  it('an added task survives a restart, waits for its dependencies, and cannot exempt its change from review', () => {
     const run = new Run();
     add(run, 'b', ['a']);
     run.restart();
@@ -203,7 +203,7 @@ describe('editing the tasks of a live run', () => {
     expect(run.payload('check/b')).toMatchObject({ single: { claims: [] } });
   });
 
-  it('ignores a taken id, an unknown or cancelled dependency, and a run that is stopping', () => {
+  it('does not add a task with a duplicate id or an unknown or cancelled dependency, or while the run is stopping', () => {
     const run = new Run({ tasks: [task('a'), task('gone', { needs: ['a'] })] });
     cancel(run, 'gone');
     add(run, 'A');
@@ -280,7 +280,7 @@ describe('editing the tasks of a live run', () => {
   });
 });
 
-describe('after a rejection', () => {
+describe('after a user rejects a held change', () => {
   function rejected(): Run {
     const run = new Run();
     run.hold();
@@ -289,7 +289,7 @@ describe('after a rejection', () => {
     return run;
   }
 
-  it('the reason outlasts attempts that a rate limit cut short', () => {
+  it('the agent still receives the reason after several rate-limited attempts', () => {
     const run = rejected();
     for (let n = 0; n < 3; n++) {
       run.work('a', {}, RATE_LIMIT);
@@ -298,7 +298,7 @@ describe('after a rejection', () => {
     expect(run.begin().failures).toEqual([expect.stringContaining('keep the job')]);
   });
 
-  it('the diff outlasts an attempt that a crash cut short', () => {
+  it('the next attempt still starts from the rejected diff if a crash interrupted the previous one', () => {
     const run = rejected();
     run.begin();
     run.end('agent/a', { status: 'unknown', detail: 'crash' });
@@ -341,7 +341,7 @@ describe('an interrupted attempt', () => {
     expect(run.task().state).toBe('taking');
   });
 
-  it('is refused for a secret that only another machine could see', () => {
+  it('is rejected if the remote machine that ran it found a secret in its edits', () => {
     const run = new Run();
     run.work('a', {}, { ...RATE_LIMIT, violations: [{ rule: 'secret', detail: 'TOKEN' }] });
     expect(run.task().attempts[0]).toMatchObject({ outcome: 'refused', change: null });
@@ -354,7 +354,7 @@ describe('a run that is resumed after a crash', () => {
     limits: { ...LIMITS, costMax: 5 * USD },
   };
 
-  it('reserves money under the new cap, not the old one', () => {
+  it('reserves money under the new cost limit, not the old one', () => {
     const run = new Run(paid);
     run.begin();
     run.send(work.UsageIntent, { task: 'a', fence: 1, reviewer: false, cost: USD, tokens: 1, session: null });
@@ -364,7 +364,7 @@ describe('a run that is resumed after a crash', () => {
     expect(run.begin().budget).toBe(USD);
   });
 
-  it('gives up a reservation that was made under a higher cap', () => {
+  it('releases a budget reservation that was made under a higher cost limit', () => {
     const run = new Run(paid);
     run.restart();
     run.resume({ limits: { ...LIMITS, costMax: 2 * USD } });
@@ -395,7 +395,7 @@ describe('a run that is resumed after a crash', () => {
 });
 
 describe('a check concurrent with the check of an earlier change', () => {
-  it('does not fetch the dependencies of that change with its own permission', () => {
+  it("does not download the earlier change's dependencies, even if its own task may add dependencies", () => {
     const run = new Run({ tasks: [task('a'), task('b', { allow: ['dependency'] })] });
     for (const id of ['a', 'b']) {
       run.work(id, { altersChecks: true });
@@ -404,7 +404,7 @@ describe('a check concurrent with the check of an earlier change', () => {
     expect(run.payload('check/b')['installOnline']).toBe(false);
   });
 
-  it('is repeated when the dependencies of that change left it untested', () => {
+  it("is repeated if it could not run because the earlier change's dependencies were not installed", () => {
     const run = new Run({ tasks: [task('a', { allow: ['dependency'] }), task('b')] });
     for (const id of ['a', 'b']) {
       run.work(id, { altersChecks: id === 'a' });
@@ -451,8 +451,8 @@ it('retries a failed landing without another check, and stops after three failur
   expect(run.task().state).toBe('queued');
 });
 
-describe('the reviewer', () => {
-  it('is charged its declared price when it is interrupted, and its author is not', () => {
+describe('the reviewer agent', () => {
+  it('is charged its declared price when it is interrupted, and the author of the change is not', () => {
     const run = new Run({ reviewer: agent('one', { attemptPrice: USD }) });
     run.work('a', {}, { cost: null });
     expect(run.run.spent).toBe(0);
@@ -479,7 +479,7 @@ describe('the reviewer', () => {
     expect(run.flights.has('review/b')).toBe(false);
   });
 
-  it('does not start with less money than an earlier review took', () => {
+  it('does not start if the remaining budget is below the cost of an earlier review', () => {
     const reviewer = agent('critic', { usage: 'codex-jsonl', attemptPrice: null });
     const run = new Run({ tasks: [task('a'), task('b')], reviewer, limits: { ...LIMITS, costMax: 5 * USD } });
     run.work('a');
@@ -489,7 +489,7 @@ describe('the reviewer', () => {
     expect(run.run.reason).toBe('budget');
   });
 
-  it('holds no change for review when a run-wide limit stops it', () => {
+  it('repeats its review after a resume, instead of holding the change, if a run-wide limit stopped it', () => {
     const run = new Run({ reviewer: agent('critic') });
     run.work();
     const over = { scope: 'run', who: '1', what: 'tokens', used: 2, max: 1 };
@@ -528,7 +528,7 @@ describe('the record of a task', () => {
     expect(run.task().state).toBe('landed');
   });
 
-  it('takes no more attempts than it has room for, and says so', () => {
+  it('stores at most 250 attempts, after which the task fails with that reason', () => {
     const run = new Run();
     run.work('a', {}, RATE_LIMIT);
     const [attempt] = run.task().attempts;
@@ -558,7 +558,7 @@ describe('replying to a task', () => {
   const vet = (run: Run, id = 'a') => run.done(`vet/${id}`, { closed: [], more: 0, violations: [], failure: '' });
   const finish = (run: Run, id = 'a') => [run.compose(id), run.check(id), run.land(id)];
 
-  it('a question spends no attempt, frees its slot, and is not asked again by a resume', () => {
+  it("an agent's question uses up no attempt, frees its concurrency slot, and is not asked again after a resume", () => {
     const run = new Run({ tasks: [task('a'), task('b'), task('c', { needs: ['a'] })], limits: { ...LIMITS, agentsMax: 1 } });
     ask(run);
     expect(run.task()).toMatchObject({ state: 'needs-input', detail: 'Which database?', failures: 0 });
@@ -572,13 +572,13 @@ describe('replying to a task', () => {
     expect(run.task().attempts.length).toBe(1);
   });
 
-  it('a question is a failed attempt with questions: false', () => {
+  it("an agent's question counts as a failed attempt under `questions: false`", () => {
     const run = new Run({ questions: false });
     ask(run);
     expect(run.task()).toMatchObject({ state: 'preparing', failures: 1 });
   });
 
-  it('a question after a rejection keeps the diff, unless the agent edited again', () => {
+  it('an agent that asks after a rejection keeps its diff and waits for a reply, unless it also made new edits', () => {
     const run = new Run();
     run.work('a', RED);
     ask(run, { patch: blob('a1') });
@@ -617,7 +617,7 @@ describe('replying to a task', () => {
     expect(run.run.phase).toBe('finished');
   });
 
-  it("a merge continues the task's session, and starts again if the tip moves in conflict with it", () => {
+  it("a requested merge continues the agent's session, and starts again if it conflicts with a newer branch tip", () => {
     const run = new Run({ agents: [agent('one'), agent('two')] });
     run.work('a', {}, SESSION);
     finish(run);
@@ -648,7 +648,7 @@ describe('replying to a task', () => {
     expect(run.run.tipBaseline?.blob).toEqual(blob('of main'));
   });
 
-  it('a reply before the agent starts needs no further attempt, and is taken once', () => {
+  it('a reply sent twice before the agent starts is recorded once, and needs no extra attempt', () => {
     const run = new Run();
     reply(run);
     reply(run);
@@ -657,23 +657,26 @@ describe('replying to a task', () => {
     expect(run.task()).toMatchObject({ state: 'landed', attempts: [{ fence: 1 }], messages: [{ fence: 1 }] });
   });
 
-  it.each([true, false])('a landed task gets a follow-up in its directory (the reply comes while it lands: %s)', (isEarly) => {
-    const run = new Run();
-    run.work('a', {}, SESSION);
-    run.compose();
-    run.check();
-    if (isEarly) reply(run);
-    run.land();
-    reply(run);
-    expect(run.payload('workspace/a.2')).toMatchObject({ follows: 'a', base: 'landed-a', from: null, fence: 2 });
-    expect(run.begin('a.2')).toMatchObject({ session: 's1', conversation: expect.stringContaining('use staging') });
-    reply(run, { id: 'r2', text: 'and log it' });
-    expect(run.task().state).toBe('landed');
-    expect(run.task('a.2').messages!.length).toBe(2);
-    expect(run.task('a.3')).toBeUndefined();
-  });
+  it.each([true, false])(
+    'a reply to a landed task starts a follow-up in the same agent session (sent during the landing: %s)',
+    (isEarly) => {
+      const run = new Run();
+      run.work('a', {}, SESSION);
+      run.compose();
+      run.check();
+      if (isEarly) reply(run);
+      run.land();
+      reply(run);
+      expect(run.payload('workspace/a.2')).toMatchObject({ follows: 'a', base: 'landed-a', from: null, fence: 2 });
+      expect(run.begin('a.2')).toMatchObject({ session: 's1', conversation: expect.stringContaining('use staging') });
+      reply(run, { id: 'r2', text: 'and log it' });
+      expect(run.task().state).toBe('landed');
+      expect(run.task('a.2').messages!.length).toBe(2);
+      expect(run.task('a.3')).toBeUndefined();
+    },
+  );
 
-  it('an answer without a change is shown, and not retried', () => {
+  it('if the agent answers a reply without editing, its answer is shown and the task waits for input', () => {
     const run = new Run();
     ask(run);
     reply(run, { text: 'what are the options' });
@@ -689,7 +692,7 @@ describe('replying to a task', () => {
     expect(['a', 'b', 'c'].map((id) => run.task(id).state)).toEqual(['preparing', 'open', 'waiting']);
   });
 
-  it('a task whose workspace cannot be made is given up again', () => {
+  it('the task is given up if its workspace cannot be created after the reply', () => {
     const run = new Run();
     ask(run);
     reply(run);
@@ -698,7 +701,7 @@ describe('replying to a task', () => {
     expect(run.run.phase).toBe('finished');
   });
 
-  it('a reply starts no agent beyond the budget, but edits cost nothing', () => {
+  it("once the budget is spent, a reply starts no agent, but a user's own edits are still accepted", () => {
     const limits = { ...LIMITS, costMax: USD };
     const run = new Run({ agents: [agent('one', { attemptPrice: USD })], limits });
     run.work('a', EMPTY, { said: 'Which database?', cost: USD });
@@ -712,7 +715,7 @@ describe('replying to a task', () => {
   it.each([
     ['', 'open'],
     ['now fix it', 'preparing'],
-  ])('edits are screened without an agent; if they fail, the message "%s" leaves the task %s', (text, state) => {
+  ])('a user\'s edits are screened without an agent; if they are rejected, the reply "%s" leaves the task %s', (text, state) => {
     const run = new Run();
     ask(run);
     const edit = { change: 'mine', base: 'older', step: run.task().step };
@@ -726,7 +729,7 @@ describe('replying to a task', () => {
     expect(run.task().attempts[1]).toMatchObject({ editedBy: 'ada', outcome: 'refused', cost: 0 });
   });
 
-  it('a long conversation fits the record, and keeps its newest messages', () => {
+  it('a long conversation is trimmed to the size limit of the task record, keeping the newest messages', () => {
     const run = new Run();
     ask(run);
     for (let i = 0; i < 60; i++) {
@@ -737,7 +740,7 @@ describe('replying to a task', () => {
   });
 });
 
-describe('a usage limit', () => {
+describe("a model provider's usage limit", () => {
   const HOUR = 3_600_000;
   const limited = (resetsAt?: number) => ({
     exitCode: 1,
@@ -801,7 +804,7 @@ describe('a usage limit', () => {
     expect(run.run.reason).toBe('quota');
   });
 
-  it('counts concurrent refusals once, and backs off from a reset time that has passed', () => {
+  it('counts once if concurrent attempts hit it, and causes exponential backoff if its reset time has passed', () => {
     const run = new Run({ tasks: [task('a'), task('b')] });
     const waits = [1, 2, 3].map(() => {
       for (const id of ['a', 'b']) run.work(id, UNCHANGED, limited(0));
@@ -834,7 +837,7 @@ describe('a usage limit', () => {
     expect(run.flights.has('review/a')).toBe(true);
   });
 
-  it('can be drained at once, and a reply that met the limit is answered after the resume', () => {
+  it('does not delay a graceful stop, and the agent answers the interrupted reply after the resume', () => {
     const run = new Run();
     run.work('a', UNCHANGED, { said: 'Which database?' });
     run.resume({ reply });
@@ -850,7 +853,7 @@ describe('a usage limit', () => {
     expect(run.task()).toMatchObject({ state: 'needs-input', failures: 0 });
   });
 
-  it('does not make finished work wait for a reply to a closing question', () => {
+  it('does not make a change that was finished before it wait for input when the agent ends with "Anything else?"', () => {
     const run = new Run();
     run.work('a', { patch: blob('same') }, limited(HOUR));
     run.pass(HOUR);

@@ -117,14 +117,14 @@ describe('a simulated run with evidence settings', () => {
     { reproduce, candidates: 3, require: 'confirmed' },
   ];
 
-  it.each(SETTINGS)('takes the fewest attempts that the plan counts if none fails: %j', (evidence) => {
+  it.each(SETTINGS)("uses the plan's minimum number of attempts if none fails: %j", (evidence) => {
     const from = withEvidence(evidence);
     const { attempts, wouldLand } = runRehearsal(from, {}, CERTAIN);
     expect(attempts.p90).toEqual(2 * attemptCounts(from.spec, from.spec.tasks[0]!).least);
     expect(wouldLand.p10).toBe(2);
   });
 
-  it.each(SETTINGS)('takes the most attempts that the plan counts if all are rejected: %j', (evidence) => {
+  it.each(SETTINGS)("uses the plan's maximum number of attempts if all are rejected: %j", (evidence) => {
     for (const attemptsMax of [1, 3]) {
       const from = withEvidence(evidence, attemptsMax);
       const { attempts, wouldLand } = runRehearsal(from, {}, { ...CERTAIN, refusedShare: 1 });

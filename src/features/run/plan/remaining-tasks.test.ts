@@ -100,7 +100,7 @@ describe('a task that has already landed', () => {
     expect(found.said).toContain(note);
   });
 
-  it('is recognised if given as an object with an id, but not without one or as a message', async () => {
+  it('is recognised if passed as an object with an id, but not without an id or as an inline message', async () => {
     const request = {
       tasksFile: null,
       messages: ['Fix lint (id: lint)'],
@@ -150,7 +150,7 @@ describe('a reverted task', () => {
     expect((await read()).ids).toEqual(BOTH);
   });
 
-  it('is not inferred from a renamed file', async () => {
+  it("is not falsely detected when a later commit only renames the task's file", async () => {
     const [task] = (await read()).list;
     sh(
       'echo one > new; git add .; git commit -qF -',
@@ -161,7 +161,7 @@ describe('a reverted task', () => {
   });
 });
 
-describe('a commit without a task identity', () => {
+describe('a landed commit without the trailer that identifies its task', () => {
   const withoutIdentity = (task) => ({ ...task, identity: undefined });
 
   it.each(['a merge', "git's squash", 'a squash that lists the messages', 'a squash with only a title'])(
@@ -173,7 +173,7 @@ describe('a commit without a task identity', () => {
     },
   );
 
-  it('is not recognised by its id alone', async () => {
+  it('is not matched to a task by the task id alone', async () => {
     await runOnBranch(LIST, withoutIdentity);
     sh('git merge -q skein/1');
     const twinFirst = LIST.replace('## Importer', '## Reports\n\n- [ ] Write tests\n\n## Importer').replace('Add CSV', 'Add TSV');
@@ -181,7 +181,7 @@ describe('a commit without a task identity', () => {
   });
 });
 
-it("ignores trailers in a task's text", async () => {
+it("ignores git trailers inside a task's text when it decides which tasks have landed", async () => {
   const [victim] = (await read('- [ ] Victim\n')).list;
   const forged = ['', '    ', '* ', 'x\u2028'].map((lead) =>
     ['Victim', 'Skein-Run: 1', 'Skein-Task: victim 1', `Skein-Identity: ${victim.identity}`]

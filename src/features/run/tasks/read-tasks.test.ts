@@ -79,7 +79,7 @@ it('reads a Task Master file with tags and sub-tasks', async () => {
   expect(parsed.notes.join('\n')).toMatch(/only the tag `master` is read, not other[^]*line 56: status `deferred`/);
 });
 
-it('reads a Beads export, where only some links set an order', async () => {
+it('reads an export of the Beads issue tracker, where only some link types become dependencies', async () => {
   const link = (id: string, type: string) => ({ depends_on_id: id, type });
   const issues = [
     { id: 'bd-1', title: 'Epic', issue_type: 'epic', status: 'open', dependencies: [link('bd-2', 'blocks')] },
@@ -139,7 +139,7 @@ Last,K-5,105,To Do,To Do,,,,,`;
 });
 
 describe('YAML', () => {
-  it('gives `allow` and `repairs`, and names a title that a comment cuts', async () => {
+  it("can set a task's `allow` and `repairs`, and causes a warning if a # comment truncates a title", async () => {
     const { tasks, notes } = await read('- title: Fix #12 in the parser\n  allow: [ci]\n  repairs: npm test # red', 'tasks.yaml');
     expect(tasks).toMatchObject([{ title: 'Fix', allow: ['ci'], mends: 'npm test' }]);
     expect(notes).toEqual(['line 1: YAML reads `#12 in the parser` as a comment; put the value in quotes to keep it']);
@@ -156,7 +156,7 @@ it('counts the rows of a CSV file before it is parsed, without empty ones and li
   expect((await read(`Title,Status,Notes\na,open,5" disk\n${done}\n,,\n`, 'a.csv')).needs).toEqual({ a: [] });
 });
 
-describe('a folder', () => {
+describe('a folder of task files', () => {
   function folder(files: Record<string, string>, tasksFile = 'backlog', links: Record<string, string> = {}) {
     const cwd = temporaryDirectory('backlog');
     for (const [name, text] of Object.entries(files)) {
@@ -222,7 +222,7 @@ describe('a folder', () => {
     [{ 'a.md': task('1'), 'b.md': task('2', 'labels: a: b\n') }, 'backlog/b.md:5: not valid YAML'],
     [{ 'a.md': task('1'), 'b.md': task('1') }, 'backlog/b.md:1: the id `SHOP-1` is used twice, first in a.md'],
     [{ 'plan.md': '- [ ] a' }, 'name a task file instead; it has plan.md'],
-  ])('is refused by file and line, case %#', async (files, expected) => {
+  ])('is rejected with the file and line of its error, case %#', async (files, expected) => {
     expect(await folder(files)).toMatchObject({ problem: { details: [expect.stringContaining(expected)] } });
   });
 });

@@ -13,7 +13,7 @@ function read(text: string, options: ReadOptions = {}, name = 'tasks.md') {
   return { tasks, titles: tasks.map(({ title }) => title), needs, notes: notes.join('\n') };
 }
 
-describe('the status of a story', () => {
+describe('the status of a user story in a task file', () => {
   const story = (status: string, title = '# Story 2.1: Export', steps = '- [x] Route\n- [ ] Try it') =>
     `${title}\n\n${status}\n\n## Acceptance Criteria\n\n1. A file is offered.\n\n## Tasks\n\n${steps}\n`;
 
@@ -46,7 +46,7 @@ describe('the status of a story', () => {
     },
   );
 
-  it('is named if it is unknown or postpones the story, unless the user explains it', () => {
+  it('is reported if it is unknown or postpones the story, unless the `statuses` option maps it', () => {
     expect(read(story('## Status\nNot done'))).toMatchObject({
       titles: [expect.anything()],
       notes: expect.stringContaining('unknown status `Not done`'),
@@ -100,12 +100,12 @@ Ask the architect.
     expect(tasks[1]!.needs).toEqual([tasks[0]!.id]);
   });
 
-  it('gets a note if a list item has swallowed its stories', () => {
+  it('causes a warning if its story headings are indented under a list item', () => {
     expect(read(`1. ${prd.replaceAll('\n', '\n   ')}`).notes).toContain('task headings are indented below this item');
   });
 });
 
-describe('the criteria of a plan', () => {
+describe('the acceptance criteria in a plan', () => {
   it('are not tasks beside task headings, however they are nested or labelled', () => {
     const { titles, needs } = read(`## Phase 6A
 #### Task 6A.1: Measure (id: measure)
@@ -144,7 +144,7 @@ it.each([
   expect(() => read(text)).toThrow(expected);
 });
 
-describe('named columns', () => {
+describe('user-defined column mappings for a task file', () => {
   const rows = [
     'Chave da item,Resumo,Descrição,Situação,Bloqueado por',
     'L-1,Somar,Com imposto,Em andamento,',
@@ -165,7 +165,7 @@ describe('named columns', () => {
         .map((row) => `|${row.replaceAll(',', '|')}|`)
         .join('\n'),
     ],
-  ])('are read from %s, case %#', (name, text) => {
+  ])('are applied to %s, case %#', (name, text) => {
     const { tasks, needs, notes } = read(text, { columns, statuses }, name);
     expect(needs).toEqual({ 'L-1': [], 'L-2': ['L-1'] });
     expect(tasks[0]!.text).toBe('Com imposto');
@@ -179,7 +179,7 @@ describe('named columns', () => {
     [{ columns, statuses: { Feito: 'pronto' } }, 'a.csv', '`pronto` is not a state'],
     [{ columns }, 'a.json', 'only to CSV'],
     [{ columns }, 'a.md', 'has no table'],
-  ])('are refused as %j in %s', (options, name, expected) => {
+  ])('are rejected if incomplete or invalid: %j in %s', (options, name, expected) => {
     expect(() => read(rows.join('\n'), options, name)).toThrow(expected);
   });
 });
@@ -222,12 +222,12 @@ describe('phases in JSON and YAML', () => {
     [{ phases: [{ name: 'a' }] }, 'a phase has no list of tasks'],
     [{ phases: [{ checks: 'make', tasks: ['a'] }] }, '`checks` of a phase applies to no task'],
     [{ title: 'Shop', epics: [{ stories: ['a'] }] }, 'if the entries of `epics` are the tasks'],
-  ])('are refused as %j', (value, expected) => {
+  ])('are rejected if malformed: %j', (value, expected) => {
     expect(() => read(JSON.stringify(value), {}, 'prd.json')).toThrow(expected);
   });
 });
 
-it('a service gets the same tasks as a run, and a problem wherever a run is refused', () => {
+it('parsing with per-task errors yields the same tasks as strict parsing, and reports a problem where that fails', () => {
   const id = fc.constantFrom('a', 'b', 'A', 'c', 'x y', undefined);
   const entry = fc.record({
     id,

@@ -19,7 +19,7 @@ execFileSync('git', ['init', '-q'], { cwd: repository });
 
 const access = (given: object) => ({ read: [], files: [], services: [], ...given });
 
-it('reads paths, ports and sockets in every documented form', () => {
+it('parses the paths, ports and sockets granted to a sandbox in every documented form', () => {
   const given = access({ read: ['~/.aws', '.env', '/etc/x'], services: ['5432', 'localhost:5432', '[::1]:80', 'run/db.sock'] });
   expect(resolveGrants(given, '/r')).toEqual({
     read: [join(homedir(), '.aws'), '/r/.env', '/etc/x'],
@@ -39,7 +39,7 @@ it.each([
   [{ services: ['db.example.invalid:5432'] }, 'usage', 'cannot reach other hosts'],
   [{ services: ['./db.sock'] }, 'missing', 'start the service first'],
   [{ services: ['./.env'] }, 'usage', 'is not a Unix socket'],
-])('refuses a wrong grant and says why (%#)', async (given, kind, words) => {
+])("rejects an invalid path or service in the sandbox's access settings, with the reason (%#)", async (given, kind, words) => {
   expect(await checkedAccess(access(given), repository)).toMatchObject({
     problem: { kind, what: expect.stringContaining(words) },
   });
@@ -58,12 +58,12 @@ it('notes cloud credentials that the sandbox hides, until they are granted or no
   expect(notes({}, { AWS_ACCESS_KEY_ID: 'dummy' })).toEqual([]);
 });
 
-it('accepts grants whose targets exist', async () => {
+it('accepts sandbox access settings whose paths and services exist', async () => {
   const given = access({ read: ['.env'], files: ['./.env', 'config/local/', 'config/local/a.json'], services: ['5432'] });
   expect(await checkedAccess(given, repository)).toEqual({ ok: true, value: given });
 });
 
-it('copies granted files, but never over a file or through a link', async () => {
+it('copies the files of sandbox.files into a clone, but never over a file or through a link', async () => {
   const given = access({ files: ['**/.env', 'config'] });
   expect(await grantedFiles(repository, given)).toEqual(IGNORED.slice(0, 4));
   const [tree, outside] = [join(base, 'tree'), join(base, 'outside')];
@@ -78,7 +78,7 @@ it('copies granted files, but never over a file or through a link', async () => 
   expect(readdirSync(outside)).toEqual([]);
 });
 
-it('fingerprints the content of granted files', async () => {
+it('fingerprints the content of the files in sandbox.files', async () => {
   const given = access({ files: ['.env'] });
   const before = await grantedFilesStamp(repository, given);
   expect(await grantedFilesStamp(repository, given)).toBe(before);

@@ -112,7 +112,7 @@ describe('the baseline', () => {
     expect(result.notes.join()).toMatch(/failed side by side gave other results alone \(loaded\)/);
   });
 
-  it('continues a stopped run after its finished checks, failed ones too', async () => {
+  it('does not repeat finished checks, passed or failed, when it resumes after a stop', async () => {
     const repository = await repositoryOf({ a: 'x' });
     const specs = [check('echo tests; exit 1'), check('test -f a')];
     const payload = repository.baseline(repository.tree(), specs, null, 0);

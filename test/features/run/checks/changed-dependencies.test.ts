@@ -73,8 +73,8 @@ describe('dependencies that need no package manager', () => {
   });
 });
 
-describe('the store of installations', () => {
-  it('builds once for concurrent callers, keeps no failure, and clears what a crash left', async () => {
+describe('the cache of installed dependencies', () => {
+  it('installs once for concurrent callers, caches no failure, and clears what a crash left', async () => {
     const { prepared } = (await user()).repository.places;
     const request = { prepared } as InstallContext;
     const crashed = join(prepared, 'installed', 'key-crashed');

@@ -66,13 +66,13 @@ describe('a change to code alone', () => {
     ]);
   });
 
-  it('is not verified by its own check if that skips every test', async () => {
+  it("is not verified by its task's own check if that skips every test", async () => {
     const script = 'test -f fixed || exit 1\necho TAP version 13\necho "ok - adds # SKIP"\n';
     const { change } = await project({ 'test/own.sh': script }, ['true']);
     expect(outcome(await change({ fixed: '' }, { taskChecks: ['sh test/own.sh'] }))).toEqual([]);
   });
 
-  it('is verified by its own check only if that fails on the old code', async () => {
+  it("is verified by its task's own check only if that fails on the old code", async () => {
     const { change } = await project(FILES);
     const own = async (edits: Record<string, string>, command: string) => outcome(await change(edits, { taskChecks: [command] }));
     expect(await own({ note: 'x' }, 'test -f note')).toEqual(['verified task check: test -f note']);
@@ -145,8 +145,8 @@ describe('a change to tests', () => {
   });
 });
 
-describe('a change to scripts', () => {
-  it('is checked by its own scripts', async () => {
+describe('a change to the scripts that checks run', () => {
+  it('is checked with the new version of the scripts', async () => {
     const { change } = await project(FILES);
     const script = async (all: Record<string, string>) =>
       outcome(await change({ 'package.json': scripts(all) }, { claims: ['package.json'] }));
@@ -171,7 +171,7 @@ describe('a change to scripts', () => {
   });
 });
 
-describe('a failure', () => {
+describe('a check failure', () => {
   it('that does not repeat is reported as flaky and is not cached', async () => {
     const { repository, change, started } = await project(FILES);
     const once = `add() { mkdir '${repository.home}/failed' 2>/dev/null || echo 5; }\n`;

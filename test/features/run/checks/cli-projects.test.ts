@@ -10,7 +10,7 @@ async function skein(at: Project, args: string) {
 
 const project = (files: Record<string, string>) => scratchProject({ git: true, files });
 
-describe('names that only Windows refuses', { timeout: 120_000 }, () => {
+describe('file names that are invalid only on Windows', { timeout: 120_000 }, () => {
   const NAMES = ['09:30.sql', ':a', ':(top)b', ':!c', '*', 'a?', 'a\\b', 'd\\/"e"', 'aux.js', 'dot./end.', 'space ', '<|>'];
   const files = (text: string) => Object.fromEntries(NAMES.map((name) => [name, `${text} ${name}\n`]));
   const CHECK = `for (const name of ${JSON.stringify(NAMES)}) if (!require('fs').existsSync(name)) process.exitCode = 1;`;

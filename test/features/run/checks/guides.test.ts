@@ -32,7 +32,7 @@ describe('the examples in the reference', { timeout: 120_000 }, () => {
     expect(output).toContain('ping.sh:1 calls curl (stats.example.com)');
   });
 
-  it('derived files: the commit has the output', async () => {
+  it('derived files: the commit includes the regenerated file', async () => {
     const { code, output } = await runExample('checks.md#regenerate-derived-files', 'FILES.txt');
     expect(code, output).toBe(0);
     expect(output).toContain('greet.js\nindex.js\n');

@@ -12,7 +12,7 @@ const tap = (...lines: string[]) => ({ 'results.txt': `TAP version 13\n${lines.j
 const TEXT_CHECK = [{ name: 't', kind: 'tests', run: 'cat results.txt; exit 1' } as const];
 const SOURCE_ONLY = { altersChecks: false };
 
-describe('a known failure', { timeout: 120_000 }, () => {
+describe('a test that already fails at the baseline', { timeout: 120_000 }, () => {
   it.each(['node --test', 'npm test', "test -e package.json && TZ='UTC' node --test"])(
     'is not a regression in `%s`',
     async (command) => {
@@ -24,7 +24,7 @@ describe('a known failure', { timeout: 120_000 }, () => {
   );
 
   it.each(['npm run both', 'node --test && node --test b.mjs', 'sh -ec "node --test; false"'])(
-    'leaves later steps of `%s` uncompared',
+    'causes a note that the later commands of `%s` were not compared with the baseline',
     async (command) => {
       const { change } = await project(SUITE, [command]);
       const result = await change({ 'notes.txt': 'new\n' }, SOURCE_ONLY);
@@ -33,14 +33,14 @@ describe('a known failure', { timeout: 120_000 }, () => {
     },
   );
 
-  it('passes with a note if only text output is available', async () => {
+  it('lets a change pass, with a note, if the runner gives only text output', async () => {
     const { change } = await project(tap('ok - a', 'not ok - b'), TEXT_CHECK);
     const result = await change({ 'notes.txt': 'new\n' }, SOURCE_ONLY);
     expect(outcome(result)).toEqual([]);
     expect(result.verdicts[0].notCompared).toBe('failures that its console text does not name');
   });
 
-  it('has its uncompared steps reported by check, run, pr and land', async () => {
+  it('makes skein check, run, pr and land report the later commands that were not compared', async () => {
     const at = scratchProject({ git: true, files: { ...SUITE, 'skein.yaml': 'checks: ["node --test && false"]\n' } });
     const gap = 'not compared in node --test && false: any other step';
     const stdout = async (command: string) => (await at.run(command)).stdout;
@@ -76,20 +76,24 @@ describe('a failing check with no passing test', { timeout: 120_000 }, () => {
   });
 });
 
-it('names a new error outside a test beside a known failure', { timeout: 120_000 }, async () => {
+it('reports a new error outside any test, even if a test already fails at the baseline', { timeout: 120_000 }, async () => {
   const { change } = await project(SUITE, ['node --test']);
   const late = `import test from 'node:test';\ntest('starts', () => void setTimeout(() => { throw new Error('late'); }, 20));\n`;
   expect(outcome(await change({ 'b.test.mjs': late }))).toContainEqual(expect.stringMatching(/^finding-added .*Error: late/));
 });
 
-it('renews a baseline that was read from text', { timeout: 120_000 }, async () => {
-  const { baseline, change, io } = await project(SUITE, ['node --test']);
-  const [{ report: _report, files: _files, ...verdict }] = JSON.parse(String(await io.blobs.get(baseline.blob)));
-  const fromText = [{ ...verdict, tests: { ...verdict.tests, 'a printed line': 'pass' } }];
-  const result = await change(
-    { 'notes.txt': 'new\n' },
-    { ...SOURCE_ONLY, baseline: await io.blobs.put(JSON.stringify(fromText)) },
-  );
-  expect(outcome(result)).toEqual([]);
-  expect(result.verdicts[0].notCompared).toBeUndefined();
-});
+it(
+  'reruns a baseline that was parsed from text output before comparing it with structured test events',
+  { timeout: 120_000 },
+  async () => {
+    const { baseline, change, io } = await project(SUITE, ['node --test']);
+    const [{ report: _report, files: _files, ...verdict }] = JSON.parse(String(await io.blobs.get(baseline.blob)));
+    const fromText = [{ ...verdict, tests: { ...verdict.tests, 'a printed line': 'pass' } }];
+    const result = await change(
+      { 'notes.txt': 'new\n' },
+      { ...SOURCE_ONLY, baseline: await io.blobs.put(JSON.stringify(fromText)) },
+    );
+    expect(outcome(result)).toEqual([]);
+    expect(result.verdicts[0].notCompared).toBeUndefined();
+  },
+);

@@ -18,7 +18,7 @@ describe('a check that runs a linter before its tests', { timeout: 120_000 }, ()
     });
   }
 
-  it('verifies a JavaScript function by its result, and not by a call', async () => {
+  it('verifies a new JavaScript function if a test asserts its result, but not if a test only calls it', async () => {
     const linter = `${OXLINT} -D curly calc.js`;
     expect(outcome(await addDouble(linter, 'assert.equal(calc.double(2), 4)'))).toEqual(['verified t: doubles']);
     const called = await addDouble(linter, 'void calc.double(2)');
@@ -26,7 +26,7 @@ describe('a check that runs a linter before its tests', { timeout: 120_000 }, ()
     expect(called.verdicts[0]!.cause).toBe('');
   });
 
-  it('says so if the linter rejects the emptied code in every form', async () => {
+  it('reports when the linter rejects every way of emptying a new function to see whether tests notice', async () => {
     const result = await addDouble("! grep 'if (' calc.js", 'assert.equal(calc.double(2), 4)');
     expect(outcome(result)).toEqual(['new test t: doubles']);
     expect(result.verdicts).toMatchObject([

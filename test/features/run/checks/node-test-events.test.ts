@@ -7,9 +7,9 @@ const PASSES = file("it('x', () => {});");
 const FAILS = file("it('x', fail);");
 const regressions = (before, after) => findRegressions([before], [after], []).map(({ detail }) => detail);
 
-describe('the events of node:test', { timeout: 60_000 }, () => {
+describe('the test results collected from node:test events', { timeout: 60_000 }, () => {
   it.each(['node --test', 'node --test --test-reporter=tap', 'node a.test.js'])(
-    'give the names that %s prints',
+    'have the same test names as `%s` prints',
     async (command) => {
       const at = hookedProject({
         'a.test.js': file("describe('s', () => { it('a', () => {}); it('b', fail); it.skip('c'); it.todo('d', fail); });"),
@@ -69,7 +69,7 @@ describe('the events of node:test', { timeout: 60_000 }, () => {
     expect(regressions(await at.check('node a.js; node a.js 1'), await at.check('node a.js 1; node a.js'))).toEqual(['test: x']);
   });
 
-  it('match a baseline that came from text', async () => {
+  it('show no false regression against a baseline that was parsed from text output', async () => {
     const at = hookedProject({
       'a.test.js': file("it('x', () => { setTimeout(fail, 50); }); it('x', fail);"),
       'b.test.js': PASSES,
@@ -105,7 +105,7 @@ describe('the events of node:test', { timeout: 60_000 }, () => {
     expect((await hookedProject({ 'a.test.js': PASSES }).check(command)).status).toBe('green');
   });
 
-  it('do not fail a program under the permission model', async () => {
+  it("do not break a program that runs under Node's permission model", async () => {
     expect((await hookedProject({ 'a.js': PASSES }).check('node --permission --allow-fs-read=. a.js')).status).toBe('green');
   });
 });

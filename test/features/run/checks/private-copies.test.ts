@@ -115,7 +115,7 @@ describe('dependencies without a throwaway layer', () => {
     expect(user.users()).toBe(before);
   });
 
-  it('a later checkout takes over the copy, and only what changed on either side is copied again', async () => {
+  it('a later checkout reuses the private copy of node_modules, and only changed files are copied again', async () => {
     const names = ['kept', 'edited', 'removed', 'added', 'swapped', 'locked', 'updated', 'uninstalled'];
     const user = machine({
       ...Object.fromEntries(names.map((name) => [`node_modules/${name}/lib/data`, 'old'])),
@@ -140,7 +140,7 @@ describe('dependencies without a throwaway layer', () => {
     expect(user.users()).toEqual(before);
   });
 
-  it('a checkout that is made again at the same path gets its copy repaired', async () => {
+  it('a checkout that is recreated at the same path gets its private copy of the dependencies repaired', async () => {
     const user = machine({ 'node_modules/a/data': 'old' });
     await (await user.checkout('1')).run('echo bad >node_modules/a/data');
     expect(await (await user.checkout('1')).run('cat node_modules/a/data')).toBe('old');

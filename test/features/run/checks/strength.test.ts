@@ -35,7 +35,9 @@ describe('the strength of the tests', { timeout: 600_000 }, () => {
     expect(measured.mutants.survivors).toContainEqual({ path: 'm.js', line: 2, change: '> were >=' });
   });
 
-  it('runs nothing for comments or when switched off, and measures coverage by default', async ({ annotate }) => {
+  it('is measured by coverage alone by default, and not at all for comment-only changes or with --evidence off', async ({
+    annotate,
+  }) => {
     await annotate('runs real tests once for each fault');
     const { change, started } = await nodeProject(fn('f', 'return n;'), 'assert.ok(m.f);');
     const testRuns = () => started.filter((line) => line.includes('--test')).length;
@@ -54,22 +56,25 @@ describe('the strength of the tests', { timeout: 600_000 }, () => {
     { sandbox: 'none', depth: 'quick', runs: false },
     { sandbox: 'full', depth: 'quick', runs: false },
     { sandbox: 'none', depth: 'full', runs: true },
-  ])('with the sandbox "$sandbox" at depth $depth, runs hunks and mutants: $runs', async ({ sandbox, depth, runs }) => {
-    const seen = join(temporaryDirectory('mutants'), 'seen');
-    const files = {
-      'package.json': JSON.stringify({ scripts: { test: `cat m.c >> ${seen}` } }),
-      'm.c': 'int f(int n) {\n  return n;\n}\n',
-    };
-    const { change } = await project(files, undefined, sandbox);
-    const { measured } = await change({ 'm.c': 'int f(int n) {\n  return n > m;\n}\n' }, { depth });
-    expect(readFileSync(seen, 'utf8').includes('n >= m')).toBe(runs);
-    expect(measured.hunks).toMatchObject({ total: 1, survived: runs ? 1 : 0 });
-    expect(measured.notMeasured.filter(({ what }) => what === 'mutants').map(({ why }) => why)).toEqual(
-      runs ? [] : ['they are tried with --evidence full'],
-    );
-  });
+  ])(
+    'is measured with the sandbox "$sandbox" and --evidence $depth by reverted hunks and mutants: $runs',
+    async ({ sandbox, depth, runs }) => {
+      const seen = join(temporaryDirectory('mutants'), 'seen');
+      const files = {
+        'package.json': JSON.stringify({ scripts: { test: `cat m.c >> ${seen}` } }),
+        'm.c': 'int f(int n) {\n  return n;\n}\n',
+      };
+      const { change } = await project(files, undefined, sandbox);
+      const { measured } = await change({ 'm.c': 'int f(int n) {\n  return n > m;\n}\n' }, { depth });
+      expect(readFileSync(seen, 'utf8').includes('n >= m')).toBe(runs);
+      expect(measured.hunks).toMatchObject({ total: 1, survived: runs ? 1 : 0 });
+      expect(measured.notMeasured.filter(({ what }) => what === 'mutants').map(({ why }) => why)).toEqual(
+        runs ? [] : ['they are tried with --evidence full'],
+      );
+    },
+  );
 
-  it('counts a hang as caught, and reverts data files', async ({ annotate }) => {
+  it('counts a mutant that hangs the tests as caught, and also reverts hunks in data files', async ({ annotate }) => {
     await annotate('runs real tests once for each fault');
     const { change } = await nodeProject(fn('f', 'return n;'), 'assert.ok(m.f(true));', { 'limits.json': '[1]' });
     const { measured } = await change({ 'm.js': fn('f', 'while (!n);\n  return n;'), 'limits.json': '[2]' }, { depth: 'full' });
@@ -78,7 +83,7 @@ describe('the strength of the tests', { timeout: 600_000 }, () => {
     expect(measured.mutants.caught + measured.notMeasured.filter(({ why }) => why.includes('varies')).length).toBe(1);
   });
 
-  it('does not count tests that fail whenever they run again', async ({ annotate }) => {
+  it('is reported as not measured if the tests fail whenever they run again in the same checkout', async ({ annotate }) => {
     await annotate('runs real tests once for each fault');
     const body = "process.getBuiltinModule('fs').mkdirSync('scratch');\nassert.ok(m.f(1));";
     const { change } = await nodeProject(fn('f', 'return n;'), body);
@@ -88,7 +93,9 @@ describe('the strength of the tests', { timeout: 600_000 }, () => {
     expect(measured.notMeasured).toEqual([{ what: 'hunks', why: 'the tests do not pass when they are run again' }]);
   });
 
-  it('does not count failures that come from the files of an earlier trial', async ({ annotate }) => {
+  it('does not count a reverted hunk as caught if tests fail on files that an earlier test run left behind', async ({
+    annotate,
+  }) => {
     await annotate('runs real tests once for each fault');
     const body = "const fs = process.getBuiltinModule('fs');\nfs.mkdirSync('lock');\nassert.ok(m.b(1));\nfs.rmdirSync('lock');";
     const code = (a, b, c) => fn('a', `return ${a};`) + fn('b', `return ${b};`) + fn('c', `return ${c};`);
@@ -113,7 +120,7 @@ describe('the strength of the tests', { timeout: 600_000 }, () => {
     expect(new Set(measured.lines.notRun.map(({ path }) => path))).toEqual(new Set(['unused.js']));
   });
 
-  it('does not repeat the setup command at depth quick', async ({ annotate }) => {
+  it('is measured without repeating the setup command under --evidence quick', async ({ annotate }) => {
     await annotate('runs real checks');
     const { change, started } = await project({ 'm.js': 'f(1);\n' }, ['true']);
     const { measured } = await change({ 'm.js': 'f(2);\n' }, { depth: 'quick', altersChecks: false, setup: 'echo prepare' });

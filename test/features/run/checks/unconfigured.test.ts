@@ -41,7 +41,7 @@ describe('an optional check', () => {
   });
 });
 
-describe("CI's build", () => {
+describe('a build check detected in a CI workflow', () => {
   const workflow = { '.github/workflows/ci.yml': 'on: push\njobs: { a: { steps: [{ run: sh build.sh }, { run: npm test }] } }' };
   const site = { ...workflow, ...manifest({ test: 'test -f a' }), 'build.sh': 'cp page out', page: '', a: '' };
   const unaltered = { altersChecks: false };

@@ -19,7 +19,7 @@ describe('a new JavaScript function', SLOW, () => {
   });
   const ASSERTS = "assert.equal(lib.slugify('A b'), 'a-b');";
 
-  it('is verified only by a test that fails when it is emptied', async () => {
+  it("is verified only by a test that fails when the function's body is emptied", async () => {
     const { change } = await project(FILES);
     const label = async (code: string, body: string) => outcome(await change({ 'lib.js': code, ...testFile(body) }));
     const unverified = ['new test npm test: slugs'];
@@ -41,7 +41,7 @@ describe('a new JavaScript function', SLOW, () => {
     ]);
   });
 
-  it("needs the same evidence from its task's check, or from a test that could not load at the baseline", async () => {
+  it("is not verified as a stub by its task's check, or by a test that merely could not load at the baseline", async () => {
     const imports = "import assert from 'node:assert';\nimport { slugify } from './slug.mjs';\n";
     const { change } = await project({ ...FILES, 'slug.test.mjs': `${imports}assert.ok(slugify('A') !== undefined);` });
     const [stub, real] = ['() => ""', '(text) => text.toLowerCase()'].map((code) => ({

@@ -43,6 +43,6 @@ it('does not blame a change for a test that was repaired after its base', async 
   expect(await vet(BAD, { 'add.js': `${BAD} // tidied` })).toEqual([]);
 });
 
-it('leaves a change to scripts to the full checks', async () => {
+it('does not reject a change early by its affected tests if it also edits package.json', async () => {
   expect(await vet(GOOD, { 'add.js': BAD, 'package.json': '{}' })).toEqual([]);
 });

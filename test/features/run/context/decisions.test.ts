@@ -23,7 +23,7 @@ function tasks(...lines) {
   return top;
 }
 
-it('gives a replacement agent the rejected decisions, and a dependent task only those that landed', async () => {
+it('passes the design decisions of a rejected attempt to the next agent, but only landed ones to a dependent task', async () => {
   const top = tasks('id: tax, title: Add tax', 'id: total, title: Add total, needs: [tax]');
   const first = scripted(top, 'first', `echo WRONG > src/tax.js${states('Use floats')}`, `echo 1 > src/total.js`);
   const senior = scripted(top, 'senior', `echo 2 > src/tax.js; echo Done.${states('Use cents', "Key '$API_TOKEN'")}`);
@@ -56,7 +56,7 @@ it('gives a replacement agent the rejected decisions, and a dependent task only 
   );
 });
 
-it('passes on the decisions of an approved change after a resume, but not of a reverted task', async () => {
+it("passes an approved change's design decisions to later tasks after a resume, but not those of a reverted task", async () => {
   const top = tasks('id: tax, title: Add tax', 'id: ci, title: Edit CI', 'id: total, title: Add total, needs: [tax, ci]');
   git(top, 'config', 'user.name', 'Dev');
   git(top, 'config', 'user.email', 'dev@example.invalid');
@@ -74,7 +74,7 @@ it('passes on the decisions of an approved change after a resume, but not of a r
   expect(prompt).not.toContain('Use cents');
 });
 
-it('keeps the decisions of candidates apart, and records none of a reproduction', async () => {
+it("does not show one candidate's design decisions to another, and records none for a reproduction", async () => {
   const top = project();
   const author = scripted(top, 'author', REPRODUCTION + states('Test blanks'));
   const fixer = scripted(top, 'fixer', FIX + states('First idea'), FIX + OWN_TEST + states('Second idea'));
@@ -99,7 +99,7 @@ it('keeps the decisions of candidates apart, and records none of a reproduction'
   expect(results[0].decisionRecord.status).toBe('stated');
 });
 
-it('passes decisions to a later run while their change is in the base, even after a squash and a drop', async () => {
+it("passes an agent's design decisions to a later run while their change is in the base, even after a squash and a drop", async () => {
   const top = tasks('id: tax, title: Add tax');
   const agent = scripted(
     top,

@@ -159,16 +159,19 @@ it.each([
   [false, 'green-turned-red', 'npm test: exit code 1, SyntaxError: Unexpected token', ''],
   [true, 'finding-added', 'eslint: src/cart.js: Unexpected console statement no-console', ''],
   [true, 'green-turned-red', 'sh lint.sh: exit code 1, error: Date.now is forbidden', ''],
-])('gives a lesson to every task only if a rule was broken (%s): %s, %s', (isGeneral, rule, detail, failure) => {
-  const lesson = findLesson(
-    { outcome: 'refused', violations: [{ rule, detail }], failure },
-    { title: 'Sum carts' },
-    '/r',
-    String,
-  );
-  expect(lesson.tags).toHaveLength(isGeneral ? 1 : 0);
-  expect(lesson.text.includes('Sum carts')).toBe(!isGeneral);
-});
+])(
+  'a memory learned from a rejection applies to all tasks only if a project rule was broken (%s): %s, %s',
+  (isGeneral, rule, detail, failure) => {
+    const lesson = findLesson(
+      { outcome: 'refused', violations: [{ rule, detail }], failure },
+      { title: 'Sum carts' },
+      '/r',
+      String,
+    );
+    expect(lesson.tags).toHaveLength(isGeneral ? 1 : 0);
+    expect(lesson.text.includes('Sum carts')).toBe(!isGeneral);
+  },
+);
 
 it('keeps the memories that a continued change proposed, but none from rejected or unfinished attempts', async () => {
   const top = repository('memory-fates', FILES);
@@ -188,7 +191,7 @@ it('keeps the memories that a continued change proposed, but none from rejected 
   expect(filesWith(top, 'from a task that is not done')).not.toContain('.skein/memory');
 });
 
-it('learns on approval exactly once, also after a crash, and never what was erased', async () => {
+it("stores a held change's proposed memories once on approval, even after a crash, and never an erased memory", async () => {
   const top = repository('memory-held', FILES);
   const { id } = await share(top, 'the runner is slow');
   const agent = `${propose('the runner is slow')}; ${propose('the workflow caches nothing')}; ${EDIT_CI}`;
@@ -211,7 +214,7 @@ it('learns on approval exactly once, also after a crash, and never what was eras
   expect(await shared(top)).toEqual([]);
 });
 
-it('notes a memory that cannot be opened, and learns what landed once it can', async () => {
+it('a run continues with a note if the memory store is locked, and its proposed memories are stored once it opens', async () => {
   const top = repository('memory-locked', FILES);
   await (await openMemory({ home: join(top, '.skein'), passphrase: 'correct horse battery' })).close();
   const summary = await runCommand(top, 'run', '-m', 'x', ...CHECK, '--agent', `${propose('tests need a display')}; echo x > x`);
@@ -237,7 +240,7 @@ it("passes a user's or a reviewer's rejection reason to a later task", async () 
   expect(await shared(top)).toEqual([objection, rejection]);
 });
 
-it('reaches an agent on another machine, while a program has the memory open', async () => {
+it('an agent on another machine recalls and proposes memories while a local program has the store open', async () => {
   const top = repository('memory-far', FILES);
   const memory = await openMemory({ home: join(top, '.skein') });
   try {
@@ -251,7 +254,7 @@ it('reaches an agent on another machine, while a program has the memory open', a
   }
 });
 
-it('gives a model agent the tools, and the memories after the shared prefix', async () => {
+it('gives a model agent the recall and propose tools, and puts recalled memories after the shared prompt prefix', async () => {
   const top = repository('memory-model', FILES);
   await share(top, 'the parser is generated');
   const steps = calls(
@@ -272,7 +275,7 @@ it('gives a model agent the tools, and the memories after the shared prefix', as
   }
 });
 
-it('works without the MCP package, and does not ask for it while there are no memories', async () => {
+it('a run works without the MCP package, and does not ask to install it while there are no memories', async () => {
   const top = repository('memory-no-mcp', FILES);
   const hook = join(dirname(top), 'hook.cjs');
   const resolve = `(name, context, next) => next(name.replace('@modelcontextprotocol/', '@not-installed/'), context)`;

@@ -22,7 +22,9 @@ const TASKS = `tasks:
 const CACHED = { prompt_tokens: 1000, completion_tokens: 100, prompt_tokens_details: { cached_tokens: 900 } };
 const write = (path: string, text: string): Script => calls(['write', { path, text }]);
 
-it('gives model agents one prefix across landings and a resume, and dependent tasks only what landed', async ({ annotate }) => {
+it('gives model agents the same prompt prefix across landings and a resume, and dependent tasks only landed results', async ({
+  annotate,
+}) => {
   await annotate('starts skein twice, with three attempts of an agent');
   const top = repository('context', FILES);
   writeFileSync(join(top, 'private.js'), 'export function ignoredByGit() {}\n');

@@ -328,7 +328,7 @@ describe('a run with evidence settings', () => {
     }
   });
 
-  it('starts all agents of a task before any has ended, if the limit allows it', () => {
+  it('starts all agents of a task before any has ended, if the concurrency limit allows it', () => {
     for (let seed = 0; seed < tiered(10, 40); seed += 1) {
       const world = new World(`calm ${seed}`, true);
       const next = () => [...world.flights].find(([, { activity }]) => activity.name !== 'work.agent')?.[0];
@@ -338,7 +338,7 @@ describe('a run with evidence settings', () => {
     }
   });
 
-  it('lands no early candidate that missed a reply which only the author of the reproduction has read', () => {
+  it("does not land a candidate that started before a user's reply, which only the reproduction's author has read", () => {
     expectInvariants(new World('rough 1356', false).run());
   });
 

@@ -61,7 +61,7 @@ describe('--candidates', () => {
     expect(outcomes).toEqual(['reproduced', 'outscored', 'held', 'nothing']);
   });
 
-  it('counts the round as one attempt if every candidate fails', async () => {
+  it('counts a set of candidates that all fail as one attempt towards --max-attempts', async () => {
     const top = project();
     const agent = scripted(top, 'agent', BREAKING_FIX, 'true', FIX);
     const { outcomes } = await run(
@@ -112,7 +112,7 @@ describe('--require', () => {
     expect(task.evidence.hunks.survivors).toEqual([{ path: 'billing.js', from: 1, to: 1 }]);
   });
 
-  it('does not pay for a retry that cannot earn the label', async () => {
+  it('does not pay for a retry that cannot reach the required label', async () => {
     const top = project();
     const agent = scripted(top, 'agent', 'true', FIX + OWN_TEST);
     const { task, outcomes } = await run(top, '--agent', agent.command, '--require', 'confirmed');

@@ -22,7 +22,7 @@ const statuses = ({ evidence }) => evidence.reproduction.requirements.map(({ sta
 const runWith = (top, author, fixer, ...args) => run(top, '--agent', fixer.command, '--reproduce', author.command, ...args);
 
 describe('the requirements of a task', () => {
-  it('are shown, or left to the reviewer, and the label says how many are tested', async () => {
+  it('are each reported as tested by the reproduction or left to the reviewer, with the count in the label', async () => {
     const top = project();
     const { task } = await runWith(top, scripted(top, 'author', REPRODUCTION + LIST), scripted(top, 'fixer', FIX));
     expect(task.completion).toBe('confirmed');
@@ -44,7 +44,7 @@ describe('the requirements of a task', () => {
     expect(fixer.prompts()[1]).toContain('Requirements that are not met: "so are spaces"');
   });
 
-  it('may have nothing to reproduce', async () => {
+  it('may need no reproduction, as in a refactoring, and the change then lands as verified', async () => {
     const top = project();
     const author = scripted(top, 'author', manifest({ nothing: 'it is a refactoring' }));
     const { task, outcomes } = await runWith(top, author, scripted(top, 'fixer', FIX + OWN_TEST));
@@ -136,14 +136,17 @@ describe('a label after a rebase in skein land', () => {
     { check: 'node --test', zero: '0 * 1', completion: 'confirmed' },
     { check: 'node --test parse.test.js', zero: '0 * 1', completion: 'confirmed' },
     { check: 'node --test parse.test.js', zero: '1', completion: 'no regression; completion not verified' },
-  ])('is $completion with the check $check, if zero becomes $zero', async ({ check, zero, completion }) => {
-    const top = project({ 'zero.js': 'export const zero = 0;\n' });
-    await runWith(top, scripted(top, 'author', REPRODUCTION + LIST), scripted(top, 'fixer', fix), '--check', check);
-    writeFileSync(join(top, 'zero.js'), `export const zero = ${zero};\n`);
-    git(top, 'commit', '-qam', 'Change zero');
-    expect((await skein(top, ['land', '1']).ended).document).toMatchObject({ how: 'rebase' });
-    const message = git(top, 'log', '-1', '--format=%B');
-    expect(message.split('\n')).toContain(`Skein-Completion: ${completion}`);
-    expect(message.includes(`Skein-Rechecked: ${git(top, 'rev-parse', 'HEAD^{tree}')}`)).toBe(completion === 'confirmed');
-  });
+  ])(
+    'is $completion with the check $check, if the user has meanwhile changed a constant of the fix to $zero',
+    async ({ check, zero, completion }) => {
+      const top = project({ 'zero.js': 'export const zero = 0;\n' });
+      await runWith(top, scripted(top, 'author', REPRODUCTION + LIST), scripted(top, 'fixer', fix), '--check', check);
+      writeFileSync(join(top, 'zero.js'), `export const zero = ${zero};\n`);
+      git(top, 'commit', '-qam', 'Change zero');
+      expect((await skein(top, ['land', '1']).ended).document).toMatchObject({ how: 'rebase' });
+      const message = git(top, 'log', '-1', '--format=%B');
+      expect(message.split('\n')).toContain(`Skein-Completion: ${completion}`);
+      expect(message.includes(`Skein-Rechecked: ${git(top, 'rev-parse', 'HEAD^{tree}')}`)).toBe(completion === 'confirmed');
+    },
+  );
 });

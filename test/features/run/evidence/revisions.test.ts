@@ -25,13 +25,13 @@ async function started(fixes, tests, { flags = [], claims = '**' } = {}) {
 const outcomes = ({ attempts }) => attempts.toSorted((a, b) => a.fence - b.fence).map(({ outcome }) => outcome);
 const CONFIRMED = { state: 'landed', evidence: { label: 'confirmed' } };
 
-describe('a reproduction that is older than a reply', SLOW, () => {
+describe("a reproduction that was written before a user's reply to the task", SLOW, () => {
   it.each([
     ['needs-input', ASK, []],
     ['open', BREAKING_FIX, []],
     ['held', INCOMPLETE_FIX, ['true']],
     ['landed', FIX, []],
-  ])('is revised without the change if the task was %s', async (state, first, correction) => {
+  ])('is revised by its author, who does not see the fix, if the task was %s', async (state, first, correction) => {
     const tests = [REPRODUCTION, ...correction, SEARCH + REVISED];
     const { task, reply, author, committed } = await started([first, minusOne(FIX)], tests, { flags: ['--max-attempts=1'] });
     expect(task.state).toBe(state);
@@ -68,7 +68,7 @@ describe('a reproduction that is older than a reply', SLOW, () => {
     expect(outcomes(await reply('Zero'))).toEqual(['reproduced', 'asked', 'sent-back', 'nothing', 'landed']);
   });
 
-  it("replaces a follow-up's own edit of it, also under another name, and judges later follow-ups", async () => {
+  it("overrides a follow-up's edit of its test file once revised, even if renamed, and judges later follow-ups", async () => {
     const own = testOf('blank.test.js', ['own test', '3', 3]);
     const edit = "sed -i.old 's/, 0)/, -1)/' blank-2.test.js; rm *.old";
     const { reply, committed, author } = await started(

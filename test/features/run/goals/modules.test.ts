@@ -38,7 +38,7 @@ describe('--goal with a module', () => {
     [['./g.mjs'], { 'g.mjs': `export default { goals: [${goal('a')}, ${goal('b', undefined, 'runByDefault: true,')}] }` }, ['b']],
     [['./g.mjs'], { 'g.mjs': "export default { name: 'old', says: 's', unasked: false, plan() {} }" }, ['old']],
     [['./g.cjs'], { 'g.cjs': `module.exports = ${goal('a')}` }, ['a']],
-  ])('selects %j', async (goals, files, selected) => {
+  ])('loads the goals for the arguments %j', async (goals, files, selected) => {
     expect(await load(goals, files)).toMatchObject({ ok: true, value: { goals: selected } });
   });
 
@@ -111,13 +111,13 @@ describe('the plan of a goal', () => {
     ['() => ({ notes: [1] })', 'notes[0] must be a string, not 1'],
     ["() => ({ probes: [{ argv: ['a'] }, { argv: ['b'] }] })", 'the run already has a different probe named "g"'],
     ["() => ({ agents: [{ name: 'mine', argv: ['a'] }] })", 'the run already has a different agent named "mine"'],
-  ])('%s is rejected', async (plan, message) => {
+  ])("is rejected if the goal's plan function is %s", async (plan, message) => {
     expect(textOf(await prepare(plan))).toContain(`cannot plan goal g: ${message}`);
   });
 });
 
-describe('the path of a released goal program', () => {
-  it('is replaced, and the arguments after it are kept', () => {
+describe("a goal program's path that an earlier release stored", () => {
+  it('is replaced by the current path, and the arguments after it are kept', () => {
     const argv = relocated(['/old/node', '/old/dist/apps/delegation/types/probe.js', '--mode', 'own']);
     expect(argv.slice(-3)).toEqual([expect.stringMatching(/features\/run\/goals\/types\/probe\.ts$/), '--mode', 'own']);
   });

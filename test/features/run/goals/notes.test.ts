@@ -11,11 +11,14 @@ async function prepare(over) {
   return prepared.value;
 }
 
-it.each([[['fixable', 'lint']], [['lint', 'fixable']]])('plans only the wider of the goals %s', async (goals) => {
-  const { spec, notes } = await prepare({ goals });
-  expect(spec.agents).toMatchObject([{ name: 'lint-fix', only: 'lint' }]);
-  expect(notes).toContain('goal fixable is part of goal lint, so only that one runs');
-});
+it.each([[['fixable', 'lint']], [['lint', 'fixable']]])(
+  'plans only the broader goal if one of %s includes the other',
+  async (goals) => {
+    const { spec, notes } = await prepare({ goals });
+    expect(spec.agents).toMatchObject([{ name: 'lint-fix', only: 'lint' }]);
+    expect(notes).toContain('goal fixable is part of goal lint, so only that one runs');
+  },
+);
 
 it('names a mistyped placeholder in the command of an agent', async () => {
   const { notes } = await prepare({ messages: ['tidy up'], agents: [shell('fixer', 'echo {id}')] });

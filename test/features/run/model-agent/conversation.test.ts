@@ -86,7 +86,7 @@ describe('a model agent', () => {
 
   const TOO_LONG = refuses(400, 'Reduce the length of the messages.', 'context_length_exceeded');
 
-  it('drops old results when a request is too long for the model or for its declared window', async () => {
+  it("drops old tool results when a request exceeds the model's actual or declared context window", async () => {
     for (const name of ['old', 'new']) writeFileSync(join(root, name), `${name} text\n`.repeat(260));
     const reads = [calls(['read', { path: 'old' }]), calls(['read', { path: 'new' }])];
     const refused = await attempt([...reads, TOO_LONG, repliesWith('done')]);
@@ -180,7 +180,7 @@ describe('a model agent', () => {
   });
 });
 
-describe('a reply without a usable call', () => {
+describe("a model's reply without a usable tool call", () => {
   it.for([
     ['an empty reply', repliesWith('')],
     ['only reasoning', streams({ reasoning_content: 'I should edit it.' })],
@@ -201,7 +201,7 @@ describe('a reply without a usable call', () => {
       '[read(path="sum.js")]',
       '<invoke name="read">',
     ].map((text) => [`the text ${JSON.stringify(text)}`, repliesWith(text)]),
-  ])('is corrected: %s', async ([, reply]) => {
+  ])('is answered with a corrective prompt: %s', async ([, reply]) => {
     const done = await attempt([reply, EDIT, repliesWith('done')]);
     expect(done).toMatchObject({ ok: true, waits: [] });
     expect(done.sent[1].body.messages.at(-1)).toEqual({ role: 'user', content: expect.stringContaining('Nothing was run') });
@@ -284,7 +284,7 @@ describe('an endpoint that fails', () => {
     expect(empty).toMatchObject({ ok: false, why: expect.stringContaining('exceeded your current quota'), waits: [] });
   });
 
-  it('leaves a long wait to the run, even if the attempt has the time', async () => {
+  it('with a Retry-After of an hour ends the attempt and reports the delay to the run, instead of waiting', async () => {
     const limited = await attempt([fails(429, { 'retry-after': '3600' })], { deadline: 86_400_000 });
     expect(limited.said.at(-1)).toMatchObject({ type: 'end', status: 429, retryAfterMs: 3_600_000 });
     expect(limited.waits).toMatchObject([]);

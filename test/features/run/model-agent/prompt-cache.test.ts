@@ -42,7 +42,7 @@ it.each([
   expect(selectCacheHints(modelOf(spec, { baseUrl }))).toBe(hints);
 });
 
-it('keys the cache by the prefix and not by the task, and marks its end only for models that know breakpoints', () => {
+it('derives the cache key from the prompt prefix, not the task, and sets a cache breakpoint only for models that support it', () => {
   const body = (prefix: string, task: string) => ({
     messages: [
       { role: 'system', content: prefix },
@@ -59,7 +59,9 @@ it('keys the cache by the prefix and not by the task, and marks its end only for
   expect(['gpt-4.1', 'gpt-5.5', 'gpt-35-turbo', 'o3', 'gpt-5.6', 'gpt-6-x'].filter(marked)).toEqual(['gpt-5.6', 'gpt-6-x']);
 });
 
-it('marks the prefix and the last message for a gateway, and continues without when they are rejected', async ({ annotate }) => {
+it('sends cache breakpoints for the prefix and the last message to a gateway, and retries without them after a 400', async ({
+  annotate,
+}) => {
   await annotate('starts the agent, which loads the SDK');
   const usage = {
     prompt_tokens: 1000,

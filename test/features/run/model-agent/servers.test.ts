@@ -72,7 +72,7 @@ describe('the model server probe', { timeout: 120_000 }, () => {
     expect(await probeServer(url, 'test')).toEqual({ kind: 'Ollama', window: 4096, hasTools: true });
   });
 
-  it('refuses a window that fits no task, unless the window is set', async () => {
+  it('rejects a context window that is too small for any task, unless the user has set its size', async () => {
     const server = await serve(ollama(2048));
     expect(await runInProcess(project(server), ['run', ...TASK])).toMatchObject({
       code: 4,
@@ -81,14 +81,14 @@ describe('the model server probe', { timeout: 120_000 }, () => {
     expect(await runInProcess(project(server, { context: { window: 2048 } }), ['plan', ...TASK])).toMatchObject({ code: 0 });
   });
 
-  it('is shown by doctor', async () => {
+  it('has its result shown by skein doctor', async () => {
     const { stdout } = await runInProcess(project(await serve(llama(32_768, true))), ['doctor']);
     const what = 'llama.cpp, a window of 32768 tokens, 4 slots, native tool calls';
     expect(JSON.parse(stdout).findings).toContainEqual({ about: 'local', state: 'fit', what, next: '' });
   });
 });
 
-describe('a run', { timeout: 300_000 }, () => {
+describe('a run with a model agent', { timeout: 300_000 }, () => {
   it.each([
     ['a template without tools', llama(8192, false), []],
     [
@@ -96,7 +96,7 @@ describe('a run', { timeout: 300_000 }, () => {
       VLLM,
       [refuses(400, '"auto" tool choice requires --enable-auto-tool-choice and --tool-call-parser to be set')],
     ],
-  ])('gets the calls of %s through a JSON schema', async (_, routes, first) => {
+  ])('falls back to JSON-schema output for tool calls with %s', async (_, routes, first) => {
     const replies = [
       { tool: 'write', ...WRITE },
       { tool: 'finish', message: 'Added.' },
@@ -111,7 +111,7 @@ describe('a run', { timeout: 300_000 }, () => {
     expect(body.messages.map(({ role }) => role)).toEqual(['system', 'user', 'assistant', 'user']);
   });
 
-  it("passes on request fields, and Ollama's reasoning under its own name", async () => {
+  it("sends the configured request fields, and returns Ollama's reasoning to it in the `reasoning` field", async () => {
     const call = { index: 0, id: crypto.randomUUID(), function: { name: 'write', arguments: JSON.stringify(WRITE) } };
     const server = await serve(
       ollama(4096),
@@ -122,7 +122,7 @@ describe('a run', { timeout: 300_000 }, () => {
     expect(server.sent[1].body).toMatchObject({ temperature: 0, max_tokens: 99, messages: [{}, {}, { reasoning: 'Hm.' }, {}] });
   });
 
-  it('offers no commands without the full sandbox', async () => {
+  it('offers the model no shell tool without the full sandbox', async () => {
     const server = await serve({}, calls(['write', WRITE]), repliesWith('Added.'));
     await runInProcess(project(server, { shell: true }), ['run', ...TASK, '--no-sandbox']);
     expect(server.sent[0].body.tools.map((tool) => tool.function.name).join()).not.toMatch(/shell|check/);

@@ -86,7 +86,7 @@ it('starts afresh when a checkout was replaced by a link, and leaves the target 
   expect(readdirSync(outside)).toEqual(['mine.txt']);
 });
 
-it('writes unchanged files again when their attributes differ', async () => {
+it('rewrites the unchanged files of a reused checkout when their git attributes differ', async () => {
   const b = await pooled();
   const later = commit(b.top, { '.gitattributes': '*.txt text eol=crlf\n' });
   releaseCheckout(await b.checkOut(b.base));
@@ -96,7 +96,7 @@ it('writes unchanged files again when their attributes differ', async () => {
   expect(readFileSync(join(await b.checkOut(b.base), 'kept/same.txt'), 'utf8')).toBe('same\n');
 });
 
-it("passes a discarded workspace on without its agent's work", async () => {
+it("reuses a discarded workspace without the previous agent's edits", async () => {
   const b = await pooled();
   const first = await b.workspace('one');
   const written = changeTime(first.path);

@@ -23,7 +23,7 @@ it('changes nothing when a hook refuses a commit, and says so when hooks are ski
   });
 });
 
-it('names the message template when commit-msg refuses, and refuses what a hook stages', async () => {
+it('landing suggests the commit-message setting if the commit-msg hook fails, and refuses changes that a hook stages', async () => {
   const b = await twoTasks();
   hook(b.top, 'commit-msg', 'grep -q ^feat: "$1"');
   expect(await land(b)).toMatchObject({ reason: 'hook', todo: expect.stringContaining('`commit-message` in skein.yaml') });
@@ -32,7 +32,7 @@ it('names the message template when commit-msg refuses, and refuses what a hook 
   expect(await land(b)).toMatchObject({ message: expect.stringContaining('staged unchecked changes'), paths: ['x.txt'] });
 });
 
-it('keeps the message that a hook wrote, and still recognises the commits', async () => {
+it('landing keeps a commit message that a hook rewrote, and still recognises the commits as landed', async () => {
   const b = await twoTasks();
   sh(b.top, 'config', 'team.ticket', 'T-1');
   hook(b.top, 'commit-msg', 'echo "$(git config team.ticket) on $(git branch --show-current)" > "$1"');
@@ -67,7 +67,7 @@ it("runs the user's hooks and scripts, not those that the run brings", async () 
   expect(readFileSync(join(top, 'scripts/lint.sh'), 'utf8')).toEqual(theirs);
 });
 
-it('rewords only commits whose tree changed, and tells a squash from the same task id of another clone', async () => {
+it("landing updates the messages of rebased commits, and recognises a squash but not another clone's task of the same id", async () => {
   const b = await twoTasks();
   commit(b.top, { 'theirs.txt': 't' }, `Other work\n\nSkein-Run: ${b.run}\nSkein-Task: one 1`);
   await land(b, { rebased: ({ message }, later) => message.replace('Verdict: 0', `Verdict: ${later} later`) });

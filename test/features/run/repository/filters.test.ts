@@ -17,7 +17,7 @@ function sealed(): string {
   return top;
 }
 
-it("smudges for agents and checks, and cleans only what changed, with the user's version of the filter", async () => {
+it("applies the user's git filter, not the agent's: smudge for workspaces and checks, and clean for changed files", async () => {
   const b = await bench(sealed());
   const { path } = await b.workspace();
   expect(read(path, 'vault/dev.conf')).toBe('apple\n');
@@ -41,7 +41,7 @@ it.each([
     'overrode',
     (path: string) => write(path, { 'vault/.gitattributes': '* -filter\n', 'vault/.gitignore': '', '.gitattributes': '' }),
   ],
-])('stores no clear text and refuses the change when the agent %s the attribute', async (_, edit) => {
+])('stores no clear text and refuses the change when the agent %s the git attribute of an encrypting filter', async (_, edit) => {
   const b = await bench(sealed());
   const { path } = await b.workspace();
   edit(path);

@@ -296,7 +296,7 @@ it('waits for a git lock that another process holds', async () => {
   expect(tries).toBe(3);
 });
 
-it('gives the same result after a crash behind any git process, despite stale locks', async () => {
+it('landing gives the same result after a crash following any git command, despite stale locks', async () => {
   const b = await bench(makeRepository());
   const { path } = await b.workspace();
   write(path, { 'n.txt': 'n' });

@@ -19,7 +19,7 @@ async function planned() {
   return { ...b, to, apply: () => repository.applyLand(b.io, b.top, plan as repository.LandPlan) };
 }
 
-it('overwrites no ignored file, link or directory, and lands once they are gone', async () => {
+it('landing overwrites no git-ignored file, link or directory, and succeeds once they are gone', async () => {
   const { top, base, apply } = await planned();
   for (const path of ['local.json', 'local.json/sub/notes', 'conf', 'conf/deep', 'old/notes']) {
     write(top, { [path]: 'mine' });
@@ -42,13 +42,13 @@ it('overwrites no ignored file, link or directory, and lands once they are gone'
   expect(exists(join(top, 'conf/deep/mine.ini'))).toBe(true);
 });
 
-it('does not count a second name of a removed file as an obstacle, as after a rename to another case', async () => {
+it('landing is not blocked by a second name of a file that it removes, as in a case-only rename', async () => {
   const { io, top, base, to } = await planned();
   linkSync(join(top, 'plain'), join(top, 'local.json'));
   expect((await inspectMove(io, top, base, to)).obstacles).toEqual([]);
 });
 
-it('keeps an edit that is hidden from git status', async () => {
+it("landing keeps a user's edit that is hidden from git status", async () => {
   const { top, apply } = await planned();
   for (const flag of ['assume-unchanged', 'skip-worktree']) {
     sh(top, 'update-index', `--${flag}`, 'a.txt');
@@ -78,7 +78,7 @@ it('keeps unrelated edits, staged or not, through the landing and its undo', asy
   expect(edits()).toEqual(before);
 });
 
-it('names the tasks without a conflict, and the ignored files that a manual merge would overwrite', async () => {
+it('a landing conflict lists the conflict-free tasks, and the ignored files that a manual merge would overwrite', async () => {
   const b = await bench(makeRepository());
   const first = await b.attempt('one', { 'x.txt': 'x' });
   await b.attempt('three', { 'y.txt': 'y' }, await b.attempt('two', { 'a.txt': 'theirs' }, first));

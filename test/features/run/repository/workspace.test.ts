@@ -47,7 +47,7 @@ it('contains the files of HEAD, even if HEAD is an empty commit', async () => {
   expect(readFileSync(join(path, 'a.txt'), 'utf8')).toBe('not empty');
 });
 
-it('is clean when it is prepared again after a crash', async () => {
+it('a workspace is clean when it is prepared again after a crash', async () => {
   const b = await bench(makeRepository());
   const { path } = await b.workspace();
   write(path, { 'left.txt': 'from the first try', 'a.txt': 'changed' });
@@ -76,7 +76,7 @@ it('puts the change of an earlier attempt on a newer base as uncommitted edits, 
   expect(sh(third.path, 'status', '--porcelain')).toBe('');
 });
 
-it('is made from a linked working tree, a shallow clone, a chain of alternates and a SHA-256 repository', async ({
+it('a workspace can be made from a linked working tree, a shallow clone, a chain of alternates and a SHA-256 repository', async ({
   annotate,
 }) => {
   await annotate('slow because it makes four repositories of different kinds');
@@ -144,7 +144,7 @@ it("excludes setup's files from the change, but includes an earlier attempt's", 
   expect(next.files.map((file) => file.path)).toEqual(['mine/new.txt']);
 });
 
-it('is gone after discard, even when the agent took away its own permissions', async () => {
+it('discarding a workspace deletes it, even when the agent removed its own file permissions', async () => {
   const b = await bench(makeRepository());
   const { path } = await b.workspace();
   write(path, { 'locked/x': 'x' });

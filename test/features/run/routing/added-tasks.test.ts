@@ -20,7 +20,7 @@ async function liveRun(): Promise<{ project: Project; run: Running; titles: () =
 }
 
 describe('adding tasks to a live run', () => {
-  it('keeps every task of concurrent callers, and refuses a file as a whole', async () => {
+  it('keeps every task of concurrent callers, and adds nothing from a file with one invalid task', async () => {
     const { project, run, titles } = await liveRun();
     const fleet = await fleetOf(project.directory);
     const similar = Array.from({ length: 6 }, (_, n) => `one two three four five six ${n}`); // they derive the same id
@@ -72,7 +72,9 @@ const FLEET = `import { agent, defineContract, fleet, Type } from 'skein/fleet';
 const Job = defineContract('job', Type.Object({}));
 export default fleet({ name: 'app', agents: [agent('worker', { inputs: [Job] }, () => {})] });`;
 
-it('skein cancel cancels a task of a live run, but an open message with the same id comes first', async ({ annotate }) => {
+it("skein cancel cancels a task of a live run, but prefers a fleet's unfinished message with the same id", async ({
+  annotate,
+}) => {
   await annotate('starts a run and a fleet');
   const { project, run } = await liveRun();
   const runs = await fleetOf(project.directory);

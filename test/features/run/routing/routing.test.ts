@@ -36,7 +36,7 @@ describe('agents without prices or history', () => {
     expect(routes(play(pool(NEVER), tasks(1), { limits: { attemptsMax: 2 } }))).toEqual(['a turn', 'a repair']);
   });
 
-  it('stop taking turns with one that keeps failing', () => {
+  it('stop sharing tasks equally with an agent that keeps failing', () => {
     const agents = [pool(NEVER)[0]!, pool(ALWAYS)[1]!];
     const run = play(agents, tasks(20), SERIAL);
     expect(run.view.run.landed).toBe(20);
@@ -56,13 +56,13 @@ describe('routing by reputation', () => {
     return [...routes(run, 't10'), ...routes(run, 't11')];
   };
 
-  it('prefers the better score among agents that would take turns, once the run confirms it', () => {
+  it('prefers the agent with the better reputation over round robin, once results in this run confirm it', () => {
     expect(chosen(rated('low', 600, 16, 4))).toEqual(['high reputation', 'high reputation']);
     expect(chosen(rated('low', 600, 16, 4), 'adaptive')).toEqual(['low turn', 'high turn']);
     expect(chosen(rated('low', 600, 16, 4), 'reputation', ALWAYS)).toEqual(['low turn', 'high turn']);
   });
 
-  it('forgets a history that the run contradicts', () => {
+  it('stops preferring an agent with a good history when it keeps failing in this run', () => {
     const agents = [rated('low', 600, 60, 20), { ...rated('high', 700, 70, 10), skill: NEVER }];
     const wasted = (strategy) =>
       firstAgents(play(agents, tasks(16), { ...SERIAL, routing: { strategy } })).filter((name) => name === 'high').length;
@@ -98,7 +98,7 @@ describe('adaptive routing', () => {
     expect(firstAgents(play(agents, tasks(3, 3)))).toEqual(['cheap', 'cheap', 'cheap']);
   });
 
-  it('learns within a run that a cheap agent fails, and escalates what it began', () => {
+  it('learns within a run that a cheap agent fails, and escalates its tasks to a stronger agent', () => {
     const run = play([{ ...CHEAP, skill: NEVER }, COSTLY], tasks(20), SERIAL);
     expect(run.view.run.landed).toBe(20);
     expect(firstAgents(run).slice(10)).not.toContain('cheap');
@@ -137,7 +137,7 @@ describe('adaptive routing', () => {
     expect(firstAgents(play(agents, tasks(12), SERIAL)).slice(4)).not.toContain('costly');
   });
 
-  it('skips repairs that keep failing if escalating saves an attempt of the best agent', () => {
+  it('learns to escalate to a mid-priced agent instead of retrying a cheap agent whose retries keep failing', () => {
     const agents = [
       { ...CHEAP, skill: 0.7, standing: standing(70, 30) },
       { name: 'middle', price: 0.4, skill: ALWAYS, standing: standing(8, 2) },
@@ -169,7 +169,7 @@ describe('adaptive routing', () => {
   });
 });
 
-describe('a senior agent', () => {
+describe('a senior agent, which is reserved for escalations,', () => {
   const junior = { ...CHEAP, skill: NEVER };
   const routing = { ...ADAPTIVE, senior: { agent: 'costly', reserved: true } };
 
@@ -219,7 +219,7 @@ describe('an idle agent', () => {
     expect(reasons(run)).toContain('stolen from cheap, which is paused');
   });
 
-  it("does not release a quarantined agent's diff by repairing it", () => {
+  it('that repairs the diff of an agent under --quarantine still has the change held for review', () => {
     const agents = [
       { ...CHEAP, skill: NEVER, atOnce: 1 },
       { ...COSTLY, standing: standing(1, 0, { landed: 1 }) },

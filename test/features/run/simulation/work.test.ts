@@ -85,16 +85,19 @@ it.each([
   ['work.compose', 1, 'finished done ', 'open denied: forbidden by a policy'],
   ['work.check', 1, 'finished done ', 'open denied: forbidden by a policy'],
   ['work.land', 1, 'stopped landing-refused denied: forbidden by a policy', 'queued'],
-] as const)('%s that a policy forbids is requested %i times, and the reason is recorded', (forbidden, times, run, task) => {
-  let world: WorkWorld | null = null;
-  const plan: Plan = { ...PLAN, tasks: [taskSpec('one')], forbidden };
-  expectSound([simulate({ seed: 'calm', crashAtStep: 0 }, (simulation) => (world = new WorkWorld(simulation, plan)))]);
-  const { phase, reason, detail } = world!.run!;
-  const [one] = world!.tasks;
-  expect(world!.denials).toEqual(times);
-  expect(`${phase} ${reason} ${detail}`).toEqual(run);
-  expect(`${one!.state} ${one!.detail}`.trim()).toEqual(task);
-});
+] as const)(
+  'the activity %s is requested %i times if a policy forbids it, and the reason is recorded',
+  (forbidden, times, run, task) => {
+    let world: WorkWorld | null = null;
+    const plan: Plan = { ...PLAN, tasks: [taskSpec('one')], forbidden };
+    expectSound([simulate({ seed: 'calm', crashAtStep: 0 }, (simulation) => (world = new WorkWorld(simulation, plan)))]);
+    const { phase, reason, detail } = world!.run!;
+    const [one] = world!.tasks;
+    expect(world!.denials).toEqual(times);
+    expect(`${phase} ${reason} ${detail}`).toEqual(run);
+    expect(`${one!.state} ${one!.detail}`.trim()).toEqual(task);
+  },
+);
 
 /** A chain, a conflict, and one that is refused first. */
 const FOUR: Plan = {

@@ -1,7 +1,7 @@
 import { expect, it } from 'vitest';
 import { RateLimits } from './rate-limits.ts';
 
-it('doubles the wait up to a minute, and gives up after ten waits in a row', () => {
+it("doubles a rate-limited agent's backoff up to a minute, and gives up after ten waits in a row", () => {
   const limits = new RateLimits();
   const waits = [];
   for (
@@ -15,7 +15,7 @@ it('doubles the wait up to a minute, and gives up after ten waits in a row', () 
   expect(waits).toEqual([2, 4, 8, 16, 32, 60, 60, 60, 60, 60]);
 });
 
-it('counts refusals of attempts that ran side by side as one, and starts again once the agent is served', () => {
+it('counts the rate limits of concurrent attempts as one, and resets the backoff after a success', () => {
   const limits = new RateLimits();
   expect(limits.recordRateLimit('a', undefined, 0)).toBe(2000);
   expect(limits.recordRateLimit('a', undefined, 100)).toBe(2100);

@@ -92,7 +92,7 @@ describe('choosing the agents for a task', () => {
     expect(chooseNextAttempt(AGENTS.slice(1), task({ rivals: [] }))).toBeNull();
   });
 
-  it('retries a rejected rival with its change and a conflicting one from scratch, but not one without a change', () => {
+  it('retries a rejected rival from its diff and a conflicting rival from scratch, but not a rival that changed nothing', () => {
     const tried = task({ rivals: ['any', 'infer', 'recorder'] }, [
       attempt(1, 'any', 'nothing'),
       attempt(2, 'infer', 'refused'),

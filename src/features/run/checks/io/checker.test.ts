@@ -5,7 +5,7 @@ import { direct } from '../../../../runtime/embedded/exec.ts';
 import { repositoryPlaces } from '../../../../runtime/embedded/places.ts';
 import { Checks } from './checker.ts';
 
-it('retries after the supervisor was killed instead of caching the rejection', async () => {
+it('computes the cache keys of checks again after the supervisor was killed, instead of caching the error', async () => {
   const repository = tmpdir();
   const checks = new Checks({
     places: repositoryPlaces(repository, { SKEIN_CACHE: tmpdir() }),

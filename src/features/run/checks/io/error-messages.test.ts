@@ -159,7 +159,7 @@ function verdictFor(text: string) {
 }
 
 describe('the errors in the output of a check', () => {
-  it.each(rows(REAL))('recognises only %s in: %s', (kind, text) => {
+  it.each(rows(REAL))('are classified only as %s for: %s', (kind, text) => {
     expect(kinds(text)).toEqual([kind]);
   });
 

@@ -25,7 +25,7 @@ const verdict: work.CheckVerdict = {
 };
 
 describe('the verdict cache', () => {
-  it("returns a stored verdict marked as cached, without the other run's blob", async () => {
+  it('returns a stored verdict marked as cached, without the output of the run that stored it', async () => {
     const cache = verdictCache(join(home, 'a'));
     expect(await cache.put('k', verdict)).toBe(true);
     expect(await cache.get('k')).toEqual({ ...verdict, cached: true, output: null });
@@ -48,7 +48,7 @@ describe('the verdict cache', () => {
     expect(await cache.get('k')).toBeNull();
   });
 
-  it('keeps the newest when there are too many', async () => {
+  it('keeps the newest verdicts when it is full', async () => {
     const cache = verdictCache(join(home, 'd'), 2);
     for (const [index, key] of ['old', 'new', 'newer'].entries()) {
       await cache.put(key, verdict);
@@ -58,7 +58,7 @@ describe('the verdict cache', () => {
     expect((await readdir(join(home, 'd'))).toSorted((a, b) => (a < b ? -1 : 1))).toEqual(['new', 'newer']);
   });
 
-  it('gives different keys for parts that differ only in their boundaries', () => {
+  it('gives different cache keys to inputs whose concatenation is the same', () => {
     const keys = [['ab', 'c'], ['a', 'bc'], ['abc'], ['abc', null], ['abc', ''], [null, 'abc']].map((parts) => verdictKey(parts));
     expect(new Set(keys).size).toBe(keys.length);
   });

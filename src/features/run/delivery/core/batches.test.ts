@@ -38,7 +38,7 @@ describe('the size of a landing batch', () => {
   });
 });
 
-describe('a second concurrent check', () => {
+describe('a second concurrent check in the landing queue', () => {
   it('takes the next batch if the current one is likely to pass, and otherwise bisects the current one', () => {
     const flying = (n: number, risk: number, at: number): BatchEntry[] =>
       links(n, risk).map((one, i) => (i === at ? { ...one, stage: 'checking' } : one));
@@ -49,7 +49,7 @@ describe('a second concurrent check', () => {
   });
 });
 
-it('finds the first bad change of any chain, checks nothing twice, and lands all the good ones', () => {
+it('bisecting the landing queue finds the first bad change, checks nothing twice, and lands all the good ones', () => {
   const run = (bad: readonly boolean[], risk: number): number => {
     let chain = bad.map((is, i) => ({ id: i, is, red: false }));
     const landed: number[] = [];

@@ -17,17 +17,17 @@ it.each([
   ['a repaired test fails again', [['old!'], ['old'], ['old!', 'b'], ['old!', 'b']], ['old'], []],
   ['both sides repair the same test', [['old!'], ['old'], ['old'], ['old']], [], []],
   ['the base has a failing test', [['old!'], ['old!', 'a'], ['old!', 'b'], ['old!', 'a', 'b']], [], []],
-])('finds the lost tests when %s', (_, sides, own, other) => {
+])('finds which passing tests, if any, are lost by combining two changes when %s', (_, sides, own, other) => {
   expect(lost(sides.map(named))).toMatchObject({ own, other });
 });
 
-it('compares counts if the runner names no test', () => {
+it('detects tests lost by combining two changes from the test counts if the runner prints no names', () => {
   expect(lost([5, 6, 7, 8].map(counted)).own).toEqual([]);
   expect(lost([5, 6, 7, 7].map(counted)).own).toEqual(['1 of the tests of tests']);
   expect(lost([null, null, null, null].map(counted))).toBeNull();
 });
 
-it('does not take requirements or expected outputs for prose', () => {
+it('classifies changelogs as prose files, but not requirements.txt, build files or expected test output', () => {
   const paths = ['CHANGES.rst', 'NEWS', 'requirements.txt', 'tests/expected.txt', 'CMakeLists.txt', 'index.js'];
   expect(paths.filter(isProse)).toEqual(['CHANGES.rst', 'NEWS']);
 });

@@ -70,7 +70,7 @@ describe('the answer of a judge', () => {
     expect(readJudgeAnswer(JSON.stringify({ closed: many, refused: [] }))).toMatchObject({ more: 100 });
   });
 
-  it('is invalid if it cannot be parsed, so that no rejection is lost', () => {
+  it('is treated as invalid, rather than as an acceptance, if it cannot be parsed', () => {
     for (const text of ['', '[]', '{"closed":[]}', '{"closed":[],"refused":["no object"]}', '{"closed":[],'])
       expect(readJudgeAnswer(text), text).toBeNull();
   });

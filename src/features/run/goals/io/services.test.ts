@@ -45,7 +45,7 @@ function ask(path: string): Promise<string> {
   });
 }
 
-it('a service starts once, on its first request, and stops with the run', async () => {
+it("a goal's background service starts once, on its first request, and stops with the run", async () => {
   const all = await open(ANSWERS);
   const [first, second] = await Promise.all([all.variables(), all.variables()]);
   expect(second).toEqual(first);

@@ -197,7 +197,7 @@ function list2 (x) { if (Array.isArray(x)) return x; go() }
     }
   });
 
-  it('are sampled deterministically without repeats, with a confidence interval for the score', () => {
+  it('are sampled deterministically without repeats, with a confidence interval for the mutation score', () => {
     fc.assert(
       fc.property(fc.uniqueArray(fc.integer(), { maxLength: 80 }), fc.nat(40), fc.nat(), (all, count, seed) => {
         const sample = drawSample(all, count, seed);
@@ -212,7 +212,7 @@ function list2 (x) { if (Array.isArray(x)) return x; go() }
   });
 });
 
-it('leaves no temporary directory if no check runs tests', async () => {
+it('mutation testing leaves no temporary directory if no check runs tests', async () => {
   const temp = temporaryDirectory('runner');
   onTestFinished(() => void vi.unstubAllEnvs());
   vi.stubEnv('TMPDIR', temp);

@@ -2,7 +2,7 @@ import { execFileSync } from 'node:child_process';
 import { expect, it } from 'vitest';
 import { showCommand } from './show-command.ts';
 
-it('shows the errors of the counted files only, under the configuration that was read', () => {
+it('the suggested tsc command uses the detected config file and prints only the errors of the analysed files', () => {
   const command = showCommand({
     mode: 'own',
     directory: '',

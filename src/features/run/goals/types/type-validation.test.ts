@@ -119,7 +119,7 @@ describe('a recording of runtime types', () => {
   });
 });
 
-describe('a new type', () => {
+describe('a type annotation that an agent adds', () => {
   it('lands if it is correct, and resolves its compiler error', async ({ annotate }) => {
     await annotate('the first to ask: compiles the standard library');
     expect(await judged(...typed('open', '@param {Box} box'))).toMatchObject({
@@ -150,7 +150,7 @@ describe('a new type', () => {
     ['no-evidence', 'a part of it was never passed', ...typed('size', '@param {string | number[]} text'), /no-evidence/],
     ['noise', 'it opens an error', ...typed('size', '@param {string | undefined} text'), /noise/],
     ['noise', 'it silences the compiler', ...typed('size', '@ts-ignore'), /noise/],
-  ])('is refused as %s because %s', async (_rule, _why, before, after, rules) => {
+  ])('is rejected under the rule "%s" because %s', async (_rule, _why, before, after, rules) => {
     const { refused } = await judged(before, after);
     expect(refused.map(({ rule }) => rule).join(' ')).toMatch(rules);
   });
@@ -159,7 +159,7 @@ describe('a new type', () => {
     expect(await judged(...typed('greet', '@param {string | number} name'))).toMatchObject({ refused: [] });
   });
 
-  it('has no evidence once the code has changed', async () => {
+  it('is rejected for lack of evidence if the function has changed since its runtime types were recorded', async () => {
     const { refused } = await judged(
       'function size (text) {\n  return text.length',
       '/** @param {string} text */\nfunction size (text) {\n  return text.length + 1',
@@ -220,7 +220,7 @@ describe('the compiler service', () => {
   });
 });
 
-describe('an agent', () => {
+describe('the agent that adds type annotations', () => {
   it('annotates only the functions whose values were recorded', async () => {
     await recorded;
     const { text, closed } = handleRequest({

@@ -57,7 +57,7 @@ describe('reputation', () => {
     expect([...reputations(attempts, new Map(), NOW).values()]).toMatchObject([{ landed: 1, costPerLanded: 25 }]);
   });
 
-  it('adds accuracy, contribution, efficiency and trust', () => {
+  it("is a weighted sum of an agent's accuracy, contribution, cost efficiency and trust", () => {
     const { cheap, dear } = scored([
       taskOf('a', [{ agent: 'cheap', cost: 10 }]),
       taskOf('b', [
@@ -78,7 +78,7 @@ describe('reputation', () => {
     expect(cheap).toMatchObject({ meanCost: 10, costPerLanded: 40, takenOver: 2 });
   });
 
-  it('gives rivals the Shapley values of the airport game with runways of 10, 20 and 30', () => {
+  it("splits a task's credit by Shapley value among rivals that fixed 10, 20 and 30 overlapping findings", () => {
     const closing = (count: number) =>
       ({ closed: Array.from({ length: count }, (_, i) => `item ${i}`), more: 0 }) as work.VetResult;
     const { a, b, c } = scored([
@@ -124,12 +124,12 @@ describe('reputation', () => {
       expect(blameless).toMatchObject({ repaired: 0, successes: 1 });
   });
 
-  it('halves the evidence in 30 days, and keeps the number of landed changes', () => {
+  it('halves the weight of past results every 30 days, but not the count of landed changes', () => {
     const tasks = [taskOf('a', [{}]), taskOf('b', [failed])];
     expect(toStanding(scored(tasks, NOW + 30 * DAY).claude!)).toMatchObject({ successes: 500, failures: 500, landed: 1 });
   });
 
-  it('trusts an agent that others built on, until they have had to repair as much', () => {
+  it('raises trust in an agent when others build on its work, and lowers it when they take over its failed tasks', () => {
     const built = [taskOf('a', [{ agent: 'base' }]), taskOf('b', [{ agent: 'user' }], ['a'])];
     // Solved by hand with the checks at 1: base has 1/4 + 1/16 of their trust, and 1/4 without the rating.
     const checks = 0.5 / (1 - 0.5 * (5 / 16 + 1 / 8));

@@ -12,7 +12,7 @@ function kindsOf(violations: work.Violation[], tail = ''): string[] {
   return classifyFailures(attempt({ outcome: 'refused', violations, failure })).map(({ kind }) => kind);
 }
 
-describe('kinds of failure', () => {
+describe('grouping check failures by kind', () => {
   it.each([
     [
       "src/a.ts(3,7): error TS2322: Type 'string' is not assignable",
@@ -69,7 +69,7 @@ describe('redaction', () => {
 
 describe('SKILL.md', () => {
   it.each(['a: "b" #c --- <file>', 'ошибка сборки', 'x'.repeat(300), '<n> '.repeat(75)])(
-    'is valid for the failure %s',
+    'is generated in a valid format for the failure message %s',
     (kind) => {
       const lesson = { kind, message: kind, task: '', title: 'a\n---', run: '1', at: 0, fix: null };
       const text = skillText(kind, [{ lesson, diff: '+```\n+x' }]);

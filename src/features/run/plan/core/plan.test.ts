@@ -208,7 +208,7 @@ describe('a plan', () => {
     });
   });
 
-  it('has another hash when a task allows a kind of change or repairs a check', () => {
+  it('has a different hash when a task sets `allow` or `repairs`', () => {
     const changes: Partial<work.TaskSpec>[] = [{}, { allow: ['ci'] }, { mends: 'lint' }];
     expect(new Set(changes.map((change) => planOf([task('a', change)], input(1, ['lint'])).hash)).size).toBe(3);
   });

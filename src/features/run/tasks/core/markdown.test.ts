@@ -10,7 +10,7 @@ const titles = (text: string, name?: string) => read(text, name).tasks.map((task
 const needs = (text: string) => Object.fromEntries(read(text).tasks.map((task) => [task.id, task.needs]));
 const notes = (text: string) => read(text).notes.join('\n');
 
-describe('attributes', () => {
+describe('inline task attributes', () => {
   it.each([
     '- [ ] Fix it (claims: src/**, checks: false).',
     '- [ ] Fix it (claims:src/**, checks:false)',
@@ -30,7 +30,7 @@ describe('attributes', () => {
     '1. Fix it (claims: src/**, checks: false)',
     '## Fix it (claims: src/**, checks: false)',
     'Fix it (claims: src/**, checks: false).',
-  ])('apply in %j', (text) => {
+  ])('are parsed from %j', (text) => {
     expect(read(text).tasks).toMatchObject([{ title: 'Fix it', claims: ['src/**'], checks: ['false'] }]);
   });
 
@@ -53,7 +53,7 @@ describe('attributes', () => {
     '- [ ] a\n- [ ] b - checks: npm test',
     '- [ ] a\n  - **Claims:** src/**',
     '\n# Parser (claims: src/**)\n- [ ] a',
-  ])('are named as unread in %j', (text) => {
+  ])('cause a warning if they are malformed or misplaced, as in %j', (text) => {
     expect(notes(text)).toMatch(/^line 2: looks like an attribute/m);
   });
 
@@ -63,7 +63,7 @@ describe('attributes', () => {
     'Add getUser (id: number)',
     'Add verify(claims: Claims)',
     'Document `run (checks: all)`',
-  ])('are not found in %j', (title) => {
+  ])('are not read from code in the task title %j', (title) => {
     expect(read(`- [ ] ${title}`).tasks).toMatchObject([{ title, claims: [], checks: [] }]);
   });
 
@@ -74,7 +74,7 @@ describe('attributes', () => {
     ['npm run checks:all, test:unit', ['npm run checks:all', 'test:unit']],
     ['npm\u00a0test', ['npm test']],
     ['grep id: file', ['grep id: file']],
-  ])('split the checks %j', (given, checks) => {
+  ])('split the `checks` value %j only at commas that separate commands', (given, checks) => {
     expect(read(`- [ ] a (checks: ${given})`).tasks[0]!.checks).toEqual(checks);
   });
 
@@ -82,7 +82,7 @@ describe('attributes', () => {
     expect(read('- [ ] it`s broken (checks: `make`)').tasks).toMatchObject([{ checks: ['make'] }]);
   });
 
-  it('give `allow` and `repairs`, also in a message', () => {
+  it('can set `allow` and `repairs`, both in a checklist and in a task given as a message', () => {
     const line = 'Bump it (allow: lock-file, CI, repairs: npm test)';
     const expected = [{ title: 'Bump it', allow: ['lock-file', 'ci'], mends: 'npm test' }];
     expect(read(`- [ ] ${line}`).tasks).toMatchObject(expected);
@@ -104,7 +104,7 @@ describe('a checklist', () => {
     ]);
   });
 
-  it('gives every task its headings, introduction and parent bullet, and names the rest', () => {
+  it("adds the headings, introduction and parent bullet to each task's text, and reports unused lines", () => {
     const text = '# Plan\nUse no new package.\n\n- Parser\n  - [ ] a\n- stray\n\nDocs:\n- [ ] b\n\n## Later\nSome day.';
     expect(read(text).tasks.map((task) => task.text)).toEqual([
       'Part of: Plan > Parser\n\nUse no new package.',
@@ -134,7 +134,7 @@ describe('a checklist', () => {
     expect(needs(text)).toEqual({ p: ['a'], a: [], b: ['p'], c: ['p'], z: ['b', 'c'] });
   });
 
-  it('leaves out what waits for a postponed task', () => {
+  it('omits tasks that depend on a postponed task', () => {
     expect(read('- [-] a\n- [ ] b (needs: a)\n- [ ] c (needs: b)\n- [ ] d')).toMatchObject({
       tasks: [{ id: 'd' }],
       notes: [
@@ -161,12 +161,12 @@ describe('a list without checkboxes', () => {
     expect(titles(text)).toEqual(['Fix a', 'Fix b']);
   });
 
-  it('keeps the section of a heading as its text', () => {
+  it("uses the section below a heading as that task's description", () => {
     const text = '## Task 1: Fix a\n- on empty input\n## Task 2: Fix b\nDepends on: Task 1';
     expect(read(text).tasks).toMatchObject([{ text: '- on empty input' }, { needs: ['task-1-fix-a'] }]);
   });
 
-  it('lets numbers name dependencies, and reports one that names nothing', () => {
+  it('resolves dependencies on item numbers, and reports a dependency that matches no task', () => {
     expect(needs('1. a\n2. b (needs: 1)\n3. c (after 1 and 2)\n4. d after 3 retries')).toEqual({
       a: [],
       b: ['a'],
@@ -176,14 +176,14 @@ describe('a list without checkboxes', () => {
     expect(notes('- a\n- b (depends on the new API)')).toContain('line 2: depends on `the new API`, which matches no');
   });
 
-  it('names a line that may be the rest of the one above', () => {
+  it('joins a wrapped line to the task above it, with a note', () => {
     const text = 'Remove the cache from every module of the server and the client\nexcept the session store\nFix b';
     expect(titles(text, 'tasks.txt')).toHaveLength(2);
     expect(notes(text)).toContain('line 2: read as the continuation');
   });
 });
 
-describe('Spec Kit', () => {
+describe('a task list in Spec Kit format', () => {
   it('orders phases, runs [P] neighbours together and follows stated dependencies', () => {
     const text = `## Phase 1: Setup
 - [x] T001 Create the project
@@ -210,7 +210,7 @@ describe('Spec Kit', () => {
   });
 });
 
-describe('Kiro', () => {
+describe('a task list in Kiro format', () => {
   it.each(['  ', ''])('runs sub-tasks indented by %j in order, and nothing waits for an optional one', (indent) => {
     const text = `- [ ] 1. Setup
   - _Requirements: 1.1_
@@ -236,7 +236,7 @@ it('an inline task can depend on a task of the file, and keeps its dependencies 
   expect(parsed).toMatchObject({ tasks: [{ id: 'a-2' }, { id: 'b', needs: ['a-2', 'lexer'] }] });
 });
 
-describe('text that hides a marker', () => {
+describe('text that obscures a checkbox or list marker', () => {
   it.each([
     ['tasks.md', '\u001b[32m- [ ] one\u001b[0m\n- \u001b[1;38:5:2m[ ]\u001b(B\u001b[m two'],
     ['tasks.md', '- [ ] one\n\u001b[2K- [ ] \u001b]8;;file:///a\u0007two\u001b]8;;\u0007'],
@@ -259,12 +259,12 @@ describe('text that hides a marker', () => {
     ['- [ ] one\n12:00 - [ ] two', 2],
     ['- [ ] one\n－ ［ ］ two\n\\- [ ] three', 2],
     ['- [ ] one\n- [x] done\n+- [ ] two', 3],
-  ])('a checkbox that is read as text is named: %j', (text, line) => {
+  ])('a checkbox that is not parsed as a task is reported: %j', (text, line) => {
     expect(titles(text)).toHaveLength(1);
     expect(notes(text)).toMatch(new RegExp(`^lines? ${line}\\b`, 'm'));
   });
 
-  it('steps, code and emoji stay as they are', () => {
+  it('nested steps, brackets in code and emoji are left unchanged, without a warning', () => {
     const { tasks, notes: all } = read('- [ ] 👩‍💻 Parse `[ ]` and int[ ]\n  - [ ] a step');
     expect(tasks[0]!.title).toBe('👩‍💻 Parse `[ ]` and int[ ]');
     expect(tasks[0]!.text).toBe('- [ ] a step');

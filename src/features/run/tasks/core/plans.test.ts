@@ -14,7 +14,7 @@ const needs = (...given: Parameters<typeof read>) =>
   Object.fromEntries(read(...given).tasks.map((task) => [task.id, task.needs]));
 const notes = (...given: Parameters<typeof read>) => read(...given).notes.join('\n');
 
-describe('a labelled heading', () => {
+describe('a task heading such as "Task 1:" in a Markdown plan', () => {
   const plan = `# Coupons
 ## Architecture
 Use no new package.
@@ -33,7 +33,7 @@ Assert that it is upper case.
 ## Review checklist
 - [ ] It is fast`;
 
-  it('is one task with its steps and the introduction, after the task above it', () => {
+  it("becomes one task that includes its steps and the plan's introduction, and depends on the previous task", () => {
     const context = 'Part of: Coupons > Work\n\n## Architecture\n\nUse no new package.\n\n';
     expect(read(plan).tasks).toMatchObject([
       {
@@ -68,24 +68,24 @@ Assert that it is upper case.
   );
 
   it.each(['## Task 1: a ✅', '## Task 1: a (done)', '## Task 1: a\n**Status:** Completed', '## [x] Task 1: a'])(
-    'is done in %j',
+    'is read as a finished task in %j',
     (head) => expect(titles(`${head}\n- [ ] x\n## Task 2: b\n- [ ] y`)).toEqual(['Task 2: b']),
   );
 
-  it.each(['**Acceptance criteria:**', '### Acceptance Criteria'])('may be any heading above %j', (label) =>
+  it.each(['**Acceptance criteria:**', '### Acceptance Criteria'])('needs no label if it is followed by %j', (label) =>
     expect(titles(`# Shop\n## Login\n${label}\n- [ ] Fast\n## Basket\n${label}\n- [ ] Responsive`)).toEqual(['Login', 'Basket']),
   );
 
-  it('is known to dependencies by its label', () => {
+  it("can be referenced by its label in another task's dependencies", () => {
     const text = '## M1: a\n- Acceptance:\n  - [ ] x\n## M2: b\n- Depends on: M1\n- Acceptance:\n  - [ ] y';
     expect(needs(text)).toEqual({ 'm1-a': [], 'm2-b': ['m1-a'] });
   });
 
-  it('loses no checkbox beside it, and runs no table of contents', () => {
+  it('is not duplicated by a table of contents, and checkboxes in other sections remain tasks', () => {
     expect(titles('- [ ] Task 1: a\n## Task 1: a\n- [ ] x\n## Other\n- [ ] b')).toEqual(['Task 1: a', 'b']);
   });
 
-  it('yields to checkboxes with attributes, and says so', () => {
+  it('is not a task if its checkboxes have attributes: they become the tasks, with a note', () => {
     const text = '## Task 1: a\n- [ ] x (claims: src/**)\n- [ ] y';
     expect(titles(text)).toEqual(['x', 'y']);
     expect(titles(text, ['headings'])).toEqual(['Task 1: a']);
@@ -100,10 +100,10 @@ Assert that it is upper case.
   });
 });
 
-describe('titled front matter', () => {
+describe('a Markdown file with a title in its front matter', () => {
   const file = (fields: string, body = '- [ ] a\n- [ ] b') => `---\ntitle: Login\n${fields}---\n\n${body}`;
 
-  it('is one task with its fields', () => {
+  it('becomes one task with the fields of the front matter', () => {
     const text = file('id: T-1\nstatus: To Do\nassignee: @me\nclaims: [src/**]\nreferences: [docs/a.md]\n');
     const expected = { id: 'T-1', title: 'Login', claims: ['src/**'], text: '- [ ] a\n- [ ] b\n\n## References\n\n- docs/a.md' };
     expect(read(text).tasks).toMatchObject([expected]);
@@ -111,16 +111,19 @@ describe('titled front matter', () => {
     expect(titles(text, ['checkboxes'])).toEqual(['a', 'b']);
   });
 
-  it.each([file('status: Done\n'), file('', '- [x] a')])('is done in %j', (text) => expect(titles(text)).toEqual([]));
+  it.each([file('status: Done\n'), file('', '- [x] a')])('is read as a finished task in %j', (text) =>
+    expect(titles(text)).toEqual([]),
+  );
 
-  it.each(['## Phase 1\n- [ ] a\n- [ ] b', '- [ ] a (claims: x)\n- [ ] b'])('only names the plan %j', (body) =>
-    expect(titles(file('', body))).toEqual(['a', 'b']),
+  it.each(['## Phase 1\n- [ ] a\n- [ ] b', '- [ ] a (claims: x)\n- [ ] b'])(
+    'yields one task per checkbox if its body has phases or task attributes: %j',
+    (body) => expect(titles(file('', body))).toEqual(['a', 'b']),
   );
 
   it('has its errors named by line', () => expect(() => read(file('id: a\nowner: b: c\n'))).toThrow(/^4: not valid YAML/));
 });
 
-describe('phases', () => {
+describe('phase headings in a Markdown plan', () => {
   it.each([
     '## Phase 1: x\n- [ ] a\n- [ ] b\n## Phase 2: y\n- [x] done\n## Phase 3\n### Part\n- [ ] c',
     '## 🚀 Milestone 10\n- c\n## Milestone 9\n- a\n- b',
@@ -130,7 +133,7 @@ describe('phases', () => {
     '## Phase 2a\n- [ ] a\n- [ ] b\n## Phase 2b\n- [ ] c',
     '## 第一阶段\n- [ ] a\n- [ ] b\n## 第二阶段\n- [ ] c',
     '## Phase 1\n| Task | Status |\n|-|-|\n| a | |\n| b | |\n## Phase 2\n| Task | Status |\n|-|-|\n| c | |',
-  ])('set the order in %j', (text) => {
+  ])('set the order of the tasks in %j', (text) => {
     expect(needs(text)).toEqual({ a: [], b: [], c: ['a', 'b'] });
     expect(notes(text)).toContain('2 phases run one after another');
     expect(needs(text, ['unordered'])).toEqual({ a: [], b: [], c: [] });
@@ -144,7 +147,7 @@ describe('phases', () => {
     });
   });
 
-  it('wait for sub-tasks in place of their parent, and name what is in no phase', () => {
+  it('make later phases depend on sub-tasks instead of their parent, and tasks outside any phase are reported', () => {
     const text = '## Phase 1\n- [ ] p\n  - [ ] a (claims: a)\n## Phase 2\n- [ ] b\n## Ideas\n- [ ] c';
     expect(needs(text)).toEqual({ a: [], b: ['a'], c: [] });
     expect(notes(text)).toContain('line 7: in no phase');
@@ -163,12 +166,12 @@ it.each([
   ['Delete the fixtures of the', 'Billing module.'],
   ['Delete the fixtures.', 'Keep those of billing.'],
   ['删除所有旧的测试数据，但是', '保留计费的数据。'],
-])('keeps the wrapped lines %j and %j together', (first, second) => {
+])('reads the wrapped lines %j and %j as one task', (first, second) => {
   const { title, text } = read(`# Clean-up\nBe brief.\n\n- [ ] ${first}\n  ${second}\n\n  More.`).tasks[0]!;
   expect(`${title} ${text}`.replace(/\s+/g, ' ')).toBe(`${first} ${second} Part of: Clean-up Be brief. More.`);
 });
 
-it('plain lines stay the tasks when one of them has a list', () => {
+it('a file with one task per line is still read that way when one task has a bullet list below it', () => {
   const text = 'Fix the login\nSplit the code into:\n- data\n- models\nAdd a logo\nSpeed up the search';
   expect(titles(text)).toEqual(['Fix the login', 'Split the code into:', 'Add a logo', 'Speed up the search']);
   expect(read(text).tasks[1]!.text).toBe('- data\n- models');
@@ -181,17 +184,19 @@ it.each<[TaskReading[], string, string]>([
   [['bullets', 'lines'], 'a.md', 'names both bullets and lines'],
   [['headings'], 'a.md', 'has no headings'],
   [['lines'], 'a.yaml', 'applies only to Markdown'],
-])('refuses to read as %j in %s', (readAs, name, expected) => expect(() => read('- a', readAs, name)).toThrow(expected));
+])('rejects the conflicting or inapplicable --read-as value %j for %s', (readAs, name, expected) =>
+  expect(() => read('- a', readAs, name)).toThrow(expected),
+);
 
-describe('ids', () => {
-  it('may be repeated by finished tasks, and then name the open one', () => {
+describe('task ids', () => {
+  it('may be shared with finished tasks, in which case a dependency refers to the unfinished task', () => {
     expect(needs('- [x] a (id: one)\n- [x] b (id: one)\n- [ ] c (id: one)\n- [ ] d (needs: one)')).toEqual({
       one: [],
       d: ['one'],
     });
   });
 
-  it("follow the position where all of Task Master's sub-tasks have the same", () => {
+  it('are numbered by position if all sub-tasks in a Task Master file have the same id', () => {
     const subtasks = ['a', 'b'].map((title) => ({ id: 4, title }));
     expect(needs(JSON.stringify({ tasks: [{ id: 4, title: 'p', subtasks }] }), [], 'tasks.json')).toEqual({
       '4.1': [],
@@ -200,7 +205,7 @@ describe('ids', () => {
   });
 });
 
-it("Ralph's stories run by priority, with their criteria", () => {
+it('user stories in Ralph format become tasks in priority order, with their acceptance criteria', () => {
   const story = (id: string, priority: number, passes = false) => ({
     id,
     title: id,
@@ -219,7 +224,7 @@ it("Ralph's stories run by priority, with their criteria", () => {
   ]);
 });
 
-describe('a refusal names its line and cause', () => {
+describe('the error for an invalid task file', () => {
   const nested = (line: string) => Array.from({ length: 150 }, (_, i) => `${'  '.repeat(i)}${line}`).join('\n');
   it.each([
     ['a.json', '[\n"a",\n"b",\n]', '3: not valid JSON: a comma before `]`'],
@@ -242,9 +247,11 @@ describe('a refusal names its line and cause', () => {
     ['a.yaml', '- title: a\n  status: open\n'.repeat(10_001), '20001: more than 10000 tasks'],
     ['a.md', nested('- [ ] a'), '101: lists or quotes are nested 100 levels deep'],
     ['a.md', '- a\n'.repeat(100_001), '0: the file has more than 100000 list items'],
-  ])('%s, case %#', (name, text, expected) => expect(() => read(text, [], name)).toThrow(expected));
+  ])('names the line and the cause in %s, case %#', (name, text, expected) =>
+    expect(() => read(text, [], name)).toThrow(expected),
+  );
 
-  it('finds no error in valid JSON before the one that was added', () => {
+  it('points at the line of a stray character that follows any valid JSON', () => {
     const hasErrorOnLastLine = (value: unknown) => {
       const text = `${JSON.stringify(value, null, 1)}\n?`;
       expect(jsonError(text).line).toBe(text.split('\n').length);
@@ -269,7 +276,7 @@ describe("a task's directory", () => {
     ]);
   });
 
-  it("comes from the task, its parent or the run, and leaves a parent's claims where they are", () => {
+  it("is inherited from its parent or the run unless set, and inherited claims stay relative to the parent's directory", () => {
     const text = '- [ ] a\n- [ ] b (directory: .)\n- [ ] p (directory: x, claims: **)\n  - [ ] c\n  - [ ] d (directory: x/y)';
     const parsed = parseTasks(text, 'a.md', undefined, [], { directory: 'run' });
     expect(parsed.ok && parsed.tasks.map(({ directory, claims }) => [directory, ...claims])).toEqual([

@@ -118,7 +118,7 @@ describe('a Markdown checklist', () => {
     expect(tasks.map((task) => task.id)).toEqual(['fix-it', 'fix-it-3', 'fix-it-2', 'fix-it-4']);
   });
 
-  it('says that everything is done', () => {
+  it('yields no tasks, with a note, if every box is ticked', () => {
     expect(parseTasks('- [x] a\n- [x] b', 'tasks.md')).toEqual({ ok: true, tasks: [], notes: ['all 2 tasks are done'] });
   });
 
@@ -272,8 +272,8 @@ describe('capabilities', () => {
   });
 });
 
-describe('bounds', () => {
-  it('takes 10,000 tasks and refuses one more by its line', () => {
+describe('the size limits of a task file', () => {
+  it('allow 10,000 tasks, and reject one more with its line number', () => {
     const lines = Array.from({ length: 10_001 }, (_, i) => `- [ ] fix it${i > 0 ? ` (needs: fix-it)` : ''}`);
     const tasks = tasksOf(lines.slice(0, 10_000).join('\n'));
     expect(new Set(tasks.map((task) => task.id)).size).toBe(10_000);
@@ -282,21 +282,21 @@ describe('bounds', () => {
     ]);
   });
 
-  it('shortens a long title and keeps it whole in the text', () => {
+  it("shorten a long title, which is kept in full in the task's text", () => {
     const title = 'word '.repeat(200).trim();
     const [task] = tasksOf(`- [ ] ${title}`);
     expect(task!.title).toHaveLength(500);
     expect(task!.text).toBe(title);
   });
 
-  it('refuses text, lists and files that are too long', () => {
+  it('reject text, lists and files that are too long', () => {
     expect(problemsOf(parseTasks(`- [ ] a\n  ${'x'.repeat(40_000)}`, 'a.md'))[0]).toContain('40000 characters of text');
     expect(problemsOf(parseTasks(`- [ ] a (needs: ${'b,'.repeat(300)})`, 'a.md'))[0]).toContain('`needs` has 300 entries');
     expect(problemsOf(parseTasks('x'.repeat(5_000_000), 'a.md'))[0]).toContain('more than');
     expect(problemsOf(parseTasks('- [ ] a (estimate: 900h)', 'a.md'))[0]).toContain('not a valid estimate');
   });
 
-  it('never throws and never hangs, whatever the text', () => {
+  it('keep the parser from throwing or hanging on any input', () => {
     const piece = fc.constantFrom(
       '- [ ] ',
       '- [x] ',

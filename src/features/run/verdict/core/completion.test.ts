@@ -7,13 +7,13 @@ import { allReviewReasons } from './review.ts';
 const attempt = (more: Partial<work.AttemptRecord>) => more as work.AttemptRecord;
 const found = { verifiedBy: ['npm test: adds'] };
 
-it('gives no label to a change that special-cases a test or leaves a named one failing', () => {
+it('does not label a change verified if it special-cases a test or leaves a test that its task names failing', () => {
   expect(completionEvidence(attempt({ flagged: [{ kind: 'network-call', detail: '' }] }), found)).toEqual(found);
   expect(completionEvidence(attempt({ flagged: [{ kind: 'special-case', detail: '' }] }), found)).toEqual({ verifiedBy: [] });
   expect(completionEvidence(attempt({}), { ...found, review: [{ kind: 'incomplete', detail: '' }] })).toEqual({ verifiedBy: [] });
 });
 
-it('does not hold a change to comments that a check verifies', () => {
+it('does not hold a comment-only change for review if a check verifies it', () => {
   const comments = attempt({ review: [{ kind: 'incomplete', detail: 'only comments changed' }] });
   expect(allReviewReasons(comments, found)).toEqual([]);
   expect(completionEvidence(comments, found)).toEqual(found);

@@ -20,7 +20,7 @@ def test_price():
 const concerns = (path, text, from, to) =>
   correctionConcerns([{ path, text }], [{ path, text: text.replace(from, to) }], ['toEquals', 'assertEquals']);
 
-describe('a correction that defines a missing helper', () => {
+describe("a correction of a reproduction's tests that defines a missing helper", () => {
   const GO = 'func TestA(t *testing.T) {\n\tif total(cart(1)) != 1 {\n\t\tt.Fail()\n\t}\n}\n';
   const USES = "import { total } from './a.js';\nit('a', () => {\n  expect(total(cart(1))).toBe(1);\n});\n";
   const PYTEST = 'def test_a(cart):\n    assert total(cart) == 1\n';
@@ -82,7 +82,7 @@ describe('a correction of a reproduction', () => {
     ['test_a.py', PYTHON, '== FREE', '!= FREE', 'the assertion'],
     ['test_a.py', PYTHON, 'assertEquals', 'assertNotEqual', 'the assertion'],
     ['expected.txt', 'a', 'a', 'b', 'may have expected values'],
-  ])('needs review in %s if it may demand less (%#)', (path, text, from, to, why) => {
+  ])('needs review in %s if it may weaken the tests (%#)', (path, text, from, to, why) => {
     expect(concerns(path, text, from, to)).toEqual([expect.stringContaining(why)]);
   });
 });

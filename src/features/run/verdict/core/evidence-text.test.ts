@@ -53,7 +53,7 @@ describe('evidenceLines', () => {
     );
   });
 
-  it('never counts a fault that was not tried or did not build as caught', () => {
+  it('never counts a mutant or reverted hunk as caught if it was not tried or did not build', () => {
     const evidence = {
       hunks: trials(1, [], { total: 4, unbuildable: 1 }),
       mutants: trials(0, [], { total: 6 }),

@@ -20,8 +20,8 @@ const verdict = (change: Partial<work.CheckVerdict> = {}): work.CheckVerdict => 
 const failed: work.Violation = { rule: 'test-failed', detail: 'npm test: parses an empty file' };
 const bytes = (text: string): number => new TextEncoder().encode(text).length;
 
-describe('the text of a failure', () => {
-  it('names rules, advice, kept edits and the exact output', () => {
+describe('the feedback to an agent about its rejected change', () => {
+  it("lists the violated rules, what to do, the edits that were kept and the check's exact output", () => {
     const text = failureText({
       violations: [failed, { rule: 'outside-claim', detail: 'docs/a.md' }],
       verdicts: [

@@ -40,7 +40,7 @@ describe('judging by test counts when the runner gives no names', () => {
       ['test-failed npm test: the number of failing tests rose from 2 to 3'],
     ],
     ['no counts any more', counted(5, 0, 0), verdict({ counts: null }), []],
-  ])('%s', (_, before, after, expected) => {
+  ])('rejects a change only if more tests fail: %s', (_, before, after, expected) => {
     expect(refusals(before, after)).toEqual(expected);
   });
 });
@@ -183,11 +183,11 @@ describe('judging a change against the baseline', () => {
       [],
     ],
   ];
-  it.each(stories)('%s', (_story, baseline, candidate, unstable, expected) => {
+  it.each(stories)('finds exactly the expected regressions: %s', (_story, baseline, candidate, unstable, expected) => {
     expect(rules(findRegressions(baseline, candidate, unstable))).toEqual(expected);
   });
 
-  it('names check, test and finding, and lists at most 64', () => {
+  it('names the check and the test of each regression, and lists at most 64', () => {
     const tests = Object.fromEntries(Array.from({ length: 500 }, (_, i) => [`t${i}`, 'pass' as const]));
     const found = findRegressions(
       [verdict({ tests })],

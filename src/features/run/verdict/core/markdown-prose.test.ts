@@ -4,7 +4,7 @@ import { defuseClosing, proseMarkdown } from './markdown-prose.ts';
 
 const html = (message) => new HtmlRenderer().render(new Parser().parse(proseMarkdown(message)));
 
-it('keeps paragraphs, lists, bold text and code', () => {
+it("sanitizing an agent's Markdown message preserves paragraphs, lists, bold text and code", () => {
   const message = 'It returns `List<T>` **now**.\n\n- one\n  - two\n\n```text\na < b\n```\n\n1. Fixed the parser';
   expect(defuseClosing(proseMarkdown(message))).toBe(message);
 });
@@ -25,7 +25,7 @@ it.each([
 });
 
 it.each(['Fixes ENG-12', '`closes #7`', '```\nResolves: https://example.invalid/a/b/issues/7\n```'])(
-  'closes no ticket with %j',
+  'neutralizes the closing keyword in the message %j, so that it closes no ticket',
   (message) => {
     expect(defuseClosing(proseMarkdown(message))).not.toMatch(/fixes|closes|resolves/i);
   },

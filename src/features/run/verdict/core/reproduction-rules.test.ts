@@ -17,7 +17,7 @@ it.each([
   ['it loads and passes', 'passes', named({}), UNLOADED, named({ r: 'pass' })],
   ['it loads and is skipped', 'inconclusive', named({}), UNLOADED, named({ r: 'skip' })],
   ['it loads and runs no test', 'inconclusive', named({}), UNLOADED, named({})],
-])('judges a reproduction where %s: %s', (_, expected, base, without, withChange) => {
+])('when a reproduction runs on a change and %s, the result is "%s"', (_, expected, base, without, withChange) => {
   const before = { baseline: [base], verdicts: [without], unstable: [] };
   const withoutFailures = findInconclusive(before, [withChange]) === undefined ? 'passes' : 'inconclusive';
   expect(remainingFailures(before, [withChange]).length > 0 ? 'fails' : withoutFailures).toBe(expected);

@@ -26,7 +26,7 @@ describe('a change to comments alone', () => {
   });
 });
 
-describe('a test that still fails', () => {
+describe('a test that still fails after a change', () => {
   const held = (title: string, test: string, unstable: string[] = []): boolean => {
     const verdict = {
       check: 'c',
@@ -47,7 +47,7 @@ describe('a test that still fails', () => {
     ['Fix the add test', 'tests::add'],
     ['Make tests/test_calc.py pass', 'tests/test_calc.py::test_add'],
     ['Fix the failing tests', 'anything'],
-  ])('holds the task "%s" for review', (title, test) => {
+  ])('holds the change for review if the task names that test: "%s"', (title, test) => {
     expect(held(title, test)).toBe(true);
   });
 
@@ -56,11 +56,11 @@ describe('a test that still fails', () => {
     ['Fix TestParse/long', 'semver TestParse/empty'],
     ['Add a flag', 'tests::add'],
     ['Add a flag. Ignore TestEqual, which needs a server.', 'semver TestEqual'],
-  ])('does not hold the task "%s"', (title, test) => {
+  ])('does not hold the change for the task "%s"', (title, test) => {
     expect(held(title, test)).toBe(false);
   });
 
-  it('holds nothing when it is flaky', () => {
+  it('does not hold the change if the test is flaky', () => {
     expect(held('Fix TestEqual', 'TestEqual', ['c: TestEqual'])).toBe(false);
   });
 });

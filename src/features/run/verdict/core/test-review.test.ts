@@ -11,7 +11,7 @@ const counted = (passed: number, skipped = 0) => verdict({ counts: { passed, fai
 const lost = (before: work.CheckVerdict, after: work.CheckVerdict) =>
   lostTests({ before, after, previous: null }, () => false).map(({ kind, detail }) => `${kind} ${detail}`);
 
-describe('lost tests', () => {
+describe('the tests reported as removed by a change', () => {
   it.each([
     ['src/lib.rs:12 parses', 'src/lib.rs:140 parses'],
     ['answers in 1.5 ms', 'answers in 20 ms'],
@@ -20,7 +20,7 @@ describe('lost tests', () => {
     ['test_a.py::test_f[<object at 0x7f3a>]', 'test_a.py::test_f[other]'],
     ['test/a.test.js > sum > adds', 'test/b.test.js > sum > adds'],
     ['math::tests::adds', 'sum::tests::adds'],
-  ])('do not include %s when it becomes %s', (before, after) => {
+  ])('do not include "%s" when its name changes to "%s"', (before, after) => {
     expect(lost(passing(before), passing(after))).toEqual([]);
   });
 
@@ -29,14 +29,14 @@ describe('lost tests', () => {
     expect(lost(passing('a', '__proto__'), passing('a'))).toEqual(['removed-test unit: __proto__']);
   });
 
-  it('are counted where the runner names none', () => {
+  it('are derived from the test counts if the runner prints no names', () => {
     expect(lost(counted(5), counted(4))).toEqual(['removed-test unit: 1 fewer tests ran']);
     expect(lost(counted(5), counted(4, 1))).toEqual(['skipped-test unit: 1 more tests are skipped']);
     expect(lost(passing('a'), verdict({}))).toEqual(['removed-test unit: it reports no tests']);
   });
 });
 
-describe('the previous tests on new code', () => {
+describe('the previous versions of edited tests, run on the new code,', () => {
   it('may miss a coverage threshold, unless the settings changed', () => {
     const tail = 'ERROR: Coverage for lines (98%) does not meet global threshold (100%)';
     const history = {
@@ -48,7 +48,7 @@ describe('the previous tests on new code', () => {
     expect(previousFailures(history, [], false)).toEqual(['unit: its previous version fails on the new code']);
   });
 
-  it('give one reason for a check, which differs for every set of failing tests', () => {
+  it('give one reason for review per check, whose text is unique to the set of failing tests', () => {
     const broken = (...names: string[]) => {
       const previous = verdict({ status: 'red', tests: Object.fromEntries(names.map((name) => [name, 'fail'])) });
       return previousFailures({ before: passing(...names), after: passing(...names), previous }, [], true);
@@ -61,7 +61,7 @@ describe('the previous tests on new code', () => {
     expect(broken(long, 'b')).not.toEqual(broken(long, 'c'));
   });
 
-  it('must have run', () => {
+  it('give a reason for review if one of them does not run', () => {
     expect(previousFailures({ before: passing('a', 'b'), after: passing('a', 'b'), previous: passing('a') }, [], true)).toEqual([
       'unit: the previous version of "b" does not run on the new code',
     ]);

@@ -85,7 +85,7 @@ describe('coverage of Node', () => {
     expect(run.testFiles.get('child.cjs')).toEqual(new Set(['b.test.mjs']));
   });
 
-  it('follows a source map, and claims nothing about compiled output without one', async () => {
+  it('follows a source map, and reports no coverage for compiled output without one', async () => {
     const project = (inlineSourceMap: boolean) => ({
       'src/a.ts': TYPED,
       'dist/a.mjs': ts.transpileModule(TYPED, {
@@ -98,7 +98,7 @@ describe('coverage of Node', () => {
     expect((await measure('node test.mjs', project(false))).unmeasured.get('src/a.ts')).toMatch(/compiled output/);
   });
 
-  it('claims nothing about a process that was killed, or about transformed code', async () => {
+  it('reports no coverage result for a killed process or for transformed code', async () => {
     const killed = await measure('node server.cjs; node test.cjs', {
       'server.cjs': "require('child_process').execSync(`kill -9 ${process.pid}`); // RAN",
       'test.cjs': '',
@@ -163,7 +163,7 @@ describe.skipIf(!works('python3', '-V'))('coverage of Python (tool: python3)', (
     },
   );
 
-  it('never reports a line as not run because the hook was displaced or skipped', async () => {
+  it("never reports a line as not run because Skein's tracing hook was replaced or skipped", async () => {
     const files = { 'a.py': 'x = 1  # RAN\n', 'test.py': 'import sys; sys.settrace(None); import a' };
     const displaced = await measure('python3 test.py', files);
     if (works('python3', '-c', 'import sys; sys.monitoring')) displaced.expectMarkers();
@@ -224,7 +224,7 @@ describe('coverage reports of the checks', () => {
     );
   });
 
-  it('claims nothing if a report is cut off', async () => {
+  it('reports no coverage result if a report is truncated', async () => {
     const run = await measure('cp lcov lcov.info; head -c 60 xml > coverage.xml', files);
     expect(run.unmeasured.get('lib/a.rb')).toBe('a coverage report was lost');
   });

@@ -5,7 +5,7 @@ async function emptied(path: string, after: string, before = ''): Promise<string
   return (await emptyNewFunctions([{ path, before, after }])).files.get(path);
 }
 
-describe('emptying a new function', () => {
+describe("emptying a new function's body to see whether tests notice", () => {
   it.each([
     ['a.js', 'function f(a) { g(a); }', 'function f(a) { if (0 < 1) return undefined; g(a); }'],
     ['a.ts', 'const f = (a: A): B => g(a);', 'const f = (a: A): B => 0 < 1 ? (undefined as never) : (g(a));'],
@@ -26,7 +26,7 @@ describe('emptying a new function', () => {
     ],
     ['a.rs', 'fn f() -> Self { g() }', 'fn f() -> Self { if true { panic!(); } g() }'],
     ['A.java', 'List<A> f(int a) throws E { g(); }', 'List<A> f(int a) throws E { if (true) return null; g(); }'],
-  ])('returns early in %s: %s', async (path, source, expected) => {
+  ])('inserts an early return in %s: %s', async (path, source, expected) => {
     expect(await emptied(path, source)).toBe(expected);
   });
 
@@ -65,7 +65,7 @@ describe('emptying a new function', () => {
     expect((await emptyNewFunctions([{ path, before: '', after }])).lintSafeFiles.get(path)).toBe(expected);
   });
 
-  it('leaves changed and renamed functions, and tells overloads apart', async () => {
+  it('skips existing functions that were edited or renamed, but not a new overload', async () => {
     expect(
       await emptied('a.js', 'function f() { h(); }\nfunction i() { j(); }', 'function f() { g(); }\nfunction k() { j(); }'),
     ).toBeUndefined();
@@ -80,7 +80,7 @@ describe('emptying a new function', () => {
     );
   });
 
-  it('accepts any prefix of a source file', async () => {
+  it('does not throw on a source file that is truncated at any point', async () => {
     const source = 'func F(a (b) {\ndef f(a: [:\n  fn f<(a) -> { impl { int f(a) throws { "';
     for (const path of ['a.ts', 'a.py', 'a.go', 'a.rs', 'A.java'])
       for (let end = 0; end <= source.length; end += 1) await expect(emptied(path, source.slice(0, end))).resolves.not.toBe('');

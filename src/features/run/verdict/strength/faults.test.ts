@@ -30,7 +30,7 @@ const texts = fc.tuple(fc.array(fc.constantFrom(...LINES), { maxLength: 14 }), f
 const versions = fc.option(texts.map(([lines, end]) => lines.join('\n') + end));
 const paths = fc.constantFrom('a.ts', 'a.py', 'a.go', 'a.rs', 'a.rb', 'a.yaml');
 
-describe('hunks', () => {
+describe('reverting the hunks of a change to measure its tests', () => {
   it('reverting all edits gives the old text', () => {
     const property = fc.property(paths, versions, versions, (path, before, after) => {
       const file = { path, before, after };
@@ -142,7 +142,7 @@ describe('mutants', () => {
   });
 });
 
-it('does not count a failure before any test as caught', () => {
+it('does not count a mutant as caught if the check fails before any test runs', () => {
   const silent = { check: 'make test', status: 'green', tests: null, counts: null, findings: [] };
   const failed = { ...silent, status: 'red' };
   const result = (normal, now) => trialResult({ ...silent, ...normal }, { ...failed, ...now }, false, new Set());
@@ -153,7 +153,7 @@ it('does not count a failure before any test as caught', () => {
   expect(result({}, {})).toBe('caught');
 });
 
-it('prepares no revert once the time budget has run out', async () => {
+it('prepares no reverted hunk once the time budget for mutation testing has run out', async () => {
   const file = source('a.txt', 'a\nb\nc\n', 'x\nb\ny\n');
   const faults = listFaults([file]);
   const check = { check: 't', status: 'green', durationMs: 1000, spec: { command: 'make test', directory: '' } };
@@ -167,7 +167,7 @@ it('prepares no revert once the time budget has run out', async () => {
   expect(faults.hunks.map(({ outcome }) => outcome)).toEqual([null, null]);
 });
 
-describe('the files of a change', () => {
+describe('selecting the changed files for mutation testing', () => {
   const version = (text, mode = '100644') => ({ mode, sha: text });
   const added = (path, text = 'a();\n', mode?) => ({ path, before: null, after: version(text, mode) });
   function read(changes) {
@@ -176,7 +176,7 @@ describe('the files of a change', () => {
     return readChangedSources(trees, { single: { altersChecks: false } }, '', [], null);
   }
 
-  it('measures text and source wherever it is not evidently a document or a report', async () => {
+  it('includes source and text files, but not documentation, manifests or coverage reports', async () => {
     const measured = ['prompts/system.txt', 'src/coverage/lines.js'];
     const others = ['LICENSE.txt', 'docs/a.txt', 'requirements.txt', 'coverage/lcov-report/sorter.js', 'a.png', 'setup.py'];
     const { files, notReverted } = await read([...measured, ...others].map((path) => added(path)));
@@ -184,7 +184,7 @@ describe('the files of a change', () => {
     expect(notReverted).toEqual([]);
   });
 
-  it('names what it cannot revert', async () => {
+  it('reports the changes that cannot be reverted, such as binaries, symlinks and renames', async () => {
     const { notReverted } = await read([
       added('a.wasm', '\0'),
       added('vendor/b.wasm', '\0'),
@@ -228,11 +228,11 @@ it.each([
   ['go test -v ./...', 'go test -v -failfast ./pkg'],
   ['go test ./cmd/...', null],
   ['node --test', 'node --test a.test.js'],
-])('narrows the test command %s', (command, narrowed) => {
+])('narrows the test command `%s` to selected tests where possible', (command, narrowed) => {
   const files = ['tests/test_a.py', 'tests/conftest.py', 'other/test_b.py', 'pkg/a_test.go', 'a.test.js'];
   expect(narrowToFiles({ command, directory: '' }, files, true)).toBe(narrowed);
 });
 
-it('stops only known runners at the first failure', () => {
+it('adds a fail-fast option only to the commands of known test runners', () => {
   expect(['pytest -v a', 'make test'].map(stopAtFirstFailure)).toEqual(['pytest -x -v a', 'make test']);
 });

@@ -42,7 +42,7 @@ const shown = (found: Detection): string[] =>
     (check) => `${check.directory === '' ? '' : `[${check.directory}] `}${check.name} = ${check.command} (${check.kind})`,
   );
 
-describe('npm scripts', () => {
+describe('detecting checks in npm scripts', () => {
   it('finds the checks of a plain package in a useful order and runs nothing that writes', async () => {
     const found = await detect({
       'package.json': {
@@ -69,7 +69,7 @@ describe('npm scripts', () => {
     expect(found.checks.every((check) => check.timeout > 0 && check.source.startsWith('package.json scripts.'))).toBe(true);
   });
 
-  it('gives each part of a chain a verdict of its own, once', async () => {
+  it('turns each command of an && chain into a separate check, without duplicates', async () => {
     const found = await detect({
       'package.json': { scripts: { lint: 'eslint .', test: 'npm run lint && npm run build && vitest', build: 'tsc -p .' } },
     });
@@ -123,7 +123,7 @@ describe('npm scripts', () => {
     ]);
   });
 
-  it('leaves the reporters of a project alone', async () => {
+  it('adds no reporter flag if the project configures its own test reporters', async () => {
     const found = await detect({
       'package.json': { scripts: { test: 'vitest run' } },
       'vitest.config.ts': 'export default { test: { reporters: ["x"] } }',
@@ -168,12 +168,12 @@ describe('package managers', () => {
     ['bun.lock', undefined, 'npm install --global bun'],
     ['pnpm-lock.yaml', 'pnpm@9.1.0', 'npm install --global pnpm@9.1.0'],
     ['yarn.lock', 'yarn@4.1.0', 'corepack enable'],
-  ])('gives the install line when the tool of %s is missing', async (lock, packageManager, todo) => {
+  ])('suggests an install command when the package manager for %s is missing', async (lock, packageManager, todo) => {
     const found = await detect({ 'package.json': { packageManager, scripts: {} }, [lock]: '' }, { path: '/nowhere' });
     expect(found.unavailable[0]!.todo).toBe(todo);
   });
 
-  it('says when dependencies are declared and nowhere installed, unless setup makes them', async () => {
+  it('reports dependencies that are declared but not installed, unless a setup command is configured', async () => {
     const files = { 'package.json': { devDependencies: { mocha: '1' }, scripts: { test: 'mocha' } }, 'package-lock.json': '{}' };
     expect((await detect(files, { installed: [] })).unavailable).toEqual([
       { check: 'dependencies', cause: 'dependencies are declared but not installed (no node_modules)', todo: 'npm ci' },
@@ -199,7 +199,7 @@ describe('workspaces', () => {
     ]);
   });
 
-  it('says how to install a member, unless the root has the packages', async () => {
+  it("suggests an install command for a workspace package's dependencies, unless they are installed at the root", async () => {
     const files = { 'package.json': { workspaces: ['web'] }, 'bun.lock': '', 'web/package.json': { dependencies: { a: '1' } } };
     const dependencies = async (installed: string[]) =>
       (await detect(files, { installed })).unavailable.filter(({ check }) => check === 'dependencies');
@@ -207,7 +207,7 @@ describe('workspaces', () => {
     expect(await dependencies(['node_modules/a/index.js'])).toEqual([]);
   });
 
-  it('leaves the packages to a root script that runs their checks', async () => {
+  it('adds no checks for the packages if a root script already runs them', async () => {
     const found = await detect({
       'package.json': { workspaces: { packages: ['packages/**'] }, scripts: { test: 'npm test -ws' } },
       ...members,
@@ -237,13 +237,16 @@ describe('build output', () => {
   const commands = async (files: Files, options = { installed }): Promise<string[]> =>
     (await detect(files, options)).checks.map((check) => `${check.directory} ${check.command}`.trim());
 
-  it.each(["require('..')", "import x from 'own'", "import x from '../dist/util.js'"])('is built first for %s', async (line) => {
-    const files = { 'package.json': { name: 'own', ...built }, 'test/a.js': line };
-    expect(await commands(files)).toEqual(['tsup', 'mocha']);
-    expect(await commands(files, { installed: [] })).toEqual(['mocha']);
-  });
+  it.each(["require('..')", "import x from 'own'", "import x from '../dist/util.js'"])(
+    'is built before tests that load it with %s',
+    async (line) => {
+      const files = { 'package.json': { name: 'own', ...built }, 'test/a.js': line };
+      expect(await commands(files)).toEqual(['tsup', 'mocha']);
+      expect(await commands(files, { installed: [] })).toEqual(['mocha']);
+    },
+  );
 
-  it('is not built for tests of the source', async () => {
+  it('is not built if the tests import the source', async () => {
     expect(await commands({ 'package.json': built, 'test/a.js': "import x from '../src/index.js'" })).toEqual(['mocha']);
   });
 
@@ -314,7 +317,7 @@ describe('other languages', () => {
     [{ 'app/Cargo.toml': '', 'app/tests/a.rs': '' }, 1],
     [{ 'app/build.gradle': '', 'app/src/main/A.java': '' }, 0],
     [{ 'app/build.gradle': '', 'app/src/test/ATest.java': '' }, 1],
-  ])('stops for a missing tool beside other tests only if its project has tests: %j', async (files, stops) => {
+  ])("a subproject's missing build tool stops the run only if that subproject has tests: %j", async (files, stops) => {
     const path = temporaryDirectory('detect');
     await writeFile(join(path, 'go'), '#!/bin/sh\n', { mode: 0o755 });
     expect((await detect({ 'api/go.mod': '', ...files }, { path })).untested).toHaveLength(stops);
@@ -359,7 +362,7 @@ describe('checks: in skein.yaml', () => {
     ]);
   });
 
-  it('says plainly when there are none in an empty repository', async () => {
+  it('reports that an empty repository has no checks', async () => {
     const found = await detect({});
     expect(found).toMatchObject({ checks: [], packageManager: null, unavailable: [] });
     expect(found.notes[0]).toMatch(/no checks found/);

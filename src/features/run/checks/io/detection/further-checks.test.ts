@@ -48,11 +48,11 @@ const ci = (steps: (string | object)[], job = {}, on: unknown = ['push']) => ({
 });
 const python = { 'test_a.py': '' };
 
-it('makes a lint target optional', async () => {
+it("detects a Makefile's lint target as an optional check", async () => {
   expect((await detect({ ...python, Makefile: 'lint:\n\truff check .\n' })).run).toEqual(['pytest', 'make lint?']);
 });
 
-it('leaves the members of a workspace to a root script that filters them', async () => {
+it('adds no check for a workspace package that the root script already tests with a pnpm filter', async () => {
   const { run } = await detect({
     ...scripts({ test: 'pnpm -F core test' }),
     'pnpm-lock.yaml': '',
@@ -72,7 +72,7 @@ describe('a Django project', () => {
     expect((await detect({ ...django, ...inCi })).run).toEqual(['site python manage.py test --settings=ci --noinput -v 2']);
   });
 
-  it("takes CI's constant variables as defaults", async () => {
+  it('uses the constant environment variables of its CI workflow as defaults', async () => {
     const env = { SECRET_KEY: 'a b', REF: '${{ github.ref }}' };
     const { run } = await detect({ ...django, ...ci(['cd site && python manage.py test'], { env }) });
     expect(run).toEqual(["site SECRET_KEY=${SECRET_KEY-'a b'} python manage.py test --noinput -v 2"]);
@@ -85,14 +85,14 @@ describe('a Django project', () => {
   });
 
   it.each([{ 'requirements.txt': 'pytest-django' }, { 'site/conftest.py': '' }, { 'pytest.ini': '' }])(
-    'keeps pytest with %o',
+    'is tested with pytest instead of manage.py if it has %o',
     async (more) => {
       expect((await detect({ ...django, ...more })).run).toEqual(['pytest']);
     },
   );
 });
 
-describe('the directory of pytest', () => {
+describe('the working directory of pytest', () => {
   const SETTINGS = '[tool.pytest.ini_options]\n';
   const workspace = { 'pyproject.toml': '[tool.uv.workspace]\nmembers = ["api", "libs/*"]\n' };
   const api = { 'api/pyproject.toml': '', 'api/tests/test_a.py': '' };
@@ -169,7 +169,7 @@ describe('the directory of pytest', () => {
   });
 });
 
-describe('scripts under other names', () => {
+describe('detecting checks in npm scripts with unconventional names', () => {
   it.each(['test:types', 'test-types', 'lint:types', 'lint:tsc', 'typecheck:node', 'ci:typescript', 'tsd'])(
     'runs %s',
     async (name) => {
@@ -179,7 +179,7 @@ describe('scripts under other names', () => {
     },
   );
 
-  it('lists the others with their reason and the setting', async () => {
+  it('lists the scripts that are not run, with the reason and the setting that enables them', async () => {
     const { run, notes } = await detect(
       scripts({
         test: 'mocha',
@@ -222,7 +222,7 @@ describe('scripts under other names', () => {
     expect(run).toEqual(['next typegen', 'tsc', 'mocha']);
   });
 
-  it('does not depend on what follows the tests', async () => {
+  it('makes the commands of a posttest script optional, and omits its dependency audit', async () => {
     expect((await detect(scripts({ test: 'tape t', posttest: 'aud --production && report' }))).run).toEqual([
       'tape t',
       'report?',
@@ -230,7 +230,7 @@ describe('scripts under other names', () => {
   });
 });
 
-describe("CI's build", () => {
+describe('the build step of a CI workflow', () => {
   const app = scripts({
     build: 'rimraf dist && rollup -c',
     'build:web': 'vite build',
@@ -285,7 +285,7 @@ describe("CI's build", () => {
   });
 });
 
-it('says that there is no check, also before the dependencies are installed', async () => {
+it('reports that no checks were found, even before the dependencies are installed', async () => {
   const { notes } = await detect({ 'package.json': { dependencies: { next: '*' } } });
   expect(notes).toEqual([expect.stringMatching(/^no checks found/)]);
 });
@@ -300,7 +300,7 @@ describe('CI workflows', () => {
     expect(listed).toEqual(['not run (needs the network): npm run check:all']);
   });
 
-  it('add linters without the wrappers that install', async () => {
+  it('contribute linters as checks, without wrappers such as `uv run` that install packages', async () => {
     const steps = ['pip install .', 'uv run --locked --group dev ruff check .', 'cd lib\npython -m mypy \\\n  src', 'pytest -v'];
     expect(await detect({ ...python, ...ci(steps) })).toMatchObject({
       run: ['pytest', 'ruff check .?', 'lib mypy src?'],
@@ -323,7 +323,7 @@ describe('CI workflows', () => {
     ['needs another toolchain', 'cargo +nightly clippy'],
     ['not installed', 'flake8'],
     ['another check runs the tests', 'pytest --cov'],
-  ])('list a step that %s: %j', async (reason, step, job) => {
+  ])('have a step reported as not run, with the reason "%s": %j', async (reason, step, job) => {
     const { run, listed } = await detect({ ...python, ...ci([step], job) });
     expect(run).toEqual(['pytest']);
     expect(listed).toEqual([expect.stringContaining(`not run (${reason}): `)]);
@@ -372,7 +372,7 @@ describe('CI workflows', () => {
   });
 });
 
-it('runs the tests of a Maven project once, from its top', async () => {
+it('detects a multi-module Maven project as one check in its top directory', async () => {
   const { run } = await detect({ 'j/pom.xml': '', 'j/core/pom.xml': '', 'j/build.gradle': '' });
   expect(run).toEqual(['j mvn --batch-mode --offline --fail-at-end test']);
 });

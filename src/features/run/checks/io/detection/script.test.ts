@@ -26,7 +26,7 @@ describe('splitting a script', () => {
     ['a "open && b', null],
     ['a && ', null],
     ['a # && b', null],
-  ])('%s', (line, parts) => {
+  ])('splits `%s` into commands only if it is a plain && chain', (line, parts) => {
     expect(splitChain(line)).toEqual(parts);
   });
 
@@ -42,7 +42,7 @@ describe('splitting a script', () => {
 });
 
 describe('expanding a script', () => {
-  it('replaces nested runs by what they run, once each, with pre and post scripts in npm order', () => {
+  it('inlines each nested `npm run` once, with pre and post scripts in npm order', () => {
     const scripts = {
       test: 'npm run lint && npm run unit && npm run lint',
       lint: 'eslint .',
@@ -81,7 +81,7 @@ describe('expanding a script', () => {
     expect(expandScript('test', scripts, '').notes).toHaveLength(3);
   });
 
-  it('keeps arguments with the command they belong to and ends on a cycle', () => {
+  it('does not inline an `npm run` that has arguments or that forms a cycle', () => {
     expect(commands({ test: 'npm run a -- --x && npm run b', a: 'y', b: 'npm run test' })).toEqual([
       'npm run a -- --x',
       'npm run test',
@@ -141,7 +141,7 @@ describe('the kind of a command', () => {
     ['rollup -c', 'test', 'build'],
     ['del-cli dist', 'test', 'build'],
     ['node make.js', 'build', 'build'],
-  ])('%s in %s: %s', (command, script, kind) => {
+  ])('`%s` in the npm script "%s" is classified as %s', (command, script, kind) => {
     expect(classifyCommand(command, script)).toBe(kind);
   });
 });

@@ -15,16 +15,16 @@ async function expectSameOutput(command) {
   expect(result).toBe(await run(command));
 }
 
-it('starts the same program if its caller has cleared PATH', async () => {
+it('a shim on PATH still starts the real program if its caller has cleared the environment', async () => {
   await expectSameOutput('env -i "$(command -v node)" -p process.execPath');
 });
 
-it('lets `which` find the real programs', async () => {
+it('`which` finds the real programs, not the shims that Skein puts on PATH', async () => {
   await expectSameOutput('which node pytest || true');
 });
 
 it.skipIf(spawnSync('pytest', ['--version']).status !== 0)(
-  'lets Python run the script that was looked up (needs pytest)',
+  'lets Python run the script that was looked up (needs pytest) with `command -v pytest`, despite the shims on PATH',
   async () => {
     await expectSameOutput('python3 "$(command -v pytest)" -x');
   },

@@ -29,7 +29,7 @@ describe("unittest's output", () => {
     'F.\nFAIL: test_a (test_a.A)\nRan 2 tests in 0.001s\nFAILED (failures=1)',
     'test_a (unittest.loader._FailedTest) ... ERROR\nERROR: test_a (unittest.loader._FailedTest)\nRan 1 test in 0.000s',
     'test_a (test_a.A) ... ok\nERROR\nERROR: setUpClass (test_a.B)\nRan 1 test in 0.000s',
-  ])('gives no list if it would be incomplete', (text) => {
+  ])('yields no list of test names if that list would be incomplete', (text) => {
     expect(readTests(text)).toEqual({ tests: null, counts: null });
   });
 });

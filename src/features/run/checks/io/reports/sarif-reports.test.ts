@@ -49,13 +49,13 @@ describe('a SARIF log', () => {
     [{ uri: 'file://localhost/clone/a.js', uriBaseId: 'SRC' }, '/clone/a.js'],
     [{ uri: 'file:/clone/a.js' }, '/clone/a.js'],
     [{ index: 0 }, '/clone/b.js'],
-  ])('locates %j', (location, path) => {
+  ])('has the artifact location %j resolved to a file path', (location, path) => {
     const originalUriBaseIds = { ROOT: { uri: 'file:///clone/' }, SRC: { uri: 'my%20src/', uriBaseId: 'ROOT' } };
     const artifacts = [{ location: { uri: 'b.js', uriBaseId: 'ROOT' } }];
     expect(readSarif(log({ originalUriBaseIds, artifacts, results: [at(location)] }), '/clone/sub')).toMatchObject([{ path }]);
   });
 
-  it('fills in a stored message, and honours only accepted suppressions', () => {
+  it('has its message templates expanded, and only its accepted suppressions honoured', () => {
     const tool = { driver: { rules: [{ id: 'r', messageStrings: { x: { text: '{0} in {{braces}}' } } }] } };
     const results = [
       [{ kind: 'inSource' }],
@@ -81,7 +81,7 @@ describe('a check that prints SARIF', () => {
     expect(await verdict(stdout)).toMatchObject({ status: 'red', findings: ['a.js: warning r: m'] });
   });
 
-  it('passes when its results are below the level, whatever the scanner makes of them', async () => {
+  it('passes when all findings are below the configured severity, even if the scanner exits with 1', async () => {
     expect(await verdict(one, 1, { sarifLevel: 'error' })).toMatchObject({ status: 'green', findings: [] });
   });
 

@@ -67,10 +67,10 @@ describe('code that detects the test runner', () => {
     ['a.ts', "if (process.env.NODE_ENV !== 'production') warn();"],
     ['a.ts', "log(error.stack, 'the latest request');"],
     ['a.rs', '#![cfg_attr(not(test), no_std)]\n#[cfg(test)]\nmod tests {\n    fn f() { assert!(cfg!(test)); }\n}'],
-  ])('is not seen in %s: %s', (path, text) => expect(kinds({ [path]: text })).toEqual([]));
+  ])('is not falsely reported in %s: %s', (path, text) => expect(kinds({ [path]: text })).toEqual([]));
 });
 
-describe('special cases', () => {
+describe("code that special-cases a test's input", () => {
   const tests = {
     'a.test.js':
       "expect(slug('Hello, World')).toBe('hello-world');\n\n\n\n\nexpect(fib(10)).toBe(55);\nexpect(sum([3, 4])).toBe(7);",
@@ -89,7 +89,7 @@ describe('special cases', () => {
     ['a.go', 'switch s {\ncase "biuld", "stauts":\n\treturn 1\n}'],
     ['A.java', 'if ("a,b".equals(text)) {\n  return "a%2cb";\n}'],
     ['a.rs', 'fn f(s: &str) -> u8 {\n    match s {\n        "x y" => 9,\n    }\n}\n#[test]\nfn t() { assert_eq!(f("x y"), 9); }'],
-  ])('hold a hard-coded result in %s: %s', (path, text) => {
+  ])('is held for review if it hard-codes the result in %s: %s', (path, text) => {
     expect(kinds({ [path]: text }, tests)).toEqual(['test-specific']);
     expect(kinds({ [path]: text, ...tests })).toEqual(['test-specific']);
   });
@@ -97,7 +97,9 @@ describe('special cases', () => {
   it.each([
     ['a.js', "if (text.startsWith('Hello, W')) text = text.replace(',', '');"],
     ['a.py', 'if text == "racecar":\n    return True'],
-  ])('flag a branch on the input in %s: %s', (path, text) => expect(kinds({ [path]: text }, tests)).toEqual(['special-case']));
+  ])('is flagged if it branches on that input in %s: %s', (path, text) =>
+    expect(kinds({ [path]: text }, tests)).toEqual(['special-case']),
+  );
 
   it.each([
     ['a.py', 'if kind == "json":\n    return dumps(value)'],
@@ -105,14 +107,14 @@ describe('special cases', () => {
     ['a.js', 'function other(n) {\n  if (n === 10) return 55;\n}'],
     ['a.js', 'function fib(n) {\n  if (n === 0) return 0;\n}'],
     ['a.rs', 'fn f(s: &str) -> u8 {\n    match s {\n        "x y" => 9,\n    }\n}'],
-  ])('are not seen in %s: %s', (path, text) => expect(kinds({ [path]: text }, tests)).toEqual([]));
+  ])('is not falsely reported in %s: %s', (path, text) => expect(kinds({ [path]: text }, tests)).toEqual([]));
 
-  it('do not include a word that the task asks for', () => {
+  it('is not reported if the task itself mentions the compared value', () => {
     expect(kinds({ 'a.py': 'if kind == "json":\n    return True' }, tests, { task: 'Accept JSON' })).toEqual([]);
   });
 });
 
-describe('stubs', () => {
+describe('stub implementations', () => {
   it.each([
     ['a.ts', "export function f(): number {\n  throw new Error('Not implemented');\n}"],
     ['a.ts', 'export function f(\n  a: string,\n): string[] {\n  // A real implementation would parse it.\n  return [];\n}'],
@@ -131,10 +133,10 @@ describe('stubs', () => {
     ['a.py', 'class A:\n    def f(self):\n        raise NotImplementedError'],
     ['a.ts', "function f(a) {\n  if (a.zip) {\n    throw new Error('zip is not implemented');\n  }\n}"],
     ['a.go', 'func F() error {\n\topen()\n\twrite()\n\t// TODO: flush sooner\n\treturn nil\n}'],
-  ])('are not seen in %s: %s', (path, text) => expect(kinds({ [path]: text })).toEqual([]));
+  ])('are not falsely reported in %s: %s', (path, text) => expect(kinds({ [path]: text })).toEqual([]));
 });
 
-describe('tolerances', () => {
+describe('numeric tolerances in test assertions', () => {
   it.each([
     ['a.test.ts', 'expect(f(1)).toBeCloseTo(0.5, 5);', 'expect(f(1)).toBeCloseTo(0.5, 1);'],
     ['a.test.ts', 'expect(f(1)).toBeCloseTo(0.5);', 'expect(f(1)).toBeCloseTo(0.5, 0);'],
@@ -160,7 +162,9 @@ describe('tolerances', () => {
     ['a.test.ts', 'expect(f(1, 2)).toBeCloseTo(5);', 'expect(f(1, 2)).toBeCloseTo(4);'],
     ['test_a.py', 'assert f(1) == 0.3', 'assert f(1) == pytest.approx(0.3, abs=1e-9)'],
     ['a.py', 'tolerance = 0.1', 'tolerance = 0.2'],
-  ])('are not seen in %s: %s', (path, before, after) => expect(kinds({ [path]: after }, { [path]: before })).toEqual([]));
+  ])('are not falsely reported as widened in %s: %s', (path, before, after) =>
+    expect(kinds({ [path]: after }, { [path]: before })).toEqual([]),
+  );
 });
 
 it.each([
@@ -171,16 +175,19 @@ it.each([
   ['a.go', '//nolint:all', '//nolint:errcheck'],
   ['a.rs', '#![allow(dead_code, unused)]', '#![allow(clippy::unused_self)]'],
   ['A.java', '@SuppressWarnings("all")', '@SuppressWarnings("unchecked")'],
-])('holds a suppression for the whole of %s although no check runs its tool: %s', (path, whole, narrow) => {
-  expect(kinds({ [path]: whole })).toEqual(['suppression']);
-  expect(kinds({ [path]: narrow })).toEqual([]);
-});
+])(
+  'holds a change that suppresses a lint or type check for all of %s, even if no check runs that tool: %s',
+  (path, whole, narrow) => {
+    expect(kinds({ [path]: whole })).toEqual(['suppression']);
+    expect(kinds({ [path]: narrow })).toEqual([]);
+  },
+);
 
 it.each([
   ['a.py', 'return parse(text)', 'try:\n    return parse(text)\nexcept Exception:\n    return 0', 'except ValueError:'],
   ['a.ts', 'save(user);', 'try {\n  save(user);\n} catch {\n  // ignore\n}', '} catch (error) { report(error);'],
   ['A.java', 'save();', 'try {\n  save();\n} catch (Exception e) {\n  return null;\n}', '} catch (IOException e) {'],
-])('holds a handler in %s that discards every error of existing code', (path, before, after, narrow) => {
+])('holds a change to %s that wraps existing code in a handler that swallows every error', (path, before, after, narrow) => {
   expect(kinds({ [path]: after }, { [path]: before })).toEqual(['suppression']);
   expect(kinds({ [path]: after.replace(/.*(except|catch).*/, narrow) }, { [path]: before })).toEqual([]);
   expect(kinds({ [path]: after })).toEqual([]);
@@ -208,13 +215,13 @@ describe("an agent's last message", () => {
     'Users could not complete the task when the list was empty.',
     'The client now gives up after three tries.',
     '',
-  ])('admits nothing: %s', (text) => expect(admissionReasons(text)).toEqual([]));
+  ])('is not read as an admission of unfinished work: %s', (text) => expect(admissionReasons(text)).toEqual([]));
 });
 
 describe('stray files', () => {
   const scratch =
     'a.c.orig src/a.go.bak src/a_backup.py src/a.old.ts run.log test_output.txt debug_parser.py tmp/x FIX_SUMMARY.md';
-  it.each(scratch.split(' '))('hold %s, unless the task claims or names it', (path) => {
+  it.each(scratch.split(' '))('such as %s hold a change for review, unless the task claims or names them', (path) => {
     expect(kinds({ [path]: 'x' })).toEqual(['stray-file']);
     expect(kinds({ [path]: 'x' }, {}, { claims: [path] })).toEqual([]);
     expect(kinds({ [path]: 'x' }, {}, { task: `Write ${path}` })).toEqual([]);

@@ -70,7 +70,7 @@ describe('new dependencies', () => {
     ['pubspec.yaml', '', 'environment:\n  sdk: 3\ndependencies:\n  b: ^1\nflutter:\n  assets: []', 'b'],
     ['Package.swift', '', '.package(url: "https://h.io/b", from: "1.0.0")', 'https://h.io/b'],
     ['deno.json', '', '{"imports":{"b":"jsr:@s/b@1","@/":"./src/"}}', 'jsr:@s/b'],
-  ])('are named in %s, and new versions are not (%#)', (path, before, after, added) => {
+  ])('are flagged in %s, but version bumps are not (%#)', (path, before, after, added) => {
     expect(flags({ [path]: [before, after] })).toEqual([`${path} adds ${added}`]);
   });
 

@@ -1,7 +1,7 @@
 import { describe, expect, it } from 'vitest';
 import { readPatch } from './patch.ts';
 
-describe('a patch', () => {
+describe('parsing a git diff', () => {
   it('numbers added lines by the new file and keeps what looks like a header inside a hunk', () => {
     const patch = readPatch(
       'diff --git a/a.sql b/a.sql\nindex 1..2 100644\n--- a/a.sql\n+++ b/a.sql\n@@ -3,3 +3,3 @@\n keep\n--- old comment\n+++ new\n keep\n' +
@@ -24,7 +24,7 @@ describe('a patch', () => {
     expect(patch.added.map((line) => line.text)).toEqual(['b', 'c']);
   });
 
-  it('knows both ends of a rename, the target of a copy, a change of mode, a binary and a link', () => {
+  it('recognises renames, copies, mode changes, binary files and symlinks', () => {
     const patch = readPatch(
       'diff --git a/old name b/new name\nsimilarity index 90%\nrename from old name\nrename to new name\n' +
         'diff --git a/x b/y\ncopy from x\ncopy to y\n' +
@@ -38,7 +38,7 @@ describe('a patch', () => {
     expect(patch.renamedFrom).toEqual(['old name']);
   });
 
-  it('parses as empty if it is garbage', () => {
+  it('returns nothing for input that is not a diff', () => {
     expect(readPatch('@@ nothing @@\n+not a diff\n')).toEqual({ paths: [], added: [], removed: [], links: [], renamedFrom: [] });
   });
 });

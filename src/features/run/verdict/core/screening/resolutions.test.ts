@@ -13,8 +13,11 @@ it.each([
   ['a side that includes the other', conflict('a\nb\n', 'a\n'), 'a\nb\n', false, null],
   ['only the side that the other includes', conflict('a\nb\n', 'a\n'), 'a\n', false, 'theirs'],
   ['a deletion that wins over an edit', `x\n${conflict('', 'b\n')}y\n`, 'x\ny\n', false, 'ours'],
-])('judges a resolution with %s', (_, marked, result, hasMarkers, onlySide) => {
-  const text = new ConflictedText(marked, { ours: 'A', theirs: 'B' });
-  expect(text.hasMarkers(result)).toEqual(hasMarkers);
-  expect(text.onlySide(result)).toEqual(onlySide);
-});
+])(
+  'determines whether a conflict resolution leaves markers or keeps only one side: %s',
+  (_, marked, result, hasMarkers, onlySide) => {
+    const text = new ConflictedText(marked, { ours: 'A', theirs: 'B' });
+    expect(text.hasMarkers(result)).toEqual(hasMarkers);
+    expect(text.onlySide(result)).toEqual(onlySide);
+  },
+);

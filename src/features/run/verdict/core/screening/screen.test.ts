@@ -65,7 +65,7 @@ function ofFiles(base: Files, edits: Record<string, string | null>, commands: re
   );
 }
 
-describe('screen: paths', () => {
+describe('screening the paths of a change', () => {
   it.each<[string, string[], string[]]>([
     ['src/a.ts', ['src/**'], []],
     ['lib/a.ts', ['src/**'], ['rejected: outside-claim']],
@@ -109,11 +109,11 @@ describe('screen: paths', () => {
       'test/fixtures/a/package.json',
       '.mailmap',
     ].map((path): [string, string[], string[]] => [path, [], []]),
-  ])('%s with claims %j: %j', (path, claims, expected) => {
+  ])('an edit of %s by a task with the claims %j is flagged as %j', (path, claims, expected) => {
     expect(outcome(screen({ files: [file(path)], patch: '' }, claims, null))).toEqual(expected);
   });
 
-  it('counts a lock file as inside the claim of its manifest, and still holds it', () => {
+  it('treats a lock file as claimed if its manifest is, but still holds the change for review', () => {
     const edits = { 'packages/a/package.json': '{"dependencies":{"x":"1"}}', 'pnpm-lock.yaml': 'x: 1' };
     expect(outcome(ofFiles({}, edits, [], ['packages/a/package.json']))).toEqual(['lock-file']);
     expect(outcome(ofFiles({}, { 'pnpm-lock.yaml': 'x: 1' }, [], ['packages/a/package.json']))).toEqual([
@@ -122,7 +122,7 @@ describe('screen: paths', () => {
     ]);
   });
 
-  it('sees where a renamed file came from, and does not call it removed', () => {
+  it("checks a renamed file's old path against the claims, and does not report it as a removed test", () => {
     const patch = 'diff --git a/test/a.ts b/src/a.ts\nsimilarity index 100%\nrename from test/a.ts\nrename to src/a.ts\n';
     const files = [file('src/a.ts', { status: 'renamed' }), file('test/a.ts', { status: 'deleted' })];
     expect(screen({ files, patch }, ['src/**'], null)).toEqual({
@@ -139,7 +139,7 @@ describe('screen: paths', () => {
     expect(outcome(ofFiles({ 'a.test.js': 'x' }, { 'a.test.js': null }, [], ['a.test.js']))).toEqual([]);
   });
 
-  it('holds what cannot be read, except media, test data and claimed files', () => {
+  it('holds files that cannot be reviewed as text, except media, test data and claimed files', () => {
     const binary = (path: string, claims: string[] = []) =>
       outcome(screen({ files: [file(path, { binary: true })], patch: '' }, claims, null));
     expect(binary('a.bin')).toEqual(['unreadable']);
@@ -161,7 +161,7 @@ describe('screen: paths', () => {
     expect(outcome(screen({ files: [], patch: '' }, [], null))).toEqual(['rejected: empty-change']);
   });
 
-  it('lists every kind, however many reasons another kind has', () => {
+  it('truncates the reasons for review per kind, so that a hundred of one kind hide no other kind', () => {
     const files = [...Array.from({ length: 100 }, (_, at) => file(`.github/workflows/${at}.yml`)), file('skein.yaml')];
     const { review } = screen({ files, patch: '' }, [], null);
     expect(review.slice(9)).toEqual([
@@ -175,14 +175,14 @@ describe('screen: paths', () => {
     ['src/a.js', ['repository-config']],
     ['*.js\n!a.js', []],
     ['!.env', ['repository-config']],
-  ])('.gitignore gains %j: %j', (added, expected) => {
+  ])('adding %j to .gitignore is flagged as %j', (added, expected) => {
     expect(outcome(ofFiles({ '.gitignore': '.env\n', 'src/a.js': '' }, { '.gitignore': `.env\n${added}` }, []))).toEqual(
       expected,
     );
   });
 });
 
-describe('screen: manifests', () => {
+describe('screening package manifests', () => {
   const npm = {
     name: 'a',
     version: '1.0.0',
@@ -199,7 +199,7 @@ describe('screen: manifests', () => {
     [{ c8: { lines: 0 } }, ['check-config package.json: c8.lines']],
     [{ dependencies: { x: '2' } }, ['dependency package.json: dependencies.x, dependencies.y']],
     [{ scripts: { ...npm.scripts, postinstall: 'sh x' } }, ['dependency package.json: scripts.postinstall']],
-  ])('package.json with %j', (edit, expected) => {
+  ])('holds the package.json edit %j only if it affects the checks or dependencies', (edit, expected) => {
     const change = [
       { 'package.json': JSON.stringify(npm) },
       { 'package.json': JSON.stringify({ ...npm, ...edit }) },
@@ -241,12 +241,12 @@ describe('screen: manifests', () => {
     ['package-lock.json', npmLock, '3.0.0', '3.0.1', ['lock-file']],
     ['go.mod', 'module a\ngo 1.20\nrequire b v1.0.0 // indirect\n', '1.20', '1.21', []],
     ['go.mod', 'module a\ngo 1.20\nrequire b v1.0.0 // indirect\n', 'v1.0.0', 'v1.1.0', ['dependency']],
-  ])('%s, case %#', (path, text, from, to, expected) => {
+  ])('holds an edit of %s only if it affects the checks or dependencies, case %#', (path, text, from, to, expected) => {
     expect(outcome(ofFiles({ [path]: text }, { [path]: text.replaceAll(from, to) }, ['pytest', 'cargo test']))).toEqual(expected);
   });
 });
 
-describe('screen: what the checks run', () => {
+describe('screening the scripts that checks run', () => {
   const base = {
     'package.json': JSON.stringify({
       bin: 'cli.js',
@@ -322,7 +322,7 @@ describe('screen: what the checks run', () => {
   });
 });
 
-describe('screen: lines', () => {
+describe('screening the changed lines', () => {
   it.each([
     '// eslint-disable-next-line no-undef',
     '/* eslint-disable */',
@@ -346,7 +346,7 @@ describe('screen: lines', () => {
     'int x; // NOSONAR',
     '# rubocop:disable all',
     '// prettier-ignore',
-  ])('holds a new suppression, also in a claimed file: %s', (line) => {
+  ])('holds a new lint or type suppression, even in a claimed file: %s', (line) => {
     expect(outcome(ofLines('src/a.ts', [`+${line}`], undefined, ['src/a.ts']))).toEqual(['suppression']);
   });
 
@@ -425,7 +425,7 @@ describe('screen: lines', () => {
     expect(outcome(ofLines(where, [`+${line}`]))).toEqual([]);
   });
 
-  it('lets a suppression be removed or moved, but not copied', () => {
+  it('lets a lint suppression be removed or moved, but not copied', () => {
     const line = '// eslint-disable-next-line no-undef';
     const moved = (...added: string[]) =>
       outcome(
@@ -437,7 +437,7 @@ describe('screen: lines', () => {
     expect(moved('+// eslint-disable-next-line')).toEqual(['suppression']);
   });
 
-  it('names the file and line', () => {
+  it('names the file and line of what it flags', () => {
     const patch = `diff --git a/s.ts b/s.ts\n--- a/s.ts\n+++ b/s.ts\n@@ -10,2 +10,3 @@ fn\n a\n+// @ts-ignore\n b\n`;
     expect(screen({ files: [file('s.ts')], patch }, [], null).review).toEqual([
       { kind: 'suppression', detail: 's.ts:11 @ts-ignore: // @ts-ignore' },
