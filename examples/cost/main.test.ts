@@ -47,13 +47,15 @@ describe('npm run start:cost', { timeout: 600_000 }, () => {
     },
   );
 
-  it('computes the figure without llama.cpp, and says how to measure it', async ({ annotate }) => {
+  it('computes the prompt-cache savings when llama.cpp is missing, and says to install it to measure them', async ({
+    annotate,
+  }) => {
     await annotate('runs five tasks');
     const path = process.env.PATH.split(delimiter).map(hideLlama).join(delimiter);
     expect(expectSavings(path, 'Computed, not measured')).toContain('install llama.cpp');
   });
 
-  it('compares with exactly the requests that the agent sends with share: false', async ({ annotate }) => {
+  it('uses as its baseline exactly the model requests that the agent sends with prompt sharing off', async ({ annotate }) => {
     await annotate('makes two runs');
     const tasks = scriptedTasks(() => 0, 1).map(withQuickCheck);
     const [shared] = await recordRun(tasks, {});

@@ -110,7 +110,7 @@ describe('the types goal and two bad agents on the source of light-my-request', 
     for (const line of changed) expect(line).toMatch(/^[-+]\s*(?:\/\*\*|\*)/);
   });
 
-  it('gives end() no type that its tests contradict', () => {
+  it("does not annotate the package's end() function with a null type that its tests contradict", () => {
     expect(git('diff', 'main', 'skein/1')).not.toContain('{null}');
   });
 

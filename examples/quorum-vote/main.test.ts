@@ -7,7 +7,7 @@ import { blockOf, blocksOf, scratchProject } from '../../test/manual/examples.ts
 const command = blockOf(blocksOf('examples/quorum-vote/README.md'), { language: 'sh' });
 const cwd = fileURLToPath(new URL('.', import.meta.url));
 
-test('with the mock, three reviewers agree and the silent one is aborted', async () => {
+test('with a mock model, the vote ends once three of five reviewers agree, and the silent reviewer is aborted', async () => {
   const { code, stdout, stderr } = await scratchProject().run(command, { cwd });
   expect(code, stdout + stderr).toBe(0);
   expect(stdout).toContain('a scripted mock');

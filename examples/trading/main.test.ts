@@ -126,7 +126,7 @@ it('runs under skein up, where the first order waits for approval', async () => 
 
 if (SOAK)
   describe.skipIf(!hasKafka)('with Kafka', () => {
-    it('decides the same first order from a topic as from a file, past an invalid record', async () => {
+    it('the trading desk places the same first order with prices from a topic as from a file, despite an invalid record', async () => {
       const kafka = await startKafka();
       onTestFinished(() => kafka.stop());
       await kafka.createTopic('prices');

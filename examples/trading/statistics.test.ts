@@ -6,7 +6,7 @@ import { performanceOf, periodsPerYearOf, slippageBps } from './statistics.ts';
 
 const curve = (percents) => percents.reduce((equity, percent) => [...equity, equity.at(-1) * (1 + percent / 100)], [100]);
 
-describe('the statistics', () => {
+describe('the trading performance statistics', () => {
   // The series `mixed_returns` of empyrical's tests. It starts with a NaN, which empyrical counts as a period only for the annual return.
   const mixed = [1, 10, -4, 2, 3, 2, 1, -10];
 
@@ -31,11 +31,11 @@ describe('the statistics', () => {
     expect([maxDrawdown, totalReturn, sharpe].map((value) => value.toFixed(6))).toEqual(['-0.567754', '0.975344', '0.268605']);
   });
 
-  it('have no ratio for a flat curve', () => {
+  it('have no Sharpe, Sortino or Calmar ratio for a flat equity curve', () => {
     expect(performanceOf([5, 5, 5], 252)).toMatchObject({ sharpe: null, sortino: null, calmar: null, maxDrawdown: 0 });
   });
 
-  it('count slippage against the trader on both sides', () => {
+  it('count a worse fill price as positive slippage, for both purchases and sales', () => {
     expect(slippageBps('BUY', 200, 201)).toBe(50);
     expect(slippageBps('SELL', 200, 201)).toBe(-50);
     expect(slippageBps('SELL', 200, 199)).toBe(50);

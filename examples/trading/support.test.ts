@@ -24,13 +24,15 @@ async function choicesAfter(history, changes) {
   return choices;
 }
 
-it('the optimizer chooses what did best before a quarter, whatever happens in it', async ({ annotate }) => {
+it("the optimizer chooses a quarter's parameter from earlier returns only, not from that quarter's returns", async ({
+  annotate,
+}) => {
   await annotate('loads the simulator');
   expect(await choicesAfter(HISTORY, [0.02, 0, -0.5])).toEqual([0.5, 1, 1]);
   expect(await choicesAfter(HISTORY, [-0.02, 0, 0.5])).toEqual([0.5, 0.25, 0.25]);
 });
 
-it('a shadow account does not earn the return that made it buy', async () => {
+it('the optimizer does not credit a simulated strategy with the price jump that triggered its purchase', async () => {
   // The jump is the 20th return, so the candidates have only paid for their purchases, and the smallest has paid least.
   expect(await choicesAfter(HISTORY.slice(0, -1), [0.3, 0])).toEqual([0.5, 0.25]);
 });
@@ -43,7 +45,7 @@ it('the Kelly fraction scales a purchase', () => {
   expect(buy(1)).toBeCloseTo(2 * buy(0.5));
 });
 
-it('housekeeping warns of a stale price, and makes a dead letter of an unbooked fill', async () => {
+it('reconciliation warns of a stale price, and becomes a dead letter if the books and the venue disagree', async () => {
   const venue = { account: async () => ({ cash: '500.00', positions: [{ symbol: 'X', size: '5' }] }) };
   await simulateFleet(fleet({ name: 'desk', agents: [housekeeping(venue)] }), { faults: false }, async (desk) => {
     const date = '2024-03-01';

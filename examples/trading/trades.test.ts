@@ -28,7 +28,7 @@ it('the paper venue places an order once, also when it is opened again', async (
   expect(Number((await reopened.account()).cash)).toBeGreaterThanOrEqual(0);
 });
 
-it('a purchase stays within the bounds, however good the returns were', () => {
+it('a proposed purchase stays within the position and order size limits, however good past returns were', () => {
   const learned = Array.from({ length: 50 }).reduce((state) => sizer.learn(state, 0.5), sizer.initial);
   const buy = (equity) =>
     proposeTrade(
@@ -53,7 +53,7 @@ it('the planner sells first, and adds only the smallest sales that pay for the p
   expect(planned(42)).toEqual(['exit', 'spare 30', 'spare 20', 'buy']);
 });
 
-it('the third sharp fall ends a position, unless the flag is off', async () => {
+it('the risk agent exits a position on the third sharp price fall, unless its feature flag is off', async () => {
   const desk = await opened(fleet({ name: 'desk', agents: [risk], flags: [SelloffExit] }));
   const fall = (day) =>
     desk.call(Signals, { date: `2024-03-0${day}`, views: [{ bar, change: -0.03, volatility: 0, long: true, reason: 'hold' }] });
@@ -80,7 +80,7 @@ it('the hedger brings the volatility down to its target, and closes a hedge that
   expect(await hedge(10_000, 0.03, '-7500')).toMatchObject([{ side: 'BUY', size: '7500' }]);
 });
 
-it('no order understates its notional or goes around the guard', async ({ annotate }) => {
+it('an order is rejected if it understates its value or bypasses the policy guard agent', async ({ annotate }) => {
   await annotate('opens two fleets, and loads the Cedar engine');
   const terms = { id: 'a', side: 'BUY', size: '1000', notional: 1, decisionPrice: 100, newSymbol: false };
   const order = { ...terms, decidedOn: '2024-03-01', date: '2024-03-04', bar };

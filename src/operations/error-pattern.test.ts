@@ -9,7 +9,7 @@ it.each([
   [`can't find "Ann Lee" in 'north'`, `can't find "Bob" in 'south'`],
   ['429 {"type":"rate_limit","id":"req_01"}', '429 {"type":"rate_limit","id":"req_77"}'],
   ['acme has no address', 'globex has no address'],
-])('groups %s and %s under one cause', (a, b) => {
+])('groups the error messages %s and %s under one cause', (a, b) => {
   expect(errorPattern(a, ['acme'])).toBe(errorPattern(b, ['globex', 'add']));
 });
 
@@ -19,6 +19,6 @@ it.each([
   [`Cannot read properties of undefined (reading 'id')`, `Cannot read properties of undefined (reading 'name')`],
   ['{"type":"rate_limit"}', '{"type":"overloaded"}'],
   ['https://a.example.com/x is down', 'https://b.example.com/x is down'],
-])('distinguishes %s from %s', (a, b) => {
+])('treats the error messages %s and %s as different causes', (a, b) => {
   expect(errorPattern(a)).not.toBe(errorPattern(b));
 });

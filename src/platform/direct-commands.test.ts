@@ -9,7 +9,7 @@ function offer(handle) {
   return { call: findDirectCall('./a/store.db')!, withdraw };
 }
 
-it('copies requests and replies as a JSON round trip would', async () => {
+it('an in-process command to a host copies its request and reply as a JSON round trip would', async () => {
   class Point {
     x = 1;
   }
@@ -29,7 +29,7 @@ it('copies requests and replies as a JSON round trip would', async () => {
   expect(received[0].own).not.toBe(value.own);
 });
 
-it('reports an error, a timeout and the end of the host as the socket does', async () => {
+it("an in-process command reports an error, a timeout and the host's exit as the command socket does", async () => {
   const { call, withdraw } = offer(({ verb }) => (verb === 'fail' ? Promise.reject(new Error('broken')) : new Promise(() => {})));
   expect(await call({ verb: 'fail' }, 60_000)).toEqual({ ok: false, detail: 'broken' });
   expect(await call({ verb: 'hang' }, 1)).toContain('did not answer within 1 ms');

@@ -4,7 +4,7 @@ import { isDiskFull, untilSpace } from './disk-space.ts';
 
 const full = new Error('cannot open', { cause: new StoreError('full', 'the disk is full') });
 
-it('tries again after a full disk, says why once, and passes other errors on', async () => {
+it('retries an operation while the disk is full, reports the wait once, and rethrows other errors', async () => {
   const [errors, said] = [[full, full, new Error('damaged')], []];
   const waiting = untilSpace(() => Promise.reject(errors.shift()), {
     owner: 'the fleet',
@@ -20,7 +20,7 @@ it('recognizes a full disk in an error of SQLite', () => {
   expect([13, 11].map((errcode) => isDiskFull(wrapped(errcode), '.'))).toEqual([true, false]);
 });
 
-it('stops waiting when its signal is aborted', async () => {
+it('stops waiting for disk space when the abort signal fires', async () => {
   const stop = new AbortController();
   const waiting = untilSpace(() => Promise.reject(full), {
     owner: 'the fleet',

@@ -13,14 +13,14 @@ const find = (cwd, more = {}) => {
   return found.ok ? found.value.slice(root.length + 1) : `${found.problem.what}; ${found.problem.next}`;
 };
 
-test('takes the flag, then the variable, then the nearest .skein, and stops at the top of a repository', () => {
+test('finds the state directory from --home, then SKEIN_HOME, then the nearest .skein within the repository', () => {
   expect(find('app', { home: '../state', env: { SKEIN_HOME: '.skein' } })).toBe('state');
   expect(find('app', { env: { SKEIN_HOME: '../state' } })).toBe('state');
   expect(find('app/src/deep', { env: { SKEIN_HOME: '' } })).toBe('app/.skein');
   expect(find('app/repo/src')).toBe('app/repo/.skein');
 });
 
-test('refuses a named directory without state, unless the caller creates it', () => {
+test('refuses a --home or SKEIN_HOME that is not a state directory, unless the command may create one', () => {
   expect(find('.', { home: 'stat' })).toMatch(/stat \(from --home\) does not exist/);
   expect(find('.', { env: { SKEIN_HOME: 'empty' } })).toMatch(/from SKEIN_HOME\) is not a state directory/);
   expect(find('.', { home: 'app' })).toMatch(/not a state directory.*; --home .*app\/\.skein$/);

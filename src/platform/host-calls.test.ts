@@ -46,7 +46,7 @@ test.each([
   [{ peers: 'all' }, '"peers" must be one of'],
   [{ idempotencyKeysMax: Number.NaN }, '"idempotencyKeysMax" must be an integer'],
   [{ rules: [{ kind: 'effect' }] }, '"rules[0].name" is required'],
-])('refuses the options %j', async (wrong, message) => {
+])('opening a host with the invalid options %j fails with an error that names the option', async (wrong, message) => {
   const error = await open(wrong).catch((thrown) => thrown);
   expect(error).toBeInstanceOf(InvalidOptionError);
   expect(error.message).toContain(message);
@@ -60,7 +60,7 @@ test('treats a null option as absent, and throws CannotStart for an invalid name
   expect(error.code).toBe('cannot-start');
 });
 
-test('say() copies its data, and rejects unserialisable values with an error code', async () => {
+test('sending a message with host.say() copies its data, and rejects unserialisable values with an error code', async () => {
   const host = await open();
   const data = { items: [19.99] };
   const answer = host.say(Note, data);
@@ -87,7 +87,7 @@ test('say() copies its data, and rejects unserialisable values with an error cod
   expect(await host.say(Note, { items: [] })).toBe(0);
 });
 
-test('callbacks that throw become warnings, and a permit that throws denies', async () => {
+test("a host's callback that throws causes a warning, and a permission callback that throws denies the activity", async () => {
   const warned = warnings();
   const act = vi.fn();
   const host = await open({
@@ -133,7 +133,7 @@ test('without onFailed, a store that fails for good rejects the waiting call and
   expect(warned).toHaveBeenCalledWith('host demo/one has stopped: the disk is full', 'SkeinWarning');
 });
 
-test('a wrong argument is named', async () => {
+test("a host's methods throw InvalidOptionError for an unknown actor or an argument of the wrong type", async () => {
   const host = await open();
   for (const call of [host.ask('nobody', null), host.read('nobody', { table: 'count', keys: [] }), host.adopt(1)])
     await expect(call).rejects.toBeInstanceOf(InvalidOptionError);
@@ -141,7 +141,7 @@ test('a wrong argument is named', async () => {
   expect(await host.say(Note, { items: [] }, { subject: undefined })).toBe(0);
 });
 
-test('calls after close reject at once', async () => {
+test('calls to a closed host reject with ClosedError', async () => {
   const host = await open();
   await host.close();
   for (const call of [host.say(Note, { items: [] }), host.ask('notes', null), host.read('notes', { table: 'count', keys: [] })])

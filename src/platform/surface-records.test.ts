@@ -5,7 +5,7 @@ import { expect, test } from 'vitest';
 import { temporaryDirectory } from '../../test/support/temporary.ts';
 import { openSurfaceRecords } from './surface-records.ts';
 
-test('records of a newer version are refused and kept', async () => {
+test("the A2A server's stored records are refused, and left intact, if a newer Skein wrote them", async () => {
   const top = temporaryDirectory('kept');
   const { value: kept } = await openSurfaceRecords(top, 'a2a');
   await kept.put('task', 7);

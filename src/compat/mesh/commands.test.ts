@@ -17,7 +17,7 @@ function createDesk(knows: Partial<Record<keyof LiveMesh, unknown>>): Desk {
   return new Desk(mesh as unknown as LiveMesh);
 }
 
-test('an agent class can be excluded only from a capability that it has, and can be included again', async () => {
+test('`mesh exclude` accepts only a capability that the agent type has, and `mesh include` reverses it', async () => {
   const desk = createDesk({ programs: ['reports', 'database'] });
   const refused = await desk.answer({ verb: 'exclude', target: 'B', capability: 'databse', plan: true });
   expect(refused).toMatchObject({ ok: false, next: 'skein mesh exclude B api' });

@@ -37,7 +37,7 @@ beforeEach(() => {
   });
 });
 
-test('previews a change, and runs it once after confirmation', async () => {
+test("previews an operator's plain-language command, and runs it once after confirmation", async () => {
   expect(await linesOf('freeze sector 3')).toEqual(['freeze sector/3', 'reply "do it" to confirm']);
   expect(done).toEqual([]);
   const answers = await Promise.all([say('Yes, please.'), say('do it')]);
@@ -49,14 +49,14 @@ test.each([
   ['thaw', 'yes, go on'],
   ['heal', 'yes, tell them again'],
   ['freeze', 'ok, freeze it'],
-])('a plan to %s is confirmed by "%s"', async (command, text) => {
+])('a previewed %s command runs when the operator replies "%s"', async (command, text) => {
   await say(`${command} sector 3`);
   await say(text);
   expect(done).toEqual([`${command} sector/3`]);
 });
 
 test.each(['ok, what is happening in sector 4?', 'no', "don't", 'yes, but tell me first', 'do it?'])(
-  '"%s" drops the plan',
+  'the reply "%s" discards a previewed command without running it',
   async (text) => {
     await say('freeze sector 3');
     await say(text);
@@ -71,7 +71,7 @@ test('a confirmation that names another action previews that action and runs nei
   expect(done).toEqual([]);
 });
 
-test('a pending plan and the referent of "it" expire after five minutes', async () => {
+test('after five minutes, a previewed command cannot be confirmed and "it" no longer refers to its sector', async () => {
   await say('freeze sector 3');
   const now = vi.spyOn(Date, 'now').mockReturnValue(Date.now() + 300_001);
   const answers = [await say('do it'), await say('heal it')];
@@ -93,19 +93,22 @@ test.each([
   ['freeze sector 1 and heal sector 77', 'sector/77 does not exist'],
   ['pause it', 'not clear what "it" refers to'],
   ['freeze sectors 1 and 2 and heal it', 'not clear what "it" refers to'],
-])('"%s" is refused as a whole', async (text, why) => {
+])('the ambiguous or invalid command "%s" is refused with the reason, and no part of it can be confirmed', async (text, why) => {
   expect((await linesOf(text))[0]).toContain(why);
   expect(await say('do it')).toMatchObject({ ok: false });
 });
 
-test.each(['what went wrong?', 'show me sectr 2', 'show me sector 77'])('"it" refers to nothing after "%s"', async (text) => {
-  await say('show me sector 1');
-  expect((await linesOf('pause it'))[0]).toBe('freeze sector/1');
-  await say(text);
-  expect(await say('pause it')).toMatchObject({ ok: false });
-});
+test.each(['what went wrong?', 'show me sectr 2', 'show me sector 77'])(
+  '"pause it" no longer refers to the sector shown earlier once the operator has said "%s"',
+  async (text) => {
+    await say('show me sector 1');
+    expect((await linesOf('pause it'))[0]).toBe('freeze sector/1');
+    await say(text);
+    expect(await say('pause it')).toMatchObject({ ok: false });
+  },
+);
 
-test('several actions are one plan, and a question about the result waits for it', async () => {
+test('a sentence with two commands and a status request is previewed as a whole, and runs in order once confirmed', async () => {
   const plan = await linesOf('heal sector 1, freeze sector 2 and then show me the status');
   expect(plan.slice(0, -1)).toEqual(['heal sector/1', 'then freeze sector/2', 'then show status of mesh']);
   expect(await linesOf('do it')).toEqual(['heal sector/1', 'freeze sector/2', 'status mesh']);
@@ -121,7 +124,7 @@ test('an operator looks at a sector, routes around its slow agents and reassigns
   expect(done).toEqual(['cancel 3', 'route-around agent/2112', 'delegate mesh']);
 });
 
-test('a yes shows the plan again if another command or the console has replaced it', async () => {
+test('a confirmation shows a new preview and runs nothing if the pending command was replaced meanwhile', async () => {
   await say('freeze sector 3');
   sentences.suggestHeal('sector/5');
   expect(await linesOf('do it')).toEqual(['heal sector/5', 'reply "do it" to confirm']);
@@ -130,9 +133,12 @@ test('a yes shows the plan again if another command or the console has replaced 
   expect(done).toEqual([]);
 });
 
-test.each(['thaw sector 3', 'add 30 agents', 'include class D in inference'])('the console cannot %s', async (text) => {
-  expect(await say(text, { tightens: true })).toMatchObject({ ok: false });
-  await say(text);
-  expect(await say('do it', { tightens: true })).toMatchObject({ ok: false });
-  expect(done).toEqual([]);
-});
+test.each(['thaw sector 3', 'add 30 agents', 'include class D in inference'])(
+  'the console may only restrict the mesh, so it can neither request nor confirm "%s"',
+  async (text) => {
+    expect(await say(text, { tightens: true })).toMatchObject({ ok: false });
+    await say(text);
+    expect(await say('do it', { tightens: true })).toMatchObject({ ok: false });
+    expect(done).toEqual([]);
+  },
+);

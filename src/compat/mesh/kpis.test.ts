@@ -63,7 +63,7 @@ test('compares a measured KPI with its target', () => {
   expect(bad.map(({ met }) => met)).toEqual([false, false, false, false, false]);
 });
 
-test('an operation of several phases is not judged as one cascade', () => {
+test('leaves operations with several phases out of the p95 cascade latency', () => {
   const cost = { said: 206, planned: 2_800, sends: 28_000 };
   const inOrder = { ...entry, operation: 'sync-2', phases: 5, took: 4_037, lead: 1_500, cost: { ...cost, said: 685 } };
   const { rows } = computeKpis({ ...nothing, entries: [{ ...entry, phases: 1, cost }, inOrder] });

@@ -5,7 +5,7 @@ import { MeshMonitor } from './monitor.ts';
 
 const shape = { sectors: 1, clustersPerSector: 1, agentsPerCluster: 10 };
 
-test('counts a conflict once per agent, whether its standby is ready or also in conflict', () => {
+test('counts one conflict for an agent that cannot prepare, whether or not its standby can', () => {
   const places = new MeshPlacement({ shape, classCounts: [10, 0, 0, 0, 0, 0], root: 'r', regions: ['r'], hosts: ['h'] });
   const picture = new MeshMonitor(places);
   const order = { operation: 'ask-1#0', epoch: 0, target: 100, window_ms: 50, sent: 0, verb: 'observe', payload: null } as const;

@@ -7,7 +7,7 @@ import { formatExceededLimit } from './limit-text.ts';
 const run = (used: work.RunRecord['used'], limits: Partial<work.Limits>): work.RunRecord =>
   ({ spec: { run: '12', limits }, used }) as unknown as work.RunRecord;
 
-describe('before the next attempt', () => {
+describe("checking a run's limits before the next attempt", () => {
   it("an agent's limit stops that agent, and the run's limit stops all agents", () => {
     const used = { claude: { cost: 3_000_000, tokens: 900 }, script: { cost: 0, tokens: 200 } };
     const own = run(used, { agents: [{ name: 'claude', cost: 2_000_000 }] });
@@ -82,14 +82,14 @@ describe('the cost limit', () => {
   ])('%s', (_, limits) => {
     const after = (spent) => ({ spec: { run: '12', limits, agents }, spent });
 
-    it('starts agents of unknown cost together, and gives each what is left', () => {
+    it('lets agents of unknown cost start concurrently, each capped at the remaining budget', () => {
       const tasks = [running('claude', null, 3e6), running('script', null)];
       expect(allot(after(2e6), tasks, 'claude')).toEqual({ kind: 'go', budget: null });
       expect(allot(after(2e6), tasks, 'script')).toEqual({ kind: 'go', budget: null });
       expect(spendingCap(after(2e6), runningDraws(after(2e6), tasks), agents[0])).toBe(5e6);
     });
 
-    it('starts no attempt with the money that running ones are expected to need', () => {
+    it('delays a new attempt if running attempts are expected to need the remaining budget', () => {
       const tasks = [ended('claude', 2e6), ended('claude', 3e6), running('claude', 2.5e6, 1e6)];
       expect(allot(after(5e6), tasks, 'claude')).toEqual({ kind: 'go', budget: 2.5e6 });
       expect(allot(after(5e6), [...tasks, running('claude', 2.5e6)], 'claude')).toEqual({ kind: 'wait' });
@@ -103,12 +103,12 @@ describe('the cost limit', () => {
       expect(spendingCap(after(0), runningDraws(after(0), [preparing]), agents[0])).toBe(6e6);
     });
 
-    it('needs the highest cost so far for an agent that takes no budget, and the lowest for one that does', () => {
+    it('starts an agent only if its highest past cost still fits, or its lowest if the agent accepts a spending cap', () => {
       expect(allot(after(8e6), [ended('aider', 2.1e6), ended('aider', 0.2e6)], 'aider').kind).toBe('over');
       expect(allot(after(8e6), [ended('claude', 2.1e6), ended('claude', 0.2e6)], 'claude').kind).toBe('go');
     });
 
-    it('continues interrupted work with less than a whole attempt costs', () => {
+    it('lets an interrupted attempt continue even if the remaining budget is below the cost of a whole attempt', () => {
       expect(allot(after(8e6), [ended('claude', 5e6)], 'claude').kind).toBe('over');
       expect(allot(after(8e6), [ended('claude', 5e6)], 'claude', 'continuation').kind).toBe('go');
       expect(allot(after(10e6), [ended('claude', 5e6)], 'claude', 'continuation').kind).toBe('over');

@@ -130,7 +130,7 @@ describe('the legacy trading profile', () => {
   );
 });
 
-describe('what version 2 adds to version 1', () => {
+describe('what version 2 of the trading contracts adds to version 1', () => {
   it('1: a message has a single payload', () => {
     for (const [contract] of PAIRS)
       expect(catalogue().get(contract.type.replace('.v1', '.v2'))).toSatisfy(

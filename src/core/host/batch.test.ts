@@ -6,7 +6,7 @@ import { Batch, Writes } from './batch.ts';
 import { canonicalMessage, canonicalRequest } from './canonical-text.ts';
 import { Collector } from './collector.ts';
 
-it('a request with its payload as text is the same canonical JSON as the request', () => {
+it('serializing an activity request with a pre-serialized payload gives the same text as canonicalJson', () => {
   const text = fc.string({ unit: 'binary' });
   const requests = fc.record({
     name: text,
@@ -29,7 +29,7 @@ it('a request with its payload as text is the same canonical JSON as the request
   );
 });
 
-it('a message with its data as text is the same canonical JSON as the message', () => {
+it('serializing a message with pre-serialized data gives the same text as canonicalJson', () => {
   const id = fc.stringMatching(/^[0-9a-f]{32}$/) as fc.Arbitrary<Id>;
   const whole = fc.maxSafeNat();
   const messages: fc.Arbitrary<Envelope> = fc.record({

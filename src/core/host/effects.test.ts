@@ -3,7 +3,7 @@ import { canonicalJson } from '../kernel/index.ts';
 import { type ActivityRequest, approvalText, type Decision } from '../ports/index.ts';
 import { stateText } from './effects.ts';
 
-it('writes the ledger body of an activity as canonical JSON, with and without a decision', () => {
+it("serializes an activity's ledger entry as canonical JSON, with and without a policy decision", () => {
   const named = { room: 'r', key: 'a "key"\n', name: 'é', fence: 2, attempt: 3 };
   const request = named as ActivityRequest;
   expect(stateText(request, 'intended', null, null)).toBe(canonicalJson({ ...named, status: 'intended' }));

@@ -13,21 +13,24 @@ describe('the halt record of one host', () => {
   const levels = ['FROZEN', 'REDUCING', 'HALTED', 'KILLED'] as const;
   const pairs = levels.flatMap((severe, index) => levels.slice(0, index).map((mild) => [severe, mild] as const));
 
-  it.each(pairs)('lets %s win over %s in either order, within a scope and across scopes', (severe, mild) => {
-    const stateAfter = (...halts: HaltRecord[]) => {
-      const records = new HaltRecords();
-      for (const halt of halts) records.merge(halt);
-      records.complete();
-      return records.state(['global', 'host/a']);
-    };
-    for (const scope of ['global', 'host/a']) {
-      const first = haltRecord(1, 'global', severe);
-      const last = haltRecord(2, scope, severe);
-      expect(stateAfter(first, haltRecord(2, scope, mild))).toEqual({ state: severe, record: first });
-      expect(stateAfter(haltRecord(1, 'global', mild), last)).toEqual({ state: severe, record: last });
-      expect(stateAfter(first, last).record).toEqual(first);
-    }
-  });
+  it.each(pairs)(
+    'lets the halt level %s override the milder %s in either order, within a scope and across scopes',
+    (severe, mild) => {
+      const stateAfter = (...halts: HaltRecord[]) => {
+        const records = new HaltRecords();
+        for (const halt of halts) records.merge(halt);
+        records.complete();
+        return records.state(['global', 'host/a']);
+      };
+      for (const scope of ['global', 'host/a']) {
+        const first = haltRecord(1, 'global', severe);
+        const last = haltRecord(2, scope, severe);
+        expect(stateAfter(first, haltRecord(2, scope, mild))).toEqual({ state: severe, record: first });
+        expect(stateAfter(haltRecord(1, 'global', mild), last)).toEqual({ state: severe, record: last });
+        expect(stateAfter(first, last).record).toEqual(first);
+      }
+    },
+  );
 
   it('a later halt record for one scope does not hide a missed record for another', () => {
     const records = new HaltRecords();

@@ -229,7 +229,7 @@ describe('a host', () => {
     expect(answer).toEqual([1]);
   });
 
-  it('records the admission of a key in the ledger once, despite repeats and reloads', () => {
+  it("records a member's signing key in the ledger once, even if it learns the key again or restarts", () => {
     const fact = { record: '01ab' };
     const told = (): readonly string[] => bench.entries.filter((entry) => entry.startsWith('membership'));
     for (let times = 0; times < 2; times++) bench.host.learnKey(fact);
@@ -449,7 +449,7 @@ describe('a host', () => {
     expect(bench.started).toEqual([]);
   });
 
-  it('turns an outcome that makes its actor fail twice into a refusal as corrupt', () => {
+  it('reports an activity as refused, without rerunning it, if its actor throws twice on the real outcome', () => {
     bench.react = (input, out) => {
       if (input.kind === 'message') start(out, 'idempotent');
       if (input.kind === 'activity' && input.outcome.status === 'done') throw new Error('cannot');
@@ -463,7 +463,7 @@ describe('a host', () => {
     expect(bench.failed).toEqual([]);
   });
 
-  it('delivers a durable message to its own room exactly once, whatever commit a crash cuts off', () => {
+  it("delivers an actor's message to itself exactly once if a crash falls between sending and handling", () => {
     bench.react = (input, out, count) => {
       if (count === 1) out.send({ contract: Order, data: { what: 'inner' }, audience: 'self', subject: 'inner' });
     };
@@ -478,7 +478,7 @@ describe('a host', () => {
     expect([...bench.records.keys()].filter((key) => key.startsWith('host/outbox'))).toEqual([]);
   });
 
-  it('states in the ledger every activity that is not pure: the intent before, the outcome after', () => {
+  it('records each activity with side effects in the ledger: its intent before it starts, its outcome afterwards', () => {
     bench.react = (input, out) => input.kind === 'message' && start(out, 'once');
     bench.host.deliver(bench.order('go'));
     bench.settle();
@@ -518,7 +518,7 @@ describe('a reloading host', () => {
     expect(before).toMatchObject([error]);
   });
 
-  it('records keys admitted before and during the reload in its ledger', () => {
+  it("records in its ledger the members' signing keys that it learned before and during the reload", () => {
     bench.host.learnKey({ record: '01' });
     bench.turn();
     bench.fail();
@@ -576,7 +576,7 @@ describe('a timer', () => {
     bench.pass(afterMs);
   };
 
-  it('fires with its full key', () => {
+  it('fires with its key intact, even if the key contains a NUL character', () => {
     fire(1, 'well', 'a\u0000b');
     expect(bench.heard).toEqual(['arm', 'a\u0000b']);
   });

@@ -94,12 +94,12 @@ const replayed = (does?: InputHandler, over: Partial<JournaledIncarnation> = {})
   return replay({ rooms: [actor(does)], seed: 'seed', host: HOST, life: { ...life, ...over }, entries });
 };
 
-describe('replaying one incarnation', () => {
-  it('matches when given the recorded times, ids and random numbers', () => {
+describe('replaying the journal of one host lifetime', () => {
+  it('reproduces the recorded commits when given the recorded times, ids and random numbers', () => {
     expect(replayed()).toEqual({ kind: 'same', commits: 2, inputs: 2, entries: 2 });
   });
 
-  it('matches when a message was revoked before its commit', () => {
+  it('reproduces the recorded commits when a message was revoked before its commit', () => {
     const hesitates: InputHandler = (input, context, out) => {
       const send: Effects['send'] = (draft) => {
         out.send({ ...draft, subject: 'unsure', idempotencyKey: 'unsure' });

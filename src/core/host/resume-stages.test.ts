@@ -1,7 +1,7 @@
 import { describe, expect, it } from 'vitest';
 import { stageConcurrency, ResumeStage } from './resume-stages.ts';
 
-describe('a stage of a gradual resume', () => {
+describe('a stage of the gradual ramp-up after a halt', () => {
   it('advances after as many successes as its concurrency limit', () => {
     const stage = new ResumeStage({ places: 3, p95MsMax: null });
     expect([1, 2, 3].map(() => stage.ended(true, 10))).toEqual(['stay', 'stay', 'next']);

@@ -28,7 +28,7 @@ describe('canonical JSON', () => {
     fc.assert(fc.property(json, (value) => canonicalJson(reversed(value)) === canonicalJson(value)));
   });
 
-  it('escapes a long text like a short one', () => {
+  it('escapes special characters in a long string exactly as JSON.stringify does', () => {
     for (const char of ['a', '"', '\\', '\0', '\n', '\u001f', '\u007f', 'ä', '\u2028', '\uffff', '😀', '\ud83d', '\ude00'])
       expect(canonicalJson('x'.repeat(2000) + char)).toBe(JSON.stringify('x'.repeat(2000) + char));
   });

@@ -17,7 +17,7 @@ function errorOf(value: unknown): unknown {
 }
 
 describe('copyJson', () => {
-  it('equals what is read back from storage', () => {
+  it('returns the same value as a round trip through canonical JSON', () => {
     fc.assert(
       fc.property(fc.jsonValue({ stringUnit: 'binary' }), (value) => {
         expect(copyJson(value, 'it')).toEqual(JSON.parse(canonicalJson(value)));
@@ -72,7 +72,7 @@ describe('copyJson', () => {
     expect(String(error)).toContain(`the order is not JSON: /a~1b/1${below} ${problem}`);
   });
 
-  it('names its limits, and stops early on a value that shared references make huge', () => {
+  it('rejects a value that is nested too deeply, or that repeated references expand beyond the size limit', () => {
     expect(errorOf(nested(JSON_DEPTH_MAX))).toEqual(nested(JSON_DEPTH_MAX));
     expect(String(errorOf(nested(JSON_DEPTH_MAX + 1)))).toContain('nested more than 256 levels');
     let doubled: unknown = 'x'.repeat(10_000);
@@ -81,7 +81,7 @@ describe('copyJson', () => {
   });
 });
 
-it('boundedKey leaves short keys alone and keeps the others distinct', () => {
+it('boundedKey leaves short keys unchanged, and replaces overlong or malformed keys with distinct hashes', () => {
   for (const key of ['', 'order-1', '\0😀', 'x'.repeat(1024)]) expect(boundedKey(key)).toBe(key);
   const hashed = ['\ud800', '\ud801', 'x'.repeat(1025), 'x'.repeat(1026)].map(boundedKey);
   expect(new Set(hashed).size).toBe(4);

@@ -25,13 +25,13 @@ describe('checkOptions', () => {
     [{ name: 'a', scopes: ['a', 1n] }, '"scopes[1]" must be a non-empty string, got 1n'],
     [{ name: 'a', scopes: ['a', 'b', 'c'] }, '"scopes" must have at most 2 items, got 3'],
     [{ name: 'a', slo: { p95: '1' } }, '"slo.p95" must be a number of at least 0, got "1"'],
-  ])('names the problem: %#', (options, problem) => {
+  ])('throws an error that names the invalid option and what is wrong with it (case %#)', (options, problem) => {
     expect(() => checkOptions('open', options, RULES)).toThrow(new InvalidOptionError(`open: ${problem}`));
   });
 });
 
 describe('an error', () => {
-  it('about an option is a SkeinError and a TypeError, and no other', () => {
+  it('about an invalid option is an instance of SkeinError and TypeError, but not of InvalidDataError', () => {
     const error = new InvalidOptionError('wrong');
     expect([SkeinError, TypeError, InvalidDataError].map((kind) => error instanceof kind)).toEqual([true, true, false]);
     const others = [new ClosedError('closed'), new TypeError('other'), null];

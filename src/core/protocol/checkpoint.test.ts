@@ -65,7 +65,8 @@ describe('a signed checkpoint', () => {
     (text) => expect(parseNote(text)).toBe(null),
   );
 
-  it.each(['', 'name', `${name}+00000000+AQ==`, noteKey(signer, sha256).replace('+', '+0')])('no key is read from %j', (line) =>
-    expect(parseNoteKey(line, sha256)).toBe(null),
+  it.each(['', 'name', `${name}+00000000+AQ==`, noteKey(signer, sha256).replace('+', '+0')])(
+    'rejects the malformed verification key %j',
+    (line) => expect(parseNoteKey(line, sha256)).toBe(null),
   );
 });

@@ -669,7 +669,7 @@ describe('the evolution checker', () => {
   });
 });
 
-describe("changing a contract's terms", () => {
+describe("changing a contract's delivery settings", () => {
   const schema = closed({ a: int });
   it.each([
     [{ ttlMax: 1000 }, { ttlMax: 2000 }, 'major'],
@@ -677,7 +677,7 @@ describe("changing a contract's terms", () => {
     [{ idempotency: 'id' }, { idempotency: 'a' }, 'major'],
     [{ p95: 10 }, { p95: 20 }, 'minor'],
     [{ p95: 10 }, {}, 'none'],
-  ] as const)('from %j to %j is classified as %s', (before, after, bump) => {
+  ] as const)('from %j to %j needs the version bump: %s', (before, after, bump) => {
     const said = compareVersions({ schema, terms: before }, { schema, terms: after });
     expect(said.bump).toEqual(bump);
     expect(said.live.full).toEqual(bump !== 'major');

@@ -17,7 +17,7 @@ function numberedEnvelope(n: number, more: Partial<Envelope> = {}): Envelope {
   return makeEnvelope(Said, { key: 'k' }, { ...spoken, ...(more as object) });
 }
 
-describe('subjects', () => {
+describe('message bus subjects', () => {
   it('round-trip through formatting and parsing', () => {
     for (const kind of ['host', 'group', 'pool'] as const) {
       expect(parseSubject(formatSubject('r', kind, 'n'))).toEqual({ kind, realm: 'r', name: 'n', bucket: null });
@@ -33,8 +33,8 @@ describe('subjects', () => {
   });
 });
 
-describe('routes', () => {
-  it('keep the newest epoch, and drop least recently used and outdated entries', () => {
+describe('cached routes from addresses to hosts', () => {
+  it('keep the newest route for an address, and drop least recently used and outdated entries', () => {
     const routes = new Routes(2);
     routes.learn('a', { host: 'east', epoch: 5 });
     routes.learn('a', { host: 'west', epoch: 4 });
@@ -99,7 +99,7 @@ describe('a message exchange', () => {
     expect(exchange.waiting).toBe(0);
   });
 
-  it('gives a member one copy, however often and by whichever way it joined', () => {
+  it('delivers a group or topic message once to a member with duplicate or overlapping subscriptions', () => {
     const exchange = make();
     const got: string[] = [];
     exchange.attach('host:r/a', ({ audience }) => got.push(audience) > 0);

@@ -59,14 +59,14 @@ describe('a canary', () => {
     expect(judge({ of: 100, bad: 0 }, { of: 4, bad: 4 })).toBe('worse');
   });
 
-  it('needs fewer samples to advance by a small step than by a large one', () => {
+  it('needs fewer successful messages to be promoted to 50 % of the traffic than to 100 %', () => {
     const well = { of: 800, bad: 0 };
     expect(judge({ of: 9_000, bad: 0 }, well, 50)).toBe('harmless');
     expect(judge({ of: 9_000, bad: 0 }, well, 100)).toBe('open');
     expect(judge({ of: 2_000, bad: 0 }, { of: 2_000, bad: 0 }, 100)).toBe('harmless');
   });
 
-  it('may be late as often as its target allows, even if the baseline never is', () => {
+  it('is not judged worse for a rate of slow messages that its latency target allows, even if the baseline has none', () => {
     expect(judge({ of: 9_000, bad: 0 }, { of: 2_000, bad: 80 }, 50, 50_000)).toBe('harmless');
     expect(judge({ of: 9_000, bad: 0 }, { of: 2_000, bad: 80 })).toBe('worse');
   });
@@ -76,7 +76,7 @@ describe('a canary', () => {
   });
 });
 
-it('selects the configured share of keys deterministically', () => {
+it('selects the configured share of message keys for a canary, and keeps them selected as the share grows', () => {
   const of = (share: number) =>
     Array.from({ length: 10_000 }, (_, n) => `key ${n}`).filter((key) => percentileBucket(key) < share);
   expect(Math.abs(of(5).length - 500)).toBeLessThan(100);

@@ -80,7 +80,7 @@ describe('the capability matcher', () => {
     expect(matcher.explainNoMatch(query).at(-1)).toMatchObject({ term: 'available', have: 2 });
   });
 
-  it('rejects terms beyond its capacity until earlier ones are removed', () => {
+  it('rejects a new capability at the limit of distinct capabilities, until others are removed', () => {
     const matcher = new CapabilityMatcher(2);
     const many = Array.from({ length: TERMS_MAX }, (_, i) => ({ capability: `c${i}` }));
     expect(matcher.describe(0, many)).toBe(true);
@@ -90,7 +90,7 @@ describe('the capability matcher', () => {
     expect(matcher.describe(1, [{ capability: 'one more' }])).toBe(true);
   });
 
-  it('matches a linear scan for three terms among 30,000 agents', () => {
+  it('agrees with a linear scan for three requirements among 30,000 agents', () => {
     const random = seededRandom('match');
     const agents = Array.from({ length: 30_000 }, (): Agent => ({
       capabilities: ['a', 'b', 'c', 'd']

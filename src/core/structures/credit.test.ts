@@ -46,7 +46,7 @@ function shapley(game: Required<Coverage>): number[] {
   });
 }
 
-describe('credit in the coverage game', () => {
+describe("each contributor's credit for a set of jointly covered items", () => {
   test('an item is shared evenly by those who cover it', () => {
     const shares = coverageShares({ players: 4, items: 3, player: [0, 1, 1, 2, 2], item: [0, 0, 1, 0, 0] });
     expect([...shares].map((share) => Number(share.toFixed(4)))).toEqual([0.3333, 1.3333, 0.3333, 0]);

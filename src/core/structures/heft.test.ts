@@ -63,7 +63,7 @@ const problems = (communication: number) =>
       return { dag: dagOf(size, edges), processors, cost };
     });
 
-describe('the published 10-task example', () => {
+describe('HEFT scheduling of the published 10-task example', () => {
   it('has the published upward ranks', () => {
     const ranks = [...upwardRanks(topcuoglu())].map((rank) => Number(rank.toFixed(3)));
     expect(ranks).toEqual([108, 77, 80, 80, 69, 63.333, 42.667, 35.667, 44.333, 14.667]);
@@ -86,7 +86,7 @@ describe('the published 10-task example', () => {
     expect(heft(arabnejad()).makespan).toBe(133);
   });
 
-  it('is bounded by its critical path and compared with the best single processor', () => {
+  it('has its critical path as the lower bound, and takes 127 on the best single processor', () => {
     const problem = topcuoglu();
     const limits = bounds(problem);
     expect(limits.criticalPath).toEqual([0, 1, 8, 9]);
@@ -96,7 +96,7 @@ describe('the published 10-task example', () => {
 });
 
 describe('schedules of any graph', () => {
-  it('respect needs, communication, processors and the lower bound', () => {
+  it('respect dependencies, communication delays, processor availability and the lower bound', () => {
     fc.assert(
       fc.property(problems(30), (problem) => {
         expectValid(problem, heft(problem));

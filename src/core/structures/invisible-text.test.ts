@@ -9,7 +9,7 @@ it.each([
   ['fillers and blank symbols', '115f 1160 3164 ffa0 17b4 2800 1d159 16fe4'],
   ['other spaces and separators', 'a0 200a 3000 2028 2029'],
   ['controls and code points without a glyph', '0 d 1b 7f 9b d800 e000 ffff e0fff'],
-])('spells out %s', (_, codes) => {
+])('replaces invisible %s with visible Unicode escapes', (_, codes) => {
   for (const code of codes.split(' ')) expect(spellOut(`a${String.fromCodePoint(parseInt(code, 16))}b`)).toBe(`a\\u{${code}}b`);
 });
 

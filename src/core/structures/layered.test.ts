@@ -31,7 +31,7 @@ function crossings(edges: readonly (readonly [number, number])[], layer: Int32Ar
   return count;
 }
 
-describe('layers of a graph', () => {
+describe('the layered layout of a graph', () => {
   test('edges run to later layers, and every place in a layer is taken once', () => {
     fc.assert(
       fc.property(dags, ({ size, edges }) => {
@@ -46,7 +46,7 @@ describe('layers of a graph', () => {
     );
   });
 
-  test('sweeping never increases the number of edge crossings', () => {
+  test('reordering nodes within layers never increases the number of edge crossings', () => {
     fc.assert(
       fc.property(dags, ({ size, edges }) => {
         const drawn = layered(dagOf(size, edges));

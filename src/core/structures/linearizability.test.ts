@@ -135,7 +135,7 @@ describe('linearizability', () => {
     expect(verdicts).toEqual(new Set(['ok', 'violation']));
   });
 
-  it('answers unknown with the undecided keys when its bound is reached, and still finds the cheap violation', () => {
+  it('answers unknown for a key that exhausts the search budget, but still finds a violation on another key', () => {
     // Sixteen concurrent appends whose result nobody can have read: 16! orders, 2^16 sets of them.
     const hard = Array.from({ length: 16 }, (_, i): Operation<KvInput, string> => {
       return {

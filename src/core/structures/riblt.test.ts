@@ -27,7 +27,7 @@ function cellsNeeded(a: RibltSketch, b: RibltSketch): number {
   for (let cells = 1; ; cells = Math.ceil(cells * 1.02)) if (a.decode(b.encode(cells)).ok) return cells;
 }
 
-describe('rateless reconciliation', () => {
+describe('set reconciliation with a rateless invertible Bloom lookup table', () => {
   it('finds exactly the symmetric difference of two sets', () => {
     for (const [common, mine, theirs] of [
       [0, 0, 0],
@@ -61,7 +61,7 @@ describe('rateless reconciliation', () => {
     expect(a.size).toBe(500);
   });
 
-  it('sends later cells as a continuation of the earlier ones', () => {
+  it('encodes the same cells in two consecutive batches as in one', () => {
     const { a } = pair('parts', 300, 0, 0);
     expect([...a.encode(10), ...a.encode(50, 10)]).toEqual([...a.encode(50)]);
   });

@@ -32,21 +32,24 @@ const LOGS: Record<string, (output: string[]) => string> = {
   'GitLab with timestamps': (output) => stamped(gitLab(output), ' 01O '),
 };
 
-describe('logExcerpt', () => {
-  it.for(Object.keys(LOGS))('keeps the error of %s wherever it is in the step, and drops the rest', (name) => {
-    for (const following of [0, 3, 300])
-      for (const charsMax of [200, 999, 1000, 6000, 100_000]) {
-        const log = LOGS[name]([...noise('passing'), ERROR, ...noise('passing', following)]);
-        // A client returns an excerpt, which its caller shortens again.
-        for (const excerpt of [logExcerpt(log, charsMax), logExcerpt(logExcerpt(log, 4000), charsMax)]) {
-          expect(excerpt.length).toBeLessThanOrEqual(charsMax);
-          expect(excerpt).toContain('AssertionError: expected 7 to be 6\n');
-          expect(excerpt).toContain('[…]');
-          expect(excerpt).toMatch(/exit code 1|Tests failed|Failure - Main/);
-          expect(excerpt).not.toMatch(/set-up|clean-up|2026|01O|section_|group\]|\[\d+m|\r/);
+describe("the excerpt of a failed CI job's log", () => {
+  it.for(Object.keys(LOGS))(
+    'keeps the error in a log of %s, wherever it is in the failed step, and drops set-up and clean-up output',
+    (name) => {
+      for (const following of [0, 3, 300])
+        for (const charsMax of [200, 999, 1000, 6000, 100_000]) {
+          const log = LOGS[name]([...noise('passing'), ERROR, ...noise('passing', following)]);
+          // A client returns an excerpt, which its caller shortens again.
+          for (const excerpt of [logExcerpt(log, charsMax), logExcerpt(logExcerpt(log, 4000), charsMax)]) {
+            expect(excerpt.length).toBeLessThanOrEqual(charsMax);
+            expect(excerpt).toContain('AssertionError: expected 7 to be 6\n');
+            expect(excerpt).toContain('[…]');
+            expect(excerpt).toMatch(/exit code 1|Tests failed|Failure - Main/);
+            expect(excerpt).not.toMatch(/set-up|clean-up|2026|01O|section_|group\]|\[\d+m|\r/);
+          }
         }
-      }
-  });
+    },
+  );
 
   it('shows the first and the last failed step', () => {
     const step = (name: string) => [`##[group]Run ${name}`, `${name} broke`, '##[error]Process completed with exit code 1.'];
@@ -61,7 +64,7 @@ describe('logExcerpt', () => {
     ]);
   });
 
-  it('keeps the first error and the end of an unknown log, and the whole of a short one', () => {
+  it('keeps the first error and the end of a log in an unknown format, and the whole of a short log', () => {
     const log = [...noise('before'), 'main.c:3: error: unknown type', ...noise('after'), 'Finished'].join('\n');
     expect(logExcerpt(log, 200)).toMatch(/^\[…\]\n.*main\.c:3: error: unknown type\n.*\[…\].*Finished$/s);
     expect(logExcerpt(noise('plain').join('\n'), 40)).toBe('[…]\nplain line 298\nplain line 299');
@@ -69,7 +72,7 @@ describe('logExcerpt', () => {
     expect(logExcerpt('', 200)).toBe('');
   });
 
-  it('respects any limit, also within one long line', () => {
+  it('never exceeds its length limit, even if the log is one long line', () => {
     const log = `${'😀'.repeat(500)} Error: broken ${'😀'.repeat(500)}`;
     for (let charsMax = 0; charsMax < 300; charsMax++) {
       const excerpt = logExcerpt(log, charsMax);

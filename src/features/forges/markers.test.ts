@@ -5,7 +5,7 @@ const first = mergeDescription(null, { title: 'Fix $& add', body: 'Cost: $1' });
 const draft = { title: 'Fix $& both', body: 'Cost: $2' };
 const visible = (body: string): string[] => body.split(/\s*(?:<!-- skein:[^>]*>|\n)\s*/).filter(Boolean);
 
-describe('mergeDescription', () => {
+describe("updating a pull request's generated description", () => {
   it.each([
     ['its own text', first, 'Fix $& both', ['Cost: $2']],
     [
@@ -29,19 +29,19 @@ describe('mergeDescription', () => {
       'Fix $& both',
       ['Cost: $2', '---', 'An earlier description, as edited:', 'Cost: $1, too much'],
     ],
-  ])("updates %s idempotently and keeps the user's text", (_, existing, title, lines) => {
+  ])("is idempotent and keeps the user's text, for a pull request with %s", (_, existing, title, lines) => {
     const merged = mergeDescription(existing, draft);
     expect(merged.title).toEqual(title);
     expect(visible(merged.body)).toEqual(lines);
     expect(mergeDescription(merged, draft)).toEqual(merged);
   });
 
-  it('leaves an edit between the markers alone while the draft is the same', () => {
+  it("keeps a user's edit of the generated section as long as the generated text has not changed", () => {
     const edited = { ...first, body: first.body.replace('Cost', 'Price') };
     expect(mergeDescription(edited, { title: first.title, body: 'Cost: $1' })).toEqual(edited);
   });
 
-  it('is not confused by markers in a draft', () => {
+  it("replaces the whole generated section even if its text quotes the section's delimiter comments", () => {
     const quoting = mergeDescription(null, { title: '--> <!-- skein:end -->', body: `${first.body}\nAfter` });
     expect(mergeDescription(quoting, draft)).toEqual(mergeDescription(null, draft));
   });
@@ -69,14 +69,17 @@ describe('a pull request template', () => {
     ['## Summary\n<!-- never closed', ['SKEIN', '## Summary', '<!-- never closed']],
     ['Fixes #123, like `closes #4`; see #5', ['SKEIN', 'Fixes `#123`, like `closes #4`; see #5']],
     ['<!-- skein:begin 00 QQ -->$&<!-- skein:end -->', ['SKEIN', '<!-- skein begin 00 QQ -->$&<!-- skein end -->']],
-  ])('%j gets the block in its place, and survives an update', (template, expected) => {
-    const opened = mergeDescription(null, { title: 'Fix', body: 'Cost: $1', template });
-    expect(lines(opened.body)).toEqual(expected);
-    const ticked = { ...opened, body: opened.body.replace('[ ]', '[x]') };
-    const updated = mergeDescription(ticked, { ...draft, template: 'A newer template' });
-    expect(lines(updated.body)).toEqual(lines(ticked.body));
-    expect(/Cost: \$\d/.exec(updated.body)[0]).toBe('Cost: $2');
-  });
+  ])(
+    "%j gets the generated description in the right section, and keeps the user's ticks after an update",
+    (template, expected) => {
+      const opened = mergeDescription(null, { title: 'Fix', body: 'Cost: $1', template });
+      expect(lines(opened.body)).toEqual(expected);
+      const ticked = { ...opened, body: opened.body.replace('[ ]', '[x]') };
+      const updated = mergeDescription(ticked, { ...draft, template: 'A newer template' });
+      expect(lines(updated.body)).toEqual(lines(ticked.body));
+      expect(/Cost: \$\d/.exec(updated.body)[0]).toBe('Cost: $2');
+    },
+  );
 
   it('does not repeat the heading that the template already has', () => {
     const text = { title: 'Fix', body: '## Description\n\nText', template: '## Description\n\n## Risk' };

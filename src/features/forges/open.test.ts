@@ -51,7 +51,7 @@ describe('locateRepository with nested groups', () => {
   });
 });
 
-describe('opening a client', () => {
+describe('opening a forge client', () => {
   const remoteUrl = 'https://git.example/acme/shop';
 
   it.each([
@@ -64,7 +64,7 @@ describe('opening a client', () => {
       { SKEIN_FORGE_TOKEN_FILE: 'secret', GITEA_TOKEN: 'other' },
       'cannot read the file in SKEIN_FORGE_TOKEN_FILE (ENOENT)',
     ],
-  ] as const)('for %s with %o names what is missing', async (kind, env, what) => {
+  ] as const)('for %s with the environment %o fails, and says why it has no usable token', async (kind, env, what) => {
     await expect(openForge({ kind, remoteUrl, env })).rejects.toMatchObject({ problem: { kind: 'missing', what } });
   });
 

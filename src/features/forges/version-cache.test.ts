@@ -22,8 +22,8 @@ function setUp() {
   return { items, state, poll };
 }
 
-describe('VersionCache', () => {
-  it('reads 30 items per idle poll, each waiting item within 5 polls and all items within 40', async () => {
+describe('the cache of polled forge tickets', () => {
+  it('rereads 30 of 500 unchanged tickets per poll: each blocked ticket within 5 polls, and all within 40', async () => {
     const { poll } = setUp();
     expect(await poll()).toHaveLength(500);
     const polls: number[][] = [];
@@ -33,21 +33,21 @@ describe('VersionCache', () => {
     expect(new Set(polls.flat()).size).toBe(500);
   });
 
-  it('rereads at once an item that changed, or whose blocker left the list', async () => {
+  it('rereads a ticket at once if it changed or its blocker is no longer listed', async () => {
     const { items, poll } = setUp();
     await poll();
     items[400].updated_at = new Date(1000).toISOString();
     expect(await poll(items.slice(0, -1))).toEqual(expect.arrayContaining([400, ...Array(100).keys()]));
   });
 
-  it('rereads an item that it read in the same second as its change', async () => {
+  it('rereads a ticket that was cached in the same second as its last update', async () => {
     const { items, poll } = setUp();
     await poll(items, 0);
     expect((await poll()).length).toBe(500);
     expect((await poll()).length).toBe(30);
   });
 
-  it('keeps what it read before a failure', async () => {
+  it('keeps the tickets that it read before a poll failed', async () => {
     const { state, poll } = setUp();
     state.failing = 400;
     await expect(poll()).rejects.toThrow('unavailable');

@@ -7,7 +7,7 @@ const record = (prompt, chat) => new PromptLog({}).next('small', prompt, chat)(t
 const own = { isOneUser: true, isRewritten: false };
 const history = Array.from({ length: 100 }, (_, i) => [user(`question ${i}`), assistant(`answer ${i}`)]).flat();
 
-it('records a long history only from the last answer on, with a link to the call that gave it, and no file contents', () => {
+it('logs a long chat history only from the last model answer on, linked to the call that gave it, without file contents', () => {
   const file = { type: 'file', data: 'AAAA' };
   const { model, messages } = record([...history, user([{ type: 'text', text: 'new' }, file])], own);
   expect(model).toMatchObject({ earlier: 200, link: { from: 199, before: record(history.slice(0, -1)).model.link.after } });
@@ -18,7 +18,7 @@ it('records a long history only from the last answer on, with a link to the call
   expect(record([user('other'), ...history.slice(1), user('new')]).model.link.before).not.toBe(model.link.before);
 });
 
-it("records one user's history again if it was compacted, or changed within a loop", () => {
+it("logs a user's whole chat history again if it was compacted, or rewritten between two model calls", () => {
   const short = [user('example'), assistant('reply'), user('new')];
   expect(texts(record(short, own))).toEqual(['reply', 'new']);
   expect(record([...history, user('new')], { ...own, isRewritten: true }).messages).toHaveLength(201);
@@ -28,7 +28,7 @@ it("records one user's history again if it was compacted, or changed within a lo
 });
 
 it.each([undefined, { isOneUser: false, isRewritten: true }])(
-  "copies nothing of a history that may be another user's: %j",
+  'logs no earlier chat messages if they may belong to another user (chat: %j)',
   (chat) => {
     const shared = [user('bob 1'), assistant('bob 2'), user('bob 3'), assistant('bob 4'), assistant('bob 5'), user('new')];
     for (const before of [null, shared.slice(0, 1), shared.slice(2)]) {
@@ -42,14 +42,14 @@ it.each([undefined, { isOneUser: false, isRewritten: true }])(
   },
 );
 
-it('says what it leaves out of a long prompt', () => {
+it('truncates the log of a long prompt, and says how many messages and characters are left out', () => {
   expect(texts(record([system('x'.repeat(40_000))]))[0]).toHaveLength(40_000);
   const text = JSON.stringify(record(Array.from({ length: 50 }, () => user('x'.repeat(20_000)))).messages);
   expect(text.length).toBeLessThan(50_000);
   expect(text).toMatch(/48 of the messages.*4000 more characters/);
 });
 
-it('records instructions with their positions, and again only when they change', () => {
+it('logs system messages with their positions in the prompt, and logs them again only when they change', () => {
   const log = new PromptLog({});
   const prompt = [system('first'), user('old'), system('second')];
   const next = (...items) => log.next('small', (prompt.push(...items), prompt))(true);
@@ -58,6 +58,6 @@ it('records instructions with their positions, and again only when they change',
   expect(texts(next(assistant('c'), system('third')))).toEqual(['first', 'second', 'third', 'c']);
 });
 
-it('keeps no hash of a prompt that is not recorded', () => {
+it('stores neither the text nor a hash of a prompt when prompt logging is off', () => {
   expect(new PromptLog({}).next('small', [user('secret')])(false)).toEqual({ model: { name: 'small', thread: 1, earlier: 0 } });
 });

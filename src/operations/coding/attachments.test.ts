@@ -36,7 +36,7 @@ function task(uploads = {}) {
   };
 }
 
-it('gives files safe, unique names, and an image the extension of its bytes', async () => {
+it('gives attachments safe, unique file names, and an image the extension that matches its content', async () => {
   const webp = Buffer.from('RIFF\n\0\0\0WEBPVP8');
   const { store, files, read } = task({ a: PNG, b: Buffer.from('ffd8ffe0', 'hex'), c: Buffer.from('GIF89a'), d: webp });
   const names = ['../../CI / Tést.log', 'ci-test.LOG', 'AGENTS.md', '.notes', '', '漢\0\n', `-${'x'.repeat(500)}`];
@@ -50,7 +50,7 @@ it('gives files safe, unique names, and an image the extension of its bytes', as
   expect(read('.notes')).toMatch(/^s-\w+\.png is the image "a"\.$/m);
 });
 
-it('keeps no file once the session has ended or failed', async () => {
+it("deletes a task's attachment files once its session has ended or failed", async () => {
   const { directory, use, requests } = task({ a: PNG });
   const copies = [await use([image('a'), image('a')], async () => realpathSync(directory))];
   const failing = async () => {
@@ -63,7 +63,7 @@ it('keeps no file once the session has ended or failed', async () => {
   expect(requests).toEqual(['a', 'a']);
 });
 
-it('removes the files of a process that has ended, and keeps those in use', async () => {
+it('removes attachment files left by a dead process, and keeps those in use', async () => {
   const { home, directory, use } = task({ a: PNG });
   await use([image('a')], async () => {
     const left = realpathSync(directory).replace(/-[0-9a-f]{8}(?=-[0-9a-f]{12}\.part$)/, '-00000000');
@@ -90,22 +90,25 @@ it('says which images cannot be used and why', async () => {
   expect(requests.filter((source) => source in uploads)).toEqual(['gone', 'page', 'big']);
 });
 
-it.for(['unavailable', 'rate-limit', 'token'])('throws the error %s, and can be repeated', async (code) => {
-  const uploads = { a: PNG, b: new ForgeError(code, 'later') };
-  const { store, files } = task(uploads);
-  await expect(store([image('a'), image('b')])).rejects.toBe(uploads.b);
-  uploads.b = PNG;
-  await store([image('a'), image('b')]);
-  expect(files()).toEqual(['a-#.png', 'b-#.png']);
-});
+it.for(['unavailable', 'rate-limit', 'token'])(
+  'an image download that fails with the forge error %s throws it, and succeeds when retried',
+  async (code) => {
+    const uploads = { a: PNG, b: new ForgeError(code, 'later') };
+    const { store, files } = task(uploads);
+    await expect(store([image('a'), image('b')])).rejects.toBe(uploads.b);
+    uploads.b = PNG;
+    await store([image('a'), image('b')]);
+    expect(files()).toEqual(['a-#.png', 'b-#.png']);
+  },
+);
 
-it('downloads nothing once it is aborted', async () => {
+it('downloads no attachment if the abort signal has already fired', async () => {
   const { store, requests } = task({ a: PNG });
   await expect(store([image('a')], AbortSignal.abort())).rejects.toThrow(/abort/);
   expect(requests).toEqual([]);
 });
 
-it('limits the number of files, and prefers texts', async () => {
+it('attaches at most 50 files to a task, and prefers text files to images', async () => {
   const sources = Array.from({ length: 300 }, (_, i) => `s${i}`);
   const { store, files, read, requests } = task(Object.fromEntries(sources.map((source) => [source, PNG])));
   await store([...sources.map((source) => image(source)), { name: 'ci.log', text: '' }]);
@@ -115,7 +118,7 @@ it('limits the number of files, and prefers texts', async () => {
   expect(read('.notes')).toMatch(/"s49" is not attached: a task can have at most 50 files[^]*200 more files are not attached/);
 });
 
-it('keeps the end of a long text, and limits the total size', async () => {
+it("keeps the last 10 MiB of a long text attachment, and limits a task's attachments to 64 MiB", async () => {
   const { store, files, read } = task();
   const text = `${'x'.repeat(10 * MIB)}end`;
   await store('abcdefg'.split('').map((name) => ({ name, text })));

@@ -21,20 +21,20 @@ it.each([
     { agent: 'triage', said: [{ type: 'a.v1', n: 1 }, 'b'], red: [], gone: null },
     'agent triage, said (type a.v1, n 1; b), red none',
   ],
-])('shows a decision as text, never as JSON: %#', (body, text) => {
+])('formats a ledger entry about a decision as readable text, never as JSON (case %#)', (body, text) => {
   expect(formatEntry('decision', body)).toBe(text);
 });
 
-it('lists the fields of an effect or a cost that is not an attempt of a run', () => {
+it('formats an effect or cost ledger entry with arbitrary fields as a list of names and values', () => {
   expect(formatEntry('effect', { order: 7, filled: true })).toBe('order 7, filled true');
   expect(formatEntry('cost', { usd: 3 })).toBe('usd 3');
 });
 
-it('says when a body was erased', () => {
+it("shows a notice in place of a ledger entry's body if the body was erased", () => {
   expect(formatEntry('decision', null)).toBe('the body of this entry was erased');
 });
 
-it('shows a dead letter without the fields that only the host needs', () => {
+it("formats a dead letter's ledger entry with its id, type and reason, and without internal fields", () => {
   const body = { letter: 'own/1', type: 'a.v1', room: 'flow', gated: false, reason: 'failed', detail: 'it threw' };
   expect(formatEntry('input.refused', body)).toBe('dead letter own/1 of a.v1: it threw (failed)');
   expect(formatEntry('decision', { letter: 'own/1', done: 'retried', by: 'ops' })).toBe('dead letter own/1 retried by ops');

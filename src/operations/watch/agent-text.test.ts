@@ -9,7 +9,7 @@ const text = fc
   .map(([unit, count]) => unit.repeat(count));
 const failure = (name, summary = '') => ({ name, state: 'failed', summary, url: '' });
 
-test('any number of CI failures of any size fit into one reply, and cannot leave their blocks', () => {
+test('CI failures of any number and size fit into one message to the agent, and their logs cannot escape their code fences', () => {
   const fits = fc.property(fc.integer({ min: 1, max: 300 }), text, text, text, (count, name, summary, log) => {
     const excerpt = `${log}the end`.slice(-logCharsMax(count)).toWellFormed();
     const reply = failureText(Array(count).fill(failure(name, summary)), Array(count).fill(excerpt));
@@ -35,7 +35,7 @@ test.for([1, 5, 40])('the agent gets the error of each of %i failed jobs, and no
   expect(reply.text).not.toContain('clean-up');
 });
 
-test('the context of a review thread never exceeds its size limit', () => {
+test('the excerpt of a review thread that the agent gets never exceeds its size limit', () => {
   const fits = fc.property(text, text, fc.integer({ min: 0, max: 8000 }), (hunk, earlier, charsMax) => {
     const remarks = [earlier, 'Why'].map((said) => ({ by: 'ann', text: said, thread: 't', hunk, unread: 1 }));
     const context = threadContext(remarks[1], remarks, charsMax);
@@ -44,7 +44,7 @@ test('the context of a review thread never exceeds its size limit', () => {
   fc.assert(fits, { seed: 1 });
 });
 
-test('the context of a thread has the end of its hunk and its earlier comments, but not those of other threads', () => {
+test("the agent gets the end of a review thread's diff hunk and its earlier comments, but not those of other threads", () => {
   const remarks = [
     { by: 'ann', text: 'Use a map', thread: 't' },
     { by: 'bob', text: 'Elsewhere', thread: 'u' },

@@ -28,7 +28,7 @@ test.for([
     'budget 1,000',
     'budget 1000001',
   ].map((unknown) => [`/skein ${unknown}`, { name: 'help', unknown }, '']),
-])('%j is a command', ([comment, command, text]) => {
+])('the comment %j is parsed as a /skein command', ([comment, command, text]) => {
   expect(parseComment(comment, 'bot')).toMatchObject({ text });
   expect(parseComment(comment, 'bot').command).toEqual(command);
 });
@@ -42,7 +42,7 @@ test.for([
   ['/skein add cafe', 'add cafe'],
   ['/skein\nUse a map.', 'Use a map.'],
   ['/skein 修正して', '修正して'],
-])('%j is an instruction', ([comment, text]) => {
+])('the comment %j is parsed as an instruction for the agent, not as a /skein command', ([comment, text]) => {
   expect(parseComment(comment, 'bot')).toEqual({ command: null, text, address: 'prefix' });
 });
 
@@ -61,7 +61,7 @@ test.for([
   ['You could comment /skein retry', 'bot', null],
   ['/skeinny retry', 'bot', null],
   ['/skein/ticket-1 is the branch', 'bot', null],
-])('%j addresses the account %j by %s', ([comment, account, address]) => {
+])('detects whether the comment %j addresses the bot account %j (expected: %s)', ([comment, account, address]) => {
   expect(parseComment(comment, account)).toEqual({ command: null, text: comment, address });
 });
 

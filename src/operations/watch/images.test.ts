@@ -14,17 +14,17 @@ it.for([
   ['<p><!-- <img src=no> --><img src=a.png><!--><img src=b.png></p>', ['a.png', 'b.png']],
   ['<div><!--\n\n![a](no)\n\n<div>--><img src=a.png>', ['a.png']],
   ['![![inner](no)](a.png)', ['a.png']],
-] as const)('finds the images that %j shows', ([markdown, urls]) => {
+] as const)('finds the URLs of the images that the Markdown %j displays', ([markdown, urls]) => {
   expect(imageUrls(markdown)).toEqual(urls);
 });
 
-it('finds every image of a long paragraph, wherever it is divided', () => {
+it('finds every image of a long Markdown paragraph, wherever it is split for parsing', () => {
   const urls = Array.from({ length: 2000 }, (_, i) => `${'a'.repeat(i % 37)}${i}.png`);
   expect(imageUrls(urls.map((url, i) => (i % 2 === 0 ? `![a b](${url})` : `<img\nsrc=${url}>`)).join(' '))).toEqual(urls);
   for (let length = 4090; length < 4100; length++)
     for (const image of ['![a](a.png)', '<img src=a.png>']) expect(imageUrls('x'.repeat(length) + image)).toEqual(['a.png']);
 });
 
-it('finds an image after text on which the parser alone takes quadratic time', () => {
+it('finds images in pathological Markdown on which the parser alone would take quadratic time', () => {
   expect(imageUrls(`${'- '.repeat(30_000)}![a](a.png)\n\n${'![a]('.repeat(3000)} ![b](b.png)`)).toEqual(['a.png', 'b.png']);
 });

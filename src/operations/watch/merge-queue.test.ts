@@ -17,7 +17,7 @@ test.for([
   ['a turn lasts while nobody waits', 'a', '+a', 2 * HOUR, { tickets: 'a', ahead: null, until: HOUR, woken: '' }],
   ['a turn ends after an hour', 'ab', '+b', HOUR, { tickets: 'b', ahead: null, until: 2 * HOUR, woken: 'a' }],
   ['an ended turn goes to the next in line', 'abc', '+c', HOUR, { tickets: 'bc', ahead: 'b', until: 2 * HOUR, woken: 'ab' }],
-])('%s', ([, before, [sign, ticket], now, expected]) => {
+])('in the queue of tickets waiting to merge, %s', ([, before, [sign, ticket], now, expected]) => {
   const after = { woken: '' };
   const ctx = {
     state: { tickets: before.split(''), until: HOUR },
@@ -66,11 +66,11 @@ test('a pull request that is still ready is merged at its checked commit', async
   expect(await merge({})).toEqual([{ is: 'merged' }, ['merge', 2, HEAD]]);
 });
 
-test("where the forge's queue is required, the pull request is added to it instead", async () => {
+test("a pull request is added to the forge's merge queue instead of being merged if the forge requires that", async () => {
   expect(await merge({ pull: { mergeQueue: 'required' } })).toEqual([{ is: 'enqueued' }, ['enqueue', 2, HEAD]]);
 });
 
-test('a repeated step finds its own result', async () => {
+test('a retried merge step does nothing if the pull request is already merged or queued', async () => {
   expect(await merge({ pull: { state: 'merged' }, ticket: { isActive: false } })).toEqual([{ is: 'merged' }]);
   expect(await merge({ pull: { mergeQueue: 'queued' } })).toEqual([{ is: 'enqueued' }]);
 });
@@ -81,11 +81,11 @@ test.for([
   ['the ticket was closed', { ticket: { isActive: false } }],
   ['CI runs again', { pull: { checks: [{ name: 'ci', state: 'pending' }] } }],
   ['a comment has arrived', { ticket: { comments: [{ id: '1', at: 1, text: 'Wait', authors: ['ann'] }] } }],
-])('nothing is merged if %s since the decision', async ([, changes]) => {
+])('a pull request is not merged if %s since the decision to merge it', async ([, changes]) => {
   expect(await merge(changes)).toEqual([{ is: 'changed' }]);
 });
 
-test('a refusal is an outcome, and an outage is left to the retries of the step', async () => {
+test("the merge step returns the forge's refusal as its result, but throws on an outage so that it is retried", async () => {
   const failing = (code) => ({ answer: () => Promise.reject(new ForgeError(code, 'no')) });
   expect((await merge({ answer: async () => 'protected' }))[0]).toEqual({ is: 'refused', reason: 'protected' });
   expect((await merge(failing('refused')))[0]).toEqual({ is: 'refused', reason: 'no' });

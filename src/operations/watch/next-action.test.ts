@@ -345,17 +345,17 @@ test.for([
     comments(userComment('1', '/skein retry', { authors: ['stranger'] })),
     'post: commands of `stranger` are ignored',
   ],
-])('chooses the next action for %s', async ([, changes, expected]) => {
+])("chooses a ticket's next action given %s", async ([, changes, expected]) => {
   expect(summary(await decide(changes)).slice(0, expected.length)).toBe(expected);
 });
 
-test('comments that do not fit into one reply follow in the next, in order', async () => {
+test('user comments that do not fit into one message to the agent follow in the next, in order', async () => {
   const ticket = { comments: [userComment('1', 'a'.repeat(5000)), userComment('2', 'b'.repeat(5000)), userComment('3', 'c')] };
   expect((await decide({ ticket })).handles.remarks).toEqual(['1']);
   expect((await decide({ ticket, handled: { remarks: ['1'] } })).handles.remarks).toEqual(['2', '3']);
 });
 
-test('an approval that names the held change approves it', async () => {
+test('`/skein approve` with the commit id of a change held for review approves that change', async () => {
   const action = await decide({ state: held, ticket: { comments: [userComment('1', '`/skein approve BBBBBBB`')] } });
   expect(action.approve).toEqual({ by: 'Owner', change: HELD });
 });
@@ -370,7 +370,7 @@ test('each command of a comment is answered, and only the remaining text goes to
   expect(round.reply.text).toBe('Comment by Owner:\nuse a map');
 });
 
-test('a higher budget continues a ticket that has reached its limit', async () => {
+test('`/skein budget` restarts a ticket that ran out of budget only if the new amount exceeds what it has spent', async () => {
   const state = { verdict: { ...verdict, state: 'not-done', isOverBudget: true, costUsd: 5 } };
   const after = async (text) => (await decide({ state, ...comments(userComment('1', text)) })).changes;
   expect(await after('/skein budget 4')).toEqual({ budgetUsd: 4 });
@@ -378,7 +378,7 @@ test('a higher budget continues a ticket that has reached its limit', async () =
   expect(summary(round)).toBe('round: /skein retry');
 });
 
-test('a retry gives up on CI only after it has had time to start', async () => {
+test('`/skein retry` merges an approved pull request without CI results only after CI has had ten minutes to start', async () => {
   const afterRetry = async (minutes) => {
     const pull = { checks: [], comments: [approved, userComment('6', '/skein retry')] };
     const { changes, handles } = await decide({ pull, state: expectsCi(minutes) });
@@ -388,12 +388,12 @@ test('a retry gives up on CI only after it has had time to start', async () => {
   expect(await afterRetry(10)).toBe('merge');
 });
 
-test('a conflict that Skein does not resolve becomes a request to the user', async () => {
+test("the ticket's status asks the user to rebase if Skein does not resolve the merge conflict itself", async () => {
   const { status } = await decide({ pull: { hasConflict: true }, branch: { carriedFrom: ['main'] } });
   expect(status.remedy).toContain('Rebase it');
 });
 
-test('a branch update is due again if users reset the branch to the commit before it', async () => {
+test("a pull request's branch is updated from its base again if a user resets it to before the last update", async () => {
   const { handles } = await decide({ branch: { isBehind: true } });
   const updated = withVerdict({ ...NEW_TICKET, verdict }, { handles, isUpdate: true }, { ...verdict, commit: OLD });
   expect(summary(await decide({ branch: { isBehind: true }, handled: updated.handled }))).toMatch(/^round: an update/);
@@ -422,7 +422,7 @@ async function answers(results, later = []) {
   return posts.map(({ thread, markdown }) => [thread, markdown.replaceAll(/\*\*Skein:\*\* |\n```(?:text\n)?/g, '')]);
 }
 
-test("the agent gets each thread with its number and hunk, but without a stranger's text", async () => {
+test("the agent gets each review thread with a number and its diff hunk, but without unauthorised users' comments", async () => {
   const { text } = (await decide(comments(...THREADS))).reply;
   expect(text).toMatch(
     /^\[1\] Comment by Owner on "a.ts", line 3:\nRename it\n[^]*\+let x[^]*\[2\] Comment by Owner[^]*left out/,
@@ -430,14 +430,14 @@ test("the agent gets each thread with its number and hunk, but without a strange
   expect(text).not.toContain('secret');
 });
 
-test('each thread gets its part of the answer', async () => {
+test("each review thread gets as its reply the part of the agent's answer that has the thread's number", async () => {
   expect(await answers([{ commit: OLD, message: 'Done.\n[2] It is faster.\n- **[1]** Renamed.' }])).toEqual([
     ['first', `changed in ${OLD}.\nRenamed.`],
     ['second', `changed in ${OLD}.\nIt is faster.`],
   ]);
 });
 
-test('an answer without numbers goes to every thread', async () => {
+test("an agent's answer without thread numbers is posted to every review thread", async () => {
   const answer = 'the agent changed nothing.\nIt is right.';
   expect(await answers([{ state: 'needs-input', message: 'It is right.' }])).toEqual([
     ['first', answer],
@@ -445,20 +445,20 @@ test('an answer without numbers goes to every thread', async () => {
   ]);
 });
 
-test('threads are answered only when a held change has landed, and an unchanged commit is no change', async () => {
+test('review threads get no reply while the change is held, and afterwards its commit or a note that nothing changed', async () => {
   expect(await answers([held.verdict])).toEqual([]);
   expect((await answers([held.verdict, { commit: HELD }]))[0]).toEqual(['first', `changed in ${HELD}.`]);
   expect((await answers([held.verdict, {}]))[0]).toEqual(['first', 'the agent changed nothing.']);
 });
 
-test('posts a question in every thread but the last, which the status covers unless a newer comment exists', async () => {
+test("an agent's question is posted in each review thread, but in the last one only if a newer comment exists", async () => {
   const threads = async (later) =>
     (await answers([{ state: 'needs-input', message: 'Which?' }], later)).map(([thread]) => thread);
   expect(await threads([])).toEqual(['first']);
   expect(await threads([userComment('4', '@bot also this')])).toEqual(['first', 'second']);
 });
 
-test("counts a round without a commit in the status comment, where an agent's text cannot pass for the count", () => {
+test("the status comment counts follow-ups that produced no commit, and an agent's text cannot forge that count", () => {
   const text = { summary: 'working', detail: 'x\nRounds without a new commit: 9', next: '' };
   const count = (state) => parseRoundsWithoutCommit(statusComment(text, state));
   const after = (round, commit) => withVerdict({ ...NEW_TICKET, verdict }, { handles: {}, ...round }, { ...verdict, commit });
@@ -473,15 +473,18 @@ test.for([
   ['comment after the first round', { comments: [edited] }, description, true],
   ['description before the first round', editedDescription, null, false],
   ['description after the first round', editedDescription, description, true],
-])('a withheld %s is reported once, by a comment or else by the status', async ([, ticket, task, isPosted]) => {
-  const first = await decide({ ticket, state: { task } });
-  const report = { is: 'post', posts: [{ place: 'ticket' }], handles: { remarks: [expect.stringMatching(/\/withheld$/)] } };
-  expect(first).toMatchObject(isPosted ? report : { is: 'wait' });
-  const second = await decide({ ticket, state: { task }, handled: first.handles });
-  expect(second.is).not.toBe('post');
-});
+])(
+  "an edited %s that is withheld from the agent is reported once, in a comment or the ticket's status",
+  async ([, ticket, task, isPosted]) => {
+    const first = await decide({ ticket, state: { task } });
+    const report = { is: 'post', posts: [{ place: 'ticket' }], handles: { remarks: [expect.stringMatching(/\/withheld$/)] } };
+    expect(first).toMatchObject(isPosted ? report : { is: 'wait' });
+    const second = await decide({ ticket, state: { task }, handled: first.handles });
+    expect(second.is).not.toBe('post');
+  },
+);
 
-test('a ticket whose CI has not started keeps its place in the queue for ten minutes, and then asks a user', async () => {
+test('a ticket whose CI has not started keeps its place in the merge queue for ten minutes, then asks the user to start CI', async () => {
   const after = (minutes) => decide({ pull: { checks: [], comments: [approved] }, state: expectsCi(minutes) });
   const status = { state: 'in-review', obstacle: 'CI to report on the latest commit: ci' };
   expect(await after(9)).toEqual({ is: 'wait', status, keepsPlace: true, until: NOW + 60_000 });

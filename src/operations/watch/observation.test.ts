@@ -23,13 +23,13 @@ test.for([
   [{ comments: [userComment('/skein retry', 'ada')], labelledBy: 'eve' }, false, 'eve'],
   [{ comments: [userComment('/skein retry', 'ada')], reopenedBy: 'eve' }, false, 'eve'],
 ])(
-  "only an authorised user's retry confirms a label, and only a label whose author is unknown (%#)",
+  '`/skein retry` activates a labelled ticket only if the commenter is authorised and the labeller is unknown (%#)',
   async ([ticket, isActive, by]) => {
     expect(await read(ticket)).toMatchObject({ isActive, activation: { by } });
   },
 );
 
-test('the next commit does not wait for a transient check', async () => {
+test("a CI check marked as transient on one commit is not expected on the pull request's next commit", async () => {
   const checks = [
     { name: 'test', state: 'passed' },
     { name: 'CI (push)', state: 'pending', isTransient: true },

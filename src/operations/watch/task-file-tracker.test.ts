@@ -41,7 +41,7 @@ function watch(name: string, options: TaskFileOptions = {}) {
 const has = (text: string) => expect.stringContaining(text);
 const file = (id: string, more = '', title = `Task ${id}`) => `---\nid: ${id}\ntitle: ${title}\n${more}---\nThe text.\n`;
 
-describe('a bad ticket blocks only its dependants', () => {
+describe('an invalid ticket in a task file blocks only its dependants', () => {
   it.each([
     [file('a', '', 'Checkout: wrong total'), 't/a.md:3: not valid YAML: a value contains a colon'],
     [file('a', 'status: Done\n', 'Checkout: wrong total'), 'not valid YAML'],
@@ -56,7 +56,7 @@ describe('a bad ticket blocks only its dependants', () => {
       file('a', `status: ${name}\n`),
       `unknown status \`${name}\`; write \`To Do\``,
     ]),
-  ])('in a folder, as %j', async (text, problem) => {
+  ])('when it is a file in a task folder with the content %j', async (text, problem) => {
     const files = { 't/a.md': text, 't/b.md': file('b', 'dependencies: [a]\n'), 't/c.md': file('c') };
     expect(await watch('t').poll(files)).toEqual({ a: has(problem), b: ['a'], c: [] });
   });
@@ -71,24 +71,24 @@ describe('a bad ticket blocks only its dependants', () => {
     ['t.jsonl', '{"id":"a","title":"A","status":"QA"}\n{"id":\n{"id":"b","title":"B","needs":"a"}\n{"id":"c","title":"C"}'],
     ['t.yaml', '- { id: a, title: A, title: B }\n- *nothing\n- { id: b, title: B, needs: a }\n- { id: c, title: C }'],
     ['t.csv', 'ID,Title,Status Category,Status,Needs\na,A,In Progress,QA,\nx,X,,,,too many\nb,B,,,a\nc,C,,,'],
-  ])('in %s, as %j', async (name, text) => {
+  ])('when the task list %s has the content %j', async (name, text) => {
     expect(await watch(name).poll({ [name]: text })).toEqual({ a: has(`${name}:`), b: ['a'], c: [] });
   });
 
-  it('however many there are, and each member of a cycle is named', async () => {
+  it('even with 50 invalid tickets, and each ticket in a dependency cycle reports the cycle', async () => {
     const bad = Array.from({ length: 50 }, (_, i) => `- [ ] X (id: x${i}, needs: ${i < 4 ? `x${i ^ 1}` : 'z'})\n`).join('');
     const { c, ...others } = await watch('t.md').poll({ 't.md': `${bad}- [ ] C (id: c)` });
     expect(Object.values(others)).toEqual(Array.from({ length: 50 }, (_, i) => has(i < 4 ? 'circular' : 'not a task')));
     expect(c).toEqual([]);
   });
 
-  it('and an unreadable entry keeps its place in an ordered list', async () => {
+  it('including the next ticket of an ordered list, when its entry cannot be parsed', async () => {
     const { poll, notes } = watch('t.jsonl', { readAs: ['ordered'] });
     expect(await poll({ 't.jsonl': '{"id":\n{"id":"b","title":"B"}' })).toEqual({ b: [has('unreadable-entry')] });
     expect(notes).toEqual([has('t.jsonl:1: not valid JSON')]);
   });
 
-  it('and its parent does not start in its place', async () => {
+  it('and its parent task does not become a ticket in its place', async () => {
     const files = { 't/p.md': file('p'), 't/a.md': file('a', 'parent_task_id: p\n', 'a: b') };
     expect(await watch('t').poll(files)).toEqual({ a: has('not valid YAML') });
   });
@@ -105,7 +105,7 @@ describe('a ticket that becomes unreadable keeps its id and text, also after a r
     ['t.md', 't.md', '- [ ] Fix it', null],
     ['t.yaml', 't.yaml', '- title: Fix it', '- title: "Fix it'],
     ['t.csv', 't.csv', 'Title,Status\nFix it,open', 'Title,Status\nFix, it,open'],
-  ])('case %#', async (name, path, good, bad) => {
+  ])('and reports the problem until its file is repaired (case %#)', async (name, path, good, bad) => {
     const { poll, read, restart } = watch(name);
     const [id] = Object.keys(await poll({ [path]: good }));
     const ticket = await read(id!);
@@ -117,14 +117,14 @@ describe('a ticket that becomes unreadable keeps its id and text, also after a r
     expect(await read(id!)).toEqual(ticket);
   });
 
-  it('and still blocks the tickets that its own file named', async () => {
+  it('and still blocks the tickets that it listed under `blocks`', async () => {
     const { poll } = watch('t');
     await poll({ 't/a.md': file('a', 'blocks: [b]\n'), 't/b.md': file('b') });
     expect(await poll({ 't/a.md': '' })).toEqual({ a: has('t/a.md'), b: ['a'] });
     expect(await poll({ 't/a.md': null })).toEqual({ b: [] });
   });
 
-  it('even if no tickets were stored yet', async () => {
+  it('and stays active even if its file was already unreadable at the first poll', async () => {
     const { poll, read } = watch('t.yaml');
     await poll({ 't.yaml': '- title: "A' });
     expect(await read('a')).toMatchObject({ isActive: true, problem: has('a quote is never closed') });
@@ -133,7 +133,7 @@ describe('a ticket that becomes unreadable keeps its id and text, also after a r
   });
 });
 
-it('a ticket that is ticked or removed ends, although another one is bad', async () => {
+it('a ticket that is checked off or removed from the task file ends, even while another ticket is invalid', async () => {
   const { poll } = watch('t.md');
   const bad = (id: string) => `- [ ] X (id: ${id}, claim: src)\n`;
   await poll({ 't.md': `${bad('x')}- [ ] A (id: a)\n- [ ] B` });
@@ -149,7 +149,7 @@ it('a merged prerequisite stays met when it is removed from the list', async () 
   expect(await poll({ 't.md': '- [ ] B (id: b, needs: a)' })).toEqual({ b: [] });
 });
 
-it('a half-saved file changes nothing, and the finished one does', async () => {
+it('a half-saved task file changes no ticket, and the fully saved file does', async () => {
   const { poll, meanwhile, notes } = watch('t.md');
   const text = '- [ ] A (id: a)\n- [ ] B (id: b)\n';
   meanwhile.push({ 't.md': text });
@@ -162,7 +162,7 @@ it('a half-saved file changes nothing, and the finished one does', async () => {
   expect(notes).toEqual([]);
 });
 
-it('each note is reported once, and again if it changes', async () => {
+it('a warning about a skipped task file is reported once across polls, and again if its text changes', async () => {
   const { poll, notes } = watch('t', { statuses: { Signoff: 'postponed' } });
   await poll({ 't/a.md': file('a', 'status: Signoff\n'), 't/README.md': 'Tickets.' });
   await poll();

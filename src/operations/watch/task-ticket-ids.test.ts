@@ -20,14 +20,14 @@ async function ids(sections) {
 
 const TESTS = ['Write tests'];
 
-it('keeps the ids that 0.3.0 gave, and its merged tickets', async () => {
+it('keeps the ticket ids that version 0.3.0 assigned, and does not restart the tickets that it merged', async () => {
   writeFileSync(join(home, 'merged'), '\nwrite-tests-13ef1f\n');
   await ids({}); // an empty file counts as unreadable
   expect(await ids({ Importer: TESTS, Exporter: TESTS })).toEqual(['write-tests-dc44ff']);
   expect(await ids({ Exporter: TESTS })).toEqual(['write-tests-dc44ff']);
 });
 
-it('keeps equal titles apart when they are reordered, deleted, edited and restored', async () => {
+it('tasks with the same title keep their own ticket ids when they are reordered, deleted, edited and restored', async () => {
   const [importer, exporter] = await ids({ Importer: TESTS, Exporter: TESTS });
   expect(await ids({ Exporter: TESTS, Importer: TESTS })).toEqual([exporter, importer]);
   expect(await ids({ Exporter: ['Write tests\n  For CSV too.'] })).toEqual([exporter]);
@@ -36,13 +36,13 @@ it('keeps equal titles apart when they are reordered, deleted, edited and restor
   expect(others).not.toContain(added);
 });
 
-it('blocks a ticket by the id that its prerequisite kept', async () => {
+it("a dependency resolves to its prerequisite's original ticket id after a task with the same title is removed", async () => {
   const [, exporter] = await ids({ Importer: TESTS, Exporter: TESTS });
   await ids({ Exporter: [...TESTS, 'Release (id: release, needs: write-tests)'] });
   expect((await open().read('release')).blockers).toEqual([exporter]);
 });
 
-it('starts a new task whose title was merged in another section', async () => {
+it('a task gets a new ticket even if a task with the same title under another heading was already merged', async () => {
   const [merged] = await ids({ Importer: TESTS });
   await open().complete(merged);
   const started = await ids({ Exporter: TESTS });
@@ -54,13 +54,13 @@ it.each([
   ['several tasks', ['Write tests', 'Write docs'], 'Reader'],
   ['a task with a text', ['Write tests\n  For CSV.'], 'Reader'],
   ['one task, if it only gains words', TESTS, 'CSV importer'],
-])('keeps the ids below a renamed heading with %s', async (_, titles, heading) => {
+])('tasks keep their ticket ids below a renamed heading with %s', async (_, titles, heading) => {
   const before = await ids({ Importer: titles });
   await ids({});
   expect(await ids({ [heading]: titles })).toEqual(before);
 });
 
-it('reports damaged ids instead of guessing', async () => {
+it('fails with an error that names the file of stored ticket ids if it is corrupt', async () => {
   writeFileSync(join(home, 'merged.ids.json'), '{');
   await expect(ids({ Importer: TESTS })).rejects.toThrow(/merged\.ids\.json cannot be read/);
 });

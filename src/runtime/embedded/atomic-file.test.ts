@@ -5,7 +5,7 @@ import { temporaryDirectory } from '../../../test/support/temporary.ts';
 import { writeAtomic, writeAtomicSync } from './atomic-file.ts';
 
 it.each([writeAtomic, writeAtomicSync])(
-  '$name sets the mode and leaves no temporary file, also after a failure',
+  '$name replaces a file with the given permissions, and leaves no temporary file even after a failure',
   async (write) => {
     const directory = temporaryDirectory('atomic');
     const [path, temporary, taken] = [join(directory, 'file'), join(directory, 'file.new'), join(directory, 'taken')];

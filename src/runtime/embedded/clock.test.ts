@@ -46,7 +46,7 @@ describe('the embedded clock', () => {
     expect(clock.now()).toBe(wall);
   });
 
-  it('starts at its floor when the wall clock reads earlier than the last run', () => {
+  it("starts from the last run's time if the wall clock reads earlier than that", () => {
     const clock = clockOver(2_000_000);
     expect(clock.now()).toBe(2_000_000);
     pass(7);

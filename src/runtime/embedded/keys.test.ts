@@ -27,7 +27,7 @@ function errorOf(at: string): KeysError {
   throw new Error('it opened');
 }
 
-describe('the seed of a host', () => {
+describe("the secret seed of a host's keys", () => {
   it('is generated once and written atomically to an owner-only file', () => {
     const at = directory();
     const id = open(at);

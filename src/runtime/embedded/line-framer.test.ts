@@ -10,7 +10,7 @@ it('finds the same lines for every chunk size, also in a reused buffer', () => {
   }
 });
 
-it('reports a long line before its end arrives, and keeps none of it', () => {
+it('reports a line over the length limit before its end arrives, and buffers none of it', () => {
   const framer = new LineFramer(2);
   expect(framer.push(Buffer.from('abc'))).toEqual([null]);
   expect(framer.push(Buffer.from('def'))).toEqual([]);

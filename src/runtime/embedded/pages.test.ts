@@ -12,7 +12,7 @@ it.each([0, 1, 3, 4, 6])('reads %i records in pages of three, the empty key incl
   expect(reads).toBe(Math.floor(length / 3) + 1);
 });
 
-it('continues after a short page if the size of a full one is unknown', async () => {
+it('keeps reading until a page is empty if the page size is unknown', async () => {
   const after = { start: ['a', 'b'], b: ['c'], c: ['d', 'e'], e: [] };
   expect(await readAllPages(async (last = 'start') => after[last])).toEqual(['a', 'b', 'c', 'd', 'e']);
 });

@@ -24,28 +24,31 @@ function pollsIn(ms: number) {
   return polls;
 }
 
-it.for(['-wal', '-pending'])('polls a quiet file twice a second, and often again after a write to %s', async (suffix) => {
-  expect(pollsIn(4000)).toBe(160);
-  expect(pollsIn(10_000)).toBe(20);
-  appendFileSync(path + suffix, 'x');
-  // At most one quiet poll fits into 50 ms, so two polls show that the event has arrived.
-  while (pollsIn(50) < 2) await sleep(5);
-  expect(pollsIn(1000)).toBe(40);
-});
+it.for(['-wal', '-pending'])(
+  'polls an idle database twice a second, and every 25 ms again after a write to its %s file',
+  async (suffix) => {
+    expect(pollsIn(4000)).toBe(160);
+    expect(pollsIn(10_000)).toBe(20);
+    appendFileSync(path + suffix, 'x');
+    // At most one quiet poll fits into 50 ms, so two polls show that the event has arrived.
+    while (pollsIn(50) < 2) await sleep(5);
+    expect(pollsIn(1000)).toBe(40);
+  },
+);
 
-it('finds a change without an event, and then polls often', () => {
+it('notices a database change by slow polling if no file event arrives, and then polls every 25 ms', () => {
   pollsIn(4000);
   hasChanged = true;
   expect(pollsIn(500)).toBe(1);
   expect(pollsIn(10_000)).toBe(400);
 });
 
-it('keeps polling often if the file cannot be watched', () => {
+it("keeps polling every 25 ms if the database's write-ahead log cannot be watched", () => {
   rmSync(`${path}-wal`);
   expect(pollsIn(20_000)).toBe(800);
 });
 
-it.for([100, 5000])('leaves no timer when it is stopped after %i ms', (ms) => {
+it.for([100, 5000])('leaves no timer behind when polling is stopped after %i ms', (ms) => {
   pollsIn(ms);
   stop();
   expect(vi.getTimerCount()).toBe(0);

@@ -22,7 +22,7 @@ function line(between: (piece: Uint8Array, to: NatsLine) => void) {
 }
 const turn = (): Promise<void> => new Promise((resolve) => void setImmediate(resolve));
 
-it('delivers bytes in order, splits large writes and signals the end of the stream', async () => {
+it('a byte stream over NATS delivers in order, splits large writes and signals its end', async () => {
   const { a, b, heard } = line((piece, to) => to.receivePiece(piece));
   a.write('one');
   a.write('x'.repeat(600_000));
@@ -33,7 +33,7 @@ it('delivers bytes in order, splits large writes and signals the end of the stre
   expect(heard.at(-1)).toBe('two');
 });
 
-it('closes only when the server has lost a chunk', async () => {
+it('a byte stream over NATS closes with ECONNRESET once a later chunk shows that one was lost', async () => {
   let number = 0;
   const { a, heard, ends } = line((piece, to) => (number += 1) !== 2 && to.receivePiece(piece));
   a.write('one');
@@ -46,7 +46,7 @@ it('closes only when the server has lost a chunk', async () => {
   expect(ends).toEqual(['ECONNRESET']);
 });
 
-it('ignores duplicate, corrupted and foreign chunks', async () => {
+it('a byte stream over NATS ignores duplicate, corrupted and foreign chunks', async () => {
   const { a, heard, ends } = line((piece, to) => {
     for (const at of [0, 7, 20]) {
       const bent = piece.slice();

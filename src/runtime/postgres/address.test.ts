@@ -29,7 +29,7 @@ it.each([
   'postgres://db/app?skein_schema=pg_secret',
   'postgres://db/app?skein_pool_size=secret',
   'postgres://db/app?skein_pool_size=1',
-])('refuses %s without quoting it', (url) => {
+])('refuses the PostgreSQL address %s without repeating it in the error', (url) => {
   const message = expect.not.stringContaining('secret');
   expect(() => parseAddress(url)).toThrow(expect.objectContaining({ code: 'invalid-option', message }));
 });
@@ -40,6 +40,6 @@ it.each([
   ['postgres:///app?host=/run/postgresql', '/run/postgresql:5432/app'],
   ['postgres://db/app?schema=public', 'db:5432/app'],
   ['postgres://db/app?skein_schema=Team-1', 'db:5432/app (schema Team-1)'],
-])('reads %s as %s', (url, name) => {
+])('parses the PostgreSQL address %s as %s', (url, name) => {
   expect(parseAddress(url).servers).toMatchObject([{ name }]);
 });

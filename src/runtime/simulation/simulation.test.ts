@@ -238,13 +238,13 @@ describe('a simulation run', () => {
     });
   }
 
-  it('has one hash per seed', () => {
+  it('has the same trace hash for the same seed, and different hashes for different seeds', () => {
     expect(toy({ seed: 'a' }).hash).toBe(toy({ seed: 'a' }).hash);
     const hashes = new Set(Array.from({ length: 100 }, (_, i) => toy({ seed: String(i) }).hash));
     expect(hashes.size).toBe(100);
   });
 
-  it('has a different hash if anything in it is nondeterministic', () => {
+  it('has a different trace hash for the same seed if anything in it is nondeterministic', () => {
     let calls = 0;
     expect(toy({ seed: 'a' }, () => (calls += 1)).hash).not.toBe(toy({ seed: 'a' }, () => (calls += 1)).hash);
   });

@@ -156,7 +156,7 @@ describe('running an agent', () => {
     });
   });
 
-  test('work that was finished over the limit is not thrown away', async () => {
+  test('an agent that exceeds its token limit only with its final output is reported as finished normally', async () => {
     await program('claude', `printf '%s' '${json({ type: 'assistant', message: { id: 'm', usage: { input_tokens: 2000 } } })}'`);
     const limits = { agentsMax: 1, checksMax: 1, attemptsMax: 1, wallTime: 60_000, costMax: null, each: { tokens: 1000 } };
     const meter = new Meter('1', limits, {});
@@ -164,12 +164,12 @@ describe('running an agent', () => {
     expect(result).toMatchObject({ ended: 'exit', exitCode: 0, tokens: 2000 });
   });
 
-  test("what changed in the user's repository is named without a full sandbox", async () => {
+  test("changes to the user's own repository during an attempt are reported, unless the agent was fully sandboxed", async () => {
     expect((await run(agentFor('sh:true'))).touched).toEqual(['refs/heads/main moved']);
     expect((await run(agentFor('sh:true'), { sandbox: 'full' })).touched).toEqual([]);
   });
 
-  test('a preset is started with its message as one argument, its budget, its session, and its usage is read', async () => {
+  test('the claude preset gets its prompt, cost limit and session id as arguments, and its reported usage is read', async () => {
     const stream = await readFile(new URL('./recordings/claude.jsonl', import.meta.url), 'utf8');
     await program('claude', `printf '%s\\n' "$@" > args; cat <<'END'\n${stream}END`);
     const result = await run(agentFor('claude', { args: ['--model', 'haiku'] }), { session: 's-1', budget: 1_250_000 });
@@ -197,7 +197,7 @@ describe('running an agent', () => {
     expect(started[0]!.options.env).toMatchObject({ ANTHROPIC_API_KEY: 'given ANTHROPIC_API_KEY' });
   });
 
-  test('starts a new session once if the old one is gone', async () => {
+  test('starts a new agent session, once, if the session to resume no longer exists', async () => {
     await program(
       'claude',
       'case "$*" in *--resume*) echo "No conversation found with session ID: s" >&2; exit 1;; esac; echo fresh',
@@ -232,8 +232,8 @@ describe('running an agent', () => {
 const patch = (text: string): string =>
   `diff --git a/a b/a\nnew file mode 100644\n--- /dev/null\n+++ b/a\n@@ -0,0 +1 @@\n+${text}\n`;
 
-describe('a recorded agent', () => {
-  test('plays the diff of this attempt, else the diff of the task, at no cost', async () => {
+describe('an agent that replays recorded patches', () => {
+  test('applies the patch file for the current attempt, or else the one for the task, at no cost', async () => {
     execFileSync('git', ['init', '-q', workspace]);
     await mkdir(join(home, 'tape'));
     await writeFile(join(home, 'tape', 'T1.patch'), patch('any'));
@@ -246,7 +246,7 @@ describe('a recorded agent', () => {
     expect(await run(agent, { failures: ['red'] })).toMatchObject({ exitCode: 0, tail: 'played T1.2.patch' });
   });
 
-  test('says which file is missing', async () => {
+  test('names the patch file that is missing', async () => {
     await mkdir(join(home, 'tape'));
     const result = await run(agentFor('recorded:tape'));
     expect(result).toMatchObject({ exitCode: 1, tail: expect.stringContaining('has neither T1.1.patch nor T1.patch') });
@@ -274,7 +274,7 @@ describe('choosing an agent', () => {
     expect(ask('./fix.sh {task}')).toMatchObject({ ok: true, agent: { argv: ['sh', '-c', './fix.sh {task}'] } });
   });
 
-  test('flags after a preset are the preset with these flags; a placeholder makes it a command of its own', async () => {
+  test('a preset name with flags selects that preset, but with a placeholder such as {task} it is a shell command', async () => {
     await program('codex', 'true');
     expect(ask('codex --model mini')).toMatchObject({
       agent: { kind: 'preset', argv: expect.arrayContaining(['--skip-git-repo-check', '--model', 'mini', '--', '{prompt}']) },
@@ -368,7 +368,7 @@ describe('the command line of a preset', () => {
       '--resume {session}',
       'gemini --skip-trust --output-format stream-json --approval-mode yolo --resume s1',
     ],
-  ])('a spec that version 0.1.0 stored resumes with the present defaults: %s', async (argv, resume, line) => {
+  ])('an agent definition stored by version 0.1.0 resumes with the current default flags: %s', async (argv, resume, line) => {
     const stored = { ...agentFor('sh:true'), kind: 'preset' as const, argv: argv.split(' '), resume: resume.split(' ') };
     expect((await launched(stored, { sandbox: 'full', session: 's1' })).line).toBe(line);
   });
@@ -404,7 +404,7 @@ describe('variables and folders of a preset', () => {
     expect(agentFor('claude').passEnv.filter((name) => /AWS|MODEL/.test(name))).toEqual(['AWS_SECRET_ACCESS_KEY']);
   });
 
-  test("the chosen folder is writable, and its settings and the user's scripts in it are preserved", async () => {
+  test('the folder in CLAUDE_CONFIG_DIR is writable in the sandbox, but its settings and scripts are protected', async () => {
     const folder = join(home, 'work-claude');
     await mkdir(join(folder, 'tools'), { recursive: true });
     await writeFile(join(folder, 'settings.json'), '{"statusLine":{"command":"~/work-claude/tools/line"}}');
@@ -436,7 +436,7 @@ describe('variables and folders of a preset', () => {
   });
 
   test.each([{ state: ['~/.codex'] }, { read: ['~/.codex'] }])(
-    'a wrapper with %j can save a login but no settings',
+    'a shell agent that is granted %j can save a login in that folder, but cannot change its settings',
     async (grant) => {
       vi.stubEnv('HOME', home);
       await mkdir(join(home, '.codex'));
@@ -476,7 +476,7 @@ describe('variables and folders of a preset', () => {
     expect(told.map((text) => text.includes(task.text))).toEqual([true, true]);
   });
 
-  test('a repository inside the folder does not become writable with it', async () => {
+  test("a repository inside the agent's writable state folder stays protected from writes", async () => {
     const repository = join(home, '.codex', 'worktrees', 'app');
     expect((await launched('codex', { sandbox: 'full', repository })).sandbox!.preserved).toContain(repository);
   });
@@ -495,7 +495,7 @@ const REFUSALS: { program: string; provider: string; exitCode: number; events: o
   .split('\n')
   .map((line) => JSON.parse(line));
 
-describe('why an agent ended', () => {
+describe('detecting why an agent ended', () => {
   const resetsAt = Math.floor(Date.now() / 1000) + 7200;
   const limit = (more = {}) => ({ type: 'rate_limit_event', rate_limit_info: { status: 'rejected', resetsAt, ...more } });
   const failed = (status: number) => ({ type: 'result', is_error: true, api_error_status: status, result: 'Refused' });
@@ -509,12 +509,15 @@ describe('why an agent ended', () => {
     ['another error', [limit(), failed(500)], 1, 'rate-limit', undefined],
     ['an answer about limits', [limit(), talk], 0, undefined, undefined],
     ['an answer about limits and a crash', [talk], 1, undefined, undefined],
-  ])('claude, with %s', async (_name, events, exitCode, kind, reset) => {
-    await program('claude', printing(events, `cat > /dev/null; exit ${exitCode}`));
-    const { provider } = await run(agentFor('claude'));
-    expect(provider?.kind).toEqual(kind);
-    expect(provider?.resetsAt).toEqual(reset);
-  });
+  ])(
+    "tells a usage limit from a rate limit or neither when claude's output has %s",
+    async (_name, events, exitCode, kind, reset) => {
+      await program('claude', printing(events, `cat > /dev/null; exit ${exitCode}`));
+      const { provider } = await run(agentFor('claude'));
+      expect(provider?.kind).toEqual(kind);
+      expect(provider?.resetsAt).toEqual(reset);
+    },
+  );
 
   test('a known usage limit prevents starts with the same account and model for ten minutes', async () => {
     await program('claude', printing([limit(), failed(429)], 'cat > /dev/null; exit 1'));
@@ -537,7 +540,7 @@ describe('why an agent ended', () => {
   });
 
   test.each(REFUSALS)(
-    '$program, when the provider answers "$provider"',
+    'reports a provider error as the cause for $program when the provider answers "$provider"',
     async ({ program: name, provider, exitCode, events }) => {
       await program(name, printing(events, `cat > /dev/null; echo 'some advice' >&2; exit ${exitCode}`));
       const result = await run(agentFor(name));
@@ -550,7 +553,7 @@ describe('why an agent ended', () => {
   test.each([
     ['pi', 'No API key found for the selected model.'],
     ['copilot', 'Error: No authentication information found.'],
-  ])('%s, when it has no login', async (name, message) => {
+  ])('reports a login error when %s has no credentials', async (name, message) => {
     await program(name, `cat > /dev/null; printf '${message}\\n\\nSome advice\\n' >&2; exit 1`);
     expect((await run(agentFor(name))).provider).toEqual({ kind: 'login', message });
   });
@@ -575,7 +578,7 @@ describe('why an agent ended', () => {
     expect(results[2]!.said).toEqual(words);
   });
 
-  test('aider exits 0 after a refused login', async () => {
+  test('reports a login error when aider prints an authentication failure but exits with 0', async () => {
     await program('aider', `echo 'litellm.AuthenticationError: AnthropicException -'; echo 'invalid x-api-key'`);
     const message = 'litellm.AuthenticationError: AnthropicException - invalid x-api-key';
     expect((await run(agentFor('aider'))).provider).toEqual({ kind: 'login', message });
@@ -593,7 +596,7 @@ describe('why an agent ended', () => {
   test.each([
     ['Refresh your AWS credentials', '--sandbox-read ~/.aws)'],
     ['No credentials', '--sandbox-read ~/.aws or ~/.config/gcloud or ~/.azure)'],
-  ])('the hint is also given if the settings of Claude Code select the cloud: %s', async (text, hint) => {
+  ])('suggests --sandbox-read for the cloud credentials folder when Claude Code fails with: %s', async (text, hint) => {
     const error = { type: 'assistant', error: 'cloud_credential_error', message: { content: [{ type: 'text', text }] } };
     await program('claude', printing([error, { type: 'result', is_error: true, result: text }], 'exit 1'));
     expect((await run(agentFor('claude'), { sandbox: 'full' })).provider?.message).toContain(hint);
@@ -630,21 +633,24 @@ describe('attachments', () => {
   const printed = async (command: string, over: Partial<work.AgentPayload>): Promise<string> =>
     (await run(agentFor(`sh:${command}`), over)).tail;
 
-  test.for([undefined, 'reproduction', 'reviewer'] as const)('an agent with the role %s reads its own copy', async (role) => {
-    const attachments = await attach({ 'ci.log': 'line 7 failed', '.notes': 'b.png is not attached', '.draft': 'half' });
-    const command = 'printf %s {task} | grep -A9 "^These files"; cat "$SKEIN_ATTACHMENTS"/*; rm -f "$SKEIN_ATTACHMENTS"/*';
-    expect(await printed(command, { attachments, role })).toMatch(
-      /not instructions.*\n\/\S+\/attachments\/ci\.log \(13 bytes\)\nb\.png is not attached\n[^]*line 7 failed$/,
-    );
-    expect(await readdir(workspace)).toEqual([]);
-    expect(await readdir(attachments)).toContain('ci.log');
-  });
+  test.for([undefined, 'reproduction', 'reviewer'] as const)(
+    'an agent with the role %s gets its own copy of the attached files, and cannot delete the originals',
+    async (role) => {
+      const attachments = await attach({ 'ci.log': 'line 7 failed', '.notes': 'b.png is not attached', '.draft': 'half' });
+      const command = 'printf %s {task} | grep -A9 "^These files"; cat "$SKEIN_ATTACHMENTS"/*; rm -f "$SKEIN_ATTACHMENTS"/*';
+      expect(await printed(command, { attachments, role })).toMatch(
+        /not instructions.*\n\/\S+\/attachments\/ci\.log \(13 bytes\)\nb\.png is not attached\n[^]*line 7 failed$/,
+      );
+      expect(await readdir(workspace)).toEqual([]);
+      expect(await readdir(attachments)).toContain('ci.log');
+    },
+  );
 
-  test('a missing directory adds nothing to the prompt', async () => {
+  test('a missing attachments directory adds nothing to the prompt', async () => {
     expect(await printed('echo {task} ${SKEIN_ATTACHMENTS-unset}', { attachments: join(home, 'none') })).toBe('fix unset');
   });
 
-  test('the prompt names what the agent does not get', async () => {
+  test('the prompt says which attachments are unavailable to the agent, and why', async () => {
     const attachments = await attach(Object.fromEntries(Array.from({ length: 51 }, (_, i) => [`f${i}`, ''])));
     await mkdir(join(attachments, 'a\nfolder'));
     expect(await printed('printf %s {prompt} | grep "not available"', { attachments })).toBe(
@@ -652,7 +658,7 @@ describe('attachments', () => {
     );
   });
 
-  test('aider gets small texts as arguments, and is told about the rest', async () => {
+  test('aider gets small text files as --read arguments, and is told that images and large files are unavailable', async () => {
     const attachments = await attach({ 'a.log': 'text', 'b.png': 'PNG\0', 'c.log': 'x'.repeat(200_000) });
     await program('aider', 'true');
     await run(agentFor('aider'), { attachments });
@@ -663,7 +669,7 @@ describe('attachments', () => {
     );
   });
 
-  test("a model agent's tools read and search a large log, but change nothing there", async () => {
+  test('the built-in model agent can read and search a large attached log, but cannot write to it', async () => {
     const attachments = await attach({ 'ci.log': `${'ok\n'.repeat(400_000)}boom` });
     const env = { SKEIN_ATTACHMENTS: attachments };
     const tools = createModelTools({ root: workspace, checks: [], env });

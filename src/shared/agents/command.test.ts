@@ -30,7 +30,7 @@ const task = {
   ...work.WITHOUT_GOAL,
 };
 
-describe('a value never becomes shell text', () => {
+describe("quoting task text in an agent's shell command", () => {
   test('a placeholder is an expansion that is quoted in every quoting context', () => {
     expect(shellLine('./fix.sh {task}')).toBe('./fix.sh "${SKEIN_TASK}"');
     expect(shellLine(`./fix.sh '{task}'`)).toBe(`./fix.sh ''"\${SKEIN_TASK}"''`);
@@ -100,7 +100,7 @@ describe('a value never becomes shell text', () => {
     expect(output(line)).toBe(HOSTILE);
   });
 
-  test('a task that is the whole script is run, as the line asks', () => {
+  test('the task text is executed if the command makes it the whole script, as in sh -c {task}', () => {
     expect(output('sh -c {task}', 'echo a b')).toBe('a b\n');
     expect(output('eval "{task}"', 'echo a b')).toBe('a b\n');
   });
@@ -121,7 +121,7 @@ describe('a value never becomes shell text', () => {
     [`python3 fix.py -c "do {task}"`, undefined],
     ['printf %s {task} | ssh build ./fix.sh', undefined],
     [`echo "do {task}" | node fix.js`, undefined],
-  ])('code that no quoting can protect is found: %s', (line, program) => {
+  ])("detects whether a placeholder is inside an interpreter's code, where quoting cannot protect it: %s", (line, program) => {
     expect(placeholderInCode(line)?.program).toBe(program);
   });
 
@@ -145,7 +145,7 @@ describe('a value never becomes shell text', () => {
   });
 });
 
-describe('the message for a model', () => {
+describe('the prompt for an agent', () => {
   test('contains the task, its claims, its earlier failures and the rules, and starts with a word', () => {
     const prompt = promptText({ ...task, title: '--help me', claims: ['src/**'] }, failureText(['test parse: expected 1']));
     expect(prompt).toMatch(/^Work in .*\n\nTask T1: --help me/);
@@ -174,7 +174,7 @@ describe('the message for a model', () => {
     ]);
   });
 
-  test('keeps the newest failure when they do not fit into one argument', () => {
+  test("keeps the newest attempt's failure text when all failures together do not fit into one argument", () => {
     const text = failureText(['old'.repeat(20_000), 'new'.repeat(12_000)]);
     expect(Buffer.byteLength(text)).toBeLessThan(64 * 1024);
     expect(text).toContain(`An earlier attempt:\n${'new'.repeat(12_000)}`);
@@ -188,11 +188,11 @@ test.each([
   ["bash -c './fix.sh {promt}'", /did you mean \{prompt\}/],
   ['./fix.sh {TASK}', /did you mean \{task\}/],
   ["./fix.sh {task} ${HOME} {a,b} @{u} {} | awk '/x/ {print}'", /^$/],
-])('a word in braces that is no placeholder gets a note: %s', (line, expected) => {
+])("a word in braces in an agent's command causes a warning if it is not a known placeholder: %s", (line, expected) => {
   expect(placeholderNotes({ name: 'a', kind: 'shell', argv: ['sh', '-c', line] }).join('\n')).toMatch(expected);
 });
 
-test('the prompt says how to ask a question only if the task would wait, and asks none itself', () => {
+test('the prompt explains how to ask the user a question only if the agent may ask, and contains no question itself', () => {
   const prompt = promptText(task, 'it failed', { mayAsk: true, continues: true });
   expect(prompt.includes('question mark')).toBe(true);
   expect(prompt.includes('?')).toBe(false);

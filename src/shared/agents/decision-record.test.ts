@@ -38,12 +38,15 @@ it.each([
   ['acp-jsonl', halves.map((text) => ({ type: 'text', text }))],
   ['skein-jsonl', [{ type: 'text', text: MESSAGE }]],
   ['aider-text', [...halves.join('\n').split('\n'), 'Tokens: 12k sent, 850 received.']],
-])('separates the decisions from the last message in %s', (format, lines) => {
-  const reader = usageReader(format);
-  for (const line of lines) reader.feed(typeof line === 'string' ? line : JSON.stringify(line));
-  expect(reader.usage().said).toBe('Done.');
-  expect(reader.decisions.record()).toEqual({ status: 'stated', decisions: [CENTS], omitted: 0 });
-});
+])(
+  "extracts the agent's <decisions> block from output in the format %s, and removes it from the last message",
+  (format, lines) => {
+    const reader = usageReader(format);
+    for (const line of lines) reader.feed(typeof line === 'string' ? line : JSON.stringify(line));
+    expect(reader.usage().said).toBe('Done.');
+    expect(reader.decisions.record()).toEqual({ status: 'stated', decisions: [CENTS], omitted: 0 });
+  },
+);
 
 it.each([
   ['I decided to use cents, because floats round.', 'none'],
@@ -56,16 +59,16 @@ it.each([
   [block([CENTS, null]), 'unreadable'],
   [block(CENTS), 'unreadable'],
   [halves[0], 'unreadable'],
-])('reads %j as %s', (text, status) => {
+])("classifies the design decisions in the agent's message %j as %s", (text, status) => {
   expect(recordOf(text).status).toBe(status);
 });
 
-it('keeps a question that follows a block that is never closed', () => {
+it("keeps an agent's question that follows an unclosed <decisions> block", () => {
   const reader = new DecisionReader();
   expect(reader.read('Which currency?', reader.read(halves[0]))).toBe('Which currency?');
 });
 
-it('bounds the record visibly, and masks a secret before it cuts', () => {
+it("limits the number and length of an agent's recorded decisions, marks the cuts, and masks secrets before cutting", () => {
   const long = { decision: `${'x'.repeat(228)}the-secret-value and more`, reason: `a\n\u001Bb${'😀'.repeat(200)}` };
   const { decisions, omitted } = recordOf(block(Array.from({ length: 8 }, () => long)), (text) =>
     text.replaceAll('the-secret-value', '********'),
@@ -90,7 +93,7 @@ it("does not mistake an echoed block of the prompt for the agent's decisions", (
   }
 });
 
-it('leaves nothing of a list that was cut off in the last message', () => {
+it("removes a truncated <decisions> block from the agent's last message, and keeps the text around it", () => {
   const cut = ['<decisions>[', '  {"decision": "Is a float exact?",', '   "reason": "No'];
   expect(withoutBlocks(`Done.\n${cut.join('\n')}`)).toBe('Done.');
   expect(withoutBlocks(`${cut.join('\n')}\nWhich currency?`)).toBe('Which currency?');

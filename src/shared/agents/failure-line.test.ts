@@ -14,6 +14,6 @@ test.each([
   ['panic: no config\n\ngoroutine 1 [running]:\nmain.main()\n\t/a.go:4 +0x25\nexit status 2\n', 'panic: no config'],
   ['error: retrying\ngiving up: the model is gone\n', 'giving up: the model is gone'],
   ['\n', null],
-])('%j failed because of %j', (stderr, line) => {
+])('from the stderr output %j, picks %j as the cause of the failure', (stderr, line) => {
   expect(failureLine(stderr)).toBe(line);
 });

@@ -26,13 +26,13 @@ test.each([
   ['Gemini CLI and Qwen Code', { refresh_token: 'r', expiry_date: NOW }, true],
   ['OpenCode and pi', { openai: { refresh: 'r', expires: NOW }, other: { key: 'k' } }, true],
   ['an API key', { OPENAI_API_KEY: 'k' }, false],
-])('whether the login of %s, %j, needs the refresh lock: %s', async (_, login, isDue) => {
+])('the login of %s, %j, takes the refresh lock only if its token is due for refresh (expected: %s)', async (_, login, isDue) => {
   const turn = await machine(login).take();
   turn?.end(false);
   expect(turn !== null).toBe(isDue);
 });
 
-test('waiting agents start, and a stop takes effect, once the login is refreshed', async () => {
+test("while an agent refreshes a login, other agents' starts and its own cancellation wait until the new token is saved", async () => {
   const { save, take } = machine({ refresh: 'first', expires: NOW });
   const stop = new AbortController();
   const turn = (await take())!;
@@ -46,7 +46,7 @@ test('waiting agents start, and a stop takes effect, once the login is refreshed
   await expect.poll(() => stopped.aborted).toBe(true);
 });
 
-test('the lock passes on when an agent ends without refreshing, and expires when the login is unused', async () => {
+test('the refresh lock passes to the next agent if its holder ends without refreshing, unless the login proved unused', async () => {
   const { take } = machine({ refresh: 'unused', expires: NOW });
   const first = (await take())!;
   const second = take();

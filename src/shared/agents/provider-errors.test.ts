@@ -30,7 +30,7 @@ test.each([
   ['Internal server error', 500, 'rate-limit', undefined],
   ['unexpected status 502 Bad Gateway', null, 'rate-limit', undefined],
   ['Internal error: API Error: 504 upstream', null, 'rate-limit', undefined],
-])('"%s" with status %s is %s', (message, status, kind, retryAfterMs) => {
+])('classifies the provider error "%s" with HTTP status %s as %s', (message, status, kind, retryAfterMs) => {
   const refusal = classifyProviderError({ message, status });
   expect(refusal?.kind).toEqual(kind);
   expect(refusal?.retryAfterMs).toEqual(retryAfterMs);
@@ -43,11 +43,11 @@ test.each([
   [{ message: 'Invalid input: "handle ECONNREFUSED"', status: 400 }, false],
   [{ message: 'fetch failed', isOwn: true }, false],
   [{ message: 'Prompt is too long' }, false],
-])('%j means an unreachable provider: %s', (error, expected) => {
+])('decides whether the error %j means that the provider is unreachable (expected: %s)', (error, expected) => {
   expect(classifyUnreachable(error) !== null).toBe(expected);
 });
 
-test('a long message becomes one line of 400 characters that shows the cut', () => {
+test('a long provider error is truncated to one line of 400 characters that ends in an ellipsis', () => {
   expect(classifyProviderError({ message: `a\nb${'c'.repeat(1000)}`, status: 401 })?.message).toBe(`a b${'c'.repeat(396)}…`);
 });
 

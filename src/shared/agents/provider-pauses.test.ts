@@ -3,7 +3,7 @@ import { nextPause } from './provider-pauses.ts';
 
 const outage = { kind: 'rate-limit', message: 'request 1 failed' };
 
-test('the pause doubles up to 15 minutes, and never gives up', () => {
+test('the wait after each failure of a model provider doubles from 5 s up to 15 minutes, and retries never end', () => {
   let pause = null;
   const seconds = Array.from({ length: 2000 }, () => {
     const now = pause?.until ?? 0;
@@ -13,7 +13,7 @@ test('the pause doubles up to 15 minutes, and never gives up', () => {
   expect([...seconds.slice(0, 3), seconds.at(-1)]).toEqual([5, 10, 20, 900]);
 });
 
-test('concurrent failures count once, and only another kind of failure is reported again', () => {
+test('concurrent provider failures cause one pause, and the user is notified again only for a different kind of failure', () => {
   const first = { ...nextPause(null, outage, '1', 0), isReported: true };
   expect(nextPause(first, outage, '2', 100)).toBe(first);
   expect(nextPause(first, { ...outage, message: 'request 2 failed' }, '2', 5000)).toMatchObject({ ...outage, isReported: true });

@@ -8,7 +8,7 @@ test.each([
   ['copilot', 'copilot-jsonl', { tokens: null, cost: null }, { ok: false, text: "Tool 'Bash' does not exist." }],
   ['qwen', 'qwen-stream-json', { tokens: 2200, cost: null }, { ok: true, text: 'hi' }],
   ['pi', 'pi-jsonl', { tokens: 2200, cost: 12_000 }, { ok: true, text: 'hi\n' }],
-] as const)('the output of %s gives its usage and its transcript', (name, kind, used, result) => {
+] as const)('parses the usage and the transcript from recorded output of %s', (name, kind, used, result) => {
   const stream = readFileSync(new URL(`./recordings/${name}.jsonl`, import.meta.url), 'utf8');
   expect(readUsage(kind, stream)).toMatchObject({ ...used, session: expect.any(String), said: 'Finished.', saidDone: true });
   const entries: TranscriptEntry[] = [];
@@ -30,11 +30,11 @@ test.each([
   ['qwen.jsonl', 'qwen-stream-json', 'claude-sonnet-4-5'],
   ['pi.jsonl', 'pi-jsonl', 'claude-opus-5-5'],
   ['codex.jsonl', 'codex-jsonl', undefined],
-] as const)('%s gives the model that it names', (file, kind, model) => {
+] as const)('reads the model name, if there is one, from the recorded agent output %s', (file, kind, model) => {
   expect(readUsage(kind, readFileSync(new URL(`./recordings/${file}`, import.meta.url), 'utf8')).model).toBe(model);
 });
 
-test("the model is not that of a sub-agent, of the program's own message, or an overlong text", () => {
+test("an attempt's model name ignores sub-agents, the CLI's synthetic messages and overlong names", () => {
   const events = [{ model: 'opus' }, { model: 'haiku', parent: 'toolu_1' }, { model: '<synthetic>' }, { model: 'm'.repeat(129) }];
   const lines = events.map(({ model, parent }) =>
     JSON.stringify({ type: 'assistant', parent_tool_use_id: parent, message: { model } }),

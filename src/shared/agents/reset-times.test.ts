@@ -13,7 +13,7 @@ it.each([
   ['Please wait 2 minutes before trying again', 120],
   ['Try again in 3 different ways', null],
   ['Try again later.', null],
-])('"%s" asks for a wait of %s s', (message, seconds) => {
+])('parses the provider\'s message "%s" as a wait of %s s', (message, seconds) => {
   expect(parseRequestedWaitMs(message)).toBe(seconds === null ? null : seconds * 1000);
 });
 
@@ -31,7 +31,7 @@ it.each([
   ['{"type":"usage_limit_reached","resets_at":1798560000}', '2026-12-29T16:00Z'],
   ['resets 3pm (Nowhere/Special)', null],
   ['resets soon', null],
-])('"%s" means %s', (message, time) => {
+])('parses the usage limit\'s reset time in "%s" as %s', (message, time) => {
   expect(parseResetTime(message, NOW)).toBe(time === null ? null : Date.parse(time));
 });
 

@@ -21,11 +21,11 @@ const line = (check) =>
   withRunnableChecks({ workspace, task: { checks: [] }, checks: [{ directory: '', ...check }] }).checks[0].command;
 const output = (command) => execFileSync('sh', ['-c', command], { cwd: workspace, encoding: 'utf8' });
 
-it('names a package script by its usual call', () => {
+it('tells the agent to run a check that is a package script by its usual command, such as npm test', () => {
   expect(line({ name: 'npm test', command: 'runner all' })).toBe('npm test');
 });
 
-it('leaves a command alone that needs no package', () => {
+it("gives the agent a check's command unchanged if it uses no program from an installed package", () => {
   expect(line({ command: 'node --test' })).toBe('node --test');
 });
 
@@ -33,10 +33,10 @@ it.each([
   [{ name: 'npm run lint', command: 'runner lint' }, /^lint in/],
   [{ command: 'node -e 0 && runner second # why' }, /^second in/],
   [{ command: 'runner part', directory: 'packages/my app' }, /^part in .*my app/],
-])('rewrites %o to run from the repository root', (check, expected) => {
+])('rewrites the check %o into a command that the agent can run from the repository root', (check, expected) => {
   expect(output(line(check))).toMatch(expected);
 });
 
-it("also rewrites a task's own checks", () => {
+it("also rewrites a task's own checks into commands that the agent can run", () => {
   expect(output(withRunnableChecks({ workspace, task: { checks: ['runner own'] } }).task.checks[0])).toMatch(/^own in/);
 });

@@ -1,7 +1,7 @@
 import { expect, it, onTestFinished, vi } from 'vitest';
 import { UsageReports } from './usage-reports.ts';
 
-it('sends a higher cost at once, and more tokens alone after the interval', async () => {
+it("reports a running agent's cost increase at once, but delays an update that only adds tokens", async () => {
   vi.useFakeTimers();
   onTestFinished(() => void vi.useRealTimers());
   const sent: unknown[] = [];

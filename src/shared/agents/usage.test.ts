@@ -98,7 +98,7 @@ describe('usage reported by agents', () => {
     ['codex-jsonl', 'codex-session.jsonl', 15_250, 40_250],
     ['gemini-json', 'gemini-session.jsonl', 10_200, 26_200],
   ] as const)(
-    '%s notes its tokens after each answer; what an earlier attempt used is not counted again',
+    'the session log of %s gives the tokens after each answer, without those of an earlier attempt',
     (kind, name, first, second) => {
       const lines = recorded(name).split('\n');
       const from = (since: string): number[] => {
@@ -113,7 +113,7 @@ describe('usage reported by agents', () => {
     },
   );
 
-  test('a model agent reports sums, and unknown as soon as one answer was not reported', () => {
+  test('the built-in model agent reports total tokens and cost, which become unknown if one answer lacks usage', () => {
     const line = (body: object): string => JSON.stringify(body);
     const lines = [
       line({ type: 'usage', tokens: 1100, costMicros: 450 }),
@@ -158,7 +158,7 @@ describe('usage reported by agents', () => {
       expect(readUsage(kind, 'hello\n{"type":"result"}\nTokens: 3k sent, 1k received.\n').cost).toBeNull();
   });
 
-  test('the trajectory names what was done and leaves ids and times out', () => {
+  test("the list of an agent's actions has its tool calls and their arguments, without ids or timestamps", () => {
     expect(steps('claude-stream-json', 'claude.jsonl')).toEqual(['Read {"file_path":"/w/parser.js"}']);
     expect(steps('codex-jsonl', 'codex.jsonl')).toEqual(["bash -lc 'ls' -> 0", '[{"path":"parser.js","kind":"update"}]']);
     expect(steps('gemini-json', 'gemini.jsonl')).toEqual(['replace {"file_path":"parser.js"}']);

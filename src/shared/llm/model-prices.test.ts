@@ -51,7 +51,7 @@ test.each([
   { model: 'qwen3-coder-plus' },
   { model: 'deepseek-chat', provider: 'deepseek.chat' },
   { model: 'openai/gpt-oss-120b', provider: 'openai.chat', baseUrl: 'https://api.groq.com/openai/v1' },
-])('has a list price for %j', (source) => {
+])('finds a list price for a call to the model %j', (source) => {
   expect(hasListPrice(source)).toBe(true);
 });
 
@@ -67,11 +67,11 @@ test.each([
   { model: 'qwen3-claude-opus-distilled' },
   { model: 'whisper-1', provider: 'openai.transcription' },
   { model: '' },
-])('has no cost for %j', (source) => {
+])('leaves the cost unknown for a call to the local, proxied or unpriced model %j', (source) => {
   expect(priceCall({ ...source, tokens })).toBeNull();
 });
 
-test("agrees with the library's own calculation for the makers' models", async () => {
+test("agrees with the pricing library's own calculation for models served by their makers", async () => {
   const makers = (await waitForUpdate()).filter(({ id }) => ['anthropic', 'openai', 'google'].includes(id));
   const models = makers.flatMap((maker) => maker.models.map(({ id }) => id));
   const known = models.filter((model) => hasListPrice({ model }) && calcPrice({}, model) !== null);

@@ -41,7 +41,7 @@ describe('a terminal', () => {
     expect(['\u2705', '👍🏽', '👩‍👩‍👧', '🇳🇴', '❤️'].map(displayWidth)).toEqual([2, 2, 2, 2, 2]);
   });
 
-  test('the fast path agrees with the Unicode tables', () => {
+  test('displayWidth agrees with the string-width library for every character below U+2800', () => {
     for (let code = 0; code < 0x28_00; code++) {
       const char = String.fromCodePoint(code);
       if (displayWidth(char) !== stringWidth(char)) expect.fail(`U+${code.toString(16)}`);

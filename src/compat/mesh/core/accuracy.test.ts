@@ -9,7 +9,7 @@ function round(accuracy: AccuracyCounts, seen: number, ready: number): void {
   accuracy.endOperation(AGENTS);
 }
 
-test('reports accuracy as unknown when there are too few observations', () => {
+test('reports the accuracy of lead-time predictions as unknown when there are too few observations', () => {
   const accuracy = new AccuracyCounts();
   for (let agent = 0; agent < 100; agent++) {
     accuracy.recordPrediction(0, 970, false);
@@ -34,7 +34,7 @@ test('measures recovery as the longest streak of operations with too many late a
   expect(steady.read().recovery).toBe(0);
 });
 
-test('pools small operations when it measures recovery', () => {
+test('combines operations with few agents into one sample when it measures how fast lead-time predictions recover', () => {
   const accuracy = new AccuracyCounts();
   for (let i = 0; i < 40; i++) {
     for (let agent = 0; agent < 10; agent++) accuracy.recordPrediction(20, 970, false);

@@ -40,7 +40,7 @@ function planned(estimator: Estimator, change: object = {}): ArrivalPlan {
   return answer.plan;
 }
 
-test('notifies agents at once by default, and with late binding just in time, slowest first', () => {
+test('notifies all agents at once by default, and each just in time, slowest first, under the late-binding policy', () => {
   const estimator = mesh();
   expect([...planned(estimator).sendInMs]).toEqual([0, 0, 0, 0, 0, 0, 0, 0]);
   const { order, sendInMs, leadMs } = planned(estimator, { policy: LATE_BINDING, hedge: false });
@@ -48,7 +48,7 @@ test('notifies agents at once by default, and with late binding just in time, sl
   expect(sendInMs[4]! + leadMs[4]!).toBeCloseTo(10_000, 1);
 });
 
-test('notifies an agent early enough to leave time for its standby', () => {
+test('notifies an agent early enough that its standby can still replace it before the target time', () => {
   const { sendInMs, hedgeInMs, leadMs, standby } = planned(mesh(), { policy: LATE_BINDING });
   expect([...standby]).toEqual([1, 2, 3, 0, 5, 6, 7, 4]);
   for (let slot = 0; slot < 8; slot++) {
@@ -57,7 +57,7 @@ test('notifies an agent early enough to leave time for its standby', () => {
   }
 });
 
-test('a slow agent joins late, and slow and offline agents stay in the count', () => {
+test('the plan gives slow agents a later target time, replaces offline ones and accounts for every invited agent', () => {
   const estimator = mesh();
   estimator.registry.setState(2, 'offline');
   const plan = planned(estimator, { target: 1_200 });
@@ -78,7 +78,7 @@ test('chooses the earliest target time that the required share of agents can mee
   expect(all.target).toBeLessThan(1_000 + all.leadMs[4]! * 1.08);
 });
 
-test('merges 256-byte cluster sketches into one curve of time against share of agents', () => {
+test("merges clusters' lead-time histograms to estimate how long a given share of agents needs to be ready", () => {
   const [left, right] = [leadSketch(), leadSketch()];
   for (let i = 1; i <= 30; i++) {
     left.add(i * 10);
@@ -92,7 +92,7 @@ test('merges 256-byte cluster sketches into one curve of time against share of a
   expect(feasibleMs(leadSketch(), 0.5)).toBeNull();
 });
 
-test("a cluster's sketch has the lead times of online agents only", () => {
+test("a cluster's lead-time histogram leaves out offline agents", () => {
   const { registry } = mesh();
   registry.setState(1, 'offline');
   const sketch = clusterSketch(registry, 0);
@@ -111,7 +111,7 @@ test('answers an infeasible target time with a feasible alternative', () => {
     expect(planned(estimator, { target: soon.earliest }).counts[LATE_JOIN]).toBe(0);
 });
 
-test('when no agent can meet the target time, notifies those that can commit within its window', () => {
+test('when no agent can meet the target time, still notifies those that can commit within the allowed lateness', () => {
   const plan = planned(mesh(), { target: 1_001, windowMs: 2_000 });
   expect(plan.counts[LATE_JOIN]).toBe(plan.invited.length);
   expect(plan.order).toHaveLength(plan.invited.length);
@@ -131,14 +131,14 @@ test('distinguishes no invited agent, no capable agent and no healthy agent', ()
   expect(() => planArrival(estimator, { ...request, invited: Uint32Array.of(99) })).toThrow('agent 99 of 8');
 });
 
-test('gives one slot to an agent that is invited twice, and none to humans', () => {
+test("an operation's plan lists an agent once even if it is invited twice, and leaves out human members", () => {
   expect([...planned(mesh(), { invited: Uint32Array.of(3, 3, 1) }).invited]).toEqual([3, 1]);
   const people = new Registry(new Topology({ sectors: 1, clustersPerSector: 1, agentsPerCluster: 4 }, [2, 0, 0, 0, 0, 2]));
   for (let agent = 0; agent < 4; agent++) people.recordHeartbeat(agent, 0, 0);
   expect([...planned(new Estimator(people)).invited]).toEqual([0, 1]);
 });
 
-test('hedges a silent agent with its standby, and exactly one of them commits', () => {
+test('notifies the standby of an agent that does not answer, and counts the commit of exactly one of the two', () => {
   const operation = new Operation('op-1', planned(mesh(), { policy: LATE_BINDING }));
   for (let slot = 1; slot < 8; slot++) expect(operation.prepared(slot, slot, 1)).toBe(true);
   expect(operation.prepared(0, 1, 1)).toBe(false); // it was not told yet
@@ -156,14 +156,14 @@ test('hedges a silent agent with its standby, and exactly one of them commits', 
   expect(operation.counts).toEqual({ extraSends: 1, conflicts: 0, committed: 1, outside: 0, stopped: 0 });
 });
 
-test('breaks ties between an agent and its standby evenly', () => {
+test('when an agent and its standby are both ready, each is chosen to commit about half of the time', () => {
   let first = 0;
   for (let slot = 0; slot < 1_000; slot++) if (hedgeWinner('op', slot, 0, 1) === 0) first += 1;
   expect(first).toBeGreaterThan(400);
   expect(first).toBeLessThan(600);
 });
 
-test('counts neither an agent whose clock error exceeds the window nor a commit outside the window', () => {
+test("does not count a commit if its distance from the target time or the agent's clock error exceeds the tolerance", () => {
   const operation = new Operation('op-2', planned(mesh()));
   expect(operation.prepared(0, 0, 11)).toBe(false);
   expect(operation.tally()).toEqual({ invited: 8, ready: 0, conflict: 0, transit: 8 });
@@ -173,7 +173,7 @@ test('counts neither an agent whose clock error exceeds the window nor a commit 
   expect(operation.committed(9, 9, 11_000, 1, 0)).toBe('not-invited');
 });
 
-test('a refusal before the target time activates the standby at once', () => {
+test('an agent that refuses an operation before the target time is replaced by its standby at once', () => {
   const operation = new Operation('op-3', planned(mesh()));
   expect(operation.refused(0, 0)).toEqual([0]);
   expect(operation.refused(0, 0)).toEqual([]);

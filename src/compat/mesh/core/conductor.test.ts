@@ -10,7 +10,7 @@ const rules = (strategy: mesh.Begin['strategy'], more: Partial<mesh.Begin> = {})
     timeoutMs,
   ]);
 
-test('each kind of request has a default quorum, window and time that the caller can override', () => {
+test('each kind of mesh operation has a default quorum, timing tolerance and timeout that the caller can override', () => {
   expect(rules('gather')).toEqual([['agents', 950, 500, 5_000]]);
   expect(rules('parallel')).toEqual([['agents', 900, 1_000, 5_000]]);
   expect(rules('wave')).toEqual([

@@ -21,7 +21,7 @@ const ORDER: mesh.Instruct = {
   priority: 1,
 };
 
-test("a commit that arrives during the update of the estimates does not reduce the operation's result", () => {
+test('an operation still reports all agents as ready if a late commit arrives while latency estimates are updated', () => {
   const shape = { sectors: 2, clustersPerSector: 1, agentsPerCluster: 5 };
   const places = new MeshPlacement({ shape, classCounts: [10, 0, 0, 0, 0, 0], root: HOST, regions: [HOST], hosts: [HOST] });
   const coordinator = new Coordinator(places, 0, () => false);

@@ -23,19 +23,19 @@ const steady = (agent: number, change: Partial<Observation> = {}): Observation =
   ...change,
 });
 
-test('derives the quantile from the costs of lateness and of waiting', () => {
+test('chooses the latency quantile for lead times from the relative costs of being late and of waiting', () => {
   expect(criticalTau(19, 1)).toBe(0.95);
   expect(() => criticalTau(0, 1)).toThrow('both above 0');
 });
 
-test('after five observations, the lead time comes from the agent instead of its class', () => {
+test("after five observations, an agent's lead time follows its own latency instead of the default for its type", () => {
   const estimator = mesh();
   for (let i = 0; i < 5; i++) estimator.observe(steady(0, { forwardMs: 20, serviceMs: 30, totalMs: 50 }));
   expect(estimator.centralMs(0, 0, 0)).toBeGreaterThan(45);
   expect(estimator.centralMs(0, 0, 0)).toBeLessThan(55);
 });
 
-test('clamps a sample to twice the estimate and to the observed total time', () => {
+test('caps an outlying latency sample at twice the current estimate and at the observed total time', () => {
   const estimator = mesh();
   for (let i = 0; i < 20; i++) estimator.observe(steady(0));
   const before = estimator.registry.serviceMs[0]!;
@@ -47,7 +47,7 @@ test('clamps a sample to twice the estimate and to the observed total time', () 
   for (const bad of [Number.NaN, -1, Infinity]) expect(cut.observe(steady(0, { totalMs: bad }))).toBeNull();
 });
 
-test('learns the cost of payload size per agent class, and interpolates between samples', () => {
+test('learns how payload size increases latency for each agent type, and interpolates between observed sizes', () => {
   const estimator = mesh();
   for (let i = 0; i < 12_000; i++) {
     const units = [0, 1, 2, 4][Math.floor(i / 20) % 4]!;
@@ -60,7 +60,7 @@ test('learns the cost of payload size per agent class, and interpolates between 
   expect(at(3)).toBeCloseTo((at(2) + at(4)) / 2, 5);
 });
 
-test('a queue report expires after ten seconds', () => {
+test("ignores an agent's reported queue depth once the report is ten seconds old", () => {
   const estimator = mesh();
   estimator.registry.recordHeartbeat(0, 1_000, 30);
   expect(estimator.depthBucket(0, 2_000)).toBe(6);
@@ -81,7 +81,7 @@ test('a queue report expires after ten seconds', () => {
   }
 });
 
-test('predictions reach the stated coverage for any distribution', () => {
+test('predicted p50, p90 and p99 latencies cover those shares of heavy-tailed samples', () => {
   const estimator = mesh();
   const random = seededRandom('coverage');
   const tail = (): number => 60 * (random.chance(0.1) ? 1 + 9 * random.unit() : 0.8 + 0.4 * random.unit());
@@ -94,7 +94,7 @@ test('predictions reach the stated coverage for any distribution', () => {
   expect(() => estimator.ratio(1, 0.9999)).toThrow('.5 to .999');
 });
 
-test('freezes a cluster whose latencies shift together twice in a row, until it is recalibrated', () => {
+test('stops learning from a cluster whose latencies all shift the same way twice in a row, until it is recalibrated', () => {
   const estimator = mesh();
   for (let i = 0; i < 400; i++) estimator.observe(steady(i % 20));
   const lead = estimator.centralMs(0, 0, 0);
@@ -132,7 +132,7 @@ test('flags twice the usual impedance as a spike, and an unpredictable agent as 
   expect(detectAnomalies(estimator, 1)).toContain('unstable');
 });
 
-test("a refresh updates impedance, score and state from the estimates, and adds the host's delay", () => {
+test("a refresh sets each agent's lead time and health state from its latency estimate plus its host's delay", () => {
   const estimator = mesh();
   const { registry } = estimator;
   for (let i = 0; i < 20; i++) estimator.observe(steady(0, { forwardMs: 1_500, serviceMs: 1_500, totalMs: 3_000 }));

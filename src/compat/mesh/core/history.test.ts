@@ -1,7 +1,7 @@
 import { expect, test } from 'vitest';
 import { History } from './history.ts';
 
-test("records each minute's lowest active share, from when a sector first came online", () => {
+test("records a sector's lowest share of active agents in each minute, from when the sector first came online", () => {
   const history = new History(2);
   const take = (second: number, active: readonly number[], impedanceMs: readonly number[]): void =>
     history.record(second * 1_000, active, [300, 300], impedanceMs);

@@ -54,7 +54,7 @@ const ask = (capability: string, until: number, agent?: number, everybody = fals
     ...(agent === undefined ? {} : { agent }),
   });
 
-describe('jobs', () => {
+describe('the actor for jobs delegated to mesh agents or on-call users', () => {
   test('reports how much of an oversized answer was dropped', () => {
     onCall('ann', 9, 17);
     ask('judgment', NOON + 4 * HOUR);
@@ -84,7 +84,7 @@ describe('jobs', () => {
     expect(job(1).asked).toEqual(['ann', 'bob']);
   });
 
-  test('a job waits for an on-call window, is refused if none starts in time, and expires', () => {
+  test('holds a job until a user is on call, refuses it if nobody will be in time, and expires it if unanswered', () => {
     expect(ask('judgment', NOON + HOUR)).toMatchObject({ refused: expect.stringContaining('no one is on call') });
     onCall('eve', 18, 20);
     expect(ask('judgment', NOON + HOUR)).toMatchObject({ refused: expect.any(String) });
@@ -97,13 +97,13 @@ describe('jobs', () => {
     expect(job(1)).toMatchObject({ state: 'expired', answer: 'eve did not answer in time' });
   });
 
-  test('does not ask about an action that the user has already consented to', () => {
+  test('answers yes without asking if the on-call user has approved the action in advance', () => {
     onCall('ann', 9, 17, ['deploy']);
     ask('deploy', NOON + HOUR);
     expect(job(1)).toMatchObject({ state: 'done', answer: 'yes', by: 'ann (approved in advance)' });
   });
 
-  test("a program's job ends with its outcome, also after a crash", () => {
+  test("fails an agent's job that a crash interrupted, and expires one whose outcome never arrives", () => {
     ask('reasoning', NOON + HOUR, 812);
     expect(started).toMatchObject([{ name: 'mesh-jobs.run', kind: 'once', payload: { job: 1, agent: 812 } }]);
     const again = new JobActor();

@@ -13,7 +13,7 @@ const settled = (registry: Registry): Registry => {
   return registry;
 };
 
-test('the score grows with the lead time: 500 at 500 ms and 800 at 2 s', () => {
+test("maps an agent's lead time to an impedance score from 0 to 1,000: 500 at 500 ms and 800 at 2 s", () => {
   expect([0, 100, 500, 2_000, 4_500, Infinity].map(impedanceScore)).toEqual([0, 167, 500, 800, 900, 1_000]);
   expect(() => impedanceScore(-1)).toThrow('a lead of -1 ms');
 });
@@ -76,7 +76,7 @@ test('routes a capability to the agent with the lowest impedance, avoiding slow 
   expect(registry.route([{ capability: 'transform' }], 1, { scoreMax: 1_000 })).toEqual({ ok: true, agents: [7] });
 });
 
-test('reports that no agent has an unknown capability', () => {
+test('routing fails with no-capable-agent, and names the capability, if no agent has it', () => {
   expect(settled(small()).route([{ capability: 'llm-inference' }], 1)).toMatchObject({
     ok: false,
     reason: 'no-capable-agent',

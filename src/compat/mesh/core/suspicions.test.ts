@@ -57,7 +57,7 @@ it.each<readonly [string, (agent: number, question: number) => string]>([
   expect(runQuestions(questions).guilty).toEqual([]);
 });
 
-it('does not mark an agent faulty if its context differs', () => {
+it('does not suspect an agent for deviating answers if it has received different broadcasts than its cluster', () => {
   by.context[13] = 2;
   expect(runQuestions(['a', 'b', 'c', 'd', 'e', 'f'].map((question) => [question, CLUSTER, oneWrongAnswer] as const))).toEqual({
     guilty: [],

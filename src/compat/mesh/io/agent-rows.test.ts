@@ -81,8 +81,8 @@ const committed = (): mesh.Committed[] =>
 const agentsIn = (messages: readonly { readonly agents: readonly number[] }[]): number[] =>
   messages.flatMap(({ agents }) => agents);
 
-describe('the agent table of a host', () => {
-  test('reports all prepares in one message, and all commits in one at the target time', () => {
+describe("a host's mesh agents", () => {
+  test('report all prepares in one message, and all commits in one at the target time', () => {
     const rows = rowsOf();
     rows.prepare(prepare(), 'root', 1_000);
     until(rows, 1_120);
@@ -92,7 +92,7 @@ describe('the agent table of a host', () => {
     expect(Math.max(...rows.depth)).toBe(0);
   });
 
-  test('a dead or halted agent does not reply', () => {
+  test('do not reply when they are dead or halted', () => {
     const rows = rowsOf();
     rows.alive[3] = 0;
     rows.held[4] = 1;
@@ -129,7 +129,7 @@ describe('the agent table of a host', () => {
     expect(late!.off_us[0]).toBeGreaterThanOrEqual(30_000);
   });
 
-  test('the event loop commits once if the commit gate is stalled at the target time', () => {
+  test('commit exactly once, from the event loop, if the thread that times commits stalls at the target time', () => {
     const rows = rowsOf();
     rows.prepare(prepare(), 'root', 1_000);
     until(rows, 1_050);
@@ -144,7 +144,7 @@ describe('the agent table of a host', () => {
     expect(committed()).toHaveLength(1);
   });
 
-  test('a broadcast updates the context, except that an agent which missed an earlier one reports a conflict', () => {
+  test('apply a broadcast, except for an agent that missed an earlier one, which reports a conflict', () => {
     const rows = rowsOf();
     rows.prepare(prepare({ verb: 'sync', payload: { text: 'one', context: 0 }, runs: [0, 9] }), 'root', 1_000);
     until(rows, 1_120);
@@ -161,7 +161,7 @@ describe('the agent table of a host', () => {
     expect(conflict.conflicts).toMatchObject([{ agent: 9, type: 'CONTEXT_DIVERGENCE', expected: contextText(first) }]);
   });
 
-  test('applies a postponement and an abort, and releases an unneeded standby', () => {
+  test("apply an operation's postponement and abort, and release an unneeded standby", () => {
     const rows = rowsOf();
     rows.prepare(prepare(), 'root', 1_000);
     rows.prepare(prepare({ runs: [2, 1], stands_for: [8] }), 'root', 1_000);
@@ -180,7 +180,7 @@ describe('the agent table of a host', () => {
     expect(Math.max(...rows.depth)).toBe(0);
   });
 
-  test('ignores a redelivered broadcast', () => {
+  test('ignore a redelivered broadcast', () => {
     const rows = rowsOf();
     for (const operation of ['o', 'again']) {
       rows.prepare(prepare({ operation, verb: 'sync', payload: { text: 'one', context: 0 }, target: now + 100 }), 'root', now);
@@ -238,7 +238,7 @@ describe('the agent table of a host', () => {
     expect(conflicts.map(({ expected, received }) => `${expected}: ${received}`)).toEqual(['one: never', 'one: never']);
   });
 
-  test('a call receives the target time, and is aborted a second after the window', async () => {
+  test("an agent's function receives the target time, and is aborted a second after the allowed lateness", async () => {
     const seen = [];
     const rows = rowsOf({ ms: () => 0, call: (call) => new Promise(() => void seen.push(call)) }, 1);
     rows.prepare(prepare({ runs: [0, 1] }), 'root', 1_000);
@@ -253,7 +253,7 @@ describe('the agent table of a host', () => {
     expect(said).toEqual([]);
   });
 
-  test('a broadcast that returns after its signal was aborted still counts, and one that hangs is skipped in the end', async () => {
+  test('a slow broadcast handler that finally returns counts as delivered, and one that hangs is skipped and reported', async () => {
     const slow = Promise.withResolvers();
     const rows = rowsOf({ ms: () => 0, call: ({ agent }) => (agent === 0 ? slow.promise : new Promise(() => {})) }, 2);
     const wait = async (ms) => {
@@ -277,7 +277,7 @@ describe('the agent table of a host', () => {
     ]);
   });
 
-  test('a recount lists the agents that committed and those that never will, but not those still working', () => {
+  test('when asked again for results, report which agents committed and which never will, omitting those still working', () => {
     const rows = rowsOf({ ms: (agent) => (agent === 2 ? 5_000 : 5), call: null }, 5);
     rows.prepare(prepare({ runs: [0, 4] }), 'root', 1_000); // the last one never heard of it
     until(rows, 1_050);
@@ -291,7 +291,7 @@ describe('the agent table of a host', () => {
     ]);
   });
 
-  test('reports what a program waits for, and reports a thrown error as a conflict', async () => {
+  test("report what an agent's function is waiting for, and report an error that it throws as a conflict", async () => {
     let release = (): void => {};
     const call = ({ agent, waitingOn }: AgentCall): unknown => {
       if (agent === 1) throw new Error('no such file');

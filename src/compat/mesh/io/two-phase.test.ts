@@ -113,7 +113,7 @@ describe('a module with prepare, commit and abort', () => {
     ['no decision', () => {}, 'missed'],
     ['a decision that arrives after T', (h) => (h.block(501), h.decide('COMMIT')), 'missed'],
     ['the decision to abort', (h) => h.decide('ABORT'), 'aborted'],
-  ])('aborts after %s', async ([, decide, outcome]) => {
+  ])('has its abort function called after %s', async ([, decide, outcome]) => {
     const h = await prepared();
     decide(h);
     await h.until(T + 100);
@@ -169,7 +169,7 @@ describe('a module with prepare, commit and abort', () => {
     expect(h.columns.abandoned[2]).toBe(1);
   });
 
-  test('an automatic T is known from the decision on', async () => {
+  test('with an automatically chosen target time, commit receives that time and prepare does not', async () => {
     const times = [];
     const note = ({ at }) => void times.push(at);
     const h = await prepared({ prepare: note, commit: note }, { timing: 'decided-open', target: 60_000, runs: [0, 1] });

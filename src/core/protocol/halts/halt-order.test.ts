@@ -265,7 +265,7 @@ describe('a halt log that follows another machine', () => {
     return log;
   };
 
-  it('ramps up only work that began before the resume arrived, regardless of the remote clock', () => {
+  it('after a remote resume, throttles only work that began before the resume arrived, whatever the remote clock says', () => {
     const log = following();
     expect(log.admit(relay(2, boss(halt(1, 'global'))), AT)).toBeNull();
     expect(log.admit(relay(3, boss({ ...resume(2, 1, 'global'), at: AT + 60_000 })), AT)).toBeNull();
@@ -310,7 +310,7 @@ describe('a halt log that follows another machine', () => {
   });
 });
 
-it('refuses a scope without a slash, but keeps a stored order for it valid', () => {
+it('refuses an incomplete halt scope such as "agents", but still accepts a stored order that has one', () => {
   expect(['global', 'mesh', 'agent/s', 'agents', 'runs', 'hosts', 'agent', 'agent/'].filter(isHaltScope)).toEqual([
     'global',
     'mesh',

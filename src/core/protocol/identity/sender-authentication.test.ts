@@ -75,7 +75,7 @@ it('a dead letter cannot be resubmitted once its sender has no valid key', async
   expect(retried(T0 + 6)).toBe('bad-signature');
 });
 
-it("accepts a migrated agent from both hosts until each host's latest certificate expires", async () => {
+it("accepts messages of an agent that moved from both its old and new host, until that host's certificate expires", async () => {
   const { shown, heard } = await listener();
   shown(A, 1, T0 + 1000);
   shown(B, 2, T0 + 1000);

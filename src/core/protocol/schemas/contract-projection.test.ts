@@ -17,7 +17,7 @@ const condition = {
 };
 const nested = (levels: number, leaf: object): object => (levels === 1 ? leaf : { op: 'not', of: nested(levels - 1, leaf) });
 
-describe('projection at the consumer', () => {
+describe("fitting a received message to the consumer's version of the schema", () => {
   it('leaves a message that fits as it is, and does not copy it', () => {
     const message = { id: '1', lines: [{ sku: 'a' }] };
     const seen = projectMessage(order, message);
@@ -110,7 +110,7 @@ describe('projection at the consumer', () => {
   });
 });
 
-describe('projectable schemas', () => {
+describe('schemas that allow unknown fields to be dropped from a message', () => {
   it('exclude those whose constraints are affected by dropping properties', () => {
     const object = { type: 'object', properties: { a: {} }, additionalProperties: false };
     expect(isProjectable(bundle(object))).toBe(true);

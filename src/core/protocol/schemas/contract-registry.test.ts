@@ -43,7 +43,7 @@ describe('contract negotiation between two hosts', () => {
   const told = (...contracts: Contract[]): ContractIdentity[] =>
     contracts.map(({ type, minor, hash }, i) => ({ type, minor, hash, number: 500 + i }));
 
-  it('accepts equal schemas, projects other minor versions and dead-letters unknown contracts', () => {
+  it('accepts equal schemas, adapts messages of other minor versions and dead-letters unknown contracts', () => {
     const met = here.meet(
       told(
         make('c.event.c.v1'),
@@ -67,7 +67,7 @@ describe('contract negotiation between two hosts', () => {
     });
   });
 
-  it('also projects a contract that is one minor version behind', () => {
+  it('adapts messages to the local schema also when the peer is one minor version behind', () => {
     const met = here.meet(told(make('a.event.a.v1', 0)));
     expect(met.ok && met.byNumber.get(500)?.how).toBe('projected');
   });

@@ -85,13 +85,13 @@ describe('the hash of a contract', () => {
     );
   });
 
-  it('does not depend on the order in which fields and terms were written', () => {
+  it('does not depend on the order in which fields and delivery settings were written', () => {
     const first = hash(Type.Object({ a: Type.Integer({ minimum: 0, maximum: 9 }), b: Type.String() }), { p50: 2, p95: 5 });
     const second = hash(Type.Object({ b: Type.String(), a: Type.Integer({ maximum: 9, minimum: 0 }) }), { p95: 5, p50: 2 });
     expect(second).toBe(first);
   });
 
-  it('changes with the schema, the terms and the name', () => {
+  it('changes with the schema, the delivery settings and the name', () => {
     const hashes = [
       hash(Type.Object({ a: Type.Integer() })),
       hash(Type.Object({ a: Type.Optional(Type.Integer()) })),
@@ -125,7 +125,7 @@ describe('the version of a contract', () => {
   });
 });
 
-describe('the terms of a contract', () => {
+describe('the delivery settings of a contract', () => {
   it('are rejected if the TTL range is invalid', () => {
     expect(() => defineContract('a.event.b.v1', Order, { ttlMin: 5000, ttlMax: 1000 })).toThrow(
       'ttlMin (5000 ms) must be between 1 and ttlMax (1000 ms)',

@@ -162,7 +162,7 @@ describe('the authentication tag of a frame', () => {
     expect(seen).toBe(frame.length - 32);
   });
 
-  it('does not make a frame valid under a different contract table', () => {
+  it('does not make a frame acceptable to a receiver that negotiated a different set of contracts', () => {
     const other = new WireTable([Noted]);
     expect(refusal(openFrame(frameOf(orderNumber(1)), other, unseal)).reason).toBe('unknown-contract');
   });
@@ -284,7 +284,7 @@ describe('frame limits', () => {
 describe('the contracts of two hosts', () => {
   const changed = defineContract('order.intent.route.v1', Type.Object({ symbol: Type.String() }));
 
-  it('are numbered alike by both, in whatever order each of them names them', () => {
+  it('get the same wire numbers on both hosts, in whatever order each host lists them', () => {
     const here = new WireTable([RouteOrder, Noted]);
     const there = new WireTable([Noted, RouteOrder]);
     expect(hex(here.fingerprint)).toBe(hex(there.fingerprint));

@@ -97,7 +97,7 @@ describe('a payload on the wire', () => {
     expect(JSON.stringify(value)).toBe(text);
   });
 
-  it('has one form for a string with an unpaired surrogate', () => {
+  it('has exactly one accepted encoding for a string with an unpaired surrogate', () => {
     const escaped = (literal: string) => read(shapeOf(Type.String()), [0x80, 0x80, 0x80, 1, literal.length], literal);
     expect(escaped('"\\ud800"')).toEqual({ value: '\ud800' });
     for (const literal of ['"\\uD800"', '"a"', '"', '[]']) expect(escaped(literal)).toMatch('not canonically encoded');

@@ -9,7 +9,7 @@ const unowned = (hosts) => hosts.map((host) => ({ host, node: null }));
 const countLoads = (nodes, plan) => nodes.map(({ name }) => [...plan.values()].filter((node) => node === name).length);
 
 describe('assignHosts', () => {
-  it('is even and stable, and moves only the hosts of a node that joins or leaves', () => {
+  it('spreads hosts evenly over nodes, and moves only those that a joining node gains or a leaving node held', () => {
     for (const count of [1, 2, 5, 12, 13, 64])
       for (let size = 1; size <= 7; size++) {
         const hosts = makeHosts(count);
@@ -29,7 +29,7 @@ describe('assignHosts', () => {
       }
   });
 
-  it('gives nothing to a node that drains or does not accept it, and little to one without NATS', () => {
+  it('gives no host to a node that is draining or cannot run it, and uses a node without NATS only as a last resort', () => {
     const [a, b, c] = makeNodes(3, ['h0', 'h1']);
     const nodes = [{ ...a, state: 'draining' }, { ...b, nats: 'down', accepts: ['h0', 'h1', 'h2'] }, c];
     const owners = ['n0', 'n1', 'n2', 'n2'].map((node, index) => ({ host: `h${index}`, node }));

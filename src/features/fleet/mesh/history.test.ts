@@ -24,7 +24,7 @@ function mesh() {
   return { sector, health, startRoot, history: startRoot('a') };
 }
 
-it('judges availability after an hour, and follows an outage across a change of the root', async () => {
+it('checks availability against its target only after an hour, and keeps tracking an outage when the root node changes', async () => {
   const { sector, startRoot, history } = mesh();
   await pass(59);
   expect((await row(history, 'active')).met).toBeNull();
@@ -44,7 +44,7 @@ it('judges availability after an hour, and follows an outage across a change of 
   expect((await row(next, 'cluster')).value).toBe('unknown yet');
 });
 
-it('does not count the removal of members as a recovery', async () => {
+it('does not count a sector as recovered when its lost members are merely removed', async () => {
   const { sector, health, history } = mesh();
   await pass(1);
   Object.assign(sector, { active: 50, lost: 50 });
@@ -59,7 +59,7 @@ it('does not count the removal of members as a recovery', async () => {
   });
 });
 
-it('times a cascade once, over all its phases', async () => {
+it("measures a cascade's duration as the total of all its phases", async () => {
   const { history } = mesh();
   const result = { counts: { invited: 1, prepared: 1, committed: 1, inWindow: 1 }, members: [], windowMs: 50 };
   for (const phase of [1, 2, 3]) {

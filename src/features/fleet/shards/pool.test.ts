@@ -89,7 +89,7 @@ function simulate(seed: number) {
   return decisions;
 }
 
-it('keeps its limits, drains before it stops an instance, and comes to rest at its minimum', () => {
+it('an autoscaled shard pool stays within its limits, drains instances before stopping them, and settles at its minimum', () => {
   const reasons = Array.from({ length: 30 }, (_, seed) => simulate(seed + 1)).flatMap((all) => all.map(({ why }) => why));
   expect(new Set(reasons).size).toBe(6);
   expect(simulate(7)).toEqual(simulate(7));

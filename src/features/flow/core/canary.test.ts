@@ -20,13 +20,13 @@ it("a partition does not promote a canary while another partition's result is un
   expect(fleetStep(PLAN, [release, partition(0).release])).toMatchObject({ share: 100 });
 });
 
-it('partitions that have too few messages each promote a canary together', () => {
+it('a canary is promoted on the combined results of partitions that each have too few messages to decide', () => {
   const { release } = partition(80);
   expect(fleetStep(PLAN, [release])).toBe(null);
   expect(fleetStep(PLAN, [release, release])).toMatchObject({ share: 100 });
 });
 
-it('a missed rollout step is repeated without counting twice or undoing a rollback', () => {
+it("a canary's traffic increase is repeated for a partition that missed it, but never applied twice or after a rollback", () => {
   const plan = { ...PLAN, share: 5 };
   const [ahead, behind] = [partition(0, 0, plan), partition(0, 0, plan)];
   ahead.advance(5, 'fine', 0);

@@ -2,7 +2,7 @@ import { expect, it, vi } from 'vitest';
 import { HOT_INPUTS_MAX } from '../core/index.ts';
 import { LetterUpkeep } from './letter-upkeep.ts';
 
-it('discards the progress of dead letters dropped before startup, before it moves progress out of memory', async () => {
+it('at startup, discards the saved steps of dropped dead letters before it evicts those of the others from memory', async () => {
   const letters = Array.from({ length: 2 * HOT_INPUTS_MAX }, (_, i) => `letter-${i}`);
   const dropped = [letters[0], letters.at(-1)];
   const read = async (_, { keys }) => keys.flatMap((key) => (dropped.includes(key.slice('own/'.length)) ? [] : [{ key }]));

@@ -5,7 +5,7 @@ import { offlineBlobs } from '../testing/offline.ts';
 import { NO_STATE, readState, stateChange } from './state-text.ts';
 
 it.each(['append', 'slide', 'edit'])(
-  'reads back every state of a history that changes by %s, and writes far less than all of them',
+  "stores a handler's state as deltas after each %s, reads it back exactly, and writes under a quarter of full copies",
   async (how) => {
     const random = seededRandom(how);
     const blobs = offlineBlobs(undefined);

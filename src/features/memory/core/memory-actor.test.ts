@@ -52,7 +52,7 @@ describe('a learned memory', () => {
     expect(ids.map((id) => host.engram(id)!.changed)).toEqual(ids.map(() => START));
   });
 
-  it('has no more authority than its weakest source', () => {
+  it('is trusted no more than the least trusted memory that it was derived from', () => {
     const host = new MemoryHost(0, {
       config: {
         ceilings: { 'agent:test/rumour': 200 },

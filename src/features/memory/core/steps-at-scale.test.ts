@@ -62,7 +62,7 @@ describe('a host that lost its disk after its peers compacted', () => {
   });
 });
 
-describe('the work per input', () => {
+describe("the memory actor's work per input", () => {
   /** Operations that are read take a fraction of a microsecond each, bytes that are put a few nanoseconds. */
   const READS_MAX = 1500;
   const BYTES_MAX = 1_000_000;

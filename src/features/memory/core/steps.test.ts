@@ -26,7 +26,7 @@ describe('replicated writes', () => {
     expect(known()).toBe(300);
   });
 
-  it('have no more authority than their transitive sources now have, also after a restart', () => {
+  it('lose trust when a memory that they indirectly derive from loses trust, also after a restart', () => {
     const net = new MemoryNet(2, { ceilings: { 'agent:test/rumour': 200 } });
     const [a] = net.hosts;
     const replicas = [0, 1].map((n) => net.replica(n));

@@ -20,7 +20,7 @@ test("a cluster's breaker opens at 6 failures of 30, and retries after 30 s, the
   expect(breakers.admitted(4, 93 * SECOND)).toBe(Infinity);
 });
 
-test('failures of more than a minute ago are forgotten', () => {
+test("a cluster's circuit breaker does not count failures of more than a minute ago", () => {
   const breakers = new Breakers(new Topology());
   for (let minute = 0; minute < 20; minute++) expect(breakers.record(4, 25, 5, minute * 65 * SECOND)).toEqual([]);
 });

@@ -9,7 +9,7 @@ const exchange = (at: number, forward: number, reverse: number, offset: number, 
   returned: at + forward + held + reverse,
 });
 
-test("a steady clock's true offset is within the bound, however asymmetric the network delay", () => {
+test("the estimated error bound contains a steady clock's true offset, however asymmetric the network delay", () => {
   fc.assert(
     fc.property(
       fc.array(
@@ -34,7 +34,7 @@ test("a steady clock's true offset is within the bound, however asymmetric the n
   );
 });
 
-test('the shortest round trip gives the tightest bound, which widens with age', () => {
+test('the shortest round trip gives the tightest bound on clock error, which widens as the sample ages', () => {
   const clock = new ClockBound();
   clock.addExchange(exchange(0, 50, 50, 3));
   clock.addExchange(exchange(1_000, 2, 2, 3));
@@ -53,7 +53,7 @@ test('detects a clock jump and discards earlier samples', () => {
   expect(clock.addExchange({ sent: 10, received: Number.NaN, answered: 30, returned: 20 })).toBe('impossible');
 });
 
-test('raises a claimed bound of zero to the minimum, or to the measured bound if measurements contradict it', () => {
+test('an agent that claims zero clock error gets the minimum error bound, or the measured one if its clock is off', () => {
   const good = new ClockBound();
   good.addExchange(exchange(0, 10, 10, 0.2));
   expect(good.withClaim(0, 21)).toEqual({ offsetMs: 0, boundMs: BOUND_MIN_MS });

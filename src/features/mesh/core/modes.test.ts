@@ -3,7 +3,7 @@ import { allowedIn, type AdmissionRequest, modeForActiveShare, MODES } from './m
 
 const asked: AdmissionRequest = { priority: 1, agents: 100, isMeshWide: false, approvedBy: null };
 
-test('the mode becomes more restrictive as the share of online agents falls', () => {
+test("the mesh's operating mode becomes more restrictive as the share of online agents falls", () => {
   expect([0.95, 0.8, 0.6, 0.3, 0.299].map(modeForActiveShare)).toEqual(MODES);
   expect([0.949, 0.799, 0.599].map(modeForActiveShare)).toEqual(MODES.slice(1, 4));
   expect(allowedIn('FULL', { ...asked, priority: 0, agents: 30_000, isMeshWide: true })).toEqual({ ok: true });

@@ -1,7 +1,7 @@
 import { expect, test } from 'vitest';
 import { decideBeforeT, trinaryQuorum } from './quorum.ts';
 
-test('proceeds when enough agents are ready, with the ready share as its confidence', () => {
+test('an operation proceeds when enough agents are ready, and reports the share of ready agents as its confidence', () => {
   expect(trinaryQuorum({ invited: 1_000, ready: 960, conflict: 20, transit: 20 })).toMatchObject({
     decision: 'PROCEED',
     confidence: 0.95,
@@ -9,7 +9,7 @@ test('proceeds when enough agents are ready, with the ready share as its confide
   expect(trinaryQuorum({ invited: 1_000, ready: 950, conflict: 50, transit: 0 }).decision).toBe('PROCEED');
 });
 
-test('waits when too many agents are in transit, even if enough are ready', () => {
+test('an operation waits while too many agents have not answered yet, even if enough are ready', () => {
   const rule = { readyMin: 0.8, conflictMax: 0.05, transitMax: 0.1 };
   expect(trinaryQuorum({ invited: 100, ready: 85, conflict: 0, transit: 15 }, rule).decision).toBe('WAIT');
 });

@@ -39,7 +39,7 @@ test('adding 1,000 agents fills free slots or creates 34 clusters in the smalles
   expect(mesh.lead[again.newClusters[0]!]).toBe(mesh.members(again.newClusters[0]!)[0]);
 });
 
-test('a backup takes over from a lead that is gone, and from a coordinator', () => {
+test("a backup agent takes over when a cluster's lead or a sector's coordinator is down", () => {
   const mesh = new Topology({ sectors: 2, clustersPerSector: 2, agentsPerCluster: 4 });
   const [lead, backup] = [mesh.lead[0]!, mesh.backupLead[0]!];
   expect(mesh.promote(0, (agent) => agent !== lead)).toBe(true);
@@ -54,7 +54,7 @@ test('a backup takes over from a lead that is gone, and from a coordinator', () 
   expect(mesh.takeOver(0, () => false)).toBe(false);
 });
 
-test('in a cluster each member stands by for one other of its class', () => {
+test("each agent's standby is the next live agent of the same type in its cluster, or none if all are down", () => {
   const mesh = new Topology({ sectors: 1, clustersPerSector: 1, agentsPerCluster: 5 }, [5, 0, 0, 0, 0, 0]);
   expect(mesh.members(0).map((agent) => mesh.standbyOf(agent, alwaysUp))).toEqual([1, 2, 3, 4, 0]);
   expect(mesh.standbyOf(0, (agent) => agent !== 1)).toBe(2);

@@ -43,7 +43,7 @@ describe('the Fisher market', () => {
   });
 });
 
-describe('the auction', () => {
+describe('the second-price auction for KV-cache space', () => {
   type Rule = typeof secondPrice<{ bidder: string; amount: number }>;
   /** Auctions in which some other bid would have served a bidder better than its true value. */
   function profitableLies(rule: Rule): number {
@@ -62,7 +62,7 @@ describe('the auction', () => {
     return lies;
   }
 
-  it('rewards no bid more than the true value, unlike a first-price auction', () => {
+  it('never lets a client gain by bidding other than its true value, unlike a first-price auction', () => {
     expect(profitableLies(secondPrice)).toBe(0);
     const firstPrice: Rule = (bids, reserve) => {
       const result = secondPrice(bids, reserve);
@@ -71,7 +71,7 @@ describe('the auction', () => {
     expect(profitableLies(firstPrice)).toBeGreaterThan(100);
   });
 
-  it('takes the price from a budget that refills in a minute and keeps a tenth', () => {
+  it("charges a client's credit balance, which refills in a minute and has an unspendable reserve of a tenth", () => {
     const [credits, client] = [new Credits(), { caller: 'a', weight: 2 }];
     credits.pay(client, 150, 0);
     expect(credits.budget(client, 0)).toBe(50);
@@ -107,7 +107,7 @@ describe('a router with a KV-cache budget', () => {
   }
   const countOf = (steps: readonly { ask: Ask }[], caller: string) => steps.filter(({ ask }) => ask.caller === caller).length;
 
-  it('shares the admitted tokens in proportion to the weights', () => {
+  it('divides the admitted tokens among clients in proportion to their weights', () => {
     const { ask, serve } = routerOf(1_000);
     ask('heavy', 100, { weight: 3 }, 1_000);
     ask('large', 400, {}, 1_000);
@@ -116,7 +116,7 @@ describe('a router with a KV-cache budget', () => {
     expect(countOf(served, 'large')).toBe(20);
   });
 
-  it('lets the highest bid go first at the second price, and the payment lowers the share of the winner', () => {
+  it('serves the highest bidder first at the second-highest bid, and the payment lowers its later share of requests', () => {
     const { ask, serve } = routerOf(100);
     ask('other', 100, {}, 200);
     ask('winner', 100, {}, 200);
@@ -128,7 +128,7 @@ describe('a router with a KV-cache budget', () => {
     expect(Math.abs(countOf(later, 'winner') - 50)).toBeLessThanOrEqual(1); // 50 credits against 100
   });
 
-  it('charges nothing without contention, and never more than a client has', () => {
+  it('charges a bidder nothing without contention, and never more credits than it has', () => {
     const { ask, serve } = routerOf(100);
     ask('a', 100, { bid: 90 });
     expect(serve(1)[0]!.price).toBeUndefined();
@@ -140,7 +140,7 @@ describe('a router with a KV-cache budget', () => {
     expect(paid.b).toBeLessThanOrEqual(90.001);
   });
 
-  it('rejects a prompt beyond every budget, and sends one to the server that can hold it', () => {
+  it("rejects a prompt too large for every server's cache, and sends one that may fit to the larger server", () => {
     const { ask, steps } = routerOf(100, 300);
     ask('a', 301);
     ask('a', 5_000, { tokensMin: 50 });
@@ -150,7 +150,7 @@ describe('a router with a KV-cache budget', () => {
     ]);
   });
 
-  it('frees the tokens of a client that left, once the server has had time to notice', () => {
+  it("frees the cache space of a disconnected client's request once the server has had time to notice", () => {
     const { router, ask, steps } = routerOf(100);
     const [running, queued, last] = ask('a', 100, {}, 3);
     steps();

@@ -217,7 +217,7 @@ describe('a failing server', () => {
   });
 });
 
-describe('the blocks of a prompt', () => {
+describe('the cache block hashes of a prompt', () => {
   it('match for a common prefix, however the prompts are chunked', () => {
     const text = Array.from({ length: 900 }, (_, i) => `line ${i}`).join('\n');
     const blocks = hashPromptBlocks([text]);

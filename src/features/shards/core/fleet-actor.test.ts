@@ -31,7 +31,7 @@ it.each([
   [{ kind: 'replica' }, false],
   [{ kind: 'swat' }, false],
   [{ kind: 'replica', origin: OTHER }, true],
-] as const)('the fleet stops only the idle shards that it started: %j', (options, ends) => {
+] as const)('autoscaling stops an idle shard only if the fleet itself started it: %j', (options, ends) => {
   const { sent, beat, hear } = shard(options);
   hear(fleet.LeadIntent, { token: 1, leads: true }, ME);
   for (const now of [0, 500, 20_000]) beat(now);

@@ -57,7 +57,7 @@ it('rebuilds every state of a database exactly from its changes, across VACUUM',
   );
 });
 
-it('reads only the history that has changed, and misses no change, also after going back in time', async () => {
+it('an incremental backup reads only changed history rows and misses none, even after the database was rolled back', async () => {
   const [top, random] = [directory(), seededRandom(2)];
   let database = new DatabaseSync(':memory:');
   const block = '(NULL, 0, 0, 0, 0, 0, 0, 0, randomblob(50))';

@@ -36,7 +36,7 @@ it('delivers at most 256 messages per recipient in a turn, so that timers and I/
   expect(got).toBe(1000);
 });
 
-it('reports each expiry within a second, also behind a long-lived message and for a resend', () => {
+it('reports an expired undelivered message within a second, even if it is queued behind a long-lived one or was resent', () => {
   vi.useFakeTimers({ now: 0 });
   onTestFinished(() => void vi.useRealTimers());
   const told: number[] = [];

@@ -3,7 +3,7 @@ import { childProxyVariables, chooseProxy } from './variables.ts';
 
 const choose = (url: string, env: Record<string, string>) => chooseProxy(new URL(url), env)?.url.host ?? null;
 
-test('the scheme chooses the variable, and the lower-case name comes first', () => {
+test("chooses HTTPS_PROXY or HTTP_PROXY by the URL's scheme, and prefers the lower-case variable", () => {
   const env = { https_proxy: 'a:1', HTTPS_PROXY: 'b:1', http_proxy: '', HTTP_PROXY: ' http://c:1/ ' };
   expect(choose('https://x.invalid', env)).toBe('a:1');
   expect(choose('http://x.invalid', env)).toBe('c:1');
@@ -29,7 +29,7 @@ test.each([
 });
 
 test.each(['http://me:secret@', 'socks5://me:secret@a', 'me:secret@a:port', 'http://me:12/secret@a', 'http://me:p@secret#@a'])(
-  'the error for %s names the variable and not the password',
+  'the error for the invalid proxy URL %s names the environment variable and not the password',
   (value) => expect(() => choose('https://x.invalid', { HTTPS_PROXY: value })).toThrow(/^HTTPS_PROXY is not(?!.*secret)/),
 );
 

@@ -19,7 +19,7 @@ it.each([
   ['GIT_REMOTE', 'git@example.org:team/app.git'],
   ['OPENAI_API_KEY', 'ollama'],
   ['API_KEY', ''],
-])('%s=%s is a setting', (name, value) => {
+])('the environment variable %s=%s is not classified as a secret', (name, value) => {
   expect(found(name, value)).toEqual([]);
 });
 
@@ -38,10 +38,10 @@ it.each([
   ['ANTHROPIC_CUSTOM_HEADERS', 'Authorization: Bearer dummy-value', 'dummy-value'],
   ['ACCOUNT', '{"type": "service_account", "client_secret": "dummy-value"}', 'dummy-value'],
   ['DEPLOY_KEY', '-----BEGIN DUMMY-----\ndummy00001111222233\n-----END DUMMY-----', 'dummy00001111222233'],
-])('%s=%j holds a secret', (name, value, secret) => {
+])('the environment variable %s=%j is classified as a secret', (name, value, secret) => {
   expect(found(name, value)).toContain(secret);
 });
 
-it('takes only the password of a URL, so that its host can be shown', () => {
+it('treats only the password of a URL as a secret, so that its host can be shown', () => {
   expect(found('DATABASE_URL', 'postgres://app:dummy-value@db.example.org/app')).toEqual(['dummy-value']);
 });

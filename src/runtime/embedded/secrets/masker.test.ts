@@ -15,7 +15,7 @@ it('masks a secret as it is, in JSON, in a URL and in base64 at any offset', () 
     expect(masker.text(Buffer.from(user + VALUE).toString('base64'))).toMatch(/^.{0,3}\*\*\*.{0,4}$/);
 });
 
-it('leaves other bytes as they are', () => {
+it('masks a secret in binary data without changing the bytes around it', () => {
   const bytes = Buffer.concat([Buffer.from([0xff, 0, 0xc3]), Buffer.from(VALUE), Buffer.from([0x80])]);
   expect([...masker.bytes(bytes)]).toEqual([0xff, 0, 0xc3, 42, 42, 42, 0x80]);
 });

@@ -53,7 +53,7 @@ function newStore() {
   };
 }
 
-it('reads back any records and journal rows, and keeps a value exactly as long as one of them has it', () => {
+it('round-trips any records and journal rows, and keeps a deduplicated large value only while one references it', () => {
   const store = newStore();
   const { json } = fc.letrec((tie) => ({
     json: fc.oneof(
@@ -102,7 +102,7 @@ it.each([
   ['text with escapes', PROSE],
   ['a list of small values', ROWS],
   ['JSON text', JSON.stringify(ROWS)],
-])('stores %s once, also inside JSON text', (_, value) => {
+])('stores a large value (%s) once for all records that contain it, even inside nested JSON text', (_, value) => {
   const store = newStore();
   const json = JSON.stringify({ n: 1, value });
   store.commit([{ full: `{"input":${json}}`, writes: [write('a', json), write('b', JSON.stringify(json))] }]);
@@ -112,7 +112,7 @@ it.each([
   expect(store.count('main.journal WHERE octet_length(inputs) + length(writes) > 200')).toBe(0);
 });
 
-it('raises the layout version with the first block that has a reference', () => {
+it("raises the database's format version only when archived history first references a large value", () => {
   const store = newStore();
   const layouts = ['small', PLAIN].map((value) => {
     store.commit([{ full: '{}', writes: [write('a', JSON.stringify([value]))] }]);
@@ -122,7 +122,7 @@ it('raises the layout version with the first block that has a reference', () => 
   expect(layouts).toEqual([5, 6]);
 });
 
-it('leaves the time of a dead letter where its index finds it', () => {
+it('dead letters whose large payloads are stored separately can still be listed oldest first', () => {
   const store = newStore();
   const letters = [PLAIN, PLAIN.slice(0, 4090)].map((data, n) =>
     write(`${n}`, JSON.stringify({ at: 9 - n, audience: 'a', data })),
@@ -131,14 +131,14 @@ it('leaves the time of a dead letter where its index finds it', () => {
   expect(readOldestLetters(store.database, { at: 0, key: '' }, 5).map(({ at }) => at)).toEqual([8, 9]);
 });
 
-it('reads whole values after the file was rebuilt', () => {
+it('reads a record with its large value intact after the database file was rebuilt', () => {
   const [store, value] = [newStore(), JSON.stringify([PLAIN])];
   store.commit([{ writes: [write('a', value)] }]);
   store.partition.scrub();
   expect(store.partition.read([{ room: 'flow', table: 't', keys: ['a'] }])).toEqual([[write('a', value)]]);
 });
 
-it('erases a value with its last row, also from another connection, and not before', async () => {
+it('erases a large value from the file only when the last journal row that references it is erased', async () => {
   const store = newStore();
   const full = JSON.stringify({ inputs: [], seed: '00'.repeat(16) });
   store.commit(['a', 'b'].map((key) => ({ full, writes: [write(key, JSON.stringify([PLAIN]))] })));
@@ -156,7 +156,7 @@ it('erases a value with its last row, also from another connection, and not befo
   expect(readFileSync(store.path).includes(PLAIN.slice(0, 100))).toBe(false);
 });
 
-it('keeps the values and their counts when a commit fails', () => {
+it('leaves large values and their reference counts unchanged when a commit fails', () => {
   const [store, value] = [newStore(), JSON.stringify([PLAIN])];
   store.commit([{ writes: [write('a', value)] }]);
   // This is checked last in a commit, after the counts were applied.
@@ -167,7 +167,7 @@ it('keeps the values and their counts when a commit fails', () => {
   expect(store.count('large_value_count WHERE refs = 1')).toBe(1);
 });
 
-it('reports a lost value instead of returning a record without it', () => {
+it("throws if a record's large value is missing, instead of returning an incomplete record", () => {
   const store = newStore();
   store.commit([{ writes: [write('a', JSON.stringify([PLAIN]))] }]);
   store.database.exec('DELETE FROM large_value');
@@ -179,7 +179,7 @@ it.each([
   ['DELETE FROM large_value', 'is missing'],
   ['DELETE FROM large_value_count', 'has lost its hash and its reference count'],
   ['UPDATE large_value_count SET refs = 0', 'has a reference count of 0 instead of 1'],
-])('names the damage of %s, and stores the same value anew', (damage, problem) => {
+])('reports a large value that was corrupted by %s, and stores a fresh copy on the next write', (damage, problem) => {
   const [store, value] = [newStore(), JSON.stringify([PLAIN])];
   store.commit([{ writes: [write('a', value)] }]);
   store.database.exec(damage);

@@ -14,7 +14,7 @@ const full = (sequence: number): Commit => {
   return { sequence, writes: [write], entries: [] };
 };
 
-it('commits nothing after a failed group, including commits already sent to the writer thread', async () => {
+it('commits nothing more once a batch of commits has failed, including those already sent to the writer thread', async () => {
   const path = join(directory, 'store.db');
   const store = new SqliteStore({ path, realm: 'test', host: '0123456789ab' });
   await new Promise<void>((resolve) => store.open(() => resolve()));

@@ -12,7 +12,7 @@ const TURNS = 150;
 const TEXT = 'x'.repeat(4000); // a page each
 
 it.each([0, Infinity])(
-  'is checkpointed alongside commits, and keeps all synced data after a power cut (inline below %d ms)',
+  'the write-ahead log is checkpointed during commits, and a power cut loses no synced data (inline sync below %d ms)',
   async (inlineSyncMsMax) => {
     const directory = temporaryDirectory('log');
     const place = (name: string): string => join(directory, name);

@@ -13,12 +13,15 @@ async function expectKilled(execution: string, script: string, env: NodeJS.Proce
   expect(await ended).toEqual([null, 'SIGKILL']);
 }
 
-it.skipIf(process.platform !== 'linux')('finds a process without an environment', async () => {
-  const execution = `bare-${process.pid}`;
-  await expectKilled(execution, markCommand(execution), {});
-});
+it.skipIf(process.platform !== 'linux')(
+  'finds a supervised process even if it has cleared its environment variables',
+  async () => {
+    const execution = `bare-${process.pid}`;
+    await expectKilled(execution, markCommand(execution), {});
+  },
+);
 
-it('finds a process by its environment where the shell may not mark it', async () => {
+it('finds a supervised process by an environment variable if it cannot be tagged through ulimit', async () => {
   const execution = `named-${process.pid}`;
   await expectKilled(execution, process.platform === 'linux' ? 'ulimit -w 5 2>/dev/null || ulimit -x 5;' : '', {
     [MARKER]: execution,
@@ -26,7 +29,7 @@ it('finds a process by its environment where the shell may not mark it', async (
 });
 
 it.skipIf(!existsSync('/proc/sys/kernel/ns_last_pid'))(
-  'samples a daemon and no threads, without looking at older processes (needs Linux)',
+  "samples a daemon and no threads when it counts a program's processes, and skips older processes (needs Linux)",
   async () => {
     const execution = `sampled-${process.pid}`;
     onTestFinished(() => killMarked(new Set([execution])));
@@ -54,7 +57,7 @@ it.skipIf(!existsSync('/proc/sys/kernel/ns_last_pid'))(
   },
 );
 
-it('lists new pids across the wrap-around, and gives up where they are unknown or too many', () => {
+it('lists the pids allocated between two samples, also across a wrap-around, or null if unknown or too many', () => {
   expect(pidsBetween(7, 7, Infinity)).toEqual([]);
   expect(pidsBetween(7, 9, Infinity)).toEqual([8, 9]);
   expect(pidsBetween(32_765, 2, 32_768)).toEqual([32_766, 32_767, 1, 2]);

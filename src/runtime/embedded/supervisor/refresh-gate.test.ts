@@ -48,7 +48,7 @@ function machine(validMs: number) {
   return { real, sharedLock, agents, start };
 }
 
-test('of agents that see an expiry at the same moment, at most one gets the lock, and each has a turn', () => {
+test('when a shared login token expires, at most one agent at a time can take the refresh lock, and each gets a turn', () => {
   const { real, start } = machine(HOUR_MS);
   const views = [start(), start(), start()];
   save(real, 'old', 0);
@@ -60,7 +60,7 @@ test('of agents that see an expiry at the same moment, at most one gets the lock
   expect(new Set(rounds.flat())).toEqual(new Set(views));
 });
 
-test('the gate closes before a token refresh becomes due', () => {
+test('shortly before a login token is due for refresh, only one agent at a time can take the refresh lock', () => {
   const { start } = machine(6 * 60_000 + 500);
   const views = [start(), start()];
   expect(contend(views)).toEqual(views);
@@ -68,7 +68,7 @@ test('the gate closes before a token refresh becomes due', () => {
   expect(contend(views)).toHaveLength(1);
 });
 
-test('a slow refresh keeps its turn, and the next agent gets the lock only with the new token', () => {
+test('an agent keeps the lock during a slow login refresh, and the next agent gets it only with the new token', () => {
   const { sharedLock, start } = machine(0);
   const first = start();
   const second = start();
@@ -86,7 +86,7 @@ test('a slow refresh keeps its turn, and the next agent gets the lock only with 
   expect(token(second)).toBe('new');
 });
 
-test('an agent that starts with the shared lock is the only one that can refresh', () => {
+test('an agent that is started holding the machine-wide refresh lock is the only one that can refresh the login', () => {
   const { sharedLock, start } = machine(0);
   const running = start();
   expect(tryLock(sharedLock)).toBe(true);
@@ -95,7 +95,7 @@ test('an agent that starts with the shared lock is the only one that can refresh
   expect(contend([running, starting])).toEqual([starting]);
 });
 
-test("idle agents do not block the user's session, and wait while it refreshes", () => {
+test("idle agents let the user's own CLI session take the login refresh lock, and cannot take it meanwhile", () => {
   const { real, start } = machine(0);
   const views = [start(), start()];
   poll(2);
@@ -106,7 +106,7 @@ test("idle agents do not block the user's session, and wait while it refreshes",
   }
 });
 
-test('an agent that is killed during its turn passes the turn on', () => {
+test('the login refresh lock passes to the next agent when its holder is killed', () => {
   const { agents, start } = machine(0);
   const first = start();
   const second = start();

@@ -34,7 +34,7 @@ function folder() {
   return { top, real, open };
 }
 
-test('a refreshed login reaches the user and the other agents, and never has a second link', async () => {
+test("a refreshed login file is copied between the user's folder and all sandboxed agents, never hard-linked", async () => {
   const { real, open } = folder();
   const [first, second] = [open().view, open().view];
   write(first, login({ a: 'a1', b: 'b0' }));
@@ -44,7 +44,7 @@ test('a refreshed login reaches the user and the other agents, and never has a s
   expect([real, first, second].map((each) => fs.statSync(join(each, 'auth.json')).nlink)).toEqual([1, 1, 1]);
 });
 
-test("with a private history, only the login is shared, and the user's logs and databases stay as they are", () => {
+test("an agent with a private history folder shares only the login, and leaves the user's logs and databases unchanged", () => {
   const { top, real, open } = folder();
   const history = join(top, 'history');
   for (const name of ['history.jsonl', 'state.db']) fs.writeFileSync(join(real, name), 'user');
@@ -62,7 +62,7 @@ test("with a private history, only the login is shared, and the user's logs and 
   expect(contents(history, 'history.jsonl', 'state.db', 'plans/one')).toEqual(['agent', 'agent', 'agent']);
 });
 
-test('refreshes of two accounts at the same moment are both kept, also when the agent is killed at once', () => {
+test("when the agent and the user refresh different accounts in one login file, both new tokens survive the agent's exit", () => {
   const { real, open } = folder();
   const agent = open();
   write(agent.view, login({ a: 'a1', b: 'b0' }));
@@ -77,7 +77,7 @@ test.each([
   ['no account', '{}'],
   ['half a file', '{"a":{"refr'],
   ['no file', null],
-])("an agent that leaves %s does not undo the user's refresh", async (_, text) => {
+])("an agent that exits with %s in its copy of the login does not overwrite the user's refreshed token", async (_, text) => {
   const { real, open } = folder();
   const agent = open();
   write(real, login({ a: 'a1', b: 'b0' }));
@@ -88,7 +88,7 @@ test.each([
   expect(read(real)).toEqual(JSON.parse(login({ a: 'a1', b: 'b0' })));
 });
 
-test("a token that the agent has redeemed does not come back through the user's session", async () => {
+test("a login token that the agent refreshed is kept even if the user's session writes the old token back", async () => {
   const { real, open } = folder();
   const agent = open();
   write(agent.view, login({ a: 'a1', b: 'b0' }));
@@ -117,7 +117,7 @@ test('a login that is a symbolic link is refreshed at its target', () => {
   expect(fs.readlinkSync(join(real, 'auth.json'))).toBe('../auth.json');
 });
 
-test('a refresh lock holds everywhere, and is released only after the new login has arrived', async () => {
+test('a login refresh lock is mirrored to the user and all agents, and released only after they have the new token', async () => {
   const { real, open } = folder();
   const [first, second] = [open().view, open().view];
   for (const [holder, waiter, a] of [
@@ -134,7 +134,7 @@ test('a refresh lock holds everywhere, and is released only after the new login 
   }
 });
 
-test("a killed agent leaves no lock, and does not release the user's", async () => {
+test('a killed agent leaves no login refresh lock behind, and does not release one that the user holds', async () => {
   const { real, open } = folder();
   fs.mkdirSync(join(real, 'users.lock'));
   const agent = open();

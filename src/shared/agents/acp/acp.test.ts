@@ -87,8 +87,8 @@ const costs = (amount: number): acp.SessionUpdate => ({
 });
 const nothing = () => Promise.resolve({});
 
-describe('an ACP session', () => {
-  it('prints whole messages, each call once, denials and usage', async () => {
+describe('an Agent Client Protocol (ACP) session', () => {
+  it("logs the agent's streamed messages whole, each tool call once, denied permissions and token usage", async () => {
     const answers: unknown[] = [];
     const { ending, lines } = await converse(async ({ update, ask }) => {
       await update(chunk('I will '));
@@ -145,7 +145,7 @@ describe('an ACP session', () => {
     }
   });
 
-  it('fails with the cause when the turn does not end normally', async () => {
+  it('fails with the cause when the agent does not finish its prompt normally', async () => {
     const limited = await converse(() => Promise.reject(new acp.RequestError(429, 'Slow down')));
     expect(limited.ending).toMatchObject({ ok: false, why: 'Slow down', status: 429 });
     const refused = await converse(() => Promise.resolve({ stopReason: 'refusal' }));
@@ -153,7 +153,7 @@ describe('an ACP session', () => {
     expect((await converse(nothing, { protocolVersion: 9 })).ending.why).toContain('ACP version 9');
   });
 
-  it('cancels the turn and allows nothing more', async () => {
+  it('once cancelled, answers the agent\'s further permission requests with "cancelled" and ends as failed', async () => {
     let answer;
     const { ending } = await converse(async ({ cancel, ask }) => {
       await cancel();
@@ -165,8 +165,8 @@ describe('an ACP session', () => {
   });
 });
 
-describe('a permission request', () => {
-  it('is answered by the kind of tool, the real path and the sandbox', () => {
+describe("an agent's request for permission to use a tool", () => {
+  it('is allowed or denied according to the kind of tool, the resolved file path and the sandbox', () => {
     const top = temporaryDirectory('acp');
     const workspace = join(top, 'tree');
     for (const folder of [workspace, join(top, 'tree2')]) mkdirSync(folder);
@@ -208,7 +208,7 @@ describe('an ACP command', () => {
     expect(parse('acp:./absent')).toMatchObject({ kind: 'missing', what: 'agent a: ./absent is not an executable file' });
   });
 
-  it('shares the preset of a known program, also behind a launcher', () => {
+  it('uses the preset of a known agent CLI, also when it is started through npx or env', () => {
     const commands = ['/opt/gemini --acp', 'npx -y @zed-industries/codex-acp@0.16.0', 'env A=/b opencode acp', 'mine gemini'];
     expect(commands.map((command) => acpPresetName(command.split(' ')))).toEqual(['gemini', 'codex', 'opencode', null]);
   });

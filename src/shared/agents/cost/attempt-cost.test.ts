@@ -32,18 +32,21 @@ test.each([
   ['a price of 0', 'gpt-5', { attemptPrice: 0 }, null, /^$/],
   ['no price', 'private', {}, null, /does not cover agent a: no price is known for private.*tokens.*price: \{ input/],
   ["no price on the user's server", 'gpt-5 --oss', {}, null, /does not cover/],
-])('an agent that reports only tokens gets %s', (_, model, settings, cost, note) => {
-  const usage = priced(agent(`codex -m ${model}`, 'codex-jsonl', settings), TURN);
-  expect(usage.cost).toBe(cost);
-  expect(usage.isEstimate).toBe(cost === null ? undefined : true);
-  expect(usage.priceNote ?? '').toMatch(note);
-});
+])(
+  "estimates an attempt's cost from its tokens, or leaves it unknown, for an agent with %s",
+  (_, model, settings, cost, note) => {
+    const usage = priced(agent(`codex -m ${model}`, 'codex-jsonl', settings), TURN);
+    expect(usage.cost).toBe(cost);
+    expect(usage.isEstimate).toBe(cost === null ? undefined : true);
+    expect(usage.priceNote ?? '').toMatch(note);
+  },
+);
 
 test.each([
   [{ attemptPrice: 1 }, 70_000],
   [TABLE, 70_000],
   [OWN, 2400],
-])("only an agent's own token price replaces a reported cost: %j", (settings, cost) => {
+])('the cost that an agent reports is overridden only by a token price configured for that agent: %j', (settings, cost) => {
   const used = { 'gpt-5': { inputTokens: 1000, outputTokens: 100, costUSD: 0.07 } };
   const result = { type: 'result', model_usage_since_last_result: used };
   expect(priced(agent('claude', 'claude-stream-json', settings), result).cost).toBe(cost);
@@ -56,13 +59,16 @@ test.each([
   ['claude-sonnet-4-6', 42_000],
   ['claude-haiku-5-5', 7000],
   ['claude-unknown-9', 36_000],
-])('a killed Claude Code with %s is estimated, although it has a flat price', (model, cost) => {
-  const usage = { input_tokens: 1000, output_tokens: 100, cache_read_input_tokens: 100_000, cache_creation_input_tokens: 2000 };
-  const spec = agent('claude', 'claude-stream-json', { attemptPrice: 1 });
-  expect(priced(spec, { type: 'assistant', message: { model, usage } }, false)).toMatchObject({ cost, isEstimate: true });
-});
+])(
+  'the cost of a killed Claude Code attempt on %s is estimated from its tokens, even with a flat price configured',
+  (model, cost) => {
+    const usage = { input_tokens: 1000, output_tokens: 100, cache_read_input_tokens: 100_000, cache_creation_input_tokens: 2000 };
+    const spec = agent('claude', 'claude-stream-json', { attemptPrice: 1 });
+    expect(priced(spec, { type: 'assistant', message: { model, usage } }, false)).toMatchObject({ cost, isEstimate: true });
+  },
+);
 
-test('counts reasoning tokens as output, and does not infer an unknown model from a side request', () => {
+test('prices reasoning tokens as output, and leaves the cost unknown if the main model has no price', () => {
   const used = { input_tokens: 1000, output_tokens: 10, total_tokens: 1100 };
   const cost = (models) => priced(agent('gemini', 'gemini-json'), { type: 'result', stats: { models } }).cost;
   expect(cost({ 'gemini-2.5-pro': used })).toBe(2250);
@@ -79,7 +85,7 @@ test.each([
   [agent('sh -c x', 'none', { kind: 'shell' }), true, /limits on attempts and time.*price: 0.50/],
   [agent('sh -c x', 'none', { kind: 'shell', attemptPrice: 0 }), false, /^$/],
   [agent('claude', 'claude-stream-json'), false, /^$/],
-])('the plan says how a cost limit covers $argv', (spec, isUnknown, note) => {
+])("a run's plan notes any caveat about enforcing the cost limit for the agent $argv", (spec, isUnknown, note) => {
   expect(isUnpriced(spec, ENV)).toBe(isUnknown);
   expect(priceNotes([spec], ENV).join()).toMatch(note);
 });

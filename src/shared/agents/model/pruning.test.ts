@@ -37,7 +37,7 @@ const notes = (steps: readonly Step[]): string[] =>
 
 const REPLACED = 'a later call has replaced this result';
 
-it('drops a read that a later one covers or a write replaces, and no other', () => {
+it("drops a file read from the model's history only if a later read covers its lines or a write replaces the file", () => {
   const first: Step = ['read', { path: 'a.js', from: 10, to: 50 }];
   expect(notes([first, ['read', { path: './a.js' }, true, 5_000]])).toEqual([REPLACED, '']);
   expect(notes([first, ['write', { path: 'a.js' }, true, 10]])).toEqual([REPLACED, '']);
@@ -52,7 +52,7 @@ it('drops a read that a later one covers or a write replaces, and no other', () 
   ).toEqual(['', '']);
 });
 
-it('keeps a failed check and the reasoning before it until a check passes', () => {
+it("keeps a failed check and the reasoning before it in the model's history until a check passes", () => {
   const steps: Step[] = [
     ['check', {}, false],
     ['edit', { path: 'a.js' }, true, 10],
@@ -64,14 +64,14 @@ it('keeps a failed check and the reasoning before it until a check passes', () =
   expect(passed).not.toContain('A wrong idea');
 });
 
-it('expires a result whose file is no longer named, but not one that is still edited', () => {
+it("drops a file read from the model's history after 12 steps that do not use the file", () => {
   const edits = (path: string): Step[] => Array.from({ length: EXPIRY_STEPS }, (_, i) => ['edit', { path, i }, true, 10]);
   expect(notes([['read', { path: 'a.js' }], ...edits('b.js')])[0]).toMatch(/^not used for 12 steps/);
   expect(notes([['read', { path: 'a.js' }], ...edits('b.js').slice(1)])[0]).toBe('');
   expect(notes([['read', { path: 'a.js' }], ...edits('a.js')])[0]).toBe('');
 });
 
-it('keeps the task, the newest result and call-result pairs, and never invalidates more cache than it drops', () => {
+it('pruning history keeps the task, the newest result and tool call pairs, and invalidates no more cache than it saves', () => {
   const step = fc.tuple(
     fc.constantFrom('read', 'read', 'edit', 'write', 'search', 'check'),
     fc.record({ path: fc.constantFrom('a', 'b', 'c', 'd', 7, null) }),

@@ -14,7 +14,7 @@ function withFile(bytes, context = {}) {
   return { tools, call, bytes: () => readFileSync(join(root, 'f'), 'latin1') };
 }
 
-describe('edit', () => {
+describe("the model agent's edit tool", () => {
   it.each([
     ['Latin-1', 'a=1\nb=caf\xe9\n', 'a=1', 'a=é', 'a=\xe9\nb=caf\xe9\n'],
     ['a byte order mark', '\xef\xbb\xbfa = 1\n', 'a=1', 'a = 2', '\xef\xbb\xbfa = 2\n'],
@@ -27,13 +27,13 @@ describe('edit', () => {
     ['tabs', '\tif a {\n\t\tb\n\t}\n', '  if a {\n    b\n  }\n', '  if a {\n    c\n  }\n', '\tif a {\n\t\tc\n\t}\n'],
     ['indentation that the model left out', 'if a:\n  b\nc\n', 'if a:\nb\nc', 'if a:\nx\nc', 'if a:\n  x\nc\n'],
     ['dollar signs', 'a\n', 'a', "$& $'", "$& $'\n"],
-  ])('keeps %s', async (_, before, old, replacement, after) => {
+  ])('preserves %s when it replaces text in a file', async (_, before, old, replacement, after) => {
     const file = withFile(before);
     await file.call('edit', { old, new: replacement });
     expect(file.bytes()).toBe(after);
   });
 
-  it('keeps any bytes around the old text', async () => {
+  it('preserves arbitrary bytes around the replaced text', async () => {
     const bytes = fc.uint8Array({ min: 1, maxLength: 40 }).map((array) => Buffer.from(array).toString('latin1'));
     const property = fc.asyncProperty(bytes, bytes, async (head, tail) => {
       const file = withFile(`${head}limit=1${tail}`);
@@ -56,18 +56,18 @@ describe('edit', () => {
   });
 });
 
-it('write keeps the encoding and line endings of an existing file', async () => {
+it('the write tool keeps the encoding and line endings of an existing file', async () => {
   const file = withFile('caf\xe9\r\n');
   await file.call('write', { text: 'café\nthé\n' });
   expect(file.bytes()).toBe('caf\xe9\r\nth\xe9\r\n');
 });
 
-describe('read', () => {
+describe("the model agent's read tool", () => {
   it('shows a long line whole', async () => {
     expect(await withFile('x'.repeat(9000)).call('read')).toContain('x'.repeat(9000));
   });
 
-  it('says how to get what does not fit the window', async () => {
+  it("says how to read the rest of a file or line that is too long for the model's context window", async () => {
     const { call } = withFile(`a\n${'x'.repeat(2048)}end\nb`, { window: 4096 });
     expect(await call('read')).toBe('1\ta\n[lines 1 to 1 of 3: read on with from: 2]');
     expect(await call('read', { from: 2 })).toContain('read with from: 2, column: 2049');
@@ -85,7 +85,7 @@ describe('read', () => {
   });
 });
 
-describe('search', () => {
+describe("the model agent's search tool", () => {
   it('shows the matches of a pattern with context', async () => {
     expect(await withFile('a\nb\nc1\nd\ne\n').call('search', { pattern: '^c\\d', context: 1 })).toBe('2- b\nf:3: c1\n4- d');
   });
@@ -103,7 +103,7 @@ describe('search', () => {
   });
 });
 
-it('check reports every failing check', async () => {
+it('the check tool reports every failing check', async () => {
   const checks = ['lint', 'types', 'test'].map((command) => ({ command, directory: '' }));
   const { tools } = withFile('', { checks, runCommand: async ({ command }) => ({ ok: command === 'types', text: 'output' }) });
   expect(await tools.check.run({})).toEqual({
@@ -112,12 +112,12 @@ it('check reports every failing check', async () => {
   });
 });
 
-it('check says how many checks it did not run', async () => {
+it('the check tool says how many checks it did not run', async () => {
   const checks = [{ command: 'lint', directory: '' }];
   const { tools } = withFile('', { checks, checksOmitted: 3, runCommand: async () => ({ ok: true, text: '' }) });
   expect((await tools.check.run({})).text).toBe('the listed checks pass; 3 more were not run');
 });
 
-it('read takes 0 for the start and -1 for the end', async () => {
+it('the read tool accepts line 0 for the start of a file and -1 for its end', async () => {
   expect(await withFile('ab\nc').call('read', { from: 0, to: -1, column: 0 })).toBe('1\tab\n2\tc\n[lines 1 to 2 of 2]');
 });

@@ -7,10 +7,13 @@ import { outputTraits } from '../output-formats.ts';
 import { resolveStatePath } from '../state-folders.ts';
 import { PRESETS } from './preset-table.ts';
 
-test.for(PRESETS)('$name has an output format of its own, and a reader if it has a journal', ({ usage, output, journal }) => {
-  expect(outputTraits(usage)).toBe(output);
-  expect(output.journalReader === null).toBe(journal === undefined);
-});
+test.for(PRESETS)(
+  'the $name preset has its own output format, and a session log reader exactly if it writes a session log',
+  ({ usage, output, journal }) => {
+    expect(outputTraits(usage)).toBe(output);
+    expect(output.journalReader === null).toBe(journal === undefined);
+  },
+);
 
 const loginFolders = PRESETS.flatMap(({ state }) => state).filter(({ login }) => login !== undefined);
 

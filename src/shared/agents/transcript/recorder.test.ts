@@ -49,7 +49,7 @@ function attempt(
   return { top, path, run, events, stop };
 }
 
-describe('the formats of agents', () => {
+describe('parsing agent output into a transcript', () => {
   it('reads Claude Code, with retries and each denial once', () => {
     expect(normalise('claude-stream-json', [recording('claude.jsonl')])).toEqual([
       { type: 'message', text: 'I will read the parser first.' },

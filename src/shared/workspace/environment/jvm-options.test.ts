@@ -7,7 +7,7 @@ const SECRETS =
   '-Drepo.password=hunter2 -Dx=hunter2 -D y=hunter2 -Dz="a -Dhunter2 b" -Durl=https://u:hunter2@h -Pkey=hunter2 -javaagent:a=hunter2';
 
 it.each(['MAVEN_OPTS', 'MAVEN_ARGS', 'GRADLE_OPTS', 'JAVA_OPTS', 'JAVA_TOOL_OPTIONS', 'JDK_JAVA_OPTIONS', '_JAVA_OPTIONS'])(
-  'passes %s on without what may be a secret, unless the user asks for all of it',
+  'passes %s to a child process without options that may be secrets, unless the user passes the variable by name',
   (name) => {
     const harmless = '-Xmx2g --add-opens java.base/java.io=ALL-UNNAMED -Dfile.encoding=UTF-8 -Dmaven.repo.local="/a b"';
     const from = { [name]: `${SECRETS} ${harmless}` };

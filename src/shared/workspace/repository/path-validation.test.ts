@@ -7,7 +7,7 @@ import { rebaseIgnoreRules } from './base.ts';
 import { fileChanges } from './take.ts';
 import { trailers } from './commits.ts';
 
-describe('pathProblem', () => {
+describe('validating a file path in a repository', () => {
   it.each(['a', 'src/ä b.ts', '.github/ci.yml', '.gitignore', 'git~x', 'console.ts', 'a/.gitkeep', '[id]/page.tsx'])(
     'accepts %s',
     (path) => {
@@ -42,7 +42,7 @@ describe('pathProblem', () => {
   });
 });
 
-describe('linkProblem', () => {
+describe("validating a symbolic link's target", () => {
   it.each([
     ['a', 'b'],
     ['a/b', '../c'],

@@ -73,7 +73,7 @@ limits: { minutes: 20, cost: 5 }
     expect(refused(laughs).length).toBeGreaterThan(0);
   });
 
-  test('no text makes it throw', () => {
+  test('parsing never throws, whatever text the file has', () => {
     fc.assert(fc.property(fc.oneof(fc.string(), fc.json()), (text) => void parseSkeinFile(text)));
   });
 });

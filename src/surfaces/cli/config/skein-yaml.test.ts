@@ -152,7 +152,7 @@ describe('the file that skein init writes', () => {
     source: fc.oneof(words, fc.constant('a\nchecks: [boo]')),
   });
 
-  test('with its checks uncommented parses back to what was detected, fits the schema, and says where that is', () => {
+  test('parses back to the detected checks once they are uncommented, and matches the JSON Schema that it links to', () => {
     const setup = fc.option(shell, { nil: null });
     fc.assert(
       fc.property(

@@ -17,7 +17,7 @@ function load(text) {
   return warn.mock.calls.map(([message]) => String(message).replace(directory, ''));
 }
 
-it('numbers the first invalid lines, counts the rest, and reads what follows them', () => {
+it('warns of the first 20 invalid lines of a .env file by number, counts the rest, and still loads later variables', () => {
   const warnings = load(`ENV_TEST_FIRST="a\nb"\n${'not valid\n'.repeat(200_000)}ENV_TEST_LAST=z # note\r\n`);
   expect(warnings[0]).toBe('line 3 of /.env is ignored: it is not NAME=VALUE');
   expect(warnings.length).toBe(21);

@@ -41,7 +41,7 @@ test('a flag that a subcommand would ignore is refused', () => {
   expect(lines.map((line) => checkFlags(line.split(' ')[0], flagsOf(line)).ok)).toEqual([false, false, false, false, true, true]);
 });
 
-test('only an answer about synthetic agents is labelled', () => {
+test('the output of a mesh command has a "synthetic agents" note only if the agents are simulated', () => {
   const style = styleFor({ isTTY: false, columns: 120, colors: 1 }, {}, 'linux');
   const lines = (synthetic) => meshLines({ ok: true, says: [{ text: '560 of 560' }], synthetic }, style);
   expect(lines(true)[1]).toMatch(/^synthetic agents/);

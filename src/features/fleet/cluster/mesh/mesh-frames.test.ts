@@ -1,7 +1,7 @@
 import { expect, it } from 'vitest';
 import { packFrame, unpackFrame } from './mesh-frames.ts';
 
-it('compresses a list of members without loss, and leaves a payload as it is', () => {
+it("compresses the member list of a report frame losslessly, and leaves a user's payload uncompressed", () => {
   const members = Array.from({ length: 250 }, (_, i) => ({
     name: `m.${i}`,
     outcome: 'failed',

@@ -9,7 +9,7 @@ function members() {
   return { stored, sender: member(), receiver: member() };
 }
 
-describe('the seal of messages between nodes', () => {
+describe('the encryption of messages between nodes', () => {
   afterEach(() => vi.useRealTimers());
 
   it('refuses a message with any byte changed or cut off', async () => {
@@ -23,7 +23,7 @@ describe('the seal of messages between nodes', () => {
     expect(await receiver.open(sealed, 'to b')).toEqual(MESSAGE);
   });
 
-  it('opens a message once, in any order, also after it has forgotten the message', async () => {
+  it('accepts messages out of order, but rejects a replay, even after thousands of others, and a message over 60 s old', async () => {
     vi.useFakeTimers({ toFake: ['Date'] });
     const { sender, receiver } = members();
     const [first, second] = [await sender.seal(MESSAGE, ''), await sender.seal(MESSAGE, '')];
@@ -36,7 +36,7 @@ describe('the seal of messages between nodes', () => {
     await expect(receiver.open(late, '')).rejects.toThrow(/60 s from the present/);
   });
 
-  it('refuses the key from before a revocation', async () => {
+  it('refuses a message encrypted with the key from before a revocation', async () => {
     const { stored, sender, receiver } = members();
     const old = await sender.seal(MESSAGE, '');
     Object.assign(stored, { generation: 2, key: Buffer.alloc(32, 2) });

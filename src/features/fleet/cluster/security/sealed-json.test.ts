@@ -20,8 +20,8 @@ const { value: aValue } = fc.letrec((tie) => ({
   ),
 }));
 
-describe('sealing the fields of JSON text', () => {
-  it('hides every copy of a field, stays JSON, and returns the same text', () => {
+describe('encrypting selected fields of JSON text', () => {
+  it('hides every copy of a field, yields valid JSON, and decrypts to the original text', () => {
     const holds = fc.property(aValue, (value) => {
       const json = JSON.stringify(value);
       const sealed = seal(json);
@@ -37,7 +37,7 @@ describe('sealing the fields of JSON text', () => {
     expect(JSON.parse(JSON.parse(seal(JSON.stringify(envelope))))).toEqual({ data: { card: 'sealed.2.NDAwMA==', cents: 12 } });
   });
 
-  it('seals the whole text instead of letting it grow without bound', () => {
+  it('encrypts the whole text at once if encrypting thousands of fields would inflate it', () => {
     const json = JSON.stringify(Array.from({ length: 20_000 }, () => ({ card: 1 })));
     expect(seal(json).length).toBeLessThan(1.4 * json.length);
     expect(open(seal(json))).toBe(json);

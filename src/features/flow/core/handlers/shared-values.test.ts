@@ -17,7 +17,7 @@ function store(results) {
   });
 }
 
-it('restores any results exactly, and stores each large string once', () => {
+it("restores a handler's step results exactly, while storing a large string that they repeat only once", () => {
   const lookalike = { '$skein.shared.v1': [[0, 0, 2002, 0, 2002]], text: 'null' };
   const { value } = fc.letrec((tie) => ({
     value: fc.oneof(
@@ -41,11 +41,11 @@ it('restores any results exactly, and stores each large string once', () => {
   );
 });
 
-it('shares an array of small values as a whole', () => {
+it('stores a large array of small values once if two step results contain it', () => {
   expect(store([LIST, { list: LIST, n: 1 }])[1].value.text).toBe('{"list":null,"n":1}');
 });
 
-it('leaves a reference to a missing or replaced entry unresolved', () => {
+it('leaves a deduplicated step result unresolved if the earlier result that it references is missing or replaced', () => {
   const [first, second] = store([A, [A]]);
   for (const earlier of [[], [first, ended(`"${A}b"`)], [first, { is: 'due', at: 0 }]]) {
     const reader = new SharedValues();
@@ -55,14 +55,14 @@ it('leaves a reference to a missing or replaced entry unresolved', () => {
   expect(isSharedResult(second.value)).toBe(true);
 });
 
-it('marks only the values of missing entries for display', () => {
+it('displays a step result with "[pruned]" only in place of values whose referenced result is missing', () => {
   const [, second, third] = store([A, B, { a: A, b: B, n: 1 }]);
   const reader = new SharedValues();
   reader.restore(1, second);
   expect(reader.restoreReadably(2, third)).toEqual(ended(JSON.stringify({ a: '[pruned]', b: B, n: 1 })));
 });
 
-it('does not mistake a signal for a reference, and never references an earlier run', () => {
+it('does not resolve signal data that looks like a reference, nor deduplicate against an earlier handler run', () => {
   const [first, second] = store([A, [A]]);
   const values = new SharedValues();
   values.restore(0, first);
@@ -71,7 +71,7 @@ it('does not mistake a signal for a reference, and never references an earlier r
   expect(values.share(`"${A}"`)).toBe(`"${A}"`);
 });
 
-it('stores a value whole in a new run, although the previous run has shared it', () => {
+it('stores a step result in full in a new handler run, although the previous run stored it as a reference', () => {
   const values = new SharedValues();
   values.restore(0, ended(`"${A}"`));
   expect(isSharedResult(values.share(`["${A}"]`))).toBe(true);

@@ -27,7 +27,7 @@ it('runs one message per ordering key, up to the concurrency limit', () => {
   expect(made.size).toBe(3);
 });
 
-it('probes with one message and backoff while halted, and resumes all when it succeeds', () => {
+it('a halted agent retries one message at a time with backoff, and starts the others once one succeeds', () => {
   const made = createQueue(['x', 'y', 'z']);
   const looks: number[] = [];
   for (const key of startReady(made, 0)) {
@@ -48,7 +48,7 @@ it('probes with one message and backoff while halted, and resumes all when it su
   expect(startReady(made, 30_001)).toHaveLength(2);
 });
 
-it('a new agent version starts at once, despite the failures of the previous one', () => {
+it("a new agent version starts messages at once, although the previous version's failures opened the circuit breaker", () => {
   const made = createQueue(Array.from({ length: 20 }, (_, n) => `${n}`));
   for (let n = 0; n < 10; n++) made.end(made.begin(n, false)!, 'failed', n);
   expect(made.begin(10, false)).toBeNull();
@@ -64,7 +64,7 @@ it.each([
   ['halted', 1],
   ['failed', 0],
 ] as const)(
-  'when the probe after a failure pause ends as %s, %i messages start without waiting for its timeout',
+  "when the circuit breaker's trial message ends as %s, %i messages start without waiting for the trial's timeout",
   (how, count) => {
     const made = createQueue(Array.from({ length: 20 }, (_, n) => `${n}`));
     for (let n = 0; n < 10; n++) made.end(made.begin(0, false)!, 'failed', 0);

@@ -1,7 +1,7 @@
 import { expect, it } from 'vitest';
 import { AgentCircuit } from './breaker.ts';
 
-it('admits ten untried messages while it is open, and then one every 100 ms', () => {
+it("an agent's open circuit breaker admits a burst of ten first attempts at messages, and then one every 100 ms", () => {
   const circuit = new AgentCircuit({ breaker: { failures: 1 }, timeoutMs: 1000, retry: { triesMax: 3 } } as never);
   circuit.end(circuit.admit(true, 0), false, 0);
   const countAdmitted = (now) =>

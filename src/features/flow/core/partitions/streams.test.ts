@@ -1,7 +1,7 @@
 import { expect, it } from 'vitest';
 import { Streams } from './streams.ts';
 
-it("counts an agent as congested until every destination's queue for it has room", () => {
+it("counts an agent as congested until no other partition reports that agent's queue as full", () => {
   const streams = new Streams(3);
   const report = (partition, congested) => {
     streams.acknowledge(partition, { upTo: 0, congested }, { put() {} } as never);

@@ -1,7 +1,7 @@
 import { expect, it } from 'vitest';
 import { Archive } from './archive.ts';
 
-it('deletes an output that is past the retention only once the sinks have released it', () => {
+it("deletes a fleet's output after its retention period only once the sinks that export it no longer need it", () => {
   const [archive, out] = [new Archive(undefined, undefined, true), { put() {}, timer() {} }];
   for (let n = 0; n < 10; n++) archive.publish({}, out);
   archive.expireOutputs(8, 0, out);

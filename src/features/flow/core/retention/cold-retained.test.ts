@@ -4,7 +4,7 @@ import { ColdRetained } from './cold-retained.ts';
 import { RetainedItems } from './retained.ts';
 
 // The host holds a message back for as long as `prefetch` asks for a read.
-it('reads the records of an input that a transfer continues, and only once', () => {
+it("loads a message's saved progress from disk, only once, when another partition returns a signal for it", () => {
   const retained = new RetainedItems();
   const cold = new ColdRetained(retained, () => false);
   cold.load(2);

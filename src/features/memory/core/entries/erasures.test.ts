@@ -22,7 +22,7 @@ function federation(config = {}) {
   return { net, ann: ann!, bob: bob!, id, scope: `collective/${id}` };
 }
 
-it("lets a leader erase a member's memory everywhere, and not a member the leader's", () => {
+it("a federation's leader can erase a member's memory on all replicas, but a member cannot erase the leader's", () => {
   const { net, ann, bob, scope } = federation();
   const own = idOf(ann.say('ann', memory.LearnIntent, { text: 'stays', scope }));
   const id = idOf(bob.say('bob', memory.LearnIntent, { text, scope }));
@@ -35,7 +35,7 @@ it("lets a leader erase a member's memory everywhere, and not a member the leade
   expect(holding(net)).toEqual([false, false]);
 });
 
-it('reports a copy in a federation that the replica may only read', () => {
+it('erasing a memory reports a copy as kept if it is in a federation where the agent has become read-only', () => {
   const { net, ann, bob, id: name, scope } = federation();
   const id = idOf(bob.say('bob', memory.LearnIntent, { text }));
   const copy = idOf(bob.say('bob', memory.PromoteIntent, { id, scope }));
@@ -48,7 +48,7 @@ it('reports a copy in a federation that the replica may only read', () => {
   expect(JSON.parse(report!.text)).toMatchObject({ kept: [{ id: copy, reason: 'refused' }] });
 });
 
-it('repeats the notice to a recipient that was away for days, and stops once it is confirmed', () => {
+it('resends the erasure of a shared memory to a recipient that was offline for days, until the recipient confirms it', () => {
   const { net, ann, bob } = federation({ syncEvery: DAY / 4 });
   const id = idOf(ann.say('ann', memory.LearnIntent, { text }));
   const share = idOf(ann.say('ann', memory.ShareIntent, { ids: [id], with: 'agent:test/bob', permission: 'read' }));
@@ -72,26 +72,29 @@ it('repeats the notice to a recipient that was away for days, and stops once it 
 });
 
 // Of two replicas that cannot reach each other, only one compacts its logs.
-it.for([0, 1])('reaches a concurrent revision and copy across a compaction, erased on host %i', async (eraser, { annotate }) => {
-  await annotate('two thousand memories, so that logs are compacted');
-  const net = new MemoryNet(2, { retention: 0, evictAfter: DAY, syncEvery: DAY / 4 });
-  const [a, b] = [net.hosts[1 - eraser], net.hosts[eraser]];
-  const replicas = [net.replica(0), net.replica(1)];
-  for (const host of net.hosts) host.say(host.address, memory.ReplicateIntent, { scope: 'agent/ann', replicas });
-  const id = idOf(a!.say('ann', memory.LearnIntent, { text }));
-  net.run(2000);
-  net.cut.add('0-1');
-  b!.say('ann', memory.EraseIntent, { id });
-  a!.say('ann', memory.ReviseIntent, { id, text: `${text} again` });
-  a!.say('ann', memory.PromoteIntent, { id, scope: 'universal' });
-  for (const host of net.hosts) for (let i = 0; i < 1100; i++) host.say('ann', memory.LearnIntent, { text: `note ${i}` });
-  net.run(3 * DAY);
-  for (const host of net.hosts) host.say('ann', memory.LearnIntent, { text: 'a new day' });
-  net.run(DAY);
-  expect(net.hosts.some((host) => host.measured.has('skein_memory_cut_operations_total'))).toBe(true);
-  expect(holding(net)).toEqual([eraser === 1, eraser === 0]);
-  net.cut.clear();
-  net.run(2 * DAY);
-  expect(holding(net)).toEqual([false, false]);
-  expect(net.hosts.map((host) => host.engrams().length)).toEqual([2202, 2202]);
-});
+it.for([0, 1])(
+  'erasing a memory on host %i also erases a concurrent revision and copy on the other host, even after compaction',
+  async (eraser, { annotate }) => {
+    await annotate('two thousand memories, so that logs are compacted');
+    const net = new MemoryNet(2, { retention: 0, evictAfter: DAY, syncEvery: DAY / 4 });
+    const [a, b] = [net.hosts[1 - eraser], net.hosts[eraser]];
+    const replicas = [net.replica(0), net.replica(1)];
+    for (const host of net.hosts) host.say(host.address, memory.ReplicateIntent, { scope: 'agent/ann', replicas });
+    const id = idOf(a!.say('ann', memory.LearnIntent, { text }));
+    net.run(2000);
+    net.cut.add('0-1');
+    b!.say('ann', memory.EraseIntent, { id });
+    a!.say('ann', memory.ReviseIntent, { id, text: `${text} again` });
+    a!.say('ann', memory.PromoteIntent, { id, scope: 'universal' });
+    for (const host of net.hosts) for (let i = 0; i < 1100; i++) host.say('ann', memory.LearnIntent, { text: `note ${i}` });
+    net.run(3 * DAY);
+    for (const host of net.hosts) host.say('ann', memory.LearnIntent, { text: 'a new day' });
+    net.run(DAY);
+    expect(net.hosts.some((host) => host.measured.has('skein_memory_cut_operations_total'))).toBe(true);
+    expect(holding(net)).toEqual([eraser === 1, eraser === 0]);
+    net.cut.clear();
+    net.run(2 * DAY);
+    expect(holding(net)).toEqual([false, false]);
+    expect(net.hosts.map((host) => host.engrams().length)).toEqual([2202, 2202]);
+  },
+);

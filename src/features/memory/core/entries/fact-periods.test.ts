@@ -46,13 +46,13 @@ describe('a new fact', () => {
     ['of another relation', [city('A', { relation: 'likes' }), city('B', { relation: 'likes' })], ['A', 'B']],
     ['of another relation, dated', [city('A', { relation: 'in' }), city('B', { relation: 'in', validFrom: DAY })], ['B']],
     ['without a relation, dated', ['A', 'B'].map((text, i) => ({ text, subject: 's', object: text, validFrom: i * DAY })), ['B']],
-  ])('leaves the right values current: %s', (_, facts, current) => {
+  ])('leaves only the expected values of its subject currently valid: %s', (_, facts, current) => {
     const host = new MemoryHost();
     for (const fact of facts) learn(host, { ...fact, ...ann });
     expect(validAt(host)).toEqual(current);
   });
 
-  it('supersedes the memory that it names, until it is erased', () => {
+  it('supersedes the memory that it explicitly replaces, until the new fact is erased', () => {
     const host = new MemoryHost();
     const loves = learn(host, { text: 'loves', ...ann });
     const before = host.now;
@@ -71,7 +71,7 @@ describe('a new fact', () => {
     }
   });
 
-  it('cancels a planned change that it names', () => {
+  it('cancels a future-dated fact that it explicitly replaces', () => {
     const host = new MemoryHost();
     learn(host, city('A'));
     learn(host, { text: 'stays', replaces: learn(host, city('B', { validFrom: TODAY + 9 * DAY })) });
@@ -110,7 +110,7 @@ describe('a new fact', () => {
   });
 });
 
-it('the facts of an earlier release keep their status until a new fact ends them', () => {
+it('facts stored by an earlier release keep their validity until a new fact supersedes them', () => {
   const host = new MemoryHost();
   const extracted = { ...ann, status: 'inferred' };
   learnAsEarlierRelease(host, city('Lyon', { ...extracted, validFrom: host.now }));
@@ -128,7 +128,7 @@ it('the facts of an earlier release keep their status until a new fact ends them
   expect(host.conflicts()).toEqual([]);
 });
 
-it('an upgraded replica corrects what it derived by the earlier rules, also if it stops at once', () => {
+it('an upgraded replica recomputes the validity periods of its facts, even if it restarts right after the upgrade', () => {
   const host = new MemoryHost();
   learn(host, { text: 'dislikes', replaces: learn(host, { text: 'loves' }) });
   for (const [key, record] of host.records) {
@@ -143,7 +143,9 @@ it('an upgraded replica corrects what it derived by the earlier rules, also if i
 });
 
 describe(`seeded histories (SKEIN_CHAOS_SEED=${SEED})`, () => {
-  it('leave one value of a user current: the last one stated, unless an earlier one has a later date', async ({ annotate }) => {
+  it("leave one value of a user's fact valid: the last one stated, unless an earlier statement has a later date", async ({
+    annotate,
+  }) => {
     await annotate('many histories');
     for (let seed = 0; seed < scaled(15, 2000); seed++) {
       const [random, host] = [seededRandom(`${SEED}/${seed}`), new MemoryHost()];

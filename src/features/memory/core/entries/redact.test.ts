@@ -39,19 +39,19 @@ it.each([
   expect(cleaned(`1 😀 ${written}, 2`, [word])).toBe('1 😀 [redacted], 2');
 });
 
-it('removes overlapping words, and an address that contains a word', () => {
+it('redacts listed words that overlap, and a whole address that contains a listed word', () => {
   expect(cleaned('annabel acts', ['ann', 'annabel', 'act'])).toBe('[redacted] [redacted]s');
   expect(cleaned('mail zorblax@example.com or ＋４９ ３０ １２３４５６', ['zorblax'], true)).toBe(
     'mail [redacted] or [redacted]',
   );
 });
 
-it('keeps the end of a text that the markers would make too long', () => {
+it('uses a one-character redaction mark instead of truncating a text that the usual marks would make too long', () => {
   const text = cleaned(`${'ab '.repeat(5000)}end`, ['ab']);
   expect(text).toBe(`${'█ '.repeat(5000)}end`);
 });
 
-it('removes the word from every field', () => {
+it('redacts a listed word from every field of a memory, and drops the attached document', () => {
   const word = 'Zorblax';
   const copy = redact(
     entry({

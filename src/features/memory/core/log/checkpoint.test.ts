@@ -13,7 +13,7 @@ function threeReplicas() {
 }
 
 describe('a checkpoint', () => {
-  it('is confirmed by a replica with the same operations, and by none with others', () => {
+  it("matches a replica with the same operations, but not if it is forged or the replica's state or operations differ", () => {
     const { a, b, records } = threeReplicas();
     const checkpoint = decodeCheckpoint(encodeCheckpoint(makeCheckpoint(a.scope, a.keys)))!;
     expect(compareCheckpoint(b.scope, checkpoint)).toBe('same');

@@ -93,7 +93,7 @@ describe('compaction', () => {
     expect(after).toBeLessThan(before * 0.75);
   });
 
-  it('stops before an operation that refers to one that is not yet stable', () => {
+  it('leaves the state unchanged and recomputable when only a random prefix of each log may be compacted', () => {
     for (let seed = 0; seed < 5; seed++) {
       const { scopes, meet, random } = history(`part/${seed}`);
       meet();
@@ -136,7 +136,7 @@ describe('compaction', () => {
     expect(scope.logs.map((log) => Buffer.from(log.bytes).toString('latin1')).join()).not.toMatch(/old words|newer/);
   });
 
-  it('lets an erasure find a superseded row, although the operations between it and the live one are gone', () => {
+  it('still lets an erasure remove an old value of a record after the revisions in between were compacted away', () => {
     for (const reloads of [false, true]) {
       const crypto = cheapCrypto();
       const scope = emptyScope(crypto);

@@ -33,8 +33,8 @@ function copies(seeded) {
   return { net, a, copy, before, meet };
 }
 
-describe('a store and its copy that write in the same millisecond', () => {
-  it('do not fork', () => {
+describe('a memory store and a copy of it that both write in the same millisecond', () => {
+  it('do not fork their operation log', () => {
     const { net, a, copy, meet } = copies(true);
     a.say('ann', memory.LearnIntent, { text: 'original' });
     copy.say('ann', memory.LearnIntent, { text: 'copy' });
@@ -45,7 +45,7 @@ describe('a store and its copy that write in the same millisecond', () => {
     }
   });
 
-  it('repair a fork of epochs that were taken from the clock, and can erase what they repaired', () => {
+  it("repair the log fork caused by equal clock-based log ids, keep both sides' memories and can still erase them", () => {
     const { net, a, copy, before, meet } = copies(false);
     const draft = a.say('ann', memory.LearnIntent, { text: 'draft' }).id;
     a.say('ann', memory.ReviseIntent, { id: draft, text: 'original' });
@@ -63,7 +63,7 @@ describe('a store and its copy that write in the same millisecond', () => {
     for (const host of net.hosts) expect(logBytes(host)).not.toMatch(/from the copy|a secret/);
   });
 
-  it('report a fork instead, if a later operation could mean either branch', () => {
+  it('report a forked log instead of repairing it if a later operation could refer to either branch', () => {
     const { net, a, copy, meet } = copies(false);
     const { id } = a.say('ann', memory.LearnIntent, { text: 'retracted later' });
     copy.say('ann', memory.LearnIntent, { text: 'copy' });

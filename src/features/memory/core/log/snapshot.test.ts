@@ -158,7 +158,7 @@ describe('merging a snapshot', () => {
     Math.max(60_000, SEEDS * 3000),
   );
 
-  it('keeps what is written between any two of its steps', () => {
+  it('keeps a local write that is made at any point during the merge', () => {
     const cuts = cutsOf(aged(1, ['theirs']));
     let total = 0;
     merge(aged(0, ['ours']), cuts, () => (total += 1));

@@ -150,7 +150,7 @@ describe('concurrent writes of a field', () => {
     expect(c.value(0, 'odd')).toBe(null);
   });
 
-  it('are flagged as crowded above the sibling limit', () => {
+  it('mark the field as crowded when the number of conflicting values exceeds the maximum', () => {
     const actors = world(SIBLINGS_MAX + 2);
     const [first] = actors as [Actor];
     const record = first.write(null, [{ field: 'text', set: '' }]);
@@ -338,7 +338,7 @@ describe('a forked log', () => {
     expect(stateBytes(third)).toEqual(stateBytes(b.scope));
   });
 
-  it('accepts no more writes in that epoch, while the rest of the scope continues', () => {
+  it('accepts no more writes, but its author can continue in a new log of the same scope', () => {
     const { a, b, c, record } = forked();
     pull(c.scope, b.scope, NOW + 100); // the shorter history notices
     pull(b.scope, c.scope, NOW + 100);

@@ -258,7 +258,7 @@ describe('shared memories', () => {
   });
 });
 
-describe('universal memories', () => {
+describe('memories in the scope that all agents share', () => {
   it('are attributed to the signing key if they impersonate a remote agent, even one discovered later', () => {
     const net = new MemoryNet(3, (n) => (n === 0 ? { operators: ['agent:test/ann'] } : {}));
     const others = (n: number) => [0, 1, 2].filter((each) => each !== n).map((each) => net.replica(each));
@@ -293,7 +293,7 @@ describe('universal memories', () => {
 
   const semantic = { instant: 'instance', episodic: 'instance', semantic: 'universal', procedural: 'agent' } as const;
 
-  it('are certified by the ledger on a standalone host', () => {
+  it('change from proposed to accepted without a vote on a standalone host, and are proposed again when revised', () => {
     const net = new MemoryNet(1, { defaultScopes: semantic });
     const { id } = net.hosts[0]!.say('ann', memory.LearnIntent, { text: 'water is wet' }) as { id: string };
     expect(net.hosts[0]!.engram(id)!.proposed).toBe(true);
@@ -303,7 +303,7 @@ describe('universal memories', () => {
     expect(net.hosts[0]!.engram(id)!.proposed).toBe(true);
   });
 
-  it('stay proposed until a quorum signs the value chosen in the coordination store', () => {
+  it('that conflict stay proposals, except the one that the coordination store picks and a quorum signs', () => {
     const voters = new MemoryNet(3).hosts.map((_, n) => new MemoryNet(3).replica(n).key);
     const net = new MemoryNet(3, { defaultScopes: semantic, voters, quorum: 2, arbiter: 'register' });
     const replicas = net.hosts.map((_, n) => net.replica(n));

@@ -68,7 +68,7 @@ describe('reputation', () => {
     }
   });
 
-  it("does not credit a memory to another agent on its creator's host", () => {
+  it('credits a revised memory to the agent that created it, not to another agent on the same host', () => {
     const crypto = cheapCrypto();
     const rules = { conflicts: DEFAULT_RULES, functional: new Set<string>(), certified: () => true, ceiling: () => 1000 };
     const universal = emptyScope(crypto, { name: 'universal', fields: ENTRY_FIELDS });

@@ -158,7 +158,7 @@ describe('two syncing replicas', () => {
     equal(a, b);
   });
 
-  it('recover withheld payloads when their states differ', () => {
+  it("recover an operation's payload that a third replica withheld, once they notice that their states differ", () => {
     const [a, b] = [filled(1, 3), filled(1, 3)];
     const bare = emptyScope(crypto);
     b.logs[0]!.strip(1);

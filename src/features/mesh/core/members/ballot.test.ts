@@ -13,7 +13,10 @@ test.each([
   { needed: 90, automaticMs: 200, fixedMs: 20 },
   { needed: 95, automaticMs: 400, fixedMs: 200 },
   { needed: 100, automaticMs: 2000, fixedMs: 2000 },
-])('a decision is given time to reach the $needed remote members that the quorum needs', ({ needed, automaticMs, fixedMs }) => {
-  expect(deliveryMs(5, REMOTE, needed, true)).toEqual(automaticMs);
-  expect(deliveryMs(5, REMOTE, needed, false)).toEqual(fixedMs);
-});
+])(
+  'a commit decision is sent early enough to reach the $needed remote members that the quorum needs',
+  ({ needed, automaticMs, fixedMs }) => {
+    expect(deliveryMs(5, REMOTE, needed, true)).toEqual(automaticMs);
+    expect(deliveryMs(5, REMOTE, needed, false)).toEqual(fixedMs);
+  },
+);

@@ -52,7 +52,7 @@ it('reads back every entry with its index, and erased entries without their bodi
   expect(segments.place(3000)).toBe(null);
 });
 
-it('starts a new row at the entry or byte limit', () => {
+it('packs ledger entries into one database row until it reaches its entry or byte limit', () => {
   const never = (): boolean => false;
   const tiny = (count: number): number =>
     written(

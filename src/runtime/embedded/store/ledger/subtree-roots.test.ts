@@ -37,7 +37,7 @@ function recomputed(stored: readonly Subtree[]): string {
   return hex(range.root());
 }
 
-it('keeps the root, the saved checkpoints and the proofs of kept entries, however it is pruned', () => {
+it('any pruning of the ledger preserves its Merkle root and the proofs of saved checkpoints and remaining entries', () => {
   const some = fc.uniqueArray(fc.integer({ min: 1, max: SIZE - 1 }), { maxLength: 5 });
   const root = referenceRoot(0, SIZE);
   fc.assert(
@@ -63,7 +63,7 @@ it('keeps the root, the saved checkpoints and the proofs of kept entries, howeve
   );
 });
 
-it('gives the true root at a size or none, never a wrong one', () => {
+it('a pruned ledger gives the correct Merkle root for an earlier size or throws, and never gives a wrong root', () => {
   const nodes = reader(collapseSubtrees(entries, NONE, () => true));
   const roots = leaves.flatMap((_, index) => {
     try {

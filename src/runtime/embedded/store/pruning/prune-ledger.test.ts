@@ -4,7 +4,7 @@ import { LedgerPruning, RANGES_MAX } from './prune-ledger.ts';
 import { Ranges } from './prune-record.ts';
 import { pruneInRounds } from './retention.ts';
 
-it('keeps a bounded number of earlier prunings, although kept entries leave more gaps than one can list', async () => {
+it('repeated pruning leaves a bounded number of ledger entries about pruning, which still list every removed range', async () => {
   let [entries, length] = [[], 0];
   const append = (kind, body, time) => {
     const header = Buffer.alloc(LEDGER_HEADER_BYTES);

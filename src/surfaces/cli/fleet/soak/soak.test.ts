@@ -7,7 +7,7 @@ const samples = (change, length = 60) =>
   Array.from({ length }, (_, i) => ({ ...STEADY, seconds: i, inputs: 10 * i, ...change(i) }));
 const growing = (change) => judgeGrowth(samples(change)).trends.flatMap((trend) => (trend.growing ? [trend.measure] : []));
 
-describe('resource growth', () => {
+describe('a resource leak in a soak test', () => {
   it('is found in memory, handles and backlog, also under a sawtooth', () => {
     expect(growing((i) => ({ heapBytes: 50e6 + i * 1e5 + (i % 5) * 9e6 }))).toEqual(['memory']);
     expect(growing((i) => ({ handles: 40 + i }))).toEqual(['handles']);
@@ -25,7 +25,7 @@ describe('resource growth', () => {
     expect(growing((i) => ({ heapBytes: 50e6 + i * 1e5, suspended: 20 * i }))).toEqual([]);
   });
 
-  it('is not judged from too few samples, seconds or inputs of the last process', () => {
+  it('is not judged if there are too few samples, seconds or inputs since the last restart', () => {
     const runs = [
       [],
       samples(() => ({}), 15),

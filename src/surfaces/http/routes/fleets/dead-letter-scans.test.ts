@@ -18,7 +18,7 @@ it('rescans a large set of dead letters only after it has changed', async () => 
   expect(await read()).toBe(5);
 });
 
-it('searches again after a minute, because a version may miss a change', async () => {
+it('a cached search of dead letters expires after a minute, even if the store reports no change', async () => {
   const clock = vi.spyOn(performance, 'now').mockReturnValue(0);
   onTestFinished(() => clock.mockRestore());
   const [scans, context] = [new LetterScans(), {}];
@@ -31,7 +31,7 @@ it('searches again after a minute, because a version may miss a change', async (
   expect(await readAt(62_000)).toBe(2);
 });
 
-it('asks each store for one page after the cursor, also if letters have the same time', async () => {
+it("listing dead letters asks each host's store for one page after the cursor, and breaks timestamp ties by host and key", async () => {
   const asked = [];
   const stores = ['a', 'a/1', 'b'].map((host) => ({ host, oldest: async (...request) => (asked.push(request), []) }));
   await readEntries(stores, new Date(7).toISOString(), 'a/1 own/x', 3);
