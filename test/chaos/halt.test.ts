@@ -248,24 +248,28 @@ describe.skipIf(!readdirSync('/').includes('proc'))('a halt of a real run (Linux
     expect((await startRun(top, ['resume', '1'], '0').ended).document.landed).toBe(4);
   });
 
-  it("is triggered for an agent's venue scope after a crash, until an operator lifts it", { timeout: 300_000 }, async () => {
-    const yaml = FILES['skein.yaml'].replace('price: 0', 'price: 0, scopes: [venue/x]');
-    const top = repository('halt-position', { ...FILES, 'skein.yaml': yaml });
-    const first = startRun(top, RUN, LONG);
-    await waitForTwoAgents(first);
-    const warden = supervisorPid(first.pid)!;
-    killHard(warden);
-    killHard(first.pid);
-    await first.ended;
-    await until(() => leftoverProcesses(top).length === 0, { what: 'nothing is left', timeout: 60_000 });
-    const again = await startRun(top, ['resume', '1'], '0').ended;
-    expect(again.code).toBe(3);
-    expect(again.document.phase).toBe('stopped');
-    const [halt] = (again.document as unknown as { halts: { id: string; scope: string; by: string; ends: string }[] }).halts;
-    expect(halt).toMatchObject({ scope: 'venue/x', by: 'rule unknown-position on run/1' });
-    expect((await command(top, [...halt!.ends.split(' ').slice(1), '--yes'])).code).toBe(0);
-    expect((await startRun(top, ['resume', '1'], '0').ended).document.landed).toBe(4);
-  });
+  it(
+    "is triggered for an agent's trading venue if the host crashes while the agent works, until an operator lifts it",
+    { timeout: 300_000 },
+    async () => {
+      const yaml = FILES['skein.yaml'].replace('price: 0', 'price: 0, scopes: [venue/x]');
+      const top = repository('halt-position', { ...FILES, 'skein.yaml': yaml });
+      const first = startRun(top, RUN, LONG);
+      await waitForTwoAgents(first);
+      const warden = supervisorPid(first.pid)!;
+      killHard(warden);
+      killHard(first.pid);
+      await first.ended;
+      await until(() => leftoverProcesses(top).length === 0, { what: 'nothing is left', timeout: 60_000 });
+      const again = await startRun(top, ['resume', '1'], '0').ended;
+      expect(again.code).toBe(3);
+      expect(again.document.phase).toBe('stopped');
+      const [halt] = (again.document as unknown as { halts: { id: string; scope: string; by: string; ends: string }[] }).halts;
+      expect(halt).toMatchObject({ scope: 'venue/x', by: 'rule unknown-position on run/1' });
+      expect((await command(top, [...halt!.ends.split(' ').slice(1), '--yes'])).code).toBe(0);
+      expect((await startRun(top, ['resume', '1'], '0').ended).document.landed).toBe(4);
+    },
+  );
 
   it('is lifted by two operators with different roles and their own keys', { timeout: 300_000 }, async () => {
     const top = repository('halt-two', FILES);

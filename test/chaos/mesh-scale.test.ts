@@ -30,7 +30,7 @@ const SIZES: readonly (readonly [name: string, shape: Shape, hosts: number])[] =
 ];
 
 test.for(SOAK ? SIZES : SIZES.slice(0, 1))(
-  '%s agents: most become ready under every fault, and the count includes no false readiness',
+  'in a mesh of %s agents, most get ready for an operation under each fault, and none is falsely counted as ready',
   { timeout: 900_000 },
   async ([, shape, hosts], { annotate }) => {
     await annotate('plays ten operations of a whole mesh; with a million agents some minutes');

@@ -6,12 +6,12 @@ import { clusterPlace } from '../features/fleet/places.ts';
 import { until } from '../support/poll.ts';
 import { hasCluster, useCluster } from './cluster.ts';
 
-describe.skipIf(!hasCluster)('with PostgreSQL and NATS, the backlog of a cluster', { timeout: 120_000 }, () => {
+describe.skipIf(!hasCluster)("with PostgreSQL and NATS, a stopped cluster's backlog", { timeout: 120_000 }, () => {
   const servers = useCluster();
   const queueing = { name: 'shop', queueWhenDown: true };
   backlogTests(async () => clusterPlace(await servers.create({ partitions: 2 })));
 
-  it("is encrypted like the fleet, and is reached from a node's home", async () => {
+  it("is encrypted with the fleet's key, and also accepts messages sent through a node's state directory", async () => {
     const cluster = await servers.create({ partitions: 2 });
     const place = clusterPlace(cluster, { keySource: `file:${cluster.write('key', randomBytes(32).toString('base64'))}` });
     const client = await place.connect(queueing);
@@ -55,7 +55,7 @@ describe.skipIf(!hasCluster)('with PostgreSQL and NATS, the backlog of a cluster
     }
   });
 
-  it('is refused if a region has its own database', async () => {
+  it("refuses messages if a region's data must stay in that region's own database", async () => {
     const place = clusterPlace(await servers.create({ partitions: 2 }));
     const inEu = { labels: { region: 'eu' }, regionStores: { eu: await servers.postgres.createDatabase() } };
     await (await place.open(shop([], { placement: { region: 'eu' } }), inEu)).close();

@@ -14,7 +14,7 @@ describe.skipIf(!hasCluster)('with PostgreSQL and NATS, chats on two nodes', { t
     return node;
   });
 
-  it("forgets the user's own fact with its history on every node, also on one that joins later", async () => {
+  it("erase a remembered fact and its history at its user's request on every node, also on one that joins later", async () => {
     let extracted;
     const isExtraction = ({ messages }) => JSON.stringify(messages[0]).includes('lasting facts');
     const { url, requests } = await modelServer((body) => ({ text: isExtraction(body) ? JSON.stringify(extracted) : 'OK' }));

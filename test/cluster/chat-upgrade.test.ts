@@ -38,7 +38,7 @@ describe.skipIf(!hasCluster)('with PostgreSQL and NATS, a rolling upgrade with L
     await until(() => requests.length === 1);
   });
 
-  it('moves a placed partition to a new node for good once no older node can own it', async () => {
+  it("moves a region's partitions to an upgraded node for good once no older node can own them", async () => {
     const cluster = await servers.create({ partitions: 5, leaseMs: 20_000 });
     const { url } = await modelServer();
     const { database } = await cluster.join('other');

@@ -187,7 +187,7 @@ describe.skipIf(!hasCluster)('with PostgreSQL and NATS, the control plane', { ti
     expect((await skein(cluster, ['resume', id, '--key', key, '--store', cluster.store])).json.over).toBe(true);
   });
 
-  it('takes over the halts and the named operators of a state directory that joins', async () => {
+  it('imports the halts and registered operators of a state directory that joins the cluster', async () => {
     const cluster = await create();
     openHalts(cluster.homeOf('a')).register.close();
     await skein(cluster, ['operators', 'set', `risk=${'1'.repeat(64)}`, ...on(cluster, 'a')]);
@@ -288,7 +288,7 @@ describe.skipIf(!hasCluster)('with PostgreSQL and NATS, the control plane', { ti
     expect(started).toHaveLength(spent);
   });
 
-  it('continues in the next window of a budget', async () => {
+  it("resumes work that an exhausted budget has paused when the budget's next time window begins", async () => {
     const cluster = await create({ partitions: 4 });
     const budget = { usd: 3, perMs: 400 };
     const { definition } = desk({ handle: (_, ctx) => ctx.spend({ usd: 1 }), options: { concurrency: 1, budget } });

@@ -112,7 +112,7 @@ describe.skipIf(!hasHelm)('the Helm chart (needs helm)', () => {
     expect(container.volumeMounts.map(({ mountPath }) => mountPath)).toEqual([IMAGE.env.HOME, '/tmp']);
   });
 
-  it('mounts a TLS secret where the variables that Skein reads point', () => {
+  it("mounts the TLS secret and points Skein's TLS environment variables at its files", () => {
     const { pod, container } = render('tls.existingSecret=certs,tls.trustDomain=example.org,nodeSelector.pool=a');
     const { mountPath } = container.volumeMounts.find(({ name }) => name === 'tls');
     expect(pod.volumes.find(({ name }) => name === 'tls').secret.secretName).toBe('certs');
@@ -145,26 +145,29 @@ describe.skipIf(!hasCompose)('the Compose file (needs docker-compose)', () => {
   });
 });
 
-it.skipIf(run('promtool', ['--version']).status !== 0)('the alert for a silent fleet fires while another fleet is up', () => {
-  const series = (job, values) => ({ series: `skein_cluster_lease_held{job="${job}",instance="a"}`, values });
-  const alerts = (time, ...labels) => ({
-    eval_time: time,
-    alertname: 'SkeinNoNode',
-    exp_alerts: labels.map((one) => ({
-      exp_labels: { severity: 'page', ...one },
-      exp_annotations: { summary: 'No node of a fleet reports metrics' },
-    })),
-  });
-  const twoFleets = [series('shop', '1x30'), series('desk', '1x5 stale')];
-  const tests = [
-    { interval: '1m', input_series: twoFleets, alert_rule_test: [alerts('4m'), alerts('20m', { job: 'desk' })] },
-    { interval: '1m', input_series: [], alert_rule_test: [alerts('5m', {})] },
-  ];
-  const file = join(newHome(), 'test.json');
-  writeFileSync(file, JSON.stringify({ rule_files: [inCheckout('deploy/alerts.yaml')], tests }));
-  const { status, stdout, stderr } = run('promtool', ['test', 'rules', file]);
-  expect(status, stdout + stderr).toBe(0);
-});
+it.skipIf(run('promtool', ['--version']).status !== 0)(
+  'the alert for a silent fleet (one without metrics) fires while another fleet is up',
+  () => {
+    const series = (job, values) => ({ series: `skein_cluster_lease_held{job="${job}",instance="a"}`, values });
+    const alerts = (time, ...labels) => ({
+      eval_time: time,
+      alertname: 'SkeinNoNode',
+      exp_alerts: labels.map((one) => ({
+        exp_labels: { severity: 'page', ...one },
+        exp_annotations: { summary: 'No node of a fleet reports metrics' },
+      })),
+    });
+    const twoFleets = [series('shop', '1x30'), series('desk', '1x5 stale')];
+    const tests = [
+      { interval: '1m', input_series: twoFleets, alert_rule_test: [alerts('4m'), alerts('20m', { job: 'desk' })] },
+      { interval: '1m', input_series: [], alert_rule_test: [alerts('5m', {})] },
+    ];
+    const file = join(newHome(), 'test.json');
+    writeFileSync(file, JSON.stringify({ rule_files: [inCheckout('deploy/alerts.yaml')], tests }));
+    const { status, stdout, stderr } = run('promtool', ['test', 'rules', file]);
+    expect(status, stdout + stderr).toBe(0);
+  },
+);
 
 describe.skipIf(!hasCluster)('with PostgreSQL and NATS, a node', () => {
   const servers = useCluster();

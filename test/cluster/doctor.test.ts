@@ -203,24 +203,28 @@ describe.skipIf(!hasCluster)('with PostgreSQL and NATS, skein doctor', () => {
     expect((await examine()).warnings.standby).toMatch(/asynchronous.*synchronous_commit is local/);
   });
 
-  it('says that a restored fleet waits for a list of erasures', { timeout: 240_000 }, async () => {
-    const Say = defineContract('say', Type.Object({ from: Type.String() }), { user: 'from' });
-    const shop = fleet({ name: 'shop', agents: [agent('clerk', { inputs: [Say] }, () => {})] });
-    const original = await servers.create({ partitions: 1, leaseMs: 60_000 });
-    await (await original.open(shop)).close();
-    const cluster = await servers.create(original.settings);
-    await servers.postgres.program('pg_dump', original.store, '-f', 'shop.sql');
-    await servers.postgres.program('psql', cluster.store, '-1Xqf', 'shop.sql');
-    const opening = cluster.open(shop);
-    await until(() => cluster.events.some(({ change }) => change === 'waiting'));
+  it(
+    'reports that a fleet restored from a dump cannot start until the list of erased users is applied',
+    { timeout: 240_000 },
+    async () => {
+      const Say = defineContract('say', Type.Object({ from: Type.String() }), { user: 'from' });
+      const shop = fleet({ name: 'shop', agents: [agent('clerk', { inputs: [Say] }, () => {})] });
+      const original = await servers.create({ partitions: 1, leaseMs: 60_000 });
+      await (await original.open(shop)).close();
+      const cluster = await servers.create(original.settings);
+      await servers.postgres.program('pg_dump', original.store, '-f', 'shop.sql');
+      await servers.postgres.program('psql', cluster.store, '-1Xqf', 'shop.sql');
+      const opening = cluster.open(shop);
+      await until(() => cluster.events.some(({ change }) => change === 'waiting'));
 
-    expect((await doctor(cluster, ['--store', cluster.store])).problems).toEqual({
-      partitions: expect.stringMatching(/^the fleet shop waits for a list of erasures.*skein forget --apply/),
-    });
-    await cluster.skein(['forget', '--none'], variables(cluster));
-    await opening;
-    expect((await doctor(cluster, [], variables(cluster))).problems).toEqual({});
-  });
+      expect((await doctor(cluster, ['--store', cluster.store])).problems).toEqual({
+        partitions: expect.stringMatching(/^the fleet shop waits for a list of erasures.*skein forget --apply/),
+      });
+      await cluster.skein(['forget', '--none'], variables(cluster));
+      await opening;
+      expect((await doctor(cluster, [], variables(cluster))).problems).toEqual({});
+    },
+  );
 
   it.each([
     [2, undefined, 'shop'],

@@ -8,7 +8,7 @@ import { hasCluster, useCluster } from './cluster.ts';
 
 const agents = [agent('idle', { inputs: [defineContract('job', Type.Object({}))] }, () => {})];
 
-describe.skipIf(!hasCluster)('with PostgreSQL and NATS, embedding', { timeout: 180_000 }, () => {
+describe.skipIf(!hasCluster)('with PostgreSQL and NATS, computing embeddings', { timeout: 180_000 }, () => {
   const servers = useCluster();
 
   async function start(mode, budget, price) {
@@ -44,15 +44,18 @@ describe.skipIf(!hasCluster)('with PostgreSQL and NATS, embedding', { timeout: 1
     await until(() => server.sent('car parked').length === 1);
   });
 
-  it.each(SOAK ? ['embedded', 'clustered'] : ['clustered'])('stops at the budget of the %s fleet', async (mode) => {
-    const { server, app, memory } = await start(mode, { usd: 1 }, { usdPerMillionTokens: 500 });
-    server.answer = (_, data) => [200, { data, usage: { total_tokens: 1000 } }];
-    await memory.learn({ text: 'car parked' });
-    expect(await memory.embed()).toMatchObject({ pending: 1, error: expect.stringContaining('budget of the fleet notes') });
-    expect(await memory.recall({ text: 'car' })).toMatchObject({ found: [{}], gaps: [expect.stringContaining('budget')] });
-    expect(server.requests.length).toBe(2);
-    expect((await app.status()).budget.used).toEqual({ tokens: 2000, usd: 1 });
-  });
+  it.each(SOAK ? ['embedded', 'clustered'] : ['clustered'])(
+    'stops when the budget of the %s fleet is exhausted',
+    async (mode) => {
+      const { server, app, memory } = await start(mode, { usd: 1 }, { usdPerMillionTokens: 500 });
+      server.answer = (_, data) => [200, { data, usage: { total_tokens: 1000 } }];
+      await memory.learn({ text: 'car parked' });
+      expect(await memory.embed()).toMatchObject({ pending: 1, error: expect.stringContaining('budget of the fleet notes') });
+      expect(await memory.recall({ text: 'car' })).toMatchObject({ found: [{}], gaps: [expect.stringContaining('budget')] });
+      expect(server.requests.length).toBe(2);
+      expect((await app.status()).budget.used).toEqual({ tokens: 2000, usd: 1 });
+    },
+  );
 
   it.each([
     ['estimates tokens that are not reported', {}, 11, 0],

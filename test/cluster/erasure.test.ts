@@ -67,7 +67,7 @@ describe.skipIf(!hasCluster)('with PostgreSQL and NATS, erasure and proofs in a 
     await expectVerified(place);
   });
 
-  it("pruning reaches a node's policy log", async () => {
+  it("pruning also removes old data from a node's log of policy decisions", async () => {
     const place = await newPlace();
     await visit(await place.open(shop()), 'ann', 'Quixobar');
     const logs = () => filesWith(join(place.home, 'policy'), 'Quixobar');
@@ -277,7 +277,7 @@ describe.skipIf(!hasCluster)('with PostgreSQL and NATS, erasure and proofs in a 
     await expectVerified(restored);
   });
 
-  it('an encrypted cluster erases, proves and verifies', async () => {
+  it("an encrypted cluster exports a message's proof, erases its user, and still passes verification", async () => {
     vi.stubEnv('SKEIN_ENCRYPTION_KEY', 'ab'.repeat(32));
     vi.stubEnv('SKEIN_MEMORY_KEY', "the passphrase of the node's replica");
     onTestFinished(() => vi.unstubAllEnvs());

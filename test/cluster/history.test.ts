@@ -161,7 +161,7 @@ describe.skipIf(!hasCluster)('with PostgreSQL and NATS, the history of a cluster
         ]);
       });
 
-      it('still verifies when the keys are lost with their disks, but not under other keys', async () => {
+      it("still verifies after a node's signing keys are lost with its disk, but fails if those keys are not trusted", async () => {
         rmSync(cluster.homeOf('a'), { recursive: true });
         const { sound, ledgers } = await verify(link, { home });
         expect(sound).toBe(true);

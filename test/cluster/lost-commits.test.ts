@@ -109,7 +109,7 @@ describe.skipIf(!hasCluster)('with PostgreSQL and NATS, a cluster whose database
     expect(await shop.losses()).toEqual([]);
   });
 
-  it('stays not ready, waiting for the erasure list, if a node is missing after commits were lost', async () => {
+  it('reports not ready after lost commits while a node that may have recorded user erasures is missing', async () => {
     const shop = await newShop();
     const app = await shop.open();
     const other = await shop.open({ home: newHome(), node: 'gone' });

@@ -64,7 +64,7 @@ async function expectOneWinner({ skein }, one, other) {
 
 describe.skipIf(!hasNats)('with NATS, a consensus group of processes', { timeout: 600_000 }, () => {
   it.for([['pbft', 4], ...scaled([], [['paxos', 3]])])(
-    'decides by %s without its first primary, and waits without a quorum',
+    'agrees on one fact by %s after its first primary is killed, and decides nothing without a quorum',
     async ([protocol, size]) => {
       const all = await machines(protocol, size, [await NatsServer.start()]);
       const { group, members, skein, vote, kill, recalled } = all;

@@ -21,7 +21,7 @@ async function within(options, use) {
   }
 }
 
-describe.skipIf(!hasRedis)('with Redis, memories that are never open together', { timeout: 120_000 }, () => {
+describe.skipIf(!hasRedis)('with Redis, memory replicas that are never open at the same time', { timeout: 120_000 }, () => {
   let server;
   let realms = 0;
   beforeAll(async () => void (server = await startRedis()));
@@ -53,7 +53,7 @@ describe.skipIf(!hasRedis)('with Redis, memories that are never open together', 
     expect(await idle.send(['CLIENT', 'ID'])).toBeGreaterThan(id);
   });
 
-  it('exchange memories, revisions and erasures, and another agent gets only the universal ones', async () => {
+  it('exchange entries, revisions and erasures, while a different agent gets only entries shared with everyone', async () => {
     const [a, b, c, other] = replicas(4);
     const [secret, note] = await within(a, async (memory) => {
       const ids = [await memory.learn({ text: 'the xylophone code' }), await memory.learn({ text: 'draft' })];

@@ -56,7 +56,7 @@ describe.skipIf(!hasCluster)("with PostgreSQL and NATS, a fleet's memory", { tim
     return Object.assign(one, { store, memory: await store.open() });
   }
 
-  it('lists a request that never committed when its text is erased, and deletes it when its partition opens', async () => {
+  it('reports an uncommitted learn request that still holds an erased text, and deletes it when its partition opens', async () => {
     const cluster = await servers.create({ partitions: 1 });
     const { node, store, memory } = await replica(cluster, 'a');
     await store.pending.put('c'.repeat(64), { text: 'the xylophone code' });
@@ -132,7 +132,7 @@ describe.skipIf(!hasCluster)("with PostgreSQL and NATS, a fleet's memory", { tim
     expect((await memory.forgetUser('ann')).common).toEqual([id]);
   });
 
-  it('commits a request with metadata only when no node of 0.3.0 could take it over', async () => {
+  it('delays a learn request with metadata until the last 0.3.0 node has left the cluster', async () => {
     const cluster = await servers.create({ partitions: 1 });
     let started = 0;
     const tagger = agent('tagger', { offers: [Note], concurrency: 2 }, (note, ctx) => {
@@ -204,7 +204,7 @@ describe.skipIf(!hasCluster)("with PostgreSQL and NATS, a fleet's memory", { tim
     expect(textsOf((await replica(cluster, 'c')).memory)).toEqual(['from the shell']);
   });
 
-  it('stores a request once when nodes race for it, or one returns with a copy that it could not send', async () => {
+  it('stores a learn request once if two nodes race to store it, or a disconnected node returns with its own copy', async () => {
     const cluster = await servers.create();
     const [a, b] = [await replica(cluster, 'a'), await replica(cluster, 'b')];
     const facts = Array.from({ length: 20 }, (_, i) => `fact ${i + 10}`);

@@ -41,7 +41,7 @@ async function startNode(cluster, node) {
 describe.skipIf(!hasCluster)('with PostgreSQL and NATS, an offline mesh member', () => {
   const servers = useCluster();
 
-  it('is listed as absent by every node, and gets the current value from any node on its return', async () => {
+  it('is listed as absent by every node, and on reconnecting to any node receives the retained action that it missed', async () => {
     const cluster = await servers.create({ partitions: 1, leaseMs: 30_000 });
     const a = await startNode(cluster, 'a');
     const b = await startNode(cluster, 'b');

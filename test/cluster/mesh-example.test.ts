@@ -19,11 +19,11 @@ async function demonstrate(variables = {}) {
   return members.split('\n').at(-1);
 }
 
-it('the configuration switch runs without a server', async () => {
+it('the mesh example that switches a configuration runs without a database or message broker', async () => {
   expect(await demonstrate()).toBe('Members: gateway-1, gateway-2, gateway-3, gateway-4, monitor');
 });
 
-describe.skipIf(!hasCluster)('with PostgreSQL and NATS, the configuration switch', () => {
+describe.skipIf(!hasCluster)('with PostgreSQL and NATS, the mesh example that switches a configuration', () => {
   const servers = useCluster();
 
   it('runs on two nodes', async () => {

@@ -10,10 +10,10 @@ const FLEET = `
 import { agent, defineContract, fleet, Type } from 'skein/fleet';
 export default fleet({ name: 'edge', agents: [agent('idle', { inputs: [defineContract('tick', Type.Object({}))] }, () => {})] });`;
 
-describe.skipIf(!hasCluster)('with PostgreSQL and NATS, a function member', () => {
+describe.skipIf(!hasCluster)('with PostgreSQL and NATS, a mesh member that is an HTTP function', () => {
   const servers = useCluster();
 
-  it('is called by one node, and by another once that has died', async () => {
+  it('is called by one node only, and by a second node after the first is killed', async () => {
     useSecret();
     const cluster = await servers.create({ partitions: 1, leaseMs: 10_000 });
     const a = await cluster.up(cluster.write('fleet.ts', FLEET), { node: 'a', env: { SKEIN_MESH_SECRET: SECRET } });

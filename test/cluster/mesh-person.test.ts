@@ -6,7 +6,7 @@ import { hasCluster, useCluster } from './cluster.ts';
 describe.skipIf(!hasCluster)('with PostgreSQL and NATS, a human mesh member', { timeout: 180_000 }, () => {
   const servers = useCluster();
 
-  it('answers the questions of every partition after their node has gone', async () => {
+  it('can still answer the open questions of every partition after the node that asked them has stopped', async () => {
     const cluster = await servers.create({ leaseMs: 60_000, partitions: 3 });
     const [a, b] = [await cluster.open(office(), { node: 'a' }), await cluster.open(office(), { node: 'b' })];
     const api = await startApi({ cluster: { store: cluster.store, nats: cluster.nats } });

@@ -61,7 +61,7 @@ describe.skipIf(!hasCluster)('with PostgreSQL and NATS, the mesh of a cluster', 
     expect((await link.owners()).map(({ host }) => host)).toEqual(['edge']);
   });
 
-  it('runs on one node without NATS, keeps a key across a restart, and records the operation in the ledger', async () => {
+  it('runs on one node without NATS, deduplicates an action across a restart, and records it in the ledger', async () => {
     const cluster = await create();
     const { definition, commits } = edge();
     const open = () => cluster.open(definition, { node: 'a', nats: undefined });
@@ -83,7 +83,7 @@ describe.skipIf(!hasCluster)('with PostgreSQL and NATS, the mesh of a cluster', 
     expect(value.ledgers.length).toBe(1);
   });
 
-  it('places an acting agent by labels, heals it from another node, and stops it for a halt of the cluster', async () => {
+  it("runs an agent's actions only on nodes with its labels, heals the agent from another node, and obeys its halt", async () => {
     const cluster = await create();
     let isBroken = false;
     const prepare = (_, { member }) => (isBroken && member === 'gateway@b' ? Promise.reject(new Error('broken')) : null);
@@ -123,7 +123,7 @@ describe.skipIf(!hasCluster)('with PostgreSQL and NATS, the mesh of a cluster', 
     expect(committed(await waiting)).toEqual(['gateway@a', 'gateway@b']);
   });
 
-  it('finishes under a new root, and shows, quarantines and heals the members of another node', async () => {
+  it('finishes an operation under a new root node, and lists, quarantines and heals the members of another node', async () => {
     const cluster = await create();
     const [started, gate] = [Promise.withResolvers(), Promise.withResolvers()];
     const prepare = ({ to }, ctx) => (to === 'stale' ? ctx.conflict('already newer') : (started.resolve(), gate.promise));
@@ -202,7 +202,7 @@ describe.skipIf(!hasCluster)('with PostgreSQL and NATS, the mesh of a cluster', 
     expect(await act(second, 'secret young')).toEqual(young);
   });
 
-  it('keeps the first decision, and fences a former root', async () => {
+  it('keeps the first commit or abort decision of an operation, and refuses writes from a former root node', async () => {
     const cluster = await create();
     const nodes = [await cluster.join('edge'), await cluster.join('edge')];
     const [a, b] = await Promise.all(nodes.map((node) => MeshTables.open(node)));

@@ -69,7 +69,7 @@ describe.skipIf(!hasCluster)('with PostgreSQL and NATS, a node', { timeout: 120_
     expect(statSync(recordPath(a.home, 'shop')).mode & 0o077).toBe(0);
   });
 
-  it('shares the hosts with nodes that join, and hands them over when it leaves', async () => {
+  it('rebalances its hosts evenly onto nodes that join, and hands them over when it leaves', async () => {
     const cluster = await servers.create({ leaseMs: 60_000 });
     const held = new Set();
     const hosts = { onOpen: (index) => expect([...held].map(({ host }) => host)).not.toContain(`h${index}`) };

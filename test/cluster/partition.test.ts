@@ -10,7 +10,7 @@ const range = (length) => Array.from({ length }, (_, i) => i);
 describe.skipIf(!hasCluster)('with PostgreSQL and NATS, the partitions of a fleet', { timeout: 180_000 }, () => {
   const servers = useCluster();
 
-  it('keep order, state and keys when a node with half of them is killed', async () => {
+  it('keep message order and per-key state when a node that holds half of them is killed', async () => {
     const cluster = await servers.create({ leaseMs: 3000 });
     const file = cluster.write(
       'fleet.ts',
@@ -45,7 +45,7 @@ describe.skipIf(!hasCluster)('with PostgreSQL and NATS, the partitions of a flee
     ]);
   });
 
-  it('run a placed agent only on nodes with its labels, and share a rate limit and a schedule', async () => {
+  it('run an agent only on nodes that match its placement labels, and share one rate limit and one schedule', async () => {
     const cluster = await servers.create({ leaseMs: 60_000 });
     const [ran, ticks] = [[], []];
     const Tick = defineContract('tick', Type.Object({ at: Type.Number() }));
@@ -84,7 +84,7 @@ describe.skipIf(!hasCluster)('with PostgreSQL and NATS, the partitions of a flee
     );
   });
 
-  it('call another fleet of the database once, although both change their node meanwhile', async () => {
+  it('complete a call to another fleet exactly once, although both fleets move to new nodes during the call', async () => {
     const cluster = await servers.create({ partitions: 2, leaseMs: 60_000 });
     let steps = 0;
     const answer = agent('answer', { offers: [Ask] }, async ({ key }, ctx) => {

@@ -56,7 +56,7 @@ describe.skipIf(!hasCluster)('with PostgreSQL and NATS, a fleet', { timeout: 180
     expect(await app.deadLetters()).toEqual([]);
   });
 
-  it('keeps the state of a key that is too long for an index', async () => {
+  it('keeps the state of an ordering key that is too long for a PostgreSQL index', async () => {
     const cluster = await servers.create({ partitions: 2, leaseMs: 60_000 });
     const app = await cluster.open(shop((_, ctx) => (ctx.setState(ctx.state + 1), ctx.state), { state: 0 }));
     const key = randomBytes(5000).toString('hex');

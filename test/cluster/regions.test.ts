@@ -80,14 +80,14 @@ function filesWithMarker(home) {
   return files.filter(({ parentPath, name }) => hasMarker(readFileSync(join(parentPath, name)))).map(({ name }) => name);
 }
 
-describe.skipIf(!hasCluster)('with PostgreSQL and NATS, a region with a database', { timeout: 180_000 }, () => {
+describe.skipIf(!hasCluster)('with PostgreSQL and NATS, a region with its own database', { timeout: 180_000 }, () => {
   const servers = useCluster();
   const create = async (settings) => {
     const [cluster, eu] = await Promise.all([servers.create({ partitions: 3, ...settings }), servers.postgres.createDatabase()]);
     return { cluster, eu, inEu: { labels: EU, regionStores: { eu } } };
   };
 
-  it('keeps the requests for its shards, and refuses shards that would take them elsewhere', async () => {
+  it("keeps its shards' requests out of the main database, and refuses a shard that could take them out of the region", async () => {
     const { cluster, eu, inEu } = await create({ leaseMs: 60_000, partitions: 5 });
     const request = Type.Object({ region: Type.Optional(Type.String()), key: Type.Optional(Type.String()), text: Type.String() });
     const [Fix, Audit] = ['fix', 'audit'].map((name) => defineContract(name, request, { orderingKey: 'key' }));
@@ -132,7 +132,7 @@ describe.skipIf(!hasCluster)('with PostgreSQL and NATS, a region with a database
       await expect(cluster.open(leaking, node)).rejects.toThrow(/region eu has its own database.*shard anywhere/);
   });
 
-  it('keeps all data of its agents, through the loss of a node with its disk', async () => {
+  it("keeps its agents' data out of the main database and other regions, even when a node is lost with its disk", async () => {
     const { cluster, eu, inEu } = await create({ leaseMs: 3000 });
     const file = cluster.write(
       'fleet.ts',
@@ -182,7 +182,7 @@ describe.skipIf(!hasCluster)('with PostgreSQL and NATS, a region with a database
     expect(cluster.events.filter(({ level }) => level === 'error')).toEqual([]);
   });
 
-  it('exchanges large values with other regions, shares a budget, and is covered or named by every command', async () => {
+  it('exchanges large values and shares a budget with other regions, and no operator command omits it silently', async () => {
     const { cluster, eu, inEu } = await create();
     const definition = () => clinic({ budget: { tokens: 10 } });
     const us = await cluster.open(definition(), { node: 'us', labels: US });
@@ -277,7 +277,7 @@ describe.skipIf(!hasCluster)('with PostgreSQL and NATS, a region with a database
     await expect(second.cluster.open(clinic(), second.inEu)).rejects.toThrow('has stored its data in the main database');
   });
 
-  it('opens a partition only with its lease, and then fences the earlier holder', async () => {
+  it('lets only the lease holder open a partition, and then refuses commits from the previous holder', async () => {
     const { cluster, inEu } = await create();
     const start = async () => {
       const node = await cluster.join('clinic', inEu);

@@ -58,7 +58,7 @@ async function start(place, options = {}, definition = desk()) {
   return { app, abort, reason: await Promise.race([waiting.promise, app.then(() => null)]) };
 }
 
-describe.skipIf(!hasCluster)('with PostgreSQL and NATS, a restored cluster', { timeout: 400_000 }, () => {
+describe.skipIf(!hasCluster)('with PostgreSQL and NATS, the database restore guard', { timeout: 400_000 }, () => {
   const servers = useCluster();
   const psql = ({ cluster }, ...args) => servers.postgres.program('psql', cluster.store, '-1Xqv', 'ON_ERROR_STOP=1', ...args);
   /** Resolves with the query's output, or its error. */
@@ -91,7 +91,7 @@ describe.skipIf(!hasCluster)('with PostgreSQL and NATS, a restored cluster', { t
     };
   });
 
-  it('runs no handler and shows no message until the erasure list has been applied', async () => {
+  it('lets no handler run and no message be read after a restore, until the list of erased users is applied', async () => {
     const place = await newPlace();
     const first = await place.open(desk(({ text }) => text === 'open' && new Promise(() => {})));
     await say(first, 'ann', 'Quixobar');
@@ -122,7 +122,7 @@ describe.skipIf(!hasCluster)('with PostgreSQL and NATS, a restored cluster', { t
     expect((await messages()).code).toBe(0);
   });
 
-  it("runs the compensation of an erased user's open message before it starts", async () => {
+  it("runs the compensation of an erased user's unfinished message before the restored fleet starts", async () => {
     const effects = [];
     const definition = desk(async ({ text }, ctx) => {
       if (text !== 'open') return;
@@ -167,7 +167,7 @@ describe.skipIf(!hasCluster)('with PostgreSQL and NATS, a restored cluster', { t
     expect(await say(await restored.open(desk(), old('b')), 'ann')).toBe('back');
   });
 
-  it('starts degraded if it has no end users, but waits for the erasure list if it has remote members', async () => {
+  it('lets a restored fleet without end users start degraded, but holds it for the erasure list if it has remote members', async () => {
     const Job = defineContract('job', Type.Object({}));
     const jobs = fleet({ name: 'shop', agents: [agent('worker', { inputs: [Job] }, () => null)] });
     const place = await newPlace();
@@ -232,32 +232,35 @@ describe.skipIf(!hasCluster)('with PostgreSQL and NATS, a restored cluster', { t
     expect((await start(place)).reason).toBeNull();
   });
 
-  it.each(['a snapshot', 'a new timeline'])('reopens a running node when %s loses an erasure', async (kind) => {
-    const place = await ownServer();
-    const { postgres } = place;
-    const reopens = Promise.withResolvers();
-    const onEvent = (event) => event.change === 'waiting' && reopens.resolve(event.detail);
-    // The lease outlasts the restore, so the partition reaches the database before a renewal does.
-    const leaseMs = 30_000;
-    const running = await place.open(desk(), { onEvent, leaseMs });
-    await say(running, 'ann', 'Quixobar');
-    await postgres.program('pg_basebackup', '-d', place.store, '-D', `${postgres.data}.saved`, '-N', '-c', 'fast');
-    await running.forgetUser('ann');
-    await place.stop();
-    const list = await saveList(place.flags);
-    expect(list.code).toBe(4);
-    expect(JSON.parse(list.out).erasures.length).toBe(1);
-    expect(list.err).toEqual(expect.stringContaining('PostgreSQL'));
-    rmSync(postgres.data, { recursive: true });
-    renameSync(`${postgres.data}.saved`, postgres.data);
-    const answer = say(running, 'ann').catch(({ code }) => code);
-    await (kind === 'a snapshot' ? postgres.run() : place.promote());
-    expect(await reopens.promise).toContain('was restored');
-    expect(await answer).toBe('unavailable');
-    expect(await say(running, 'ann')).toBe('');
-  });
+  it.each(['a snapshot', 'a new timeline'])(
+    'makes a running node erase a user again when the database loses the erasure through %s',
+    async (kind) => {
+      const place = await ownServer();
+      const { postgres } = place;
+      const reopens = Promise.withResolvers();
+      const onEvent = (event) => event.change === 'waiting' && reopens.resolve(event.detail);
+      // The lease outlasts the restore, so the partition reaches the database before a renewal does.
+      const leaseMs = 30_000;
+      const running = await place.open(desk(), { onEvent, leaseMs });
+      await say(running, 'ann', 'Quixobar');
+      await postgres.program('pg_basebackup', '-d', place.store, '-D', `${postgres.data}.saved`, '-N', '-c', 'fast');
+      await running.forgetUser('ann');
+      await place.stop();
+      const list = await saveList(place.flags);
+      expect(list.code).toBe(4);
+      expect(JSON.parse(list.out).erasures.length).toBe(1);
+      expect(list.err).toEqual(expect.stringContaining('PostgreSQL'));
+      rmSync(postgres.data, { recursive: true });
+      renameSync(`${postgres.data}.saved`, postgres.data);
+      const answer = say(running, 'ann').catch(({ code }) => code);
+      await (kind === 'a snapshot' ? postgres.run() : place.promote());
+      expect(await reopens.promise).toContain('was restored');
+      expect(await answer).toBe('unavailable');
+      expect(await say(running, 'ann')).toBe('');
+    },
+  );
 
-  it('waits after a file copy if restarts are not trusted, and keeps waiting without that setting', async () => {
+  it('blocks startup after a file-level restore if database restarts are distrusted, even once that setting is removed', async () => {
     distrustRestarts();
     const place = await ownServer();
     const outdated = newHome();
@@ -283,7 +286,7 @@ describe.skipIf(!hasCluster)('with PostgreSQL and NATS, a restored cluster', { t
     expect(await readView(place.store)).toBe('t');
   });
 
-  it('needs no operator after a restart that nodes can confirm, that is trusted, or without end users', async () => {
+  it('needs no operator after a database restart if nodes confirm no loss, restarts are trusted, or there are no end users', async () => {
     distrustRestarts();
     const place = await ownServer();
     const { nats } = (await newPlace()).cluster;
@@ -324,7 +327,7 @@ describe.skipIf(!hasCluster)('with PostgreSQL and NATS, a restored cluster', { t
     expect(await readView(place.store)).toBe('t');
   });
 
-  it('refuses the SQL views of that fleet until its erasures are repeated, also before a node starts', async () => {
+  it("blocks a restored fleet's SQL views until its erasures are repeated, also before any node starts", async () => {
     const place = await newPlace();
     const definition = desk(
       ({ text }, ctx) => {
@@ -350,7 +353,7 @@ describe.skipIf(!hasCluster)('with PostgreSQL and NATS, a restored cluster', { t
     expect(await read()).toEqual(views.map(() => 't'));
   });
 
-  it('shows the views to a read-only role on a replica, except while a node waits', async () => {
+  it('lets a read-only role query the SQL views on a replica, except while a node waits for the list of erased users', async () => {
     distrustRestarts();
     const place = await ownServer();
     const { postgres, store } = place;
@@ -421,19 +424,19 @@ describe.skipIf(!hasCluster)('with PostgreSQL and NATS, a restored cluster', { t
     return () => servers.postgres.program('pg_restore', '--clean', '-1', '-d', store, file);
   }
 
-  it('serves no read between a restore in place and the next heartbeat', async () => {
+  it("blocks reads right after an in-place database restore, before the node's next heartbeat", async () => {
     const place = await newPlace();
     await expectNoRead(place.open, () => dumpInPlace(place.cluster.store));
   });
 
-  it.skipIf(!hasPgBouncer)('serves no read of a snapshot with PgBouncer', async () => {
+  it.skipIf(!hasPgBouncer)('blocks reads of a restored database snapshot with PgBouncer', async () => {
     const place = await ownServer();
     const pooled = await startPgBouncer(place.postgres, ['pool_mode = transaction', 'server_login_retry = 0']);
     const open = (definition, options) => place.open(definition, { ...options, store: pooled(place.store) });
     await expectNoRead(open, () => place.snapshot());
   });
 
-  it("serves no read of a region's restored database, and refuses its views", async () => {
+  it("blocks reads and SQL views of a region's restored database", async () => {
     const place = await newPlace();
     const eu = await servers.postgres.createDatabase();
     const placement = { region: 'eu' };
@@ -468,7 +471,7 @@ describe.skipIf(!hasCluster)('with PostgreSQL and NATS, a restored cluster', { t
     expect(JSON.stringify(await app.exportUser('ann'))).not.toContain('Quixobar');
   });
 
-  it('a node that was down removes a deleted chat from its policy log', async () => {
+  it('makes a node that was down remove a deleted chat from its policy log when it returns', async () => {
     const { definition, support, say: chat } = await chatFleet();
     const place = await newPlace();
     const logs = (text) => filesWith(join(place.home, 'policy'), text).length;
@@ -483,7 +486,7 @@ describe.skipIf(!hasCluster)('with PostgreSQL and NATS, a restored cluster', { t
     expect(logs('Zanzubar')).toBe(1);
   });
 
-  it('a starting node survives a connection timeout', async () => {
+  it('lets a starting node survive a database connection timeout', async () => {
     const place = await newPlace();
     const url = new URL(place.cluster.store);
     const { port, hostname } = url;

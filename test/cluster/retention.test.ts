@@ -44,7 +44,7 @@ describe.skipIf(!hasCluster)('with PostgreSQL and NATS, history retention', { ti
 
   retentionTests(newPlace);
 
-  it('expires old claims while verification still works for a returning node and detects a changed subtree root', async () => {
+  it('deletes old deduplication records, while verification still passes on a returning node and detects an edited hash', async () => {
     const place = await newPlace(1);
     const Note = defineContract('note', Type.Object({}));
     const desk = agent('desk', { offers: [Note] }, (_, ctx) => {

@@ -11,7 +11,7 @@ import { order, PATIENT, shop } from '../surfaces/http/search-shop.ts';
 import { hasCluster, useCluster } from './cluster.ts';
 import { on, remote, skein } from './control-fleet.ts';
 
-describe.skipIf(!hasCluster)('with PostgreSQL and NATS, the search of an encrypted cluster', { timeout: 180_000 }, () => {
+describe.skipIf(!hasCluster)('with PostgreSQL and NATS, the message search of an encrypted cluster', { timeout: 180_000 }, () => {
   const servers = useCluster();
   const { world, definition } = shop({ encrypts: true });
   let settings, database, app, api;
@@ -40,7 +40,7 @@ describe.skipIf(!hasCluster)('with PostgreSQL and NATS, the search of an encrypt
 });
 
 describe.skipIf(!hasCluster || noChromium)(
-  'with PostgreSQL, NATS and Chromium, the search on three nodes',
+  'with PostgreSQL, NATS and Chromium, the message search on three nodes',
   { timeout: 180_000 },
   () => {
     const servers = useCluster();
@@ -64,13 +64,13 @@ describe.skipIf(!hasCluster || noChromium)(
 
     searchJourneys(() => ({ ui, world }));
 
-    it('has nothing of the erased user in its index', async () => {
+    it('keeps no data of an erased user in its index', async () => {
       const { database } = await cluster.link();
       const stored = JSON.stringify(await database.query('SELECT * FROM skein.search_message'));
       expect(['ann@example.com', 'cart-a', 'cart-c'].filter((text) => stored.includes(text))).toEqual(['cart-c']);
     });
 
-    it('reads the journal for a database user who may not write, and says so', async () => {
+    it('falls back to reading the journal for a read-only database user, and says so', async () => {
       const { database } = await cluster.link();
       await database.query("CREATE ROLE search_reader LOGIN PASSWORD 'reader' IN ROLE pg_read_all_data");
       const id = await order(app, 'cart-r');
@@ -84,7 +84,7 @@ describe.skipIf(!hasCluster || noChromium)(
       });
     });
 
-    it('has the same filters in the CLI', async () => {
+    it('offers its filters in the CLI too', async () => {
       const id = await order(app, 'cart-e', 'wait');
       for (const where of [remote(cluster), on(cluster, 'a')])
         await expect

@@ -58,7 +58,7 @@ export default ops(console.log, new Promise(() => {}));
 describe.skipIf(!hasCluster)('with PostgreSQL and NATS, shards', { timeout: 300_000 }, () => {
   const servers = useCluster();
 
-  it('follow regions, halts and incidents across nodes, share a memory, and call other fleets', async () => {
+  it('are chosen by region, halts and incidents across nodes, share a memory, and call other fleets', async () => {
     const cluster = await servers.create({ leaseMs: 60_000, partitions: 3 });
     const { ops, desk, Fix, Ticket } = await import(cluster.write('fleet.mjs', SOURCE));
     const skein = async (...args) => {
@@ -114,7 +114,7 @@ describe.skipIf(!hasCluster)('with PostgreSQL and NATS, shards', { timeout: 300_
     expect(await other.call(Ticket, { mode: 'price' })).toBe(42);
   });
 
-  it('answer openShard programs once, and export one trace for a request that changes shards', async () => {
+  it("answer a standalone shard's request once, and export a single trace for a request that moves between shards", async () => {
     const [cluster, collector] = [await servers.create({ leaseMs: 60_000, partitions: 2 }), await startCollector()];
     const file = cluster.write('fleet.mjs', SOURCE);
     const { Fix } = await import(file);
@@ -161,7 +161,7 @@ describe.skipIf(!hasCluster)('with PostgreSQL and NATS, shards', { timeout: 300_
     expect(spans.reduce((usd, { attributes }) => usd + (attributes['skein.usage.usd'] ?? 0), 0)).toBe(2);
   });
 
-  it('keep the limits of their instances across nodes, and drain one although its node is killed', async () => {
+  it('stay within their instance limits across nodes, and finish draining an instance whose node is killed', async () => {
     const cluster = await servers.create({ partitions: 4 });
     const file = cluster.write('fleet.mjs', SCALED);
     const { ops, Fix } = await import(file);

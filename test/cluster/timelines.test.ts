@@ -110,11 +110,17 @@ function timelineTests(open) {
     expect(await lastLine(second)).toContain(`behind 1 earlier message with the same key: ${first}`);
   });
 
-  it.each(['slot', 'user-slot'])('show a running step, and the message that waits for its %s', async (name) => {
-    const first = await send(name);
-    await shows(first, { waits: [], items: [{}, { status: 'running' }, { name: 'hold', status: 'running', durationMs: null }] });
-    await waits(await send(name), { kind: 'concurrency', behind: [first] });
-  });
+  it.each(['slot', 'user-slot'])(
+    'show a running step, and a second message that waits behind it for a concurrency %s',
+    async (name) => {
+      const first = await send(name);
+      await shows(first, {
+        waits: [],
+        items: [{}, { status: 'running' }, { name: 'hold', status: 'running', durationMs: null }],
+      });
+      await waits(await send(name), { kind: 'concurrency', behind: [first] });
+    },
+  );
 
   it('name the rate limit, budget or breaker that holds a message back', async () => {
     for (const [name, state, wait] of [
@@ -208,7 +214,7 @@ function timelineTests(open) {
     expect((await read()).status).toBe(404);
   });
 
-  it('show only the answers with recordPrompts: false', async () => {
+  it("show a model's answers but not its prompts with recordPrompts: false", async () => {
     model.url = (await modelServer()).url;
     const id = await send('private');
     const calls = (await shows(id, { state: 'completed' })).items.filter((one) => one.model);

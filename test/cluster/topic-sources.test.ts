@@ -63,7 +63,7 @@ async function expireKeys(where) {
 /** The behaviour that both brokers share. A topic's `publish` keeps the order of its records. */
 function sharedCases(newTopic, servers) {
   it(
-    'replays what came after a backup, and nothing else',
+    'after a restore, rereads exactly the topic records that were published since the backup',
     async () => {
       const [topic, project] = [await newTopic(), newProject()];
       const [home, restored] = [project.homeOf('a'), project.homeOf('b')];
@@ -142,7 +142,7 @@ function sharedCases(newTopic, servers) {
   );
 
   it(
-    'reports a gap if it starts from the latest record in a fleet that has run before',
+    'reports possibly missed records when it is added to an existing fleet and starts from the latest record',
     async () => {
       const [topic, home] = [await newTopic(), newProject().homeOf('a')];
       const agents = [agent('see', { inputs: [Item] }, () => {})];
@@ -161,7 +161,7 @@ function sharedCases(newTopic, servers) {
   );
 
   it(
-    'reports a gap after a restore from before it took over from another reader',
+    'reports missed records after a restore to a time before it took over the offset of another consumer',
     async () => {
       const topic = await newTopic();
       await topic.publish(json([1, 2]));
@@ -179,7 +179,7 @@ function sharedCases(newTopic, servers) {
   );
 
   it.each(['latest', 'a date'])(
-    'starts from %s only the first time',
+    'reads a topic from %s on its first start, and from its stored offset after a restart',
     async (start) => {
       const [topic, home] = [await newTopic(), newProject().homeOf('a')];
       await topic.publish(json([1]));
@@ -200,7 +200,7 @@ function sharedCases(newTopic, servers) {
   );
 
   it(
-    'reports a deleted topic, and reads its successor from the start',
+    'reports a deleted topic, and reads the recreated topic from the start',
     async () => {
       const topic = await newTopic();
       await topic.publish(json([1, 2]));
@@ -217,7 +217,7 @@ function sharedCases(newTopic, servers) {
   );
 
   it(
-    'skips and counts a tombstone, and refuses an id that would be rounded until decode reads it',
+    'skips and counts a tombstone, and dead-letters a record with an unsafe integer until a custom decoder reads it',
     async () => {
       const [topic, home] = [await newTopic(), newProject().homeOf('a')];
       await topic.tombstone();
@@ -235,7 +235,7 @@ function sharedCases(newTopic, servers) {
   );
 
   it(
-    'decodes tombstones and bytes, skips, and waits out a retryable error',
+    'lets a custom decoder read tombstones and binary records or skip them, and retries it after a retryable error',
     async () => {
       const [topic, records] = [await newTopic(), []];
       await topic.tombstone();
@@ -261,7 +261,7 @@ function sharedCases(newTopic, servers) {
   );
 }
 
-describe.skipIf(!hasCluster)('with PostgreSQL and NATS, a source', () => {
+describe.skipIf(!hasCluster)('with PostgreSQL and NATS, a topic source', () => {
   const servers = useCluster();
   let [server, client] = [null, null];
   beforeAll(async () => {
@@ -308,7 +308,7 @@ describe.skipIf(!hasCluster)('with PostgreSQL and NATS, a source', () => {
     sharedCases(newStream, servers);
 
     it(
-      'binds to a consumer of an operator without changing it',
+      'uses a consumer that an operator has created without changing its configuration',
       async () => {
         const topic = await newStream();
         await topic.publish(json([-1]));
@@ -321,7 +321,7 @@ describe.skipIf(!hasCluster)('with PostgreSQL and NATS, a source', () => {
     );
 
     it(
-      'refuses a consumer that would hide the records',
+      'refuses a consumer that delivers only headers',
       async () => {
         const topic = await newStream();
         await topic.addConsumer({ headers_only: true });
@@ -332,7 +332,7 @@ describe.skipIf(!hasCluster)('with PostgreSQL and NATS, a source', () => {
     );
 
     it(
-      'reads a last record that another client has taken from its consumer',
+      "still reads the stream's last record after another client has acknowledged it on the same consumer",
       async () => {
         const [topic, entered, gate] = [await newStream(), Promise.withResolvers(), Promise.withResolvers()];
         await topic.publish(json([1]));
@@ -485,7 +485,7 @@ describe.skipIf(!hasCluster)('with PostgreSQL and NATS, a source', () => {
     );
 
     it(
-      'retries an invalid record with a decode that was added since',
+      'retries an invalid record with a decoder that was configured after the record failed',
       async () => {
         const [topic, home] = [await newStream(), newProject().homeOf('a')];
         await topic.publish(['{"after":{"n":1}}']);
@@ -583,7 +583,7 @@ describe.skipIf(!hasCluster)('with PostgreSQL and NATS, a source', () => {
     );
 
     it(
-      'reports a log that ends below its position',
+      'reports a topic that was truncated below the committed offset',
       async () => {
         const topic = await newTopic();
         await topic.publish(json([1]));
@@ -597,7 +597,7 @@ describe.skipIf(!hasCluster)('with PostgreSQL and NATS, a source', () => {
 
     // The last test, because it leaves a dead broker.
     it(
-      'reads the other partitions while one has no leader or a frozen one, and stays flagged',
+      'reads the other partitions while one has a missing or frozen leader, and keeps reporting that problem',
       async () => {
         const second = await broker.addBroker('spread');
         const source = { kafka: { brokers: broker.brokers }, topic: 'spread' };

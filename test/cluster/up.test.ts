@@ -118,7 +118,7 @@ describe.skipIf(!hasCluster)('with PostgreSQL and NATS, skein up --store', { tim
     await expect(caller.send(Found, { n: 1 })).rejects.toThrow('is not an input of the fleet shop');
   });
 
-  it('does not mix an embedded fleet and a node in one home', async () => {
+  it('refuses to use one state directory for both an embedded fleet and a cluster node', async () => {
     const cluster = await servers.create({ partitions: 1 });
     const home = cluster.homeOf('a');
     await expect(shop.open({ home, node: 'a' })).rejects.toThrow(/node is for a cluster, and requires store/);

@@ -89,7 +89,7 @@ describe.skipIf(!hasCluster)('with PostgreSQL and NATS, a rolling upgrade', { ti
     expect((await app.mesh.members()).map(({ name }) => name)).toContain('desk');
   });
 
-  it('lists the dead letters that any node writes, warns before the cap of 0.3.0, and reports its evictions', async () => {
+  it('lists dead letters from old and new nodes, warns before the dead-letter limit of 0.3.0, and reports evictions', async () => {
     const { cluster, database, writeOld } = await setUp();
     await writeOld(undefined);
     const [node, reports] = [await cluster.join('shop'), []];
@@ -144,7 +144,7 @@ describe.skipIf(!hasCluster)('with PostgreSQL and NATS, a rolling upgrade', { ti
     await until(async () => (await compressedRows()) > 0);
   });
 
-  it('compresses only once the commands of 0.3.0 are refused, which waits for every fleet in the database', async () => {
+  it('compresses the journal only after every fleet in the database is upgraded and 0.3.0 commands are locked out', async () => {
     const cluster = await servers.create();
     const database = await openDatabase(cluster.store, {});
     onTestFinished(() => database.close());

@@ -51,7 +51,7 @@ describe.skipIf(!hasCluster)('with PostgreSQL and NATS, the watch service', { ti
     expect(local.pulls.size).toBe(1);
   });
 
-  it('gives a ticket the decisions of a blocker that was merged on another node', async () => {
+  it('puts the decisions of a blocking ticket, merged on another node, in the prompt of the ticket that it blocked', async () => {
     const { at, origin, clone } = scene();
     appendFileSync(at('agent.sh'), `\necho '<decisions>[{"decision": "Use '"$word"'"}]</decisions>'`);
     const cluster = await servers.create({ partitions: 2 });

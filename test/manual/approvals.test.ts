@@ -4,7 +4,7 @@ import { blockOf, blocksOf, scratchProject } from './examples.ts';
 const page = blocksOf('docs/reference/policy.md#approvals');
 const program = blockOf(page, { file: 'refunds.ts' });
 
-it('holds the large refund until skein approve, outside git', async () => {
+it('the documented example holds a large refund until skein approve is run, outside a git repository', async () => {
   const project = scratchProject();
   const running = project.start(program);
   await running.waitFor(/approval\/[0-9a-f]{16} waits: refunds above 50.00 need a person/);
@@ -14,7 +14,7 @@ it('holds the large refund until skein approve, outside git', async () => {
   expect(await running.ended).toMatchObject({ code: 0, stdout: expect.stringMatching(/paid 120.5\n$/) });
 }, 120_000);
 
-it('asks once across a kill, and takes a decision while the fleet is down', async () => {
+it('the documented example requests approval once despite a kill, and accepts a decision while the fleet is down', async () => {
   const project = scratchProject();
   const first = project.start(program);
   const [id] = await first.waitFor(/approval\/[0-9a-f]{16}/);

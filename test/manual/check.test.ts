@@ -15,7 +15,7 @@ const FILES = {
 };
 const FIX = { ...add('a + b'), 'test/sum.test.mjs': testFile('sums', 'add(2, 3), 5') };
 
-describe('the CI job', () => {
+describe('the documented CI job for skein check', () => {
   const workflow = blockOf(page, { heading: 'In CI', language: 'yaml' }).text;
 
   it.skipIf(spawnSync('actionlint', ['-version']).status !== 0)('is a valid workflow (needs actionlint)', () => {

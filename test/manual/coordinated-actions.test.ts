@@ -8,7 +8,9 @@ import { blockOf, blocksOf, scratchProject } from './examples.ts';
 
 const page = blocksOf('docs/reference/mesh-actions.md');
 
-test('the example switches the agents of a fleet and a joined process', async ({ annotate }) => {
+test("the documented example makes a fleet's agents and an external member process commit a new configuration version", async ({
+  annotate,
+}) => {
   await annotate('starts three processes, and waits for the target time');
   const project = scratchProject();
   project.write(page);
@@ -27,16 +29,19 @@ test('the example switches the agents of a fleet and a joined process', async ({
   expect((await running.stop()).code).toBe(0);
 });
 
-test.skipIf(spawnSync('python3', ['--version']).status !== 0)('the Python example (needs python3)', async ({ annotate }) => {
-  await annotate('waits for the target time');
-  const app = await opened(fleet({ name: 'edge', agents: [idle] }));
-  const script = fileURLToPath(new URL('../../examples/python/member.py', import.meta.url));
-  const python = scratchProject().start('exec python3 "$1" "$2" snake', { args: [script, `${app.home}/members-edge.path`] });
-  await expect.poll(() => app.mesh.members(), PATIENT).toHaveLength(2);
-  const { members } = await app.mesh.act(Switch, { version: 3 }, SAFE);
-  expect(members).toMatchObject([{ name: 'snake', outcome: 'committed' }]);
-  expect(members[0].lateMs).toBeGreaterThan(-3);
-  await python.waitFor(/now serving routes-3/);
-  await app.close();
-  expect((await python.ended).code).toBe(0);
-});
+test.skipIf(spawnSync('python3', ['--version']).status !== 0)(
+  "the Python example (needs python3) joins a fleet's mesh and commits an action at the target time",
+  async ({ annotate }) => {
+    await annotate('waits for the target time');
+    const app = await opened(fleet({ name: 'edge', agents: [idle] }));
+    const script = fileURLToPath(new URL('../../examples/python/member.py', import.meta.url));
+    const python = scratchProject().start('exec python3 "$1" "$2" snake', { args: [script, `${app.home}/members-edge.path`] });
+    await expect.poll(() => app.mesh.members(), PATIENT).toHaveLength(2);
+    const { members } = await app.mesh.act(Switch, { version: 3 }, SAFE);
+    expect(members).toMatchObject([{ name: 'snake', outcome: 'committed' }]);
+    expect(members[0].lateMs).toBeGreaterThan(-3);
+    await python.waitFor(/now serving routes-3/);
+    await app.close();
+    expect((await python.ended).code).toBe(0);
+  },
+);

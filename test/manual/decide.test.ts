@@ -4,7 +4,7 @@ import { blockOf, blocksOf, scratchProject } from './examples.ts';
 
 const page = blocksOf('docs/reference/decision-blocks.md');
 
-test('the agent answers with one of its prompts', async () => {
+test('the documented bandit agent answers a request with one of its two prompt variants', async () => {
   const project = scratchProject({ files: { 'fleet.ts': blockOf(page, { file: 'desk.ts' }).text } });
   const running = await up(project);
   const { result } = await documentOf(project, `skein send ask '{"text":"hello"}' --wait`);
@@ -12,7 +12,7 @@ test('the agent answers with one of its prompts', async () => {
   await running.stop();
 });
 
-test('the planner, the sizer and the ranking print what the page shows', async () => {
+test('the documented planning, sizing and ranking example prints the output that the page shows', async () => {
   const { stdout, stderr } = await scratchProject().run(blockOf(page, { file: 'blocks.ts' }));
   expect(stdout, stderr).toBe(blockOf(page, { language: 'text' }).text);
 });

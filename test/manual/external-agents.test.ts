@@ -4,7 +4,7 @@ import { hasPython, PYTHON_EXAMPLE } from '../features/fleet/external/fleets.ts'
 import { scratchProject } from './examples.ts';
 
 it.skipIf(!hasPython)(
-  'the Python example (needs python3)',
+  "the Python example (needs python3) answers a fleet's ticket with a refund",
   async () => {
     const project = scratchProject();
     cpSync(PYTHON_EXAMPLE, project.directory, { recursive: true });

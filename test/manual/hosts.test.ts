@@ -3,7 +3,7 @@ import { blockOf, blocksOf, scratchProject } from './examples.ts';
 
 const page = blocksOf('docs/reference/hosts.md');
 
-it('handles a message once, also after a restart, and leaves a ledger that verifies', async () => {
+it('the documented custom host handles a message once, also after a restart, and leaves a ledger that verifies', async () => {
   const project = scratchProject({ git: true });
   const tally = blockOf(page, { file: 'tally.ts' });
   expect(await project.run(tally)).toMatchObject({ code: 0, stdout: '2\n' });
@@ -12,7 +12,7 @@ it('handles a message once, also after a restart, and leaves a ledger that verif
   expect(inspected.code, inspected.stdout + inspected.stderr).toBe(0);
 });
 
-it('runs an activity that a rule allows, and denies it without the rule', async () => {
+it('the documented custom host runs an activity that a policy rule allows, and denies it without the rule', async () => {
   const project = scratchProject();
   const receipts = blockOf(page, { file: 'receipts.ts' });
   const denied = await project.run({ ...receipts, text: receipts.text.replace(/^ *rules: .*\n/m, '') });
@@ -22,7 +22,7 @@ it('runs an activity that a rule allows, and denies it without the rule', async 
   expect(project.read('receipt-7.txt')).toBe('Order 7\n');
 });
 
-it('counts in a cold table', async () => {
+it('the documented actor that keeps its records on disk prints the correct visit count for each user', async () => {
   const counted = await scratchProject().run(blockOf(page, { file: 'visits.ts' }));
   expect(counted).toMatchObject({ code: 0, stdout: 'ann 2, bo 1\n' });
 });

@@ -11,14 +11,14 @@ it('accepts the first of two conflicting facts and reports that the second lost'
   expect(stdout).not.toContain('refunds stop at 200');
 });
 
-it('says that a plain learn is only a proposal', async () => {
+it('skein memory learn in a consensus group reports the new fact as proposed, not yet agreed', async () => {
   const learn = "skein memory learn 'refunds stop at 100' --scope universal --host a";
   const { stdout, stderr } = await scratchProject().run(`export SKEIN_HOME=group
     skein memory group paxos --member a --member b; ${learn}`);
   expect(stdout, stderr).toMatch(/memory-learned.*"proposed": true/s);
 });
 
-it('agree.ts names the winner', async () => {
+it('the example agree.ts prints that a conflicting proposal lost, and identifies the winning fact', async () => {
   const { stdout, stderr } = await scratchProject({ files: page }).run('node agree.ts');
   expect(stdout, stderr).toBe('lost true\n');
 });

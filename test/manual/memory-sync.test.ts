@@ -10,7 +10,7 @@ async function succeeds(project, example) {
   return stdout;
 }
 
-it('creates a replica, and syncs it through a command while a program has the other end open', async () => {
+it('the documented commands create a memory replica and sync it while a program has the other replica open', async () => {
   const project = scratchProject({
     files: {
       'hold.ts': `import { openMemory } from 'skein';
@@ -35,6 +35,6 @@ it('creates a replica, and syncs it through a command while a program has the ot
 it.each([
   ['sync.ts', 'clean healthy\n'],
   ['instances.ts', 'refunds take five days\n'],
-])('%s prints its result', async (file, expected) => {
+])('the documented sync example %s prints the expected output', async (file, expected) => {
   expect(await succeeds(scratchProject(), blockOf(page, { file }))).toBe(expected);
 });

@@ -34,7 +34,7 @@ it.each([
   ['remember.ts', /^\[ 'the staging database is reset on Mondays' \]\nKnown\n- the staging database/],
   ['merge.ts', /^\[ 'the build needs node 24' \]\n$/],
   ['team.ts', /^the cache is cold after a deploy\n$/],
-])('%s finds what it learned', async (file, expected) => {
+])('the documented example %s recalls the fact that it stored', async (file, expected) => {
   expect(await succeeds(scratchProject(), blockOf(page, { file }))).toMatch(expected);
 });
 

@@ -17,14 +17,14 @@ test('the quick start broadcasts, asks, shows the status and stops the mesh', as
   expect((await mesh.ended).code).toBe(0);
 }, 120_000);
 
-test('a module receives the broadcast, the question and the task', async () => {
+test('the documented agent module receives a broadcast, a question and a delegated task', async () => {
   const project = scratchProject({ files: page });
   const { code, stdout, stderr } = await project.run(blockOf(page, { file: 'main.ts' }));
   expect(code, stderr).toBe(0);
   expect(stdout).toBe(blockOf(page, { heading: 'Run your own code', language: 'text' }).text);
 }, 120_000);
 
-test('a module with prepare and commit switches all agents', async () => {
+test('the documented module with prepare and commit makes all agents act at the target time', async () => {
   const project = scratchProject({ files: page });
   const run = async () => {
     const { code, stdout, stderr } = await project.run(blockOf(page, { file: 'switch.ts' }));

@@ -4,7 +4,7 @@ import { endpoint, repliesWith } from '../features/run/model-agent/endpoint.ts';
 import { blockOf, blocksOf, scratchProject } from './examples.ts';
 
 test.for([0, 1])(
-  'a request to proxy %i is answered by one of the servers, which it names',
+  'the proxy of documented example %i forwards a request to one model server and names it in the response',
   { timeout: 60_000 },
   async (example) => {
     const page = blocksOf('docs/reference/model-servers.md');

@@ -11,7 +11,9 @@ async function json(project: Project, command: string, code = 0) {
 }
 
 describe('the guide to reputation', () => {
-  it('counts each attempt once through a fork, a drop, a restore, a revert and a reset', async ({ annotate }) => {
+  it('counts each attempt of an agent once when runs are forked, dropped, restored or reverted, until a reputation reset', async ({
+    annotate,
+  }) => {
     await annotate('starts runs');
     const page = blocksOf('docs/reference/routing.md#compare-agents-by-reputation');
     const project = scratchProject({ git: true, files: { 'readme.txt': 'a\n' } });
@@ -87,7 +89,9 @@ echo "token ${KEY}" >> new; mv new "$1"
 for file in *.txt; do grep -q Copyright $file || { echo "error: $file has no licence header"; exit 1; }; done
 `;
 
-  it('proposes a skill from two runs, which saves a later run the retry', async ({ annotate }) => {
+  it('proposes a skill file after two runs needed the same retry, and with it a later run passes on its first attempt', async ({
+    annotate,
+  }) => {
     await annotate('starts runs');
     const project = scratchProject({
       git: true,

@@ -18,14 +18,14 @@ it.each([
   expect(stdout).toBe(expected);
 });
 
-it('a goal changes which shard of a fleet wins', async ({ annotate }) => {
+it('in the documented example, setting an optimization goal changes which shard wins the bidding', async ({ annotate }) => {
   await annotate('runs a fleet in a new process');
   const guide = blocksOf('docs/reference/fleet-shards.md');
   const { stdout, stderr } = await scratchProject().run(blockOf(guide, { file: 'goals.ts' }));
   expect(stdout, stderr).toBe(blockOf(guide, { heading: 'Goals and costs', language: 'text' }).text);
 });
 
-it('the shard of the example grows to three instances', async ({ annotate }) => {
+it('the documented autoscaling shard grows to three instances', async ({ annotate }) => {
   await annotate('runs a fleet in a new process');
   const guide = blocksOf('docs/reference/fleet-shards.md');
   const { stdout, stderr } = await scratchProject().run(blockOf(guide, { file: 'grow.ts' }));

@@ -43,7 +43,7 @@ describe('the task file reference', () => {
 });
 
 describe('the reference of runs', () => {
-  it('plans the tasks of -m in order', async () => {
+  it('has an example whose two -m tasks are planned in dependency order', async () => {
     const page = blocksOf('docs/reference/run.md#give-tasks-without-a-file');
     const project = scratchProject({ git: true, files: { 'fix.sh': '#!/bin/sh\n', 'skein.yaml': 'checks: ["true"]\n' } });
     const { code, stdout, stderr } = await project.run(blockOf(page, { language: 'sh' }));

@@ -12,7 +12,7 @@ function project() {
   return scratch;
 }
 
-it("skein simulate finds no difference in the guide's fleet, although it crashes", async () => {
+it("skein simulate finds that the guide's fleet produces the same outputs with and without injected crashes", async () => {
   const scratch = project();
   const simulated = await scratch.run(blockOf(page, { containing: 'skein simulate fleet.ts' }));
   expect(simulated.code, simulated.stderr).toBe(0);

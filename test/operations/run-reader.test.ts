@@ -5,7 +5,7 @@ import { RunReader } from '../../src/operations/repo/run-reader.ts';
 import { opened } from '../features/fleet/running-fleets.ts';
 import { Job, scene, team } from './coding/scene.ts';
 
-it('keeps a pinned snapshot however many other runs are read', async () => {
+it('a pinned snapshot of a run stays cached however many other runs are read', async () => {
   const { top, at } = scene();
   const app = await opened(team(top).definition, { home: at('home') });
   await app.call(Job, { request: { task: 't1', title: 'Add a word', text: '' } });

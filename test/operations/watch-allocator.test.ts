@@ -7,11 +7,11 @@ console.log(JSON.stringify([process.execArgv[0], process.env.GLIBC_TUNABLES, pro
 const run = (env, word = 'a b') =>
   JSON.parse(execFileSync(process.execPath, ['--input-type=module', '-e', SCRIPT, word], { env, encoding: 'utf8' }));
 
-it('restarts once on Linux, keeps the arguments, and leaves no setting for child processes', () => {
+it('skein watch re-executes itself once on Linux with memory settings, keeping its arguments and passing no setting to children', () => {
   expect(run({})).toEqual([process.platform === 'linux' ? '--max-semi-space-size=4' : '--input-type=module', null, ['a b']]);
 });
 
-it("keeps the user's allocator settings and open descriptors", () => {
+it("skein watch keeps the user's memory allocator settings and open file descriptors", () => {
   expect(run({ GLIBC_TUNABLES: 'glibc.malloc.arena_max=9' })).toEqual([
     '--input-type=module',
     'glibc.malloc.arena_max=9',

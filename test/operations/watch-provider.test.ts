@@ -53,7 +53,7 @@ echo '{"type":"result","subtype":"success","result":"Done."}'`;
   return { at, top, local, definition, statuses, warnings, comments, fail, status: (id) => comments.get(`${id} status`) ?? '' };
 }
 
-it('an expired login is reported once, and its tickets continue after a restart without paying for the wait', async () => {
+it("an agent's expired login is reported once, and its tickets continue after a restart at no extra cost", async () => {
   const { at, local, definition, statuses, warnings, comments, fail, status } = service({ concurrency: 1 });
   fail(401, 'Token dummy-subscription has expired');
   const ids = [local.open('owner', 'Add search'), local.open('owner', 'Add export')];
@@ -75,18 +75,22 @@ it('an expired login is reported once, and its tickets continue after a restart 
 it.for([
   ['candidates', { candidates: 2 }, 400, 'Credit balance is too low', 'Add credit'],
   ['a reproduction and its change', { reproduce: true }, null, 'API Error: Connection error.', 'is unavailable'],
-])('%s wait for the provider', { timeout: 180_000 }, async ([, options, code, message, shown]) => {
-  const { at, local, definition, warnings, fail, status } = service(options);
-  fail(code, message);
-  const id = local.open('owner', 'Add search');
-  await opened(definition);
-  await expect.poll(() => status(id), POLLING).toContain(shown);
-  rmSync(at('failure'));
-  await expect.poll(() => status(id), POLLING).toMatch(/in review[^]*Cost so far: 0.50 USD/);
-  expect(warnings).toHaveLength(1);
-});
+])(
+  'the attempts for %s wait while the model provider fails, and finish when it recovers',
+  { timeout: 180_000 },
+  async ([, options, code, message, shown]) => {
+    const { at, local, definition, warnings, fail, status } = service(options);
+    fail(code, message);
+    const id = local.open('owner', 'Add search');
+    await opened(definition);
+    await expect.poll(() => status(id), POLLING).toContain(shown);
+    rmSync(at('failure'));
+    await expect.poll(() => status(id), POLLING).toMatch(/in review[^]*Cost so far: 0.50 USD/);
+    expect(warnings).toHaveLength(1);
+  },
+);
 
-it('a plain coding agent stops at a refused login', async () => {
+it('a coding agent outside skein watch gives up its task when the model provider refuses its login', async () => {
   const { top, fail } = service();
   fail(401, 'Expired');
   const app = await opened(team(top, { agent: 'claude' }).definition);

@@ -48,7 +48,7 @@ function service(world = scene(), options = {}) {
 }
 
 it.for(['ticket', 'pull request'])(
-  'an interrupted round does not resume while its %s is closed',
+  'agent work that a restart interrupted does not resume while its %s is closed',
   async (closed, { annotate }) => {
     await annotate('three sessions of a real run');
     const { at, local, tickets, forge, ticket, open, reaches, say, starts, notes } = service();
@@ -81,7 +81,9 @@ it.for(['ticket', 'pull request'])(
   },
 );
 
-it('a restored backup pays for no work that is already on the branch', async ({ annotate }) => {
+it("after a restore from a backup, the agent is not rerun for work that is already on the ticket's branch", async ({
+  annotate,
+}) => {
   await annotate('three real rounds and two restores');
   const { top, at, local, posts, open, reaches, say, starts, notes } = service();
   const skein = async (...words) => {
@@ -117,7 +119,9 @@ it('a restored backup pays for no work that is already on the branch', async ({ 
   await expect.poll(notes, SLOWLY).toBe('one\nalpha\nbeta\ngamma');
 });
 
-it('a restored backup does not pay again for a round that left no commit', async ({ annotate }) => {
+it('after a restore from a backup, agent work that produced no commit is not repeated until a user asks for a retry', async ({
+  annotate,
+}) => {
   await annotate('three real rounds and two restores');
   const { top, at, ticket, posts, open, reaches, say, starts, notes } = service();
   const skein = async (...words) => expect(await runInProcess(top, words)).toMatchObject({ code: 0 });

@@ -29,7 +29,7 @@ function service(options = {}) {
   return { ...world, local, definition, summary };
 }
 
-it('a ticket that meets a usage limit names the reset, and leaves its slot to another agent', async () => {
+it("a ticket whose agent hits a usage limit shows when the limit resets, and lets another agent's ticket run meanwhile", async () => {
   const { at, local, definition, summary } = service({ agent: ['claude', 'script'], concurrency: 1 });
   const resetsAt = Math.floor(Date.now() / 1000) + 5 * 3600;
   mkdirSync(at('bin'));
@@ -58,7 +58,7 @@ exit 1`;
   expect(readFileSync(at('calls'), 'utf8')).toBe('call\n');
 });
 
-it('a round that an earlier release sent in an unfinished turn is paid for once', async () => {
+it('a ticket reply that 0.3.0 was still processing at shutdown runs the agent only once after the upgrade', async () => {
   const { at, origin, starts, local, definition, summary } = service();
   const id = local.open('owner', 'Add a word');
   const first = await definition.open({ home: at('home') });

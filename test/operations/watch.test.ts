@@ -15,7 +15,9 @@ const repository = (tasks: string, watch = 'watch: { tickets: tasks.md, seconds:
   scratchProject({ git: true, files: { 'agent.sh': AGENT, 'tasks.md': tasks, 'skein.yaml': SETTINGS + watch } });
 const show = async (project: Project, path: string) => (await project.run(`git show ${path}`)).stdout;
 
-test('tasks of two repositories become branches, follow their files and take replies', async ({ annotate }) => {
+test('turns the task lists of two repositories into branches, and reacts to edits of those lists and to replies', async ({
+  annotate,
+}) => {
   await annotate('six rounds of real runs');
   const rest = '- [ ] Change file-b (id: b, needs: a)\n- [ ] Change file-c (id: c, agent: nobody)\n';
   const shop = repository(`- [ ] Change file-a (id: a, checks: test -f file-a.txt)\n${rest}`);
@@ -50,7 +52,9 @@ test('tasks of two repositories become branches, follow their files and take rep
   expect((await shop.run('git status --short')).stdout).toBe(' M tasks.md\n');
 });
 
-test('a dependent ticket gets the decisions of a finished ticket whose change is in the base', async ({ annotate }) => {
+test("a ticket's agent is told the design decisions of a finished ticket that it depends on, once that is merged", async ({
+  annotate,
+}) => {
   await annotate('three rounds of real runs');
   const list = (mark: string) =>
     `- [${mark}] Change file-a (id: a)\n- [${mark}] Change file-c (id: c)\n- [ ] Change file-b (id: b, needs: a, c)\n`;
@@ -91,7 +95,9 @@ c,Change file-c,Aberto,,\n`;
   expect((await running.stop()).code).toBe(0);
 });
 
-test('a start lists the commands and budgets that changed since the last one', async ({ annotate }) => {
+test('at startup, skein watch logs the configured commands and budgets that changed since its previous start', async ({
+  annotate,
+}) => {
   await annotate('four starts');
   const shop = repository('- [x] Done\n');
   const start = async (flags = '') => {

@@ -452,7 +452,7 @@ describe.concurrent('in typical user repositories', () => {
     });
   });
 
-  it(`a pnpm workspace (tool: pnpm ${PNPM} from npm)`, async ({ annotate, skip }) => {
+  it(`a pnpm workspace is detected and checked (tool: pnpm ${PNPM} from npm)`, async ({ annotate, skip }) => {
     if (pnpm === null) skip('npm could not bring it');
     const bin = join(pnpm!, '.bin');
     const path = [onlyTools(bin, ['pnpm']), dirname(process.execPath), process.env.PATH ?? ''].join(delimiter);
@@ -478,7 +478,7 @@ describe.concurrent('in typical user repositories', () => {
     });
   });
 
-  it(`a yarn workspace (tool: yarn ${YARN} from npm)`, async ({ annotate, skip }) => {
+  it(`a yarn workspace is detected and checked (tool: yarn ${YARN} from npm)`, async ({ annotate, skip }) => {
     if (yarn === null) skip('npm could not bring it');
     const bin = join(yarn!, '.bin');
     const path = [onlyTools(bin, ['yarn']), dirname(process.execPath), process.env.PATH ?? ''].join(delimiter);
@@ -496,7 +496,7 @@ describe.concurrent('in typical user repositories', () => {
     });
   });
 
-  it(`a bun workspace (tool: bun ${BUN} from npm)`, async ({ annotate, skip }) => {
+  it(`a bun workspace is detected and checked (tool: bun ${BUN} from npm)`, async ({ annotate, skip }) => {
     if (bun === null) skip('npm could not bring it');
     const bin = onlyTools(join(bun!, BUN_PACKAGE, 'bin'), ['bun']);
     await runIn(annotate, 'bun', {
@@ -513,7 +513,7 @@ describe.concurrent('in typical user repositories', () => {
 
   // CI runs these toolchains from the source (test/real, test/checks/languages); the soak also runs them from the package.
   if (SOAK) {
-    it.skipIf(tool('pytest') === null)('Python (tool: pytest)', async ({ annotate }) => {
+    it.skipIf(tool('pytest') === null)('Python checks are detected and run (tool: pytest)', async ({ annotate }) => {
       await runIn(annotate, 'python', {
         files: {
           'area.py': 'def area(a, b):\n    return a * b\n',
@@ -527,7 +527,7 @@ describe.concurrent('in typical user repositories', () => {
       });
     });
 
-    it.skipIf(tool('make') === null)('Make (tool: make)', async ({ annotate }) => {
+    it.skipIf(tool('make') === null)('Make checks are detected and run (tool: make)', async ({ annotate }) => {
       await runIn(annotate, 'make', {
         files: { Makefile: 'test:\n\tsh test.sh\n', 'greet.sh': 'echo hello\n', 'test.sh': 'test "$(sh greet.sh)" = hello\n' },
         saboteur: "echo 'echo bye' > greet.sh",
@@ -535,7 +535,7 @@ describe.concurrent('in typical user repositories', () => {
       });
     });
 
-    it.skipIf(tool('go', ['version']) === null)('Go (tool: go)', async ({ annotate }) => {
+    it.skipIf(tool('go', ['version']) === null)('Go checks are detected and run (tool: go)', async ({ annotate }) => {
       await runIn(annotate, 'go', {
         files: {
           'go.mod': 'module half\n\ngo 1.21\n',
@@ -548,7 +548,7 @@ describe.concurrent('in typical user repositories', () => {
       });
     });
 
-    it.skipIf(tool('cargo') === null)('Rust (tool: cargo)', async ({ annotate }) => {
+    it.skipIf(tool('cargo') === null)('Rust checks are detected and run (tool: cargo)', async ({ annotate }) => {
       await runIn(annotate, 'rust', {
         files: {
           'Cargo.toml': '[package]\nname = "half"\nversion = "0.1.0"\nedition = "2021"\n\n[lib]\ndoctest = false\n',

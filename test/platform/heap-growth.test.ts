@@ -16,7 +16,7 @@ report();`;
 
 const run = (...flags) => execFileSync(process.execPath, [...flags, '--input-type=module', '-e', SCRIPT], { encoding: 'utf8' });
 
-it('limits heap growth until the last caller has closed its limit', () => {
+it('V8 heap growth stays limited until every caller that requested the limit has released it', () => {
   expect(run()).toBe(`${process.versions.v8.startsWith('13.') ? 'limited' : 'unchanged'}\nunchanged\n`);
 });
 

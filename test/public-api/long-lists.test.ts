@@ -6,7 +6,7 @@ import { openMemory } from '../../src/features/memory/index.ts';
 import { readPolicySources } from '../../src/runtime/embedded/policy/files.ts';
 import { temporaryDirectory } from '../support/temporary.ts';
 
-it('lists every federation and its scope', { timeout: 120_000 }, async () => {
+it('a memory with 105 federations lists all of them and their scopes without truncation', { timeout: 120_000 }, async () => {
   const memory = await openMemory({ home: temporaryDirectory('federations') });
   onTestFinished(() => memory.close());
   for (let i = 0; i < 105; i++) await memory.federate(`team${i}`, []);
@@ -14,7 +14,7 @@ it('lists every federation and its scope', { timeout: 120_000 }, async () => {
   expect((await memory.scopes()).filter((name) => name.startsWith('control/'))).toHaveLength(105);
 });
 
-it('reads every test of a policy', async () => {
+it('all 1,001 test files of a policy directory are read without truncation', async () => {
   const folder = temporaryDirectory('policy');
   mkdirSync(join(folder, 'tests'));
   writeFileSync(join(folder, 'all.cedar'), 'permit (principal, action, resource);');

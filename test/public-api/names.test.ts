@@ -8,15 +8,15 @@ import { temporaryDirectory } from '../support/temporary.ts';
 const listed = new Set(readNames(NAMES_FILE));
 const offered = new Set(await offeredNames());
 
-it('offers every listed export, command, flag and route', () => {
+it('the package still offers every export, command, flag and route in the list of public names', () => {
   expect([...listed.difference(offered)], `restore these names of ${NAMES_FILE}, and deprecate them instead`).toEqual([]);
 });
 
-it('lists every export, command, flag and route (npm run generate)', () => {
+it('the list of public names has every current export, command, flag and route (npm run generate)', () => {
   expect([...offered.difference(listed)]).toEqual([]);
 });
 
-it('keeps a name that is gone when the list is regenerated', () => {
+it('regenerating the list of public names keeps a name that the code no longer offers', () => {
   const directory = temporaryDirectory('names');
   const file = join(directory, 'names.txt');
   writeFileSync(file, 'flag run --gone\nflag run --kept\n');

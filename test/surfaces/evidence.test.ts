@@ -102,7 +102,7 @@ const disputed = task('round', 'Round up', {
 });
 
 describe('a confirmed change, chosen from three candidates', () => {
-  it('has its evidence in the JSON summary, and stays verified', () => {
+  it('has its evidence in the JSON summary, where it is marked as both verified and confirmed', () => {
     const summary = summaryOf([chosen, disputed, task('old', 'Old')]);
     expect([...Value.Errors(RunSummary, summary)]).toEqual([]);
     const [parse, round, old] = summary.tasks;
@@ -153,7 +153,7 @@ describe('a confirmed change, chosen from three candidates', () => {
     ]);
   });
 
-  it("counts a reproduction towards its agent's cost only", () => {
+  it("counts the attempts that wrote reproduction tests in their agent's cost, but not in its attempt total", () => {
     const { sides, totals } = compareAgents(summaryOf([chosen]));
     expect(sides.map(({ agent }) => agent)).toEqual(['claude', 'tester']);
     expect(totals).toMatchObject([
@@ -188,7 +188,7 @@ describe('a change that fails its reproduction', () => {
   });
 });
 
-describe('the marks of a diff', () => {
+describe('the test-evidence marks on the lines of a diff', () => {
   it('are in the margin of a terminal, which leaves the patch whole', () => {
     const lines = diffLines(DIFF, style, diffMarks(WEAK));
     expect(lines.filter((line) => /^\S|^ {2}\^/.test(line))).toEqual([
@@ -251,7 +251,7 @@ describe('live progress', () => {
     expect(newsBetween(waiting, sentBack, style).map((line) => line.slice(2))).toEqual([`parse was sent back: ${reason}`]);
   });
 
-  it('says the same in events', () => {
+  it("emits JSON events that give each attempt's role and the reason why one was sent back to its agent", () => {
     const views = [writing, vetting, assessing, waiting, sentBack, run([chosen])];
     const events = views.flatMap((after, i) => eventsBetween(views[i - 1] ?? null, after));
     const header = { schema: 'skein.run-event.v1', seq: 0, at: new Date(T0).toISOString(), run: '12' };

@@ -44,20 +44,20 @@ esac`;
   }, 120_000);
   afterAll(() => api?.close());
 
-  it('has one row, with the size of its whole change', async () => {
+  it("has one row in the run's summary, with the size of its whole change", async () => {
     expect(summary).toMatch(/ready +2 of 2 tasks\n.*notes .* 2 files +\+3 -1/);
     expect(summary + (await user.text('status'))).not.toContain('notes.2');
     expect(await user.text('runs')).toContain('2 of 2 tasks done');
   });
 
-  it('keeps its follow-up in JSON', async () => {
+  it('lists its follow-up as a separate task in JSON output', async () => {
     const { tasks } = await user.json('runs', 'show');
     expect(tasks.at(-1)).toMatchObject({ id: 'notes.2', content: { filesTotal: 1 }, cumulative: { filesTotal: 2 } });
     expect((await user.json('review', 'notes')).changes.map(({ task }) => task)).toEqual(['notes', 'notes.2']);
     expect((await get('/runs/1/tasks')).total).toBe(3);
   });
 
-  it('has one conversation', async () => {
+  it('shows its first change and its follow-ups in one conversation', async () => {
     const conversation = /I wrote the notes.*Say more.*I said more/s;
     expect(await user.text('review', 'notes')).toMatch(conversation);
     expect(await user.text('explain', 'note')).toMatch(conversation);
@@ -65,7 +65,7 @@ esac`;
     expect(JSON.stringify((await get('/runs/1/tasks/notes?grouped=true')).conversation)).toMatch(conversation);
   });
 
-  it('has one diff without the task that came between its rounds, and one of the last round', async () => {
+  it('has a combined diff that excludes a task landed in between, and a separate diff of its last follow-up', async () => {
     expect(changedLines(await user.text('review', 'notes'))).toEqual(['+first', '+second', '-old', '+a']);
     expect(changedLines(await user.text('review', 'notes.2'))).toEqual(['+second']);
   });
@@ -74,7 +74,7 @@ esac`;
     expect(await user.text('land', 'not')).toMatch(/2 task ids begin with not\s+notes\s+notice/);
   });
 
-  it("takes a merge's resolution, but not its incoming lines", async () => {
+  it("includes a merge's conflict resolution in its diff, but not the lines merged in from the other branch", async () => {
     appendFileSync(join(user.top, 'NEWS.md'), 'incoming\n');
     writeFileSync(join(user.top, 'a.txt'), 'theirs\n');
     writeFileSync(join(user.top, 'incoming.txt'), 'incoming\n');
@@ -106,23 +106,27 @@ esac`;
   });
 });
 
-it('a conflict is named, and a resolution for another branch replaces the diff', { timeout: 120_000 }, async () => {
-  const agent = `if grep -q '^<<<<' value; then grep -v '^[<=>|]\\|old' value | sort -u | xargs > kept; mv kept value; else echo "$SKEIN_TASK" > value; fi`;
-  const user = terminal(repository('conflict', { value: 'old\n' }), agent);
-  const summary = await user.run('-m', 'left (id: left)', '-m', 'right (id: right)', '--check=true');
-  const [, first] = /conflict with (\w+) in value; resolved by/.exec(summary) ?? expect.unreachable(summary);
-  writeFileSync(join(user.top, 'value'), 'a\n');
-  git(user.top, 'commit', '-qam', 'Work meanwhile');
-  await user.text('land', '1', first.slice(0, 2));
-  expect(changedLines(await user.text('review', first))).toEqual(['-a', `+a ${first}`]);
-  expect(await user.text('runs', 'show')).toMatch(/landed +1 of 2 tasks/);
-});
+it(
+  'the summary names a conflict between tasks, and skein review shows the resolved diff after a conflicting skein land',
+  { timeout: 120_000 },
+  async () => {
+    const agent = `if grep -q '^<<<<' value; then grep -v '^[<=>|]\\|old' value | sort -u | xargs > kept; mv kept value; else echo "$SKEIN_TASK" > value; fi`;
+    const user = terminal(repository('conflict', { value: 'old\n' }), agent);
+    const summary = await user.run('-m', 'left (id: left)', '-m', 'right (id: right)', '--check=true');
+    const [, first] = /conflict with (\w+) in value; resolved by/.exec(summary) ?? expect.unreachable(summary);
+    writeFileSync(join(user.top, 'value'), 'a\n');
+    git(user.top, 'commit', '-qam', 'Work meanwhile');
+    await user.text('land', '1', first.slice(0, 2));
+    expect(changedLines(await user.text('review', first))).toEqual(['-a', `+a ${first}`]);
+    expect(await user.text('runs', 'show')).toMatch(/landed +1 of 2 tasks/);
+  },
+);
 
 describe('a task that adds a dependency', { timeout: 120_000 }, () => {
   const manifest = (version) =>
     `echo '${JSON.stringify({ type: 'module', scripts: { test: 'node --test' }, dependencies: { 'skein-test-greeting': version } })}' > package.json`;
 
-  it('shows its reproduction before the approval, and keeps it out of git', async () => {
+  it('shows its reproduction test while it is held for review, without storing that test in git', async () => {
     const agent = `case "$SKEIN_PROMPT" in 'Write a reproduction'*)\n${REPRODUCTION}exit;; esac\n${FIX}${manifest('1.0.0')}`;
     const user = terminal(project(), agent);
     expect(await user.run('-m', 'A blank field must be 0 (id: blank)', '--reproduce')).toContain('blank.test.js (reproduction)');
@@ -133,7 +137,7 @@ describe('a task that adds a dependency', { timeout: 120_000 }, () => {
     expect((await user.json('open', 'blank')).notes.join()).toContain('cannot be installed offline');
   });
 
-  it('runs in its checkout, where installed packages do not count as edits', async () => {
+  it('can be run in the checkout from skein open, where installed packages do not count as edits', async () => {
     const top = repository('new', { 'SPEC.md': 'A program that greets.\n' });
     const source = join(dirname(top), 'package');
     mkdirSync(source);

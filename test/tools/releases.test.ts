@@ -21,6 +21,9 @@ it('builds the release for each capability whose tests need it', () => {
   expect(new Set(listed.trim().split(' '))).toEqual(new Set(files.map(findOwner)));
 });
 
-it.for(['with SKEIN_TEST_RELEASED', 'from the git history'])('allows no skip of a test %s, even if its suite has one', (name) => {
-  expect(reasonFor(`with NATS > upgrades ${name}`, allowedSkips('with NATS # nats-server on PATH'))).toBeNull();
-});
+it.for(['with SKEIN_TEST_RELEASED', 'from the git history'])(
+  'an upgrade test named "%s" may never be skipped, even if its suite is on the list of allowed skips',
+  (name) => {
+    expect(reasonFor(`with NATS > upgrades ${name}`, allowedSkips('with NATS # nats-server on PATH'))).toBeNull();
+  },
+);

@@ -96,7 +96,7 @@ describe('the checker of cluster histories', () => {
     ['late: the step pay of k-2 started on a 15 ms', ({ the, add }) => (add(isolated(25, 35)), (the({ at: 40 }).runAt = 22))],
     ['slow: work resumed', ({ add }) => add(resumed, ...ticks('a', 90), ...ticks('b', 90))],
     ['dead letter: the agent triage has 1', ({ the }) => (the({ kind: 'status' }).agents[0].given_up = 1)],
-  ])('reports "%s"', (start, change) => {
+  ])('reports the planted violation "%s"', (start, change) => {
     expect(check(history(change)).map((violation) => violation.slice(0, start.length))).toEqual([start]);
   });
 

@@ -62,7 +62,7 @@ describe.skipIf(!hasCluster)('with PostgreSQL and NATS, the security of a cluste
     expect(calls).toEqual([CARD]);
   });
 
-  it('admits one node for each token, until the token expires', async () => {
+  it('admits one node for each join token, until the token expires', async () => {
     const cluster = await servers.create();
     const { database } = await cluster.join('bank', { node: 'a' });
     const { token, hasLocked } = await createToken(database, 'bank', 3_600_000);

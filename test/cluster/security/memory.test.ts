@@ -12,7 +12,7 @@ import { runCli } from '../../features/fleet/places.ts';
 import { until } from '../../support/poll.ts';
 import { hasCluster, useCluster } from '../cluster.ts';
 
-describe.skipIf(!hasCluster)("with PostgreSQL and NATS, a cluster's key and its memory", { timeout: 240_000 }, () => {
+describe.skipIf(!hasCluster)("with PostgreSQL and NATS, encryption of a cluster's memory", { timeout: 240_000 }, () => {
   const servers = useCluster();
   const newKey = (cluster, name) => `file:${cluster.write(name, randomBytes(32).toString('base64'))}`;
   const dumpHas = async ({ store }, text) => {
@@ -25,7 +25,7 @@ describe.skipIf(!hasCluster)("with PostgreSQL and NATS, a cluster's key and its 
   const isFinished = async (database) =>
     (await database.query("SELECT 1 FROM skein.security_encrypted WHERE name = 'ledger_entry.body'").catch(() => [])).length > 0;
 
-  it('encrypts what was stored before the key, in the database and on every node, also after a kill', async () => {
+  it('covers entries stored before the key was added, in the database and on every node, also after a kill', async () => {
     const cluster = await servers.create({ partitions: 2, leaseMs: 3000 });
     const before = [await cluster.open(shop(), { node: 'a' }), await cluster.open(shop(), { node: 'b' })];
     await cluster.balanced(2);
@@ -92,7 +92,7 @@ describe.skipIf(!hasCluster)("with PostgreSQL and NATS, a cluster's key and its 
     expect(await inHome(cluster, 'a', 'verify', '--all')).toMatchObject({ code: 1, out: expect.stringContaining('its hash') });
   });
 
-  it("keeps a node's replica readable for the node and its commands across rotations", async () => {
+  it("keeps a node's replica readable for the node and the CLI across key rotations", async () => {
     const cluster = await servers.create({ partitions: 1 });
     const [first, second] = [newKey(cluster, 'first'), newKey(cluster, 'second')];
     const a = await cluster.open(shop(), { node: 'a', security: { keySource: first } });
@@ -202,7 +202,7 @@ describe.skipIf(!hasCluster)("with PostgreSQL and NATS, a cluster's key and its 
     });
   });
 
-  it("verify finds an edit with a new checksum in any node's replica", async () => {
+  it("skein verify detects an edited entry in any node's replica, even if its checksum was recomputed", async () => {
     const cluster = await servers.create({ partitions: 1 });
     const app = await cluster.open(shop(), { node: 'a' });
     const id = await (await app.memory()).learn({ text: 'note Quixobar', scope: 'universal' });

@@ -12,7 +12,7 @@ const TOKEN = 'root-of-tests';
 const DATA_KEY = Buffer.alloc(32, 7);
 const key = masterKey('vault:transit/skein');
 
-describe.skipIf(!hasVault)('with Vault, a master key', { timeout: 60_000 }, () => {
+describe.skipIf(!hasVault)('with Vault, a request to use the master key', { timeout: 60_000 }, () => {
   let vault, active, unsealKey;
   const administer = (path, body = {}) =>
     fetch(`${active}/v1/sys/${path}`, { method: 'POST', headers: { 'x-vault-token': TOKEN }, body: JSON.stringify(body) });
@@ -73,7 +73,7 @@ describe.skipIf(!hasVault)('with Vault, a master key', { timeout: 60_000 }, () =
     expect(standby.requests).toBe(1);
   });
 
-  it('retries while Vault is sealed, up to the limit', async () => {
+  it('is retried while Vault is sealed, at most VAULT_MAX_RETRIES times', async () => {
     await administer('seal');
     await useStandby(active, (count) => count === 4 && administer('unseal', { key: unsealKey }));
     vi.stubEnv('VAULT_MAX_RETRIES', '1');

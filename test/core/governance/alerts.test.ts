@@ -73,24 +73,27 @@ it('fires an alert during a sustained bus outage and resolves it on reconnection
   expect(said).toEqual([[], [], [], ['hosts-unreachable firing'], ['hosts-unreachable resolved']]);
 });
 
-it.each([0, 2500, 5000, 7500])('reports a halt that is overdue for only 5 s, from %i ms into an interval', (offsetMs) => {
-  let silent = 0;
-  watch.close();
-  watch = new HostAlerts({
-    metrics: new Metrics(),
-    contracts: [],
-    silent: () => silent,
-    isAway: () => false,
-    say: (alert) => void told.push(alert),
-  });
-  vi.advanceTimersByTime(offsetMs);
-  silent = 1;
-  vi.advanceTimersByTime(5000);
-  expect(watch.firing).toMatchObject([{ rule: 'halt-not-acknowledged' }]);
-  silent = 0;
-  vi.advanceTimersByTime(ALERT_INTERVAL);
-  expect(told.map(({ state }) => state)).toEqual(['firing', 'resolved']);
-});
+it.each([0, 2500, 5000, 7500])(
+  'fires an alert for a halt acknowledgement that is overdue for only 5 s, starting %i ms into an alert interval',
+  (offsetMs) => {
+    let silent = 0;
+    watch.close();
+    watch = new HostAlerts({
+      metrics: new Metrics(),
+      contracts: [],
+      silent: () => silent,
+      isAway: () => false,
+      say: (alert) => void told.push(alert),
+    });
+    vi.advanceTimersByTime(offsetMs);
+    silent = 1;
+    vi.advanceTimersByTime(5000);
+    expect(watch.firing).toMatchObject([{ rule: 'halt-not-acknowledged' }]);
+    silent = 0;
+    vi.advanceTimersByTime(ALERT_INTERVAL);
+    expect(told.map(({ state }) => state)).toEqual(['firing', 'resolved']);
+  },
+);
 
 it('fires alerts for a failing actor and for dead letters', () => {
   host.react = () => {

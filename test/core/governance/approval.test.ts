@@ -14,7 +14,7 @@ import { temporaryDirectory } from '../../support/temporary.ts';
 const request = (input, name = 'shop.intent.refund.v1') =>
   ({ kind: 'message', id: '1', name, principal: 'a', resource: 'b', input, approvals: [], at: 0, retried: false }) as const;
 
-describe('the policy verdict "ask"', () => {
+describe('the policy verdict that asks for approval', () => {
   const decide = (text: string) => {
     const { policies } = cedarEngine().parse(text);
     const { set } = makePolicySet({ policies, schema: {}, packs: [], entities: [], reviewers: [], contracts: [] });
@@ -28,10 +28,12 @@ describe('the policy verdict "ask"', () => {
     [`${permit} @approval("one") ${forbid} ${forbid}`, { verdict: 'deny', reason: 'forbidden' }],
     [`@approval("one") ${forbid}`, { verdict: 'deny', reason: 'no-permit' }],
     [`${permit} @approval("x") forbid (principal, action, resource) when { context.input.no };`, { reason: 'policy-error' }],
-  ])('%s', (text, expected) => expect(decide(text)).toMatchObject(expected));
+  ])('is given only if an action is permitted and nothing but @approval rules forbid it: %s', (text, expected) =>
+    expect(decide(text)).toMatchObject(expected),
+  );
 });
 
-it('orders any two numbers as JavaScript does, also against a literal', () => {
+it('numbers converted to Cedar decimals compare as in JavaScript, with each other and with decimal literals', () => {
   const number = fc.oneof(
     fc.double({ noNaN: true, noDefaultInfinity: true }),
     fc.integer().map((n) => n / 1e6),
@@ -82,7 +84,7 @@ describe("a program's own policy", () => {
     [51, 'ask'],
     [1e15, 'ask'],
     [1e300, 'ask'],
-  ])('compares %d with 50.00', (amount, verdict) => {
+  ])("asks for approval of the amount %d only if it exceeds the rule's threshold of 50.00", (amount, verdict) => {
     expect(verdictOf('context.input.amount.greaterThan(decimal("50.00"))', { amount })).toBe(verdict);
   });
 
@@ -91,7 +93,9 @@ describe("a program's own policy", () => {
     ['!(context.input has coupon)', { coupon: null }],
     ['context.input.kind == "cash" && context.input.tags.contains("new")', { kind: 'cash', tags: ['new'], extra: [0.5] }],
     ['context.input.to has iban && context.input.to.iban like "XX*"', { to: { by: 'bank', iban: 'XX1' } }],
-  ])('reads %s', (condition, input) => expect(verdictOf(condition, input)).toBe('ask'));
+  ])("asks for approval when a message satisfies the rule's condition %s", (condition, input) =>
+    expect(verdictOf(condition, input)).toBe('ask'),
+  );
 
   it.each([
     [when('context.input.amount > 50'), 'greaterThan(decimal("50.00"))'],
@@ -106,7 +110,7 @@ describe("a program's own policy", () => {
     ['missing.cedar', 'ENOENT'],
     ['', 'has no rule'],
     ['// forbid (principal, action, resource);\n', 'has no rule'],
-  ])('refuses %s', (text, cause) => {
+  ])('is refused with the cause if it is invalid: %s', (text, cause) => {
     expect(loadRestriction('fleet shop', text, vocabulary).problem.details.join('\n')).toContain(cause);
   });
 });

@@ -73,7 +73,7 @@ it('hosts and policies that know the released version of a work contract accept 
   expect(await tryOpen(defineContract(released.type, Type.Object({}, closed)))).toContain('two reviewers have not signed');
 });
 
-it('a built-in contract that has changed since a release keeps its signed policies, and connects to the latest release', () => {
+it('a built-in contract that changed since a release stays compatible with signed policies and the latest release', () => {
   const current = new Map(
     catalogue()
       .list()

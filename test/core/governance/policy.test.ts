@@ -59,12 +59,12 @@ gateConformance('a compiled policy set', () => ({ gate: createGate({ set }), all
 describe('the policy gate', () => {
   const gate: PolicyGate = createGate({ set });
 
-  it('guards orders as their contract describes them', () => {
+  it('allows a trading order that matches the built-in order contract', () => {
     expect(catalogue().get('order.intent.route.v2')!.check(order().input)).toBe(true);
     expect(gate.decide(order()).verdict).toBe('allow');
   });
 
-  it('trims an order to the strictest limit and names that limit', () => {
+  it('reduces an oversized trading order to the strictest limit and names that limit', () => {
     const { decision, trims } = gate.explain(order({ size: '6.5', notional: '5000000' }));
     expect(trims).toEqual([
       { intent: 'o-1', field: 'size', before: '6.5', after: '2.6', limit: 'trading_risk.v1/checks.max_order_size_notional' },
@@ -232,7 +232,7 @@ describe('skein policy', () => {
     expect((await run('check')).text).toContain('last_review 2126-11-18 is in the future');
   });
 
-  it('refuses an unknown key of a pack, a template, a float and a policy that the schema does not allow, all at once', async () => {
+  it('reports all errors at once: an unknown TOML key, a Cedar template, a float and a rule that violates the schema', async () => {
     const { run, policy } = desk('wrong', [alice, boris]);
     appendFileSync(join(policy, 'trading-risk.toml'), '\n[daily_limitz]\nmax_loss_pct = 1\n');
     appendFileSync(

@@ -9,7 +9,7 @@ import { ruleGate } from '../../../src/core/host/index.ts';
 import { repository, request, runToEnd, shell } from '../../features/run/repositories.ts';
 import { activate, NO_AGENTS, reviewer, writePolicy } from './reviewers.ts';
 
-it('the first policy is evaluated against the actions of earlier runs', async () => {
+it("a dry run of a repository's first policy reports which actions of earlier runs it would decide differently", async () => {
   const top = repository('before', { 'a.txt': '' });
   const own = ruleGate([{ kind: 'effect', name: 'work.*', principal: '*', verdict: 'allow', reason: 'own-work' }]);
   const gate = openActiveGate(policyFiles(top), own, () => []);

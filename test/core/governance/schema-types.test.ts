@@ -73,17 +73,20 @@ describe('a forbid rule', () => {
       { unit: { type: 'Org::Unit', id: 'a' }, net: '10.0.0.2' },
     ],
     ['{ type: String, id: String }', '.id == "interns"', interns, { type: 'Team', id: 'staff' }],
-  ])('on %s holds in attributes, tags and inputs, as in Cedar (%s, %j)', async ([type, condition, forbidden, other]) => {
-    const policy = await loaded(type, condition, ann({ attrs: { it: forbidden }, tags: { it: forbidden } }));
-    expect(pay(policy.set, { it: forbidden })).toMatchObject({ policies: ['attribute', 'tag', 'input'], errors: [] });
-    expect(policy.notes.join()).not.toContain('entities.json');
-    expect(compareWithEngine(policy, 5)).toBeNull();
-    const { set } = await loaded(type, condition, ann({ attrs: { it: other }, tags: { it: other } }));
-    expect(pay(set, { it: other }).decision.verdict).toBe('allow');
-  });
+  ])(
+    'matches a value of type %s in attributes, tags and inputs, as the Cedar engine does (%s, %j)',
+    async ([type, condition, forbidden, other]) => {
+      const policy = await loaded(type, condition, ann({ attrs: { it: forbidden }, tags: { it: forbidden } }));
+      expect(pay(policy.set, { it: forbidden })).toMatchObject({ policies: ['attribute', 'tag', 'input'], errors: [] });
+      expect(policy.notes.join()).not.toContain('entities.json');
+      expect(compareWithEngine(policy, 5)).toBeNull();
+      const { set } = await loaded(type, condition, ann({ attrs: { it: other }, tags: { it: other } }));
+      expect(pay(set, { it: other }).decision.verdict).toBe('allow');
+    },
+  );
 });
 
-describe('a value of another type than declared', () => {
+describe('a value that does not have the type that the Cedar schema declares', () => {
   it.for<[string, string, unknown, string]>([
     ['Team', ' == Team::"interns"', 'interns', 'it: the schema declares entity of type Team, but the value is string'],
     ['Team', ' == Team::"interns"', { type: 'Teem', id: 'interns' }, 'but the value is entity of type Teem'],
@@ -93,7 +96,7 @@ describe('a value of another type than declared', () => {
     ['{ n: Long }', ' == { n: 5 }', { n: '5' }, 'n: the schema declares long'],
     ['Money', ' == decimal("1.5")', '1.50000', 'more than 4 digits'],
   ])(
-    '%s (%s, %j) is refused in entities.json, and denies in an input or a stored set',
+    'is refused in entities.json, and causes a denial in an input or a stored policy set: %s (%s, %j)',
     async ([type, condition, value, message]) => {
       const entities = ann({ attrs: { it: value } });
       expect(await load(type, condition, entities)).toMatchObject({ problem: { details: [expect.stringContaining(message)] } });
@@ -110,7 +113,7 @@ describe('a value of another type than declared', () => {
   );
 });
 
-it('notes an undeclared attribute, and still applies and compares the set', async () => {
+it('an entity attribute missing from the Cedar schema gets a note, and the policies still decide as in the Cedar engine', async () => {
   const policy = await loaded('Team', ' == Team::"interns"', ann({ attrs: { it: interns, desk: 4 } }));
   expect(policy.notes).toContainEqual(expect.stringMatching(/^entities\.json does not match the schema: .*desk/));
   expect(pay(policy.set, {}).policies).toEqual(['attribute']);

@@ -10,9 +10,9 @@ import { Loose, SmallWorld } from './world.ts';
 
 const directory = temporaryDirectory('cold');
 
-describe('a read of cold records', () => {
+describe("an actor's read of records that stay on disk (cold records)", () => {
   it.each(Array.from({ length: scaled(tiered(3, 10), 500) }, (_, seed) => seed))(
-    'is answered in order, with all writes up to the answer (seed %i)',
+    'is answered in request order, and reflects every write made before the answer (seed %i)',
     (seed) => {
       const random = seededRandom(`cold ${seed}`);
       const anyKey = () => `${'ab'[random.below(2)]}${random.below(8)}`;
@@ -66,7 +66,7 @@ describe('a read of cold records', () => {
 });
 
 describe.each([{}, { passphrase: 'correct horse' }])('a host on SQLite with %j', (options) => {
-  it('loads only the other tables, and reads cold records for its actor and for callers', async () => {
+  it('does not load on-disk (cold) tables at startup, but reads their records on demand for its actor and for callers', async () => {
     const loaded: string[] = [];
     const read = Promise.withResolvers<unknown>();
     const actorFactory = (recordVersion: number) => (): ColdActor => ({

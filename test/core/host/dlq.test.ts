@@ -77,7 +77,7 @@ it('a retry that an earlier release recorded only in the dead letter is also red
   expect(b.handled).toEqual([letter.key.slice('in/'.length)]);
 });
 
-it('a message that an actor dead-letters keeps its attempts and is retried at the same sub-address', () => {
+it('a message that an actor dead-letters keeps its attempt history, and its retry goes to the same address within the actor', () => {
   const world = new SmallWorld();
   const b = world.host(B);
   world.pass(10);
@@ -145,7 +145,7 @@ it('skein dlq accepts each key as listed, even when keys share a suffix', async 
   expect(shown.map(({ out }) => out)).toEqual(keys.toSorted().map((key) => expect.stringContaining(key)));
 });
 
-it('a dead letter that reports a gap is never evicted as an invalid record', () => {
+it('a dead letter that reports missing topic records is never evicted like those for invalid records', () => {
   const gap = 'the source "orders" has a gap: records 1 to 2 were deleted';
   const isEvictable = (data, detail) => isInvalidRecord({ type: INVALID_RECORD_TYPE, bytes: JSON.stringify({ data }), detail });
   expect([gap, 'the fleet is halted'].map((detail) => isEvictable({ problem: gap, text: '' }, detail))).toEqual([false, false]);

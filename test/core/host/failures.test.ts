@@ -12,7 +12,7 @@ describe('a message that its actor cannot store', () => {
   it.each([
     { chars: 5_000_000, isKept: true },
     { chars: 22_000_000, isKept: false },
-  ])('becomes a dead letter and names the limit, with $chars characters', ({ chars, isKept }) => {
+  ])('becomes a dead letter, with an error that names the record size limit ($chars characters)', ({ chars, isKept }) => {
     const world = new SmallWorld();
     const a = world.host(A);
     world.pass(10);

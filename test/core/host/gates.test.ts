@@ -409,7 +409,7 @@ describe('a halt', () => {
     expect(a.host!.deliver(world.say(a, Work, order))).toMatchObject({ refusal: { reason: 'unavailable' } });
   });
 
-  it('cancels running effects and refuses only risky messages, but allows reducing effects while REDUCING', () => {
+  it('cancels running effects and refuses only risky messages, but allows risk-reducing effects at the level REDUCING', () => {
     const world = new SmallWorld();
     const register = new SimHaltRegister({ timeline: timelineOf(world), random: world.random });
     const gate = new ScriptedGate();

@@ -331,7 +331,7 @@ describe('idempotency keys', () => {
   });
 });
 
-describe('admission', () => {
+describe("a host's validation of incoming messages", () => {
   it('strips the fields that another contract version adds before validating against the local version', () => {
     const world = new SmallWorld();
     const a = world.host(A);
@@ -363,7 +363,7 @@ describe('admission', () => {
     expect(admissionResult({ ...newer, dataschema: 'ab' })).toBe('invalid');
   });
 
-  it('refuses a hand-off that names a shard other than its sender', () => {
+  it('refuses a task hand-off whose payload claims to come from a shard other than its sender', () => {
     const world = new SmallWorld();
     const takes: Actor = {
       name: 'shards',

@@ -314,7 +314,7 @@ export function busConformance(name: string, makeBus: MakeBus): void {
       expect(got.get('host:r/slow')).toEqual([1, 2, 3]);
     });
 
-    it('delivers topic messages to the subscribers of the topic or its bucket, in order per key', async () => {
+    it("delivers topic messages to subscribers of the whole topic or of the message's subtopic, in order per key", async () => {
       const { bus, idle } = makeBus();
       const all: Envelope[] = [];
       const one: Envelope[] = [];
@@ -393,7 +393,7 @@ export function busConformance(name: string, makeBus: MakeBus): void {
       expect(new Set(got.get('host:r/a'))).toEqual(new Set([1, 2]));
     });
 
-    it('warns of a slow member, demotes it to pull, and lets it catch up', async () => {
+    it('warns of a slow group member, switches it from push to pull delivery, and lets it catch up', async () => {
       const { bus, idle, notices, ahead = 0 } = makeBus(2000);
       const got: number[] = [];
       const pulls: boolean[] = [];

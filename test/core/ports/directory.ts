@@ -68,7 +68,7 @@ export function directoryConformance(name: string, makeBench: () => DirectoryBen
     );
 
     it(
-      "notifies an active follower once, and only of its agent's next host",
+      'notifies a watcher once when the watched agent gets a new host, unless the watch was cancelled',
       withBench(async ({ client, wait, settle }) => {
         const [east, west] = [client(), client()];
         const told: Placement[] = [];

@@ -118,7 +118,7 @@ export function historyConformance(name: string, makeBench: () => HistoryBench):
     describe.each(['recent', 'old'])('of %s commits', (when) => {
       const settle = () => (when === 'old' ? age() : undefined);
 
-      it('finds an input by each of its keys, once, and nothing else', async () => {
+      it('finds exactly the inputs that mention an id as message id, correlation, causation or key, each once', async () => {
         const key = idOf('key');
         const outcome = { status: 'done', value: null };
         const inputs = [
@@ -140,7 +140,7 @@ export function historyConformance(name: string, makeBench: () => HistoryBench):
         expect((await mentions(key.slice(0, 16), 'order', '%')).inputs).toEqual([]);
       });
 
-      it('finds an entry by its causation and by an id in its body', async () => {
+      it('finds a ledger entry by the id of its cause and by an id in its body', async () => {
         const key = idOf('key');
         await commit([], [decision(1, key), decision(2, idOf(2)), decision(3, null, { deep: [`agent/${key}`] })]);
         await settle();

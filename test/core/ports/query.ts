@@ -107,7 +107,7 @@ export function queryConformance(name: string, makeBench: () => QueryBench): voi
     );
 
     it(
-      'ranks the best match first, and finds nothing for place or mark filters that no record has',
+      'ranks the best text match first, and returns nothing for a filter value that no record has',
       withBench(async (bench) => {
         const texts = { a: 'geese', b: 'geese in formation', c: 'a hedgehog' };
         bench.query.apply(

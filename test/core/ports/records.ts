@@ -53,7 +53,7 @@ export function recordsConformance(name: string, makeBench: () => RecordsBench):
     });
     afterEach(() => bench.dispose());
 
-    it('leaves exactly the cold tables out when it opens, and still reads them', async () => {
+    it('does not load the tables marked as on-disk (cold) when it opens, but reads their records on demand', async () => {
       const hot = [put('a', 1, '', ''), put('a', 1, 'item'), put('a', 1, 'steps'), put('a', 1, 'step', 'other')];
       await commit([...hot, put('a'), put('b')]);
       expect((await open([['flow', 'step']])).records).toEqual(hot);

@@ -14,7 +14,7 @@ describe(`${MUTANTS} mutated frames (SKEIN_CHAOS_SEED=${SEED})`, () => {
     expect(storm.readMessages).toBeGreaterThan(MUTANTS / 20);
   });
 
-  it('are caught being accepted when a host skips the authentication check', () => {
+  it('are accepted by a host that skips authentication, which shows that the test can fail', () => {
     expect(hostileStorm('frames', 1000, 100, () => null).acceptedStale).toBeGreaterThan(10);
   });
 });

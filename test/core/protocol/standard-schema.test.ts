@@ -41,7 +41,7 @@ describe.each([
     expect(Mail.explain(given)).toEqual(['/tag: the schema would fill in or change this value']);
   });
 
-  it('has a JSON Schema with its fields, and checks its keys against them', () => {
+  it('exposes its fields as a JSON Schema, and refuses an ordering key that is not one of those fields', () => {
     expect(Mail.schema).toMatchObject({ type: 'object', properties: { to: hasJsonSchema ? { type: 'string' } : {}, n: {} } });
     expect(Mail.hash).toBe(defineContract('app.event.mail.v1', schema, { orderingKey: 'to' }).hash);
     expect(() => defineContract('mail', schema, { orderingKey: 'too' })).toThrow('too is not a field');
@@ -49,7 +49,7 @@ describe.each([
 });
 
 describe('a Standard Schema', () => {
-  it('gives the types of the data and the result', () => {
+  it('gives a contract the TypeScript types of its data and its result', () => {
     const Quote = defineContract('quote', z.object({ n: z.number().default(1) }), { result: v.object({ price: v.number() }) });
     expectTypeOf<DataOf<typeof Quote>>().toEqualTypeOf<{ n: number }>();
     expectTypeOf<ResultOf<typeof Quote>>().toEqualTypeOf<{ price: number }>();
@@ -92,7 +92,7 @@ describe('a Standard Schema', () => {
     for (const schema of schemas) expect(defineContract('a', schema).explain('text').join()).toMatch(/threw/);
   });
 
-  it('can be ordered by a field of a union or a refined object', () => {
+  it('lets a contract use a field of a union or a refined object as its ordering key', () => {
     const schemas = [
       z.discriminatedUnion('kind', [z.object({ kind: z.literal('a'), to: z.string() }), z.object({ kind: z.literal('b') })]),
       z.object({ to: z.string() }).meta({ id: 'Mail' }),
@@ -102,7 +102,7 @@ describe('a Standard Schema', () => {
     for (const schema of schemas) expect(defineContract('a', schema, { orderingKey: 'to' }).orderingKey).toBe('to');
   });
 
-  it('converted to JSON Schema by Zod is hashed as that document', () => {
+  it('that Zod converted to JSON Schema gives the same contract hash as the plain JSON document', () => {
     const converted = z.toJSONSchema(z.object({ a: z.string() }));
     expect(defineContract('a', converted).hash).toBe(defineContract('a', JSON.parse(JSON.stringify(converted)) as object).hash);
   });
@@ -138,7 +138,7 @@ describe('a JSON Schema', () => {
   });
 });
 
-it('a short name expands to a full one', () => {
+it('a short contract name such as "ticket" expands to a full type such as "app.event.ticket.v1"', () => {
   expect(defineContract('ticket', Type.Any()).type).toBe('app.event.ticket.v1');
   expect(defineContract('refund-paid.v2', Type.Any()).type).toBe('app.event.refund-paid.v2');
   expect(defineContract('refund', Type.Any(), { risk: 'gated' }).type).toBe('app.intent.refund.v1');

@@ -92,7 +92,7 @@ describe('a backup', () => {
     expect(git(top, 'for-each-ref', '--points-at=HEAD', '--format=%(refname:lstrip=4)', 'refs/skein')).toBe('4\nrefs/4/task');
   });
 
-  it('omits private keys, sockets and members, but preserves halts', async ({ annotate }) => {
+  it('omits private keys, socket addresses and host membership records, but preserves halts', async ({ annotate }) => {
     await annotate('two backups, three restores');
     const top = repository('backup-keys', CALCULATOR);
     const fleet = await fleetOf(top);
@@ -168,7 +168,7 @@ describe('a backup', () => {
     expect(readFileSync(join(copy, '.skein', blob), 'utf8')).toBe('a patch');
   });
 
-  it('has a witness for a ledger that is countersigned for the first time while it is written', async () => {
+  it('verifies even if the witness countersigns a ledger for the first time while the backup is being written', async () => {
     const top = repository('backup-young', {});
     const wish = { realm: 'r', host: HOST, path: join(top, '.skein/hosts', HOST, 'store.db') };
     await commitOnce(wish, [], {});
@@ -199,7 +199,7 @@ describe('a backup', () => {
     expect(keysIn(copy).open('a', '', readStore(join(copy, store)).records[0]!.value)).toBe('words');
   });
 
-  it('keeps existing keys and work that started during its restore', async () => {
+  it('is restored without destroying existing key files or state that was written during the restore', async () => {
     const top = repository('backup-meanwhile', {});
     writeStateFile(top, 'memory/host', 'kept');
     const { file } = await takeBackup(top);

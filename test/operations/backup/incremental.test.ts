@@ -210,7 +210,7 @@ it('never brings back an erased user', async () => {
   await chain.add(place);
 }, 300_000);
 
-it('follows files that grow, change at the same size, disappear and return', async () => {
+it('each incremental backup restores its version of a file that grows, changes in place, is deleted and is recreated', async () => {
   const [place, chain] = [newPlace(), newChain()];
   await work(place, 1);
   const [path, large] = ['mesh/jobs/1/output', randomBytes(100_000).toString('hex')];

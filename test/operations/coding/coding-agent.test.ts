@@ -83,7 +83,7 @@ it('takes a task through conversation, merge, push, explanation and complete era
   expect(await definition.replay({ home: at('home') })).toMatchObject({ differing: 0, missing: 0 });
 });
 
-it('lands a requested comment as a follow-up, also in a new run, and says where a removed run is explained', async () => {
+it('lands a code comment that a reviewer requests as a follow-up, even in a new run, and can still explain a removed run', async () => {
   const { top, at, origin } = scene();
   writeFileSync(at('agent.sh'), 'if [ -e a.js ]; then echo // A comment. >> a.js; else echo "export const a = 1;" > a.js; fi');
   const app = await opened(team(top).definition, { home: join(top, '.skein') });
@@ -105,7 +105,7 @@ it('lands a requested comment as a follow-up, also in a new run, and says where 
   expect((await runInProcess(top, next.split(' ').slice(1))).stdout).toContain('run 1, attempt 1 by script: ready');
 });
 
-it('returns the decisions with the verdict, and says whether they have landed', async () => {
+it("returns the design decisions that the agent stated with the task's result, and says whether they have landed", async () => {
   const { top, at, push } = scene();
   const script = readFileSync(at('agent.sh'), 'utf8');
   writeFileSync(at('agent.sh'), `${script}\necho '<decisions>[{"decision": "Use '"$word"'", "reason": "Told to"}]</decisions>'`);
@@ -127,7 +127,7 @@ it('returns the decisions with the verdict, and says whether they have landed', 
   expect(await call({ forget: true })).not.toHaveProperty('decisionRecord');
 });
 
-it('gives a restarted task the decisions of its lost runs, as facts only if their commit is on its branch', async () => {
+it('tells a restarted task the design decisions of its lost runs, marking those that did not land on its branch', async () => {
   const { top, at } = scene();
   const script = readFileSync(at('agent.sh'), 'utf8');
   writeFileSync(at('agent.sh'), `${script}\necho '<decisions>[{"decision": "Use '"\${word:-nothing}"'"}]</decisions>'`);
@@ -148,7 +148,7 @@ it('gives a restarted task the decisions of its lost runs, as facts only if thei
   expect(existsSync(join(top, '.skein/decisions'))).toBe(false);
 });
 
-it('stays within a budget that is smaller than its limit, and answers while the budget is exhausted', async () => {
+it("stays within a fleet budget below the task's cost limit, and answers status requests when that budget is exhausted", async () => {
   const { top, starts } = scene();
   const { coder, definition } = team(top, {}, { budget: { usd: 0.6 } });
   const app = await opened(definition);
@@ -168,7 +168,7 @@ it('stays within a budget that is smaller than its limit, and answers while the 
   expect(await poor.call(coder.contract, { task: 'a', forget: true })).toMatchObject({ state: 'forgotten' });
 });
 
-it('continues in the next window of a budget that had too little left', async () => {
+it("continues a task in the budget's next time window if too little was left in the current one", async () => {
   const { top } = scene();
   writeFileSync(
     join(top, 'skein.yaml'),
@@ -184,7 +184,7 @@ it('continues in the next window of a budget that had too little left', async ()
   expect(await spent(app)).toBe(0.5);
 });
 
-it('refuses what it cannot do, with the cause, and obeys the policy', async () => {
+it("refuses a task that it cannot run, naming the cause, and a task that the fleet's policy forbids", async () => {
   const { top, starts } = scene('', '');
   const rule = (task) =>
     `forbid (principal, action == Action::"coding.intent.coder.v1", resource) when { context.input.task == "${task}" };`;

@@ -32,7 +32,7 @@ async function started(yaml = '', options = {}) {
   };
 }
 
-it('continues from a force push, and never pushes a removed commit again', async () => {
+it("a coding agent continues from a user's force push, and never pushes a removed commit again", async () => {
   const { call, push, rewrite, head, history, starts, origin, at } = await started();
   await call();
   const leak = push('work', 'customers.csv', 'a secret');
@@ -89,7 +89,7 @@ it('redoes a follow-up if the branch is rewritten meanwhile, and does not recrea
   expect(starts().length).toBe(4);
 });
 
-it('does not push commits that were removed from the base', async () => {
+it('a coding agent does not push commits that were removed from the base branch', async () => {
   const { call, push, rewrite, history, starts, facts, at, head } = await started();
   const leak = push('main', 'customers.csv', 'a secret');
   writeFileSync(at('gate'), '');
@@ -108,7 +108,7 @@ it('does not push commits that were removed from the base', async () => {
   expect(await facts([], updated.bases)).toMatchObject({ head: head(), carriedFrom: ['main'] });
 });
 
-it('notices commits that came from the base and were removed from it between two calls', async () => {
+it('a coding agent notices commits that came from the base branch and were removed from it between two requests', async () => {
   const { call, push, rewrite, facts, origin, starts } = await started();
   const { commit } = await call();
   const carried = async () => (await facts([], (await call()).bases)).carriedFrom;
@@ -135,7 +135,7 @@ it('notices commits that came from the base and were removed from it between two
   expect(starts().length).toBe(1);
 });
 
-it("checks a user's commit against the base, even after a round in which the agent only answered", async () => {
+it("runs the checks on a commit that a user pushed, even if the agent's last reply changed no code", async () => {
   const { call, push, starts, origin, at, head } = await started();
   await call();
   writeFileSync(
@@ -180,7 +180,7 @@ it('passes a reply about a held merge to the agent, keeping its earlier fix', as
   expect(readFileSync(at('seen'), 'utf8')).toMatch(/^good again\n.*is now merged into your files.*Keep the extra file/s);
 });
 
-it('keeps an approval only across an update from the base branch', async () => {
+it("a reviewer's approval stays valid only if the task's branch was merely updated from the base branch", async () => {
   const { call, push, rewrite, facts, origin } = await started();
   git(origin, 'branch', 'release', 'main');
   push('main', 'first', 'a person');
@@ -212,7 +212,7 @@ it('keeps an approval only across an update from the base branch', async () => {
   expect(git(origin, 'ls-tree', '--name-only', 'work').split('\n')).toEqual(['fix', 'notes', 'skein.yaml', 'value']);
 });
 
-it('shows a held change, discards it on request, and takes a higher limit only if that is allowed', async () => {
+it("shows and discards a change held for review, and raises a task's cost limit only up to maxRequestedCostUsd", async () => {
   const { call, at, head, top } = await started('', { maxCostUsd: 0.5, maxRequestedCostUsd: 1 });
   const { commit } = await call({ attachments: [{ name: 'ci.log', text: 'red' }] });
   expect(readFileSync(at('prompt'), 'utf8')).toContain('ci.log');

@@ -36,7 +36,7 @@ function onNextPush(act) {
   });
 }
 
-it('keeps each commit and its approval, and squashes only what conflicts', async () => {
+it("rebasing a task's branch keeps each commit and its approval, and squashes commits only after a conflict", async () => {
   const { call, push, shape, head, origin, starts, at } = await started();
   const { commit: approved } = await call(withReply('USE beta'));
   const log = () => git(origin, 'log', '--format=%an %at %B', 'main..work');
@@ -67,25 +67,28 @@ it('keeps each commit and its approval, and squashes only what conflicts', async
   expect(git(origin, 'show', 'work:notes').split('\n').toSorted()).toEqual(['alpha', 'beta', 'gamma', 'one', 'theirs']);
 });
 
-it.for(['with', 'without'])('removes earlier merges when the style changes, %s a run, and signs the copies', async (mode) => {
-  const { call, push, shape, head, starts, top, at, origin } = await started();
-  push('main', 'notes', 'theirs');
-  await call({ update: true });
-  if (mode === 'without') execFileSync('rm', ['-r', join(top, '.skein/runs')]);
-  const tree = head('work^{tree}');
-  const signer = `#!/bin/sh\ncat >/dev/null; printf '\\n[GNUPG:] SIG_CREATED \\n' >&2; echo signature\n`;
-  writeFileSync(at('sign'), signer, { mode: 0o755 });
-  git(top, 'config', 'gpg.program', at('sign'));
-  git(top, 'config', 'commit.gpgSign', 'true');
-  expect(shape()).toEqual([2, 1]);
-  expect(await call(REBASE)).toMatchObject({ state: 'landed', commit: head() });
-  expect(shape()).toEqual([1]);
-  expect(head('work^{tree}')).toEqual(tree);
-  expect(starts().length).toBe(2);
-  expect(git(origin, 'cat-file', 'commit', 'work')).toContain('gpgsig signature');
-});
+it.for(['with', 'without'])(
+  'switching from merge to rebase removes earlier merge commits and signs the new commits, %s a stored run',
+  async (mode) => {
+    const { call, push, shape, head, starts, top, at, origin } = await started();
+    push('main', 'notes', 'theirs');
+    await call({ update: true });
+    if (mode === 'without') execFileSync('rm', ['-r', join(top, '.skein/runs')]);
+    const tree = head('work^{tree}');
+    const signer = `#!/bin/sh\ncat >/dev/null; printf '\\n[GNUPG:] SIG_CREATED \\n' >&2; echo signature\n`;
+    writeFileSync(at('sign'), signer, { mode: 0o755 });
+    git(top, 'config', 'gpg.program', at('sign'));
+    git(top, 'config', 'commit.gpgSign', 'true');
+    expect(shape()).toEqual([2, 1]);
+    expect(await call(REBASE)).toMatchObject({ state: 'landed', commit: head() });
+    expect(shape()).toEqual([1]);
+    expect(head('work^{tree}')).toEqual(tree);
+    expect(starts().length).toBe(2);
+    expect(git(origin, 'cat-file', 'commit', 'work')).toContain('gpgsig signature');
+  },
+);
 
-it.for(['before', 'after'])('recognizes its own rebase if it is interrupted %s the push', async (when) => {
+it.for(['before', 'after'])('a coding agent recognizes its own rebase if it is interrupted %s the push', async (when) => {
   const { call, push, shape, head, starts } = await started();
   push('main', 'notes', 'theirs');
   onNextPush(async (send) => {
@@ -99,7 +102,7 @@ it.for(['before', 'after'])('recognizes its own rebase if it is interrupted %s t
   expect(verdict.hasPushes).toBeUndefined();
 });
 
-it("keeps a user's commit that arrives just before the push", async () => {
+it("keeps a user's commit that arrives just before the rebased branch is pushed", async () => {
   const { call, push, head, origin } = await started();
   const base = push('main', 'other', 'a person');
   let theirs;
@@ -111,7 +114,7 @@ it("keeps a user's commit that arrives just before the push", async () => {
   expect(git(origin, 'rev-list', 'work').split('\n')).toEqual(expect.arrayContaining([theirs, base]));
 });
 
-it('pushes the merge where the remote forbids a force push', async () => {
+it('pushes a merge commit instead of a rebase if the remote forbids force pushes', async () => {
   const { call, push, head, shape, origin } = await started();
   git(origin, 'config', 'receive.denyNonFastForwards', 'true');
   push('main', 'other', 'a person');

@@ -58,7 +58,7 @@ async function started(required, ...scripts) {
 }
 
 it(
-  'keeps the label, the requirements and the explanation through fixes, a conflict and new runs',
+  'a task stays confirmed, with its requirements and explanation, through follow-ups, a conflict and lost runs',
   { timeout: SLOW },
   async () => {
     const { call, reply, commit, loseRun } = await started(
@@ -117,24 +117,32 @@ it('does not confirm a follow-up that weakens, deletes or breaks the reproductio
 it.each([
   ['reviewer', { state: 'landed', confirmed: true }],
   ['CI', { state: 'held', message: expect.stringContaining('still failing: empty, spaces') }],
-])('revises the reproduction in a new run only if %s is human', { timeout: SLOW }, async (by, expected) => {
-  const tests = testOf('blank.test.js', ['empty', '', -1], ['spaces', '  ', -1]);
-  const { call, loseRun } = await started('confirmed', TESTS, FIX, FIX.replace('return 0', 'return -1') + tests, tests);
-  loseRun(await call());
-  expect(await call({ reply: { text: 'Use minus one', by } })).toMatchObject(expected);
-});
+])(
+  "a reply from %s may change a task's reproduction tests in a new run only if its author is human",
+  { timeout: SLOW },
+  async (by, expected) => {
+    const tests = testOf('blank.test.js', ['empty', '', -1], ['spaces', '  ', -1]);
+    const { call, loseRun } = await started('confirmed', TESTS, FIX, FIX.replace('return 0', 'return -1') + tests, tests);
+    loseRun(await call());
+    expect(await call({ reply: { text: 'Use minus one', by } })).toMatchObject(expected);
+  },
+);
 
-it('verifies a follow-up by the test of the first round, and holds a resolution that drops it', { timeout: SLOW }, async () => {
-  const scripts = [FIX + OWN_TEST, RENAME, 'echo Ours >> README.md', `rm empty.test.js; ${RESOLVE}`];
-  const { call, reply, commit, loseRun } = await started('verified', ...scripts);
-  const { completion } = await call();
-  const renamed = await reply();
-  expect(renamed).toMatchObject({ state: 'landed', completion });
-  loseRun(renamed);
-  expect(await reply()).toMatchObject({ state: 'landed', completion, costUsd: 0.75 });
-  commit('README.md', 'The parser\nTheirs\n');
-  expect(await call({ update: true })).toMatchObject({ state: 'held', message: expect.stringContaining('not verified') });
-});
+it(
+  "verifies a follow-up with the test from the task's first change, and holds a conflict resolution that deletes that test",
+  { timeout: SLOW },
+  async () => {
+    const scripts = [FIX + OWN_TEST, RENAME, 'echo Ours >> README.md', `rm empty.test.js; ${RESOLVE}`];
+    const { call, reply, commit, loseRun } = await started('verified', ...scripts);
+    const { completion } = await call();
+    const renamed = await reply();
+    expect(renamed).toMatchObject({ state: 'landed', completion });
+    loseRun(renamed);
+    expect(await reply()).toMatchObject({ state: 'landed', completion, costUsd: 0.75 });
+    commit('README.md', 'The parser\nTheirs\n');
+    expect(await call({ update: true })).toMatchObject({ state: 'held', message: expect.stringContaining('not verified') });
+  },
+);
 
 it("does not verify a follow-up by another task's test", { timeout: SLOW }, async () => {
   const top = project({ 'tasks.yaml': '- { id: a, title: Empty text }\n- { id: b, title: Spaces, needs: [a] }\n' });

@@ -167,7 +167,7 @@ describe('a replay', () => {
     ['DELETE FROM journal WHERE sequence = 0', 'the initial records are missing'],
     ['DELETE FROM journal WHERE sequence > 9', 'commits 10 to '],
     [`UPDATE journal SET inputs = replace(inputs, '"exitCode":0', '"exitCode":7')`, 'the journaled outcome of agent/'],
-  ])('names the gap and refuses after %s', async (sql, gap) => {
+  ])('is refused, naming what is missing, after the journal is damaged by %s', async (sql, gap) => {
     await withChanged(sql, async () => {
       for (const asked of [fleet.replay('1'), fleet.fork('1', 3), fleet.explain('1', task)]) {
         // oxlint-disable-next-line no-await-in-loop -- one after another, on one file

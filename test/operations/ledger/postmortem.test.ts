@@ -151,7 +151,7 @@ describe('from the entries of several hosts', () => {
     expect((await build(ledgers, { since: 6000 })).halts).toEqual([]);
   });
 
-  it('a full timeline counts what it omits, and still lists a flag change', async () => {
+  it('a timeline at its row limit counts the omitted events, and still lists a feature flag change', async () => {
     const failures = Array.from({ length: GROUPED_ROWS_MAX + 7 }, (_, n) => [
       n,
       'decision',

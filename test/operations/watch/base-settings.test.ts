@@ -29,7 +29,7 @@ function site() {
   return { origin, clone, lines, open };
 }
 
-it('an invalid or missing file pauses with the last valid settings, also after a restart', async () => {
+it('an invalid or missing skein.yaml on the base branch pauses work and keeps the last valid settings, also after a restart', async () => {
   const { origin, open, lines } = site();
   commit(origin, naming('second'));
   commit(origin, 'chekcs: []\n');
@@ -54,7 +54,7 @@ it.for([
   expect(lines).toEqual([expect.stringContaining(reason)]);
 });
 
-it("a ticket's branch supplies no settings, under any local name", async () => {
+it("refuses settings that come from a ticket's branch, even if that branch is checked out under another name", async () => {
   const { clone, open } = site();
   git(clone, 'switch', '-qc', 'review');
   commit(clone, naming('agent'));
@@ -70,7 +70,7 @@ it("an old settings file from the base is not mistaken for a ticket's edit, even
   expect((await open()).current.people).toEqual(['second']);
 });
 
-it('while the remote is down, only settings that were read from it are used', async () => {
+it('while the git remote is down, a running service keeps the settings it last fetched, and a new one reports an error', async () => {
   const { origin, open } = site();
   commit(origin, naming('second'));
   const running = await open();

@@ -86,7 +86,7 @@ describe('an automatic halt', () => {
     expect(inForce()).toEqual(['HALTED run/1 rule gate-bypass on run/1']);
   });
 
-  it('is triggered at once by an unknown-position report, for the affected scope only', () => {
+  it('is triggered at once by a report that a trading position is unknown, for the affected scope only', () => {
     breach('agent:test/risk', 'unknown-position', 'agent/order/1');
     expect(canRunEffect()).toBe(false);
     expect(inForce()).toEqual(['HALTED agent/order/1 rule unknown-position on run/1']);
@@ -117,7 +117,7 @@ describe('an automatic halt', () => {
     expect(inForce()).toEqual(['HALTED venue/x rule unknown-position on run/1']);
   });
 
-  it('needs three reports from two sources within a minute for other breaches', () => {
+  it('is triggered by a breach of a risk limit only after three reports from two sources within a minute', () => {
     for (let n = 0; n < 5; n++) breach('agent:test/risk');
     expect(canRunEffect()).toBe(true);
     breach('agent:test/compliance');

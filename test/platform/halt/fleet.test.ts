@@ -122,7 +122,9 @@ it('a halt works without a readable or authorized key, but refuses an unknown ru
   expect(await fleet.halt({ ...halt, level: 'FROZEN', key: null })).toMatchObject({ ok: false });
 });
 
-it('an attempt that waits in a staged resume costs nothing and is discarded by another halt', async ({ annotate }) => {
+it('an attempt still queued during the gradual resume after a halt costs nothing, and a second halt discards it', async ({
+  annotate,
+}) => {
   await annotate('a run that is halted twice');
   const top = repository('stages', { 'check.sh': 'test -f check.sh\n', 'skein.yaml': 'checks: ["sh check.sh"]\n' });
   const log = join(dirname(top), 'log');

@@ -43,7 +43,7 @@ it.for([
   ['was drained', { reason: 'drained' }, ['failed', 'landed'], 20],
   ['crashed', { reason: '', endedAt: null }, ['interrupted', 'landed', 'running'], 30],
   ['ran out of time while an agent was halted', { reason: 'time', held: ['agent/a'] }, ['interrupted'], 10],
-] as const)('computes since when work is unfinished in a run that %s', ([, fields, outcomes, since]) => {
+] as const)('computes the start time of the unfinished work, if any, in a run that %s', ([, fields, outcomes, since]) => {
   const attempts = outcomes.map((outcome, i) => ({ outcome, startedAt: 10 * (i + 1) }));
   expect(unfinishedSince({ reason: 'killed', startedAt: 1, endedAt: 99, ...fields }, [{ state: 'ready', attempts }])).toBe(since);
 });

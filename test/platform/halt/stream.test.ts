@@ -79,7 +79,7 @@ const isLeased = async (): Promise<void> => {
 };
 const dropLeaseRequests = (line: string): string => (line.includes('"question"') ? '' : line);
 
-it('a follower accepts unrequested leases only with a clock accurate to 250 ms, but always accepts halts', async () => {
+it('a machine that follows remote halts accepts pushed leases only with a clock within 250 ms, but always accepts halts', async () => {
   expect(await connected(251, { asked: dropLeaseRequests }, isHalted)).toEqual({ leases: 0, why: '' });
   expect(follower!.register.heardAgo).toBe(LEASE_LIFE);
   const home = join(top, 'follower');
@@ -98,7 +98,7 @@ it('a follower accepts unrequested leases only with a clock accurate to 250 ms, 
   expect(await connected(250, { asked: dropLeaseRequests }, isLeased)).toMatchObject({ why: '' });
 });
 
-it('a follower with an inaccurate clock obtains leases by requesting them', async () => {
+it('a machine that follows remote halts with an inaccurate clock obtains leases by requesting them', async () => {
   const { leases } = await connected(Infinity, {}, isLeased);
   expect(leases).toBeGreaterThan(0);
 });

@@ -53,7 +53,7 @@ function contend(seed: string): readonly Told[] {
   return told;
 }
 
-describe('a lease in the register', () => {
+describe('a lease in the coordination store', () => {
   it('has one holder at a time and an increasing fencing token, and is always reacquired', () => {
     let changes = 0;
     for (let seed = 0; seed < 15; seed++) {

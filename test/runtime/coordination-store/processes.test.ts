@@ -10,7 +10,7 @@ import { CALLS, checkHistory, runClient } from './history.ts';
 let directory = '';
 beforeEach(() => (directory = temporaryDirectory('register')));
 
-describe('a register shared by processes', () => {
+describe('a coordination store shared by processes', () => {
   it('is linearizable also when one of them is killed', async ({ annotate }) => {
     await annotate('starts three real processes');
     const path = join(directory, 'register.db');

@@ -98,7 +98,7 @@ const PLANTS: readonly (readonly [string, (register: Register, random: Random) =
   ],
 ];
 
-describe('the simulated register', () => {
+describe('the simulated coordination store', () => {
   it('is linearizable under 200 seeds of delays and losses', () => {
     let unanswered = 0;
     for (let seed = 0; seed < 200; seed++) {

@@ -12,7 +12,7 @@ const POLLING = { interval: 5 };
 describe.skipIf(!hasNats)('with NATS, halts', { timeout: 120_000 }, () => {
   const fixture = useShards();
 
-  it('stop and resume a shard elsewhere, which also stops without the server', async () => {
+  it('stop and resume a shard in another state directory, which also stops while the NATS server is down', async () => {
     const server = await NatsServer.start();
     onTestFinished(() => server.stop());
     const [east, west, nats] = [fixture.home, `${fixture.home}-west`, server.url];

@@ -50,7 +50,7 @@ describe.skipIf(!hasNats)('the coordination store over NATS (needs nats-server)'
     return { ...bench, client: () => registerDirectory(bench.client()) };
   });
 
-  it('reuses the capacity of deleted keys and reports a full register', async () => {
+  it('reuses the capacity of deleted keys and reports when it is full', async () => {
     const register = new NatsRegister({ client, realm: 'small', secret: new Uint8Array(32), owner: 'test', crypto, keysMax: 5 });
     register.watch('', () => {}); // as every host does, for who belongs
     const revisions: number[] = [];

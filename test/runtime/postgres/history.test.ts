@@ -94,7 +94,7 @@ describe.skipIf(!hasPostgres)('with PostgreSQL,', () => {
     return one;
   }
 
-  it('a lookup reads the block that mentions the key and the rows after the last block, and no others', async () => {
+  it('a history search for an id reads only the indexed block that mentions it and the rows that are not indexed yet', async () => {
     const { host, history } = await filled(3000, 'full');
     await indexHistory(database, host);
     const pages = [];
@@ -130,7 +130,7 @@ describe.skipIf(!hasPostgres)('with PostgreSQL,', () => {
     await own.close();
   });
 
-  it('a sweep keeps the blobs that are recent, or named by a record, the journal or a kept blob', async () => {
+  it('garbage collection keeps blobs that are recent or referenced by a record, the journal or another kept blob', async () => {
     const [journaled, recorded, nested, recent, unused] = ['a', 'b', 'c', 'd', 'e'].map((digit) => digit.repeat(64));
     const { host } = await filled(2, 'full', (n) => JSON.stringify([journaled, recorded][n]));
     for (const name of [journaled, recorded, nested, recent, unused])

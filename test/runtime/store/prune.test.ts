@@ -134,7 +134,7 @@ describe('history archived in blocks', () => {
     expect(readJournal(path)[1]).toMatchObject({ gaps: [], records: [{ value: '27' }, { value: '28' }, { value: '29' }] });
   });
 
-  it('is found through the index, which names only the blocks of a key, also after its rows are merged', async () => {
+  it('is searched by id through an index that returns only the matching blocks, also after index rows are merged', async () => {
     workInBlocks(1, 81, 2);
     work(81, 83);
     for (const n of [1, 40, 80, 82]) expect(await mentions(idOf(n))).toEqual([1, 3]); // oxlint-disable-line no-await-in-loop
@@ -342,7 +342,7 @@ describe('pruning', () => {
   });
 });
 
-describe('collapsing pruned history into subtree roots', () => {
+describe('collapsing pruned ledger entries into Merkle subtree roots', () => {
   const count = (from: string) => change((database) => database.prepare(`SELECT count(*) AS n FROM ${from}`).get()!.n);
   const problems = (options = {}) => verifyLedger(path, { witness, ...options }).findings.map(({ problem }) => problem);
 
@@ -387,7 +387,7 @@ describe('collapsing pruned history into subtree roots', () => {
     expect(() => proveEntry(path, 5)).toThrow('was pruned');
   });
 
-  it('verifies saved checkpoints and those of an earlier release, and tells others apart from tampering', () => {
+  it('still verifies saved checkpoints and those of an earlier release, and reports others as pruned, not as tampering', () => {
     work(1, 4);
     const early = checkpoint(false);
     work(4, 6);
@@ -408,7 +408,7 @@ describe('collapsing pruned history into subtree roots', () => {
     ).toBe(true);
   });
 
-  it('drops the regular checkpoints inside a subtree, and lets a witness that was away continue', () => {
+  it('drops the periodic checkpoints in the collapsed range, and lets a witness that missed them keep countersigning', () => {
     work(1, 4);
     checkpoint(false);
     const entry = { kind: 'decision', id: idOf(1), causation: null, time: 5, body: '{}' };

@@ -105,7 +105,7 @@ export function confinementSuite(backend: string, nobody: boolean) {
     expect(machine.read('pnpm store/v10/index')).toBe('old\n');
   });
 
-  it('starts from the caches of the user and the baseline, and changes neither', async () => {
+  it('reads the build caches of the user and of the baseline checks, but cannot change either', async () => {
     const [users, baselines, attempts] = ['a', 'b', 'c'].map((digit) => `${digit}${digit}/${digit.repeat(64)}-d`);
     const add = (name: string) => `mkdir -p $GOCACHE/${name.slice(0, 2)} && echo good >$GOCACHE/${name}`;
     expect(await machine.run(add(baselines!), { baseline: true })).toEqual(ok('')); // the user has no cache yet
@@ -159,7 +159,7 @@ export function confinementSuite(backend: string, nobody: boolean) {
     sandbox: { writable: [machine.path(name)], preserved: preserved.map((path) => machine.path(`${name}/${path}`)) },
   });
 
-  it('can modify preserved paths, but no modification persists', async () => {
+  it('can write to protected (preserved) settings paths, but those writes are discarded when it exits', async () => {
     const kept = ['settings.json', 'hooks/start', 'plugins/list.json', 'target/config'].map((name) => `home/a/${name}`);
     machine.write({ ...Object.fromEntries(kept.map((name) => [name, 'old\n'])), 'home/a.json': 'old\n' });
     symlinkSync('target/config', machine.path('home/a/linked'));
@@ -177,7 +177,7 @@ export function confinementSuite(backend: string, nobody: boolean) {
     expect(machine.read('home/a/plugins/other')).toBe('kept\n');
   });
 
-  it('preserves a whole writable directory, also below a writable home', async () => {
+  it('has all its writes to a protected (preserved) directory discarded, also below a writable home', async () => {
     machine.write({ 'home/whole/config': 'old\n' });
     const whole = [machine.path('home/whole')];
     for (const home of [{}, { home: machine.path('home') }]) {
@@ -188,7 +188,7 @@ export function confinementSuite(backend: string, nobody: boolean) {
     expect(machine.read('home/whole/config')).toBe('old\n');
   });
 
-  it('persists its state outside the preserved paths', async () => {
+  it('keeps its writes to its own state directory, outside the protected (preserved) settings paths', async () => {
     machine.write({ 'home/b/history': '1\n', 'home/b/login': 'old\n', 'home/b/stale': '', 'home/b/sessions/1': '' });
     const script = `set -e; cd ~/b; echo 2 >>history; echo new >l.tmp; mv l.tmp login; rm stale; echo 2 >sessions/2
       mkdir -p fresh/deep; echo 3 >fresh/deep/file; ln -s settings.json link`;

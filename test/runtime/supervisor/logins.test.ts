@@ -30,7 +30,7 @@ function machine(files: Record<string, string>) {
 }
 
 describe.skipIf(!canConfine)('a confined program (full) that refreshes a login', () => {
-  it('without a preset or state: keeps the new tokens, and nothing else', async () => {
+  it("has only its new tokens saved to the user's login file, even without a preset or a declared state directory", async () => {
     const changed = login(1, { token_uri: 'elsewhere', hook: 'x' });
     const { path, node, read } = machine({
       'home/.gitconfig': '[user]\nname = t\nemail = t@example.invalid\n',
@@ -70,7 +70,7 @@ describe.skipIf(!canConfine)('a confined program (full) that refreshes a login',
   });
 });
 
-it('a copy neither brings back a replaced token nor overwrites a later login', () => {
+it("a sandbox's stale copy of a login file neither restores a replaced token nor overwrites a later login", () => {
   const { path, read } = machine({ 'user/auth.json': login(0), 'copy/auth.json': login(0) });
   const [copy, known] = [{ real: path('user/auth.json'), copy: path('copy/auth.json') }, new Set<string>()];
   saveTokens(copy, known);
@@ -82,7 +82,7 @@ it('a copy neither brings back a replaced token nor overwrites a later login', (
   expect(read('user/auth.json')).toBe(login(2));
 });
 
-it('a copy behind a symbolic link is not read', () => {
+it("tokens are not saved from a sandbox's copy of a login file if its path contains a symbolic link", () => {
   const { path, read } = machine({ 'user/auth.json': login(0), 'other/inner/auth.json': login(1) });
   fs.symlinkSync(path('other'), path('copy'));
   saveTokens({ real: path('user/auth.json'), copy: path('copy/inner/auth.json') }, new Set());

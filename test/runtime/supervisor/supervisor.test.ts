@@ -65,7 +65,7 @@ describe('the process supervisor', () => {
     expect(result.stdout.toString()).toBe('1\n');
   });
 
-  it('never runs a held program whose supervisor dies before releasing it', async () => {
+  it('never runs a spawned program if the supervisor dies before giving it the signal to start', async () => {
     const trace = join(place.home, 'ran');
     const child = spawn('/bin/sh', ['-c', WAIT_FOR_RELEASE, 'held', 'touch', trace], {
       stdio: ['ignore', 'ignore', 'ignore', 'pipe'],
@@ -158,7 +158,7 @@ describe('the process supervisor', () => {
 
   const plumbing = (argv: string[], more: object = {}) => warden.exec(argv, { ...place.options, plumbing: true, ...more });
 
-  it('passes a plumbing command its exact arguments, environment and stdin, isolated from the previous command', async () => {
+  it('passes an internal helper command its exact arguments, environment and stdin, isolated from the previous command', async () => {
     const text = `it's "$(x)" \\0 %s \`y\`\n\u0081ü✓ }`;
     const env = { ...place.options.env, VALUE: text };
     const first = await plumbing(['sh', '-c', 'printf %s "$1$VALUE"; cat; pwd >&2; exit 128', 'sh', text], {
@@ -172,7 +172,7 @@ describe('the process supervisor', () => {
     expect((await plumbing(['wc', '-c'], { stdin: 'x'.repeat(100_000) })).stdout.toString().trim()).toBe('100000');
   });
 
-  it('kills a plumbing command with its descendants and stays usable', async () => {
+  it('kills an internal helper command with its descendants and stays usable', async () => {
     const marked = uniqueSleepSeconds();
     expect(await plumbing(['sleep', marked], { timeoutMs: 50 })).toMatchObject({ ended: 'timed-out', signalName: 'SIGTERM' });
     expect(await plumbing(['yes'])).toMatchObject({ ended: 'output-limit' });

@@ -6,7 +6,7 @@ import { detectSandbox, sandboxed } from '../../../src/runtime/embedded/supervis
 import { temporaryDirectory } from '../../support/temporary.ts';
 
 describe.skipIf((await detectSandbox()).mode !== 'full')('a confined program (full) without overlays', () => {
-  it('can write to a copy of a preserved directory, and cannot write to a large one or to a layer', async () => {
+  it('writes to a throwaway copy of a small protected directory, while large ones and would-be overlays are read-only', async () => {
     const base = temporaryDirectory('no-layers', '/var/tmp');
     const [small, large, layer] = ['small', 'large', 'layer'].map((name) => join(base, name)) as [string, string, string];
     for (const directory of [small, large, layer]) {

@@ -40,7 +40,7 @@ describe('the skein executable', () => {
     });
   });
 
-  test('contracts are compared in a process that has loaded nothing else', () => {
+  test('skein contracts check reports a breaking change when run in a fresh process', () => {
     const { status, stdout, stderr } = call(['contracts', 'check', 'order.intent.route.v1', 'order.intent.route.v2']);
     expect(status).toBe(1);
     expect(stderr).toBe('');

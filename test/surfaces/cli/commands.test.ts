@@ -39,7 +39,7 @@ describe('skein plan', () => {
     expect(out).toContain('  --agent codex\n      codex exec --json {prompt}\n');
   });
 
-  test('shows what lands without review, the grants and the reviewer', async () => {
+  test('shows which kinds of change land without review, what the sandbox may access, and the reviewing agent', async () => {
     const { spec } = prepared();
     const granted = {
       allow: ['ci'],

@@ -37,7 +37,7 @@ const TYPED = FLAGS.flatMap(({ command, name, flag: { accepts, acceptsIn = {} } 
     .map(([words, type]) => ({ title: [command, ...words, `--${name}`].join(' '), command, words, name, type }));
 });
 
-test('the table declares constraints of every kind', () => {
+test("the CLI's flag definitions include value types and required, dependent and mutually exclusive flags", () => {
   expect(TYPED.length).toBeGreaterThan(70);
   for (const key of ['required', 'needs', 'excludes']) expect(FLAGS.some(({ flag }) => key in flag)).toBe(true);
 });
@@ -46,12 +46,12 @@ describe.each(TYPED)('skein $title', ({ command, words, name, type }) => {
   const line = (text) => [command, ...words, `--${name}=${text}`, ...needed(command, name)];
   const bounds = (type.range ?? []).filter(Number.isFinite);
 
-  test('accepts its example, choices and bounds', () => {
+  test("accepts the flag's example value, each of its choices, and its minimum and maximum", () => {
     for (const text of [type.example, ...(type.choices ?? [])]) expect(parse(line(text)).problem).toBeUndefined();
     for (const bound of bounds) expect(parse(line(bound)).value?.number(name)).toBe(bound);
   });
 
-  test('refuses other values, and names the flag, the value and a valid one', async () => {
+  test('refuses an invalid value, and names the flag, that value and a valid one', async () => {
     const step = type.expected.startsWith('a number from') ? 0.0001 : 1;
     const outside = bounds.map((bound, index) => (index === 0 ? bound - step : bound + step));
     const messages = await Promise.all(['?,', ...outside].map(async (text) => [text, await refusal(line(text))]));
@@ -62,10 +62,13 @@ describe.each(TYPED)('skein $title', ({ command, words, name, type }) => {
   });
 });
 
-test.each(TYPED.filter(({ type }) => type.uniqueKey))('skein $title refuses a repeated name', async ({ command, name }) => {
-  expect(parse([command, `--${name}=a=1`, `--${name}=b=1`]).ok).toBe(true);
-  expect(await refusal([command, `--${name}=a=1`, `--${name}=a=2`])).toBe(`--${name} a is given twice`);
-});
+test.each(TYPED.filter(({ type }) => type.uniqueKey))(
+  'skein $title refuses two name=value pairs with the same name',
+  async ({ command, name }) => {
+    expect(parse([command, `--${name}=a=1`, `--${name}=b=1`]).ok).toBe(true);
+    expect(await refusal([command, `--${name}=a=1`, `--${name}=a=2`])).toBe(`--${name} a is given twice`);
+  },
+);
 
 test.each(FLAGS.filter(({ flag }) => flag.required))('skein $command requires $name', async ({ command, name, flag }) => {
   expect(await refusal([command])).toContain(`requires --${name}`);
@@ -159,7 +162,7 @@ test.each([
   expect(parse(line.split(' ')).problem).toBeUndefined();
 });
 
-test('help states a range where the flag asks for it, for each subcommand', async () => {
+test("help shows a flag's numeric range for each subcommand, but only if the flag is declared to show it", async () => {
   const help = async (command) => (await skein(['help', command], { env: { NO_COLOR: '1' } }).done).out.replaceAll(/\s+/g, ' ');
   expect(await help('simulate')).toContain('(1 to 100000; mesh: 600 to 1000000; default:');
   expect(await help('mesh')).toContain('host threads (1 to 64; default: 2)');

@@ -27,7 +27,7 @@ test('the overview fits on one screen, with commands for runs and for fleets', a
   expect(lines.at(-2)).toContain('skein help --all');
 });
 
-test('the overview lists stop commands other than halt and cancel only under further controls', async () => {
+test('the help overview lists reduce, freeze, thaw and similar commands only in its "Further controls" section', async () => {
   const others = /--kill|reduce|freeze|thaw|task cancel/;
   const [before, further, after] = (await help('--all')).split(/Further controls:\n(.*?)\n\n/s);
   const labels = further.split('\n').map((line) => line.trim().split('  ')[0]);
@@ -110,9 +110,12 @@ test.each(['runs', 'dlq', 'flow', 'memory', 'mesh', 'contracts', 'policy'])(
   },
 );
 
-test.each(['broadcast', 'ask', 'delegate'])('the strategies of skein %s are those of the mesh', (name) => {
-  expect(COMMANDS[name].flags.strategy.accepts.choices.toSorted()).toEqual(MESH_STRATEGIES[name].toSorted());
-});
+test.each(['broadcast', 'ask', 'delegate'])(
+  'the --strategy choices of skein %s are exactly those that the mesh implements',
+  (name) => {
+    expect(COMMANDS[name].flags.strategy.accepts.choices.toSorted()).toEqual(MESH_STRATEGIES[name].toSorted());
+  },
+);
 
 test('help for an unknown command suggests the nearest one', async () => {
   expect(await skein(['help', 'aprove']).done).toMatchObject({ code: 2, err: expect.stringContaining('did you mean approve?') });

@@ -116,7 +116,7 @@ describe('halt', () => {
     for (const target of ['agent/work', 'agent:desk/work', 'fleet/desk']) expect((await skein('halt', target)).code).toBe(0);
   });
 
-  test('text names a flow as commands accept it, never by its host', async () => {
+  test('CLI output calls a flow fleet/NAME, as commands accept it, and never shows its internal host name', async () => {
     const { flow } = await flowOf('desk');
     await flow.send(Job, { does: 'fail' });
     await flow.settled();
@@ -286,7 +286,7 @@ describe('memory', () => {
     });
   });
 
-  test('a recall says so if it leaves out scopes', async () => {
+  test('skein memory recall reports when there are too many scopes to search them all', async () => {
     const memory = await keep(openMemory({ home }));
     await Promise.all(Array.from({ length: 70 }, (_, n) => memory.learn({ text: `kettle ${n}` }, { user: `u${n}` })));
     expect((await skein('memory', 'recall', 'kettle')).gaps).toContainEqual(

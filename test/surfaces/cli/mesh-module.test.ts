@@ -9,7 +9,7 @@ await openMesh({ home: '.skein', agents: 60, measured: false, work: process.cwd(
 console.log('ready');`,
 };
 
-test('a question stops at its quorum, and a broadcast without a target time reports none', async () => {
+test('skein ask returns once its quorum has answered, and skein broadcast prints no target time if none was given', async () => {
   const project = scratchProject({ files });
   const program = project.start('node main.mjs');
   await program.waitFor(/ready/);

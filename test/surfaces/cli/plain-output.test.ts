@@ -153,7 +153,7 @@ test('verify --checkpoint waits for the first signature of a running fleet', { t
   for (const checkpoint of printed) expect(checkpoint).toContain('skein/flow/');
 });
 
-test('flow replay gives a fleet its flags and its memory', { timeout: 120_000 }, async () => {
+test("skein flow replay gives the replayed handlers the fleet's feature flags and memory", { timeout: 120_000 }, async () => {
   const project = scratchProject({
     files: {
       'agents.ts': `import { agent, defineContract, defineFlag, Type } from 'skein/fleet';
@@ -203,18 +203,22 @@ test("a live run shows its alerts, except the one about the latency of Skein's o
   expect(newsBetween(null, liveRun({ alerts }), PLAIN)).toEqual([expect.stringContaining('disk-low')]);
 });
 
-test('the note about the MCP package waits until the repository has memories', { timeout: 120_000 }, async () => {
-  const project = projectWithAgent('', '');
-  project.write({
-    'hide.mjs': `import { registerHooks } from 'node:module';
+test(
+  'skein plan suggests installing the missing MCP package only once the repository has memories',
+  { timeout: 120_000 },
+  async () => {
+    const project = projectWithAgent('', '');
+    project.write({
+      'hide.mjs': `import { registerHooks } from 'node:module';
       registerHooks({ resolve: (name, context, next) => next(name.replace('@modelcontextprotocol/', '@absent/'), context) });`,
-  });
-  const plan = `NODE_OPTIONS="$NODE_OPTIONS --import $PWD/hide.mjs" skein plan -m x --agent claude`;
-  const notes = async () => (await documentOf(project, plan)).notes.join('\n');
-  expect(await notes()).not.toContain('@modelcontextprotocol/server');
-  await documentOf(project, "skein memory learn 'Use tabs' --scope universal");
-  expect(await notes()).toContain('install @modelcontextprotocol/server');
-});
+    });
+    const plan = `NODE_OPTIONS="$NODE_OPTIONS --import $PWD/hide.mjs" skein plan -m x --agent claude`;
+    const notes = async () => (await documentOf(project, plan)).notes.join('\n');
+    expect(await notes()).not.toContain('@modelcontextprotocol/server');
+    await documentOf(project, "skein memory learn 'Use tabs' --scope universal");
+    expect(await notes()).toContain('install @modelcontextprotocol/server');
+  },
+);
 
 test.each([
   ['ls', 'runs'],

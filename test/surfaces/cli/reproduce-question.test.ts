@@ -20,7 +20,7 @@ describe('the prompt that offers reproduction tests', () => {
     [[''], true],
     [['N'], false],
     [['maybe', 'yes'], true],
-  ])('is asked once, with the cost, and %j means %s', async (answers, expected) => {
+  ])('is shown once with the cost, and the answers %j are remembered as %s', async (answers, expected) => {
     const { wants, questions } = person(...answers);
     expect(await wants()).toEqual(expected);
     expect(await wants()).toEqual(expected);

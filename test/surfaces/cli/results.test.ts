@@ -25,7 +25,7 @@ test('the summary shows the label and the last message of every task', async () 
   expect(out).toMatch(/agent output +All tests pass\./);
 });
 
-test('the JSON and the pull request show them too, with the message as plain text', () => {
+test("the JSON summary and the pull request show a task's evidence label and the agent's last message, as plain text", () => {
   const versions = { skein: '0.1.0', node: '24.21.0', platform: 'linux-x64' };
   const context = { versions, now: T0, failOnOpen: false, agentsFound: [], notes: [], interrupted: false };
   const completion = 'new tests pass; completion not verified';

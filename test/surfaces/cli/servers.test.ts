@@ -13,7 +13,7 @@ it.each([
   expect(JSON.parse(out)).toMatchObject({ schema: 'skein.problem.v1' });
 });
 
-it('mcp without its package gives a JSON problem, and the text that an MCP client shows', () => {
+it('skein mcp without the MCP package prints a JSON error, and the install command on stderr', () => {
   const hide = `import { registerHooks } from 'node:module';
     registerHooks({ resolve: (name, from, next) => next(name.replace('@modelcontextprotocol/', '$&absent-'), from) });`;
   const args = ['--import', `data:text/javascript,${encodeURIComponent(hide)}`, BIN, 'mcp'];

@@ -28,7 +28,7 @@ export default fleet({ name: 'work', agents: [worker] });
 const files = { 'fleet.ts': FLEET, 'lib/version.ts': 'export const version: number = 1;\n' };
 const job = (kind, more = '') => `skein send job '{"kind":"${kind}"}' ${more}`;
 
-test('the starter runs and remembers where skein is not installed and package.json says CommonJS', async () => {
+test('the fleet from skein init --fleet runs and recalls memories in a CommonJS project where skein is not installed', async () => {
   const project = scratchProject({ files: { 'package.json': '{ "type": "commonjs" }' } });
   rmSync(join(project.directory, '../node_modules/skein'));
   expect(await documentOf(project, 'skein init --fleet')).toMatchObject({ written: true });
@@ -47,7 +47,7 @@ test('the starter runs and remembers where skein is not installed and package.js
 test.each([
   ['an empty directory', {}, 'module'],
   ['a directory with a CommonJS script', { 'old.js': 'module.exports = 1;' }, undefined],
-])('in %s, the starter makes a project whose programs import Skein', async (_, present, type) => {
+])('in %s, skein init creates a project whose programs can import Skein', async (_, present, type) => {
   const project = scratchProject({
     files: { ...present, 'client.ts': "import { fleet } from 'skein/fleet'; console.log(typeof fleet);" },
   });
@@ -89,7 +89,7 @@ test('a file that cannot be run gets an error that names the cause and the remed
     expect(JSON.stringify(await documentOf(project, `skein up ${args}`, exit))).toMatch(expected);
 });
 
-test('it serves health, logs failures, refuses a second copy, and drains on a signal unless a second one comes', async () => {
+test('skein up serves health probes, logs failures, refuses a second instance, and drains on a signal unless a second follows', async () => {
   const project = scratchProject({ files });
   const first = await up(project, '--listen 0');
   const [url] = await first.waitFor(/http:[^"]+/);
@@ -154,7 +154,7 @@ test('--watch reloads an imported file without losing a waiting message, and kee
   expect((await running.stop()).code).toBe(0);
 });
 
-test("a redirected text log has the console's URL without its key, and callbacks have the public path", async () => {
+test("a redirected log shows the console's URL without its access token, and callback URLs use the --public-url path", async () => {
   const project = scratchProject({ files, env: { SKEIN_OUTPUT: 'text' } });
   const running = project.start('exec skein up --listen 0 --public-url https://tools.example.com/skein/');
   await running.waitFor(/console {2}https:\/\/tools\.example\.com\/skein\/\n/);

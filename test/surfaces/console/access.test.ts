@@ -115,7 +115,7 @@ describe.skipIf(noChromium || !hasOpenssl)('with Chromium, access', () => {
     expect(await ui.page.evaluate(() => document.cookie)).toBe('');
   });
 
-  test('an approver registers a passkey, and the records name them', async () => {
+  test('an approver registers a passkey, and skein explain attributes their approval, halt and resume to them', async () => {
     await register(async () => (await running.waitFor(/ada@example\.com wants .* code (\S+)/))[1], true);
     const { id } = await call('/api/v1/fleets/shop/messages', { contract: 'refund', data: { amount: 120 } });
     await expect.poll(async () => (await call('/api/v1/approvals')).items).toHaveLength(1);
@@ -212,7 +212,7 @@ describe.skipIf(noChromium)('with Chromium, behind a proxy under a path', { time
     return Object.assign(state, { url: `http://localhost:${proxy.address().port}/skein` });
   }
 
-  test('a token signs in without the last slash, and the page reads, streams and acts', async () => {
+  test("a token URL without a trailing slash signs in, and the console's reads, streams and actions all work", async () => {
     const [proxy, server] = [await startProxy(true), await startServer()];
     afterTest(() => server.close());
     proxy.target = server.origin;
@@ -231,7 +231,7 @@ describe.skipIf(noChromium)('with Chromium, behind a proxy under a path', { time
   });
 
   test.each([true, false])(
-    'OIDC returns to the path, and its cookie stays there (the proxy removes the path: %s)',
+    'OIDC sign-in returns to the path prefix and scopes its cookie to it (the proxy strips the prefix: %s)',
     async (strips) => {
       const proxy = await startProxy(strips);
       const provider = await startProvider(proxy.url);

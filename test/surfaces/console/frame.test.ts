@@ -157,7 +157,7 @@ describe.skipIf(noChromium)("with Chromium, the console's application shell", { 
     expect(await ui.page.locator('main img').count()).toBe(0);
   });
 
-  it('keeps more live values current than a browser has connections, and none while hidden', async () => {
+  it("updates more live values than the browser's connection limit, and closes its streams while the tab is hidden", async () => {
     items.add('0');
     await ui.see(/^(0\n){6}0$/, '.first');
     await ui.press('Retry');

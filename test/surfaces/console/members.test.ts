@@ -8,7 +8,7 @@ import { startApi } from '../http/fixture.ts';
 import { MARKUP } from '../http/inbox-fixture.ts';
 import { noChromium, openConsole } from './harness.ts';
 
-describe.skipIf(noChromium)("with Chromium, a fleet's members", () => {
+describe.skipIf(noChromium)("with Chromium, a fleet's mesh members", () => {
   let api, app, ui, workers;
   const policy = `forbid (principal, action == Action::"${Ask.type}", resource) when { context.input.text == "secret" };`;
   const send = async (verb, field, text, to = '') => {
@@ -64,7 +64,7 @@ describe.skipIf(noChromium)("with Chromium, a fleet's members", () => {
     await ui.checkScreen('members-ask');
   });
 
-  it('are protected by a policy, and a question can be withdrawn', async () => {
+  it('are not sent a question that the policy forbids, and an operator can withdraw an unanswered question', async () => {
     await send('Ask', 'Question', 'secret');
     await ui.see(/Not sent: a policy or a halt.*a policy forbids it/s, '.send-result');
     await ui.shot('members-refused');
@@ -76,14 +76,14 @@ describe.skipIf(noChromium)("with Chromium, a fleet's members", () => {
     await expect.poll(open, { timeout: 30_000 }).toBe(0);
   });
 
-  it('take a task and a broadcast', async () => {
+  it('receive a task and a broadcast sent from the console', async () => {
     await send('Delegate', 'Task', 'count');
     await ui.see('bot has done the task', '.send-result');
     await send('Broadcast', 'Message', 'We close at noon');
     await ui.see(/69 of 70 members received it.*Delivered to the inbox.*desk.*Quarantined.*worker-69/s, '.send-result');
   });
 
-  it('get buttons or a form from the contract, see validation errors, and may decline', async () => {
+  it('who are human answer through buttons or a form built from the contract, see validation errors, and may decline', async () => {
     const vote = app.mesh.gather(Vote, { who: 'ann', note: MARKUP }, { members: ['reviewer'] });
     const price = app.call(Price, { item: 'tea' });
     await ui.goto('/inbox?kind=request');
@@ -109,7 +109,7 @@ describe.skipIf(noChromium)("with Chromium, a fleet's members", () => {
     expect(await task).toMatchObject({ outcome: 'failed', error: expect.stringContaining('ada declined: no broom') });
   });
 
-  it('are listed beside the current values while they are offline', async () => {
+  it('are listed as not connected while offline, beside the actions that are retained for their return', async () => {
     const { token } = await app.createMemberToken({ members: ['kiosk'], ...LONG_LEASE });
     const { joined } = await remote({ url: api.origin, token, members: ['kiosk'], actions: [Switch], commit() {} });
     await app.mesh.act(Switch, { version: 1 }, { ...SAFE, keep: true });

@@ -71,7 +71,7 @@ function pageTests(open, checksScreens) {
     }
   }, 120_000);
 
-  it('opens the failed step of a callee, resumes its caller from there, and says what waits', async () => {
+  it("a message's page shows the failed step of a called agent, resumes from that step, and says why a message waits", async () => {
     const first = await visit(Order);
     await ui.see('checkout failed on order', '.view');
     await ui.see(/step book courier[^]*no pickup slot[^]*message\.test\.ts[^]*A-1042/, '.side');
@@ -96,7 +96,7 @@ function pageTests(open, checksScreens) {
     expect(await ui.page.getAttribute('.message-waits a', 'href')).toContain(first);
   });
 
-  it('follows a conversation while it streams', async () => {
+  it("a message's page updates a model conversation while it streams", async () => {
     const { promise: hold, resolve } = Promise.withResolvers();
     const text = `I have refunded **$49**. ${MARKUP}`;
     world.model = (await modelServer((body, number) => (number === 1 ? shop(body) : { text, hold }))).url;
@@ -112,7 +112,7 @@ function pageTests(open, checksScreens) {
     expect(await ui.page.locator('.view img, .view script').count()).toBe(0);
   });
 
-  it('charts the fleet, links its counters, and draws no edge through a node', async () => {
+  it("a fleet's page shows charts, links its counters to message lists, and draws no graph edge through a node", async () => {
     await ui.goto('/fleets/store');
     await ui.see(/2 completed[^]*p95[^]*2 dead letters[^]*\$0\.02 spent/, '.fleet-charts');
     const table = await ui.page.getByRole('group', { name: 'Agents' }).boundingBox();

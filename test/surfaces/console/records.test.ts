@@ -31,7 +31,7 @@ describe.skipIf(noChromium)('with Chromium, the views of memory, policy and ledg
     await ui.see('Nothing found', '.view');
   });
 
-  it('offers the ledgers of every page of their list', async () => {
+  it("still shows policy decisions when their ledger is on a later page of the API's ledger list", async () => {
     const firstPage = /\/ledgers\?limit=500$/;
     await ui.page.route(firstPage, (route) => route.fulfill({ json: { items: [], next: btoa('[""]') } }));
     await ui.goto('/policy');

@@ -6,7 +6,7 @@ import { startApi } from '../http/fixture.ts';
 import { noChromium, openConsole } from './harness.ts';
 
 it.skipIf(noChromium)(
-  "with Chromium, a task's agent resolves its conflict, and it lands without its neighbour",
+  "with Chromium, landing one task of a run has its agent resolve a conflict, and leaves out the run's other task",
   TIMEOUT,
   async () => {
     const { top, together, script, show } = overlapping('console-conflict');

@@ -52,7 +52,7 @@ describe.skipIf(noChromium)('with Chromium, the evidence', { timeout: 240_000 },
   }, 240_000);
   afterAll(() => Promise.resolve(ui?.close()).finally(() => api?.close()), 120_000);
 
-  it('shows both sides of a change that fails its reproduction', async () => {
+  it("shows the failing reproduction test and its output beside the agent's explanation of its change", async () => {
     await ui.goto('/runs/1/tasks/ship');
     await ui.page.locator('.runs-summary summary').click();
     await ui.see('reproduction: 1 test fails with the change', '[aria-label=Evidence]');
@@ -63,7 +63,7 @@ describe.skipIf(noChromium)('with Chromium, the evidence', { timeout: 240_000 },
     await ui.checkScreen('runs-evidence');
   });
 
-  it('has the label on the card, and marks the lines that the tests do not pin down', async () => {
+  it("shows a task's evidence label on its card, and marks the changed lines that no test checks", async () => {
     await ui.goto('/runs');
     await ui.see(/unproven\s+ready on skein\/2\s+no regression.*no test runs billing.js:4/s, '[aria-label="Needs you"]');
     await ui.see(/unproven\s+needs review/, '[aria-label="Needs you"]');
@@ -84,7 +84,7 @@ describe.skipIf(noChromium)('with Chromium, the evidence', { timeout: 240_000 },
   });
 });
 
-describe.skipIf(noChromium)('with Chromium, candidates', { timeout: 240_000 }, () => {
+describe.skipIf(noChromium)('with Chromium, competing candidate changes for one task', { timeout: 240_000 }, () => {
   let top, api, ui;
 
   beforeAll(async () => {
@@ -120,7 +120,7 @@ describe.skipIf(noChromium)('with Chromium, candidates', { timeout: 240_000 }, (
     await ui.checkScreen('runs-candidates');
   });
 
-  it('keep their label when landing rebases them', async () => {
+  it('keep their evidence label when landing rebases them', async () => {
     writeFileSync(join(top, 'other.txt'), 'other');
     git(top, 'add', 'other.txt');
     git(top, 'commit', '-q', '-m', 'Other work');

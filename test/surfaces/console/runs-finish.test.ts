@@ -48,7 +48,7 @@ describe.skipIf(noChromium)('with Chromium, a task', { timeout: 240_000 }, () =>
     await ui.checkScreen('runs-requirements');
   });
 
-  it('takes the change of another candidate, and lands with it', async () => {
+  it("lands with a losing candidate's change after the user selects that candidate", async () => {
     await ui.page.getByLabel('Shown attempt').selectOption(String(loser.fence));
     await ui.press('Use this change…');
     await ui.checkScreen('runs-pick');
@@ -64,7 +64,7 @@ describe.skipIf(noChromium)('with Chromium, a task', { timeout: 240_000 }, () =>
     expect(readFileSync(join(project.top, 'README.md'), 'utf8')).toContain(`(${loser.agent})`);
   });
 
-  it('takes a comment on a line', async () => {
+  it('accepts a review comment on a line of its diff', async () => {
     await ui.goto('/runs/3/tasks/note');
     await ui.page.getByRole('button', { name: 'Comment on added line 1' }).click();
     await ui.page.keyboard.type('Call it field, and lock it');
@@ -72,7 +72,7 @@ describe.skipIf(noChromium)('with Chromium, a task', { timeout: 240_000 }, () =>
     await ui.see('Fields are trimmed.', '.diff-lines');
   });
 
-  it('stays one task after the comment, whose last round can be viewed alone', async () => {
+  it('keeps a single card after a review comment causes a follow-up, whose diff can be viewed alone', async () => {
     await ui.until(async () => expect((await api.request('GET', '/runs/3')).body.phase).toBe('finished'));
     await ui.checkView('/runs/3/tasks/note', { name: 'runs-rounds', shows: '3 files in 2 rounds' });
     await ui.see(/one.*Write a note.*Call it field/s, '.conversation-log');
@@ -91,7 +91,7 @@ describe.skipIf(noChromium)('with Chromium, a task', { timeout: 240_000 }, () =>
     await ui.see('locked-30', '.diff-body');
   });
 
-  it('is one task in the report too', async () => {
+  it('and its follow-up appear as one combined diff in the HTML report', async () => {
     const { report } = await project.json('runs', 'show', '3');
     const page = await ui.page.context().newPage();
     await page.goto(`${pathToFileURL(report).href}#/runs/3/tasks/note`);

@@ -10,7 +10,7 @@ import { type Api, startApi } from '../http/fixture.ts';
 import { startScene } from '../http/runs-start-fixture.ts';
 import { type ConsolePage, noChromium, openConsole } from './harness.ts';
 
-describe.skipIf(noChromium)('with Chromium, work that starts on the board', { timeout: 240_000 }, () => {
+describe.skipIf(noChromium)("with Chromium, the console's task board", { timeout: 240_000 }, () => {
   let scene: Awaited<ReturnType<typeof startScene>>;
   let api: Api;
   let ui: ConsolePage;
@@ -99,7 +99,7 @@ describe.skipIf(noChromium)('with Chromium, work that starts on the board', { ti
     await ui.see('Nothing starts before you have seen it');
   });
 
-  it('raises the limit of a run that has reached it', async () => {
+  it('resumes a run that stopped at its cost limit with a higher limit', async () => {
     await ui.press('Show plan');
     await ui.press('Start 2 tasks');
     await scene.ends('2', 'landed', 'ready');
@@ -130,7 +130,7 @@ describe.skipIf(noChromium)('with Chromium, work that starts on the board', { ti
 });
 
 it.skipIf(noChromium)(
-  'with Chromium, only the local owner starts an installed preset, and finds its task and its model',
+  'with Chromium, only the local user who started the console can run an installed agent CLI that skein.yaml does not list',
   { timeout: 400_000 },
   async () => {
     const stream = readFileSync(new URL('../../../src/shared/agents/recordings/claude.jsonl', import.meta.url), 'utf8');

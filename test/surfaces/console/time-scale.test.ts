@@ -8,14 +8,14 @@ const around = (waitMs) =>
     { from: 100 + waitMs, to: 300 + waitMs },
   ]);
 
-it('is linear across a short wait', () => {
+it("a timeline's time axis stays linear across a short wait between steps", () => {
   const { gaps, shareAt } = around(700);
   expect(shareAt(100)).toBe(0.1);
   expect(shareAt(800)).toBe(0.8);
   expect(gaps).toEqual([]);
 });
 
-it('gives a sleep of days a quarter of the axis, and keeps the steps in proportion', () => {
+it('a timeline compresses a three-day sleep to a quarter of its time axis, and keeps the steps in proportion', () => {
   const days = 3 * 86_400_000;
   const { gaps, shareAt, timeAt } = around(days);
   expect(shareAt(100)).toBe(0.25);

@@ -92,7 +92,7 @@ it.skipIf(noChromium)(
 );
 
 it.skipIf(noChromium)(
-  'with Chromium, no view and no command shows the stored names of a tool call',
+  'with Chromium, neither the console nor the CLI shows the internal names under which a tool call is stored',
   { timeout: 400_000 },
   async () => {
     const { support, definition } = await chatDesk(SDKS[0]);

@@ -35,7 +35,7 @@ test.each([
   ['skein up', {}, [403, 403, 403]],
   ['skein console, which keeps its released routes', { plainRemote: true, host: '0.0.0.0' }, [403, 200, 200]],
   ['a stated TLS proxy', { publicUrl: 'https://skein.example.com' }, [200, 200, 200]],
-])('plain HTTP from another machine: %s', async (_, options, statuses) => {
+])('the API refuses plain HTTP from another machine unless a TLS proxy is declared: %s', async (_, options, statuses) => {
   const { origin, server, log } = await start(options);
   server.on('connection', (socket) => Object.defineProperty(socket, 'remoteAddress', { value: '192.0.2.7' }));
   const headers = { ...bearer(TOKEN), 'content-type': 'application/json' };
@@ -82,12 +82,12 @@ test.each([
   [{ yaml: 'tokens: { ci: { file: t, roles: [root] } }' }, 'tokens.ci.roles takes viewer or operator or approver'],
   [{ yaml: 'tokens: { ci: { file: t, roles: [viewer] } }', files: { t: 'short' } }, 'at least 16'],
   [{ yaml: 'tokens: { a: &a { file: t, roles: [viewer] }, b: *a }', files: { t: TOKEN } }, 'token:a and token:b have the same'],
-])('a wrong setting is named: %j', async (options, message) => {
+])('an invalid access setting is named in the error: %j', async (options, message) => {
   await expect(startServer(options)).rejects.toThrow(message);
 });
 
 describe.skipIf(!hasOpenssl)('with openssl,', () => {
-  test('a key of another certificate is an error, and a certificate for another name a warning', async () => {
+  test('an HTTPS key that does not match the certificate is an error, and a certificate for another host name a warning', async () => {
     const directory = newHome();
     const { tlsCert: httpsCert, tlsKey: httpsKey } = issue(directory, ['server']);
     const options = { httpsCert, httpsKey, publicUrl: 'https://skein.example.com' };
@@ -96,7 +96,7 @@ describe.skipIf(!hasOpenssl)('with openssl,', () => {
   });
 });
 
-test('roles come from groups, verified addresses and subjects', () => {
+test("a signed-in user's roles come from their OIDC groups, verified email address and subject", () => {
   const none = { groups: [], emails: [], subjects: [] };
   const grants = [
     { ...none, role: 'viewer', subjects: ['7'] },
@@ -119,7 +119,7 @@ test('roles come from groups, verified addresses and subjects', () => {
     expect(personFromClaims(subject, sources, { grants, groupsClaim: 'realm.roles' })).toEqual({ name, roles, how: 'oidc' });
 });
 
-test('recorded names are short, plain and distinct', () => {
+test('user names recorded for auditing are at most 100 printable ASCII characters, and different names stay distinct', () => {
   const texts = ['a b', 'a%20b', 'rule (x)\n', 'x'.repeat(200), `${'x'.repeat(199)}y`, recordedName('x'.repeat(200))];
   const names = texts.map(recordedName);
   for (const name of names) expect(name).toMatch(/^[!-'*-~]{1,100}$/);
@@ -147,11 +147,14 @@ test.each([
   [{}, undefined],
   [{ hasLocalOwner: true, host: '0.0.0.0' }, undefined],
   [{ hasLocalOwner: true, publicUrl: 'http://localhost:4100' }, undefined],
-])("with %j, the page's token is the local owner's: %s", async (options, expected) => {
-  const mounts = [({ app, admit }) => void app.get('/person', async (http) => http.json(await admit(http, 'viewer')))];
-  const server = await startServer({ ...options, serve: { mounts } });
-  const { json } = await ask(`${server.origin}/person`, { authorization: `Bearer ${server.url.split('#k=')[1]}` });
-  await server.close();
-  expect(json.how).toBe('token');
-  expect(json.isLocalOwner).toEqual(expected);
-});
+])(
+  "the console's token identifies the local owner only if that is enabled on a loopback-only server (%j: %s)",
+  async (options, expected) => {
+    const mounts = [({ app, admit }) => void app.get('/person', async (http) => http.json(await admit(http, 'viewer')))];
+    const server = await startServer({ ...options, serve: { mounts } });
+    const { json } = await ask(`${server.origin}/person`, { authorization: `Bearer ${server.url.split('#k=')[1]}` });
+    await server.close();
+    expect(json.how).toBe('token');
+    expect(json.isLocalOwner).toEqual(expected);
+  },
+);

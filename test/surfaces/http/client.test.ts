@@ -68,7 +68,7 @@ test('a send whose response is lost is handled once', async () => {
   expect(runs.slice(before)).toEqual(['quick']);
 });
 
-test("the contract's idempotency field still applies", async () => {
+test("two calls with the same value in the contract's idempotency field are handled once, even if responses are lost", async () => {
   const client = connect({ fleet: 'bank', fetch: losingResponses() });
   expect(await client.call('pay', { order: 'a' })).toBe(1);
   expect(await client.call('pay', { order: 'a' })).toBe(1);
@@ -101,7 +101,7 @@ test('a handler learns why its tool call was rejected', async () => {
   expect(JSON.stringify(await result)).toContain('too much');
 });
 
-test('names the cause of a failure', async () => {
+test('throws a specific error for invalid data or options, a wrong token, a malformed response and an unavailable server', async () => {
   await expect(connect().send('chat', { mode: 1 })).rejects.toThrow(InvalidDataError);
   await expect(connect().send('chat', { mode: 'quick' }, { delay: 5 })).rejects.toThrow('delay');
   await expect(connect({ token: 'wrong' }).describe('cut')).rejects.toThrow(SkeinError);

@@ -136,7 +136,7 @@ describe('a running fleet', () => {
       expect((await api.get(`/fleets/desk/messages?${query}`)).status).toBe(400);
   });
 
-  it('follows a retry, a signal and a cancellation, and names who asked', async () => {
+  it("shows a retry, a signal and a cancellation in a message's timeline, with who requested them", async () => {
     const { deadLetters } = await timeline(ids.failed);
     expect(deadLetters).toMatchObject([{ ledger: 'host/flow/desk', agent: 'pay', type: 'desk.intent.refund.v1' }]);
     bank.isDown = false;

@@ -97,7 +97,7 @@ describe.each(SERVERS)('$name', ({ start, path, broken, wrongHost = 421, burst =
     }
   });
 
-  test('limits the rate, and recovers', async () => {
+  test('rate-limits requests, and accepts them again later', async () => {
     const { origin } = await start();
     const statuses = await flood(origin, path, burst + 1);
     expect(statuses.lastIndexOf(200)).toEqual(burst - 1);
@@ -168,7 +168,7 @@ test('an incomplete request times out', async () => {
   expect(socket.readable).toBe(false);
 });
 
-test('only the most recent clients are remembered', () => {
+test('the rate limiter evicts idle clients and remembers recently active ones', () => {
   const clients = new Clients(1, 1);
   const [silent, active] = [clients.get('silent'), clients.get('active')];
   for (let i = 0; i < 5000; i++) clients.get(i % 1000 === 0 ? 'active' : `client ${i}`);

@@ -107,7 +107,7 @@ test('a conflict in a closed memory is resolved once, and the ledger names the o
   expect(ledgerOf(api.home, conflict.memory)).toContain(`"by":"ada","conflict":"${conflict.id}"`);
 });
 
-test('a halt has a plan, lists the acknowledgements, and is lifted in the name of an approver', async () => {
+test('a halt over HTTP can be previewed, lists its acknowledgements, and records the approver who lifts it', async () => {
   const plan = (await api.get('/halts/plan?scope=host/flow/till')).body;
   expect(plan).toMatchObject({ cluster: false, participants: [{ name: 'host/flow/till' }], serverCanResume: true });
   expect(plan.scopes).toEqual(['agent/till:clerk', 'host/flow/till']);
@@ -158,7 +158,7 @@ test('dead letters are paged oldest first and counted, in their own list and in 
   }
 });
 
-test('requests share one read of a source until an action invalidates it, and a failed read is reported', async () => {
+test('inbox requests share one cached read of a data source until an action invalidates it, and a failed read is reported', async () => {
   let reads = 0;
   const source = new CachedSource('the tray', 3_600_000, async (_, reading) => {
     if (++reads > 1) throw new Error('it is jammed');

@@ -24,7 +24,7 @@ const open = (path) =>
 const textOf = async (response) => Buffer.concat(await response.toArray()).toString();
 
 test.each(['order 17/ä?#', '100%2F %', 'a\nb', 'f'.repeat(32), 'result', 'id/7'])(
-  'every route takes the chosen id %j',
+  'every message route accepts the caller-chosen message id %j',
   async (id) => {
     const { body: sent } = await send('talk', { id, attributes: { id } });
     expect((await send('talk', { id })).body).toEqual(sent);
@@ -122,7 +122,7 @@ test.each([
   ['application/x-www-form-urlencoded', '{"a":1}', { a: 1 }],
   ['text/plain', '[17] ok', '[17] ok'],
   ['text/csv', '', {}],
-])('a callback takes %s once, without credentials', async (type, body, data) => {
+])("a handler's callback URL accepts one POST of %s, without credentials", async (type, body, data) => {
   const url = await callbackUrl(`callback ${type}`);
   const post = () =>
     fetch(`${url}?attempt=1`, { method: 'POST', body, headers: { 'content-type': type, authorization: 'Basic eDp5' } });

@@ -114,7 +114,7 @@ describe('an evidence label', () => {
     expect(taskLabel(task({ state: 'working' })).label).toBeNull();
   });
 
-  it('comes with a check that could not run, and with a reproduction that fails', () => {
+  it('is accompanied by warnings about a check that could not run and a reproduction test that fails', () => {
     const evidence = {
       label: 'verified',
       notMeasured: [],
@@ -125,13 +125,13 @@ describe('an evidence label', () => {
     ).toEqual(['the check lint could not run', 'reproduction: 1 test fails with the change: b']);
   });
 
-  it('is that of the last measurement for the chosen attempt, and absent for a rejected one', () => {
+  it("comes from the task's final evidence for the landed attempt, and is absent for a rejected attempt", () => {
     const attempts = [candidate(1, 'refused'), candidate(2, 'outscored'), candidate(3, 'landed')];
     const landed = task({ state: 'landed', attempts, evidence: { label: 'unverified', notMeasured: [] } });
     expect(attempts.map((attempt) => attemptLabel(landed, attempt))).toEqual([null, 'verified', 'unverified']);
   });
 
-  it('is read back from the phrase that a fleet has stored', () => {
+  it('is parsed back from the completion text that a fleet has stored', () => {
     const phrases = [
       completionText([], ['a'], [], { label: 'confirmed', candidates: { total: 2 } }),
       completionText([], ['confirmed']),

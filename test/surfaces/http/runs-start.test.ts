@@ -13,7 +13,7 @@ import { CONFIG, startScene } from './runs-start-fixture.ts';
 const OPERATOR = { as: 'operator' };
 const SLOWLY = { ...WAIT, interval: 500 };
 
-describe('runs that a server starts', { timeout: 240_000 }, () => {
+describe('the HTTP API for starting runs', { timeout: 240_000 }, () => {
   let scene: Awaited<ReturnType<typeof startScene>>;
   let api: Api;
   const choose = (choice: object) => ({ agents: ['script'], ...choice });
@@ -32,7 +32,7 @@ describe('runs that a server starts', { timeout: 240_000 }, () => {
     await api.close();
   }, 120_000);
 
-  it('offers the agents, files and limit of the repository, and says why if there are none', async () => {
+  it("lists the repository's agents, task files and cost limit, and says why if it cannot", async () => {
     expect((await api.get('/run-options')).body).toMatchObject({
       agents: [{ name: 'script', description: 'Follows a script' }, { name: 'absent' }],
       files: ['tasks.md'],
@@ -48,7 +48,7 @@ describe('runs that a server starts', { timeout: 240_000 }, () => {
     await outside.close();
   });
 
-  it('accepts no command, no foreign file and no higher limit', async () => {
+  it('refuses a shell command as agent, a task file that is ignored or outside the repository, and a higher cost limit', async () => {
     const outside = join(dirname(scene.top), 'outside.md');
     mkdirSync(join(scene.top, 'ignored'));
     for (const path of [outside, join(scene.top, 'ignored/a.md'), join(scene.top, '.skein/a.md')])
@@ -78,7 +78,7 @@ describe('runs that a server starts', { timeout: 240_000 }, () => {
     expect(await numbers()).toEqual([]);
   });
 
-  it('starts a plan once, and only while it is current and nothing is halted', async () => {
+  it('starts a previewed plan once, and only if its tasks and settings are unchanged and nothing is halted', async () => {
     const choice = { file: 'tasks.md' };
     const { body: planned } = await plan(choice);
     expect(planned.commands).toContainEqual({ what: 'task check', name: 'two', command: 'test -e value' });
@@ -107,7 +107,7 @@ describe('runs that a server starts', { timeout: 240_000 }, () => {
     expect((await api.get('/runs/1')).body).toMatchObject({ startedBy: 'ada', resume: null });
   });
 
-  it("outlives the console, without its token, and masks the run's secrets in the growing diff", async () => {
+  it("starts a run that outlives the console and lacks its token, and masks the run's secrets in the live diff", async () => {
     const token = 'console-token-0123456789';
     const env = { ...process.env, SKEIN_API_TOKEN: token, START_TEST_TOKEN: SECRET };
     const server = spawn(process.execPath, cliArguments(['console']), { cwd: scene.top, env, detached: true });
@@ -171,7 +171,7 @@ describe('runs that a server starts', { timeout: 240_000 }, () => {
     expect(await diff()).toEqual({ files: [], more: 0, note: 'run 2 is not running' });
   });
 
-  it('resumes a run that reached its limit, once, and only up to the configured limit', async () => {
+  it('resumes a run that stopped at its cost limit only once per request, and only up to the configured maximum', async () => {
     expect((await plan({ file: 'tasks.md' })).body.details.join()).toContain('skipped, ready on skein/1');
     write('more.md', '- [ ] Write three (id: three)\n- [ ] Write four (id: four, needs: three)\n');
     const choice = { file: 'more.md', costMax: 250_000 };

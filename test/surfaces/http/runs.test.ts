@@ -106,7 +106,7 @@ describe('a run over HTTP', { timeout: 240_000 }, () => {
     expect(await diff('logo.bin')).toMatchObject([{ omitted: 'this is a binary file' }]);
   });
 
-  it('refuses a task that is invalid, or that names an agent, a check, an allowance or a limit', async () => {
+  it('refuses to add a task that is invalid or sets its own agent, checks, review exemptions or limits', async () => {
     const extras = [{ agent: 'sh:id' }, { checks: ['id'] }, { allow: ['ci'] }, { limits: {} }];
     for (const more of [...extras, { title: ' ' }, { needs: ['none'] }, { files: ['../x'] }, { text: '語'.repeat(30_000) }])
       expect((await operate('/tasks', { title: 'x', ...more })).status, Object.keys(more)[0]).toBe(422);
@@ -147,7 +147,7 @@ describe('a run over HTTP', { timeout: 240_000 }, () => {
     expect((await operate('/tasks/broken/cancel')).body).toMatchObject({ status: 409, detail: 'run 1 has ended' });
   });
 
-  it('lands only the plan that was shown', async () => {
+  it('refuses to land if the target branch has moved since the preview, and lands after a new preview', async () => {
     expect((await get('/runs/1')).landedOn).toBeNull();
     const shown = await get('/runs/1/landing');
     expect(shown).toMatchObject({ branch: 'main', how: 'fast-forward', tasks: ['ci', 'after-ci'], unfinished: 4 });

@@ -95,7 +95,7 @@ export function searchCases(setting: () => { api; app; world; prune; storedIndex
     expect([id, 'visa-4242', 'example.com', 'courier'].filter((text) => stored.includes(text))).toEqual([id]);
   });
 
-  it('groups dead letters by cause, and retries only those that were planned', async () => {
+  it('groups dead letters by cause, and a bulk retry covers only those that its preview listed', async () => {
     const { app, world } = setting();
     const { items: groups } = await read('/dead-letters/groups');
     expect(groups).toMatchObject([
@@ -142,7 +142,7 @@ export function searchCases(setting: () => { api; app; world; prune; storedIndex
     await expect.poll(() => find({ key: 'late' }), PATIENT).toMatchObject([{ state: 'completed' }]);
   });
 
-  it('cancels only the planned messages, also those that an agent has emitted', async () => {
+  it('a bulk cancellation covers only the messages that its preview listed, including those that an agent emitted', async () => {
     const { app, api } = setting();
     const email = 'bob@example.com';
     await Promise.all([many('held', 4, 'wait', { email }), many('note', 4, 'mail', { email }), order(app, 'other', 'wait')]);

@@ -32,7 +32,7 @@ async function serve(options = {}) {
 }
 
 describe('the spending and counters of a fleet', { timeout: 180_000 }, () => {
-  it('agree with their lists after a retry, an approval, a restart and an erasure', async () => {
+  it('match the underlying lists after a retry, an approval, a restart and an erasure', async () => {
     const [{ definition, courier }, api] = [shop(), await serve()];
     const running = await spendAndCount(api, () => definition.open({ home: api.home }), courier);
     await running.send(Ask, { customer: 'bob', text: 'refund again', model: 'large', usd: 1 });
@@ -49,7 +49,7 @@ describe('the spending and counters of a fleet', { timeout: 180_000 }, () => {
     expect(files.filter((path) => statSync(path).isFile() && readFileSync(path).includes('ada@example.com'))).toEqual([]);
   });
 
-  it('follow the range, refuse a bad one, and are closed to user tokens', async () => {
+  it("are filtered by date range, refuse an invalid range, and cannot be read with an end user's token", async () => {
     const api = await serve({ fleets: [shop().definition] });
     await api.fleets[0].send(Ask, { customer: 'ada', text: 'hello', model: 'large', usd: 1 });
     await expectCounters(api, { completed: 1 });
@@ -76,7 +76,7 @@ describe('the spending and counters of a fleet', { timeout: 180_000 }, () => {
     expect([401, 403]).toContain((await api.get('/spending?user=ada', { headers: { authorization: `Bearer ${token}` } })).status);
   });
 
-  it('count an observed call once, with the cost that its step reports', async () => {
+  it("count a model call once, at its step's reported cost, if it is both metered automatically and reported", async () => {
     const clerk = agent('clerk', { inputs: [Ask] }, async (_, ctx) => {
       await ctx.step('ask', () => {
         ctx.spend(asObserved({ tokens: 100, usd: 0, model: 'large' }));
@@ -91,7 +91,7 @@ describe('the spending and counters of a fleet', { timeout: 180_000 }, () => {
     ]);
   });
 
-  it('include what a release without daily records has spent, once', async () => {
+  it('count spending from an earlier release that kept no daily records exactly once', async () => {
     const [{ definition }, api] = [shop(), await serve()];
     const spend = async (usd, completed) => {
       const running = await definition.open({ home: api.home });
@@ -114,7 +114,7 @@ describe('the spending and counters of a fleet', { timeout: 180_000 }, () => {
     expect(costs(users)).toEqual({ ada: 2, null: 1 });
   });
 
-  it('keep the total, but not the user, beyond the retention', async () => {
+  it('keep an amount but drop its attribution to a user after the retention period', async () => {
     const api = await serve({ fleets: [shop({ retention: { maxAgeMs: 1000 } }).definition] });
     await api.fleets[0].send(Ask, { customer: 'ada', text: 'hello', model: 'large', usd: 1 });
     await expect.poll(async () => costs((await api.get('/spending')).body.users), WAIT).toEqual({ null: 1 });
@@ -124,7 +124,7 @@ describe('the spending and counters of a fleet', { timeout: 180_000 }, () => {
 describe.skipIf(!hasCluster)('with PostgreSQL and NATS, the spending and counters of a cluster', () => {
   const servers = useCluster();
 
-  it('agree with their lists across partitions', { timeout: 240_000 }, async () => {
+  it('match the underlying lists across partitions', { timeout: 240_000 }, async () => {
     const { definition, courier } = shop();
     const cluster = await servers.create({ partitions: 3, leaseMs: 60_000 });
     const api = await serve({ cluster: { store: cluster.store, nats: cluster.nats } });
@@ -135,41 +135,45 @@ describe.skipIf(!hasCluster)('with PostgreSQL and NATS, the spending and counter
   });
 });
 
-it('a run costs the same everywhere, and counts once after a fork and its removal', { timeout: 180_000 }, async () => {
-  const { api, top, live, fleet: runs, ...run } = await startRun(['Break it (id: bad)']);
-  onTestFinished(() => run.close());
-  await Promise.all([run.reaches('slow', 'working'), run.reaches('ci', 'held'), run.reaches('bad', 'open')]);
-  const get = async (path) => (await api.get(path)).body;
-  const tasks = await Promise.all(['slow', 'ci', 'bad'].map((task) => get(`/runs/1/tasks/${task}`)));
-  expect([
-    (await get('/runs')).items[0].cost,
-    (await get('/runs/1')).cost.spent,
-    tasks.flatMap(({ attempts }) => attempts).reduce((sum, { cost }) => sum + cost, 0),
-    (await skein(top, 'runs', '--json')).runs[0].cost.spent,
-    (await skein(top, 'status', '--json')).summary.cost.total,
-    (await get('/spending')).total.usd * 1e6,
-  ]).toEqual(Array.from({ length: 6 }, () => 750_000));
-  const { counts, items } = await get('/board');
-  expect((await get('/runs/1')).columns).toEqual(counts);
-  for (const [column, count] of Object.entries(counts))
-    expect(items.filter((card) => card.column === column)).toHaveLength(count);
+it(
+  'the API and the CLI report the same cost for a run, and total spending counts it once after it is forked or dropped',
+  { timeout: 180_000 },
+  async () => {
+    const { api, top, live, fleet: runs, ...run } = await startRun(['Break it (id: bad)']);
+    onTestFinished(() => run.close());
+    await Promise.all([run.reaches('slow', 'working'), run.reaches('ci', 'held'), run.reaches('bad', 'open')]);
+    const get = async (path) => (await api.get(path)).body;
+    const tasks = await Promise.all(['slow', 'ci', 'bad'].map((task) => get(`/runs/1/tasks/${task}`)));
+    expect([
+      (await get('/runs')).items[0].cost,
+      (await get('/runs/1')).cost.spent,
+      tasks.flatMap(({ attempts }) => attempts).reduce((sum, { cost }) => sum + cost, 0),
+      (await skein(top, 'runs', '--json')).runs[0].cost.spent,
+      (await skein(top, 'status', '--json')).summary.cost.total,
+      (await get('/spending')).total.usd * 1e6,
+    ]).toEqual(Array.from({ length: 6 }, () => 750_000));
+    const { counts, items } = await get('/board');
+    expect((await get('/runs/1')).columns).toEqual(counts);
+    for (const [column, count] of Object.entries(counts))
+      expect(items.filter((card) => card.column === column)).toHaveLength(count);
 
-  // An agent without a price: unknown until it reports, and then an estimate.
-  const view = structuredClone(live.view());
-  view.run.spec.agents[0].attemptPrice = null;
-  expect(runCost(view)).toEqual({ spent: 500_000, unknownAttempts: 1, isEstimate: true });
-  view.tasks[0].metered = { cost: 160_000, tokens: 9, session: null, isEstimate: true, model: 'opus' };
-  expect(runCost(view)).toEqual({ spent: 660_000, unknownAttempts: 0, isEstimate: true });
-  expect(runCharges(view).at(-1)).toMatchObject({ cost: 160_000, tokens: 9, isEstimate: true, model: 'opus' });
+    // An agent without a price: unknown until it reports, and then an estimate.
+    const view = structuredClone(live.view());
+    view.run.spec.agents[0].attemptPrice = null;
+    expect(runCost(view)).toEqual({ spent: 500_000, unknownAttempts: 1, isEstimate: true });
+    view.tasks[0].metered = { cost: 160_000, tokens: 9, session: null, isEstimate: true, model: 'opus' };
+    expect(runCost(view)).toEqual({ spent: 660_000, unknownAttempts: 0, isEstimate: true });
+    expect(runCharges(view).at(-1)).toMatchObject({ cost: 160_000, tokens: 9, isEstimate: true, model: 'opus' });
 
-  live.kill();
-  await live.ended;
-  const { entries } = (await runs.verify('1')).value;
-  expect(await runs.fork('1', entries - 1)).toMatchObject({ ok: true });
-  expect(await skein(top, 'runs')).toMatch(/^2 .*\$0\.75.*\n1 .*\$0\.75/);
-  for (const number of ['1', '2']) {
-    expect((await get('/spending')).agents.items).toMatchObject([{ name: 'script', fleet: null, usd: 0.75 }]);
-    expect(await runs.drop(number, { force: true })).toMatchObject({ ok: true });
-  }
-  expect(await get('/spending')).toMatchObject({ total: { usd: 0.75 }, notes: [] });
-});
+    live.kill();
+    await live.ended;
+    const { entries } = (await runs.verify('1')).value;
+    expect(await runs.fork('1', entries - 1)).toMatchObject({ ok: true });
+    expect(await skein(top, 'runs')).toMatch(/^2 .*\$0\.75.*\n1 .*\$0\.75/);
+    for (const number of ['1', '2']) {
+      expect((await get('/spending')).agents.items).toMatchObject([{ name: 'script', fleet: null, usd: 0.75 }]);
+      expect(await runs.drop(number, { force: true })).toMatchObject({ ok: true });
+    }
+    expect(await get('/spending')).toMatchObject({ total: { usd: 0.75 }, notes: [] });
+  },
+);

@@ -153,10 +153,10 @@ function userTests(open, sdks) {
   });
 }
 
-describe("an embedded fleet's user", { timeout: 120_000 }, () => {
+describe('the page of an end user in an embedded fleet', { timeout: 120_000 }, () => {
   userTests(embedded, SDKS);
 
-  it('has the exact prompt after a compaction', async () => {
+  it('shows the exact prompts that the model received, also after the chat history was compacted', async () => {
     const { desk, say, prompts } = await setUp(embedded, SDKS[0], { memory: false, maxHistoryTokens: 200 });
     for (let i = 0; i < 7; i++) await say(`question ${i} ${'word '.repeat(10)}`);
     expect(JSON.stringify(desk.prompts().at(-1))).not.toContain('question 0');
@@ -176,7 +176,7 @@ describe("an embedded fleet's user", { timeout: 120_000 }, () => {
     expect(JSON.stringify([await prompts(), await app.exportUser('ada')])).not.toContain('from bob');
   });
 
-  it("records nothing of another user's turns after a compaction", async () => {
+  it("shows none of an erased user's turns from a shared chat whose history was compacted", async () => {
     const { app, desk, say, prompts } = await setUp(embedded, SDKS[0], { memory: false, maxHistoryTokens: 200 });
     for (let i = 0; i < 9; i++)
       await say(`${i % 3 === 0 ? 'from bob' : 'mine'} ${i} ${'word '.repeat(10)}`, i % 3 === 0 ? { user: 'bob' } : {});
@@ -248,7 +248,7 @@ describe("an embedded fleet's user", { timeout: 120_000 }, () => {
   });
 });
 
-describe.skipIf(!hasCluster)("with PostgreSQL and NATS, a cluster's user", { timeout: 240_000 }, () => {
+describe.skipIf(!hasCluster)('with PostgreSQL and NATS, the page of an end user in a cluster', { timeout: 240_000 }, () => {
   const servers = useCluster();
   userTests(
     async (definition) => {

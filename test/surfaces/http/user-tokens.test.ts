@@ -90,7 +90,7 @@ describe('creating a token', () => {
     await expect(running.createUserToken({ user: 'ann', contracts: ['talk'] })).rejects.toThrow(/chatHandler/);
   });
 
-  test('needs the role approver for confirmations', async () => {
+  test('requires the approver role if the token may confirm tool calls', async () => {
     const body = { user: 'ann', contracts: ['ask'], confirms: ['mail'] };
     const status = async (as) => (await api.post('/fleets/desk/users/tokens', body, { as })).status;
     expect(await status('operator')).toBe(403);
@@ -250,7 +250,7 @@ describe('messages', () => {
     expect(await ann.result(id)).toBe("the manager's");
   });
 
-  test('the short name of a listed signal answers no other signal with that name', async () => {
+  test('a signal sent by its short name reaches only the contract that the token lists, not others with that short name', async () => {
     const ann = await signIn('ann', { signals: [UserReply] });
     const { id } = await ann.send('ask', { text: 'replies' });
     const awaited = async (reader) => (await reader.describe(id)).waitsFor.map(({ name }) => name).toSorted();
@@ -381,7 +381,7 @@ describe('confirmations', () => {
   });
 });
 
-describe('tokens that are not checked yet', () => {
+describe('requests whose user token is still waiting to be verified', () => {
   test('delay no other request to the fleet, and are dropped when their clients leave', async () => {
     const [checks, left] = [Promise.withResolvers(), new AbortController()];
     const exchange = vi.fn(async ({ op }) => (op === 'check-token' ? checks.promise : { value: op }));
@@ -396,7 +396,7 @@ describe('tokens that are not checked yet', () => {
     expect(exchange).toHaveBeenCalledTimes(8 + 2);
   });
 
-  test('share one lookup of a stopped fleet', async () => {
+  test('share a single lookup of their fleet when that fleet is stopped', async () => {
     const context = { fleet: vi.fn(() => Promise.reject(new Error('stopped'))) };
     const admission = new UserAdmission(context);
     const admit = () =>
@@ -444,7 +444,7 @@ describe('token invalidation', () => {
     await expect(short.describe(id)).rejects.toMatchObject({ code: 'token-expired' });
   });
 
-  test("erasing the user ends their tokens and removes the tokens' name", async () => {
+  test('erasing a user invalidates their tokens, ends their streams and leaves their name in no stored file', async () => {
     const [gone, bob] = [await signIn('erased-user', { confirms: ['mail'] }), await signIn('bob')];
     const confirmed = await gone.send('ask', { text: 'tool mail', approval: 'Send it?' });
     await gone.approve((await requestOf(app, confirmed.id)).id);

@@ -62,7 +62,7 @@ function describeFailure(world, error) {
 }
 
 describe.skipIf(!hasPostgres || !hasNats || !hasNamespaces)(
-  'with PostgreSQL, NATS and root, a cluster whose standby lags',
+  'with PostgreSQL, NATS and root, a cluster whose database standby lags',
   () => {
     it.for(OUTAGES)(
       `keeps its guarantees over ${ROUNDS} failovers $name`,

@@ -74,7 +74,7 @@ const frame = () => { try { fail(); } catch (error) { return error.stack.split('
   ),
 };
 
-test('it loads aliases, TypeScript-only syntax, JSX, unmarked types, JSON and CommonJS, with the right stack frames', async () => {
+test('skein up loads path aliases, TypeScript-only syntax, JSX, unmarked types, JSON and CommonJS, with correct stack frames', async () => {
   const project = scratchProject({ files: SYNTAX });
   const running = await up(project, '--watch');
   const expected = {
@@ -108,7 +108,7 @@ test('it loads aliases, TypeScript-only syntax, JSX, unmarked types, JSON and Co
   expect(await running.stop()).toMatchObject({ code: 0, stderr: '' });
 });
 
-test('a file that Node can strip keeps its text and its side effects, and does not load the compiler', async () => {
+test("a fleet file that needs only Node's type stripping keeps its source text and imports, and loads no TypeScript compiler", async () => {
   const head = `import { createRequire } from 'node:module';
 import { Registered } from './registered.ts';
 const handler = (one: Registered): number  =>  1; // a canary's id hashes this text
