@@ -12,7 +12,7 @@ const stored = (state) => JSON.parse(JSON.stringify(state));
 const mean = (values) => values.reduce((a, b) => a + b) / values.length;
 const dot = (a, b) => a.reduce((sum, x, i) => sum + x * b[i], 0);
 
-describe('linUcb', () => {
+describe('the linUcb contextual bandit', () => {
   function invert(matrix) {
     const rows = matrix.map((row, i) => [...row, ...row.map((_, j) => Number(i === j))]);
     for (const i of rows.keys()) {
@@ -59,7 +59,7 @@ describe('linUcb', () => {
   });
 });
 
-describe('thompson', () => {
+describe('the Thompson sampling bandit', () => {
   const draws = (bandit, state) => range(10_000).map((i) => bandit.choose(state, () => i / 10_000));
 
   it('samples the Beta posterior, and chooses an arm as often as it is the best', () => {
@@ -92,7 +92,7 @@ describe('thompson', () => {
     fc.assert(property, { seed: 1 });
   });
 
-  it('refuses rewards outside 0 to 1 and a source that gives no number', () => {
+  it('refuses rewards outside 0 to 1 and a random generator that returns NaN', () => {
     const bandit = thompson({ arms: ['a'] });
     for (const bad of [...BAD_NUMBERS, -0.1, 2]) expect(() => bandit.learn({}, 'a', bad)).toThrow('from 0 to 1');
     expect(() => bandit.choose({}, () => NaN)).toThrow('"random()" must be');
@@ -134,7 +134,7 @@ it.each([
   );
 });
 
-describe('kellySizer', () => {
+describe('the Kelly criterion position sizer', () => {
   const after = (sizer, returns) => returns.reduce((state, one) => stored(sizer.learn(state, one)), sizer.initial);
 
   it("gives Thorp's fraction for the S&P 500: an excess return of 5 % with a deviation of 15 % is 2.22", () => {
@@ -197,7 +197,7 @@ describe('kellySizer', () => {
   });
 });
 
-it('ranks the offers that meet the reservation value by their weighted reward, risk and cost', () => {
+it('rankOffers drops offers below a minimum utility, and ranks the rest by weighted reward, risk and cost', () => {
   const weights = { alpha: 2, beta: 0.5, gamma: 3 };
   const offer = (by, reward, risk, cost) => ({ by, reward, risk, cost });
   expect(utility(offer('a', 10, 4, 1), weights)).toBe(15);

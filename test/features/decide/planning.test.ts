@@ -79,7 +79,7 @@ it('aStar finds the cheapest path under a heuristic that is admissible but not c
   expect(result).toMatchObject({ actions: ['a', 'c', 'g'], cost: 5 });
 });
 
-it('aStar stops at its limit, even among endless moves, and refuses invalid numbers', () => {
+it('aStar stops at its search limit, even among endless moves, and refuses invalid numbers', () => {
   const problem = { start: 0, isGoal: () => false, next: (n) => [{ action: 'up', state: n + 1 }], maxStates: 50 };
   expect(aStar(problem)).toEqual({ found: false, reason: 'limit', expanded: 50 });
   function* endless() {

@@ -17,7 +17,7 @@ function play(definitions, events) {
   });
 }
 
-it('computes each aggregate of a textbook sample', () => {
+it('a sliding window gives the known count, sum, mean, standard deviation and other aggregates of a textbook sample', () => {
   const expected = { count: 8, sum: 40, mean: 5, min: 2, max: 9, stddev: Math.sqrt(32 / 7), change: 5, drawdown: 1 - 7 / 9 };
   const rules = Object.fromEntries(Object.keys(expected).map((aggregate) => [aggregate, { aggregate, value, last: 8 }]));
   const observed = play(rules, [...[100, 2, 4, 4, 4, 5, 5, 9, 7].entries()]);
@@ -38,7 +38,7 @@ it('finds the drawdown of the S&P 500 on 9 March 2009: 56.7754 %', () => {
   ]);
 });
 
-it('agrees with a scan of the whole history, also for late events', () => {
+it('sliding-window aggregates match a scan of the whole history, also when events arrive late', () => {
   const events = fc.array(fc.tuple(fc.nat(40), fc.integer({ min: -9, max: 9 })), { maxLength: 40, size: 'max' });
   const property = fc.property(events, fc.integer({ min: 1, max: 20 }), fc.integer({ min: 1, max: 9 }), (all, withinMs, last) => {
     const observed = play({ sum: { aggregate: 'sum', value, where: (n) => n !== 3, withinMs, last, above: 5, below: -5 } }, all);
@@ -53,7 +53,7 @@ it('agrees with a scan of the whole history, also for late events', () => {
   fc.assert(property, { seed: 1 });
 });
 
-it('fires a sequence rule once for each ordered, timely match outside its cooldown', () => {
+it('a rule for a sequence of events fires once for each match within its time limit, and a cooldown suppresses repeats', () => {
   const firedAt = (rule, text) =>
     play({ rule }, [...text.split('').entries()]).flatMap(({ fired }, at) => (fired.length > 0 ? [at] : []));
   const rule = { sequence: ['a', 'a', 'b'].map((step) => (event) => event === step), withinMs: 5 };

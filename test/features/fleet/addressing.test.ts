@@ -16,7 +16,7 @@ describe('an embedded fleet and its client', () => {
   });
   priorityTest(opened);
 
-  it('gives a callback the public URL, or says how to set one', async () => {
+  it('builds the URL of ctx.callback from SKEIN_PUBLIC_URL, and fails naming that variable if it is not set', async () => {
     const app = await opened(shop([agent('job', { offers: [Job] }, async (_, ctx) => (await ctx.callback()).url)]));
     await expect(app.call(Job, {})).rejects.toThrow('SKEIN_PUBLIC_URL, which is not set');
     process.env.SKEIN_PUBLIC_URL = 'https://shop.example/skein/';
@@ -24,7 +24,7 @@ describe('an embedded fleet and its client', () => {
     expect(await app.call(Job, {})).toMatch(/^https:\/\/shop.example\/skein\/api\/v1\/fleets\/shop\/callbacks\/[0-9a-f]{96}$/);
   });
 
-  it('rejects invalid options and values', async () => {
+  it('rejects invalid send options, invalid perKey options and a stream chunk that is not JSON', async () => {
     const app = await opened(shop([agent('job', { offers: [Job] }, async (_, ctx) => ctx.write(new Date()))]));
     const many = Object.fromEntries(range(8).map((i) => [`a${i}`, 'x'.repeat(200)]));
     for (const [options, problem] of [
@@ -77,7 +77,7 @@ describe('under crashes and failed commits', () => {
     expect(discards).toBeGreaterThan(0);
   });
 
-  it('per-key limits, delays and detached children still work', async () => {
+  it('delayed child messages from ctx.start all complete, within their per-key rate limit', async () => {
     const parent = agent('parent', { offers: [Job] }, async ({ n }, ctx) => {
       const { id } = await ctx.start(Ask, { user: `u${n % 2}`, n }, { delayMs: DAY });
       await ctx.sleep(5);
@@ -100,7 +100,7 @@ describe('under crashes and failed commits', () => {
   });
 });
 
-describe('over days', () => {
+describe('over days of simulated time', () => {
   it('a custom message id, its status and its stream expire with the result', async () => {
     const keys = [];
     const job = agent('job', { offers: [Job] }, async (_, ctx) => {
@@ -124,7 +124,7 @@ describe('over days', () => {
     });
   });
 
-  it('a burst that never pauses is handled after maxWaitMs', async () => {
+  it('a debounced agent handles the latest message after maxWaitMs if new ones never stop arriving', async () => {
     const handled = [];
     const search = agent('search', { inputs: [Job], debounce: { ms: 1000, maxWaitMs: 2200 } }, ({ n }) => handled.push(n));
     await simulateFleet(shop([search]), { faults: false }, async (app) => {

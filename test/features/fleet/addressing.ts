@@ -113,7 +113,7 @@ export function addressingTests(open) {
     await expect(other.stream('nothing').text()).rejects.toMatchObject({ code: 'not-found' });
   });
 
-  it('ends a stream with its message, and continues it when the dead letter is retried', async () => {
+  it("ends a message's output stream when the message ends, and continues the stream when its dead letter is retried", async () => {
     let isFixed = false;
     const [app, other] = await open(
       shop([
@@ -178,7 +178,7 @@ export function addressingTests(open) {
     expect(started).toEqual(['child-a', 'child-b', 'child-c', 'child-d']);
   });
 
-  it('accepts a callback once, and only with its secret', async () => {
+  it("completes a handler's ctx.callback only once, and only with the right token", async () => {
     const tokens = new Map();
     let isFixed = true;
     const [app, other] = await open(
@@ -254,7 +254,7 @@ export function addressingTests(open) {
     expect(await app.deadLetters()).toEqual([]);
   });
 
-  it('delays a message without holding its key, and debounces a burst', async () => {
+  it('a delayed message does not block its ordering key, and debounce handles only the last message of a burst', async () => {
     const handled = [];
     const [app, other] = await open(
       shop([

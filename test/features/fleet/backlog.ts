@@ -160,7 +160,7 @@ export function backlogTests(newPlace) {
     expect(handled).toEqual(['early']);
   });
 
-  it('queues from the command line', async () => {
+  it('the CLI queues a message while the fleet is down', async () => {
     const { place } = await stopped();
     const args = ['send', 'job', '{"n":7}', '--queue', '--id', 'seven', ...place.flags];
     expect(await runCli(args)).toMatchObject({ code: 2, out: expect.stringContaining('--queue needs the name') });

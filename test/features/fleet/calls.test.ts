@@ -47,7 +47,7 @@ test('a standalone shard and a fleet can call each other', async () => {
   expect(await shard.need(Order, [4])).toMatchObject({ ok: true, result: [2] });
 });
 
-test('a fleet opens its shard once another host appears in the state directory, and from then on at every start', async () => {
+test('a fleet starts serving cross-host calls once another host appears in the state directory, and then at every start', async () => {
   const home = newHome();
   const hosts = () => readdirSync(join(home, 'hosts'));
   const app = await opened(

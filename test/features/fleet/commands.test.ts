@@ -14,7 +14,7 @@ async function skein({ home }, args: string[], isTTY = false) {
   return { code, ...written, document: isTTY ? null : JSON.parse(written.out) };
 }
 
-test('signal says when nothing waits for its name, and what the message waits for', async () => {
+test('skein signal reports when the message is not waiting for that signal, and what it waits for instead', async () => {
   const app = await opened(desk((_, ctx) => ctx.waitForSignal(Answer)));
   const { id } = await app.send(Ask, {});
   await suspended(app);
@@ -98,7 +98,7 @@ test('dlq retry --all retries every dead letter, of a running fleet and of a sto
   expect((await skein(second, ['dlq', 'retry', '--all'], true)).out).toContain('there are no dead letters');
 });
 
-test('explain shows the steps of the fleet that served a call, and not those of other callers', async () => {
+test('skein explain shows the steps of the fleet that served a call, and not those of other callers', async () => {
   const Quote = defineContract('shop.intent.quote.v1', Type.String());
   const home = newHome();
   const quote = agent('quote', { offers: [Quote] }, (item, ctx) => ctx.step(`price of ${item}`, () => 4));
@@ -114,7 +114,7 @@ test('explain shows the steps of the fleet that served a call, and not those of 
   expect(out).not.toContain('coffee');
 });
 
-test('send sets the options of a message, and signal and cancel take its chosen id', async () => {
+test("skein send sets a message's options, and skein signal and skein cancel accept its custom id", async () => {
   const app = await opened(
     desk(async (_, ctx) => {
       ctx.setStatus({ stage: 'asking' });
@@ -167,7 +167,7 @@ test('send sets the options of a message, and signal and cancel take its chosen 
     });
 });
 
-test('send --stream prints the chunks, and fails with the message', async () => {
+test("skein send --stream prints a handler's stream chunks, and exits with 1 if the handler fails", async () => {
   const app = await opened(
     desk(async (data, ctx) => {
       for (const chunk of ['Hel', 'lo\n\u001B[2Jyou', { tool: 'mail' }]) await ctx.write(chunk);

@@ -11,7 +11,7 @@ const quote = agent('quote', { offers: [Quote] }, () => ({ amount: 1 }));
 const agents = [write, check, quote];
 const daily = { cron: '@daily', contract: Ticket, data: { text: 'a' } };
 
-test('inputs, offers and outputs follow from the agents, and options add to them', () => {
+test('a fleet derives its input, offered and output contracts from its agents, and its options can add more', () => {
   expect(fleet({ name: 'desk', agents })).toMatchObject({ inputs: [Ticket], offers: [Quote], outputs: [Reply] });
   expect(fleet({ name: 'desk', agents, inputs: [Draft, Ticket], outputs: [Draft] })).toMatchObject({
     inputs: [Ticket, Draft],
@@ -19,7 +19,7 @@ test('inputs, offers and outputs follow from the agents, and options add to them
   });
 });
 
-describe('fleet() names the mistake', () => {
+describe('fleet() rejects an invalid definition with an error that names the mistake', () => {
   test.for([
     [{ name: 'My Desk' }, /"name" must be .*lower-case/],
     [{ agents: [] }, /"agents" must have at least 1/],

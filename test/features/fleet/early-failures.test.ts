@@ -24,32 +24,36 @@ const untilEnded = (ctx) =>
     await pause();
   });
 
-it('delivers the failure of an operation to a later await', { timeout: 60_000 }, async () => {
-  const operations = {
-    step: (ctx) => ctx.step('quote', refuse),
-    call: (ctx) => ctx.call(Quote, ''),
-    callAll: (ctx) => ctx.callAll(Quote, ['']),
-    map: (ctx) => ctx.map([1], { key: String }, (_, own) => own.call(Quote, '')),
-    race: (ctx) => ctx.race({ quote: ctx.call(Quote, '') }),
-    result: (ctx, child) => ctx.result(child.id),
-    revise: (ctx) => ctx.revise('0'.repeat(32), 'text'),
-    callback: (ctx) => ctx.callback({ timeoutMs: 'soon' }),
-    busy: (ctx) => ctx.busy(refuse()),
-  };
-  const { app, unhandled } = await open(async (name, ctx) => {
-    const early = operations[name](ctx, await ctx.start(Quote, ''));
-    await untilEnded(ctx);
-    return early.then(
-      () => 'succeeded',
-      () => `caught ${name}`,
-    );
-  });
-  for (const name of Object.keys(operations)) expect(await app.call(Job, name)).toBe(`caught ${name}`);
-  expect(unhandled).not.toHaveBeenCalled();
-});
+it(
+  'a step or call that fails before the handler awaits it throws at the await, with no unhandled rejection',
+  { timeout: 60_000 },
+  async () => {
+    const operations = {
+      step: (ctx) => ctx.step('quote', refuse),
+      call: (ctx) => ctx.call(Quote, ''),
+      callAll: (ctx) => ctx.callAll(Quote, ['']),
+      map: (ctx) => ctx.map([1], { key: String }, (_, own) => own.call(Quote, '')),
+      race: (ctx) => ctx.race({ quote: ctx.call(Quote, '') }),
+      result: (ctx, child) => ctx.result(child.id),
+      revise: (ctx) => ctx.revise('0'.repeat(32), 'text'),
+      callback: (ctx) => ctx.callback({ timeoutMs: 'soon' }),
+      busy: (ctx) => ctx.busy(refuse()),
+    };
+    const { app, unhandled } = await open(async (name, ctx) => {
+      const early = operations[name](ctx, await ctx.start(Quote, ''));
+      await untilEnded(ctx);
+      return early.then(
+        () => 'succeeded',
+        () => `caught ${name}`,
+      );
+    });
+    for (const name of Object.keys(operations)) expect(await app.call(Job, name)).toBe(`caught ${name}`);
+    expect(unhandled).not.toHaveBeenCalled();
+  },
+);
 
 it.each(['handler', 'item'])(
-  'survives a bad argument to any method of the context of the %s',
+  'an invalid argument to any ctx method of the %s causes no unhandled rejection',
   { timeout: 60_000 },
   async (place) => {
     const callEach = async (ctx) => {
@@ -82,7 +86,7 @@ it.each(['handler', 'item'])(
   },
 );
 
-it('warns only of a failure that is never awaited', { timeout: 60_000 }, async () => {
+it("warns of a handler's failed operation only if the handler never awaits it", { timeout: 60_000 }, async () => {
   const events = [];
   const handler = async (_, ctx) => {
     void ctx.call(Quote, 7);
@@ -95,7 +99,7 @@ it('warns only of a failure that is never awaited', { timeout: 60_000 }, async (
   await expect.poll(() => events.find(({ kind }) => kind === 'unawaited')?.detail).toContain('without awaiting "ctx.call":');
 });
 
-it("keeps the branch id of a callback's wait compatible with stored messages", { timeout: 60_000 }, async () => {
+it('parallel ctx.callback waits keep the Promise.all branch ids that stored messages expect', { timeout: 60_000 }, async () => {
   const { app } = await open(async (_, ctx) => {
     await Promise.all([ctx.callback(), ctx.callback()]);
     return executions.get(ctx.message).created.flatMap(({ kind, branch }) => (kind === 'signal' ? [branch] : []));

@@ -218,7 +218,7 @@ export function erasureTests(newPlace) {
     expect(seen).toEqual(notes.map(({ length }) => length));
   });
 
-  it('an erasure cancels the sends of its user that wait in or behind the backlog', async () => {
+  it("an erasure cancels its user's messages that were queued while the fleet was down, or that wait behind that queue", async () => {
     const [place, gate, seen] = [await newPlace(), Promise.withResolvers(), []];
     const slow = agent('slow', { inputs: [Tell], order: 'all', waitingMax: 8 }, async (data) => {
       await gate.promise;
@@ -308,7 +308,7 @@ export function erasureTests(newPlace) {
     await expectVerified(place);
   });
 
-  it('a state that users share is reported and not erased', async () => {
+  it('erasing a user reports, but does not erase, agent state that several users share', async () => {
     const place = await newPlace();
     const all = agent('all', { offers: [Hold], order: 'all', state: [] }, (data, ctx) => ctx.setState([...ctx.state, data.text]));
     const app = await place.open(fleet({ name: 'shop', agents: [all] }));
@@ -505,7 +505,7 @@ export function erasureTests(newPlace) {
     expect(await place.holders('Quixobar')).toEqual([]);
   });
 
-  it('an erasure edits the files of a stopped callee fleet, or reports it as unreached', async () => {
+  it('an erasure edits the files of a called fleet that is stopped, or reports that it could not reach that fleet', async () => {
     const place = await newPlace();
     const define = () => fleet({ name: 'bank', agents: [agent('teller', { offers: [Echo] }, (data) => data.text)] });
     const bank = await place.open(define());
@@ -531,7 +531,7 @@ export function erasureTests(newPlace) {
     await expectVerified(place);
   });
 
-  describe("a user's signal to a message that is not theirs", () => {
+  describe('a signal that one user sent to a message that is not theirs', () => {
     const Reply = defineContract('reply', text, { user: 'who' });
     const Case = defineContract('case', Type.Object({ who: Type.Optional(Type.String()), how: Type.String() }));
     const Owned = defineContract('owned', Type.Object({ who: Type.String(), how: Type.String() }), { user: 'who' });
@@ -576,7 +576,7 @@ export function erasureTests(newPlace) {
       await expectVerified(place);
     });
 
-    it('is reported as unreached by erasure while its recipient is unfinished or may quote it', async () => {
+    it('is reported as not erased while the receiving message is unfinished or may have copied its data', async () => {
       const place = await newPlace();
       const app = await place.open(cases());
       const start = async (how, who, said) => {

@@ -16,7 +16,7 @@ const Mode = defineFlag('mode', { default: 'safe', values: ['safe', 'fast'] });
 const reader = agent('reader', { offers: [Ask] }, (_, ctx) => ctx.flag(Mode));
 const shop = fleet({ name: 'shop', agents: [reader], flags: [Mode] });
 
-it('a change applies to the next message and survives a restart, and a replay reads the recorded values', async () => {
+it('a feature flag change applies to the next message and survives a restart, and a replay reads the recorded values', async () => {
   const home = newHome();
   const app = await opened(shop, { home });
   expect(await app.call(Ask, { key: 'a' })).toBe('safe');
@@ -32,7 +32,7 @@ it('a change applies to the next message and survives a restart, and a replay re
   expect(await shop.replay({ home })).toMatchObject({ messages: 4, differing: 0, missing: 0 });
 });
 
-it('a handler that continues after a wait keeps the value that it read, and a new read sees the change', async () => {
+it('a handler that continues after a wait keeps the flag value that it read, and a new read sees the change', async () => {
   const waiting = Promise.withResolvers();
   const patient = agent('patient', { offers: [Ask] }, async (_, ctx) => {
     const before = await ctx.flag(Mode);
@@ -48,7 +48,7 @@ it('a handler that continues after a wait keeps the value that it read, and a ne
   expect(await app.result(id)).toEqual(['safe', 'fast']);
 });
 
-it('a rollout reaches about its share of the keys, and raising it only adds keys', async () => {
+it("a flag's percentage rollout reaches about that share of the keys, and raising the percentage only adds keys", async () => {
   const app = await opened(shop);
   const keys = Array.from({ length: 300 }, (_, i) => `customer-${i}`);
   const inside = async (percent) => {
@@ -63,7 +63,7 @@ it('a rollout reaches about its share of the keys, and raising it only adds keys
   expect(many).toEqual(expect.arrayContaining(few));
 });
 
-it('a setting that new code does not accept is ignored and reported', async () => {
+it("a stored flag value that new code no longer allows is reported, and the flag's default applies", async () => {
   const home = newHome();
   const app = await opened(shop, { home });
   await app.setFlag(Mode, 'fast');
@@ -76,7 +76,7 @@ it('a setting that new code does not accept is ignored and reported', async () =
   expect(await narrow.flags()).toMatchObject([{ ignored: true }]);
 });
 
-it('invalid definitions, values and names are refused, and change nothing', async () => {
+it('invalid feature flag definitions, values and names are refused, and change nothing', async () => {
   expect(() => defineFlag('a b', { default: true })).toThrow('"name" must be');
   expect(() => defineFlag('a', { default: 5, max: 3 })).toThrow('"default" must be a number');
   expect(() => defineFlag('a', { default: 1, values: [1, '2'] })).toThrow('"values[1]" must be');

@@ -88,7 +88,7 @@ describe.each([
     expect(await app.deadLetters()).toEqual([]);
   });
 
-  it('hedges only members that declare it, and aborts the slower call', async () => {
+  it('sends a hedged second request only to members that are declared idempotent, and aborts the slower call', async () => {
     const slowOnce = () => {
       const first = hanging();
       let calls = 0;

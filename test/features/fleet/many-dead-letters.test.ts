@@ -136,7 +136,7 @@ describe('dead letters whose step results were evicted from memory', { timeout: 
 });
 
 describe('a page of dead letters', () => {
-  it.each([1, 2])('has 100 large letters, and skips none of %i partitions', async (count) => {
+  it.each([1, 2])('holds 100 large dead letters, and paging skips none with %i partitions', async (count) => {
     const { definition } = shop();
     const app = count === 1 ? await opened(definition, { home: newHome() }) : await openPartitions(definition, { count });
     await sendMany(app, 120, (i) => app.send(Job, { key: `filler ${i}`, part: '"'.repeat(3500) }));
@@ -146,7 +146,7 @@ describe('a page of dead letters', () => {
 });
 
 describe('dropping a dead letter', { timeout: 600_000 }, () => {
-  it('deletes its step results even if an eviction follows immediately', async () => {
+  it('deletes its step results even if they are moved to a cold table at the same moment', async () => {
     const [home, { definition }] = [newHome(), shop()];
     const app = await opened(definition, { home });
     const id = await fail(app, { key: 'dropped' });
@@ -166,8 +166,8 @@ describe('dropping a dead letter', { timeout: 600_000 }, () => {
   });
 });
 
-describe('invalid records', { timeout: 600_000 }, () => {
-  it('displace only older invalid records, also across a restart, and are counted', async () => {
+describe('dead letters for invalid records read from a topic', { timeout: 600_000 }, () => {
+  it('evict only older ones of their kind when there are too many, also across a restart, and evictions are counted', async () => {
     const [home, { definition }] = [newHome(), shop({ sources: [{ contract: Job, fleet: 'other' }] })];
     let app = await opened(definition, { home, topics: false });
     const report = (problem) => app.send(InvalidRecord, { type: Job.type, problem, text: '' });

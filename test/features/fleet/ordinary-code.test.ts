@@ -22,7 +22,7 @@ const letterOf = async (app, id) => {
 };
 
 describe('a step', () => {
-  it('renews the timeout when it is replayed', async () => {
+  it("resets the handler's timeout when its stored result is replayed", async () => {
     const { plan, run } = agent('work', { offers: [Job], timeoutMs: 1234 }, async (_, ctx) => {
       for (let turn = 0; turn < 5; turn++) await ctx.step('turn', fail);
     });
@@ -34,7 +34,7 @@ describe('a step', () => {
     expect(renewals).toEqual([1234, 1234, 1234, 1234, 1234]);
   });
 
-  it.each([0, 40])("runs each attempt in its caller's context, after %i other steps", async (count) => {
+  it.each([0, 40])("runs each attempt in its caller's AsyncLocalStorage context, after %i other steps", async (count) => {
     const tenant = new AsyncLocalStorage();
     const seen = { acme: [], zeta: [] };
     const handler = async (_, ctx) => {
@@ -46,7 +46,7 @@ describe('a step', () => {
     expect(seen).toEqual({ acme: ['acme', 'acme', 'acme'], zeta: ['zeta', 'zeta', 'zeta'] });
   });
 
-  it('runs a compensation in the context that registered it', async () => {
+  it('runs a compensation in the AsyncLocalStorage context that registered it', async () => {
     const tenant = new AsyncLocalStorage();
     const seen = [];
     const handler = async (_, ctx) => {
@@ -97,7 +97,7 @@ describe('a step', () => {
   });
 });
 
-describe('a failure that is thrown again after further steps', () => {
+describe("a step's error that the handler rethrows after running cleanup steps", () => {
   const importer = (log, options?, rethrow = (error) => error) =>
     define(async (_, ctx) => {
       await ctx.step('lock', () => void log.push('lock'));
@@ -110,7 +110,7 @@ describe('a failure that is thrown again after further steps', () => {
       }
     });
 
-  it('does not occur if the step has attempts of its own', async () => {
+  it('is avoided if the step succeeds within its own maxAttempts', async () => {
     const log = [];
     await simulate(importer(log, { maxAttempts: 5 }));
     expect(log).toEqual(['lock', 'copy', 'copy', 'unlock']);
@@ -120,7 +120,7 @@ describe('a failure that is thrown again after further steps', () => {
     ['as it is', undefined],
     ['as a cause', (cause) => new Error('import failed', { cause })],
     ['in an AggregateError', (error) => new AggregateError([error, new Error('more')])],
-  ])('is named and refuses a plain retry, if it is thrown %s', async (_, rethrow) => {
+  ])('leaves a dead letter that names the step and needs --from to be retried, if it is rethrown %s', async (_, rethrow) => {
     const log = [];
     await simulate(importer(log, undefined, rethrow), async (app) => {
       const { id } = await app.send(Job, null);
@@ -135,7 +135,7 @@ describe('a failure that is thrown again after further steps', () => {
     expect(log).toEqual(['lock', 'copy', 'unlock', 'copy', 'unlock']);
   });
 
-  it('does not prevent a plain retry of an unrelated error', async () => {
+  it('does not force --from on the retry of a dead letter with an unrelated error', async () => {
     let isReady = false;
     const handler = async (_, ctx) => {
       await ctx.step('primary', fail).catch(() => ctx.step('fallback', () => 1));
@@ -151,7 +151,7 @@ describe('a failure that is thrown again after further steps', () => {
     });
   });
 
-  it('does not repeat finished steps of the same name', async () => {
+  it('is retried from the failed step without repeating finished steps of the same name', async () => {
     const charged = [];
     const handler = async (_, ctx) => {
       try {
@@ -169,7 +169,7 @@ describe('a failure that is thrown again after further steps', () => {
     expect(charged).toEqual(['a', 'b', 'c', 'c']);
   });
 
-  it('is refused by the CLI, singly and in bulk, whether or not the fleet runs', async ({ annotate }) => {
+  it('makes skein dlq retry demand --from, singly and in bulk, whether or not the fleet runs', async ({ annotate }) => {
     await annotate('opens a fleet twice, and runs seven commands');
     const [log, place] = [[], embeddedPlace()];
     const app = await place.open(importer(log));

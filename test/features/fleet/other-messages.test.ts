@@ -59,14 +59,14 @@ function fragile() {
   return { definition: define(parent, child), retryBoth };
 }
 
-describe('a handler that addresses other messages', () => {
+describe('a handler that starts, signals or awaits other messages', () => {
   it('signals, awaits and cancels exactly once under crashes', async ({ annotate }) => {
     await annotate('simulates several seeds');
     const results = await simulate(define(supervise, collect), undefined, { seeds: 8 });
     expect(results).toEqual(results.map(() => SUPERVISED));
   });
 
-  it('addresses them in an embedded fleet too, staying suspended across a restart', async () => {
+  it('reaches those messages in an embedded fleet too, staying suspended across a restart', async () => {
     const parent = async (_, ctx) => {
       const { id } = await ctx.start(Child, { key: 'c' });
       await ctx.sendSignal(id, 'n', 'x'.repeat(400_000));
@@ -86,7 +86,7 @@ describe('a handler that addresses other messages', () => {
     expect(await second.result(id)).toBe(400_000);
   });
 
-  it("gets a child's result after keepResultsMs, which expires once the parent has ended", async () => {
+  it("gets a child message's result even after keepResultsMs, because it expires only once the parent has ended", async () => {
     let child;
     const parent = async (_, ctx) => {
       ({ id: child } = await ctx.start(Child, { key: 'c' }));
@@ -168,12 +168,12 @@ describe('a handler that addresses other messages', () => {
     ]);
   });
 
-  it('continues once the dead letters of both are retried', async () => {
+  it('continues after it and its child message have failed and both dead letters are retried', async () => {
     const { definition, retryBoth } = fragile();
     await simulate(definition, async (app) => retryBoth(app, (await app.send(Parent, { key: 'p' })).id));
   });
 
-  it('gets an error instead of deadlocking', async () => {
+  it('gets a DeadlockError if it awaits a message that its own ordering key blocks', async () => {
     const parent = async ({ to }, ctx) => to ?? errorOf(ctx.result((await ctx.start(Parent, { key: 'p', to: 'x' })).id));
     expect(await simulate(define(parent, collect))).toEqual([expect.stringContaining('DeadlockError')]);
     const waiter = async ({ to }, ctx) => to ?? ctx.result((await ctx.start(Child, { key: 'c' })).id);
@@ -207,7 +207,7 @@ describe('a handler that addresses other messages', () => {
     ]);
   });
 
-  it("keeps a user's data within their own messages, and within reach of their erasure", async () => {
+  it('can signal only messages of the same user, and erasing that user removes the unread signal', async () => {
     const [Send, Hold] = [keyed('send', { user: 'who' }), keyed('hold', { user: 'who' })];
     const agents = [
       agent('sender', { offers: [Send] }, ({ to }, ctx) => errorOf(ctx.sendSignal(to, 'unread', 'my diagnosis'))),
@@ -227,7 +227,7 @@ describe('a handler that addresses other messages', () => {
   });
 });
 
-describe('in other partitions', { timeout: 120_000 }, () => {
+describe('a handler that addresses messages in other partitions', { timeout: 120_000 }, () => {
   it('signals, awaits and cancels under lost requests and a restart', async ({ annotate }) => {
     await annotate('waits out lost requests');
     const app = await openPartitions(define(supervise, collect), { faults: 0.1 });
@@ -242,7 +242,7 @@ describe('in other partitions', { timeout: 120_000 }, () => {
     expect(await app.records('wait')).toEqual([]);
   });
 
-  it('finds a message by its own id or a chosen one', async () => {
+  it('finds a message by its generated id or its custom id', async () => {
     const app = await openPartitions(define(({ key, to }, ctx) => ctx.sendSignal(to, 'n', key), collect));
     const keys = [0, 1, 2].map((one) => app.keyIn(one));
     for (const key of keys) {
@@ -254,7 +254,7 @@ describe('in other partitions', { timeout: 120_000 }, () => {
     }
   });
 
-  it('continues once the dead letters of both are retried', async () => {
+  it('continues after it and its child message have failed and both dead letters are retried', async () => {
     const { definition, retryBoth } = fragile();
     const app = await openPartitions(definition);
     await retryBoth(app, (await app.send(Parent, { key: app.keyIn(1), to: app.keyIn(2) })).id);

@@ -17,8 +17,8 @@ const work = (handler, options = {}) => agent('work', { offers: [Job], ...option
 const fleetWith = (...agents) => fleet({ name: 'test', agents });
 const HOUR = 3_600_000;
 
-describe('in real time', { timeout: 60_000 }, () => {
-  it('aborts a step at its own timeout, and tries it again with the same key', async () => {
+describe('a fleet on the real clock', { timeout: 60_000 }, () => {
+  it('aborts a step at its own timeout, and tries it again with the same idempotency key', async () => {
     const tries = [];
     const ask = ({ idempotencyKey, signal }) => (tries.push({ idempotencyKey, signal }) > 1 ? 'answer' : new Promise(() => {}));
     const options = { timeoutMs: 50, maxAttempts: 2, backoff: { initialMs: 1, maxMs: 1 } };
@@ -66,7 +66,7 @@ describe('in real time', { timeout: 60_000 }, () => {
     expect(counts).toEqual([0, 0, 1]);
   });
 
-  it('ends a sleep that passed while the machine was suspended, and keeps the stored current time', async () => {
+  it('ends a sleep that passed while the machine was suspended, and keeps the time that the handler read before it', async () => {
     const seen = [];
     const handler = async (_, ctx) => {
       const before = await ctx.currentTime();
@@ -138,7 +138,7 @@ describe('across partitions', { timeout: 120_000 }, () => {
   });
 });
 
-describe('the commands', { timeout: 180_000 }, () => {
+describe('the CLI commands', { timeout: 180_000 }, () => {
   const shop = (first = 'reserve') => `import { appendFileSync, existsSync } from 'node:fs';
     import { agent, defineContract, fleet, Type } from 'skein';
     const Order = defineContract('order', Type.Object({ waits: Type.Boolean() }));
@@ -177,7 +177,7 @@ describe('the commands', { timeout: 180_000 }, () => {
     expect(jsonLines(stdout).find(({ event }) => event === 'dead-letter').error).toEqual(letter.error);
   });
 
-  it('check the open messages against new code without running a step', async () => {
+  it('check whether unfinished messages would replay under new code, without running a step', async () => {
     const project = scratchProject({ files: { 'fleet.ts': shop(), 'changed.ts': shop('hold') } });
     await up(project, 'fleet.ts');
     const { id } = await documentOf(project, `skein send order '{"waits":true}' --json`);

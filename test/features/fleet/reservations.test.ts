@@ -19,7 +19,7 @@ const run = (options, handler, scenario, simulation = { faults: false }) =>
 it.each([
   ['handler', { timeoutMs: 500 }, {}],
   ['step', {}, { timeoutMs: 20 }],
-])('charges the reservation of a step that exceeds the time limit of its %s', async (_, limits, options) => {
+])('charges the budget reserved by a step that exceeds the time limit of its %s', async (_, limits, options) => {
   let calls = 0;
   const handler = (_job, ctx) => ctx.step('ask', (step) => ((calls += 1), hang(step)), { reserve, ...options });
   const app = await opened(define({ budget: { usd: 2 }, ...limits }, handler));
@@ -31,14 +31,14 @@ it.each([
 it.each([
   ['nothing for a step that fails', () => Promise.reject(new Error('refused')), 0],
   ['only the excess of a late report', (step, ctx) => hang(step).finally(() => ctx.spend({ usd: 1.5 })), 1.5],
-])('charges %s', async (_, call, usd) => {
+])('with budget reserved for a step, charges %s', async (_, call, usd) => {
   const handler = (_job, ctx) => ctx.step('ask', (step) => call(step, ctx), { reserve, timeoutMs: 20, maxAttempts: 1 });
   const app = await opened(define({ budget: { usd: 9 } }, handler));
   await expect(app.call(Job, job)).rejects.toMatchObject({ code: 'message-failed' });
   expect((await account(app)).used.usd).toBe(usd);
 });
 
-it('lets a call inside a step wait for the next window without a timeout', async () => {
+it('a paid call inside a step waits for the next budget window without timing the step out', async () => {
   const handler = (_, ctx) => {
     const call = () => reserveInStep(estimate).then((settle) => (ctx.spend({ usd: 1 }), settle()));
     return ctx.step('ask', () => Promise.all([call(), call(), call()]).then(() => ctx.attempt), { timeoutMs: 1000 });
@@ -61,7 +61,7 @@ it('does not delay an unpaid step while a call has reserved the whole budget', a
   answer.resolve();
 });
 
-it("does not keep the agent's budget for a call whose key has nothing left", async () => {
+it("a call that waits for its exhausted per-key budget does not reserve the agent's budget from other keys", async () => {
   const handler = ({ key }, ctx) =>
     ctx.map(key === 'a' ? [1, 2] : [1], { key: String }, (_, item) =>
       item.step('ask', () => ctx.spend({ usd: 1 }), { estimate }),

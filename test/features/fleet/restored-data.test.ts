@@ -27,7 +27,7 @@ describe('a restored embedded fleet', { timeout: 120_000 }, () => {
     };
   });
 
-  it('applies the erasure list while running, but keeps a newer chat with the same id', async () => {
+  it("reapplies a saved list of erasures while it runs, but keeps a newer chat that reuses a deleted chat's id", async () => {
     const { definition, support, say, prompt } = await chatFleet();
     const place = embeddedPlace();
     const first = await place.open(definition);
@@ -54,7 +54,7 @@ describe('a restored embedded fleet', { timeout: 120_000 }, () => {
     expect((await runCli(['forget', '--none', ...restored.flags])).code).toBe(2);
   });
 
-  it('a revocation covers the earlier keys of its member, and a name that the backup lacks', () => {
+  it("reapplies a key revocation to the member's earlier keys too, even if the backup lacks that member", () => {
     const notes = findRevocations([
       ['key/first', { ended: 'rotated', at: 2, next: 'second' }],
       ['key/second', { ended: 'rotated', at: 3, next: 'third' }],

@@ -64,7 +64,7 @@ export function retentionTests(newPlace) {
     expect(code, out).toBe(0);
   });
 
-  it('the checkpoints in reports and proofs still verify', async () => {
+  it('ledger checkpoints in reports and proofs still verify after old history is pruned', async () => {
     const place = await newPlace(1);
     const [ledger, table] = place.flags.includes('--store') ? ['shop', 'ledger_entry'] : ['host/flow/shop', 'checkpoint'];
     const files = [];
@@ -121,17 +121,20 @@ export function retentionTests(newPlace) {
     await expectVerified(place);
   });
 
-  it.each([[{ keepHashes: true }], [{}]])('the entry that ends an erasure is never pruned, with %j', async (more) => {
-    const place = await newPlace(1); // each partition ends its own part of an erasure
-    const app = await place.open(shop({ maxAgeMs: 1000, ...more }));
-    await visit(app, 'ann');
-    await app.forgetUser('ann');
-    await visit(app, 'bob');
-    const count = async (text) => (await place.ledger()).filter((body) => body.includes(text)).length;
-    await eventually(async () => expect(await count('"agent":"desk"')).toBe(0), POLLING);
-    expect(await count('"complete":true,"forgot"')).toBe(1);
-    await expectVerified(place);
-  });
+  it.each([[{ keepHashes: true }], [{}]])(
+    'the ledger entry that records a completed erasure is never pruned, with the retention options %j',
+    async (more) => {
+      const place = await newPlace(1); // each partition ends its own part of an erasure
+      const app = await place.open(shop({ maxAgeMs: 1000, ...more }));
+      await visit(app, 'ann');
+      await app.forgetUser('ann');
+      await visit(app, 'bob');
+      const count = async (text) => (await place.ledger()).filter((body) => body.includes(text)).length;
+      await eventually(async () => expect(await count('"agent":"desk"')).toBe(0), POLLING);
+      expect(await count('"complete":true,"forgot"')).toBe(1);
+      await expectVerified(place);
+    },
+  );
 
   it("a repeated erasure still reports state that may quote the user's signal", async () => {
     const Case = defineContract('case', Type.Object({ topic: Type.String() }), { orderingKey: 'topic' });

@@ -18,8 +18,8 @@ const letterOf = async (app, id) => {
   return (await app.deadLetters()).at(-1);
 };
 
-describe('attempts', () => {
-  it('gives a step its own attempts in total, and names it in the dead letter', async () => {
+describe('retrying a failed step', () => {
+  it("stops after the step's own maxAttempts in total, and names the step in the dead letter", async () => {
     let tries = 0;
     const handler = (_, ctx) =>
       ctx.step('mail', () => fails(`try ${++tries}`), { maxAttempts: 3 }).catch((cause) => fails('wrapped', { cause }));
@@ -48,7 +48,7 @@ describe('attempts', () => {
       { cause: Object.assign(new Error('429'), { responseHeaders: { 'retry-after-ms': '90000' } }) },
       undefined,
     ],
-  ])('waits for %s', async (_, fields, options) => {
+  ])('waits for the retry delay that the error gives in %s', async (_, fields, options) => {
     const times = [];
     let app;
     const handler = (__, ctx) => ctx.step('model', () => times.push(app.now) > 1 || fails('429', fields), options);
@@ -56,7 +56,7 @@ describe('attempts', () => {
     expect(times[1] - times[0]).toBeGreaterThanOrEqual(90_000);
   });
 
-  it("renews a handler's attempts with each finished step", async () => {
+  it("resets the handler's count of attempts each time a step finishes", async () => {
     const failed = new Set();
     const handler = async (_, ctx) => {
       for (let i = 0; i < 12; i++) await ctx.step('turn', () => failed.has(i) || (failed.add(i) && fails()));
@@ -108,29 +108,32 @@ describe('a retried dead letter', () => {
     [undefined, { reserve: 1, charge: 1, mail: 1 }, 5],
     [{ from: 'charge' }, { reserve: 1, charge: 2, mail: 2 }, 6],
     [{ restart: true }, { reserve: 2, charge: 2, mail: 2 }, 7],
-  ])('with the options %j uses these numbers of idempotency keys: %j', async (options, expected, runs) => {
-    const keys = [];
-    let isDown = true;
-    await run(
-      checkout(keys, () => isDown),
-      async (app) => {
-        const { id } = await app.send(Job, job);
-        const { key } = await letterOf(app, id);
-        isDown = false;
-        app.crash();
-        await app.retry(key, options);
-        await app.settled();
-        expect(await app.result(id)).toBe(id);
-        expect(await app.deadLetters()).toEqual([]);
-      },
-    );
-    const counts = Object.entries(Object.groupBy(keys, ([name]) => name)).map(([name, own]) => [
-      name,
-      new Set(own.map(([, key]) => key)).size,
-    ]);
-    expect(Object.fromEntries(counts)).toEqual(expected);
-    expect(keys).toHaveLength(runs);
-  });
+  ])(
+    'with the retry options %j gives its steps these numbers of distinct idempotency keys: %j',
+    async (options, expected, runs) => {
+      const keys = [];
+      let isDown = true;
+      await run(
+        checkout(keys, () => isDown),
+        async (app) => {
+          const { id } = await app.send(Job, job);
+          const { key } = await letterOf(app, id);
+          isDown = false;
+          app.crash();
+          await app.retry(key, options);
+          await app.settled();
+          expect(await app.result(id)).toBe(id);
+          expect(await app.deadLetters()).toEqual([]);
+        },
+      );
+      const counts = Object.entries(Object.groupBy(keys, ([name]) => name)).map(([name, own]) => [
+        name,
+        new Set(own.map(([, key]) => key)).size,
+      ]);
+      expect(Object.fromEntries(counts)).toEqual(expected);
+      expect(keys).toHaveLength(runs);
+    },
+  );
 
   it('stays a dead letter with its steps if the step to start from does not exist', async () => {
     const keys = [];
@@ -154,27 +157,30 @@ describe('a retried dead letter', () => {
   it.each([
     [true, ['a', 'b']],
     [false, ['a', 'new', 'a', 'b']],
-  ])('with a step mismatch continues only once the steps match again (%s)', async (isRolledBack, expected) => {
-    const ran = [];
-    let isChanged = false;
-    const handler = async (_, ctx) => {
-      if (isChanged) await ctx.step('new', () => ran.push('new'));
-      await ctx.step('a', () => ran.push('a'));
-      await ctx.sleep(HOUR);
-      await ctx.step('b', () => ran.push('b'));
-    };
-    await run(work(handler), async (app) => {
-      const { id } = await app.send(Job, job);
-      await app.idle();
-      isChanged = true;
-      const { key, resume } = await letterOf(app, id);
-      expect(resume.isMismatch).toBe(true);
-      isChanged = !isRolledBack;
-      await app.retry(key);
-      await app.settled();
-    });
-    expect(ran).toEqual(expected);
-  });
+  ])(
+    'that failed on changed code resumes if the code was rolled back, and otherwise starts over (rolled back: %s)',
+    async (isRolledBack, expected) => {
+      const ran = [];
+      let isChanged = false;
+      const handler = async (_, ctx) => {
+        if (isChanged) await ctx.step('new', () => ran.push('new'));
+        await ctx.step('a', () => ran.push('a'));
+        await ctx.sleep(HOUR);
+        await ctx.step('b', () => ran.push('b'));
+      };
+      await run(work(handler), async (app) => {
+        const { id } = await app.send(Job, job);
+        await app.idle();
+        isChanged = true;
+        const { key, resume } = await letterOf(app, id);
+        expect(resume.isMismatch).toBe(true);
+        isChanged = !isRolledBack;
+        await app.retry(key);
+        await app.settled();
+      });
+      expect(ran).toEqual(expected);
+    },
+  );
 
   it.each(['the caller', 'the callee, then the caller', 'both at once'])(
     'continues the calls of a failed callAll after a retry of %s',
@@ -251,7 +257,7 @@ describe('the circuit breaker', () => {
     });
   });
 
-  it('spares the attempts of all messages in an outage, and shows in the status', async () => {
+  it('keeps messages waiting during an outage instead of using up their attempts, and shows in the status', async () => {
     let isDown = true;
     await run(
       work((_, ctx) => ctx.step('model', () => isDown && fails('503'))),
@@ -297,7 +303,7 @@ describe('a budget', () => {
     expect(spent).toHaveLength(12);
   });
 
-  it('holds back a call', async () => {
+  it("that is exhausted delays a handler's call to another agent until the next window", async () => {
     let called = 0;
     const handler = async (_, ctx) => [await spend(ctx, []), await ctx.call(Part, { n: 1 })];
     await run(
@@ -322,7 +328,7 @@ describe('a budget', () => {
   });
 });
 
-describe('values', () => {
+describe('values that a handler stores', () => {
   const sample = () => ({
     at: new Date(5),
     byId: new Map([[1n, new Set(['a', new Date(6)])]]),
@@ -337,7 +343,7 @@ describe('values', () => {
     expect(error).toMatchObject({ name: 'RangeError', message: 'far', code: 'E1', cause: { message: 'why' } });
   };
 
-  it.each([0, 100_000])('pass through steps, signals and state, with %i more characters', async (chars) => {
+  it.each([0, 100_000])('keep their types through steps, signals and state, when padded with %i characters', async (chars) => {
     const seen = [];
     const padded = () => ({ sample: sample(), pad: 'x'.repeat(chars) });
     const handler = async (_, ctx) => {
@@ -357,7 +363,7 @@ describe('values', () => {
     for (const one of seen) expectSample(one);
   });
 
-  it('keep plain JSON unchanged, even if it resembles the tagged encoding', async () => {
+  it('keep plain JSON unchanged, even if it resembles the encoding of non-JSON types', async () => {
     const json = { '$skein:superjson': { values: ['Date'] }, value: '2027-01-01T00:00:00.000Z' };
     expect(await call(work((_, ctx) => ctx.step('load', () => json)))).toEqual(json);
   });
@@ -384,8 +390,8 @@ describe('values', () => {
   });
 });
 
-describe('waits', () => {
-  it('keep the idempotency key of an open message, and only while it is open', async () => {
+describe("a handler's durable waits", () => {
+  it("keep a message's idempotency key deduplicating for many days, until the message has finished", async () => {
     await run(
       work((_, ctx) => ctx.sleep(14 * DAY)),
       async (app) => {
@@ -424,7 +430,7 @@ describe('waits', () => {
     expect(keys.size).toBe(6);
   });
 
-  it('do not replay a long handler after each one', async () => {
+  it('do not make a handler with 200 sleeps replay from the top after every sleep', async () => {
     let rounds = 0;
     const handler = async (_, ctx) => {
       for (let i = 0; i < 200; i++, rounds++) await ctx.sleep(MINUTE);
@@ -507,7 +513,7 @@ describe('cancellation', () => {
   });
 });
 
-it('runs patched code for new messages only, without changing the keys of later steps', async () => {
+it('runs patched code for new messages only, without changing the idempotency keys of later steps', async () => {
   const ran = [];
   let isDeployed = false;
   const handler = async ({ key }, ctx) => {

@@ -36,7 +36,7 @@ export async function countCopies(place, count) {
 
 /** `newPlace` resolves with a place from `places.ts` that also has `holders(text)`. */
 export function storedCopiesTests(newPlace) {
-  it('shared values outlast a restart and retries, are shown whole, and are erased with their user', async () => {
+  it('a value stored once for several steps survives a restart and retries, is shown whole, and is erased with its user', async () => {
     const [place, item] = [await newPlace(), newItem()];
     let failures = 2;
     const { ran, definition } = pipeline(() => ((failures -= 1) >= 0 ? Promise.reject(new NonRetryableError('no')) : null));

@@ -19,7 +19,7 @@ it.for(Array.from({ length: scaled(1, 20) }, (_, i) => `${SEED}/${i}`))(
   },
 );
 
-it('a user token gives the same isolated view', LONG, async ({ annotate }) => {
+it('a user who connects with a user token observes nothing that depends on other users', LONG, async ({ annotate }) => {
   await annotate(WHY);
   await checkIsolation(`${SEED}/token`, async () => {
     const api = await startApi();

@@ -38,7 +38,7 @@ describe('an embedded fleet', () => {
     expect(await app.call(Note, { from: 'bob' })).toBe('secret of bob');
   });
 
-  it('ignores a late repeat of an erased message', async () => {
+  it('does not handle a message again if its id is resent after its user was erased', async () => {
     const app = await opened(shop());
     const send = (text) => app.send(Echo, { from: 'ann', text }, { id: 'x' });
     const { id } = await send('first');
@@ -49,7 +49,7 @@ describe('an embedded fleet', () => {
     await expect(app.describe(id)).rejects.toMatchObject({ code: 'not-found' });
   });
 
-  it('no longer reports the old failure once retry has resolved', async () => {
+  it("returns a retried dead letter's new result, not its old failure, as soon as retry() has resolved", async () => {
     const home = newHome();
     const failing = agent('echo', { offers: [Echo] }, () => Promise.reject(new NonRetryableError('not yet')));
     const first = await fleet({ name: 'shop', agents: [failing] }).open({ home });
@@ -105,7 +105,7 @@ describe('an embedded fleet', () => {
     expect(await Promise.all(results).finally(() => app.close())).toEqual(['ann', 'ann', 'bob', 'bob']);
   });
 
-  it('takes the messages of forUser with queueWhenDown if no contract names a user', async () => {
+  it("keeps each user's messages apart if forUser queued them while it was down, even if no contract has a user field", async () => {
     const [Ask, Once] = [{}, { idempotency: 'from' }].map((terms, i) =>
       defineContract(`ask${i}`, fields, { result: Type.Any(), ...terms }),
     );
@@ -135,7 +135,7 @@ describe('an embedded fleet', () => {
   });
 });
 
-it('a rolling upgrade keeps shared ids and deduplicates between both versions', async () => {
+it("during a rolling upgrade to per-user message ids, another user's equal id is refused and repeats are deduplicated", async () => {
   let isUpgraded = false;
   const app = await openPartitions(shop(), { hasUserAddresses: () => isUpgraded });
   const send = (from) => Promise.all(['key', { id: 'x' }].map((how) => app.send(Echo, { from }, how)));
@@ -150,7 +150,7 @@ it('a rolling upgrade keeps shared ids and deduplicates between both versions', 
   }
 });
 
-it('the CLI refuses an ambiguous id, and takes --user', async () => {
+it('the CLI refuses a message id that several users have, unless --user selects one', async () => {
   const app = await opened(shop());
   const skein = async (...args) => {
     const { code, out } = await runCli([...args, '--home', app.home], false);

@@ -35,7 +35,7 @@ export const shop = () =>
 export function userNamespaceTests(run) {
   const test = (title, scenario) => it(title, () => run(shop(), scenario));
 
-  test('each user has their own keys, ids and idempotency fields', async (app) => {
+  test('messages of different users are not deduplicated by an equal idempotency key, custom id or idempotency field', async (app) => {
     for (const [type, options] of [
       [Echo, 'request-1'],
       [Echo, { id: 'order-1' }],

@@ -106,7 +106,7 @@ export function userTests(newPlace) {
     await expect(app.forgetUser('bob', { common: 'yes' })).rejects.toThrow('common');
   });
 
-  it('the user follows calls, emits, gated emits and detached children, unless their contract names another', async () => {
+  it('messages that a handler calls, emits or starts inherit its end user, unless their contract names another user', async () => {
     const seen = [];
     const relay = agent('relay', { offers: [Relay], outputs: [Emitted, Gated, Other] }, async ({ text }, ctx) => {
       await ctx.callAll(Called, [{ text }, { text }]);
@@ -143,7 +143,7 @@ export function userTests(newPlace) {
     await expect.poll(() => seen).toEqual(['ann', 'ann', 'ann']);
   });
 
-  it('perKey without a key limits each user', async () => {
+  it('a perKey rate limit that names no key field applies to each end user separately', async () => {
     const perKey = { rateLimit: { max: 1, perMs: 3_600_000 } };
     const relay = agent('relay', { offers: [Relay] }, (_, ctx) => ctx.call(Called, {}));
     const last = agent('last', { offers: [Called], perKey }, (_, ctx) => ctx.message.user);

@@ -12,7 +12,7 @@ const Pay = defineContract('pay', Type.Object({}));
 const charge = (keys) => (_, ctx) => ctx.step('charge', ({ idempotencyKey }) => void keys.push(idempotencyKey));
 
 // An empty state directory stands for a restore to the time before the first message.
-describe('idempotency keys', { timeout: 120_000 }, () => {
+describe('the idempotency keys of steps', { timeout: 120_000 }, () => {
   it("stay the same for an order's effects after a restore, but differ for other work", async () => {
     const lives = [workShop(), workShop(true)];
     for (const { shop, bank } of lives) {
@@ -25,7 +25,7 @@ describe('idempotency keys', { timeout: 120_000 }, () => {
     expect(new Set(Object.values(lives[0].keys)).size).toBe(3 * KEYS_PER_ORDER);
   });
 
-  it('keep their format, and are new in another fleet, without a key, and without stableKeys', async () => {
+  it('repeat in a fresh state directory only with the same fleet name, the same message id and stableKeys', async () => {
     const keys = [];
     const desk = agent('desk', { offers: [Job] }, (_, ctx) => ctx.call(Pay, {}));
     const agents = [desk, agent('payer', { offers: [Pay] }, charge(keys))];
@@ -41,7 +41,7 @@ describe('idempotency keys', { timeout: 120_000 }, () => {
     ]);
   });
 
-  it('of work that a restore has lost are not given to new work without a work id', async () => {
+  it('are never reused after a loss of state for messages that were sent without an id or key', async () => {
     const keys = [];
     const Plain = defineContract('plain', Type.Object({}));
     const desk = agent('desk', { offers: [Plain] }, (_, ctx) =>
@@ -93,7 +93,7 @@ describe('idempotency keys', { timeout: 120_000 }, () => {
     [{}, 4, 3],
     [{ from: 'begin' }, 6, 6],
     [{ restart: true }, 6, 6],
-  ])('of a dead letter that is retried with %j: %i effects have %i keys', async (how, effects, distinct) => {
+  ])('of a dead letter that is retried with %j: its %i side effects use %i distinct keys', async (how, effects, distinct) => {
     const keys = [];
     let isBroken = true;
     const desk = agent('desk', { inputs: [Job], maxAttempts: 1 }, async (_, ctx) => {
@@ -129,7 +129,7 @@ describe('idempotency keys', { timeout: 120_000 }, () => {
     expect(keys).toEqual([expect.stringMatching(/^skein-work/), keys[0]]);
   });
 
-  it('reach a fleet that reads the outputs of another', async () => {
+  it("stay the same after a loss of state in a fleet that consumes another fleet's outputs", async () => {
     const keys = [];
     const desk = agent('desk', { inputs: [Job], outputs: [Pay] }, (_, ctx) => ctx.emit(Pay, {}));
     const payer = agent('payer', { inputs: [Pay] }, charge(keys));

@@ -80,7 +80,7 @@ it.each([
   ['onOutput', 'onSaid', () => open({ onOutput() {}, onSaid() {} })],
   ['canary', 'next', () => replayFlow({ home, name: 'f', agents: [], canary: true, next: false })],
   ['concurrency', 'atOnce', () => openShard({ home, name: 's', concurrency: 1, atOnce: 2 })],
-])('rejects different values for %s and %s', async (name, old, call) => {
+])('rejects different values for the option aliases %s and %s', async (name, old, call) => {
   await expect(async () => call()).rejects.toThrow(`"${name}" and its deprecated alias "${old}" have different values`);
 });
 

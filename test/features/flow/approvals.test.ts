@@ -41,7 +41,7 @@ const ledgerOf = (home: string) =>
   readEntries(readApprovals(home).flows[0].store).map(({ body }) => Buffer.from(body).toString());
 
 describe('a message that needs approval', { timeout: 60_000 }, () => {
-  it('waits with its ordering key but no slot or attempt, until a recorded approval', async () => {
+  it('blocks its ordering key until it is approved, but uses no concurrency slot or attempt', async () => {
     const { home, paid, start, request } = shop();
     const app = await start();
     for (const [order, amount] of [
@@ -105,7 +105,7 @@ describe('a message that needs approval', { timeout: 60_000 }, () => {
     expect(ledgerOf(home).filter((body) => body.includes('"requested"'))).toHaveLength(1);
   });
 
-  it('is denied by a plain forbid, before and after an approval', async () => {
+  it('is denied by a forbid rule without @approval, whether or not it was already approved', async () => {
     const { home, paid, asked, start, request } = shop();
     const first = await start({ policy: POLICY + above('1000.0') });
     await first.send(Refund, { order: 'a', amount: 2000 });
@@ -146,21 +146,24 @@ describe('a message that needs approval', { timeout: 60_000 }, () => {
     expect(paid).toEqual([]);
   });
 
-  it.each(['open', 'gated'])('is held as an %s output', async (risk) => {
-    const { home, start, request } = shop();
-    const Payout = defineContract('shop.intent.payout.v1', shape, { risk });
-    const triage = agent('triage', { inputs: [Job], outputs: [Payout] }, ({ text }, ctx) =>
-      ctx.emit(Payout, { order: text, amount: Number(text) }),
-    );
-    const policy = `@approval("why") ${above('50.00', Payout.type).replace('principal', 'principal == Agent::"agent:shop/triage"')}`;
-    const app = await start({ agents: [triage], policy, rules: [{ kind: 'message', name: Payout.type }] });
-    for (const text of ['60', '5']) await app.send(Job, { text });
-    const { id, agents } = await request();
-    await eventually(async () => expect(await app.outputs()).toMatchObject([{ message: { data: { amount: 5 } } }]));
-    expect(agents).toEqual([]);
-    await decideApproval(home, id, 'approve');
-    expect(await outputsOf(app)).toMatchObject([{ amount: 5 }, { amount: 60 }]);
-  });
+  it.each(['open', 'gated'])(
+    'is held until approved if an agent emits it as an output of a contract with the risk "%s"',
+    async (risk) => {
+      const { home, start, request } = shop();
+      const Payout = defineContract('shop.intent.payout.v1', shape, { risk });
+      const triage = agent('triage', { inputs: [Job], outputs: [Payout] }, ({ text }, ctx) =>
+        ctx.emit(Payout, { order: text, amount: Number(text) }),
+      );
+      const policy = `@approval("why") ${above('50.00', Payout.type).replace('principal', 'principal == Agent::"agent:shop/triage"')}`;
+      const app = await start({ agents: [triage], policy, rules: [{ kind: 'message', name: Payout.type }] });
+      for (const text of ['60', '5']) await app.send(Job, { text });
+      const { id, agents } = await request();
+      await eventually(async () => expect(await app.outputs()).toMatchObject([{ message: { data: { amount: 5 } } }]));
+      expect(agents).toEqual([]);
+      await decideApproval(home, id, 'approve');
+      expect(await outputsOf(app)).toMatchObject([{ amount: 5 }, { amount: 60 }]);
+    },
+  );
 
   it('holds a call, and reads and shows data that is stored in a blob', async () => {
     const { home, start, request } = shop();
@@ -191,7 +194,7 @@ describe('a message that needs approval', { timeout: 60_000 }, () => {
     expect(await app.approvals()).toEqual([]);
   });
 
-  it('is held by the active policy under fleet() and openFlow, where a plain forbid still ignores open contracts', async () => {
+  it('is held by the activated policy under both fleet() and openFlow, but only fleet() applies forbid rules to low-risk contracts', async () => {
     const { root, home, paid, asked, pay, start, request } = shop();
     const reviewers = ['alice', 'bob'].map((name) => reviewer(root, name));
     const test = (amount: number, verdict: string) => ({
@@ -219,7 +222,7 @@ describe('a message that needs approval', { timeout: 60_000 }, () => {
   });
 });
 
-it('denies what needs approval but cannot wait, such as learning', async () => {
+it('denies an operation that needs approval but cannot wait for one, such as storing a memory', async () => {
   const root = temporaryDirectory('fleet');
   const reviewers = ['alice', 'bob'].map((name) => reviewer(root, name));
   const type = 'memory.intent.learn.v1';

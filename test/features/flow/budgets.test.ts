@@ -10,7 +10,7 @@ import { eventually } from '../../support/poll.ts';
 import { temporaryDirectory } from '../../support/temporary.ts';
 import { Job, Note, open, outputsOf } from '../fleet/external/fleets.ts';
 
-describe('accounts', () => {
+describe('budget accounts', () => {
   function accounts(own, whole = null, now = 0, records = new Map()) {
     const timers = new Map();
     const ledger = [];
@@ -121,7 +121,7 @@ describe('a fleet with a budget', { timeout: 60_000 }, () => {
     );
   });
 
-  it('handles one message in each window', async () => {
+  it('handles one message per budget window if each message spends the whole limit', async () => {
     const windows = [];
     const spender = agent('spender', { inputs: [Job], concurrency: 1 }, (_, ctx) => {
       windows.push(Math.floor(ctx.now / 100));

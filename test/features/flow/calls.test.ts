@@ -10,7 +10,7 @@ const [Outer, Inner] = [contract('outer'), contract('inner')];
 const Out = defineContract('test.event.out.v1', data);
 const range = (length: number): number[] => Array.from({ length }, (_, n) => n);
 
-it('joins a fan-out that is larger than the queue, in order and within its concurrency, under one correlation', async () => {
+it("ctx.callAll with more calls than the callee's queue holds keeps their order, its concurrency limit and one correlation id", async () => {
   let [running, most, runs] = [0, 0, 0];
   const correlations = new Set<string>();
   const inner = agent('inner', { offers: [Inner], waitingMax: 2, concurrency: 64 }, async ({ n }, ctx) => {
@@ -71,7 +71,7 @@ it('allows recursion at concurrency 1, but rejects a call that its own ordering 
   await expect(flow.call(Outer, { key: 'a', n: 1 })).rejects.toThrow('would deadlock: sum handles the ordering key "a"');
 });
 
-it('breaks a deadlock between two messages that call into each other’s key', async () => {
+it('breaks a deadlock between two messages that call into each other’s ordering key', async () => {
   const swap = agent('swap', { offers: [Outer] }, async ({ key, n }, ctx) => {
     if (n === 0) return 1;
     await ctx.waitForSignal('go');
@@ -207,7 +207,7 @@ it('keeps the newest outputs and expires results', async () => {
   expect(await second.outputs()).toMatchObject([{ number: 6 }]);
 });
 
-it('stores a growing state as patches, and reads it back exactly', async () => {
+it('stores a growing state as diffs, and reads it back exactly', async () => {
   const lines = range(150).map((n) => `${'😀'.repeat(n % 7)}${n}`.repeat(9));
   const wrong: number[] = [];
   const talk = agent('talk', { inputs: [Outer], state: { lines: [] as string[], count: 0 } }, ({ n }, { state, setState }) => {

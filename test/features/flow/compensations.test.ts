@@ -8,7 +8,7 @@ import { flowHome, suspended } from './fixture.ts';
 
 const Job = defineContract('test.intent.job.v1', Type.Object({}));
 
-it('aborts a compensation at a halt, and continues with it after the resume', async () => {
+it("a halt aborts a cancelled message's running compensation, which runs again after the resume", async () => {
   const { home, open } = flowHome();
   const stream = { write() {}, isTTY: false, columns: 80, rows: 24, colors: 1 };
   const skein = (...args) => main([...args, '--home', home], { ...processSurface(), stdout: stream, stderr: stream });

@@ -83,16 +83,16 @@ function checkCharges(charges) {
 }
 
 it.for(Array.from({ length: scaled(12, 500) }, (_, seed) => seed))(
-  "keeps each item's results, keys and signals through crashes, retries and reordering: seed %i",
+  'each item of ctx.map keeps its results, idempotency keys and signals through crashes, retries and reordering: seed %i',
   async (seed) => play(seed, false),
 );
 
-it('the checker detects items that are identified by position', async () => {
+it("the test's checker detects a ctx.map that identifies its items by position instead of by key", async () => {
   await expect(play(0, true)).rejects.toThrow(/exchanged identity|NonDeterminismError/);
 });
 
 it.for([[[]], [['--no-async-stack-traces']]])(
-  'needs no promise hooks, stacks or inspector: node %j',
+  'a handler with ctx.map needs no promise hooks, stack traces or inspector: node %j',
   async ([flags], { annotate }) => {
     await annotate('it starts a process');
     const program = `${import.meta.dirname}/without-inference.ts`;

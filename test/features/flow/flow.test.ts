@@ -171,7 +171,7 @@ describe('a flow', () => {
     home = top;
   });
 
-  it('dead-letters a risky intent that no policy permits or that a halt blocks', async () => {
+  it('dead-letters a message of a high-risk contract that no policy permits or that a halt blocks', async () => {
     const top = home;
     execFileSync('git', ['init', '-q'], { cwd: top });
     home = join(top, '.skein');

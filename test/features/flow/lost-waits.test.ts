@@ -206,7 +206,7 @@ describe.each(Object.entries(modes))('%s', (_, run) => {
       'an executor that resolves at once': (ctx, hear) =>
         new Promise((resolve) => resolve(void ctx.waitForSignal('stop').then(hear))),
     }),
-  )('a listener that nothing awaits gets its signal: %s', async (__, listen) => {
+  )('a background signal wait that the handler never awaits still gets its signal: %s', async (__, listen) => {
     const handler = async (___, ctx) => {
       const heard = [];
       await listen(ctx, (value) => void heard.push(value));
@@ -244,7 +244,7 @@ describe.each(Object.keys(timeouts))('a signal wait that lost a race in %s', (na
     expect(await play(handler, signals)).toEqual(['a', 'b']);
   });
 
-  it('leaves the signal to an older wait', async () => {
+  it('does not take the signal from an older wait that is still pending', async () => {
     const older = async (_, ctx) => {
       const first = awaited(ctx);
       await ctx.sleep(1);
@@ -289,7 +289,7 @@ it('fails an at-most-once handler rather than give one signal to two waits', asy
   await expect(play(handler, [[2, 'a']], { options })).rejects.toThrow('its signal has gone to a later wait');
 });
 
-it('warns once if a signal ends in a callback that may belong to a race', async () => {
+it('warns once if a signal is consumed by a then() callback that the handler may have stopped waiting for', async () => {
   const warned = warnings();
   const polled = async (ctx, promise) => {
     let value;
@@ -301,7 +301,7 @@ it('warns once if a signal ends in a callback that may belong to a race', async 
   expect(warned).toEqual([[expect.stringContaining('the signal "paid" went to a callback'), 'SkeinWarning']]);
 });
 
-it('lets a deadline end a function that has got its signal', async () => {
+it('a timer can win a Promise.race against a function that has already received its signal, which stays consumed', async () => {
   const handler = async (_, ctx) => {
     const slow = async () => [await wait(ctx), await ctx.sleep(5 * DAY)];
     const first = await Promise.race([slow(), ctx.sleep(2 * DAY).then(() => 'late')]);
@@ -310,7 +310,7 @@ it('lets a deadline end a function that has got its signal', async () => {
   expect(await play(handler, [[1, 'a']])).toEqual(['late', null]);
 });
 
-it('serves parallel waits in order after one has lost', async () => {
+it('parallel signal waits get their signals in order after an earlier wait has lost a Promise.race', async () => {
   const handler = async (_, ctx) => {
     await Promise.race([awaited(ctx), ctx.sleep(DAY)]);
     return Promise.all([awaited(ctx), awaited(ctx)]);

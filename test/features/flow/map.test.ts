@@ -19,7 +19,7 @@ async function simulate(handler, scenario = (app, id) => app.result(id), options
   return value;
 }
 
-it('returns results in the order of the items, and keeps the limit while they sleep, wait and call', async () => {
+it('ctx.map returns results in item order, and keeps its concurrency limit while items sleep, wait and call', async () => {
   const times = {};
   const handler = (_, ctx) =>
     ctx.map([3, 1, 2], { key: (days) => days, concurrency: 2 }, async (days, ctx) => {
@@ -35,7 +35,7 @@ it('returns results in the order of the items, and keeps the limit while they sl
   expect(times).toEqual({ 3: 0, 1: 0, 2: 1 });
 });
 
-it('matches items by key across a deploy that reorders, adds and removes them', async () => {
+it('ctx.map matches stored results to items by key across a deploy that reorders, adds and removes items', async () => {
   const [ran, { open }] = [[], flowHome()];
   const version = (list) =>
     agent('work', { offers: [Job] }, (_, ctx) =>
@@ -59,7 +59,7 @@ it('matches items by key across a deploy that reorders, adds and removes them', 
   expect(ran).toEqual(['gbp', 'eur', 'jpy', 'chf', 'usd']);
 });
 
-it('keeps the keys when I/O outside steps ends in another order on a retry', async () => {
+it('the steps of each ctx.map item keep their idempotency keys when a retry reaches them in another order', async () => {
   const keys = { a: [], b: [] };
   const work = agent('work', { offers: [Job] }, (_, ctx) => {
     const first = Promise.withResolvers();
@@ -79,7 +79,7 @@ it('keeps the keys when I/O outside steps ends in another order on a retry', asy
   expect(keys.a[0]).not.toBe(keys.b[0]);
 });
 
-it('finishes only the started items after a failure, and the rest on a dead-letter retry', async () => {
+it('ctx.map finishes only the started items after a failure, and the rest on a dead-letter retry', async () => {
   const ran = [];
   let isBroken = true;
   const handler = (_, ctx) =>
@@ -104,7 +104,7 @@ it('finishes only the started items after a failure, and the rest on a dead-lett
   });
 });
 
-it('keeps a failure that an item or the handler has caught', async () => {
+it('a replay does not rerun a failed step in ctx.map whose error the item or the handler has caught', async () => {
   const ran = [];
   const fail = (name, ctx) => ctx.step('try', () => (ran.push(name), Promise.reject(new Error(`${name} failed`))));
   const handler = async (_, ctx) => {
@@ -117,7 +117,7 @@ it('keeps a failure that an item or the handler has caught', async () => {
   expect(ran).toEqual(['a', 'b']);
 });
 
-it('gives each item of nested and repeated maps its own keys and random values', async () => {
+it('gives each item of nested and repeated maps its own idempotency keys and random values', async () => {
   const round = (ctx) =>
     ctx.map(['a', 'b'], byName, (_, ctx) =>
       ctx.map(['a', 'b'], byName, async (__, ctx) => [
@@ -131,7 +131,7 @@ it('gives each item of nested and repeated maps its own keys and random values',
   expect(new Set(values.flat(4)).size).toBe(32);
 });
 
-it('compensates the items of a cancelled message, each with its own key', async () => {
+it('cancelling a message runs the compensation of each ctx.map item under its own idempotency key', async () => {
   const undone = new Map();
   const handler = (_, ctx) =>
     ctx.map(['a', 'b'], byName, async (name, ctx) => {
@@ -156,7 +156,7 @@ it.each([
   ['uuid was called on an outer context', (ctx) => ctx.map(['a'], byName, () => ctx.uuid())],
   ['inside the item "b"', (ctx) => ctx.map(['a'], byName, (_, outer) => outer.map(['b'], byName, () => outer.sleep(1)))],
   ["such as '30s'", (ctx) => ctx.sleep('2 days')],
-])('refuses with: %s', async (text, run) => {
+])('invalid use of ctx.map is refused with: %s', async (text, run) => {
   await expect(simulate((_, ctx) => run(ctx), undefined, { maxAttempts: 1 })).rejects.toThrow(text);
 });
 
@@ -171,14 +171,14 @@ it.each([
     'now starts a map',
     (name, ctx) => (name === 'old' ? ctx.step('s', () => {}) : ctx.map(['a'], byName, () => {})),
   ],
-])('fails loudly if a deploy %s', async (_, text, run) => {
+])('a message in flight fails with a clear replay error if a deploy %s', async (_, text, run) => {
   let name = 'old';
   const handler = async (__, ctx) => (await run(name, ctx), ctx.sleep('2d'));
   const scenario = async (app, id) => (await app.advance(DAY), (name = 'new'), app.result(id));
   await expect(simulate(handler, scenario)).rejects.toThrow(text);
 });
 
-it('keeps the old path of a patch for a message whose items have passed it', async () => {
+it('ctx.patched returns false in ctx.map items that had already run past that point before the deploy', async () => {
   let isDeployed = false;
   const handler = (_, ctx) =>
     ctx.map(['a', 'b'], byName, async (name, ctx) => {
@@ -192,7 +192,7 @@ it('keeps the old path of a patch for a message whose items have passed it', asy
   ]);
 });
 
-it('runs thousands of items once each, across a restart', async ({ annotate }) => {
+it('ctx.map runs thousands of items once each, across a restart', async ({ annotate }) => {
   await annotate('it stores 4,000 operations');
   const list = Array.from({ length: 2000 }, (_, n) => n);
   let count = 0;
@@ -206,7 +206,7 @@ it('runs thousands of items once each, across a restart', async ({ annotate }) =
   expect(count).toBe(list.length);
 });
 
-it('records the model conversation of each item as a thread of its own', async () => {
+it('records the model conversation of each ctx.map item as a thread of its own', async () => {
   const handler = (_, outer) =>
     outer.map(['a', 'b'], byName, (_name, ctx) => new PromptLog(ctx).next('small', [])(false).model.thread);
   expect(await simulate(handler)).toEqual([1, 2]);

@@ -11,7 +11,7 @@ const simulate = async (one, scenario = (app) => app.call(Job, null)) =>
 const never = () => new Promise(() => {});
 
 describe('ctx.onExit', () => {
-  it('closes what each run has opened before the next starts, also in a handler with a long history', async () => {
+  it('cleans up after each execution of a handler before the next replay starts, also with many stored steps', async () => {
     const events = [];
     const handler = async (_, ctx) => {
       events.push('open');
@@ -25,7 +25,7 @@ describe('ctx.onExit', () => {
     expect(events).toEqual(['open', 'close', 'open', 'close', 'open', 'close']);
   });
 
-  it('runs in reverse order, and turns errors into warnings', async () => {
+  it('runs its callbacks in reverse order, and turns their errors into warnings', async () => {
     const [warnings, events] = [collectWarnings(), []];
     const handler = (_, { onExit }) => {
       onExit(() => events.push('first'));
@@ -84,14 +84,14 @@ describe('ctx.onExit', () => {
     expect(events).toEqual(['close']);
   });
 
-  it('runs at once if it is registered after the run has ended', async () => {
+  it('runs a callback at once if it is registered after the handler has ended', async () => {
     let context;
     await simulate(work((_, ctx) => void (context = ctx)));
     expect(await new Promise((resolve) => context.onExit(() => resolve('closed')))).toBe('closed');
     expect(() => context.onExit('close')).toThrow('cleanup');
   });
 
-  it('gives up on a function that hangs', async () => {
+  it('gives up on a callback that hangs', async () => {
     const [warnings, started] = [collectWarnings(), Promise.withResolvers()];
     vi.useFakeTimers({ toFake: ['setTimeout', 'clearTimeout'] });
     onTestFinished(() => void vi.useRealTimers());

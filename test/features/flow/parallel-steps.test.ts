@@ -56,23 +56,26 @@ const sameName = async (io, step, n) => (await io(n), step('load', n));
 it.each([
   ['one name', sameName],
   ['their own names', async (io, step, n) => (await io(n), step(`load ${n}`, n))],
-])('gives the workers of a pool the results of their own steps, with %s', async (_, each) => {
+])('a replay gives each worker of a promise pool the results of its own steps, when the steps have %s', async (_, each) => {
   expect(await runTwice(pool, each)).toEqual(ITEMS);
 });
 
-it.each(Object.entries({ awaitedInTurn, limited }))('matches steps by their own names in any order: %s', async (_, forAll) => {
-  const each = async (io, step, n) => (await io(n), (await step(`load ${n}`, n)) + 10 * (await step('store', n)));
-  expect(await runTwice(forAll, each)).toEqual([0, 11, 22, 33]);
-});
+it.each(Object.entries({ awaitedInTurn, limited }))(
+  'a replay matches uniquely named parallel steps to their stored results in any order: %s',
+  async (_, forAll) => {
+    const each = async (io, step, n) => (await io(n), (await step(`load ${n}`, n)) + 10 * (await step('store', n)));
+    expect(await runTwice(forAll, each)).toEqual([0, 11, 22, 33]);
+  },
+);
 
 it.each(Object.entries({ awaitedInTurn, limited }))(
-  'fails rather than guess between steps of one name: %s',
+  'a replay fails rather than guess which stored result belongs to which parallel step of the same name: %s',
   async (_, forAll) => {
     expect(await runTwice(forAll, sameName)).toMatchObject({ message: expect.stringContaining('give each its own name') });
   },
 );
 
-it('does not take a loop for parallel code if the handler is not visibly awaiting it', async () => {
+it('sequential steps of the same name replay correctly even if stack traces do not show the handler awaiting them', async () => {
   const hiddenLoop = (task) => {
     const loop = (async () => [await task(0), await task(1), await task(2), await task(3)])();
     loop.catch(() => {});
@@ -84,7 +87,7 @@ it('does not take a loop for parallel code if the handler is not visibly awaitin
 it.for([
   ['both had started', ['a', 'b']],
   ['one had started', ['a']],
-])('fails a retry rather than exchange the keys of steps of one name: %s', async ([, firstRun]) => {
+])('a retry fails rather than swap the idempotency keys of parallel steps of the same name: %s', async ([, firstRun]) => {
   const owners = new Map();
   const worker = agent('worker', { offers: [Job] }, async (_, ctx) => {
     const [allStarted, turn] = [Promise.withResolvers(), Promise.withResolvers()];
@@ -107,7 +110,7 @@ it.for([
   expect([...owners.values()]).toEqual(firstRun.map((who) => [who]));
 });
 
-it('keeps a step that finished in parallel with the step from which a retry starts', async () => {
+it('retrying a dead letter from one step does not repeat a step that finished in parallel with it', async () => {
   const ran = [];
   const worker = agent('worker', { offers: [Job] }, async (_, ctx) => {
     const [mailing, charged] = [Promise.withResolvers(), Promise.withResolvers()];

@@ -23,8 +23,8 @@ let blobs: Blobs;
 beforeEach(() => void (blobs = fileBlobs((directory = temporaryDirectory('payloads')))));
 const files = () => readdirSync(directory, { recursive: true, withFileTypes: true }).filter((entry) => entry.isFile());
 
-describe('the stored form of a payload', () => {
-  it('fits in a message and loads as the value', async () => {
+describe('a large payload that is stored in blobs', () => {
+  it('leaves a reference that fits in a message, and loads as the original value', async () => {
     const deep = JSON.parse('['.repeat(200) + ']'.repeat(200)) as Json;
     const wide = Object.fromEntries(Array.from({ length: 1500 }, (_, n) => [`k${n}`, n]));
     const forged = { sha256: '0'.repeat(64), bytes: 1 };
@@ -51,7 +51,7 @@ describe('the stored form of a payload', () => {
     );
   });
 
-  it('keeps small fields and keys in place, and stores the same large part once', async () => {
+  it('keeps small fields and keys inline, and stores the same large part once', async () => {
     const site = 's'.repeat(5000);
     const first = await storePayload(blobs, { site, order: { amount: 1, scan: LARGE } }, 'it', Page);
     const second = await storePayload(blobs, { order: { scan: LARGE, amount: 2 }, site: 'b' }, 'it', Page);

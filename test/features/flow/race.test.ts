@@ -22,7 +22,7 @@ async function simulate(handler, scenario = (app, id) => app.result(id), log = [
 
 const approval = (ctx) => ctx.race({ approved: ctx.waitForSignal('approved'), late: ctx.sleep('2d') });
 
-it('stores the winner, and ends the losing timer', async () => {
+it('ctx.race stores which operation won, and cancels the losing timer', async () => {
   let runs = 0;
   const handler = async (_, ctx) => ((runs += 1), [await approval(ctx), await ctx.waitForSignal('done')]);
   const result = await simulate(handler, async (app, id) => {
@@ -37,7 +37,7 @@ it('stores the winner, and ends the losing timer', async () => {
   expect(result).toEqual([{ name: 'approved', value: 'ada' }, true]);
 });
 
-it('leaves a late signal to the next wait', async () => {
+it('a signal that arrives after its wait has lost a ctx.race goes to the next wait', async () => {
   const handler = async (_, ctx) => {
     const { name } = await approval(ctx);
     await ctx.sleep('5d');
@@ -47,37 +47,43 @@ it('leaves a late signal to the next wait', async () => {
   expect(await simulate(handler, scenario)).toEqual(['late', 'ada']);
 });
 
-it.each([false, true])('requeues, in order, a signal that a losing wait had received (started early: %s)', async (isEarly) => {
-  const handler = async (_, ctx) => {
-    await ctx.sleep('1d');
-    const waits = { a: ctx.waitForSignal('a'), b: ctx.waitForSignal('b') };
-    if (isEarly) await ctx.sleep('1d');
-    const { value } = await ctx.race(waits);
-    await ctx.sleep('1d');
-    return [value, await ctx.waitForSignal('b'), await ctx.waitForSignal('b')];
-  };
-  const scenario = async (app, id) => {
-    for (const data of ['b1', 'b2', 'a1']) await app.signal(id, data[0], data);
-    return app.result(id);
-  };
-  expect(await simulate(handler, scenario)).toEqual(['a1', 'b1', 'b2']);
-});
+it.each([false, true])(
+  'ctx.race requeues, in order, a signal that a losing wait had received (started early: %s)',
+  async (isEarly) => {
+    const handler = async (_, ctx) => {
+      await ctx.sleep('1d');
+      const waits = { a: ctx.waitForSignal('a'), b: ctx.waitForSignal('b') };
+      if (isEarly) await ctx.sleep('1d');
+      const { value } = await ctx.race(waits);
+      await ctx.sleep('1d');
+      return [value, await ctx.waitForSignal('b'), await ctx.waitForSignal('b')];
+    };
+    const scenario = async (app, id) => {
+      for (const data of ['b1', 'b2', 'a1']) await app.signal(id, data[0], data);
+      return app.result(id);
+    };
+    expect(await simulate(handler, scenario)).toEqual(['a1', 'b1', 'b2']);
+  },
+);
 
 it.each([
   [1, { name: 'call', value: 'answer' }, ['begun', 'ended']],
   [3, { name: 'late' }, ['begun']],
-])('races a call of %i days, and cancels it if it loses', async (days, expected, steps) => {
-  const log = [];
-  const handler = async (_, ctx) => {
-    const first = await ctx.race({ call: ctx.call(Slow, days), late: ctx.sleep('2d') });
-    await ctx.sleep('10d');
-    return first;
-  };
-  expect(await simulate(handler, undefined, log)).toEqual(expected);
-  expect(log).toEqual(steps);
-});
+])(
+  'ctx.race between a two-day timer and a call that takes %i days cancels the call only if it loses',
+  async (days, expected, steps) => {
+    const log = [];
+    const handler = async (_, ctx) => {
+      const first = await ctx.race({ call: ctx.call(Slow, days), late: ctx.sleep('2d') });
+      await ctx.sleep('10d');
+      return first;
+    };
+    expect(await simulate(handler, undefined, log)).toEqual(expected);
+    expect(log).toEqual(steps);
+  },
+);
 
-it('aborts a losing step, and does not run it again in a replay', async () => {
+it('ctx.race aborts a losing step, and does not run it again in a replay', async () => {
   const reasons = [];
   const handler = async (_, ctx) => {
     const stuck = ctx.step('stuck', async ({ signal }) => (await once(signal, 'abort'), reasons.push(signal.reason.message)));
@@ -89,7 +95,7 @@ it('aborts a losing step, and does not run it again in a replay', async () => {
   expect(reasons).toEqual(['the step has lost a race']);
 });
 
-it.each([Error, NonRetryableError])('runs the whole race again when its failed winner is retried: %o', async (Failure) => {
+it.each([Error, NonRetryableError])('runs the whole ctx.race again when its failed winner is retried: %o', async (Failure) => {
   let count = 0;
   const handler = (_, ctx) => {
     const work = () => {
@@ -109,13 +115,13 @@ it.each([Error, NonRetryableError])('runs the whole race again when its failed w
   expect(count).toBe(2);
 });
 
-it('ends as a dead letter if the winner always fails', async () => {
+it('a message becomes a dead letter if the first operation to end in its ctx.race always fails', async () => {
   const handler = (_, ctx) =>
     ctx.race({ work: ctx.step('work', () => Promise.reject(new Error('down'))), late: ctx.sleep('2d') });
   await expect(simulate(handler)).rejects.toThrow('down');
 });
 
-it('keeps a failure that the handler has caught', async () => {
+it('a replay reproduces a failure of ctx.race that the handler has caught', async () => {
   let count = 0;
   const handler = async (_, ctx) => {
     const work = ctx.step('work', () => Promise.reject(new Error(`failure ${++count}`)));
@@ -133,6 +139,6 @@ it.each([
   ['violates its contract', (ctx) => ctx.race({ a: ctx.call(Slow, 'x'), b: ctx.sleep(1) })],
   ['"stop" is already in a race', async (ctx, stop) => (await ctx.race({ stop, a: ctx.sleep(1) }), ctx.race({ stop }))],
   ['"stop" has lost a ctx.race', async (ctx, stop) => (await ctx.race({ stop, a: ctx.sleep(1) }), await stop)],
-])('refuses with: %s', async (text, run) => {
+])('invalid use of ctx.race is refused with: %s', async (text, run) => {
   await expect(simulate((_, ctx) => run(ctx, ctx.waitForSignal('stop')))).rejects.toThrow(text);
 });

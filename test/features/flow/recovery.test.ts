@@ -46,7 +46,7 @@ it('does not count a graceful close as a crash of the running message', async ()
   expect(attempts).toEqual([1, 1, 1, 1]);
 });
 
-it('resumes the running and queued messages, the state and the outputs of record version 1', async () => {
+it('resumes the running and queued messages, the state and the outputs that were stored in format version 1', async () => {
   const { home, open } = flowHome();
   const message = (n: number, type = Job.type) => {
     const id = String(n).repeat(32);

@@ -30,8 +30,8 @@ async function sendAndWait(flow) {
   return id;
 }
 
-describe('a replayed operation with other data', () => {
-  it('warns once with the line, also after a restart, and returns the stored result', async () => {
+describe('a replayed handler that passes other data to a call than it did originally', () => {
+  it('causes one warning with the source line, also after a restart, and gets the stored result', async () => {
     const [warnings, { open }, data] = [collectWarnings(), flowHome(), { value: 'eur' }];
     const agents = [calling(data), rate];
     const first = await open({ agents });
@@ -52,7 +52,7 @@ describe('a replayed operation with other data', () => {
   it.each([
     ['continues once the data is the same again', 'eur', undefined],
     ['sends the new data when retried from the call', 'jpy', { from: Rate.type }],
-  ])('is a dead letter under strictReplay, which %s', async (_, value, how) => {
+  ])('leaves a dead letter under strictReplay, which %s', async (_, value, how) => {
     const data = { value: 'eur' };
     const flow = await flowHome().open({ agents: [calling(data), rate], strictReplay: true });
     const id = await sendAndWait(flow);
@@ -65,7 +65,7 @@ describe('a replayed operation with other data', () => {
     expect(await flow.result(id)).toBe(value);
   });
 
-  it('passes if an earlier release stored the operation without a hash', async () => {
+  it('is accepted if an earlier release stored the call without a hash of its data', async () => {
     const [{ open, home }, data] = [flowHome(), { value: 'eur' }];
     const options = { agents: [calling(data), rate], strictReplay: true };
     const first = await open(options);
@@ -83,7 +83,7 @@ describe('a replayed operation with other data', () => {
     expect(await flow.result(id)).toBe('eur');
   });
 
-  it('still lets a cancelled message run its compensations', async () => {
+  it('still runs its ctx.onAbort compensations under strictReplay when its message is cancelled', async () => {
     collectWarnings();
     const state = { value: 'eur', isUndone: false };
     const handler = async (_, ctx) => {
@@ -103,7 +103,7 @@ describe('a replayed operation with other data', () => {
     ['callAll', (ctx, n) => ctx.callAll(Rate, n === 1 ? ['eur', 'jpy'] : ['jpy', 'eur'])],
     ['start', (ctx, n) => ctx.start(Rate, { n })],
     ['call', (ctx, n) => ctx.call(defineContract('remote', Type.Number()), n)],
-  ])('is found in %s', async (name, operation) => {
+  ])('is reported by a simulation when it uses ctx.%s', async (name, operation) => {
     collectWarnings();
     let runs = 0;
     const handler = async (_, ctx) => void [await operation(ctx, ++runs), await ctx.sleep(1000)];
@@ -123,7 +123,7 @@ describe('a replayed operation with other data', () => {
   });
 });
 
-describe('the stored hash', () => {
+describe('the stored hash that detects changed call data in a replay', () => {
   it('ignores the order of fields, and differs between messages', () => {
     expect(matchesHash({ b: [1, { c: 2 }], a: 1 }, 'm1', hashData({ a: 1, b: [1, { c: 2 }] }, 'm1', []))).toBe(true);
     expect(hashData({ a: 1 }, 'm1', [])).not.toBe(hashData({ a: 1 }, 'm2', []));
@@ -137,7 +137,7 @@ describe('the stored hash', () => {
     expect(matchesHash(data('1234', 2), 'm', stored)).toBe(false);
   });
 
-  it('leaves out the fields that any contract of the fleet encrypts', async () => {
+  it('ignores a field if any contract of the fleet encrypts a field of that name', async () => {
     const Card = defineContract('card', Type.Object({ pin: Type.Number() }), { encrypted: ['pin'] });
     let pin = 0;
     const handler = async (_, ctx) => void [await ctx.call(Rate, { pin: ++pin }), await ctx.sleep(1000)];
@@ -157,7 +157,7 @@ describe('simulateFleet', () => {
     return 'shipped';
   };
 
-  it('reports a step whose variable has another value in a replay, and runs the handler no more often', async () => {
+  it('reports a step that captures a variable whose value differs in a replay, without extra runs of the handler', async () => {
     const warnings = collectWarnings();
     const handler = shipping();
     let runs = 0;
@@ -173,7 +173,7 @@ describe('simulateFleet', () => {
     expect(runs).toBe(4);
   });
 
-  it('fails on it under strictReplay', async () => {
+  it('fails under strictReplay if a step captures a variable whose value differs in a replay', async () => {
     await expect(simulate(shipping(), { strictReplay: true })).rejects.toMatchObject({
       code: 'scenario-failed',
       cause: { name: 'NonDeterminismError', message: expect.stringContaining(lineOf(import.meta, 'B')) },
@@ -185,7 +185,7 @@ describe('simulateFleet', () => {
     await expect(simulate(handler, { strictReplay: true })).rejects.toThrow('agent work changes its result when it is replayed');
   });
 
-  it('finds nothing in a retry of an item of ctx.map that uses its context', async () => {
+  it("reports no nondeterminism when a retried ctx.map item's steps read ctx.attempt and ctx.uuid()", async () => {
     let failures = 0;
     const handler = (_, outer) =>
       outer.map(['a'], { key: String }, async (_item, ctx) => {
@@ -199,7 +199,7 @@ describe('simulateFleet', () => {
     expect(failures).toBe(2);
   });
 
-  it('finds nothing in a handler that obeys the rules, under faults and retries', async () => {
+  it('reports no nondeterminism in a deterministic handler, under faults and retries', async () => {
     const warnings = collectWarnings();
     class Client {
       session = newId();

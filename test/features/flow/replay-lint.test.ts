@@ -13,7 +13,7 @@ const Job = defineContract('job', Type.Null(), { result: Type.Any() });
 const found = (source) => findUnstableUses(source).map(({ name }) => name);
 const waiting = (body) => `async (data, ctx) => {\n${body}\nawait ctx.sleep(1)\n}`;
 
-describe('the scan of a handler', () => {
+describe("the scan of a handler's source for nondeterministic code", () => {
   it.each([
     ['const id = crypto.randomUUID();', 'randomUUID()'],
     ['const id = (0, node_crypto_1.randomUUID)();', 'randomUUID()'],
@@ -71,13 +71,13 @@ describe('the scan of a handler', () => {
     expect(found(source)).toEqual(isReplayed ? ['Date.now()'] : []);
   });
 
-  it('accepts every truncation of a handler', () => {
+  it('does not throw on source text that is cut off at any position', () => {
     const source = waiting('class A { b(c) { return `${Date.now()}`; } } [1].map((x) => (x ? { y: () => 1 } : new Date()));');
     for (let end = 0; end < source.length; end++) expect(found(source.slice(0, end))).toBeInstanceOf(Array);
   });
 });
 
-describe('opening a flow', () => {
+describe('opening a flow whose handler has nondeterministic code', () => {
   it('warns once with the file and line, but still runs the handler', async () => {
     const warnings = collectWarnings();
     const { open } = flowHome();
@@ -106,14 +106,17 @@ describe('opening a flow', () => {
     expect(warnings()).toEqual([]);
   });
 
-  it('follows a source map, and finds the comment that the compiler removed', { timeout: 60_000 }, async ({ annotate }) => {
-    await annotate('starts a process');
-    const { home } = flowHome();
-    const skein = fileURLToPath(new URL('../../../src/entry/index.ts', import.meta.url));
-    const protocol = fileURLToPath(new URL('../../../src/core/protocol/index.ts', import.meta.url));
-    writeFileSync(
-      join(home, 'main.ts'),
-      `import { agent, openFlow } from ${JSON.stringify(skein)};
+  it(
+    'reports the original line through a source map, and honours a suppression comment that the compiler removed',
+    { timeout: 60_000 },
+    async ({ annotate }) => {
+      await annotate('starts a process');
+      const { home } = flowHome();
+      const skein = fileURLToPath(new URL('../../../src/entry/index.ts', import.meta.url));
+      const protocol = fileURLToPath(new URL('../../../src/core/protocol/index.ts', import.meta.url));
+      writeFileSync(
+        join(home, 'main.ts'),
+        `import { agent, openFlow } from ${JSON.stringify(skein)};
       import { defineContract, Type } from ${JSON.stringify(protocol)};
       interface Removed {
         by: 'the compiler';
@@ -124,18 +127,19 @@ describe('opening a flow', () => {
         await ctx.sleep(Math.random());
       });
       await (await openFlow({ name: 'test', home: 'state', agents: [work] })).close();`,
-    );
-    const compilerOptions = { target: 99, module: 99, inlineSourceMap: true, removeComments: true };
-    const { outputText } = ts.transpileModule(readFileSync(join(home, 'main.ts'), 'utf8'), {
-      fileName: 'main.ts',
-      compilerOptions,
-    });
-    writeFileSync(join(home, 'main.mjs'), outputText);
-    const output = execFileSync(process.execPath, ['--enable-source-maps', 'main.mjs'], {
-      cwd: home,
-      encoding: 'utf8',
-      stdio: 'pipe',
-    });
-    expect(output.trim().split('\n')).toEqual([expect.stringContaining('/main.ts:9: agent work uses Math.random()')]);
-  });
+      );
+      const compilerOptions = { target: 99, module: 99, inlineSourceMap: true, removeComments: true };
+      const { outputText } = ts.transpileModule(readFileSync(join(home, 'main.ts'), 'utf8'), {
+        fileName: 'main.ts',
+        compilerOptions,
+      });
+      writeFileSync(join(home, 'main.mjs'), outputText);
+      const output = execFileSync(process.execPath, ['--enable-source-maps', 'main.mjs'], {
+        cwd: home,
+        encoding: 'utf8',
+        stdio: 'pipe',
+      });
+      expect(output.trim().split('\n')).toEqual([expect.stringContaining('/main.ts:9: agent work uses Math.random()')]);
+    },
+  );
 });

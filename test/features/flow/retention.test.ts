@@ -107,7 +107,7 @@ it('explains a message by its id, its key or a message that it caused, with its 
   expect(await explain('order-3')).toMatchObject({ ok: false, problem: { kind: 'missing', details: [] } });
 });
 
-it('replays steps, waits and calls from their recorded results, over a range whose state is older', async () => {
+it('replayFlow replays a time range from recorded results, even if its messages depend on state from before the range', async () => {
   await open();
   await order('a');
   const waiting = await order('w', 'wait', 'slow');
@@ -129,7 +129,7 @@ it('replays steps, waits and calls from their recorded results, over a range who
   await expect(replay(1, { from: to, to: from })).rejects.toThrow('later than');
 });
 
-it.each(['running', 'stopped'])('prunes a %s flow, keeps its open message, and says what is gone', async (state) => {
+it.each(['running', 'stopped'])('pruning a %s flow keeps its unfinished message, and reports what was removed', async (state) => {
   await open();
   const done = await order('old');
   const waiting = await order('open', 'wait', 'slow');
@@ -197,7 +197,7 @@ it('prunes automatically only with a retention option', async ({ annotate }) => 
   expect(verifyAllLedgers(places(), [], null).value).toMatchObject({ sound: true });
 }, 90_000);
 
-it('keeps a three-step item in under 5.4 kB, and returns most of that when it is pruned', async ({ annotate }) => {
+it('stores a message with three steps in under 5.4 kB, and frees most of that space when it is pruned', async ({ annotate }) => {
   await annotate('needs enough items to fill several blocks');
   const Item = Type.Object({ n: Type.Integer(), text: Type.String() });
   const [A, B, C] = ['a', 'b', 'c'].map((name) => defineContract(`shop.event.${name}.v1`, Item));

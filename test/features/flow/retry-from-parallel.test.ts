@@ -52,14 +52,17 @@ const orders = (concurrency, name) => async (ctx, step) => {
 };
 const [own, shared] = [(name, one) => `${name} ${one}`, (name) => name];
 
-it.each([1, 3])('repeats one item and what follows the map, at a concurrency of %i', async (concurrency) => {
-  expect(await retried(orders(concurrency, own), ['mail'], 'reserve a', 'charge b')).toEqual([
-    'charge a!, mail!, reserve a!, total!',
-    'charge b!, mail!, total!',
-  ]);
-});
+it.each([1, 3])(
+  'a retry from a step of one ctx.map item repeats only that item and the steps after the map, at a concurrency of %i',
+  async (concurrency) => {
+    expect(await retried(orders(concurrency, own), ['mail'], 'reserve a', 'charge b')).toEqual([
+      'charge a!, mail!, reserve a!, total!',
+      'charge b!, mail!, total!',
+    ]);
+  },
+);
 
-it("keeps the key of another item's failed step, through several retries", async () => {
+it("retries from a step of one ctx.map item keep the idempotency key of another item's failed step", async () => {
   expect(await retried(orders(3, own), ['charge a', 'charge b'], 'reserve a', 'reserve b', 'reserve c')).toEqual([
     'charge a!, charge b=, reserve a!',
     'charge a=, charge b!, reserve b!',
@@ -67,18 +70,18 @@ it("keeps the key of another item's failed step, through several retries", async
   ]);
 });
 
-it("resolves an ambiguous step name to the failed item's step", async () => {
+it('a retry from a step name that several ctx.map items share starts at the step of the item that failed', async () => {
   expect(await retried(orders(3, shared), ['charge b'], 'reserve')).toEqual(['charge b!, mail, reserve b!, total']);
 });
 
-it('refuses a name that may mean several items, and changes no key', async () => {
+it('a retry from a step name that several failed ctx.map items share is refused, and changes no idempotency key', async () => {
   expect(await retried(orders(3, shared), ['charge a', 'charge b'], 'reserve', undefined)).toEqual([
     expect.stringMatching(/2 items of ctx.map have a step "reserve"; give the number of one instead: #\d+, #\d+/),
     'charge a=, charge b=, mail, total',
   ]);
 });
 
-it('repeats the rest of the enclosing items of a nested map, but no parallel work', async () => {
+it('a retry from a step in a nested ctx.map repeats the later steps of the enclosing items, but no parallel work', async () => {
   const handler = async (ctx, step) => {
     const groups = ctx.map(['x', 'y'], byName, async (group, ctx) => {
       await ctx.map(['a', 'b'], byName, (one, ctx) => ctx.sleep(1000).then(() => step(ctx, `charge ${group}${one}`)));
@@ -95,7 +98,7 @@ it('repeats the rest of the enclosing items of a nested map, but no parallel wor
 it.each([
   ['first', 'first!, mail!'],
   ['second', 'mail!, second!'],
-])("keeps the keys of a race's other operations when a retry starts from the %s", async (from, expected) => {
+])("keeps the idempotency keys of a race's other operations when a retry starts from the %s", async (from, expected) => {
   const handler = async (ctx, step) => {
     await ctx.race({ first: step(ctx, 'first'), second: step(ctx, 'second') });
     await step(ctx, 'mail');
@@ -105,7 +108,7 @@ it.each([
   expect(ran.replace(', second=', '')).toBe(expected);
 });
 
-it('previews what repeats and what is kept', async ({ annotate }) => {
+it('skein dlq retry --from --dry-run lists the steps that would run again and those that would be kept', async ({ annotate }) => {
   await annotate('opens a fleet and runs a command');
   const work = agent('work', { offers: [Job] }, async (_, ctx) => {
     await ctx.map(['a', 'b'], { ...byName, concurrency: 1 }, (one, ctx) => ctx.step(one, () => {}));

@@ -27,7 +27,7 @@ function recorder() {
   };
 }
 
-it('has the count and the latency of every interval in bounded storage, across restarts and idle days', async () => {
+it("the metrics time series keeps each interval's message count and latency in bounded storage, across restarts and idle days", async () => {
   const { tables, read, complete, restart } = recorder();
   const random = seededRandom('series');
   const all = [];
@@ -49,7 +49,7 @@ it('has the count and the latency of every interval in bounded storage, across r
   expect(tables.sample.size).toBeLessThanOrEqual(276);
 });
 
-it('reports missing data if the range starts before the first sample', async () => {
+it('the metrics time series reports missing data if the requested range starts before the first sample', async () => {
   const { counters, read, complete } = recorder();
   const at = Date.UTC(2026, 0);
   counters.done('work', 5);

@@ -50,7 +50,7 @@ it.each([false, true])('skips invalid signals that came before their wait (atMos
   expect(await flow.result(id)).toEqual({ yes: false });
 });
 
-it('does not wait again for a signal that an earlier version of the handler has acted on', async () => {
+it("a message fails instead of waiting again if a deploy's stricter schema rejects a signal that it has already consumed", async () => {
   const { open } = flowHome();
   const version = (contract) =>
     agent('worker', { offers: [Job] }, async (_, ctx) => [await ctx.waitForSignal(contract), await ctx.waitForSignal('go')]);

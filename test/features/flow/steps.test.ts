@@ -9,7 +9,7 @@ const Job = defineContract('test.intent.job.v1', Type.Object({ key: Type.Optiona
 });
 const Answer = defineContract('test.event.answer.v1', Type.Object({ yes: Type.Boolean() }));
 
-it('runs a stored step once across retries, waits and a restart, with the same time, numbers and field order', async () => {
+it('a finished step runs once across retries, waits and a restart, and replays see the same time, random numbers and field order', async () => {
   const { open } = flowHome();
   const ran: string[] = [];
   const seen = new Set<string>();
@@ -42,7 +42,7 @@ it('runs a stored step once across retries, waits and a restart, with the same t
   expect(left.flat()).toEqual([]);
 });
 
-it('gives parallel branches with repeated step names their own results when it runs again', async () => {
+it('gives parallel branches with repeated step names their own results in a replay', async () => {
   let ran = 0;
   const gates = [0, 1, 2].map(() => Promise.withResolvers<void>());
   const worker = agent('worker', { offers: [Job] }, async (_, ctx) => {
@@ -65,7 +65,7 @@ it('gives parallel branches with repeated step names their own results when it r
   expect(ran).toBe(6);
 });
 
-it('keeps a failure that the handler has acted on, and retries a step on request', async () => {
+it('a failing step runs maxAttempts times, and a replay rethrows its caught error without running it again', async () => {
   const ran: string[] = [];
   const fail = (name: string) => (): never => {
     ran.push(name);
@@ -81,7 +81,7 @@ it('keeps a failure that the handler has acted on, and retries a step on request
   expect(ran).toEqual(['a', 'a']);
 });
 
-it('holds no slot and no timeout while it waits, but keeps its ordering key', async () => {
+it('a waiting handler uses no concurrency slot and does not time out, but still blocks its ordering key', async () => {
   const order: number[] = [];
   const worker = agent('worker', { inputs: [Job], concurrency: 1, waitingMax: 4, timeoutMs: Infinity }, async ({ n }, ctx) => {
     if (n < 10) await ctx.waitForSignal('go');
@@ -98,7 +98,7 @@ it('holds no slot and no timeout while it waits, but keeps its ordering key', as
   expect(order).toEqual([11, 0, 10]);
 });
 
-it('keeps early signals in order, passes them to a later stage, and returns null at the deadline', async () => {
+it("signals sent before their wait stay in order and reach the message's later agents, and a wait returns null at its timeout", async () => {
   const Next = defineContract('test.event.next.v1', Type.Number());
   const sent = Promise.withResolvers<void>();
   const got: unknown[] = [];
@@ -160,7 +160,7 @@ it.each<[string, Parameters<typeof agent<readonly [typeof Job]>>[2]]>([
   ['the result of step "code" cannot be stored', (_, ctx) => ctx.step('code', () => ({ run() {} }))],
   ['never', (_, ctx) => ctx.step('final', () => Promise.reject(new NonRetryableError('never')))],
   ['no agent offers test.event.answer.v1', (_, ctx) => ctx.call(Answer, { yes: true })],
-])('fails without a retry with "%s"', async (detail, handler) => {
+])('a message is dead-lettered without a retry on the permanent error "%s"', async (detail, handler) => {
   const flow = await flowHome().open({ inputs: [Job], agents: [agent('worker', { inputs: [Job] }, handler)] });
   await expect(flow.call(Job, { n: 0 })).rejects.toThrow(detail);
   expect(await flow.deadLetters()).toMatchObject([{ triesTotal: 1 }]);

@@ -21,7 +21,7 @@ function manualWriter() {
   return { writer, events, commits, timers, write, commit, endStep };
 }
 
-it('commits the waiting chunks of a step together with its result', async () => {
+it("commits a step's buffered stream chunks in the same transaction as its result", async () => {
   const home = temporaryDirectory('stream-writer');
   const Asked = defineContract('asked', Type.Null());
   const writer = agent('writer', { takes: [Asked] }, async (_, ctx) => {
@@ -49,7 +49,7 @@ it('commits the waiting chunks of a step together with its result', async () => 
   expect(commits).toEqual(Array.from({ length: 10 }, (_, n) => [`chunk ${n}`, `result ${n}`]));
 });
 
-it('sends a result only once the earlier batches are durable', async () => {
+it("submits a step's result only once its earlier batches of stream chunks are durable", async () => {
   const { events, write, commit, endStep } = manualWriter();
   await write('1');
   await write('2');
@@ -61,7 +61,7 @@ it('sends a result only once the earlier batches are durable', async () => {
   expect(events).toEqual(['[1]', '[2]', 'result']);
 });
 
-it('holds a result back while its last chunk is being committed', async () => {
+it("holds a step's result back while its last stream chunk is being committed", async () => {
   const { events, write, commit, endStep } = manualWriter();
   await write('1');
   const ended = endStep();
@@ -72,7 +72,7 @@ it('holds a result back while its last chunk is being committed', async () => {
   expect(events).toEqual(['[1]', 'result']);
 });
 
-it('repeats a failed write without the result', async () => {
+it("resends stream chunks whose commit failed, without sending the step's result again", async () => {
   const { writer, events, commits, timers, endStep } = manualWriter();
   void writer.add({ entry: '1' });
   await endStep();
@@ -93,7 +93,7 @@ it('does not leave a step waiting when the writer closes', async () => {
   expect(events).toEqual(['[1]', 'result']);
 });
 
-it('does not delay the first write after a step', async () => {
+it('sends the first stream chunk after a step immediately, without a batching delay', async () => {
   const { writer, timers, commit, endStep } = manualWriter();
   for (let n = 0; n < 10; n++) {
     void writer.add({ entry: String(n) });

@@ -115,17 +115,23 @@ const cases = Object.keys(charges).flatMap((name) =>
   (name === 'a call' ? ['a suspension'] : ['a suspension', 'a failure', 'a crash']).map((how) => [name, how]),
 );
 
-it.each(cases)('a worker pool fails before a replay causes a wrong effect, with %s and after %s', async (name, how) => {
-  // With three items, no worker has a second one.
-  for (const size of [3, 7]) expect(await interrupted(pool(size), charges[name], how)).toMatch(SWAPPED);
-});
+it.each(cases)(
+  "a handler's promise pool fails before a replay can swap its items' step results, with %s and after %s",
+  async (name, how) => {
+    // With three items, no worker has a second one.
+    for (const size of [3, 7]) expect(await interrupted(pool(size), charges[name], how)).toMatch(SWAPPED);
+  },
+);
 
-it.each(cases)('a parallel map continues, with %s and after %s', async (name, how) => {
-  expect(await interrupted(mapped, charges[name], how)).toEqual(receipts(3));
-});
+it.each(cases)(
+  'a handler that maps items to parallel steps replays with the right results, with %s and after %s',
+  async (name, how) => {
+    expect(await interrupted(mapped, charges[name], how)).toEqual(receipts(3));
+  },
+);
 
 it.each(['a suspension', 'a failure', 'a crash'])(
-  'a worker pool continues after %s if each worker gets the same items',
+  "a handler's promise pool replays correctly after %s if each worker gets the same items",
   async (how) => {
     expect(await interrupted(pool(3), charges['a fresh token'], how, false)).toEqual(receipts(3));
     expect(await interrupted(pool(7, 'before'), charges['a fresh token'], how)).toEqual(receipts(7));
@@ -135,14 +141,14 @@ it.each(['a suspension', 'a failure', 'a crash'])(
 const throughThis = (ctx, n, charge) => new Worker(n, charge).start(ctx);
 
 it.each(['a suspension', 'a failure', 'a crash'])(
-  'steps that use `this` fail after %s only if their order changed',
+  'parallel steps that read their input through `this` fail on replay after %s only if their order changed',
   async (how) => {
     for (const size of [3, 7]) expect(await interrupted(pool(size), throughThis, how)).toMatch(SWAPPED);
     expect(await interrupted(mapped, throughThis, how, false)).toEqual(receipts(3));
   },
 );
 
-it('steps that capture the same input and a client replay in any order', async () => {
+it('parallel steps whose closures capture only the same client object replay in any order', async () => {
   const sampling = (io, each, ctx) => {
     const client = new Worker({ a: { b: { c: { d: {} } } } }, () => 'a sample');
     return Promise.all(range(3).map(async (n) => (await io(n), await ctx.step('sample', () => client.run()), each(n))));

@@ -197,7 +197,7 @@ export function trackerConformance(getService: () => TrackerService): void {
     expect(proxy.requests).toEqual([]);
   });
 
-  it('changes the version with the ticket, its comments and its open blockers', async () => {
+  it('changes the version that polls compare when a ticket, its comments or its open blockers change', async () => {
     const [id, blocker] = [await ticket(), await service.issue('Ada', 'First', '', [])];
     const expectChange = versionWatcher(() => tracker.versions(), id);
     await expectChange();
@@ -261,7 +261,7 @@ export function trackerConformance(getService: () => TrackerService): void {
     expect(await service.bodies(id)).toHaveLength(texts.length + 1);
   });
 
-  it('keeps one comment for each key, also after a lost response, and writes only a change', async () => {
+  it('keeps one ticket comment per comment key, also after a lost response, and edits it only if its text changed', async () => {
     const id = await ticket();
     proxy.losesNextWrite = true;
     await expect(tracker.comment(id, 'status', 'Working')).rejects.toMatchObject({ code: 'unavailable' });
@@ -297,7 +297,7 @@ export function trackerConformance(getService: () => TrackerService): void {
     );
   });
 
-  it('completes a ticket once', async () => {
+  it('marks a ticket as completed only once', async () => {
     const id = await ticket();
     for (const each of [id, id, '999999']) await tracker.complete(each);
     expect(await tracker.read(id)).toMatchObject({ isActive: false });
@@ -370,7 +370,7 @@ export function trackerConformance(getService: () => TrackerService): void {
       ['the primary limit', json(403, { message: 'Forbidden' }, reset), 900_000],
       ['a secondary limit', json(403, { message: 'You have exceeded a secondary rate limit' }), 60_000],
       ['a GraphQL error', json(200, { errors: [{ type: 'RATE_LIMITED', message: 'Exceeded' }] }, reset), 900_000],
-    ])('sends nothing for as long as %s asks', async (_, fault, retryAfterMs) => {
+    ])('sends no further request until the rate-limit delay given by %s has passed', async (_, fault, retryAfterMs) => {
       vi.useFakeTimers({ toFake: ['Date'] });
       proxy.fault = fault;
       await expect(tracker.versions()).rejects.toMatchObject({ code: 'rate-limit', retryAfterMs });
@@ -447,7 +447,7 @@ export function forgeConformance(getService: () => ForgeService): void {
     await expect(forge.read(999_999)).rejects.toMatchObject({ code: 'refused' });
   });
 
-  it('reads checks, comments and submitted reviews, and changes the version with each', async () => {
+  it("reads a pull request's checks, comments and submitted reviews, and a poll notices a change in each", async () => {
     const { number, url } = await publish();
     await expect.poll(async () => (await forge.read(number)).hasConflict).toBe(false);
     const expectChange = versionWatcher(() => forge.versions(`skein/${serial}/`), branch);
@@ -526,7 +526,7 @@ export function forgeConformance(getService: () => ForgeService): void {
     }
   });
 
-  it('reports a draft, a reopening and a new base, and keeps that base if asked to', async () => {
+  it('reports that a pull request became a draft, was reopened or has a new base branch, which keepsBase preserves', async () => {
     const base = `release-${serial}`;
     await service.push(base, 'base.txt');
     const { number } = await publish();
@@ -562,7 +562,7 @@ export function forgeConformance(getService: () => ForgeService): void {
     expect(comments.filter(({ isFromWriter }) => isFromWriter).map(({ authors }) => authors)).toEqual([['bob']]);
   });
 
-  it('keeps one comment for each key, in the conversation or in a thread, and never lists its own', async () => {
+  it('keeps one pull request comment per comment key, also in a review thread, and omits its own comments when reading', async () => {
     const { number } = await publish();
     await service.review('Ada', number, 'CHANGES_REQUESTED', 'Not yet', [{ path: file, line: 1, body: 'Rename this' }]);
     await expect.poll(async () => (await forge.read(number)).hasConflict).toBe(false);
@@ -603,7 +603,7 @@ export function forgeConformance(getService: () => ForgeService): void {
     expect(inThread).toMatchObject([{ authors: ['ada'] }, { authors: ['bob'], text: 'Thanks', path: file }]);
   });
 
-  it('replies in the conversation if the thread is gone', async () => {
+  it('posts a reply as a top-level pull request comment if its review thread was deleted', async () => {
     const { number: other } = await publish();
     await service.review('Ada', other, 'CHANGES_REQUESTED', 'Not yet', [{ path: file, line: 1, body: 'Rename this' }]);
     const { thread } = (await forge.read(other)).comments.find(({ path }) => path === file)!;
@@ -634,7 +634,7 @@ export function forgeConformance(getService: () => ForgeService): void {
     await expect(forge.checkAccess!(NEEDS)).rejects.toMatchObject({ code: 'unavailable' });
   });
 
-  it('reports a conflict with the base, and gives the reason not to merge', async () => {
+  it('reports that a pull request conflicts with its base branch, and gives the reason why it cannot be merged', async () => {
     const { number } = await publish();
     await expect.poll(async () => (await forge.read(number)).hasConflict).toBe(false);
     const before = (await forge.versions(branch)).get(branch);
@@ -645,7 +645,7 @@ export function forgeConformance(getService: () => ForgeService): void {
     expect(await forge.merge(number, head)).toEqual(expect.any(String));
   });
 
-  it('merges only the expected head, and only once', async () => {
+  it('merges a pull request only at the expected head commit, and only once', async () => {
     const { number } = await publish();
     await expect.poll(async () => (await forge.read(number)).hasConflict).toBe(false);
     expect(await forge.merge(number, 'f'.repeat(40))).toMatch(/head/i);

@@ -36,7 +36,7 @@ it('joins the required checks of the branch protection and of rulesets', async (
   expect(await required()).toEqual([['CI / test (pull_request)', 'cla'], undefined]);
 });
 
-it('names no required checks unless it knows all of them', async () => {
+it('marks no check of a pull request as required if it cannot determine the full list of required checks', async () => {
   const limited = await open(github.credentials.fineGrained('bot', DOCUMENTED));
   github.job(head, null, 'scan', 'SUCCESS');
   github.rules.set('main', [requires('test')]);
@@ -50,7 +50,7 @@ it('names no required checks unless it knows all of them', async () => {
   expect(await required()).toEqual([[], undefined]);
 });
 
-it('compares a failure with the newest result on the base, and a poll notices each change', async () => {
+it("compares a pull request's failed check with its newest result on the base branch, and a poll notices each change", async () => {
   const versions = new Set();
   const onBase = async () => {
     versions.add((await forge.versions('skein/')).get('skein/a'));
@@ -71,7 +71,7 @@ it('compares a failure with the newest result on the base, and a poll notices ea
   expect(versions.size).toBe(5);
 });
 
-it('reports that a merge would rebase', async () => {
+it('reports when the repository would merge a pull request by rebasing it', async () => {
   github.settings.methods = ['merge', 'rebase'];
   expect((await forge.read(number)).mergesByRebase).toBeUndefined();
   github.rules.set('main', [{ type: 'required_linear_history' }]);

@@ -38,7 +38,7 @@ function app(permissions: Permissions | null = APP) {
   return { SKEIN_GITHUB_APP_ID: '42', SKEIN_GITHUB_APP_KEY_FILE: file };
 }
 
-describe('a token that may not read check runs', () => {
+describe('the GitHub client with a token that may not read check runs', () => {
   it.each([
     [[], [], []],
     [['SUCCESS'], [], ['CI / job 0 (push) passed']],
@@ -48,34 +48,40 @@ describe('a token that may not read check runs', () => {
     [['FAILURE'], ['SUCCESS'], ['CI / job 0 (push) failed']],
     [[], ['SUCCESS'], [`${UNREADABLE} (passed) passed`]],
     [[], ['NEUTRAL'], [`${UNREADABLE} (none is known to have passed) skipped`]],
-  ])("reports the jobs %j and another app's checks %j", async (jobs, others, expected) => {
-    const number = github.pullRequest('bot', 'topic', 'main', 'Title');
-    for (const [i, result] of jobs.entries()) github.job(github.branches.get('topic')!, 'CI', `job ${i}`, result);
-    for (const result of others) github.job(github.branches.get('topic')!, null, 'Scanner', result);
-    for (const env of [fineGrained(), app(DOCUMENTED)]) {
-      const forge = await open(env);
-      expect([...(await forge.versions('')).keys()]).toEqual(['topic']);
-      const { checks } = await forge.read(number);
-      expect(checks.map(({ name, state }) => `${name} ${state}`)).toEqual(expected);
-      for (const { name, state, isTransient = false } of checks)
-        expect(isTransient).toBe(name.startsWith(UNREADABLE) && state !== 'passed');
-    }
-  });
+  ])(
+    "derives a pull request's checks from Actions jobs with the results %j and another app's checks with %j",
+    async (jobs, others, expected) => {
+      const number = github.pullRequest('bot', 'topic', 'main', 'Title');
+      for (const [i, result] of jobs.entries()) github.job(github.branches.get('topic')!, 'CI', `job ${i}`, result);
+      for (const result of others) github.job(github.branches.get('topic')!, null, 'Scanner', result);
+      for (const env of [fineGrained(), app(DOCUMENTED)]) {
+        const forge = await open(env);
+        expect([...(await forge.versions('')).keys()]).toEqual(['topic']);
+        const { checks } = await forge.read(number);
+        expect(checks.map(({ name, state }) => `${name} ${state}`)).toEqual(expected);
+        for (const { name, state, isTransient = false } of checks)
+          expect(isTransient).toBe(name.startsWith(UNREADABLE) && state !== 'passed');
+      }
+    },
+  );
 
   it.each([
     [{ contents: 'write' }, 'result unknown'],
     [{ statuses: 'read' }, 'at least one failed'],
     [{ statuses: 'read', checks: 'read' }, 'at least one failed'],
-  ] as const)('does not hide a failed job from an app with only %j', async (permissions, result) => {
-    const number = github.pullRequest('bot', 'topic', 'main', 'Title');
-    github.job(github.branches.get('topic')!, 'CI', 'test', 'FAILURE');
-    github.job(github.branches.get('topic')!, 'Docs', 'test', 'SUCCESS');
-    const forge = await open(app({ ...permissions, pull_requests: 'write' }));
-    expect((await forge.versions('')).size).toBe(1);
-    expect((await forge.read(number)).checks).toMatchObject([{ name: `${UNREADABLE} (${result})`, state: 'pending' }]);
-  });
+  ] as const)(
+    'reports a failed job as a pending check, never a pass, as a GitHub App with only the permissions %j',
+    async (permissions, result) => {
+      const number = github.pullRequest('bot', 'topic', 'main', 'Title');
+      github.job(github.branches.get('topic')!, 'CI', 'test', 'FAILURE');
+      github.job(github.branches.get('topic')!, 'Docs', 'test', 'SUCCESS');
+      const forge = await open(app({ ...permissions, pull_requests: 'write' }));
+      expect((await forge.versions('')).size).toBe(1);
+      expect((await forge.read(number)).checks).toMatchObject([{ name: `${UNREADABLE} (${result})`, state: 'pending' }]);
+    },
+  );
 
-  it('rereads an unfinished pull request periodically if it cannot count the checks either', async () => {
+  it('rereads a pull request with running CI jobs on a timer if GitHub also hides the counts of its checks', async () => {
     vi.useFakeTimers({ toFake: ['Date'] });
     github.pullRequest('bot', 'topic', 'main', 'Title');
     github.job(github.branches.get('topic')!, 'CI', 'test', null);
@@ -93,7 +99,7 @@ describe('a token that may not read check runs', () => {
   });
 });
 
-it('a blocker in a repository that the token cannot read still blocks', async () => {
+it('a ticket stays blocked by an issue in a repository that the token cannot read', async () => {
   const [number, blocker] = [github.issue('ada', 'Title', '', ['skein']), github.issue('ada', 'First')];
   github.items.get(blocker).repository = { nameWithOwner: 'acme/other' };
   github.block(number, blocker);
@@ -135,7 +141,7 @@ describe('checkAccess', () => {
     ['issues', 'read', '"Issues: Read and write"'],
     ['statuses', undefined, '"Commit statuses: Read-only"'],
     ['actions', undefined, '"Actions: Read-only"'],
-  ])('names the permission %s of a fine-grained token and of an app', async (name, level, expected) => {
+  ])('names the missing permission %s of a fine-grained token and of an app', async (name, level, expected) => {
     const permissions = { ...APP, [name]: level };
     for (const env of [fineGrained(permissions), app(permissions)]) expect((await check(env)).missing).toEqual([expected]);
   });

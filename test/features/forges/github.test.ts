@@ -184,18 +184,21 @@ describe('GitHub', () => {
       ['completed', 'action_required', 'pending'],
       ['completed', 'startup_failure', 'failed'],
       ['completed', 'cancelled', 'cancelled'],
-    ])('reports a run without jobs that is %s (%s), until a later one has run', async (status, conclusion, state) => {
-      const { head, checks } = await start();
-      github.job(head, 'Lint', 'lint', 'SUCCESS', 'pull_request_review');
-      github.run(head, 'Manual', { status, conclusion, event: 'workflow_dispatch' });
-      github.run(head, 'CI', { status, conclusion });
-      github.run(head, 'CI', { status: 'completed', conclusion: 'skipped' });
-      expect(await checks()).toEqual([`CI (push) ${state} once`, 'Lint / lint (pull_request_review) passed once']);
-      github.run(head, 'CI', { status: 'completed', conclusion: 'success' });
-      expect(await checks()).toHaveLength(status === 'completed' ? 1 : 2);
-    });
+    ])(
+      'reports a workflow run without jobs that is %s (%s) as a check, until a later run replaces it',
+      async (status, conclusion, state) => {
+        const { head, checks } = await start();
+        github.job(head, 'Lint', 'lint', 'SUCCESS', 'pull_request_review');
+        github.run(head, 'Manual', { status, conclusion, event: 'workflow_dispatch' });
+        github.run(head, 'CI', { status, conclusion });
+        github.run(head, 'CI', { status: 'completed', conclusion: 'skipped' });
+        expect(await checks()).toEqual([`CI (push) ${state} once`, 'Lint / lint (pull_request_review) passed once']);
+        github.run(head, 'CI', { status: 'completed', conclusion: 'success' });
+        expect(await checks()).toHaveLength(status === 'completed' ? 1 : 2);
+      },
+    );
 
-    it('notices the end of a run whose jobs have all ended, and then stops asking', async () => {
+    it('polls a workflow run that is still in progress after its jobs have ended, and stops once it completes', async () => {
       const { head, checks, version, forge } = await start();
       const run = github.run(head, 'CI', { status: 'in_progress' });
       github.job(head, 'CI', 'test', 'SUCCESS');
@@ -215,14 +218,17 @@ describe('GitHub', () => {
       ['FAILURE', 'failed'],
       [null, 'pending'],
       ['SUCCESS', 'passed'],
-    ])('keeps the result %s when another run skips the job, but not a cancellation after a rerun', async (conclusion, state) => {
-      const { head, checks } = await start();
-      github.job(head, 'CI', 'test', conclusion);
-      github.run(head, 'CI');
-      github.job(head, 'CI', 'notify', 'CANCELLED');
-      for (const name of ['notify', 'test']) github.job(head, 'CI', name, 'SKIPPED');
-      expect(await checks()).toEqual(['CI / notify (push) skipped', `CI / test (push) ${state}`]);
-    });
+    ])(
+      "keeps a CI job's result %s when a later workflow run skips the job, but does not keep a cancellation",
+      async (conclusion, state) => {
+        const { head, checks } = await start();
+        github.job(head, 'CI', 'test', conclusion);
+        github.run(head, 'CI');
+        github.job(head, 'CI', 'notify', 'CANCELLED');
+        for (const name of ['notify', 'test']) github.job(head, 'CI', name, 'SKIPPED');
+        expect(await checks()).toEqual(['CI / notify (push) skipped', `CI / test (push) ${state}`]);
+      },
+    );
 
     it('does not put an old pass after a newer failure when the rerun of the old run is skipped', async () => {
       const { head, checks } = await start();
@@ -235,7 +241,7 @@ describe('GitHub', () => {
     });
   });
 
-  it('keeps a failure on its own check when a later attempt is skipped', async () => {
+  it("keeps a check failed when its rerun is skipped, without affecting another app's check of the same name", async () => {
     const number = github.pullRequest('bot', 'attempts', 'main', 'Title');
     const head = github.branches.get('attempts')!;
     for (const conclusion of ['FAILURE', 'SKIPPED']) {
@@ -251,7 +257,7 @@ describe('GitHub', () => {
     ]);
   });
 
-  it("lists an empty review of Skein's account if it carries a person's reply, and replies after the first comment is deleted", async () => {
+  it("reads a user's thread reply posted under Skein's account, and can reply in a thread whose first comment was deleted", async () => {
     const number = github.pullRequest('bot', 'replies', 'main', 'Title');
     const review = github.review('ada', number, 'COMMENTED', 'Review', [{ path: 'a.ts', line: 1, body: 'First' }]);
     const [thread] = github.items.get(number).reviewThreads;
@@ -302,7 +308,7 @@ describe('GitHub', () => {
     expect(server.violations).toEqual([]);
   });
 
-  it('adds the expected head to a merge queue once, removes it, and notices a removal between two polls', async () => {
+  it('adds a pull request to the merge queue once at the expected commit, removes it, and notices a removal between polls', async () => {
     await using proxy = await startProxy(github.url);
     const number = github.pullRequest('bot', 'queued', 'busy', 'Title');
     const [pull, head] = [github.items.get(number), github.branches.get('queued')!];
@@ -378,7 +384,7 @@ describe('GitHub', () => {
     await expect(comment).rejects.toMatchObject({ code: 'refused', message: expect.stringContaining('too long') });
   });
 
-  it('polls 500 tickets and 500 pull requests for 10 points, and stops when the limit is used up', async () => {
+  it('polls 500 tickets and 500 pull requests for 10 GraphQL rate-limit points, and stops when the rate limit is used up', async () => {
     await using large = await startGitHub();
     for (let i = 0; i < 500; i++) {
       large.issue('ada', 'Title', '', ['skein']);
@@ -398,7 +404,7 @@ describe('GitHub', () => {
     expect(large.violations).toEqual([]);
   });
 
-  it('notices an edit of a comment that is older than those in the list', async () => {
+  it('notices an edit of a comment that is older than the recent comments that a poll fetches', async () => {
     const number = github.issue('ada', 'Title', '', ['long']);
     const [first] = Array.from({ length: 21 }, () => github.comment('ada', number, 'Text'));
     const tickets = (await open(github)).tickets('long');
@@ -424,7 +430,7 @@ describe('GitHub', () => {
     expect(proxy.requests.length).toBe(2);
   });
 
-  it('changes the version again after a change within the current second', async () => {
+  it('rereads a ticket that was polled in the second of its last edit, because timestamps could hide a second edit', async () => {
     const number = github.issue('ada', 'Title', '', ['recent']);
     const updatedAt = (github.items.get(number).updatedAt = '2021-01-01T00:00:00Z');
     const at = async (date: string) => {

@@ -48,7 +48,9 @@ test.for([
   expect(gitlab.requested.length).toBe(18);
 });
 
-test('the next poll notices each change that the lists do not show', async ({ annotate }) => {
+test("a poll notices changes that GitLab's list endpoints omit, such as edited comments, closed blockers and new conflicts", async ({
+  annotate,
+}) => {
   await annotate('many polls');
   const { project, blocker, tickets, poll, run } = await setUp(2);
   for (const { issue, request } of tickets) for (const item of [issue, request]) project.note('Ada', item, 'Text');

@@ -93,7 +93,7 @@ describe('GitLab', () => {
     Object.assign(gitlab.instance, { version: '18.9.0', edition: 'paid', scopes: ['api'] });
   });
 
-  it('runs no quick action and opens no draft, and reads a command to Skein as text', async () => {
+  it('posts text without triggering quick actions such as /close or draft status, and reads "/skein retry" as a comment', async () => {
     const body = '/close\n\n/MERGE\r\n\r/label ~urgent\n/mer\rge\n/usr/bin/env stays\n\n/shrug';
     const item = await publish({ title: 'Draft: a new policy', body, template: '/assign me\n\n## Summary\n\n## Risk\n/draft' });
     await publish({ title: '[draft] policy', body: `${body}\n/approve` });
@@ -190,7 +190,7 @@ describe('GitLab', () => {
     for (const name of ['scanner', 'build', 'unknown']) expect(await forge.log(head, name)).toBeNull();
   });
 
-  it('counts a pipeline on the merged result only for its commit, and one that has no jobs', async () => {
+  it('counts a merged-results pipeline only for its source commit, and reports a pipeline without jobs as a check', async () => {
     const item = await publish();
     const ref = `refs/merge-requests/${item.iid}/merge`;
     project.pipeline({ sha: head, ref: 'other', status: 'failed' }, [{ name: 'nightly', status: 'failed' }]);
@@ -244,14 +244,17 @@ describe('GitLab', () => {
     ['paid', 'commented'],
     ['free', 'changes-requested'],
     ['community', 'changes-requested'],
-  ])('in the %s edition, a request for changes that is not listed is %s, and revives no approval', async (edition, review) => {
-    gitlab.instance.edition = edition;
-    const item = await publish();
-    project.review('Ada', item, 'APPROVED');
-    for (const by of ['Ada', 'bob']) project.review(by, item, 'CHANGES_REQUESTED');
-    item.requesters.delete('Ada');
-    expect((await reviews(item)).map((each) => each.review)).toEqual(['commented', review, 'changes-requested']);
-  });
+  ])(
+    'in the %s edition, a request for changes that GitLab no longer lists counts as %s, and restores no earlier approval',
+    async (edition, review) => {
+      gitlab.instance.edition = edition;
+      const item = await publish();
+      project.review('Ada', item, 'APPROVED');
+      for (const by of ['Ada', 'bob']) project.review(by, item, 'CHANGES_REQUESTED');
+      item.requesters.delete('Ada');
+      expect((await reviews(item)).map((each) => each.review)).toEqual(['commented', review, 'changes-requested']);
+    },
+  );
 
   it("leaves a user's auto-merge set and does not mistake it for the merge train", async () => {
     project.settings.merge_trains_enabled = true;
@@ -356,7 +359,7 @@ describe('GitLab', () => {
     expect(await developer.merge(item.iid, head)).toBe('bob is not allowed to merge into main');
   });
 
-  it('goes through the merge train, and changes the version with its place there', async () => {
+  it('adds a merge request to the merge train and removes it, and a poll notices each change', async () => {
     const item = await publish();
     const versions = new Set<string | undefined>();
     const queue = async () => (versions.add((await forge.versions(branch)).get(branch)), (await forge.read(item.iid)).mergeQueue);

@@ -78,7 +78,7 @@ describe('Linear', () => {
     });
   });
 
-  it('attributes a label that the history lacks to the creator, whoever comments', async () => {
+  it("attributes a ticket's label to the ticket's creator if the history does not say who added it", async () => {
     const id = linear.issue('ada', 'Title', '', ['early']);
     const tracker = await open(linear, 'early');
     const labeller = async () => (await tracker.read(id))!.labelledBy;
@@ -126,7 +126,7 @@ describe('Linear', () => {
     await expect(versions).rejects.toMatchObject({ code: 'refused', message: expect.stringContaining('Engineering') });
   });
 
-  it('polls 500 tickets within 8 % of both limits, and waits when the complexity is used up', async () => {
+  it('polls 500 tickets within 8 % of the request and query-complexity rate limits, and waits when the latter is used up', async () => {
     await using large = await startLinear();
     for (let i = 0; i < 500; i++) large.issue('ada', 'Title', '', ['skein']);
     const tracker = await open(large, 'skein');

@@ -41,8 +41,8 @@ const streamOf = (parts) => ({
   doStream: async (params) => ({ stream: ReadableStream.from(parts(params)) }),
 });
 
-describe("the run's context", () => {
-  it('keeps the changes of parallel tools and of one that throws', async () => {
+describe('the context object that AI SDK tools share', () => {
+  it('has the changes of parallel tools, and of a tool that throws, after a replay', async () => {
     const { url } = await script(['slow', 'quick'], ['fails']);
     let calls = 0;
     const { result, isReplayed } = await run(async (ctx) => {
@@ -83,7 +83,7 @@ describe("the run's context", () => {
     expect(attempts).toBe(3);
   });
 
-  it('fails before the next tool if a change cannot be stored', async () => {
+  it('fails the message before the next tool runs if a change to it cannot be stored', async () => {
     const { url, requests } = await script(['connect'], ['pay']);
     const { error } = await run(async (ctx) => {
       const runtimeContext = {};
@@ -98,20 +98,23 @@ describe("the run's context", () => {
     ['runtimeContext', (cache) => ({ runtimeContext: { cache } })],
     ['toolsContext', (cache) => ({ toolsContext: { other: { cache } } })],
     ['prepareStep', (cache) => ({ prepareStep: () => ({ runtimeContext: { cache } }) })],
-  ])('does not store a write to a cache that another message got in %s, before any tool', async (_, holding) => {
-    const [cache, hasBegun, hasWritten] = [new Map(), Promise.withResolvers(), Promise.withResolvers()];
-    const [first, second] = [await script(['wait']), await script()];
-    const tools = { wait: tool(() => (hasBegun.resolve(), hasWritten.promise)) };
-    const ask = ({ url }, more) =>
-      run(async (ctx) => (await ai.generateText(durable(ctx, { model: aiModel(url), prompt: 'Go', stopWhen, ...more }))).text);
-    const ann = ask(first, { tools, runtimeContext: { cache } });
-    await hasBegun.promise;
-    await ask(second, { ...holding(cache), onStepEnd: () => void cache.set('bob', 'secret') });
-    hasWritten.resolve('done');
-    expect((await ann).error).toContain('another message holds context.runtimeContext.cache too');
-  });
+  ])(
+    'fails the message rather than store a write by another message that got the same cache object through %s',
+    async (_, holding) => {
+      const [cache, hasBegun, hasWritten] = [new Map(), Promise.withResolvers(), Promise.withResolvers()];
+      const [first, second] = [await script(['wait']), await script()];
+      const tools = { wait: tool(() => (hasBegun.resolve(), hasWritten.promise)) };
+      const ask = ({ url }, more) =>
+        run(async (ctx) => (await ai.generateText(durable(ctx, { model: aiModel(url), prompt: 'Go', stopWhen, ...more }))).text);
+      const ann = ask(first, { tools, runtimeContext: { cache } });
+      await hasBegun.promise;
+      await ask(second, { ...holding(cache), onStepEnd: () => void cache.set('bob', 'secret') });
+      hasWritten.resolve('done');
+      expect((await ann).error).toContain('another message holds context.runtimeContext.cache too');
+    },
+  );
 
-  it('fails if prepareStep depends on a variable that a tool has set', async () => {
+  it('fails the replay if prepareStep depends on a variable that a tool has set', async () => {
     const { url } = await script(['transfer']);
     const { error } = await run(async (ctx) => {
       let instructions = 'Sell.';
@@ -127,7 +130,7 @@ describe('errors', () => {
   it.each([
     [400, 1],
     [409, 3],
-  ])('the status %i is an APICallError after %i requests', async (status, count) => {
+  ])("a provider's HTTP status %i becomes an APICallError after %i requests", async (status, count) => {
     const { url, requests } = await modelServer(() => ({ status }));
     const { result } = await run((ctx) =>
       ai
@@ -158,7 +161,7 @@ describe('errors', () => {
   it.each([
     ['context_length_exceeded', 1],
     ['server_error', 3],
-  ])('a response that fails with %s is counted, and requested %i times', async (code, count) => {
+  ])('a model response that fails with %s is charged to the budget, and requested %i times', async (code, count) => {
     const usage = { inputTokens: { total: 1000, cacheWrite: 1000 }, outputTokens: { total: 0 } };
     const model = streamOf(() => [
       { type: 'error', error: { code, message: 'It failed' } },
@@ -172,20 +175,23 @@ describe('errors', () => {
     expect(spent).toEqual({ tokens: 1000 * count, usd: count });
   });
 
-  it.each(['text', 'textStream'])('reading %s fails if the model is down after a tool', async (way) => {
-    const { url } = await modelServer((body, number) => (number === 1 ? shop(body) : { status: 503 }));
-    const reported = [];
-    const { error, app } = await run(async (ctx) => {
-      const settings = { model: aiModel(url), tools: { refund: tool(() => 'done') }, prompt: 'refund A', stopWhen };
-      const result = ai.streamText(
-        durable(ctx, { ...settings, onError: (event) => reported.push(event.error.statusCode) }, options),
-      );
-      return way === 'text' ? await result.text : await Array.fromAsync(result.textStream);
-    });
-    expect(error).toEqual(expect.stringContaining('status 503'));
-    expect((await app.deadLetters()).length).toBe(1);
-    expect(reported).toEqual([503]);
-  });
+  it.each(['text', 'textStream'])(
+    'reading the %s of streamText fails the message if the model goes down after a tool call',
+    async (way) => {
+      const { url } = await modelServer((body, number) => (number === 1 ? shop(body) : { status: 503 }));
+      const reported = [];
+      const { error, app } = await run(async (ctx) => {
+        const settings = { model: aiModel(url), tools: { refund: tool(() => 'done') }, prompt: 'refund A', stopWhen };
+        const result = ai.streamText(
+          durable(ctx, { ...settings, onError: (event) => reported.push(event.error.statusCode) }, options),
+        );
+        return way === 'text' ? await result.text : await Array.fromAsync(result.textStream);
+      });
+      expect(error).toEqual(expect.stringContaining('status 503'));
+      expect((await app.deadLetters()).length).toBe(1);
+      expect(reported).toEqual([503]);
+    },
+  );
 
   const ways = {
     consumeStream: (result) => result.consumeStream(),
@@ -216,7 +222,7 @@ describe('errors', () => {
     [false, { result: 'Gone' }],
     [true, { error: expect.stringContaining('a streamed model call failed: status 503') }],
   ])(
-    'a later answer replaces a failed stream only if the option allows it (requireAnswer: %s)',
+    'a handler can fall back to another model after a failed stream only if requireAnswer is false (requireAnswer: %s)',
     async (requireAnswer, expected) => {
       const [down, up] = [await modelServer(() => ({ status: 503 })), await modelServer(() => ({ text: 'Gone' }))];
       const ask = (ctx, { url }, more) =>
@@ -313,7 +319,7 @@ describe('responses', () => {
   });
 });
 
-describe('other models', () => {
+describe('budget accounting for embeddings, images and model calls inside tools', () => {
   it('stores and counts embeddings and images', async () => {
     const sizes = [];
     const head = { specificationVersion: 'v4', provider: 'test', modelId: 'other' };
@@ -379,7 +385,7 @@ describe('other models', () => {
     return { spent, warnings: warn.mock.calls.map(([text]) => String(text)).filter((text) => text.includes(`tool ${name} `)) };
   }
 
-  it('counts a durable image and a plain model call in the same tool', async () => {
+  it('charges both an image generated through durable() and an unwrapped model call in the same tool', async () => {
     const outcome = await runTool(
       'both',
       true,
@@ -388,7 +394,7 @@ describe('other models', () => {
     expect(outcome).toEqual({ spent: { tokens: 360, usd: 0.25 }, warnings: [] });
   });
 
-  it('counts the durable and reported calls of a non-step tool without a warning', async () => {
+  it('charges the durable() and ctx.spend calls of a tool that does not run as a step, without a warning', async () => {
     const outcome = await runTool('counted', false, (ctx, inner) => async () => {
       await paint(ctx);
       await ai.generateText(durable(ctx, inner));
@@ -443,9 +449,12 @@ describe('other models', () => {
       254,
       0,
     ],
-  ])('counts the %s calls of a tool', async (name, isStep, makeExecute, tokens, usd) => {
-    expect(await runTool(name, isStep, makeExecute)).toEqual({ spent: { tokens, usd }, warnings: [] });
-  });
+  ])(
+    "charges the right tokens and dollars for a tool's %s calls, without a warning",
+    async (name, isStep, makeExecute, tokens, usd) => {
+      expect(await runTool(name, isStep, makeExecute)).toEqual({ spent: { tokens, usd }, warnings: [] });
+    },
+  );
 
   it("does not mistake an identifier in a tool's source for a model call", async () => {
     expect((await runTool('help', true, () => () => 'Use generateImage')).warnings).toEqual([]);
@@ -467,13 +476,16 @@ describe('other models', () => {
     expect((await runTool(name, isStep, makeExecute)).warnings).toEqual([expect.stringContaining(warning)]);
   });
 
-  it.each(['a sub-agent with tools', 'a sleep'])('refuses %s in the step of a tool', async (what) => {
-    const { url } = await modelServer();
-    const { error } = await run(async (ctx) => {
-      const ask = (execute) =>
-        ai.generateText(durable(ctx, { model: aiModel(url), tools: { refund: tool(execute) }, prompt: 'refund A' }));
-      await ask(() => (what === 'a sleep' ? ctx.sleep(1) : ask(() => 'done')));
-    });
-    expect(error).toContain('toolSteps: { refund: false }');
-  });
+  it.each(['a sub-agent with tools', 'a sleep'])(
+    'refuses %s inside a tool that runs as a step, and names the toolSteps setting that allows it',
+    async (what) => {
+      const { url } = await modelServer();
+      const { error } = await run(async (ctx) => {
+        const ask = (execute) =>
+          ai.generateText(durable(ctx, { model: aiModel(url), tools: { refund: tool(execute) }, prompt: 'refund A' }));
+        await ask(() => (what === 'a sleep' ? ctx.sleep(1) : ask(() => 'done')));
+      });
+      expect(error).toContain('toolSteps: { refund: false }');
+    },
+  );
 });

@@ -60,7 +60,7 @@ describe.each(SDKS)('an approved tool of $name', { timeout: 60_000 }, (sdk) => {
     ['a 503', (response) => response.writeHead(503).end(), {}],
     ["its step's timeout", hang, { toolSteps: { refund: { timeoutMs: 1000 } } }],
     ['a dropped connection, if a policy has asked', drop, { policy: POLICY }],
-  ])('runs once after %s, and the model and the operator are told', async (_, fail, options) => {
+  ])('is not retried after %s, and the model and the operator are told that its outcome is unknown', async (_, fail, options) => {
     const told = warnings(/approved tool refund .* is unknown/);
     const bank = await bankServer(fail);
     expect(await approvedAnswer(sdk, { execute: () => post(bank) }, options)).toContain(UNKNOWN);
@@ -68,7 +68,7 @@ describe.each(SDKS)('an approved tool of $name', { timeout: 60_000 }, (sdk) => {
     expect(told()).toHaveLength(1);
   });
 
-  it("runs once after its request's own timeout", async () => {
+  it('is not retried after its own HTTP request times out', async () => {
     const timeout = new AbortController();
     const bank = await bankServer(() => timeout.abort(new DOMException('too slow', 'TimeoutError')));
     expect(await approvedAnswer(sdk, { execute: () => post(bank, { signal: timeout.signal }) })).toContain(UNKNOWN);
@@ -124,7 +124,7 @@ describe.each(SDKS)('an approved tool of $name', { timeout: 60_000 }, (sdk) => {
     expect(bank.keys).toHaveLength(2);
   });
 
-  it('is retried only until it has connected', async () => {
+  it('is retried after a refused connection, but not once a request has reached the server', async () => {
     let bank = await bankServer(drop);
     bank.close();
     const execute = async () => {
@@ -135,7 +135,7 @@ describe.each(SDKS)('an approved tool of $name', { timeout: 60_000 }, (sdk) => {
     expect(bank.keys).toHaveLength(1);
   });
 
-  it('runs once if only its second request is refused a connection', async () => {
+  it('is not retried after a refused connection if an earlier request of the same tool call has already succeeded', async () => {
     const bank = await bankServer(succeed);
     const mail = await bankServer(succeed);
     mail.close();
@@ -147,20 +147,23 @@ describe.each(SDKS)('an approved tool of $name', { timeout: 60_000 }, (sdk) => {
     ['SIGKILL', 'A', UNKNOWN, 1],
     ['SIGTERM', 'A', UNKNOWN, 1],
     ['SIGTERM', 'keyed', 'refunded', 2],
-  ])('is repeated after %s only with a key (order %s)', async ([signal, order, answer, requests], { annotate }) => {
-    await annotate('starts a fleet twice');
-    const bank = await bankServer(hang);
-    const model = await modelServer();
-    const source = shopSource(join(import.meta.dirname, 'sdks.ts'), SDKS.indexOf(sdk), model, bank);
-    const project = scratchProject({ files: { 'fleet.ts': source } });
-    const running = await up(project, 'fleet.ts --drain-seconds 1');
-    await project.run(`skein send support '{"chat":"a","text":"refund ${order}"}'`);
-    await expect.poll(() => project.run('skein approve --all').then(() => bank.keys), POLLING).toHaveLength(1);
-    await running.stop(signal);
-    await up(project, 'fleet.ts');
-    await expect.poll(() => model.requests.at(-1).messages.at(-1).content, POLLING).toContain(answer);
-    expect(bank.keys).toEqual(Array(requests).fill(bank.keys[0]));
-  });
+  ])(
+    'that is interrupted by %s runs again only if it uses its idempotency key (order %s)',
+    async ([signal, order, answer, requests], { annotate }) => {
+      await annotate('starts a fleet twice');
+      const bank = await bankServer(hang);
+      const model = await modelServer();
+      const source = shopSource(join(import.meta.dirname, 'sdks.ts'), SDKS.indexOf(sdk), model, bank);
+      const project = scratchProject({ files: { 'fleet.ts': source } });
+      const running = await up(project, 'fleet.ts --drain-seconds 1');
+      await project.run(`skein send support '{"chat":"a","text":"refund ${order}"}'`);
+      await expect.poll(() => project.run('skein approve --all').then(() => bank.keys), POLLING).toHaveLength(1);
+      await running.stop(signal);
+      await up(project, 'fleet.ts');
+      await expect.poll(() => model.requests.at(-1).messages.at(-1).content, POLLING).toContain(answer);
+      expect(bank.keys).toEqual(Array(requests).fill(bank.keys[0]));
+    },
+  );
 });
 
 describe('with the OpenAI Agents SDK, an approved tool', { timeout: 60_000 }, () => {
@@ -180,7 +183,7 @@ describe('with the OpenAI Agents SDK, an approved tool', { timeout: 60_000 }, ()
   });
 });
 
-it('a call that toolApproval approves by itself runs once, also after waiting for another call', async () => {
+it("a tool call that toolApproval approves automatically is not retried, even after waiting for another call's approval", async () => {
   const bank = await bankServer(drop);
   const calls = ['small', 'large'].map((order) => ['refund', { order }]);
   const { url, requests } = await modelServer((_, number) => (number === 1 ? { calls } : { text: 'Done.' }));

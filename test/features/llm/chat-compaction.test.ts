@@ -86,7 +86,7 @@ describe.each(SDKS)('a long chat with $name', (sdk) => {
     expect(JSON.stringify(requests.at(-1))).toContain('about 500 ');
   });
 
-  it("uses the user's rule, whose steps are stored", async () => {
+  it('shortens its history with a custom compact function, whose steps do not run again in a replay', async () => {
     let summaries = 0;
     const compact = async (turns, { ctx }) => {
       const content = await ctx.step('summary', () => `summary ${(summaries += 1)} of ${turns.length - 1}`);
@@ -111,7 +111,7 @@ describe.each(SDKS)('a long chat with $name', (sdk) => {
     ]);
   });
 
-  it('continues past the state size limit, even with a rule that removes nothing', async () => {
+  it('continues past the state size limit, even with a compact function that removes nothing', async () => {
     const { say, requests } = await setUp(sdk, { outputChars: 3_000_000, options: { compact: (turns) => turns } });
     for (const order of 'ABCDEF') {
       requests.fill(null); // frees the prompts
@@ -121,7 +121,7 @@ describe.each(SDKS)('a long chat with $name', (sdk) => {
   });
 });
 
-describe('the default rule', () => {
+describe('the default compaction of a chat history', () => {
   const size = (items) => (items.length === 0 ? 0 : JSON.stringify(items).length);
   const [thought, result, pixels] = ['thought', 'result', 'pixels'].map((word) => word.repeat(300));
 
@@ -166,7 +166,7 @@ describe('the default rule', () => {
         { type: 'function_call_result', callId: 'c', name: 't', status: 'completed', output: { type: 'text', text: result } },
       ],
     ],
-  ])('removes results and reasoning, then files, then turns of %s', (_, format, turn) => {
+  ])('removes tool results and reasoning first, then files, then whole turns, in the format of %s', (_, format, turn) => {
     const words = ['thoughtthought', 'item_1', 'resultresult', 'pixels', 'question', 'Earlier messages'];
     const left = (turns, maxSize) =>
       words.filter((word) => JSON.stringify(compactTurns(turns, { size, maxSize }, format)).includes(word));

@@ -33,7 +33,7 @@ async function setUp(sdk, { script = shop, tools = {}, options, policy, open = o
 }
 
 describe.each(SDKS)('a chat with $name', (sdk) => {
-  it('gives files to the model and the page, and erases them with their user', async () => {
+  it('passes attached files to the model and the browser, and erases them with their user', async () => {
     const { app, page, history, requests } = await setUp(sdk, { script: () => ({ text: 'Seen' }) });
     const files = [file('a.png', 'image/png', 'secret-pixels-'.repeat(300_000)), file('b.txt', 'text/plain', 'déjà vu')];
     const chat = await page();
@@ -56,7 +56,7 @@ describe.each(SDKS)('a chat with $name', (sdk) => {
     expect(await history()).toEqual([]);
   });
 
-  it('passes the fields of a request, and keeps the metadata of both messages', async () => {
+  it("passes the request body to messageMetadata, and stores the metadata of the user's message and of the answer", async () => {
     const messageMetadata = ({ message, usage }) => ({ tone: message.body.tone, sentAt: message.metadata.at, ...usage });
     const { page, history } = await setUp(sdk, { options: { messageMetadata } });
     const chat = await page();
@@ -128,10 +128,10 @@ describe.each(SDKS)('a chat with $name', (sdk) => {
   });
 });
 
-describe('the routes of a chat', () => {
+describe('the HTTP routes of a chat', () => {
   const [sdk] = SDKS;
 
-  it('accept only awaited tool outputs, and stop the browser from resending after a stopped turn', async () => {
+  it("take a browser's tool output only for a pending browser-side call, and a stopped answer triggers no new model call", async () => {
     const tools = { locate: { isClient: true, outputSchema: z.string() }, refund: { execute: () => 'refunded' } };
     const { app, requests } = await setUp(sdk, { script: () => calls('locate', 'refund'), tools });
     const { page, request } = site(await connectFleet({ home: app.home }));
@@ -172,7 +172,7 @@ describe('the routes of a chat', () => {
     expect(() => site(app, { bodyFields: ['messages'] })).toThrow('bodyFields');
   });
 
-  it('fetch a file only through fetchFile, and name what is wrong with one', async () => {
+  it('download an attached file only through the fetchFile option, and say why a file is refused', async () => {
     const { app, support, request, requests } = await setUp(sdk, { script: () => ({ text: 'Seen' }) });
     const storage = await modelServer();
     const png = file('a.png', 'image/png', 'x');

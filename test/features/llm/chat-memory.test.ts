@@ -45,8 +45,8 @@ async function setUp(define, extraction = FACTS) {
   };
 }
 
-describe.each(SDKS)('$name', (sdk) => {
-  it("learns from a turn, and shows it once in that user's later prompts", async () => {
+describe.each(SDKS)('a chat with memory on $name', (sdk) => {
+  it("learns a fact from a turn, and includes it once in that user's later prompts", async () => {
     const { app, say, stored, lastPrompt, requests } = await setUp((url) => sdk.chatAgent(url, {}, { memory: true }));
     const { id, text } = await say({ chat: 'a', user: 'ann', text: 'no meat for me' });
     expect(text).toBe('You said: no meat for me');
@@ -63,14 +63,14 @@ describe.each(SDKS)('$name', (sdk) => {
     expect(requests.length - before).toBe(1);
   });
 
-  it('learns from an answer in a code fence after reasoning', async () => {
+  it('learns facts even if the extraction model puts them in a code fence after its reasoning', async () => {
     const text = `<think>Perhaps {"facts":[]}</think>\n\`\`\`json\n${FACTS.text}\n\`\`\``;
     const { say, stored } = await setUp((url) => sdk.chatAgent(url, {}, { memory: true }), { text });
     await say({ chat: 'a', user: 'ann', text: 'no meat for me' });
     expect(await stored()).toEqual(['Is vegetarian']);
   });
 
-  it("stores a user's plan as a cancellable plan that supersedes no fact", async () => {
+  it('stores a future-dated fact as a plan, which can be cancelled and does not replace the current fact', async () => {
     const { tell, memory, findId, lastPrompt } = await scripted(sdk);
     await tell('hello', { facts: [{ text: 'Lives in Leeds', subject: 'city', value: 'Leeds', since: '2020-03-01' }] });
     const move = { text: 'Lives in Bristol', subject: 'city', value: 'Bristol', since: '2999-04-20' };
@@ -169,7 +169,7 @@ describe.each(SDKS)('$name', (sdk) => {
   });
 });
 
-it('notes over the size limit keep the related, important, oldest and newest facts', async () => {
+it("if a user's memories do not all fit in the prompt, it keeps the relevant, important, oldest and newest ones", async () => {
   const { tell, memory, lastPrompt } = await scripted(SDKS[0]);
   for (let i = 0; i < 120; i++) {
     await memory.learn({ text: `hobby${i} `.padEnd(150, 'x') }, { user: 'ann' });
@@ -195,7 +195,7 @@ it.each(['inputGuardrails', 'outputGuardrails'])('no memory is learned from a tu
 it.each([
   ['was erased', (app) => app.forgetUser('a')],
   ['was deleted', (app) => chatStore(app, 'support').delete('a', 'main')],
-])('a repeated message whose turn %s gets 410', async (_, remove) => {
+])('resending a chat message whose turn %s gets HTTP 410 and does not call the model', async (_, remove) => {
   const { url, requests } = await modelServer();
   const app = await opened(fleet({ name: 'shop', agents: [SDKS[0].chatAgent(url, {}, {})] }));
   const post = async (id) => {

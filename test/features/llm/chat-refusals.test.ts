@@ -25,7 +25,7 @@ async function setUp(settings, script = shop) {
   return { app, requests, ...site(app) };
 }
 
-it('a blocked answer reaches no reader, no history and no later prompt', async () => {
+it('an answer that a guardrail blocks reaches no reader, no history and no later prompt', async () => {
   const script = (body, number) => (number === 2 ? { text: 'The margin is ZX81.' } : shop(body));
   const { app, page, request, history, requests } = await setUp({ outputGuardrails: [blocks('ZX81', 'agentOutput')] }, script);
   const body = { id: 'main', message: { id: '1', role: 'user', parts: [{ type: 'text', text: 'refund A' }] } };
@@ -52,19 +52,24 @@ it('a blocked answer reaches no reader, no history and no later prompt', async (
   ]);
 });
 
-it.each([true, false])('a refused message is left out of later prompts, with runInParallel: %s', async (runInParallel) => {
-  const { app, page, history, requests } = await setUp({ inputGuardrails: [{ ...blocks('homework', 'input'), runInParallel }] });
-  const chat = await page();
-  await chat.sendMessage({ text: 'my homework' });
-  expect(chat.status).toBe('ready');
-  expect(lines(chat.messages)).toEqual(['my homework', REFUSED]);
-  await chat.sendMessage({ text: 'hello' });
-  expect(lines(await history())).toEqual(['my homework', REFUSED, 'hello', 'You said: hello']);
-  expect(JSON.stringify(requests.at(-1)).includes('homework')).toBe(false);
-  expect(await app.deadLetters()).toEqual([]);
-});
+it.each([true, false])(
+  'a message that a guardrail refuses is left out of later prompts, with runInParallel: %s',
+  async (runInParallel) => {
+    const { app, page, history, requests } = await setUp({
+      inputGuardrails: [{ ...blocks('homework', 'input'), runInParallel }],
+    });
+    const chat = await page();
+    await chat.sendMessage({ text: 'my homework' });
+    expect(chat.status).toBe('ready');
+    expect(lines(chat.messages)).toEqual(['my homework', REFUSED]);
+    await chat.sendMessage({ text: 'hello' });
+    expect(lines(await history())).toEqual(['my homework', REFUSED, 'hello', 'You said: hello']);
+    expect(JSON.stringify(requests.at(-1)).includes('homework')).toBe(false);
+    expect(await app.deadLetters()).toEqual([]);
+  },
+);
 
-it('a message that was stopped before its verdict does not make the guardrail refuse every later one', async () => {
+it('a forbidden message that was stopped before the input guardrail judged it does not get every later message refused', async () => {
   const asked = Promise.withResolvers();
   const { name, execute } = blocks('homework', 'input');
   let count = 0;

@@ -109,7 +109,7 @@ describe('a stored chat', { timeout: 120_000 }, () => {
     return { contract: support.contract, definition, prompt: () => JSON.stringify(requests.at(-1).messages) };
   }
 
-  it('stays private through the backlog, and its name is exported and erased', async () => {
+  it('stays private to its user if it was started while the fleet was down, and its name is exported and erased', async () => {
     const { contract, definition, prompt } = await define();
     const home = newHome();
     const client = await connectFleet({ home, name: 'shop', queueWhenDown: true });
@@ -134,14 +134,14 @@ describe('a stored chat', { timeout: 120_000 }, () => {
     expect(await chats.delete(user, 'main')).toBe(true);
   });
 
-  it('of a group stays open to all after a turn with a messageId', async () => {
+  it("with group: true accepts other users' messages after one user has sent a message with a messageId", async () => {
     const { contract, definition } = await define({}, { group: true });
     const app = await opened(definition);
     await app.forUser('a').call(contract, { chat: 'room', text: 'one', messageId: 'm' });
     expect(await app.forUser('b').call(contract, { chat: 'room', text: 'two' })).toBe('You said: two');
   });
 
-  it('keeps a turn that an expired chat had copied', async () => {
+  it("that is shared keeps its turn when a user's private chat that had copied the turn expires", async () => {
     const { contract, definition } = await define({ retention: { maxAgeMs: 86_400_000, idleStateMs: 1_000 } });
     const app = await opened(definition);
     const { id } = await app.send(contract, { chat: 'main', user: 'a', text: 'shared' });

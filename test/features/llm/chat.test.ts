@@ -104,7 +104,7 @@ describe.each(SDKS)('a chat with $name', (sdk) => {
   });
 });
 
-describe('the routes of a chat', () => {
+describe('the HTTP routes of a chat', () => {
   const [sdk] = SDKS;
 
   it("isolate each user's messages, approvals and stop requests, also through a client", async () => {

@@ -134,12 +134,13 @@ async function expectInlineContinued(start, skippedResult) {
 it('a turn continues after a deploy changes a tool with inner steps', () =>
   expectInlineContinued(inline.leaveWaiting, 'clerk done'));
 
-it.skipIf(!hasRelease)('a turn that waits under release 0.4.0, from the git history, continues without inner steps too', () =>
-  expectInlineContinued((home, url) => underRelease(home, url, 'inline-tools.ts'), 'has run, but'),
+it.skipIf(!hasRelease)(
+  'a turn that waits under release 0.4.0, from the git history, continues after a deploy changes a tool with inner steps',
+  () => expectInlineContinued((home, url) => underRelease(home, url, 'inline-tools.ts'), 'has run, but'),
 );
 
 describe.each(SDKS)('with $name', ({ chatAgent }) => {
-  it('a refused non-step tool stays refused in the next replay', async () => {
+  it('a tool call refused because a deploy changed its schema stays refused in later replays, with toolSteps off for the tool', async () => {
     const replies = [{ calls: [['refund', { order: 'A' }]] }, { calls: [['repay', { order: 'A' }]] }];
     const { url } = await modelServer((body, number) => replies[number - 1] ?? { text: results(body).join() });
     const repay = { needsApproval: true, execute: () => 'done' };
@@ -158,7 +159,7 @@ describe.each(SDKS)('with $name', ({ chatAgent }) => {
     expect(await app.result(id)).toMatch(/did not run, because it has changed.*,done/);
   });
 
-  it('a finished call keeps its input, and is not parsed again', async () => {
+  it('a finished tool call keeps its input after a deploy, and is not parsed again', async () => {
     const { url, requests } = await modelServer((_, number) =>
       number < 3 ? { calls: [[number === 1 ? 'lookup' : 'refund', { order: 'A' }]] } : { text: 'Done' },
     );
@@ -186,7 +187,7 @@ describe.each(SDKS)('with $name', ({ chatAgent }) => {
   it.each([
     ['no longer need approval', { refund: { execute: ({ order }) => order }, repay: { execute: ({ order }) => order } }, /^A,B$/],
     ['are gone', {}, /did not run.*,.*repay/],
-  ])('two calls of one response continue when their tools %s', async (_, after, answer) => {
+  ])('two tool calls of one model response continue when their tools %s', async (_, after, answer) => {
     const calls = [
       ['refund', { order: 'A' }],
       ['repay', { order: 'B' }],
@@ -262,7 +263,7 @@ describe.each(SDKS)('with $name', ({ chatAgent }) => {
   });
 });
 
-it('streamText continues without a sub-agent that has finished', async () => {
+it('a waiting streamText continues after a deploy removes a sub-agent tool whose call had already finished', async () => {
   const call = (...names) => ({ calls: names.map((name) => [name, {}]) });
   const replies = [call('clerk', 'lookup'), { text: 'filed' }, call('refund')];
   const { url } = await modelServer((body, number) => replies[number - 1] ?? { text: results(body).toSorted().join() });
@@ -286,7 +287,7 @@ it('streamText continues without a sub-agent that has finished', async () => {
   expect(await app.result(id)).toBe('filed,found,refunded');
 });
 
-it('two calls with one id in one response keep their own inputs across a deploy', async () => {
+it('two tool calls with one id in one response keep their own inputs across a deploy', async () => {
   const calls = ['A', 'B'].map((order) => ['refund', { order }, 'same']);
   const { url } = await modelServer((_, number) => (number === 1 ? { calls } : { text: 'Done' }));
   const ran = [];

@@ -76,18 +76,21 @@ it("the model can replace only the user's own facts, and an invalid fact does no
 it.each([
   [undefined, false],
   [true, true],
-])('with recordPrompts: %s, whether the prompt with the known facts is stored is %s', async (recordPrompts, isStored) => {
-  const server = await modelServer(() => ({ text: '{"facts":[]}' }));
-  const instructions = 'These rules are only in the prompt';
-  const desk = agent('desk', { offers: [Say] }, ({ text }, ctx) =>
-    learnFacts(ctx, text, { model: aiModel(server.url), price: PRICE, instructions, recordPrompts }),
-  );
-  const app = await opened(fleet({ name: 'shop', agents: [desk] }));
-  await app.call(Say, { who: 'ann', text: 'Hello' });
-  await app.settled();
-  expect(JSON.stringify(server.requests[0])).toContain(instructions);
-  expect(filesWith(app.home, instructions).length > 0).toBe(isStored);
-});
+])(
+  'the fact extraction prompt is stored only if recordPrompts is set (recordPrompts: %s, stored: %s)',
+  async (recordPrompts, isStored) => {
+    const server = await modelServer(() => ({ text: '{"facts":[]}' }));
+    const instructions = 'These rules are only in the prompt';
+    const desk = agent('desk', { offers: [Say] }, ({ text }, ctx) =>
+      learnFacts(ctx, text, { model: aiModel(server.url), price: PRICE, instructions, recordPrompts }),
+    );
+    const app = await opened(fleet({ name: 'shop', agents: [desk] }));
+    await app.call(Say, { who: 'ann', text: 'Hello' });
+    await app.settled();
+    expect(JSON.stringify(server.requests[0])).toContain(instructions);
+    expect(filesWith(app.home, instructions).length > 0).toBe(isStored);
+  },
+);
 
 it('newer facts supersede older ones in a simulation too', async () => {
   const desk = agent('desk', { offers: [Say] }, async ({ text }, ctx) => {
@@ -103,7 +106,7 @@ it('newer facts supersede older ones in a simulation too', async () => {
   });
 });
 
-it("a new value keeps the subject's other relations", async () => {
+it("an extracted fact, such as a car's new colour, replaces the old value but no other fact about the same subject", async () => {
   const facts = [{ text: 'The car is blue', subject: 'car', value: 'blue' }];
   const server = await modelServer(() => ({ text: JSON.stringify({ facts }) }));
   const desk = agent('desk', { offers: [Say] }, ({ text }, ctx) =>

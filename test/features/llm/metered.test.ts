@@ -42,7 +42,7 @@ meteredTests(() => {
   return { options, open: async (definition) => [await opened(definition, options)] };
 });
 
-describe('the calls of ctx.map', () => {
+describe('parallel model calls in ctx.map', () => {
   it.each([
     ['durable', durableCall],
     ['a plain step', plainCall],
@@ -51,14 +51,14 @@ describe('the calls of ctx.map', () => {
     await expectStopped(app, meter);
   });
 
-  it("stay within a key's budget", async () => {
+  it('stay within a per-key budget', async () => {
     const { app, meter, id } = await openMap(100, durableCall, { perKey: { budget } });
     await expect.poll(async () => (await app.describe(id)).waitsFor.map(({ kind }) => kind), POLLING).toContain('limit');
     expect(meter.usd).toBeCloseTo(15 * CALL_USD);
   });
 
   it.each([{ budget }, { perKey: { budget } }, { budget, atMostOnce: true }])(
-    'only wait for each other under %j',
+    "all finish, waiting only for each other's budget reservations, with the options %j",
     async (options) => {
       const { app, id } = await openMap(12, durableCall, options);
       expect(await app.result(id)).toHaveLength(12);
@@ -74,14 +74,14 @@ describe.each(['ai', '@openai/agents'])('fact extraction on %s', (sdk) => {
     await expect.poll(async () => (await agentStatus(app)).done, POLLING).toBe(meter.times.length - meter.extractions);
   });
 
-  it('waits for other calls instead of being skipped', async () => {
+  it('waits for the budget that other model calls have reserved instead of being skipped', async () => {
     const { meter, answer } = await openDesk({ sdk, memory: true });
     await answer(7);
     expect(meter.extractions).toBe(7);
   });
 });
 
-it("counts a compaction rule's calls within the budget", async () => {
+it("keeps the model calls that compact a chat's history within the budget", async () => {
   let compactions = 0;
   const compact = async (turns, { ctx }) => {
     await generateText(durable(ctx, { model: listedModel(meter.url), prompt: 'Summarise' }, { stream: false }));
@@ -96,7 +96,7 @@ it("counts a compaction rule's calls within the budget", async () => {
   expect(compactions).toBeGreaterThan(0);
 });
 
-it('charges each call that times out, once', async () => {
+it('charges each model call that times out, once', async () => {
   const modelStep = { ...QUICK, timeoutMs: 2000 };
   const { app, meter, send, answer } = await openDesk({ modelStep, budget: { usd: 0.2 } }, 2);
   await answer(1, 'Yo');
@@ -116,7 +116,7 @@ it('admits one call under a tiny budget, and tells the next chat client how long
   await sending;
 });
 
-it('notifies the chat client when its turn no longer waits for another call', async () => {
+it('notifies the chat client when its turn no longer waits for budget that another model call has reserved', async () => {
   const { app, meter, send } = await openDesk({ budget: { usd: 0.5 } }, 1);
   const [{ id }] = await send(app, 1);
   await expect.poll(() => meter.stalled, POLLING).toBe(1);
@@ -131,7 +131,7 @@ it('notifies the chat client when its turn no longer waits for another call', as
   expect(page.status).toBe('ready');
 });
 
-it('counts what 100 mesh members report, and refuses only their next round', async () => {
+it('charges what 100 mesh members spend in one gather even beyond the budget, and refuses the next gather', async () => {
   const app = await opened(fleet({ name: 'desk', agents: [agent('support', { offers: [Ask] }, () => {})], budget }));
   let calls = 0;
   const answer = (_, { spend }) => ((calls += 1), spend({ usd: CALL_USD }), 'yes');
@@ -155,18 +155,22 @@ it.each([
 });
 
 describe.skipIf(released === undefined)('with SKEIN_TEST_RELEASED', () => {
-  it('continues the running and waiting calls of the release within the budget', { timeout: 120_000 }, async () => {
-    const project = newHome();
-    installRelease(project, FLEET_FILE);
-    const options = { home: newHome() };
-    const meter = await meteredProvider(2);
-    const settings = { sdk: 'ai', url: meter.url, budget };
-    await crash(meter, { ...settings, price: PRICE, modelStep: { reserve: { usd: 0.2 } } }, options, [
-      join(project, 'metered-fleet.ts'),
-    ]);
-    meter.usd = CALL_USD; // the release has stored nothing of the calls that it lost
-    const app = await opened(defineDesk(settings).desk, options);
-    await expectStopped(app, meter);
-    expect(await app.deadLetters()).toEqual([]);
-  });
+  it(
+    "an upgraded fleet continues an earlier release's running and waiting model calls within the budget",
+    { timeout: 120_000 },
+    async () => {
+      const project = newHome();
+      installRelease(project, FLEET_FILE);
+      const options = { home: newHome() };
+      const meter = await meteredProvider(2);
+      const settings = { sdk: 'ai', url: meter.url, budget };
+      await crash(meter, { ...settings, price: PRICE, modelStep: { reserve: { usd: 0.2 } } }, options, [
+        join(project, 'metered-fleet.ts'),
+      ]);
+      meter.usd = CALL_USD; // the release has stored nothing of the calls that it lost
+      const app = await opened(defineDesk(settings).desk, options);
+      await expectStopped(app, meter);
+      expect(await app.deadLetters()).toEqual([]);
+    },
+  );
 });

@@ -79,21 +79,24 @@ describe('guardrails', () => {
     ['ToolOutputGuardrailTripwireTriggered', (ask) => refunding({ outputGuardrails: throws(ask) })],
   ];
 
-  it.each(KINDS)('%s is stored, and the model calls of its judge are counted once', async (name, make) => {
-    const { url, requests } = await modelServer();
-    const runner = openaiRunner(url);
-    let asked = 0;
-    const ask = () => ((asked += 1), new sdk.Runner(runner).run(support(), 'Is it safe?'));
-    const app = await replayed(async (prompt, ctx) => {
-      const error = await caught(durableRun(ctx, make(ask), prompt, { runner }));
-      return [(error.error ?? error) instanceof Reflect.get(sdk, name), (error.error ?? error).result.output.outputInfo];
-    });
-    expect(await app.call(Ask, 'refund A')).toEqual([true, 'why']);
-    expect(asked).toBe(1);
-    expect((await spent(app)).tokens).toBe(120 * requests.length);
-  });
+  it.each(KINDS)(
+    "%s is replayed without running the guardrail again, and the guardrail's model calls are charged once",
+    async (name, make) => {
+      const { url, requests } = await modelServer();
+      const runner = openaiRunner(url);
+      let asked = 0;
+      const ask = () => ((asked += 1), new sdk.Runner(runner).run(support(), 'Is it safe?'));
+      const app = await replayed(async (prompt, ctx) => {
+        const error = await caught(durableRun(ctx, make(ask), prompt, { runner }));
+        return [(error.error ?? error) instanceof Reflect.get(sdk, name), (error.error ?? error).result.output.outputInfo];
+      });
+      expect(await app.call(Ask, 'refund A')).toEqual([true, 'why']);
+      expect(asked).toBe(1);
+      expect((await spent(app)).tokens).toBe(120 * requests.length);
+    },
+  );
 
-  it.each(KINDS)('%s is final', async (_, make) => {
+  it.each(KINDS)('%s fails the message without a retry', async (_, make) => {
     const { url } = await modelServer();
     let runs = 0;
     const app = await open(
@@ -130,7 +133,7 @@ describe('guardrails', () => {
     [{ inputGuardrails: [{ name: 'pins', run: async () => Verdict.rejectContent('no') }] }, {}, ['no']],
     [{ outputGuardrails: throws(() => {}) }, {}, []],
     [{}, { toolUseBehavior: 'stop_on_first_tool', outputGuardrails: trips(() => {}) }, []],
-  ])('the stream gets only the tool output that has passed (%#)', async (ofTool, ofAgent, outputs) => {
+  ])('the stream gets only the tool output that its guardrail has allowed (%#)', async (ofTool, ofAgent, outputs) => {
     const { url } = await modelServer();
     const app = await open(async (prompt, ctx) => {
       await caught(durableRun(ctx, refunding(ofTool, ofAgent), prompt, { runner: openaiRunner(url) }));
@@ -160,7 +163,7 @@ describe('guardrails', () => {
 });
 
 describe('a replay', () => {
-  it("has the application's agents in its result, and what a handoff and a hook put into the context", async () => {
+  it("returns the application's own Agent objects, and restores what a handoff and a hook wrote to the run context", async () => {
     const { url } = await modelServer((body, number) => (number === 1 ? { calls: [['transfer_to_support', {}]] } : shop(body)));
     let counter = 0;
     const app = await replayed(async (prompt, ctx) => {
@@ -261,7 +264,7 @@ describe('a replay', () => {
     await expect(app.call(Ask, 'hello')).rejects.toThrow('create the conversation in ctx.step');
   });
 
-  it("has the outcome of a tool's own time limit", async () => {
+  it('reproduces the timeout error of a tool that exceeded its own timeoutMs', async () => {
     const { url } = await modelServer();
     const slow = support({ tools: [tool('refund', () => new Promise(() => {}), { timeoutMs: 1 })] });
     const app = await replayed(
@@ -271,28 +274,31 @@ describe('a replay', () => {
   });
 });
 
-describe('a context', () => {
-  it.each([false, true])("does not store another message's write to a cache (shared: %s)", async (isShared) => {
-    const { url } = await modelServer();
-    const cache = isShared ? shared(new Map()) : new Map();
-    const [hasBegun, hasWritten] = [Promise.withResolvers(), Promise.withResolvers()];
-    const waits = support({ tools: [tool('refund', () => (hasBegun.resolve(), hasWritten.promise))] });
-    const writes = support({ instructions: () => (cache.set('bob', 'secret'), hasWritten.resolve('done'), 'Be brief.') });
-    const run = (one) =>
-      open(
-        async (prompt, ctx) =>
-          (await durableRun(ctx, one, prompt, { runner: openaiRunner(url), context: { cache } })).finalOutput,
-      );
-    const [ann, bob] = [await run(waits), await run(writes)];
-    const outcome = ann.call(Ask, 'refund A').catch((error) => error.message);
-    await hasBegun.promise;
-    await bob.call(Ask, 'hello');
-    expect(await outcome).toContain(isShared ? 'The tool said: done' : 'another message holds context.cache too');
-    expect([...cache.keys()]).toEqual(['bob']);
-  });
+describe('a run context that holds a cache which two messages use', () => {
+  it.each([false, true])(
+    'fails the message when the other one writes to the cache, unless it is marked with shared() (shared: %s)',
+    async (isShared) => {
+      const { url } = await modelServer();
+      const cache = isShared ? shared(new Map()) : new Map();
+      const [hasBegun, hasWritten] = [Promise.withResolvers(), Promise.withResolvers()];
+      const waits = support({ tools: [tool('refund', () => (hasBegun.resolve(), hasWritten.promise))] });
+      const writes = support({ instructions: () => (cache.set('bob', 'secret'), hasWritten.resolve('done'), 'Be brief.') });
+      const run = (one) =>
+        open(
+          async (prompt, ctx) =>
+            (await durableRun(ctx, one, prompt, { runner: openaiRunner(url), context: { cache } })).finalOutput,
+        );
+      const [ann, bob] = [await run(waits), await run(writes)];
+      const outcome = ann.call(Ask, 'refund A').catch((error) => error.message);
+      await hasBegun.promise;
+      await bob.call(Ask, 'hello');
+      expect(await outcome).toContain(isShared ? 'The tool said: done' : 'another message holds context.cache too');
+      expect([...cache.keys()]).toEqual(['bob']);
+    },
+  );
 });
 
-describe('a local shell', () => {
+describe('a local shell tool', () => {
   const call = { type: 'shell_call', id: 's1', call_id: 'c1', status: 'completed', action: { commands: ['date'] } };
   const FORBID = 'forbid (principal, action == Action::"skein.intent.tool.v1", resource) when { context.input.tool == "shell" };';
 
@@ -352,7 +358,7 @@ describe('a streamed run', () => {
     expect(await app.call(Ask, 'hello')).toBe(tripwireTriggered ? '' : 'You said: hello');
   });
 
-  it('is completed after a pipe has got its text', async () => {
+  it('resolves `completed` only after a Node stream reader has received all of its text', async () => {
     const { url } = await modelServer();
     const app = await replayed(async (prompt, ctx) => {
       const result = await durableRun(ctx, support(), prompt, { runner: openaiRunner(url), stream: true });
@@ -386,7 +392,7 @@ describe('a sub-agent', () => {
     expect((await spent(app)).tokens).toBe(480);
   });
 
-  it.each([[{}], [{ clerk: false }]])('that a tool runs is counted once (toolSteps: %j)', async (toolSteps) => {
+  it.each([[{}], [{ clerk: false }]])('that a tool runs is charged once (toolSteps: %j)', async (toolSteps) => {
     const { url, requests } = await modelServer(delegating);
     const runner = openaiRunner(url);
     const inner = support({ model: await runner.modelProvider.getModel('small') });
@@ -407,7 +413,7 @@ describe('a sub-agent', () => {
     { model: 'object', isSaved: false, toolSteps: { clerk: false } },
     { model: 'object', isSaved: true, toolSteps: {} },
   ];
-  it.each(RESUMED)('that a tool resumes from a RunState is counted once (%j)', async ({ model, isSaved, toolSteps }) => {
+  it.each(RESUMED)('that a tool resumes from a RunState is charged once (%j)', async ({ model, isSaved, toolSteps }) => {
     const calls = [
       ['clerk', { order: 'A' }],
       ['transfer_to_support', {}],
@@ -435,7 +441,7 @@ describe('a sub-agent', () => {
     expect((await spent(app)).tokens).toBe(600);
   });
 
-  it('that cannot be counted in a message of an earlier release gives a warning', async () => {
+  it('causes a warning if its cost cannot be charged because the message began under an earlier release', async () => {
     const { url } = await modelServer(delegating);
     const [runner, warn] = [openaiRunner(url), vi.spyOn(process, 'emitWarning').mockImplementation(() => {})];
     onTestFinished(() => warn.mockRestore());
@@ -449,7 +455,7 @@ describe('a sub-agent', () => {
     expect(warn).toHaveBeenCalledWith(expect.stringContaining('budgets do not count a run()'), 'SkeinWarning');
   });
 
-  it('is not counted twice if the tool reports it too', async () => {
+  it('is not charged twice if the tool that runs it also reports its usage', async () => {
     const { url } = await modelServer(delegating);
     const runner = openaiRunner(url);
     const app = await open(async (prompt, ctx) => {
@@ -463,7 +469,7 @@ describe('a sub-agent', () => {
     expect((await spent(app)).tokens).toBe(365);
   });
 
-  it('that is durable needs a tool that is not a step', async () => {
+  it('that is started with durableRun inside a tool fails unless toolSteps is false for that tool', async () => {
     const { url } = await modelServer(delegating);
     const app = await open((prompt, ctx) => {
       const clerk = tool('clerk', () => durableRun(ctx, support(), 'hello'));

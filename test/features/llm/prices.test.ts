@@ -91,8 +91,8 @@ describe.each([
     'a streamed OpenAI Agents run',
     async (url) => (await new openai.Runner(openaiRunner(url)).run(sdkAgent(), 'Hi', { stream: true })).completed,
   ],
-])('%s in a plain step', (_name, call) => {
-  it('counts once, at the list price', async () => {
+])('%s inside ctx.step, without the durable() wrapper', (_name, call) => {
+  it("is charged to the budget once, at the model's list price", async () => {
     const { url } = await provider();
     const warned = warnings();
     expect(await spent(inStep(() => call(url)))).toEqual({ tokens: 20_500, usd: LIST_USD, isEstimate: true });
@@ -112,7 +112,7 @@ describe.each([
   });
 });
 
-describe('a plain step', () => {
+describe('a ctx.step that calls a model without the durable() wrapper', () => {
   it.each([
     [CHEAP, { tokens: 41_000, usd: 2 * CHEAP_USD }],
     [
@@ -120,7 +120,7 @@ describe('a plain step', () => {
       { tokens: 41_000, usd: 0 },
     ],
     [undefined, { tokens: 41_000, usd: 2 * LIST_USD, isEstimate: true }],
-  ])('that reports its calls with the price %j is charged once', async (price, expected) => {
+  ])('is charged once if it also reports its usage to ctx.spend with the price %j', async (price, expected) => {
     const { url } = await provider();
     const run = async (ctx) => {
       for (const { usage } of [await generate(url), await generate(url)]) ctx.spend(aiUsage(usage, price));
@@ -128,7 +128,7 @@ describe('a plain step', () => {
     expect(await spent(inStep(run))).toEqual(expected);
   });
 
-  it('is charged the list price for the calls that it does not report', async () => {
+  it("is charged the model's list price for each call that it does not report to ctx.spend", async () => {
     const { url } = await provider();
     const run = async (ctx) => {
       ctx.spend(aiUsage((await generate(url)).usage, CHEAP));
@@ -148,7 +148,7 @@ describe('a plain step', () => {
     expect(await spent(handler)).toEqual({ tokens: 20_500, usd: CHEAP_USD });
   });
 
-  it('is charged once for a model that forwards to another call', async () => {
+  it("is charged once if the model's middleware forwards the request to another model call", async () => {
     const { url } = await provider();
     const wrapGenerate = async () => {
       const { content, usage } = await generate(url);
@@ -216,7 +216,7 @@ describe('a plain step', () => {
   });
 });
 
-it('lets a tool use durable under a budget that one reservation fills', async () => {
+it("a tool can make a nested durable() model call even if one call's reservation takes the whole budget", async () => {
   const outer = await modelServer();
   const { url } = await provider();
   const handler = (ctx) => {

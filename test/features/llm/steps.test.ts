@@ -14,7 +14,7 @@ const Ask = defineContract('ask', Type.String(), { result: Type.String() });
 const open = (handler, options = {}) =>
   opened(fleet({ name: 'shop', agents: [agent('support', { offers: [Ask] }, handler)], ...options }));
 
-describe.each(SDKS)("a tool's own calls, with $name", ({ ask }) => {
+describe.each(SDKS)('model calls made inside a tool, with $name', ({ ask }) => {
   /** Runs a model that calls the tool, and then a replay. The two model calls have 240 tokens. */
   async function run(execute, options) {
     const { url } = await modelServer();
@@ -31,7 +31,7 @@ describe.each(SDKS)("a tool's own calls, with $name", ({ ask }) => {
   }
   const price = (model) => (model === 'small' ? PRICE : undefined);
 
-  it('count once each, from a raw client and from the AI SDK', async () => {
+  it('are charged once each, from a raw client and from the AI SDK', async () => {
     const spent = await run(async (url) => {
       const body = JSON.stringify({ model: 'small', messages: [{ role: 'user', content: 'check' }] });
       const { model, usage } = await (await fetch(`${url}/chat/completions`, { method: 'POST', body })).json();
@@ -41,7 +41,7 @@ describe.each(SDKS)("a tool's own calls, with $name", ({ ask }) => {
     expect(spent).toEqual({ outcome: 'The tool said: done', tokens: 480, usd: expect.closeTo(4 * 0.0006, 9) });
   });
 
-  it('count once through durable, if the response names another model than the request', async () => {
+  it('are charged once through durable(), even if the response names another model than the request', async () => {
     const spent = await run(async (url, ctx) => {
       const model = wrapLanguageModel({ model: aiModel(url), middleware: {}, modelId: 'other' });
       await streamText(durable(ctx, { model, prompt: 'check' }, { price: PRICE })).text;
@@ -144,7 +144,7 @@ describe.each(SDKS)('with $name', ({ ask }) => {
     expect(new Set(keys).size).toBe(1);
   });
 
-  it("gives the model a tool's other errors and its own invalid calls, and repeats neither", async () => {
+  it("passes a tool's non-transient errors and invalid tool calls back to the model, and retries neither", async () => {
     const calls = [
       ['refund', { order: 'A' }],
       ['refund', '{"order'],
@@ -188,7 +188,7 @@ describe.each(SDKS)('with $name', ({ ask }) => {
     expect(runs).toBe(1);
   });
 
-  it('a non-step tool can wait and call another model', async () => {
+  it('a tool that does not run as a step can wait and call another model', async () => {
     const server = await modelServer();
     const app = await open((prompt, ctx) => {
       const execute = async ({ order }) => (await ctx.sleep(1), ask(ctx, server.url, {}, `check ${order}`, { stream: false }));
@@ -203,7 +203,7 @@ describe('the settings of the AI SDK', () => {
   const refundTool = (refunds) =>
     tool({ inputSchema: z.object({ order: z.string() }), execute: ({ order }) => refunds.push(order) });
 
-  it('stay durable in streamText, and with a model from prepareStep or prepareCall', async () => {
+  it('wrapped in durable() repeat no model call on a retry, in streamText or with a model from prepareStep or prepareCall', async () => {
     const { url, requests } = await modelServer();
     const refunds = [];
     const settings = { model: aiModel(url), tools: { refund: refundTool(refunds) }, stopWhen: isStepCount(5) };

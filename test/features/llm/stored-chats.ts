@@ -73,7 +73,7 @@ export function storedChatTests(sdk, open) {
     expect(lines(await history('b'))).toEqual(exchanges('one', 'two'));
   });
 
-  it("a group shares its history, but not a user's own chat", async () => {
+  it("a group chat shares its history among its users, but gives no access to a user's private chat", async () => {
     const { app, say, prompt, page } = await setUp({ group: true });
     await say('a', 'hello all');
     await say('b', 'hi');
@@ -83,7 +83,7 @@ export function storedChatTests(sdk, open) {
     await expect(say('b', 'hi', (await app.describe(chat.lastMessage.id)).attributes.chat)).rejects.toThrow("not this user's");
   });
 
-  it('plain send shares a chat, of which a user gets and deletes only their own turns', async () => {
+  it('messages sent without forUser share one chat, in which each user can read and delete only their own turns', async () => {
     const { say, plain, prompt, chats } = await setUp();
     await plain('a', 'apple');
     await plain('b', 'banana');

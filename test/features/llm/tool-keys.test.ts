@@ -64,16 +64,16 @@ describe.each([...SDKS, STREAMING])('the idempotency keys of the tools of $name'
   const ask = (...args) => sdk.ask(...args);
   const plain = ({ ctx, url, refund }, prompt) => ask(ctx, url, { refund }, prompt);
 
-  it('have a fixed derivation', async () => {
+  it('are derived by a formula that does not change', async () => {
     expect(await effects((given) => plain(given, script(refunds('A'))), 1)).toEqual([
       'A: skein-work/desk/ed036c280d2442e87801f537a14263ba/0-refund~t9c7f2ee13c745d5a060f_0',
     ]);
   });
 
-  it('differ between equal calls, and survive another order and grouping', () =>
+  it('differ between identical tool calls, and stay the same if the model reorders or regroups the calls', () =>
     expectSameKeys(4, [script(refunds('A', 'A', 'B'), refunds('A')), script(refunds('B'), refunds('A', 'A', 'A'))], plain));
 
-  it('ignore the order and spacing of fields', () => {
+  it("ignore the order and spacing of the fields in a tool's JSON input", () => {
     const inputs = ['{"order":"A","x":{"a":1,"b":"c"}}', '{ "x": {"b":"c", "a":1.0}, "order":"A" }'];
     return expectSameKeys(1, inputs, (given, input) => plain(given, script([['refund', input]])));
   });
@@ -86,7 +86,7 @@ describe.each([...SDKS, STREAMING])('the idempotency keys of the tools of $name'
       { approvals: 2 },
     ));
 
-  it('differ between loops, and follow the items of nested maps', () =>
+  it('differ between two agent loops in one handler, and stay the same when nested ctx.map items are reordered', () =>
     expectSameKeys(
       8,
       [
@@ -102,32 +102,34 @@ describe.each([...SDKS, STREAMING])('the idempotency keys of the tools of $name'
         ),
     ));
 
-  it.each(['handler', 'item'])('cover the operations of a non-step tool, in the %s', (place) =>
-    expectSameKeys(
-      27,
-      [script(refunds('A', 'B', 'A')), script(refunds('B'), refunds('A', 'A'))],
-      ({ ctx: outer, url, note }, prompt) => {
-        const run = (ctx) => {
-          const execute = async ({ order }) => {
-            const pay = (label, own = ctx) => own.step('pay', (step) => note(`${label} ${order}`, step.idempotencyKey));
-            await pay('step');
-            await Promise.all(
-              ['left', 'right'].map(async (side) => {
-                await Promise.resolve();
-                await pay(side);
-              }),
-            );
-            await ctx.map(['x', 'y'], { key: String }, pay);
-            await ctx.call(Pay, `call ${order}`);
-            await ctx.start(Pay, `start ${order}`);
-            ctx.emit(Paid, `emit ${order}`);
-            return note(`uuid ${order}`, ctx.uuid());
+  it.each(['handler', 'item'])(
+    'stay the same for the steps, calls and emits inside a tool when the model reorders its tool calls, in the %s',
+    (place) =>
+      expectSameKeys(
+        27,
+        [script(refunds('A', 'B', 'A')), script(refunds('B'), refunds('A', 'A'))],
+        ({ ctx: outer, url, note }, prompt) => {
+          const run = (ctx) => {
+            const execute = async ({ order }) => {
+              const pay = (label, own = ctx) => own.step('pay', (step) => note(`${label} ${order}`, step.idempotencyKey));
+              await pay('step');
+              await Promise.all(
+                ['left', 'right'].map(async (side) => {
+                  await Promise.resolve();
+                  await pay(side);
+                }),
+              );
+              await ctx.map(['x', 'y'], { key: String }, pay);
+              await ctx.call(Pay, `call ${order}`);
+              await ctx.start(Pay, `start ${order}`);
+              ctx.emit(Paid, `emit ${order}`);
+              return note(`uuid ${order}`, ctx.uuid());
+            };
+            return ask(ctx, url, { refund: { execute } }, prompt, { toolSteps: { refund: false } });
           };
-          return ask(ctx, url, { refund: { execute } }, prompt, { toolSteps: { refund: false } });
-        };
-        return place === 'item' ? outer.map([1], { key: String }, (_, ctx) => run(ctx)) : run(outer);
-      },
-    ),
+          return place === 'item' ? outer.map([1], { key: String }, (_, ctx) => run(ctx)) : run(outer);
+        },
+      ),
   );
 
   it("survive another wording of a sub-agent's task", () =>
@@ -153,24 +155,26 @@ describe("a tool's idempotency key", { timeout: 120_000 }, () => {
       });
     }));
 
-  it.each(['inputGuardrails', 'outputGuardrails'])('also identifies its %s', (kind) =>
-    expectSameKeys(6, ['AAB', 'BAA'], ({ ctx, url, note, refund }, orders) => {
-      const run = async ({ toolCall }) => {
-        note(`guard ${JSON.parse(toolCall.arguments).order}`);
-        return { behavior: { type: 'allow' } };
-      };
-      return SDKS[1].ask(ctx, url, { refund: { ...refund, [kind]: [{ name: 'g', run }] } }, script(refunds(...orders)));
-    }),
+  it.each(['inputGuardrails', 'outputGuardrails'])(
+    "stays the same in the tool's %s when the model reorders its tool calls",
+    (kind) =>
+      expectSameKeys(6, ['AAB', 'BAA'], ({ ctx, url, note, refund }, orders) => {
+        const run = async ({ toolCall }) => {
+          note(`guard ${JSON.parse(toolCall.arguments).order}`);
+          return { behavior: { type: 'allow' } };
+        };
+        return SDKS[1].ask(ctx, url, { refund: { ...refund, [kind]: [{ name: 'g', run }] } }, script(refunds(...orders)));
+      }),
   );
 
-  it('ignores what a schema adds, and accepts any JSON that it removes', () =>
+  it('does not depend on defaults that the input schema adds, and tolerates any JSON in fields that the schema strips', () =>
     expectSameKeys(1, [1, 2], ({ ctx, url, refund }, time) => {
       const inputSchema = Order.extend({ time: z.number().default(time) });
       const input = `{"order":"A","text":"\\ud800","large":1e999,"deep":${'['.repeat(500)}${']'.repeat(500)}}`;
       return SDKS[0].ask(ctx, url, { refund: { ...refund, inputSchema } }, script([['refund', input]]));
     }));
 
-  it('follows the input if the provider repeats an id', () =>
+  it("is derived from the call's input even if the provider gives several tool calls the same id", () =>
     expectSameKeys(3, ['AAB', 'BAA'], ({ ctx, url, refund }, orders) =>
       SDKS[0].ask(ctx, url, { refund }, script(refunds(...orders).map((call) => [...call, 'same'])), { stream: false }),
     ));

@@ -44,7 +44,9 @@ describe('one agent with many instances', () => {
 });
 
 describe('a scope replicated on several hosts', () => {
-  it('stays in its region, partitioned, with one primary that gets replication acknowledgements', async ({ annotate }) => {
+  it('refuses replicas outside its region, and accepts writes only on its primary, which gets replication acknowledgements', async ({
+    annotate,
+  }) => {
     await annotate('opens two hosts');
     const home = temporaryDirectory('placed');
     const more = { config: { region: 'eu' } };
@@ -80,7 +82,7 @@ describe('a federation of agents', () => {
       500,
     ],
     ['full trust if none is configured', {}, undefined, 1000],
-  ])('follows %s', async (_, config, trust, confidence) => {
+  ])("weights the confidence of another member's memory by %s", async (_, config, trust, confidence) => {
     const home = temporaryDirectory('federation');
     const ann = await open(home, 'one', 'ann', { config });
     const ben = await open(home, 'two', 'ben');
@@ -139,7 +141,9 @@ describe('a federation of agents', () => {
 });
 
 describe('hosts that share a coordination store', () => {
-  it('certify one of two universal facts by quorum, and call only one conflict handler', async ({ annotate }) => {
+  it('agree by quorum on one of two conflicting facts in the scope that all share, and only one host calls onConflict', async ({
+    annotate,
+  }) => {
     await annotate('opens three hosts');
     const home = temporaryDirectory('register');
     const names = ['one', 'two', 'three'];

@@ -134,7 +134,7 @@ describe('facts', () => {
     expect(await memory.conflicts()).toMatchObject([{ sides: [{}, {}] }]);
   });
 
-  it('stay in conflict however often one side is repeated, and are resolved at once', async () => {
+  it('stay in conflict however often one value is learned again, and one resolution settles all the repeats', async () => {
     const memory = await open(keepsValues);
     const old = await memory.learn(fact('port', '80'));
     for (let i = 0; i < 40; i++) await memory.learn(fact('port', '90'));
@@ -147,7 +147,7 @@ describe('facts', () => {
 });
 
 describe('invalid input', () => {
-  it('does not become the text of a memory, and a value may contain =', async () => {
+  it('to skein memory resolve is refused rather than stored as text, while a --fact value may contain "="', async () => {
     const home = temporaryDirectory('resolve');
     const memory = await open({ home });
     await command(home, 'learn', 'one', '--fact', 'flags = --size=1');

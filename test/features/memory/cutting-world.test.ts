@@ -15,7 +15,7 @@ describe('hosts that compact their logs, restart and lose disks', () => {
     expect(cut).toBeGreaterThan(SEEDS * 500);
   });
 
-  it('fail the check if compaction snapshots are not stored', () => {
+  it("fail the test's convergence check if compaction snapshots are not stored", () => {
     const found = Array.from({ length: 4 }, (_, seed) => seed).find(
       (seed) => cuttingWorld(`cutting/${seed}`, true).wrong !== null,
     );

@@ -31,46 +31,49 @@ const filesWith = (home, text) =>
     .filter((one) => one.isFile() && readFileSync(join(one.parentPath, one.name)).includes(text))
     .map(({ name }) => name);
 
-it.each(['openMemory', 'connectMemory'])('%s: a user changes only their memories, and a deletion erases', async (how) => {
-  const home = newHome();
-  const holder = await closing(openMemory({ home }));
-  const memory = how === 'openMemory' ? holder : await closing(connectMemory({ home, agent: 'agent:memory/app' }));
-  const [ann, bob] = [memory.forUser('ann'), memory.forUser('bob')];
-  const [added] = await ann.add('likes tea', { metadata: { order: 'ZX81', price: 1.5 } });
-  const { id, createdAt } = added;
-  expect(added).toEqual({ id, text: 'likes tea', metadata: { order: 'ZX81', price: 1.5 }, createdAt, updatedAt: createdAt });
-  expect(new Date(createdAt).toISOString()).toBe(createdAt);
-  const common = await holder.learn({ text: 'tea is free', scope: 'universal' });
-  await bob.add([
-    { role: 'system', content: 'Be brief.' },
-    { role: 'user', content: [{ type: 'text', text: 'tea please' }] },
-  ]);
-  for (const other of [id, common, 'nonsense']) {
-    expect(await bob.get(other)).toBeNull();
-    for (const call of [() => bob.update(other, 'x'), () => bob.delete(other), () => bob.history(other)])
-      await expect(call()).rejects.toMatchObject(NOT_FOUND);
-  }
-  expect(texts(await bob.search('tea'))).toEqual(['user: tea please']);
-  expect(texts(await bob.list())).toEqual(['user: tea please']);
+it.each(['openMemory', 'connectMemory'])(
+  "with %s, forUser changes only that user's memories, and a deleted memory is erased from every file",
+  async (how) => {
+    const home = newHome();
+    const holder = await closing(openMemory({ home }));
+    const memory = how === 'openMemory' ? holder : await closing(connectMemory({ home, agent: 'agent:memory/app' }));
+    const [ann, bob] = [memory.forUser('ann'), memory.forUser('bob')];
+    const [added] = await ann.add('likes tea', { metadata: { order: 'ZX81', price: 1.5 } });
+    const { id, createdAt } = added;
+    expect(added).toEqual({ id, text: 'likes tea', metadata: { order: 'ZX81', price: 1.5 }, createdAt, updatedAt: createdAt });
+    expect(new Date(createdAt).toISOString()).toBe(createdAt);
+    const common = await holder.learn({ text: 'tea is free', scope: 'universal' });
+    await bob.add([
+      { role: 'system', content: 'Be brief.' },
+      { role: 'user', content: [{ type: 'text', text: 'tea please' }] },
+    ]);
+    for (const other of [id, common, 'nonsense']) {
+      expect(await bob.get(other)).toBeNull();
+      for (const call of [() => bob.update(other, 'x'), () => bob.delete(other), () => bob.history(other)])
+        await expect(call()).rejects.toMatchObject(NOT_FOUND);
+    }
+    expect(texts(await bob.search('tea'))).toEqual(['user: tea please']);
+    expect(texts(await bob.list())).toEqual(['user: tea please']);
 
-  expect(await ann.update(id, 'likes coffee')).toMatchObject({ text: 'likes coffee', metadata: { order: 'ZX81' } });
-  expect((await ann.update(id, { metadata: {} })).metadata).toEqual({});
-  expect((await ann.history(id)).map(({ event, text, metadata }) => [event, text, metadata.order])).toEqual([
-    ['added', 'likes tea', 'ZX81'],
-    ['updated', 'likes coffee', 'ZX81'],
-    ['updated', 'likes coffee', undefined],
-  ]);
-  expect(filesWith(home, 'ZX81')).not.toEqual([]);
-  await ann.delete(id);
-  expect(await ann.get(id)).toBeNull();
-  expect(filesWith(home, 'ZX81')).toEqual([]);
-  await holder.learn({ text: 'an agent knows this' }, { user: 'bob' });
-  expect(await bob.deleteAll()).toEqual({ deleted: 2 });
-  expect(texts(await bob.list())).toEqual([]);
-  expect(holder.get(common).text).toBe('tea is free');
-});
+    expect(await ann.update(id, 'likes coffee')).toMatchObject({ text: 'likes coffee', metadata: { order: 'ZX81' } });
+    expect((await ann.update(id, { metadata: {} })).metadata).toEqual({});
+    expect((await ann.history(id)).map(({ event, text, metadata }) => [event, text, metadata.order])).toEqual([
+      ['added', 'likes tea', 'ZX81'],
+      ['updated', 'likes coffee', 'ZX81'],
+      ['updated', 'likes coffee', undefined],
+    ]);
+    expect(filesWith(home, 'ZX81')).not.toEqual([]);
+    await ann.delete(id);
+    expect(await ann.get(id)).toBeNull();
+    expect(filesWith(home, 'ZX81')).toEqual([]);
+    await holder.learn({ text: 'an agent knows this' }, { user: 'bob' });
+    expect(await bob.deleteAll()).toEqual({ deleted: 2 });
+    expect(texts(await bob.list())).toEqual([]);
+    expect(holder.get(common).text).toBe('tea is free');
+  },
+);
 
-it('filters apply before the limit, and pages are stable under writes', async () => {
+it("a user's memories are filtered before the result limit applies, and pagination is stable under writes", async () => {
   const ann = (await closing(openMemory({ home: newHome() }))).forUser('ann');
   const all = [];
   for (let n = 0; n < 40; n++)
@@ -100,7 +103,7 @@ it('filters apply before the limit, and pages are stable under writes', async ()
   expect(seen).toEqual(all.map(({ id }) => id).toReversed());
 });
 
-it('invalid input is named, and stores nothing', async () => {
+it('the forUser API rejects invalid input with an error that names it, and stores nothing', async () => {
   const memory = await closing(openMemory({ home: newHome() }));
   const ann = memory.forUser('ann');
   expect(() => memory.forUser(undefined)).toThrow('"id"');
@@ -118,7 +121,7 @@ it('invalid input is named, and stores nothing', async () => {
   expect(memory.engrams()).toEqual([]);
 });
 
-it('metadata is encrypted, exported and synced', async () => {
+it("the metadata of a user's memory is encrypted, exported and synced", async () => {
   const [home, copy, peer] = [newHome(), newHome(), newHome()];
   const memory = await closing(openMemory({ home, passphrase: 'a long passphrase' }));
   await memory.forUser('ann').add('likes tea', { metadata: { order: 'ZX81' } });
@@ -153,35 +156,38 @@ it('a model extracts facts that supersede earlier ones, except during a halt', a
   expect(requests).toHaveLength(2);
 });
 
-it.each(['running', 'stopped'])('the commands use the unused memory of a %s fleet, and select its users', async (state) => {
-  const home = newHome();
-  const Ask = defineContract('ask', Type.Object({ who: Type.String() }), { user: 'who' });
-  const helper = agent('helper', { offers: [Ask] }, async (_, ctx) => (await ctx.recall('parcels')).map(({ text }) => text));
-  const open = () => closing(fleet({ name: 'desk', agents: [helper] }).open({ home }));
-  let app = await open();
-  if (state === 'stopped') await app.close();
-  expect(await command(home, 'learn', 'parcels leave on Mondays')).toMatchObject({ host: 'fleet-desk', scope: 'universal' });
-  const { id } = await command(home, 'learn', 'parcels go next door', '--user', 'ann');
-  if (state === 'stopped') app = await open();
-  expect(await app.call(Ask, { who: 'bob' })).toEqual(['parcels leave on Mondays']);
-  expect((await command(home, 'revise', id, 'parcels are mine', '--user', 'bob')).code).toBe(2);
-  expect((await command(home, 'revise', id, 'parcels go upstairs', '--user', 'ann')).code).toBe(0);
-  expect(await app.call(Ask, { who: 'ann' })).toContain('parcels go upstairs');
-  expect((await command(home, 'recall', 'parcels', '--user', 'ann')).found).toMatchObject([{ id }]);
-  expect(texts(await command(home, 'list', '--user', 'ann'))).toEqual(['parcels go upstairs']);
-  expect(JSON.parse((await command(home, 'export', '--user', 'ann')).out)).toMatchObject({ id });
-  for (const words of [['recall', 'parcels'], ['list'], ['export']]) {
-    const { code, out } = await command(home, ...words, '--user', 'bob');
-    expect(code).toBe(0);
-    expect(out.includes('parcels ')).toBe(false);
-  }
-  const ann = (await app.memory()).forUser('ann');
-  await expect(ann.add('I moved', { model: { modelId: 'x', doGenerate() {} } })).rejects.toThrow('escape the budget');
-  expect(texts(await ann.list())).toEqual(['parcels go upstairs']);
-  expect(readdirSync(join(home, 'memory'))).not.toContain('host');
-});
+it.each(['running', 'stopped'])(
+  "skein memory commands use a %s fleet's memory even before the fleet has used it, and --user selects one user",
+  async (state) => {
+    const home = newHome();
+    const Ask = defineContract('ask', Type.Object({ who: Type.String() }), { user: 'who' });
+    const helper = agent('helper', { offers: [Ask] }, async (_, ctx) => (await ctx.recall('parcels')).map(({ text }) => text));
+    const open = () => closing(fleet({ name: 'desk', agents: [helper] }).open({ home }));
+    let app = await open();
+    if (state === 'stopped') await app.close();
+    expect(await command(home, 'learn', 'parcels leave on Mondays')).toMatchObject({ host: 'fleet-desk', scope: 'universal' });
+    const { id } = await command(home, 'learn', 'parcels go next door', '--user', 'ann');
+    if (state === 'stopped') app = await open();
+    expect(await app.call(Ask, { who: 'bob' })).toEqual(['parcels leave on Mondays']);
+    expect((await command(home, 'revise', id, 'parcels are mine', '--user', 'bob')).code).toBe(2);
+    expect((await command(home, 'revise', id, 'parcels go upstairs', '--user', 'ann')).code).toBe(0);
+    expect(await app.call(Ask, { who: 'ann' })).toContain('parcels go upstairs');
+    expect((await command(home, 'recall', 'parcels', '--user', 'ann')).found).toMatchObject([{ id }]);
+    expect(texts(await command(home, 'list', '--user', 'ann'))).toEqual(['parcels go upstairs']);
+    expect(JSON.parse((await command(home, 'export', '--user', 'ann')).out)).toMatchObject({ id });
+    for (const words of [['recall', 'parcels'], ['list'], ['export']]) {
+      const { code, out } = await command(home, ...words, '--user', 'bob');
+      expect(code).toBe(0);
+      expect(out.includes('parcels ')).toBe(false);
+    }
+    const ann = (await app.memory()).forUser('ann');
+    await expect(ann.add('I moved', { model: { modelId: 'x', doGenerate() {} } })).rejects.toThrow('escape the budget');
+    expect(texts(await ann.list())).toEqual(['parcels go upstairs']);
+    expect(readdirSync(join(home, 'memory'))).not.toContain('host');
+  },
+);
 
-it('learn creates no memory beside a cluster that has no node here', async () => {
+it('skein memory learn fails instead of creating a local memory if the configured cluster has no node on this machine', async () => {
   const env = { SKEIN_STORE: 'postgres://unused.invalid/skein' };
   const { code, out, err } = await skein(['memory', 'learn', 'x', '--home', newHome()], { tty: 'none', env }).done;
   expect(code).toBe(2);
@@ -234,7 +240,7 @@ it('a search leaves its words in no file, and a crash during it does no harm', a
   expect((await restarted.recall({ text: 'tea' })).found).toHaveLength(2);
 });
 
-it("add reads a fenced answer, keeps a plan as a plan, and forgets the user's own fact with its history", async () => {
+it("add() with a model reads facts from a code fence, stores plans apart from facts, and forgets only the user's own facts", async () => {
   let answer;
   const { url } = await modelServer(() => ({ text: ['```json', JSON.stringify(answer), '```'].join('\n') }));
   const memory = await closing(openMemory({ home: newHome() }));

@@ -53,7 +53,7 @@ describe('erasing on a replica that did not write the memory', () => {
   });
 });
 
-describe('erasing', () => {
+describe('erasing a memory', () => {
   it('reaches a copy that another agent accepted, and what that agent published of it', async ({ annotate }) => {
     await annotate('syncs two stores several times');
     const [ann, ben] = [replica(), replica('ben')];
@@ -114,7 +114,9 @@ describe('erasing', () => {
 });
 
 describe('skein memory forget', () => {
-  it('erases several memories of an open program, and exits with 1 for what is left', async ({ annotate }) => {
+  it('erases several memories while a program has the store open, and exits with 1 if related memories remain', async ({
+    annotate,
+  }) => {
     await annotate('runs several commands');
     const home = replica();
     await using(home, async (opened) => {
@@ -159,7 +161,9 @@ describe('skein memory forget', () => {
   });
 });
 
-it('skein memory gc leaves the memory that replaced the archived ones, and their copies', async ({ annotate }) => {
+it('skein memory gc erases archived duplicates, but keeps the memory that consolidated them and a copy in a shared scope', async ({
+  annotate,
+}) => {
   await annotate('runs a command');
   const home = replica();
   await using(home, async (opened) => {

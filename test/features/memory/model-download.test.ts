@@ -28,16 +28,19 @@ async function setUp() {
   return Object.assign(state, { hub, path, start, expectComplete });
 }
 
-it.each([true, false])('continues after a lost connection, and removes leftovers (ranges: %s)', async (hasRanges) => {
-  const { hub, path, start, expectComplete } = await setUp();
-  hub.hasRanges = hasRanges;
-  writeFileSync(`${path}.tmp.123.abc`, 'left by Transformers.js');
-  await start(() => {});
-  expect(hub.offsets).toEqual(hasRanges ? [1000] : []);
-  expectComplete();
-});
+it.each([true, false])(
+  'a model download continues after a lost connection, and removes partial files (range requests: %s)',
+  async (hasRanges) => {
+    const { hub, path, start, expectComplete } = await setUp();
+    hub.hasRanges = hasRanges;
+    writeFileSync(`${path}.tmp.123.abc`, 'left by Transformers.js');
+    await start(() => {});
+    expect(hub.offsets).toEqual(hasRanges ? [1000] : []);
+    expectComplete();
+  },
+);
 
-it('names the cause of a failure, and continues from there the next time', async () => {
+it('a failed model download names the cause, and the next one resumes at the same byte offset', async () => {
   const state = await setUp();
   const { weights } = state;
   await expect(state.start(() => (state.weights = null))).rejects.toThrow(/the download of http:\S+model.onnx failed: HTTP 404/);

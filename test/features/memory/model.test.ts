@@ -17,7 +17,7 @@ it.for(Array.from({ length: count }, (_, i) => `${SEED}/${i}`))(
 it.for([
   ['forget only hides', /seed planted failed[^]*ann0 forgets[^]*files of ann0 with the erased word/],
   ['sync skips a scope', /seed planted failed[^]*syncs with ann1[^]*the memories of ann1/],
-])('finds a planted fault: %s', async ([fault, message]) => {
+])('the model-based test of memory replicas detects an injected bug: %s', async ([fault, message]) => {
   const steps = [
     ['learn', 0, 1],
     ['learn', 0, 1],

@@ -45,7 +45,7 @@ it.each([
   expect(await recallTexts(memory, 'signed')).toEqual([]);
 });
 
-it('another file of the same name, other tags and `append` replace nothing', async () => {
+it('importing a note replaces no earlier memories if it is from another folder, has other tags or uses `append`', async () => {
   const { folder, memory, write } = await vault();
   mkdirSync(join(folder, 'other'));
   await memory.import(write('a.md', 'Rule one.'));
@@ -55,7 +55,7 @@ it('another file of the same name, other tags and `append` replace nothing', asy
   expect(await recallTexts(memory, 'rule')).toHaveLength(4);
 });
 
-it('a note that was imported without its path is replaced, unless it may be another file', async () => {
+it('reimporting a note replaces memories that record only its file name, unless they may be from another file of that name', async () => {
   const { memory, write } = await vault();
   for (const words of [
     ['one', 'two'],
@@ -84,12 +84,12 @@ it('text that was pasted from a terminal or a web page is found by its words', a
   for (const word of ["O'Brien", 'twice']) expect(await recallTexts(memory, word)).toHaveLength(1);
 });
 
-it('a stream that fails at once is reported', async () => {
+it('an import reports the error of an input stream that fails immediately', async () => {
   const { folder, memory } = await vault();
   await expect(memory.import(createReadStream(join(folder, 'missing.md')))).rejects.toThrow('ENOENT');
 });
 
-it('a reranker reorders results, and its failure is reported as a gap', async () => {
+it('a reranker reorders recall results, and if it fails, recall keeps the original order and reports the failure', async () => {
   let rerank = async (_, texts) => texts.map((text) => (text.includes('last') ? 1 : -Number(text.at(-1))));
   const memory = await opened({ home: newHome(), embeddings: false, reranker: (...asked) => rerank(...asked) });
   for (const text of ['tea tea 9', 'tea tea and 1', 'tea tea and more 2', 'tea is named in the last and longest note'])

@@ -152,7 +152,7 @@ describe('replicas in two state directories', () => {
     await again.close();
   });
 
-  it('sync the universal scope even if it is partitioned', async ({ annotate }) => {
+  it('sync the scope that all agents share even if it is partitioned by memory type', async ({ annotate }) => {
     await annotate('opens each store several times');
     const [a, b] = ['ann', 'ben'].map((name) => ({ home: temporaryDirectory(name), agent: `agent:memory/${name}` }));
     const here = await openMemory(a!);

@@ -115,7 +115,7 @@ it('runs the subcommands on an open memory, or says that they need it closed', a
     expect((await command(home, ...words)).what).toContain('stop that program');
 });
 
-it('hands the memory to a program that starts during a command, and takes it back', async () => {
+it('a command gives up ownership of the memory store to a program that opens it, and reopens it when the program closes', async () => {
   const home = temporaryDirectory('handover');
   const access = await reachMemory({ home });
   const program = await openMemory({ home });
@@ -144,7 +144,7 @@ it("keeps several agents' scopes apart while they write and the owning process c
   expect(await textsIn(home)).toEqual(texts.toSorted());
 });
 
-it('tells a second openMemory what to do instead', async () => {
+it('opening a memory that is already open fails with an error that says what to do instead', async () => {
   const home = temporaryDirectory('second');
   const first = await openMemory({ home });
   const now = performance.now.bind(performance);

@@ -22,20 +22,20 @@ const NOTES = [
   'logs are kept for a month',
 ];
 
-it('finds the one memory with all words where each word is common', async () => {
+it("recall finds the one memory that has all the query's words, although each word is common", async () => {
   const others = many(4100, (i) => `${i % 2 === 0 ? 'build' : 'timeout'} note ${i}`);
   const ask = searchIn([...others, engram(9999, 'the build timeout is ten minutes, as it has always been')]);
   expect(texts(await ask({ text: 'build timeout' }))[0]).toMatch(/^the build timeout/);
 });
 
-it('prefers a rare word, and a page that repeats the word to one that mentions it', async () => {
+it('recall ranks a match on a rare word higher, and a page that repeats the word above one that mentions it once', async () => {
   const filler = 'other words go here '.repeat(50);
   const pages = [engram(30, `${filler} kafka`), engram(31, `${filler} kafka kafka kafka`)];
   const ask = searchIn([...many(20, (i) => `the cache ${i}`), ...pages]);
   expect(texts(await ask({ text: 'kafka cache', limit: 2 }))).toEqual([pages[1]!.text, pages[0]!.text]);
 });
 
-describe('ranking with neighbouring entries', () => {
+describe('recall ranking that considers adjacent entries of a conversation', () => {
   it('returns no neighbour that lacks the query words', async () => {
     const ask = searchIn(sequence(NOTES));
     expect(texts(await ask({ text: 'postgres port' }))).toEqual([NOTES[7]]);
@@ -54,7 +54,7 @@ describe('ranking with neighbouring entries', () => {
     }
   });
 
-  it('ranks a reply by the entry before it, unless hours lie between them', async () => {
+  it('boosts a reply if the entry before it matches the query, unless hours lie between them', async () => {
     const lines = ['why is the importer slow', 'the fix was an index on orders', 'a', 'b', 'c', 'a fix for the logo'];
     const log = sequence(lines.map((line) => `Ann: ${line}`));
     const rank = async (engrams) => texts(await searchIn(engrams)({ text: 'importer fix' })).filter((text) => /fix/.test(text));
@@ -70,7 +70,7 @@ describe('ranking with neighbouring entries', () => {
     expect(answer.gaps).toEqual(['no memory matches "say"']);
   });
 
-  it('prefers the time that the query names', async () => {
+  it('prefers memories from the time that the query mentions', async () => {
     const today = new Date(NOW);
     const at = (date: Date) => ({ at: date.getTime(), changed: date.getTime() });
     const yesterday = engram(2, 'deploy two', at(new Date(today.getFullYear(), today.getMonth(), today.getDate() - 1, 12)));
@@ -83,7 +83,7 @@ describe('ranking with neighbouring entries', () => {
   });
 });
 
-describe('duplicates', () => {
+describe('duplicate memories in recall results', () => {
   const copies = many(600, (i) => (i % 2 === 0 ? 'Bo likes tea' : 'bo  likes TEA '));
 
   it.each(['Bo tea', ''])('appear once and displace no other result for "%s"', async (text) => {
@@ -113,7 +113,7 @@ it('matches in other scopes or tags do not displace results', async () => {
   expect(await ask({ text: 'secret' })).toEqual({ found: [], gaps: ['no memory matches "secret"'] });
 });
 
-it('gives a reranker the turn before each result, unless the request excludes that turn', async () => {
+it('recall gives a reranker the conversation turn that precedes each result, unless that turn is filtered out', async () => {
   const turns = sequence(['Ann: been to Rome?', 'Bo: yes, in spring', 'Ann: a secret', 'Bo: spring was warm', 'spring cleaning']);
   const ask = searchIn(turns.with(2, { ...turns[2], archived: true }));
   let seen;
@@ -124,13 +124,13 @@ it('gives a reranker the turn before each result, unless the request excludes th
   expect(seen).toEqual({ 'Bo: yes, in spring': 'Ann: been to Rome?', 'Bo: spring was warm': '', 'spring cleaning': '' });
 });
 
-describe('with a semantic search', () => {
+describe('recall with semantic search', () => {
   const matching = many(20, (i) => `cache eviction ${i}`);
   const others = Array.from({ length: 20 }, (_, i) => engram(100 + i, `unrelated ${i}`));
   const ask = (text: string, near) => searchIn([...matching, ...others])({ text, limit: 10 }, {}, { near });
   const ids = (engrams) => engrams.map(({ id }) => id);
 
-  it('keeps the best word matches when it returns noise', async () => {
+  it('keeps the best keyword matches when the semantic search returns irrelevant results', async () => {
     const { found } = await ask('cache eviction', async () => ids(others));
     expect(ids(found).slice(0, 6)).toEqual(ids(matching.slice(0, 6)));
     expect(ids(found)).toContain(others[0]!.id);

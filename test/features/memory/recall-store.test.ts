@@ -33,7 +33,7 @@ const texts = async (memory: Memory, text: string) => (await memory.recall({ tex
 const recalled = (text: string, more = {}) => using((memory) => texts(memory, text), more);
 const learn = (...all: string[]) => using((memory) => Promise.all(all.map((text) => memory.learn({ text }))));
 
-it('loads only the matching memories after reopening', async () => {
+it('recall loads only the matching memories after the store is reopened', async () => {
   await learn('apples are red', 'pears are green');
   await learn('plums are blue');
   const scan = vi.spyOn(MemoryRecords.prototype, 'scan');
@@ -41,7 +41,7 @@ it('loads only the matching memories after reopening', async () => {
   expect(scan.mock.calls.filter(([table, { limit }]) => table === 'engram' && limit > 1)).toEqual([]);
 });
 
-it('catches up with commits that it missed, as after a crash', async () => {
+it('the search index catches up with commits that it missed, as after a crash', async () => {
   const [revised, retracted] = await learn('fruit apple', 'fruit pear', ...Array.from({ length: 600 }, (_, i) => `note ${i}`));
   await recalled('fruit');
   const old = readFileSync(index);
@@ -59,7 +59,7 @@ it('catches up with commits that it missed, as after a crash', async () => {
   });
 });
 
-it('notices a restored store, even after as many commits as it has seen', async () => {
+it('the search index notices that its store was restored from a backup, even if the number of commits is the same', async () => {
   await learn('fruit apple');
   cpSync(home, join(root, 'backup'), { recursive: true });
   await learn('fruit pear');
@@ -82,7 +82,7 @@ it.each([
     () => change('UPDATE progress SET position = substr(position, 3); UPDATE entry SET fingerprint = 0; DELETE FROM words'),
   ],
   ['has the previous layout', () => change("CREATE TABLE record AS SELECT 'xylophonist'; PRAGMA user_version = 3")],
-])('rebuilds an index that %s', async (_, damage) => {
+])('rebuilds a search index that %s', async (_, damage) => {
   await learn('fruit apple');
   damage();
   await learn('fruit pear');
@@ -96,7 +96,7 @@ function change(sql: string): void {
   database.close();
 }
 
-it('has no erased word in its file while the memory stays open', async () => {
+it('the search index file holds no word of an erased memory, even before the store is closed', async () => {
   const [id] = await learn('quixotically xylophonist: a secret', 'another note');
   await using(async (memory) => {
     const held = () => filesHolding(join(home, 'memory'), 'xylophonist');
@@ -120,7 +120,7 @@ it('keeps the words of an encrypted memory off the disk', async () => {
   expect(await recalled('xylophonist', passphrase)).toHaveLength(2);
 });
 
-it('returns 100 matches of 16 kB, builds contexts of any size from them, and stores no copy', async () => {
+it('recall returns 100 matches of 16 kB, buildContext fits them to any token limit, and the index stores no copy of them', async () => {
   const pages = Array.from(
     { length: 100 },
     (_, i) => `${'lorem ipsum '.repeat(1300)}the rollback of release ${i} needs a backup`,
@@ -137,13 +137,13 @@ it('returns 100 matches of 16 kB, builds contexts of any size from them, and sto
   expect(statSync(index).size).toBeLessThan(pages.join('').length / 10);
 });
 
-it.each([100, 40_000])('builds a context for a task of %i lines', async (lines) => {
+it.each([100, 40_000])('buildContext selects memories for a prompt from a task description of %i lines', async (lines) => {
   await learn('migrations need a backup first');
   const text = `${Array.from({ length: lines }, (_, i) => `please look at item${i % 500}`).join('\n')} and migrate`;
   expect((await using((memory) => memory.buildContext({ tokens: 200, text }))).text).toContain('backup');
 });
 
-it('reports a failed search in the context', async () => {
+it('buildContext returns empty prompt text and reports the error if the memory search fails', async () => {
   await learn('fruit apple');
   await using(async (memory) => {
     vi.spyOn(MemoryIndex.prototype, 'readRecord').mockImplementation(() => {

@@ -48,8 +48,8 @@ const FINDS: Record<string, string[]> = {
   'ported from C# to C++17 by e-mail 🚀': ['c#', 'C++', 'email', '🚀'],
 };
 
-describe.each(Object.entries(FINDS))('%s', (text, queries) => {
-  it.each(queries)('is found by %s', async (query) => {
+describe.each(Object.entries(FINDS))('a memory with the text %s', (text, queries) => {
+  it.each(queries)('is recalled by the query %s', async (query) => {
     expect(await found([text, 'unrelated', '无关内容', 'それは関係ないです', '관계없는 글'], query)).toEqual([text]);
   });
 });
@@ -64,7 +64,7 @@ it.each([
   ['port', 'the port is open', ['support is closed', 'an important report']],
   ['東京', '東京にあります', ['京都にあります']],
   ['**log** now', 'log it', ['login']],
-])('%s finds only %s', async (query, text, others) => {
+])('the query %s recalls only "%s", and no text with a similar word', async (query, text, others) => {
   expect(await found([...others, text], query)).toEqual([text]);
 });
 
@@ -74,7 +74,7 @@ it.each([
   ['US region', 'the US region is slow', 'EU region'],
   ['数据库', '数据库很慢', '车库里的数据'],
   ['5.1.3', 'fixed in 5.1.3', 'fixed in 5.1.4'],
-])('%s puts the exact match first', async (query, text, other) => {
+])('the query %s ranks the exact match first', async (query, text, other) => {
   expect((await found([other, text], query))[0]).toBe(text);
 });
 
@@ -89,7 +89,7 @@ it('reads a query of thousands of words to its end', async () => {
   expect(gaps).toEqual([expect.stringMatching(/^no memory matches "word0", .* and 2988 more$/)]);
 });
 
-it('treats any text as text, and finds a memory by its own text', async () => {
+it('recall interprets no query as search syntax, and finds any memory by its own text', async () => {
   const syntax = fc.constantFrom(
     '"',
     '*',

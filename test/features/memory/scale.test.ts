@@ -160,7 +160,7 @@ describe('a damaged record', () => {
     await expect.poll(() => opened.get(ids[1]!)?.text, { timeout: 30_000 }).toBe(note(1));
   });
 
-  it('of a summary is rebuilt from the log', async () => {
+  it("of a log's operation count is rebuilt from the log, so the quota still applies", async () => {
     const { options } = await filled(3, { config: { quota: { operations: 3, bytes: 1e6 } } });
     change(options.home, 'summary', `replace(value, '"operations":3', '"operations":0')`);
     warnings();

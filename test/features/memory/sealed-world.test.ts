@@ -10,7 +10,7 @@ describe('an encrypted federation under host failures', () => {
   });
 
   for (const [planted, words] of Object.entries(PLANTED)) {
-    it(`fails the check if ${planted}`, () => {
+    it(`fails the test's checker with an injected bug: ${planted}`, () => {
       const found = Array.from({ length: 20 }, (_, seed) => seed).find((seed) =>
         sealedWorld(`planted/${seed}`, planted as keyof typeof PLANTED)?.includes(words),
       );

@@ -49,7 +49,7 @@ describe('text that was redacted from a shared memory', () => {
 });
 
 describe('a shared memory that was not yet delivered', () => {
-  it('is in no file once erased, while the rest of the offer is delivered', async ({ annotate }) => {
+  it('is in no file once erased, while the memories shared along with it are delivered', async ({ annotate }) => {
     await annotate('opens two stores several times');
     const [ann, ben] = ['ann', 'ben'].map((name) => ({ home: temporaryDirectory(name), agent: `agent:memory/${name}` }));
     await syncReplicas(ann!, ben!, [sharing(ann!), sharing(ben!)]);

@@ -54,22 +54,25 @@ describe('the embeddings setting', () => {
     });
   });
 
-  it.each([0, 6])('leaves out unrelated memories, whatever the range of cosines (offset %d)', async (offset) => {
-    const { server, memory } = await withServer();
-    // With the offset, all cosines are above 0.9.
-    server.answer = (_, data) => [
-      200,
-      {
-        data: data.map(({ index, embedding }) => ({
-          index,
-          embedding: embedding.map((x) => (16 * x) / Math.hypot(...embedding) + offset),
-        })),
-      },
-    ];
-    await Promise.all(['car parked', 'doctor visit', 'tea brewed'].map((text) => memory.learn({ text })));
-    expect(await recallTexts(memory, 'automobile')).toEqual(['car parked']);
-    expect(await memory.recall({ text: 'zebra' })).toEqual({ found: [], gaps: ['no memory matches "zebra"'] });
-  });
+  it.each([0, 6])(
+    "leaves out unrelated memories, whatever the range of the model's cosine similarities (offset %d)",
+    async (offset) => {
+      const { server, memory } = await withServer();
+      // With the offset, all cosines are above 0.9.
+      server.answer = (_, data) => [
+        200,
+        {
+          data: data.map(({ index, embedding }) => ({
+            index,
+            embedding: embedding.map((x) => (16 * x) / Math.hypot(...embedding) + offset),
+          })),
+        },
+      ];
+      await Promise.all(['car parked', 'doctor visit', 'tea brewed'].map((text) => memory.learn({ text })));
+      expect(await recallTexts(memory, 'automobile')).toEqual(['car parked']);
+      expect(await memory.recall({ text: 'zebra' })).toEqual({ found: [], gaps: ['no memory matches "zebra"'] });
+    },
+  );
 
   it.each([
     ['a zero vector', () => [0, 0, 0, 0]],
@@ -118,7 +121,7 @@ describe('the embeddings setting', () => {
   });
 });
 
-describe('the index', () => {
+describe('the vector index', () => {
   it('embeds existing memories in the background, in batches, and resumes without repeating one', async () => {
     const [server, home] = [await embeddingsServer(), newHome()];
     const plain = await opened({ home });
@@ -146,7 +149,7 @@ describe('the index', () => {
     expect(await ben.embed()).toMatchObject({ embedded: 1 });
   });
 
-  it('follows what was learned and revised while the setting was off', async () => {
+  it('catches up on memories that were learned and revised while embeddings were off', async () => {
     const { server, home, memory } = await withServer();
     const id = await memory.learn({ text: 'car parked' });
     await memory.embed();
@@ -240,7 +243,7 @@ describe('the index', () => {
   });
 });
 
-describe('a failing endpoint', () => {
+describe('a memory whose embeddings endpoint fails', () => {
   const each = (make) => (_, data) => [
     200,
     { data: data.map(({ index, embedding }) => ({ index, embedding: make(embedding) })) },
@@ -295,7 +298,7 @@ describe('a failing endpoint', () => {
     });
   });
 
-  it('reports a model that never answers to a caller who embeds in short steps', async () => {
+  it('reports a model that never answers to a caller that polls embed() with a short timeout', async () => {
     const model = { modelId: 'stuck', doEmbed: () => new Promise(() => {}) };
     const memory = await opened({ home: newHome(), embeddings: { model, timeoutMs: 20 }, brief: true });
     await memory.learn({ text: 'car parked' });
@@ -305,7 +308,7 @@ describe('a failing endpoint', () => {
     expect(status).toMatchObject({ pending: 1, error: expect.stringContaining('did not answer') });
   });
 
-  it('says how many memories it could not search while only their batches fail', async () => {
+  it('reports how many memories were searched by keywords only because embedding them failed', async () => {
     const { server, memory } = await withServer();
     server.answer = (input) => (input.includes('car parked') ? [503, ''] : undefined);
     await memory.learn({ text: 'car parked' });

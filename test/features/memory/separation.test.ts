@@ -13,7 +13,7 @@ async function open(options = {}) {
   return { home, memory, texts };
 }
 
-it('any instance id finds its own memory only, also after an export and an import', async () => {
+it('a memory learned under any instance id is recalled only with that id, also after an export and an import', async () => {
   const [first, second] = [await open(), await open()];
   const ids = ['plain', 'auth0', 'auth0|123', 'josé@example.com', 'Ann Lee', '李'];
   for (const instance of ids) await first.memory.learn({ text: `secret of ${instance}`, scope: 'instance', instance });
@@ -47,7 +47,7 @@ it("a search's report of unmatched words reveals nothing about another user", as
   expect((await bob.search('datenbank')).memories).toEqual([]);
 });
 
-it('no link, conflict, context or export crosses users', async () => {
+it('memory links, conflicts, prompt contexts and exports never mix the data of different users', async () => {
   const { memory, texts } = await open();
   const links = [{ kind: 'about', to: await memory.learn({ text: 'the kettle', scope: 'universal' }) }];
   for (const [user, object] of Object.entries({ ann: 'halal', bob: 'vegan' }))
@@ -67,7 +67,7 @@ it('no link, conflict, context or export crosses users', async () => {
   expect(() => memory.engrams({ user: undefined })).toThrow('user');
 });
 
-it("with a user, an id finds only that user's memories", async () => {
+it("a lookup by memory id on behalf of a user finds only that user's memories", async () => {
   const { memory, texts } = await open();
   const [ann, bob] = [{ user: 'ann' }, { user: 'bob' }];
   const skill = { text: 'brew tea', type: 'procedural' };
@@ -112,34 +112,37 @@ it("with a user, an id finds only that user's memories", async () => {
   expect(new Set(memory.engrams().map(({ id }) => id))).toEqual(new Set(others.slice(2)));
 });
 
-it.each([openMemory, connectMemory])('users have their own keys, and an undefined user is refused: %#', async (connect) => {
-  const { home, memory: holder } = await open();
-  const memory = connect === openMemory ? holder : await connect({ home });
-  onTestFinished(() => memory.close());
-  const learn = (user) => memory.learn({ text: `note of ${user}` }, { user, idempotencyKey: 'k' });
-  const [id, again, ofBob] = [await learn('ann'), await learn('ann'), await learn('bob')];
-  expect(again).toEqual(id);
-  expect(holder.get(ofBob).user).toBe('bob');
-  await expect(memory.erase(id, { user: 'bob' })).rejects.toMatchObject({ reason: 'not-found' });
-  await expect(memory.revise(id, { text: 'x' }, { user: 'bob' })).rejects.toMatchObject({ reason: 'not-found' });
-  const nobody = { user: undefined };
-  for (const attempt of [
-    () => memory.learn({ text: 'x' }, nobody),
-    () => memory.learn({ text: 'x', ...nobody }),
-    () => memory.revise(id, { text: 'x' }, nobody),
-    () => memory.erase(id, nobody),
-    () => memory.recall({}, nobody),
-    () => memory.buildContext({ tokens: 100 }, nobody),
-    () => holder.import([{ text: 'x' }], nobody),
-    () => holder.export(join(home, 'all.jsonl'), nobody),
-    () => holder.forget([id], nobody),
-  ])
-    await expect(attempt()).rejects.toThrow('"user" is undefined');
-  expect(await memory.erase(id, undefined, { user: 'ann' })).toEqual([]);
-  expect(holder.engrams()).toMatchObject([{ text: 'note of bob' }]);
-});
+it.each([openMemory, connectMemory])(
+  'users have their own idempotency keys, and an undefined user is refused: %#',
+  async (connect) => {
+    const { home, memory: holder } = await open();
+    const memory = connect === openMemory ? holder : await connect({ home });
+    onTestFinished(() => memory.close());
+    const learn = (user) => memory.learn({ text: `note of ${user}` }, { user, idempotencyKey: 'k' });
+    const [id, again, ofBob] = [await learn('ann'), await learn('ann'), await learn('bob')];
+    expect(again).toEqual(id);
+    expect(holder.get(ofBob).user).toBe('bob');
+    await expect(memory.erase(id, { user: 'bob' })).rejects.toMatchObject({ reason: 'not-found' });
+    await expect(memory.revise(id, { text: 'x' }, { user: 'bob' })).rejects.toMatchObject({ reason: 'not-found' });
+    const nobody = { user: undefined };
+    for (const attempt of [
+      () => memory.learn({ text: 'x' }, nobody),
+      () => memory.learn({ text: 'x', ...nobody }),
+      () => memory.revise(id, { text: 'x' }, nobody),
+      () => memory.erase(id, nobody),
+      () => memory.recall({}, nobody),
+      () => memory.buildContext({ tokens: 100 }, nobody),
+      () => holder.import([{ text: 'x' }], nobody),
+      () => holder.export(join(home, 'all.jsonl'), nobody),
+      () => holder.forget([id], nobody),
+    ])
+      await expect(attempt()).rejects.toThrow('"user" is undefined');
+    expect(await memory.erase(id, undefined, { user: 'ann' })).toEqual([]);
+    expect(holder.engrams()).toMatchObject([{ text: 'note of bob' }]);
+  },
+);
 
-it("a user's retracted shared memory is still reported, and a link is not embedded", async () => {
+it("forgetUser reports a user's shared memory even after its retraction, and its id is never sent to the embedding model", async () => {
   const embedded = [];
   const doEmbed = async ({ values }) => (embedded.push(...values), { embeddings: values.map(() => [1, 0]) });
   const { memory } = await open({ embeddings: { provider: 'mock', modelId: 'one', doEmbed } });

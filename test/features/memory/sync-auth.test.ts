@@ -40,7 +40,7 @@ describe('a sync over a stream', { timeout: 120_000 }, () => {
     [a, b] = [await replica('one'), await replica('two')];
   }, 120_000);
 
-  it('proves both keys, and shares the secret between peers that trust each other', async () => {
+  it("authenticates both peers by their keys, and shares the memory's secret if they trust each other", async () => {
     const { asked, served } = await sync(a, b, {
       asks: { trust: [b.card] },
       serves: { trust: [a.card.replace('@', '-program@')] },
@@ -100,7 +100,7 @@ describe('a sync over a stream', { timeout: 120_000 }, () => {
     expect(await serve(await replica('three'))).toContain('matches no trusted card');
   });
 
-  it('takes --trust, and makes one trace of both sides', async () => {
+  it('from the CLI accepts only the peer that --trust names, and records both sides in one OpenTelemetry trace', async () => {
     const spans = {};
     const onEnd = (span) => (spans[span.name] = span);
     trace.setGlobalTracerProvider(new TracerProvider({ spanProcessors: [{ onStart() {}, onEnd, forceFlush: async () => {} }] }));

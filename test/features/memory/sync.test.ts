@@ -68,7 +68,7 @@ it.for([
   expect(seen.at(-1).receivedBytes).toBeGreaterThan(receivedBytes / 2);
 });
 
-it('the command shows progress after a moment: redrawn on a terminal, as lines elsewhere', () => {
+it('skein memory sync shows progress after a moment: redrawn on a terminal, as lines elsewhere', () => {
   const progress = { phase: 'transferring', scope: 'universal', scopesDone: 1, scopes: 2, sentBytes: 1, receivedBytes: 20 };
   const shown = (isTTY) => {
     let [now, text] = [0, ''];
@@ -119,7 +119,9 @@ it.for(['none', 'machine'])('memories sync while programs have them open, with p
   await expect.poll(() => filesHolding(here.home, 'anemonefish'), { timeout: 30_000 }).toEqual([]);
 });
 
-it('finds the memory in .skein, and creates one only in a clone or an empty directory', async ({ annotate }) => {
+it('skein memory sync finds the memory in .skein, and creates one only in a clone or an empty directory', async ({
+  annotate,
+}) => {
   await annotate(WHY);
   const [here, project, empty, clone] = [
     replicaOptions(),

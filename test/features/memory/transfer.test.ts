@@ -37,7 +37,7 @@ async function contentOf(memory) {
   return json.toSorted();
 }
 
-describe('a round trip', () => {
+describe('exporting and importing memories', () => {
   it.each(['all.jsonl', 'all.md'])('through %s keeps everything, and repeating it adds nothing', async (name) => {
     const [from, to] = [await open(), await open()];
     const first = await from.learn({
@@ -99,7 +99,7 @@ describe('export', () => {
   });
 });
 
-describe('JSON Lines', () => {
+describe('importing memories from JSON Lines', () => {
   it('names every bad line and stores nothing', async () => {
     const memory = await open();
     const lines = [
@@ -151,7 +151,7 @@ describe('JSON Lines', () => {
   });
 });
 
-describe('Markdown', () => {
+describe('importing memories from Markdown', () => {
   it('splits an instruction file into statements with their headings', async () => {
     const memory = await open();
     const note = [

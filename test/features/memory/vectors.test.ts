@@ -36,18 +36,21 @@ async function embedded(options = {}) {
   return { server, home, memory, id, reopen: (more = options) => opened({ home, embeddings: server.embeddings, ...more }) };
 }
 
-describe('erasing', () => {
-  it.each(['on', 'off'])('removes the vector from the file before it returns, with the setting %s', async (setting) => {
-    const { server, home, memory, id, reopen } = await embedded();
-    await memory.close();
-    const eraser = await reopen(setting === 'off' ? { embeddings: false } : {});
-    expect(filesWithVector(home, 'car parked')).not.toEqual([]);
-    await eraser.erase(id);
-    expect(filesWithVector(home, 'car parked')).toEqual([]);
-    await eraser.close();
-    expect(await recallTexts(await reopen(), 'beverage')).toEqual(['tea brewed']);
-    expect(server.sent('tea brewed')).toHaveLength(1);
-  });
+describe('erasing a memory', () => {
+  it.each(['on', 'off'])(
+    'removes its embedding from the vector file before returning, with embeddings turned %s',
+    async (setting) => {
+      const { server, home, memory, id, reopen } = await embedded();
+      await memory.close();
+      const eraser = await reopen(setting === 'off' ? { embeddings: false } : {});
+      expect(filesWithVector(home, 'car parked')).not.toEqual([]);
+      await eraser.erase(id);
+      expect(filesWithVector(home, 'car parked')).toEqual([]);
+      await eraser.close();
+      expect(await recallTexts(await reopen(), 'beverage')).toEqual(['tea brewed']);
+      expect(server.sent('tea brewed')).toHaveLength(1);
+    },
+  );
 
   it('stores no vector that arrives after its memory was erased', async () => {
     const { server, home, memory } = await embedded();
@@ -65,7 +68,7 @@ describe('erasing', () => {
     expect(filesWithVector(home, 'dog walked')).toEqual([]);
   });
 
-  it('covers a dropped scope and a deleted memory', async () => {
+  it('also removes the vectors of a dropped scope and of a deleted memory', async () => {
     const { home, memory } = await embedded({ host: 'one' });
     await (await opened({ home, host: 'two' })).close();
     await memory.learn({ text: 'dog walked' }, { agent: 'agent:memory/ben' });
@@ -80,7 +83,7 @@ describe('erasing', () => {
     expect(holding()).toEqual([0, 0]);
   });
 
-  it('is completed for a file that missed it, as after a crash', async () => {
+  it('is completed at the next opening if the vector file still has its embedding, as after a crash', async () => {
     const { server, home, memory, id, reopen } = await embedded();
     await memory.close();
     const before = readFileSync(pathIn(home));
@@ -96,7 +99,7 @@ describe('erasing', () => {
   });
 });
 
-describe('encryption', () => {
+describe('encrypting a memory', () => {
   it('stores no plain vector, and embeds nothing again after a restart, an erasure or a new passphrase', async () => {
     const { server, home, memory, id, reopen } = await embedded({ passphrase: 'one' });
     expect((await recallTexts(memory, 'automobile'))[0]).toBe('car parked');
@@ -120,7 +123,7 @@ describe('encryption', () => {
     expect(server.sent('tea brewed')).toHaveLength(1);
   });
 
-  it('covers the vectors that a memory had before', async () => {
+  it('also encrypts the vectors that were stored before, without embedding their texts again', async () => {
     const { server, home, memory, reopen } = await embedded();
     await memory.close();
     await (await reopen({ passphrase: 'one', embeddings: false })).close();
@@ -130,7 +133,7 @@ describe('encryption', () => {
   });
 });
 
-it('replaces a damaged file, and refuses one of a later version', async () => {
+it('replaces a damaged vector file, and refuses one that a later version wrote', async () => {
   const { home, memory, reopen } = await embedded();
   await memory.close();
   writeFileSync(pathIn(home), 'not a database'.repeat(100));
@@ -143,7 +146,7 @@ it('replaces a damaged file, and refuses one of a later version', async () => {
   await expect(reopen()).rejects.toThrow('written by a newer Skein');
 });
 
-it('rescans the memories on opening only if the store has changed', async () => {
+it('the vector index rescans the memories on opening only if the store has changed', async () => {
   const path = join(newHome(), 'a.vectors');
   const scansAt = async (position) => {
     let scans = 0;

@@ -65,7 +65,7 @@ describe('skein verify on a memory', { timeout: 60_000 }, () => {
       ],
       'of the scope agent/ann was changed',
     ],
-  ])('names %s', async (_, [statement], finding) => {
+  ])('detects and names tampering: %s', async (_, [statement], finding) => {
     const { home, id } = await stored();
     expect(await verify(home)).toMatchObject({ code: 0, memories: [{ memories: 3, unchecked: null }] });
     sql(home, statement, id);

@@ -20,7 +20,7 @@ describe("agents' memories under host failures", () => {
   });
 
   for (const [planted, property] of Object.entries(PLANTED)) {
-    it(`fail the check if ${planted}`, () => {
+    it(`fail the test's checker with an injected bug: ${planted}`, () => {
       const found = Array.from({ length: TRIED }, (_, seed) => seed).find(
         (seed) => memoryWorld(`planted/${seed}`, planted as Planted).violation?.property === property,
       );

@@ -57,7 +57,7 @@ afterAll(async () => {
   await mesh.close();
 });
 
-test('only an explicit calibration calls the module', async () => {
+test("starting a mesh or measuring its network delays does not call the user's module, but mesh.measure() does", async () => {
   await mesh.measurePaths(2);
   expect(callsAtStart).toBe(0);
   expect(logged('call').length).toBe(0);
@@ -75,7 +75,7 @@ test('every answer is returned whole, however many differ and however long they 
   expect(large!.answer).toBe('x'.repeat(1_000_000) + large!.example);
 });
 
-test('a pipeline passes a long answer on, and says when one is too long', async () => {
+test("a pipeline passes one stage's long answer to the next, and reports a partial result if it exceeds 256 KiB", async () => {
   const stages = ['database', 'reasoning'];
   const passed = await mesh.delegate('q', { stages, data: { length: 5_000 } });
   expect(passed.result.answers).toMatchObject([{ answer: expect.stringMatching(/^got 500\d$/) }]);

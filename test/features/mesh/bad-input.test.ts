@@ -94,20 +94,23 @@ it('an agent may observe others, but needs the `act` capability to make them act
 
 const trace = join(process.env['SKEIN_VECTORS'] ?? '', 'traces/azure-llm-conv.csv');
 
-it.skipIf(!existsSync(trace))('prompts of SKEIN_VECTORS/traces as the workload leave class D agents ready in time', () => {
-  const tokens = readFileSync(trace, 'utf8')
-    .split('\n')
-    .slice(1)
-    .map((line) => Number(line.split(',')[1]))
-    .filter((each) => each > 0);
-  const results = runScript((world, said) => {
-    // Every 600th: over the whole day, from 60 to some thousand tokens.
-    for (let i = 0; i < 30; i++)
-      world.after(12_000 + i * 6_000, () =>
-        world.begin({ strategy: 'gather', where: { classes: ['D'] }, tokens: tokens[i * 600]! }, said),
-      );
-  }, 200_000);
-  const sum = (of: 'committed' | 'invited'): number => results.reduce((total, { phases }) => total + phases[0]![of], 0);
-  expect(results).toHaveLength(30);
-  expect(sum('committed') / sum('invited')).toBeGreaterThan(0.97);
-});
+it.skipIf(!existsSync(trace))(
+  'prompts of SKEIN_VECTORS/traces as the workload leave 97 % of the agents in latency class D ready in time',
+  () => {
+    const tokens = readFileSync(trace, 'utf8')
+      .split('\n')
+      .slice(1)
+      .map((line) => Number(line.split(',')[1]))
+      .filter((each) => each > 0);
+    const results = runScript((world, said) => {
+      // Every 600th: over the whole day, from 60 to some thousand tokens.
+      for (let i = 0; i < 30; i++)
+        world.after(12_000 + i * 6_000, () =>
+          world.begin({ strategy: 'gather', where: { classes: ['D'] }, tokens: tokens[i * 600]! }, said),
+        );
+    }, 200_000);
+    const sum = (of: 'committed' | 'invited'): number => results.reduce((total, { phases }) => total + phases[0]![of], 0);
+    expect(results).toHaveLength(30);
+    expect(sum('committed') / sum('invited')).toBeGreaterThan(0.97);
+  },
+);

@@ -37,7 +37,7 @@ const calledAgents = (): readonly number[] => readFileSync(join(place, 'called')
 const runCommand = (...words: string[]): ReturnType<typeof skein>['done'] =>
   skein(words, { cwd: place, env: { NO_COLOR: '1' }, width: 200 }).done;
 
-test('a wave calls coordinators, then leads, then the other agents, once each', async ({ annotate }) => {
+test('a wave cascade calls sector coordinators, then cluster leads, then the other agents, once each', async ({ annotate }) => {
   await annotate('agents wait for a real T in each phase');
   const { result } = await mesh.everybody('reload', { strategy: 'wave', windowMs: 2_000 });
   expect(result.phases.map(({ name, status }) => [name, status])).toEqual([
@@ -54,7 +54,7 @@ test('a wave calls coordinators, then leads, then the other agents, once each', 
   expect(order.slice(0, first).every((agent) => leading.has(agent))).toBe(true);
 });
 
-test('priority-first runs one class at a time and prints each phase', async ({ annotate }) => {
+test('a priority-first cascade calls one latency class of agents at a time, and prints each phase', async ({ annotate }) => {
   await annotate('agents wait for a real T in each phase');
   const { code, out } = await runCommand('delegate', 'reload', '--strategy', 'priority-first');
   const classes = calledAgents().map((agent) => mesh.classOf(agent));
@@ -72,7 +72,9 @@ test("a pipeline passes each stage's output to the next and returns the last", a
   expect(calledAgents().map((agent) => mesh.classOf(agent))).toEqual(['B', 'C']);
 });
 
-test('a frozen sector fails a wave, is reported by priority-first, and leaves parallel incomplete', async ({ annotate }) => {
+test('a frozen sector fails a wave cascade, is reported by a priority-first one, and leaves a parallel one incomplete', async ({
+  annotate,
+}) => {
   await annotate('agents wait for a real T in each phase');
   await mesh.operate({ action: 'freeze', target: 'sector/4' });
   const before = mesh.context;

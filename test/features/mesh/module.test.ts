@@ -69,7 +69,7 @@ test('without a quorum nothing commits, and every prepared agent aborts', async 
   expect(logged('commit', 'refuse')).toEqual([]);
 }, 120_000);
 
-test('a task answers with the whole result of commit', async () => {
+test("a delegated task returns the untruncated result of the module's commit function", async () => {
   const { result } = await mesh.delegate('task', { data: { n: 1 } });
   expect(JSON.parse(result.answers[0].answer)).toEqual({ long: `${'x'.repeat(999)}😀`, data: { n: 1 } });
 }, 120_000);

@@ -63,7 +63,7 @@ test('includes the error of an asymmetric round trip in the clock bound', () => 
   expect(boundMs).toBeGreaterThanOrEqual(40);
 });
 
-test("measures instability relative to an agent's latency", () => {
+test("rates an agent's jitter relative to its latency, so that 30 ms of jitter in 300 ms counts as stable", () => {
   expect(seed.confidence(2.34, 1)).toBeCloseTo(0, 2);
   expect(seed.confidence(0, 1)).toBe(0.7); // of a perfect agent
   const estimator = mesh([0, 0, 10, 0, 0, 0], 1);
@@ -100,7 +100,7 @@ test('learns queue wait time and adds it to the latency estimate', () => {
   expect(Math.abs(estimator.centralMs(0, depthBucket, 0) - 570)).toBeLessThan(60);
 });
 
-test('learns the effect of payload size separately for each agent class', () => {
+test('learns how payload size affects response time separately for each latency class of agents', () => {
   expect(seed.service(0, 4, 0) / seed.service(0, 0, 0)).toBe(seed.service(3, 4, 0) / seed.service(3, 0, 0));
   const fleet = new Fleet({ sectors: 4, clustersPerSector: 10, agentsPerCluster: 30 }, 'curves');
   fleet.rounds(25, { hedge: false });
@@ -120,7 +120,7 @@ test('does not invite human agents to an operation with a millisecond window', (
   expect(answer.ok && answer.plan.invited.length).toBe(5);
 });
 
-test("plans slow agents as late joiners and counts them in the quorum's denominator", () => {
+test("agents that are too slow for the target time are still invited, and count in the quorum's denominator", () => {
   expect(seed.meanRate(75, 100 - 22)).toBeGreaterThan(0.95); // 22 were never asked
   expect(trinaryQuorum({ invited: 100, ready: 75, conflict: 0, transit: 3 }).decision).toBe('RETRY');
   const answer = planArrival(mesh([5, 0, 5, 0, 0, 0], 1), {
@@ -140,7 +140,7 @@ test('chooses the target time from lead times, independently of the commit windo
   expect(answer.ok && answer.plan.windowMs).toBe(10);
 });
 
-test('pipelined dispatch takes less than half the time of a level-by-level wave', () => {
+test('forwarding an operation down the tree at once takes less than half the time of waiting for replies at each level', () => {
   const random = seededRandom('tree');
   const level = (): number[] =>
     Array.from({ length: 200 }, () => 30 + 15 * random.unit() + (random.chance(0.03) ? 100 : 0)).toSorted((x, y) => x - y);
@@ -169,7 +169,7 @@ test('accepts an early prepare, but does not count a commit outside the window',
   expect(operation.committed(1, 1, 5_012, 1, 0)).toBe('outside-the-window');
 });
 
-test('an agent is ready only if its clock error bound fits the window', () => {
+test('an agent is ready only if its clock error bound fits the allowed window around the target time', () => {
   const answer = planArrival(mesh([5, 0, 0, 0, 0, 0], 1), {
     now: 0,
     target: 5_000,
@@ -208,7 +208,7 @@ test('the circuit breaker stays closed at a steady 1 % failure rate', () => {
   expect(breaker.state(600_000)).toBe('closed');
 });
 
-test('merged sketches give the true 95th percentile across clusters', () => {
+test("merging the clusters' lead time histograms gives the true 95th percentile, unlike averaging their percentiles", () => {
   const clusters = [
     Array.from({ length: 20 }, () => 10),
     Array.from({ length: 20 }, () => 10),
@@ -226,7 +226,7 @@ test('merged sketches give the true 95th percentile across clusters', () => {
   expect(all.quantile(950_000)! / 900).toBeCloseTo(1, 1);
 });
 
-test('a second independent parent makes an agent far less likely to be unreachable', () => {
+test('a second independent parent in the dispatch tree makes an agent far less likely to be unreachable', () => {
   const truth = new LatencyModel(new Topology({ sectors: 1, clustersPerSector: 1, agentsPerCluster: 1 }), 'parents');
   const lost = LATENCY_MODEL.coordinatorDown + LATENCY_MODEL.leadDown;
   let [one, two] = [0, 0];
@@ -239,7 +239,7 @@ test('a second independent parent makes an agent far less likely to be unreachab
   expect(two / 200_000).toBeLessThan(0.0005);
 });
 
-test('lead times from a cost-based quantile achieve the intended on-time rate', () => {
+test('lead times chosen from the relative costs of being late and early achieve the intended on-time rate', () => {
   const fleet = new Fleet({ sectors: 10, clustersPerSector: 10, agentsPerCluster: 30 }, 'small');
   fleet.rounds(30);
   const { invited, hits, extra, seedHits, ungatedHits, prepared, live } = fleet.rounds(10);

@@ -306,7 +306,7 @@ test('a timed operation that addresses human agents is refused', () => {
   }
 });
 
-test('the lead time quantile follows from the cost of being late', () => {
+test("an operation's late_cost option determines which latency percentile is used as the lead time", () => {
   const taus: number[] = [];
   results([{ strategy: 'pipelined' }, { strategy: 'pipelined', late_cost: 9 }], {
     regions: 1,

@@ -26,7 +26,7 @@ async function withModel(...script) {
   return { sent: server.sent, say: talk(new Desk(mesh, { model: 'openai-compatible/test', baseUrl: server.url })) };
 }
 
-test('a command skips the sector that it excepts, and labels its answer as synthetic', async () => {
+test('"freeze everything except sector 1" spares that sector, and the reply says that the agents are simulated', async () => {
   const say = talk(new Desk(mesh));
   expect(await say('freeze everything except sector 1')).toMatchObject({
     synthetic: true,
@@ -36,7 +36,7 @@ test('a command skips the sector that it excepts, and labels its answer as synth
   expect(await frozen()).toEqual(['sector/0']);
 });
 
-test('top, the KPIs and the report say that the agents are synthetic', async () => {
+test('top, the KPIs and the report say that the agents are simulated', async () => {
   const desk = new Desk(mesh);
   const { data: top } = await desk.answer({ verb: 'top' });
   expect(meshFrame(top, top.at, styleFor({ isTTY: false, columns: 80, colors: 1 }, {}, 'linux'))[0]).toContain(
@@ -74,7 +74,7 @@ test('questions about people, jobs, broadcasts and the last hour are answered fr
   expect(mesh.size).toBe(600);
 }, 120_000);
 
-test("a model's calls become a plan, which only the operator's yes runs", async () => {
+test('a model turns a natural-language command into a plan, which runs only after the operator confirms it', async () => {
   const { say, sent } = await withModel(calls(['freeze', { targets: ['mesh'], except: ['sector/0'] }]));
   const sentence = 'alles anhalten, nur Sektor 0 nicht';
   expect((await say(sentence)).text).toMatch(/^freeze sector\/1: /);

@@ -18,7 +18,7 @@ test.each([
   ...YES.map((sentence) => [sentence, 'yes']),
   ...NO.map((sentence) => [sentence, 'no']),
   ...REFUSED.map((sentence) => [sentence, 'refused']),
-])('<%s> means %s', (sentence, meaning) => {
+])('the natural-language command <%s> is parsed as %s', (sentence, meaning) => {
   expect(meaningOf(sentence)).toBe(meaning);
 });
 
@@ -50,7 +50,7 @@ test('a negation or an unknown qualifier is never ignored in a command or a conf
   fc.assert(property, { seed: Number(SEED), numRuns: scaled(tiered(300, 3_000), 100_000) });
 });
 
-test('long and repetitive sentences are refused', () => {
+test('long and repetitive natural-language commands are refused', () => {
   for (const part of ['sector 1, ', '1, ', 'everything and ', 'heal it and ', 'all agents in class a and ', 'now '])
     expect(meaningOf(`freeze ${part.repeat(1_900 / part.length)}x`)).toBe('refused');
   for (const part of ['no ', 'ok ', 'please ', "don't do it "])
@@ -58,12 +58,12 @@ test('long and repetitive sentences are refused', () => {
   expect(parseSentence(`tell everyone "${'x'.repeat(2_000)}"`).why).toContain('at most 2000 characters');
 });
 
-test('a refusal names its cause and the nearest commands, without guessing a target', () => {
+test('the refusal of a natural-language command names its cause and the nearest commands, without guessing a target', () => {
   expect(parseSentence('freeze sector 1 if it is slow').why).toBe('conditions and times are not supported');
   expect(nearestCommands('stop the mesh')).toEqual(['skein halt TARGET', 'skein mesh down']);
 });
 
-test('a list of targets is parsed completely', () => {
+test('every target that a natural-language command lists is parsed', () => {
   const sectors = (...numbers) => listTargets(numbers.map((number) => `sector/${number}`));
   expect(sectors(0, 2, 3, 4, 5, 7, 8)).toBe('sector/0, sector/2 to sector/5, sector/7, sector/8');
   expect(listTargets(['class/A', 'class/B', 'agent/1'])).toBe('class/A, class/B, agent/1');

@@ -11,7 +11,7 @@ describe('a mesh under random faults', () => {
     for (let seed = 0; seed < SEEDS; seed++) expect(storm(String(seed)).findings, `seed ${seed}`).toEqual([]);
   });
 
-  it.each(PLANTED)('fails the checker with %s', (_, checker, seed, plant) => {
+  it.each(PLANTED)("fails the test's checker when a bug is injected: %s", (_, checker, seed, plant) => {
     expect(storm(String(seed), plant).findings.filter((each) => each.startsWith(checker))).not.toEqual([]);
   });
 });

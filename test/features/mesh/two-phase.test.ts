@@ -50,7 +50,7 @@ afterAll(async () => {
   await mesh.close();
 });
 
-test('an automatic T follows the slowest prepare, also in the first operation', async () => {
+test('an automatic target time allows for the agent that is slowest to prepare, even in the first operation', async () => {
   const acting = mesh.everybody('switch', { ...WIDE, quorum: 1, data: { slow: [agents[0]] } });
   await until(() => logged('prepare').length === agents.length, POLLING);
   const opened = Date.now();
@@ -77,7 +77,7 @@ test('nobody commits without the quorum', async () => {
   expect(logged('abort').length).toBeGreaterThanOrEqual(agents.length - 1);
 });
 
-test('with a quorum, an agent that hangs is missed and a commit that throws is failed', async () => {
+test('an operation that reaches its quorum reports a hanging agent as missed, and one whose commit throws as failed', async () => {
   const data = { slow: [agents[0]], broken: [agents[1]] };
   const told = await mesh.everybody('switch', { ...WIDE, quorum: { count: agents.length - 1 }, data });
   expect(outcomes(told)).toEqual({ ...NONE, committed: agents.length - 2, missed: 1, failed: 1 });

@@ -33,7 +33,7 @@ const chat = (models: ModelServers, content: unknown, headers = {}) =>
     body: JSON.stringify({ messages: [{ role: 'user', content }], max_tokens: 600 }),
   });
 
-it('reads the budget of vLLM and SGLang, and does not start without one', async () => {
+it('with kvBudget "auto", the proxy reads the KV cache size from vLLM and SGLang, and fails if a server reports none', async () => {
   const servers = await Promise.all([
     server({ '/metrics': 'vllm:cache_config_info{block_size="16",mamba_block_size="4",num_gpu_blocks="1000"} 1.0\n' }),
     server({ '/metrics': 'vllm:cache_config_info{block_size="16",kv_cache_size_tokens="900",num_gpu_blocks="1000"} 1.0\n' }),
@@ -48,7 +48,7 @@ it('reads the budget of vLLM and SGLang, and does not start without one', async 
   await expect(proxy(urls, { weights: { a: 2 } })).rejects.toThrow('kvBudget');
 });
 
-it('lets a bid overtake the queue, reports its price, and keeps its own headers from the server', async () => {
+it("a request with x-skein-bid overtakes the proxy's queue and is told its price, and Skein's headers are not forwarded", async () => {
   const { url, held } = await server();
   const models = await proxy([url], { kvBudget: 1_000 });
   const plain = [chat(models, 'a'), chat(models, 'b')];
@@ -67,7 +67,7 @@ it('lets a bid overtake the queue, reports its price, and keeps its own headers 
   expect(await (await chat(models, 'd', { 'x-skein-bid': 'high' })).text()).toContain('invalid x-skein-bid');
 });
 
-it('does not count the bytes of an image as text', async () => {
+it("does not count the bytes of an image as text when estimating a request's KV cache use", async () => {
   const { url, held } = await server();
   const models = await proxy([url], { kvBudget: 5_000 });
   expect((await chat(models, 'word '.repeat(10_000))).status).toBe(400);
@@ -79,7 +79,7 @@ it('does not count the bytes of an image as text', async () => {
   expect((await answer).status).toBe(200);
 });
 
-it('admits a list of prompts that only together exceed the budget, and reserves a response for each', async () => {
+it('admits a list of prompts that only together exceed the KV cache budget, and reserves space for each response', async () => {
   const { url, held } = await server();
   const models = await proxy([url], { kvBudget: 3_000 });
   const complete = (prompt) =>
@@ -110,7 +110,7 @@ it('gives servers on one host their own metric series, each with a description',
     expect(page).toMatch(new RegExp(`^# HELP ${name} [A-Z0-9]`, 'm'));
 });
 
-it('says what is wrong with a budget or a weight', async () => {
+it('skein models serve explains what is wrong with an invalid --kv-budget or --weight', async () => {
   const { url } = await server();
   const wrong = async (...args: string[]) => {
     const { code, stdout } = await runInProcess(process.cwd(), ['models', 'serve', url, '--listen', '0', ...args]);

@@ -233,7 +233,7 @@ describe('a proxy that is shutting down', () => {
   });
 });
 
-describe('a caller', () => {
+describe('a client of the model proxy', () => {
   it('that disconnects cancels its request on the server', async () => {
     const [slow] = await servers([
       (response, sent) => {

@@ -41,7 +41,9 @@ it('a model agent lands its change through the proxy, which forwards its API key
   expect(out + err).not.toContain(KEY);
 });
 
-it('a model agent identifies itself to the proxy and bids for tasks on the critical path', async ({ annotate }) => {
+it('a model agent identifies itself to the proxy and bids for queue priority for tasks on the critical path', async ({
+  annotate,
+}) => {
   await annotate('starts a warden, checks and three agents');
   const top = repository('models', {
     'tasks.md': '- [ ] First (id: first)\n- [ ] Second (id: second, needs: first)\n- [ ] Aside (id: aside)\n',

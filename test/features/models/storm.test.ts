@@ -72,7 +72,7 @@ describe('a router under random faults', () => {
     expect(Object.keys(all).toSorted()).toEqual(expect.arrayContaining(['done', 'failed', 'left']));
   });
 
-  it.each(PLANTED)('fails the checker when it %s', (_, rule, plant) => {
+  it.each(PLANTED)("fails the test's checker when, by an injected bug, it %s", (_, rule, plant) => {
     expect(['0', '1', '2'].flatMap((seed) => storm(seed, plant).broken).join('\n')).toContain(`${rule}: `);
   });
 });

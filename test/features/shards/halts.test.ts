@@ -90,7 +90,7 @@ it('a standby takes over with a higher fencing token only when the active shard 
   expect((await member('first', () => 0)).active).toBe(false);
 });
 
-it('a halt of a role covers its standby', async () => {
+it('halting a shard role also halts the standby shard for that role', async () => {
   const options = { role: 'payments', work: { pay: () => 1 }, timing: TIMING };
   const [first, second] = [await shard('first', options), await shard('second', options)];
   const app = await shard('app');

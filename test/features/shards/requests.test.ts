@@ -17,7 +17,7 @@ const Quote = defineContract('shop.intent.price-quote.v1', Type.Object({ text: T
   result: Type.Object({ amount: Type.Number() }),
 });
 
-it('serves a contract, with the request and the result checked on both sides', async () => {
+it('a shard serves a contract, and both caller and shard validate the request and the result', async () => {
   const seen = [];
   const quote = offer(Quote, ({ text }, { correlation, caller, from }) => {
     seen.push({ text, correlation, caller, from });
@@ -42,7 +42,7 @@ it('serves a contract, with the request and the result checked on both sides', a
   expect(await billing.status()).toMatchObject({ completed: 1, failed: 3 });
 });
 
-it('aborts the handler when the last caller cancels, and runs the same key again afterwards', async () => {
+it('aborts the handler when the last caller cancels, and runs the same idempotency key again afterwards', async () => {
   const signals = [];
   await shard('worker', { work: { job: ({ signal }) => (signals.push(signal) === 1 ? aborted(signal) : 'again') } });
   const app = await shard('app');
@@ -86,7 +86,7 @@ it.each([
   [{ work: { erase() {} }, requires: { erace: { trust: 5 } } }, 'did you mean "erase"?'],
   [{ peers: { ops: { trust: 11 } } }, '"peers.ops.trust"'],
   [{ work: Object.fromEntries(Array.from({ length: 33 }, (_, n) => [`w${n}`, () => {}])) }, 'the limit is 32'],
-])('refuses to open with %j', async (options, message) => {
+])('a shard refuses to open with the invalid options %j', async (options, message) => {
   const opening = openShard({ home: fixture.home, name: 'app', ...options });
   await expect(opening).rejects.toBeInstanceOf(InvalidOptionError);
   await expect(opening).rejects.toThrow(message);
@@ -113,7 +113,7 @@ it('lets only peers with the trust level and the authority use a guarded capabil
   ]);
 });
 
-it("does not grant a successor's authority to a retired shard's requests", async () => {
+it("a retired shard's pending request does not gain the permissions of the more trusted shard that takes it over", async () => {
   const ops = await shard('ops');
   const guest = await shard('guest', { timing: { ...TIMING, drainMs: 50 } });
   await until(async () => (await guest.status()).shards.length === 2, POLLING);
@@ -129,7 +129,7 @@ it("does not grant a successor's authority to a retired shard's requests", async
   );
 });
 
-it('notifies subscribers by scope with copies, and survives callbacks that throw', async () => {
+it('shard subscribers are notified only for their scope and get their own copy of the data, and a callback may throw', async () => {
   const errors = [];
   const fails = () => Promise.reject(new Error('no'));
   const app = await shard('app', { onChange: fails, onActive: fails, onError: (error) => errors.push(error.code) });
@@ -180,7 +180,7 @@ it('rolls health up along dependencies that different shards report, also in a c
   await until(() => graph().includes('web healthy degraded api'), POLLING);
 });
 
-it.each([1, 100_000])('warns when a key is reused for a different input of %i characters', async (length) => {
+it.each([1, 100_000])('warns when an idempotency key is reused for a different input of %i characters', async (length) => {
   const warn = vi.spyOn(process, 'emitWarning').mockImplementation(() => {});
   onTestFinished(() => warn.mockRestore());
   const app = await shard('app', { work: { first: ({ input }) => input[0] } });

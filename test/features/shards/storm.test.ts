@@ -19,7 +19,7 @@ describe('shards under random faults', () => {
     expect(takeovers).toBeGreaterThan(0);
   });
 
-  it.each(PLANTED)('fail the checker with %s', (_, checker, near, plant) => {
+  it.each(PLANTED)("fail the test's checker when a bug is injected: %s", (_, checker, near, plant) => {
     const isFound = (seed: number): boolean =>
       runFleet(String(seed), plant).result.violations.some((each) => each.checker === checker);
     expect(Array.from({ length: 30 }, (_each, n) => near + n).some(isFound)).toBe(true);

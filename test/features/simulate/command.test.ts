@@ -28,7 +28,7 @@ function simulate(args: readonly string[], node: readonly string[] = []): { stat
 describe('skein simulate', () => {
   const SMALL = ['--seed', '11', '--storm', '4000', '--hosts', '4', '--without', 'disk'];
 
-  it("prints a seed's build, options and hash, which does not depend on V8's hash seed", () => {
+  it("prints the build, the options and a hash of the simulated run, which does not depend on V8's hash seed", () => {
     const { status, document } = simulate(SMALL, ['--hash-seed=99', '--random-seed=7']);
     expect(status).toBe(0);
     expect(document.hash).toEqual(hashHere());
@@ -39,7 +39,7 @@ describe('skein simulate', () => {
     });
   });
 
-  it('gives a seed the same hash without the JIT compiler', () => {
+  it('produces an identical simulated run for a seed without the JIT compiler', () => {
     const program = withoutTypes(
       ['src/runtime/simulation/index.ts', 'src/runtime/embedded/schema-library.ts'],
       ([entry, checking]) => [

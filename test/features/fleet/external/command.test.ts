@@ -15,8 +15,8 @@ const sh = (script: string, ...words: string[]) => ['sh', '-c', script, 'sh', ..
 const stubborn = (file: string) => sh('trap "" TERM; sleep 600 & echo $$ $! > "$1.part"; mv "$1.part" "$1"; wait', file);
 const pidsIn = (file: string) => eventually(() => readFileSync(file, 'utf8').split(' ').map(Number));
 
-describe('command()', { timeout: 60_000 }, () => {
-  it('passes text unchanged, and the metadata in the environment', async () => {
+describe('an agent that runs a program with command()', { timeout: 60_000 }, () => {
+  it("passes the message's text to the program unchanged, and its metadata in environment variables", async () => {
     const text = `$(exit 1) \`x\` "ü" \n ${'y'.repeat(300_000)}`;
     const script =
       'printf \'{"text":"%s"}\' "$SKEIN_AGENT $SKEIN_CONTRACT $SKEIN_ATTEMPT $SKEIN_CORRELATION_ID $SKEIN_IDEMPOTENCY_KEY $OWN $1"';
@@ -29,7 +29,7 @@ describe('command()', { timeout: 60_000 }, () => {
     ]);
   });
 
-  it('names the contracts of several outputs', async () => {
+  it('emits several outputs when the program prints a list of contracts and their data', async () => {
     const Count = defineContract('test.event.count.v1', z.object({ n: z.number() }));
     const answer = JSON.stringify([
       { contract: Count.type, data: { n: 1.5 } },

@@ -23,7 +23,7 @@ async function listen(listener) {
 
 const serving = (handler, more = {}) => open({ agents: [agent('remote', { offers: [Ask], maxAttempts: 2, ...more }, handler)] });
 
-describe('http()', { timeout: 60_000 }, () => {
+describe('an agent that calls an endpoint with http()', { timeout: 60_000 }, () => {
   it('retries with the same idempotency key', async () => {
     const seen = [];
     const url = await listen(async (request, response) => {
@@ -195,7 +195,7 @@ describe.each(['JSONRPC', 'HTTP+JSON'])("a2a() with the SDK's server over %s", {
     expect(await app.call(Draw, {})).toEqual(result);
   });
 
-  it('warns of files that the contract has no field for', async () => {
+  it('warns if the remote agent returns files and the result contract has no "files" field', async () => {
     const warn = vi.spyOn(process, 'emitWarning').mockImplementation(() => {});
     onTestFinished(() => warn.mockRestore());
     const app = await serving(await answering([{ text: 'done' }, ...FILES]));
@@ -203,12 +203,12 @@ describe.each(['JSONRPC', 'HTTP+JSON'])("a2a() with the SDK's server over %s", {
     expect(warn).toHaveBeenCalledWith(expect.stringContaining('declare "files"'), 'SkeinWarning');
   });
 
-  it('fails if such files are the whole answer', async () => {
+  it('fails if the remote agent returns only files and the result contract has no "files" field', async () => {
     const app = await serving(await answering(FILES));
     await expect(app.call(Ask, { text: '' })).rejects.toThrow('declare "files"');
   });
 
-  it('follows the same task in a later attempt', async () => {
+  it('resumes polling the same remote task when a failed attempt is retried, instead of starting another', async () => {
     const { url, received, polls } = await server(async ({ begin, artifact, status }) => {
       begin();
       await eventually(() => expect(polls.count).toBeGreaterThan(1));

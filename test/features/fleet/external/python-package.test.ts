@@ -30,18 +30,21 @@ async function start(kind, limits = {}, options = {}) {
 }
 
 describe.skipIf(!hasPython)('a Python worker (needs python3)', { timeout: 60_000 }, () => {
-  it('gets the dataclass of a step back in a replay, and refuses one that it could not find', async () => {
+  it("restores a step's dataclass result in a replay, and refuses a dataclass that is not defined at the top level", async () => {
     const { run } = await start('typed');
     expect(await run('dataclass')).toBe(true);
     expect(await run('lookalike')).toBe(true);
     await expect(run('local')).rejects.toThrow(/Hidden: define it at the top level/);
   });
 
-  it.skipIf(!hasPydantic)('gets a Pydantic model back, and refuses one that would lose a value', async () => {
-    const { run } = await start('typed');
-    expect(await run('model')).toBe(true);
-    await expect(run('secret')).rejects.toThrow('Login is not the same');
-  });
+  it.skipIf(!hasPydantic)(
+    "restores a step's Pydantic result in a replay, and refuses a model that does not survive serialization",
+    async () => {
+      const { run } = await start('typed');
+      expect(await run('model')).toBe(true);
+      await expect(run('secret')).rejects.toThrow('Login is not the same');
+    },
+  );
 
   describe.each(['sync', 'async'])('with %s handlers', (kind) => {
     it('retries a step with one idempotency key, charging each attempt and replaying its error', async () => {
@@ -52,7 +55,7 @@ describe.skipIf(!hasPython)('a Python worker (needs python3)', { timeout: 60_000
       expect(await status()).toMatchObject({ budget: { total: { tokens: 9 } } });
     });
 
-    it('tells a step its attempt, and retries only the errors and timeouts that it accepts', async () => {
+    it('tells a step its attempt number, and retries only the errors and timeouts that its should_retry accepts', async () => {
       const { run, logged } = await start(kind);
       await expect(run('declined')).rejects.toThrow('ValueError: declined');
       await expect(run('late')).rejects.toThrow('did not finish within 30 ms');
@@ -66,7 +69,7 @@ describe.skipIf(!hasPython)('a Python worker (needs python3)', { timeout: 60_000
       await eventually(async () => expect(await status()).toMatchObject({ budget: { total: { tokens: 10 } } }));
     });
 
-    it('starts no step whose reserve exceeds the budget', async () => {
+    it('starts no step that would reserve more than the budget has left', async () => {
       const { app, send, logged, status } = await start(kind, { budget: { tokens: 100 } });
       await send('reserves');
       await eventually(async () => {
@@ -83,7 +86,7 @@ describe.skipIf(!hasPython)('a Python worker (needs python3)', { timeout: 60_000
       await expect(run('nested')).rejects.toThrow('is used inside step "outer"');
     });
 
-    it('reads a stored clock, calls in parallel, and filters and changes its memory', async () => {
+    it('reads the same time in a replay, calls agents in parallel, and filters and revises memories', async () => {
       const { app, run, logged } = await start(kind);
       expect(await run('clock')).toEqual([true, true]);
       expect(new Set(logged()).size).toBe(1);
@@ -101,7 +104,7 @@ describe.skipIf(!hasPython)('a Python worker (needs python3)', { timeout: 60_000
       expect(texts).toEqual(['<', '<try 1', '<', '<try 2', '<', '<try 3', '<try 3 done', '<try 3 done>']);
     });
 
-    it('repeats no chunk if a callback is completed before it is awaited', async () => {
+    it('repeats no stream chunk if a callback is completed before it is awaited', async () => {
       const { app, send } = await start(kind);
       const id = await send('hooked');
       await eventually(async () => expect((await app.describe(id)).status).not.toBeNull());
@@ -143,18 +146,18 @@ describe.skipIf(!hasPython)('a Python worker (needs python3)', { timeout: 60_000
   });
 
   describe('with parallel tasks', () => {
-    it('discards only the chunks of the step that failed, and repeats none from between steps', async () => {
+    it('discards only the stream chunks of the step that failed, and repeats none that were written between steps', async () => {
       const { app, send } = await start('async');
       expect(await app.stream(await send('interleaves')).text()).toBe('kept whole');
       expect(await app.stream(await send('narrates')).text()).toMatch(/^(?:ab|ba)!$/);
     });
 
-    it('gives each its own results, even if a replay starts them in another order', async () => {
+    it('gives each task its own step results, even if a replay starts them in another order', async () => {
       const { run } = await start('async');
       expect(await run('branches')).toEqual(['a11', 'b11']);
     });
 
-    it('is not suspended while one waits and another still has steps', async () => {
+    it('is not suspended while one task waits and another still has steps to run', async () => {
       const { app, send, logged, status } = await start('async');
       const id = await send('beside');
       await eventually(async () => {
@@ -166,7 +169,7 @@ describe.skipIf(!hasPython)('a Python worker (needs python3)', { timeout: 60_000
       expect(logged()).toEqual(['step 0', 'step 1', 'step 2']);
     });
 
-    it('leaves a signal to the next wait after a lost race', async () => {
+    it('delivers a signal to the next wait for it after an earlier wait has lost a race', async () => {
       const { app, send, logged, status } = await start('async');
       const id = await send('races');
       await eventually(async () => {
@@ -178,7 +181,7 @@ describe.skipIf(!hasPython)('a Python worker (needs python3)', { timeout: 60_000
       expect(logged()).toEqual(['reminder 0', 'reminder 1']);
     });
 
-    it('refuses steps that a replay could swap, and stores a step whose sibling failed', async () => {
+    it("refuses parallel steps with the same name, and stores a step's result although a parallel step failed", async () => {
       const { run } = await start('async');
       await expect(run('namesakes')).rejects.toThrow('give each its own name');
       expect(await run('neighbours')).toEqual([1, 'recovered']);

@@ -94,7 +94,7 @@ test('requireAll aborts while an enrolled member is offline or quarantined', asy
   expect(own).toEqual([3]);
 }, 120_000);
 
-test('a member that joins or reboots gets the current value before a newer action', async () => {
+test('a member that joins or reboots gets the last action sent with `keep` before any newer action', async () => {
   const { app, mesh, boot, own, warnings } = await start({
     prepare: ({ version }) => version === 9 && Promise.reject(new Error('no')),
   });
@@ -116,7 +116,7 @@ test('a member that joins or reboots gets the current value before a newer actio
   expect(warnings).toContainEqual(expect.stringContaining('was not kept'));
 }, 120_000);
 
-test('a member that fails is retried, and never gets an older value after a newer one', async () => {
+test('an action sent with `keep` is retried on a joining member that fails, but never after that member has a newer one', async () => {
   const { mesh, boot } = await start();
   await mesh.act(Switch, { version: 1 }, KEEP);
   let attempts = 0;
@@ -130,7 +130,7 @@ test('a member that fails is retried, and never gets an older value after a newe
   expect(broken.versions).toEqual([2, 3, 4]);
 }, 120_000);
 
-test('current values apply to the selected members until cleared, even after a restore', async () => {
+test('an action sent with `keep` reaches matching members that join later until it is cleared, even after a restore', async () => {
   const before = await start();
   await before.boot('eu-1', { labels: { zone: 'eu' } });
   expect((await before.mesh.cascade(Switch, { version: 1 }, KEEP)).kept).toBe(true);
@@ -157,7 +157,7 @@ test('current values apply to the selected members until cleared, even after a r
   expect(late.versions).toEqual([4]);
 }, 120_000);
 
-test('an action kept as the current value survives a fleet crash between the commit and its result', async () => {
+test('an action kept for members that join later survives a fleet crash between its commit and its result', async () => {
   const before = await start();
   const home = newHome();
   const commit = () =>
@@ -169,7 +169,7 @@ test('an action kept as the current value survives a fleet crash between the com
   await eventually(() => expect(own).toEqual([7]), PATIENT);
 }, 120_000);
 
-test('a halt or an exhausted budget delays delivery of the current value', async () => {
+test('a halt or an exhausted budget delays the delivery of a kept action to a member that joins later', async () => {
   const { app, mesh, home, boot, warnings } = await start({ budget: { usd: 1 } });
   await mesh.act(Switch, { version: 1 }, KEEP);
   await command(home, 'halt', 'agent:edge/halted');
@@ -188,7 +188,7 @@ test('a halt or an exhausted budget delays delivery of the current value', async
   expect(late.versions).toEqual([]);
 }, 120_000);
 
-test('a policy can deny a returning member the current value, and the ledger has each delivery', async () => {
+test('a policy can deny the delivery of a kept action to a member that rejoins, and the ledger records each delivery', async () => {
   const first = await start();
   const { home } = first;
   const key = join(newHome(), 'kiosk.key');
@@ -229,7 +229,7 @@ test('a policy can deny a returning member the current value, and the ledger has
   expect(deliveries().filter(({ operation }) => operation === idempotencyKey)).toMatchObject(delivery);
 }, 120_000);
 
-test('keeping a current value is refused for an end user or with contradictory options', async () => {
+test("keeping an action for members that join later is refused for an end user's message or with contradictory options", async () => {
   const { app, mesh, own } = await start();
   const bad = [
     { requireAll: true, quorum: 0.5 },
@@ -245,7 +245,7 @@ test('keeping a current value is refused for an end user or with contradictory o
   expect(own).toEqual([]);
 }, 120_000);
 
-test('an action for a later time prepares at once', async () => {
+test('members prepare an action immediately even if its target time is an hour away', async () => {
   const prepared = new AbortController();
   const { mesh } = await start({ prepare: ({ version }) => version === 2 && prepared.abort(new Error('prepared')) });
   await mesh.act(Switch, { version: 1 }, SAFE);

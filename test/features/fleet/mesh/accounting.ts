@@ -53,7 +53,7 @@ export function accountingTests(newPlace) {
     expect((await app.status()).budget.used.usd).toBe(6);
   });
 
-  it('a reservation lasts while the handler waits, also after a restart', async () => {
+  it("a gather's budget reservation is held while its handler waits for the answers, also after a restart", async () => {
     const [place, asked] = [await newPlace(), new Set()];
     const voter = agent('voter', { offers: [Vote] }, (_, ctx) => (asked.add(ctx.message.id), ctx.waitForSignal('vote')));
     const gather = lead((_, ctx) => ctx.gather(Vote, {}, { ...FAR, reserve: { usd: 0.6 } }));
@@ -120,7 +120,7 @@ export function accountingTests(newPlace) {
     await expectVerified(place);
   });
 
-  it('a gather with a priority updates and obeys circuit breakers and degraded modes', async () => {
+  it('a gather with a priority counts towards circuit breakers, skips members behind open ones, and is refused in a degraded mesh', async () => {
     const place = await newPlace();
     const app = await place.open(shop([lead((_, ctx) => ctx.gather(Vote, {}, { priority: 1 }), { maxAttempts: 1 })]));
     const names = (prefix, length) => Array.from({ length }, (_, i) => `${prefix}-${i}`);

@@ -15,7 +15,9 @@ const refusing = () => {
   throw new Error('no such version');
 };
 
-test('members commit once, not before the target time, and a repeated key returns the stored result', async ({ annotate }) => {
+test('members commit once, not before the target time, and a repeated idempotency key returns the stored result', async ({
+  annotate,
+}) => {
   await annotate('waits for the target time');
   const seen = [];
   const commit = (payload, prepared, { member, type, idempotencyKey, at }) =>
@@ -124,7 +126,7 @@ test('a policy keeps a member from preparing, and a halt after its prepare keeps
   expect([...forbidden.calls, ...free.calls, ...halted.calls]).toEqual(['commit free routes-2', 'abort halted 0']);
 });
 
-test('an aborted call and a closing fleet both abort what is prepared', async () => {
+test('cancelling an action or closing the fleet aborts the action on the members that have prepared it', async () => {
   const [quick, prepared] = [recorder(({ version }) => (prepared.push(version), version)), []];
   const stuck = recorder((_payload, { signal }) => new Promise((_, reject) => signal.addEventListener('abort', reject)));
   const app = await opened(edge(acting('quick', quick.handlers), acting('stuck', stuck.handlers)));

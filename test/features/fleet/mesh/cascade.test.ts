@@ -32,7 +32,7 @@ test('a wave cascade runs growing phases until one fails', async ({ annotate }) 
   await expect(app.mesh.cascade(Switch, { version: 1 }, { members: ['nobody'] })).rejects.toMatchObject({ code: 'no-members' });
 });
 
-test('a priority-first cascade continues after a failed class and invites no member twice when repeated', async () => {
+test('a priority-first cascade continues after a failed phase, and invites no member twice when rerun after a crash', async () => {
   const stored = new Map();
   const run = (classes, phasesMax) =>
     runCascade(

@@ -19,7 +19,7 @@ async function start() {
   return { app, api, log, options };
 }
 
-test('a client that is replaced by a duplicate is reported and waits for it to leave', async () => {
+test('when two clients join under one member name, the fleet reports it and the first rejoins once the second leaves', async () => {
   const { app, api, log, options } = await start();
   const first = await remote(options);
   const second = await remote(options);
@@ -35,7 +35,7 @@ test('a client that is replaced by a duplicate is reported and waits for it to l
   await expect.poll(() => first.joined.isConnected, PATIENT).toBe(true);
 }, 120_000);
 
-test('a client gets past two half-open connections in a row, and is not reported', async () => {
+test('a client reconnects after two half-open connections in a row without being reported as a duplicate of itself', async () => {
   const { app, options } = await start();
   const link = await startLink(options.url);
   const { joined, errors } = await remote({ ...options, url: link.url });

@@ -48,7 +48,7 @@ const refusal = (joining) =>
     ({ code }) => code,
   );
 
-test('an expired token enrols no new key, but its enrolled keys stay valid until revoked', async () => {
+test('an expired member token registers no new signing key, but the keys that it registered stay valid until revoked', async () => {
   const { api, app, key, kiosk, token, expiresAt, joined, errors } = await enrolBriefly('ttlMs', { grantMs: HOUR });
   await expect.poll(() => Date.now(), PATIENT).toBeGreaterThan(expiresAt);
   expect(await refusal(kiosk(otherKey()))).toBe('token-expired');
@@ -69,30 +69,36 @@ test('an expired token enrols no new key, but its enrolled keys stay valid until
   expect(await refusal(kiosk({ ...otherKey(), members: ['kiosk-8'] }))).toBe('token-expired');
 });
 
-test.each(['ttlMs', 'grantMs'])('a grant ends after %s, and a new token renews it', async (limit) => {
-  const { kiosk, create, replaceSecret, expiresAt, joined } = await enrolBriefly(limit);
-  replaceSecret();
-  await expect.poll(() => !joined.isConnected && Date.now() > expiresAt, PATIENT).toBe(true);
-  await joined.leave();
-  expect(await refusal(kiosk())).toBe('token-expired');
-  await (await kiosk({ token: (await create()).token })).joined.leave();
-  expect(await refusal(kiosk())).toBe('joined');
-});
+test.each(['ttlMs', 'grantMs'])(
+  "a member's permission to join expires after its token's %s, and a new token renews it",
+  async (limit) => {
+    const { kiosk, create, replaceSecret, expiresAt, joined } = await enrolBriefly(limit);
+    replaceSecret();
+    await expect.poll(() => !joined.isConnected && Date.now() > expiresAt, PATIENT).toBe(true);
+    await joined.leave();
+    expect(await refusal(kiosk())).toBe('token-expired');
+    await (await kiosk({ token: (await create()).token })).joined.leave();
+    expect(await refusal(kiosk())).toBe('joined');
+  },
+);
 
-test.each(['id', 'token'])('a token that no longer decrypts is revoked by its %s, which ends its grants', async (field) => {
-  const started = await start();
-  const { app, kiosk, create, replaceSecret } = started;
-  const { token: unused } = await create();
-  await (await kiosk()).joined.leave();
-  replaceSecret();
-  const { errors } = await kiosk({ token: unused });
-  await expect(app.mesh.revoke([unused])).rejects.toThrow('has enrolled no key');
-  await app.mesh.revoke([started[field]]);
-  await expect.poll(() => errors, PATIENT).toContain('unauthenticated');
-  await expect(kiosk()).rejects.toThrow('the token is revoked');
-});
+test.each(['id', 'token'])(
+  "a member token from before the fleet's secret changed can be revoked by its %s, which locks out its members",
+  async (field) => {
+    const started = await start();
+    const { app, kiosk, create, replaceSecret } = started;
+    const { token: unused } = await create();
+    await (await kiosk()).joined.leave();
+    replaceSecret();
+    const { errors } = await kiosk({ token: unused });
+    await expect(app.mesh.revoke([unused])).rejects.toThrow('has enrolled no key');
+    await app.mesh.revoke([started[field]]);
+    await expect.poll(() => errors, PATIENT).toContain('unauthenticated');
+    await expect(kiosk()).rejects.toThrow('the token is revoked');
+  },
+);
 
-test('a key registered without a grant receives a durable one when it joins', async () => {
+test('a registered member key with no stored permissions gets them when it joins, and keeps them after a restore', async () => {
   const { api, app, kiosk, directory } = await start();
   const { joined } = await kiosk();
   await joined.leave();
@@ -112,7 +118,7 @@ test('a key registered without a grant receives a durable one when it joins', as
   expect((await restored.fleets[0].mesh.act(Switch, { version: 1 }, SAFE)).counts.committed).toBe(1);
 });
 
-test('an enrolled key joins without a token, but only with proof of possession', async () => {
+test('a member with a registered key joins without a token, but only if it proves that it holds the private key', async () => {
   const { api, kiosk } = await start();
   await expect(kiosk({ token: undefined })).rejects.toThrow('no token was given, and the key is not enrolled');
   await (await kiosk()).joined.leave();
@@ -129,7 +135,7 @@ test('an enrolled key joins without a token, but only with proof of possession',
   await expect(kiosk({ token: undefined })).rejects.toThrow('several fleets');
 });
 
-test('a grant lasts at least as long as its token', async () => {
+test('a member token can grant access for longer than its own lifetime (grantMs), but not for less', async () => {
   const { app } = await start();
   const { out } = await command(app.home, ...'mesh token kiosk-* --contract switch --ttl 1h --grant 365d'.split(' '));
   const { expiresAt, grantExpiresAt } = JSON.parse(out);
@@ -140,7 +146,7 @@ test('a grant lasts at least as long as its token', async () => {
     await expect(app.createMemberToken({ members: ['a'], grantMs })).rejects.toThrow('grantMs');
 });
 
-test('the enrolled members are those with a stored, unrevoked key and a grant in force', () => {
+test('a member counts as enrolled only while it has a stored, unrevoked key and an unexpired permission to join', () => {
   const state = new KeyState();
   const change = new KeyChange(state, 1);
   const enrol = (name, id, expiresAt, isTemporary = false) => {

@@ -13,7 +13,7 @@ async function start() {
   return { cdn, call: (more = {}) => caller.call('cdn', cdn.url, { ...step, ...more }, new AbortController().signal) };
 }
 
-test('a function refuses a request that is unsigned, altered, stale, or for another fleet or member', async () => {
+test('a serverless member refuses a request that is unsigned, altered, stale, or for another fleet or member', async () => {
   const { cdn, call } = await start();
   expect(await call()).toMatchObject({ line: { type: 'prepared' }, prepared: 'routes-1' });
   const [sent] = cdn.requests;
@@ -32,7 +32,7 @@ test('a function refuses a request that is unsigned, altered, stale, or for anot
   expect(await repeat({})).toMatch(/^401 .*stale/);
 });
 
-test('a function commits nothing that is late, invalid or of another contract', async () => {
+test('a serverless member commits no action that is late, has an invalid payload or has another contract', async () => {
   const { cdn, call } = await start();
   const commit = async (more) => (await call({ type: 'commit', at: Date.now() - 1, ...more })).line.type;
   expect(await commit({})).toBe('missed');
@@ -48,15 +48,18 @@ test.for([
   ['more than 16777216 bytes', () => new Response('x'.repeat(2 ** 24 + 1))],
   ['did not answer as a function member', () => Response.json({ ok: true })],
   ['answered 500', () => new Response('', { status: 500 })],
-])('a call fails once with "%s"', async ([message, respond]) => {
+])('a bad HTTP response from a serverless member fails the call without a retry, with "%s"', async ([message, respond]) => {
   const { cdn, call } = await start();
   cdn.intercept = respond;
   await expect(call()).rejects.toThrow(message);
   expect(cdn.types).toEqual(['prepare']);
 });
 
-test.each(['[1,-1]', '[1.5,1]', '[1,1e99]', '[1,1..]', '[1]'])('refuses a response with the spending %s', async (line) => {
-  const { cdn, call } = await start();
-  cdn.intercept = async (handle) => new Response(`${line}\n${await (await handle()).text()}`);
-  await expect(call()).rejects.toThrow('did not answer as a function member does');
-});
+test.each(['[1,-1]', '[1.5,1]', '[1,1e99]', '[1,1..]', '[1]'])(
+  "rejects a serverless member's response that has the malformed spending report %s",
+  async (line) => {
+    const { cdn, call } = await start();
+    cdn.intercept = async (handle) => new Response(`${line}\n${await (await handle()).text()}`);
+    await expect(call()).rejects.toThrow('did not answer as a function member does');
+  },
+);

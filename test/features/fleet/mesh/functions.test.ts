@@ -33,7 +33,7 @@ async function start(options = {}, more = {}) {
   };
 }
 
-test('a registration outlasts a restart, can be updated and revoked, and is in the ledger', async () => {
+test("a serverless member's registration outlasts a restart, can be updated and revoked, and is in the ledger", async () => {
   const { app, home, cdn, act } = await start();
   expect(outcomes(await act())).toEqual({ cdn: 'committed' });
   expect(cdn.calls).toEqual(['commit cdn routes-1']);
@@ -57,7 +57,7 @@ test('a registration outlasts a restart, can be updated and revoked, and is in t
   expect((await mesh.gather(Vote, {})).reached).toBe(true);
 }, 120_000);
 
-test('a registration needs the secret, a free name and a member that answers', async () => {
+test('registering a serverless member needs SKEIN_MESH_SECRET, an unused name and a URL that answers as that member', async () => {
   await expect((await open(newHome())).mesh.publicKey()).rejects.toThrow('SKEIN_MESH_SECRET');
   const { app, mesh, cdn } = await start();
   await joined(app, { members: ['cache'] });
@@ -68,7 +68,7 @@ test('a registration needs the secret, a free name and a member that answers', a
   await expect(mesh.register('a b', cdn.url)).rejects.toMatchObject({ code: 'invalid-option' });
 }, 120_000);
 
-test('the target time allows for a slow path, and a lost reply is never a success', async () => {
+test("the target time allows for a serverless member's slow network, and its lost reply never counts as a success", async () => {
   const { mesh, cdn, act } = await start();
   cdn.intercept = (handle) => sleep(2_500).then(handle);
   await mesh.gather(Vote, {}); // every call measures the path
@@ -80,7 +80,7 @@ test('the target time allows for a slow path, and a lost reply is never a succes
   expect(await mesh.gather(Vote, {})).toMatchObject({ reached: false, failures: [{ member: 'cdn' }] });
 }, 120_000);
 
-test('a halt withholds the commit, releases what was prepared, and stops further calls', async () => {
+test('a halt keeps a serverless member from committing, aborts what it prepared, and stops further calls to it', async () => {
   const { mesh, home, cdn, act } = await start();
   const acting = act({ at: Date.now() + 20_000 });
   await eventually(() => expect(cdn.types).toContain('prepare'), PATIENT);
@@ -93,7 +93,7 @@ test('a halt withholds the commit, releases what was prepared, and stops further
   expect(cdn.types).toEqual(['describe', 'prepare', 'abort']);
 }, 120_000);
 
-test('at most 64 calls are open, and those that are no longer needed still count towards the budget', async () => {
+test('at most 64 calls to a serverless member are in flight, and abandoned ones still count towards the budget', async () => {
   const gate = Promise.withResolvers<string>();
   const answer = (_, { spend }) => gate.promise.finally(() => spend({ usd: 1 }));
   const { app, mesh, cdn, act } = await start({ answer }, { budget: { usd: 64 } });
@@ -109,7 +109,7 @@ test('at most 64 calls are open, and those that are no longer needed still count
 }, 120_000);
 
 test.each(['prepare', 'commit', 'answer'])(
-  'the spending of %s counts once if its reply is lost',
+  'what a serverless member spends in %s is charged once even if its reply is cut off',
   async (step) => {
     const handler = (...args) => [1, 2].forEach((usd) => args.at(-1).spend({ usd, tokens: 5 }));
     const { app, mesh, cdn, act } = await start({ [step]: handler }, { budget: { usd: 64 } });
@@ -124,7 +124,7 @@ test.each(['prepare', 'commit', 'answer'])(
   120_000,
 );
 
-test('a function commits while other calls take all its slots', async () => {
+test('a serverless member commits an action even while gathers use all 64 of its concurrent calls', async () => {
   const gate = Promise.withResolvers<string>();
   const { app, mesh, cdn, act } = await start({ answer: () => gate.promise });
   const prepare = () => eventually(() => expect(cdn.types.filter((type) => type === 'ask')).toHaveLength(64), PATIENT);

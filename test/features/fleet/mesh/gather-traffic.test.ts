@@ -41,7 +41,7 @@ test('traffic for identical answers is the same for 60 members and for 3,000', a
   expect(many.bytes).toBeLessThan((await gather(names(3000), () => 'yes', { packs: false })).bytes / 100);
 });
 
-test('each member keeps its own answer or error, also after the list has changed', async () => {
+test("a gather that compresses identical replies still returns each member's own answer or error, also after members change", async () => {
   const answer = (i: number) => (i % 7 === 3 ? Promise.reject(new Error('no')) : ['no', null, { text: 'x'.repeat(1000) }][i % 3]);
   for (const members of [names(200), names(201).slice(1)]) {
     const [packed, plain] = [await gather(members, answer), await gather(members, answer, { packs: false })];
@@ -51,7 +51,7 @@ test('each member keeps its own answer or error, also after the list has changed
   }
 });
 
-test('a quorum is not filled only with copies of the first answer', async () => {
+test('a gather that ends at its quorum does not favour members whose answer equals the first one', async () => {
   const { replies } = await gather(names(100), (i: number) => i % 2, { quorum: 0.5 });
   expect(Object.values(replies).filter((value) => value === 1)).toHaveLength(25);
 });

@@ -14,7 +14,9 @@ const lead = (handler, options = {}) => agent('lead', { offers: [Job], ...option
 const gateway = (handlers) => agent('gateway', { actions: [Switch] }, handlers);
 const edge = (agents, options = {}) => fleet({ name: 'edge', agents, ...options });
 
-test('a retried handler acts once, pays for its members, and is explained and replayed', async ({ annotate }) => {
+test('a retried handler runs its mesh action once, is charged what the members spend, and can be explained and replayed', async ({
+  annotate,
+}) => {
   await annotate('waits for the target time');
   const { calls, handlers } = recorder((_, { spend }) => (spend({ usd: 0.25 }), 'routes'));
   const definition = edge([
@@ -79,7 +81,7 @@ test('cancelling a message aborts its action and cancels the calls of its gather
   expect(await app.deadLetters()).toEqual([]);
 });
 
-test('policies see the handler as the sender', async () => {
+test('policies see a handler as the sender of the mesh operations that it starts', async () => {
   const policy = `forbid (principal == Agent::"agent:edge/lead", action in [Action::"${Switch.type}", Action::"${Vote.type}"], resource);`;
   const both = lead((_, ctx) => Promise.all([ctx.act(Switch, { version: 1 }), ctx.gather(Vote, {})]));
   const app = await opened(
@@ -92,7 +94,7 @@ test('policies see the handler as the sender', async () => {
   await expect(app.mesh.act(Switch, { version: 1 }, { idempotencyKey: `${acted.id}2` })).rejects.toThrow('reserved');
 });
 
-test('a halt of the handler keeps its members from committing', async ({ annotate }) => {
+test('halting the agent whose handler started an action keeps the members from committing it', async ({ annotate }) => {
   await annotate('waits for the target time');
   const home = newHome();
   const { calls, handlers } = recorder(async () => (await command(home, 'halt', 'agent:edge/lead')).code);
@@ -101,7 +103,7 @@ test('a halt of the handler keeps its members from committing', async ({ annotat
   await expect.poll(() => calls, PATIENT).toEqual(['abort gateway 0']);
 });
 
-test('an exhausted budget suspends a handler and refuses other callers, except for a repeated key', async () => {
+test("an exhausted budget suspends a handler's mesh operation and refuses other callers, unless they repeat an idempotency key", async () => {
   let prepared = 0;
   const { handlers } = recorder(() => Promise.reject(new Error(`refusal ${(prepared += 1)}`)));
   const spender = lead(async (_, ctx) => (ctx.spend({ usd: 0.5 }), ctx.act(Switch, { version: 1 })));

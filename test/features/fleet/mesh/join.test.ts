@@ -100,7 +100,7 @@ test('a member with its own commitLog does not repeat an action for a fleet in a
   expect(commits).toEqual([1]);
 });
 
-test('with commitLog: false, a member needs no storage and commits a key that the fleet has forgotten', async () => {
+test('with commitLog: false, a member needs no storage, and commits an idempotency key again after a restore has lost it', async () => {
   const first = await opened(edge);
   const { home } = first;
   const backup = join(newHome(), 'edge.backup');
@@ -117,7 +117,7 @@ test('with commitLog: false, a member needs no storage and commits a key that th
   expect(commits).toEqual([1, 2]);
 });
 
-test('a commitLog that cannot be used is refused at the start', async () => {
+test("joining with an unusable commitLog, the member's record of committed actions, fails immediately", async () => {
   const app = await opened(edge);
   const options = { members: ['a'], actions: [Switch], commit() {} };
   for (const commitLog of [true, '', 1])
@@ -142,7 +142,7 @@ test.each(['before', 'after'])('joining only warns if the state directory become
   expect(warn.mock.calls).toEqual([[expect.stringContaining('kept only in memory'), 'SkeinWarning']]);
 });
 
-test('an idempotency key that the fleet has lost runs again after a day, unless commitLog is set', async () => {
+test('a member refuses to repeat an action that the fleet has forgotten for one day, or for longer if commitLog is set', async () => {
   let log = '';
   const actAfter = async (hours, isChosen = false) => {
     const app = await opened(edge);
@@ -250,7 +250,9 @@ test('the join socket is private to its owner and rejects malformed lines', asyn
   expect((await gather).answers).toMatchObject([{ member: 'voter', value: 'yes' }]);
 });
 
-test('a line-protocol client receives the decision early and reports its own outcomes', async ({ annotate }) => {
+test("a client of the raw socket protocol gets the commit decision before the target time and reports its members' outcomes", async ({
+  annotate,
+}) => {
   await annotate('waits for the target time');
   const app = await opened(edge);
   const [client, dying, steady] = [lineClient(app), lineClient(app), recorder()];

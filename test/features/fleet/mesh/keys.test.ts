@@ -48,14 +48,14 @@ async function prove({ home }, id: string) {
 
 const left = (app, name) => expect.poll(() => memberNamed(app, name), PATIENT).toBeUndefined();
 
-test("the format's test vector is a valid statement", () => {
+test("the example of a signed member answer in the format's specification matches what the code signs", () => {
   const page = readFileSync(join(import.meta.dirname, '../../../../design/formats/member-statements.md'), 'utf8');
   const ask = { fleet: 'edge', id: 'g1', contract: 'app.intent.vote.v1', salt: 's1', calls: [{ call: 1, member: 'gate' }] };
   const signed = signedAnswer(newKey(Buffer.alloc(32, 1)), { ...ask, digest: hash('sha256', 's1{"text":"ship?"}') }, 'sí');
   expect(page).toContain(`key        ${signed.key}\ntext       ${signed.text}\nsignature  ${signed.signature}\n`);
 });
 
-test('members of one connection share signatures, and a proof shows their key and its later revocation', async () => {
+test('members on one connection sign with one key, and a ledger proof shows that key and its later revocation', async () => {
   const { api, app, url, token, newToken } = await serve();
   const members = Array.from({ length: 200 }, (_, i) => `m${i}`);
   const key = join(newHome(), 'member.key');
@@ -130,7 +130,7 @@ test('a token alone cannot claim the name of a registered or connected member', 
   expect(reloaded.joined.publicKey).not.toBe(page.joined.publicKey);
 });
 
-test('a key is rotated without losing work, on request or automatically after 30 days', async () => {
+test("a member's signing key is rotated without losing work, on request or automatically after 30 days", async () => {
   const { app, url, token } = await serve();
   const items = new Map();
   const key = { getItem: (name) => items.get(name), setItem: (name, value) => items.set(name, value) };
@@ -159,7 +159,7 @@ test('a key is rotated without losing work, on request or automatically after 30
   expect((await memberNamed(app, 'gate')).key).toBe(aged.joined.publicKey);
 });
 
-test('rotations that the fleet has missed are applied later, unless they are forged or start at a revoked key', async () => {
+test("a member's offline key rotations are accepted when it rejoins, unless they are forged or start from a revoked key", async () => {
   const app = await open();
   const [first, second, third, thief] = [newKey(), newKey(), newKey(), newKey()];
   const rotation = (from, to) => from.sign({ type: 'rotation', next: to.key });
@@ -248,7 +248,7 @@ test('three consecutive invalid answers quarantine a member, but errors do not',
   expect(await quarantined()).toEqual(['broken']);
 });
 
-test("no member is blamed for a caller's other version of the fleet's contract, or for an unsupported transform", async () => {
+test("a member is not quarantined for answers that fail only because the caller's schema is outdated or transforms values", async () => {
   const app = await open([agent('own', { offers: [Vote] }, () => 'yes')]);
   const outdated = defineContract('vote', Type.Object({}), { result: Type.Number() });
   const transforming = defineContract('count', Type.Object({}), { result: z.string().overwrite((one) => `${one}!`) });
@@ -259,7 +259,7 @@ test("no member is blamed for a caller's other version of the fleet's contract, 
   expect(await memberNamed(app, 'honest')).toMatchObject({ state: 'up' });
 });
 
-test('a statement that is padded with repeated answers is refused', async () => {
+test("a member's signed reply that repeats one answer a hundred times is refused", async () => {
   const [app, key] = [await open(), newKey()];
   const client = await keyHolder(app, key, 'gate');
   const gathering = app.mesh.gather(Vote, {});
@@ -290,7 +290,7 @@ test("concurrent key rotations share one new key, and break a crashed process's 
   expect(existsSync(`${path}.lock`)).toBe(false);
 });
 
-test('a conflict of a member with a key is stored for all nodes, without its text', async () => {
+test("a member with a signing key that reports a data conflict is quarantined in the key registry, without the conflict's text", async () => {
   const { app, url, token } = await serve();
   await remote({ url, token, members: ['gate'], actions: [Switch], prepare: (_, ctx) => ctx.conflict('a secret'), commit() {} });
   await app.mesh.act(Switch, { version: 1 }, SAFE);
@@ -301,7 +301,7 @@ test('a conflict of a member with a key is stored for all nodes, without its tex
   expect(await memberNamed(app, 'gate')).toMatchObject({ state: 'up' });
 });
 
-test('a node cannot put a false statement of a member into its report', () => {
+test("a node's report of a gather fails verification if a member's signed answer is altered or from another operation", () => {
   const key = newKey();
   const ask = { fleet: 'edge', id: 'g1', contract: Vote.type, salt: 's', digest: 'd', calls: [{ call: 1, member: 'gate' }] };
   const { text: json, signature } = signedAnswer(key, ask, 'yes');
@@ -319,7 +319,7 @@ test('a node cannot put a false statement of a member into its report', () => {
   expect(() => memberSignatures({ ...report, statements: [changed] }, [])).toThrow('was not made with the key');
 });
 
-test('a restore keeps a later revocation, and a torn last line of the registry is dropped', async () => {
+test('restoring a backup keeps a later key revocation, and a half-written last line of the key registry is dropped', async () => {
   let app = await open();
   const [{ home }, key, file] = [app, newKey(), join(newHome(), 'backup')];
   await keyHolder(app, key, 'gate');
@@ -341,7 +341,7 @@ test('a restore keeps a later revocation, and a torn last line of the registry i
   expect(await unsigned.next('error')).toMatchObject({ code: 'key-mismatch' });
 });
 
-test('the registry writes a ledger entry that a crash has left out, and prunes only old temporary keys', async () => {
+test('on reopening, the member key registry adds ledger entries that a crash lost, and prunes only old temporary keys', async () => {
   const [home, entries] = [newHome(), []];
   const definition = { name: 'edge', retention: { maxAgeMs: 1 } };
   const register = (registry, name, isTemporary) =>
@@ -365,7 +365,7 @@ test('the registry writes a ledger entry that a crash has left out, and prunes o
 
 const Quote = defineContract('quote', Type.Object({ who: Type.String() }), { result: Type.Unknown(), user: 'who' });
 
-test("an HTTP agent's signature is proved until its user is erased, and a result without it is refused", async () => {
+test("a message's proof includes an HTTP agent's signature until its user is erased, and an unsigned result is refused", async () => {
   let signer = await openResponseSigner(join(newHome(), 'quote.key'));
   const { publicKey } = signer;
   const server = createServer((request, response) => {
@@ -399,7 +399,7 @@ test("an HTTP agent's signature is proved until its user is erased, and a result
   expect(JSON.parse((await command(app.home, 'proof', id)).out).reports ?? []).toEqual([]);
 });
 
-test('a worker signs its results, also across a rotation that overtakes one of them', async () => {
+test('a worker process signs its results, and one signed with its old key is accepted if the key rotated during the call', async () => {
   const script = `
     import { hash } from 'node:crypto';
     import { createInterface } from 'node:readline';
@@ -456,7 +456,7 @@ test("answers are validated against a caller's schema only for members that decl
   expect(await quarantined()).toEqual(['broken']);
 });
 
-test('the registry limits the names of each token, and forgets the oldest rotated keys', () => {
+test('the member key registry limits how many names one token registers, and forgets the oldest rotated keys', () => {
   const state = new KeyState(2);
   const change = new KeyChange(state, 5);
   const keyOf = (key, ...earlier) => ({ key, earlier, isTemporary: true });

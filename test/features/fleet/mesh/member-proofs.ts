@@ -22,7 +22,9 @@ export async function checkSender(proof, sender, ...flags) {
 
 /** `nodes` has null for an embedded fleet. */
 export function memberProofTest(newPlace, nodes) {
-  it("attributes outcomes and answers to members under their node's key, until their user is erased", async ({ annotate }) => {
+  it("a proof signed by a node shows each member's action outcome and gather answer, until the requesting user is erased", async ({
+    annotate,
+  }) => {
     await annotate('runs an action, two gathers and an erasure');
     const place = await newPlace();
     const apps = [];

@@ -41,7 +41,7 @@ it('a human member accepts one valid answer, and only from a named holder of the
   await questions(api, 0);
 });
 
-it('declining fails the request with its reason, which neither a dead letter nor the ledger keeps', async () => {
+it('a human member who declines fails the request with their reason, which neither a dead letter nor the ledger keeps', async () => {
   const { api, app } = await start();
   const asked = app.call(Price, { item: 'tea' }).catch((error) => error);
   await reply(api, (await questions(api))[0], { decline: 'on leave' });
@@ -86,7 +86,7 @@ it.for([
   [['ask', 'why?'], 1],
   [['ask', 'why?', '--to', 'desk'], 60],
   [['delegate', 'do it', '--to', 'desk'], 5],
-])('skein %j says whom it waits for, for %i minutes', async ([args, minutes]) => {
+])('skein %j prints which human member it is waiting for, with a deadline in %i minutes', async ([args, minutes]) => {
   const { api } = await start();
   let errors = '';
   const stderr = { write: (text) => (errors += text), isTTY: false, columns: 80, rows: 24, colors: 1 };
@@ -123,13 +123,13 @@ it("erasing a user erases the answers and refusals to that user's questions", as
   expect(filesWith(api.home, 'Zanzubar')).toEqual([]);
 });
 
-it('a question whose gather was lost expires by itself', async () => {
+it('a question to a human member expires at its deadline even if no gather is waiting for the answer', async () => {
   const { app } = await start();
   const asked = app.call(Price, { item: 'tea' }, { attributes: { 'skein.deadline': Date.now() } });
   await expect(asked).rejects.toMatchObject({ reason: 'expired' });
 });
 
-it("a handler's question survives a restart, but not a cancellation or its user's erasure", async () => {
+it("a handler's question to a human member survives a restart, but not a cancellation or its user's erasure", async () => {
   const { api, app } = await start();
   const { id } = await app.send(Decide, REFUND);
   const [question] = await questions(api);
@@ -167,7 +167,7 @@ it('policies and halts block questions to a human member', async () => {
   expect(await app.result(id)).toMatchObject({ cents: 5 });
 });
 
-it('invalid options are refused', () => {
+it('person() refuses to define a human member with no contracts, an invalid role or list of people, or an unknown option', () => {
   for (const options of [{ offers: [] }, { role: 'viewer' }, { people: [] }, { people: ['Ada Lovelace'] }, { offer: [Vote] }])
     expect(() => person('desk', options)).toThrow(/person desk/);
 });

@@ -5,7 +5,9 @@ import { command, joined, PATIENT, Switch } from './meshes.ts';
 
 const quarantined = async ({ mesh }) => (await mesh.members()).flatMap(({ name, state }) => (state === 'up' ? [] : name));
 
-test('quarantines and breakers outlast reconnections and restarts, until they are healed', async ({ annotate }) => {
+test('member quarantines and open circuit breakers survive reconnections and restarts until an operator clears them', async ({
+  annotate,
+}) => {
   await annotate('opens the fleet three times');
   const prepare = (_, ctx) => (ctx.member === 'gateway.1' ? ctx.conflict('already at 9') : Promise.reject(new Error('down')));
   const handlers = { prepare, commit() {} };
@@ -38,7 +40,9 @@ test('quarantines and breakers outlast reconnections and restarts, until they ar
   expect((await command(app.home, 'verify')).code).toBe(0);
 }, 120_000);
 
-test('a restart ends a quarantine for faults, unless an operator has confirmed it', async ({ annotate }) => {
+test('a fleet restart releases a member that was quarantined for repeated errors, unless an operator also quarantined it', async ({
+  annotate,
+}) => {
   await annotate('opens the fleet twice');
   const handlers = { prepare: () => Promise.reject(new Error('down')), commit() {} };
   const definition = fleet({ name: 'edge', agents: [agent('gateway', { actions: [Switch], instances: 2 }, handlers)] });

@@ -161,7 +161,7 @@ console.log('joined');`;
   },
 );
 
-test('the target time allows for a distant member in the first round, but only if the quorum needs it', async () => {
+test("the first action's target time already allows for a high-latency member, but only if the quorum needs that member", async () => {
   const { app, url, token, joinedMembers } = await start();
   const { calls, handlers } = recorder();
   await remote({ url, token, members: ['near'], actions: [Switch], ...handlers });
@@ -212,7 +212,7 @@ test("a halt stops a member's pending commit and its running answer", async () =
   expect((await command(app.home, 'halt', 'agent:edge/idle')).out).not.toContain('cut off');
 });
 
-test('a machine that follows a halt reports that its remote members may still work', async () => {
+test('skein halt warns that disconnected remote members of a machine that follows the halt file may still be working', async () => {
   const { app, url, token } = await start();
   await remote({ url, token, members: ['a'] });
   const [served, stop, leased] = [newHome(), new AbortController(), Promise.withResolvers()];
@@ -368,7 +368,7 @@ test('revoking a token, or its id, ends its connections and no others', async ()
   await remote({ url, token, key, members: ['a'] });
 });
 
-test('tokens come from the library, the API and the CLI, and allow only what they name', async () => {
+test('member tokens can be created by the library, the API and the CLI, and permit only what they list', async () => {
   const { api, app, url, tokenFor, joinedMembers } = await start();
   const scope = { members: ['door', 'sensor-*'], contracts: ['vote'], labels: { site: 'a' } };
   const makers = [await connectFleet({ home: api.home }), createClient({ url, fleet: 'edge', token: api.token })];
@@ -410,7 +410,7 @@ test('tokens come from the library, the API and the CLI, and allow only what the
   await expect(connectMember({ ...offer, token, members: ['x'] })).rejects.toMatchObject({ code: 'unauthenticated' });
 });
 
-test('a connection ends with its token, and the member returns with a new one', async () => {
+test('a member is disconnected when its token expires, and rejoins with a new token', async () => {
   const { url, tokenFor } = await start();
   const issued = [];
   const token = async () => (issued.push(await tokenFor(issued.length === 0 ? { ttlMs: 3_000 } : {})), issued.at(-1));
@@ -529,7 +529,7 @@ test.each([
   await expect(connectMember({ ...options, ...wrong })).rejects.toThrow(message);
 });
 
-test('a new connection displaces the oldest of 1,024 that are not admitted, and never a member', async () => {
+test("with 1,024 unauthenticated connections open, a new one closes the oldest of them, and never a joined member's", async () => {
   const { url, token, joinedMembers } = await start();
   await (await rawClient(url)).join(token, { members: ['first'] });
   // Without its timers, the endpoint closes no connection for waiting too long.

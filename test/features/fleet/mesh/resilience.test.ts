@@ -7,7 +7,9 @@ const gateways = (instances, handlers) =>
   fleet({ name: 'edge', agents: [agent('gateway', { actions: [Switch], instances }, { commit() {}, ...handlers })] });
 const quiet = { onEvent() {} };
 
-test('joined members and line clients report conflicts, which last until they are healed', async ({ annotate }) => {
+test('a data conflict that a joined member or a raw socket client reports stays in the mesh status until mesh.heal()', async ({
+  annotate,
+}) => {
   await annotate('loads the mesh and stores three operations');
   const app = await opened(fleet({ name: 'edge', agents: [idle] }), quiet);
   const prepare = async ({ version }, { conflict }) => conflict('already at 9', version === 1 ? undefined : 'typo');
@@ -30,7 +32,9 @@ test('joined members and line clients report conflicts, which last until they ar
   expect(await app.mesh.status()).toMatchObject({ mode: 'FULL', conflicts: [] });
 });
 
-test('the CLI shows breakers and the mode, obeys them with a priority, freezes and heals', async ({ annotate }) => {
+test('the CLI shows open circuit breakers, needs --yes for a prioritized action in a degraded mesh, and freezes and heals members', async ({
+  annotate,
+}) => {
   await annotate('runs several commands');
   const app = await opened(gateways(60, { prepare: () => Promise.reject(new Error('down')) }), quiet);
   const skein = async (...args) => {
@@ -49,7 +53,7 @@ test('the CLI shows breakers and the mode, obeys them with a priority, freezes a
   expect(await app.mesh.status()).toMatchObject({ mode: 'FULL', sectors: [{ trippedClusters: [] }] });
 });
 
-test('a large batch reports every commit, even if its process leaves right after it', async ({ annotate }) => {
+test('all commits of a process with 100 members are counted, even if it leaves the mesh as it commits', async ({ annotate }) => {
   await annotate('waits for the target time');
   const app = await opened(gateways(100, {}));
   const members = Array.from({ length: 100 }, (_, i) => `m${i}`);

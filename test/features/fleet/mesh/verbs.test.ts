@@ -67,7 +67,7 @@ it("a broadcast in a person's inbox does not count as received", async () => {
   });
 });
 
-it('a question goes to a sample, whose equal answers are grouped', async () => {
+it('mesh.ask sends a question to a sample of the members, and groups identical answers', async () => {
   const { place, app } = await shop();
   const asked = [];
   const answer = (_, { member }) => (

@@ -278,7 +278,7 @@ describe('a fleet of several partitions', { timeout: 120_000 }, () => {
   });
 });
 
-describe('placement', () => {
+describe('the placement of agents on partitions by node labels', () => {
   const eu = { name: 'a', placement: { region: 'eu' } };
   const us = { name: 'b', placement: { region: 'us' } };
 
@@ -295,7 +295,7 @@ describe('placement', () => {
     `);
   });
 
-  it('gives each placement its share of the partitions', () => {
+  it("divides the partitions evenly among the agents' label sets, and fails if there are too few", () => {
     expect(dividePartitions('f', [us, eu, { name: 'c' }], 6).map((one) => one?.region)).toEqual([
       undefined,
       'eu',
@@ -307,7 +307,7 @@ describe('placement', () => {
     expect(() => dividePartitions('f', [us, eu], 2)).toThrow('--partitions 3');
   });
 
-  it('adds a share of partitions for new placements, on a node that has the labels of one', () => {
+  it('adds partitions for new label sets only when the node has the labels of one of them', () => {
     const stored = dividePartitions('f', [{ name: 'c' }], 12);
     const regions = (...args) => addedPartitions(...args).map(({ region }) => region);
     expect(regions([eu], stored, 12, {})).toEqual([]);
@@ -319,7 +319,7 @@ describe('placement', () => {
     expect(() => regions([eu], Array(256).fill(null), 256, eu.placement)).toThrow('at most 256');
   });
 
-  it('refuses a placement that is new, changed or invalid', () => {
+  it('refuses an agent whose labels match no partition, have changed or are invalid', () => {
     const partitions = dividePartitions('f', [eu], 3);
     expect(() => buildLayout('f', [us], partitions)).toThrow('no partition of the fleet f does');
     expect(() => buildLayout('f', [eu], partitions, new Map([['a', null]]))).toThrow(

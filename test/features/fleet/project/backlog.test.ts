@@ -7,10 +7,10 @@ import { backlogTests, Job, shop } from '../backlog.ts';
 import { embeddedPlace, runCli } from '../places.ts';
 import { newHome, opened } from '../running-fleets.ts';
 
-describe('the backlog of an embedded fleet', () => {
+describe('the queue of messages sent while an embedded fleet is down', () => {
   backlogTests(embeddedPlace);
 
-  it('needs no earlier start, is private, and is part of a backup', async () => {
+  it("works before the fleet's first start, is private to its owner, and is included in a backup", async () => {
     const [top, copy, file] = [newHome(), newHome(), join(newHome(), 'backup')];
     const home = join(top, '.skein');
     await expect(connectFleet({ home, queueWhenDown: true })).rejects.toThrow('requires name');

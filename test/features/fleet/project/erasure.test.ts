@@ -77,7 +77,7 @@ describe('in an embedded fleet', () => {
     await expect(place.open(shop(), options)).rejects.toThrow('is wrong');
   });
 
-  it('a key that is added later encrypts what was stored, also if the first attempt fails', async () => {
+  it('an encryption key that is added later encrypts what was stored, also if the first attempt fails', async () => {
     const place = newPlace();
     const plain = await place.open(shop());
     await visit(plain, 'ann', 'Quixobar');
@@ -120,7 +120,7 @@ describe('in an embedded fleet', () => {
     expect(logs('quixobar')).toBe(1);
   });
 
-  it('verify finds each edit of the history and the records', async () => {
+  it('skein verify detects each tampering with the history or the stored records', async () => {
     const place = newPlace();
     const app = await place.open(shop());
     await app.call(Tell, { who: 'ann', text: 'Quixobar' });

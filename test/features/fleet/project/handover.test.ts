@@ -100,7 +100,7 @@ test('a stream and a call with an id continue with the new code, and repeat noth
 describe.skipIf(!hasCluster)('with PostgreSQL and NATS, a node', { timeout: 120_000 }, () => {
   const servers = useCluster();
 
-  test('hands over to a new definition too', async () => {
+  test('switches to a new fleet definition while it is running', async () => {
     const cluster = await servers.create({ partitions: 2 });
     const old = await cluster.open(version(1), { node: 'a' });
     const result = old.result((await old.send(Ask, { wait: true }, { id: 'chat' })).id);

@@ -12,7 +12,7 @@ const desk = (name, memory) =>
 const limit = (object) => ({ learn: { text: `the limit is ${object}`, subject: 'limit', relation: 'is', object } });
 const values = async (app) => (await app.call(Use, {})).map(({ object }) => object);
 
-it("a fleet's conflict rule resolves two values", async () => {
+it('a fleet\'s memory with the conflict rule "newest" keeps the later of two values of a fact, and refuses an unknown rule', async () => {
   expect(() => desk('a', { conflicts: { value: 'loudest' } })).toThrow('unknown rule loudest');
   const app = await opened(desk('a', { conflicts: { value: 'newest', belief: 'newest' } }));
   for (const object of ['100', '200']) await app.call(Use, limit(object)).then(() => app.settled());

@@ -13,7 +13,7 @@ import { startApi } from '../../../surfaces/http/fixture.ts';
 import { searchCases } from '../../../surfaces/http/search-cases.ts';
 import { order, PATIENT, shop } from '../../../surfaces/http/search-shop.ts';
 
-describe('the search of an encrypted embedded fleet', () => {
+describe('message search in an encrypted embedded fleet', () => {
   const { world, definition } = shop({ encrypts: true });
   let api;
   beforeAll(async () => {
@@ -32,7 +32,7 @@ describe('the search of an encrypted embedded fleet', () => {
   searchCases(() => ({ api, app: api.fleets[0], world, prune, storedIndex }));
 });
 
-describe('the search in the CLI', () => {
+describe('message search in the CLI', () => {
   const inHome =
     (home) =>
     (...args) =>
@@ -59,7 +59,7 @@ describe('the search in the CLI', () => {
     expect(await states('--error', 'no stock')).toEqual(new Set(['failed']));
   });
 
-  it('changes nothing without a confirmation, and then only what matches', async () => {
+  it('applies a bulk action only after confirmation, and only to the matching messages', async () => {
     const { app, world, skein } = await openShop();
     const [id] = await Promise.all([
       order(app, 'red', 'wait'),
@@ -115,7 +115,7 @@ describe('the search in the CLI', () => {
     expect(filesWith(home, 'quixobar')).toEqual([]);
   });
 
-  it('follows the journal into its compressed blocks, and names a damaged commit', async () => {
+  it('rebuilds its index from the compressed journal, and reports a damaged commit', async () => {
     const { app, skein, directory } = await openShop();
     for (let round = 1; round <= 3; round++) {
       await Promise.all(Array.from({ length: 200 }, (_, i) => order(app, `${round}-${i}`)));
@@ -135,7 +135,7 @@ describe('the search in the CLI', () => {
   });
 
   // Each store was written by the release that had this layout, whose process was killed.
-  it.each([3, 4])('finds the messages of a released store of layout %i', async (layout) => {
+  it.each([3, 4])("finds the messages in an earlier release's store with format version %i", async (layout) => {
     const home = join(newHome(), '.skein');
     const [skein, directory] = [inHome(home), partitionDirectory(home, 'kit', 0)];
     const fixture = new URL(`../../../fixtures/flow-layout-${layout}.db.gz`, import.meta.url);

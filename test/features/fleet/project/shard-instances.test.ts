@@ -132,7 +132,7 @@ describe('the instances of a shard', () => {
     await until(() => raised.log.includes('start fix-3'), POLLING);
   });
 
-  it('can be removed while runs and changes wait, and added again', async () => {
+  it('can be turned off in a deploy while requests and scaling events are queued, and turned on again', async () => {
     const { definition, running, release } = held({ max: 3, growAfterMs: 600_000, retireAfterMs: 600_000 }, { kind: 'swat' });
     const app = await open([definition]);
     await app.call(IncidentStatus, { incident: 'a', status: 'open' });
@@ -154,7 +154,7 @@ describe('the instances of a shard', () => {
     expect((await skein('shards', 'retire', 'fix')).output).toContain('has 1 instance');
   });
 
-  it('start a resource again after a failed start, and after it was lost', async () => {
+  it('call their start() hook again after it fails, and after the resource that it started is lost', async () => {
     let [starts, lose] = [0, () => {}];
     const start = ({ lost }) => {
       lose = lost;
@@ -194,7 +194,7 @@ describe('the instances of a shard', () => {
     [{ instances: {} }, 'max'],
     [{ instances: { min: 3, max: 2 } }, 'must not exceed'],
     [{ instances: { max: 2 }, perKey: { concurrency: 1 } }, 'perKey'],
-  ])('refuse %j', ([options, message]) => {
+  ])('refuse the invalid options %j', ([options, message]) => {
     expect(() => shard('fix', { offers: [Fix], ...options }, () => null)).toThrow(message);
   });
 });

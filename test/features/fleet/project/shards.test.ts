@@ -52,7 +52,7 @@ describe('shards in a fleet', () => {
     expect((await app.status()).agents.map(({ done }) => done)).toEqual([1, 1, 1, 0]);
   });
 
-  it('overflow to a replica, but work on one ordering key one at a time', async () => {
+  it('pass requests to a replica shard when the main one is full, but handle those of one ordering key in sequence', async () => {
     const [started, release] = [Promise.withResolvers(), Promise.withResolvers()];
     const app = await open([
       named('main', { concurrency: 1 }, () => (started.resolve(0), release.promise)),
@@ -128,33 +128,36 @@ describe('shards in a fleet', () => {
     },
   );
 
-  it.each(['runs', 'has failed'])('do the work once if every dead letter is retried when the replacement %s', async (state) => {
-    const steps = [];
-    let broken = state === 'runs' ? ['main'] : ['main', 'standby'];
-    const work = async (_, ctx) => {
-      const { name } = ctx.runtime;
-      await ctx.step('begin', () => steps.push(`${name} began`));
-      if (broken.includes(name)) throw new Error('down');
-      if (name === 'standby' && state === 'runs') await ctx.waitForSignal('go');
-      return ctx.step('end', () => (steps.push(`${name} ended`), name));
-    };
-    const agents = [named('main', { maxAttempts: 1 }, work), named('standby', { kind: 'replica', maxAttempts: 1 }, work)];
-    let app = await open(agents);
-    const { id } = await app.send(Fix, {});
-    if (state === 'runs') await until(async () => (await app.status()).agents[1].suspended === 1, POLLING);
-    else await expect(app.result(id)).rejects.toThrow(/standby failed.*down/);
-    await app.close();
-    app = await open(agents);
-    broken = [];
-    const letters = await app.deadLetters();
-    for (const { key } of letters) await app.retry(key);
-    await app.signal(id, 'go');
-    await app.settled();
-    expect(steps).toEqual(['main began', 'standby began', 'standby ended']);
-    expect(letters.length).toEqual(state === 'runs' ? 0 : 1);
-    expect(await app.result(id)).toBe('standby');
-    expect(await app.deadLetters()).toEqual([]);
-  });
+  it.each(['runs', 'has failed'])(
+    "do not repeat a reassigned request's steps if all dead letters are retried when the replacement shard %s",
+    async (state) => {
+      const steps = [];
+      let broken = state === 'runs' ? ['main'] : ['main', 'standby'];
+      const work = async (_, ctx) => {
+        const { name } = ctx.runtime;
+        await ctx.step('begin', () => steps.push(`${name} began`));
+        if (broken.includes(name)) throw new Error('down');
+        if (name === 'standby' && state === 'runs') await ctx.waitForSignal('go');
+        return ctx.step('end', () => (steps.push(`${name} ended`), name));
+      };
+      const agents = [named('main', { maxAttempts: 1 }, work), named('standby', { kind: 'replica', maxAttempts: 1 }, work)];
+      let app = await open(agents);
+      const { id } = await app.send(Fix, {});
+      if (state === 'runs') await until(async () => (await app.status()).agents[1].suspended === 1, POLLING);
+      else await expect(app.result(id)).rejects.toThrow(/standby failed.*down/);
+      await app.close();
+      app = await open(agents);
+      broken = [];
+      const letters = await app.deadLetters();
+      for (const { key } of letters) await app.retry(key);
+      await app.signal(id, 'go');
+      await app.settled();
+      expect(steps).toEqual(['main began', 'standby began', 'standby ended']);
+      expect(letters.length).toEqual(state === 'runs' ? 0 : 1);
+      expect(await app.result(id)).toBe('standby');
+      expect(await app.deadLetters()).toEqual([]);
+    },
+  );
 
   it.each([
     [{}, NonRetryableError],
@@ -228,7 +231,7 @@ describe('shards in a fleet', () => {
     for (const trust of [0, 11, 1.5, '7', null]) expect(() => named('main', { trust })).toThrow('trust');
   });
 
-  it('get the signals and the cancellation of their request, and replay', async () => {
+  it('receive signals and cancellations sent to the request that they handle, and replay without differences', async () => {
     const events = [];
     const agents = [
       named('main', {}, async (_, ctx) => {
@@ -249,7 +252,7 @@ describe('shards in a fleet', () => {
     expect(await fleet({ name: 'ops', agents }).replay({ home: fixture.home })).toMatchObject({ messages: 1, differing: 0 });
   });
 
-  it('run the definitions of openShard, also with large values', async () => {
+  it('can be built from standalone openShard definitions, and then accept large inputs', async () => {
     const Echo = defineContract('echo', z.object({ text: z.string() }), { result: z.number() });
     const app = await open(
       [
@@ -291,7 +294,7 @@ describe('shards in a fleet', () => {
     expect((await app.mesh.gather(Fix, {}, { quorum: 1, timeoutMs: 60_000 })).answers).toHaveLength(2);
   });
 
-  it('erase the steps of a failed shard with their user', async () => {
+  it('keep no step results of a failed request once its user is erased', async () => {
     const app = await open([
       named('main', { maxAttempts: 1 }, (_, ctx) =>
         ctx.step('read', () => 'quokka').then(() => Promise.reject(new Error('down'))),
@@ -322,7 +325,7 @@ describe('shards in a fleet', () => {
     expect(await listed('--fleet', 'other')).toEqual([]);
   });
 
-  it('have the same idempotency key when their open messages are checked', async () => {
+  it('see the same ctx.idempotencyKey when an unfinished request is replayed as in its original run', async () => {
     const [keys, called] = [[], Promise.withResolvers()];
     const handler = async (_, ctx) => {
       keys.push(ctx.idempotencyKey);

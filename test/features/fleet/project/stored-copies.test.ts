@@ -81,7 +81,7 @@ describe('in an embedded fleet', () => {
     expect(out).toMatch(/the large value 1, which is part of .* does not match its hash/);
   });
 
-  it('an export marks the values of a step that is no longer in the history', async () => {
+  it('a user\'s export shows "[pruned]" for a deduplicated value whose only copy is no longer in the journal', async () => {
     const [place, item] = [newPlace(), newItem()];
     const app = await place.open(pipeline().definition);
     await app.call(Process, item);
@@ -94,7 +94,7 @@ describe('in an embedded fleet', () => {
     expect(JSON.stringify(exported)).not.toContain('$skein.shared');
   });
 
-  it('a backup restores large values, and a key that is added later encrypts them', async () => {
+  it('a backup restores large values, and an encryption key that is added later encrypts them', async () => {
     const [place, restored, item, files] = [newPlace(), newPlace(), newItem(), newHome()];
     const { definition } = pipeline();
     const plain = await place.open(definition);
@@ -109,7 +109,7 @@ describe('in an embedded fleet', () => {
     await expectVerified(restored);
   });
 
-  it('an encrypted store reads its references back', async () => {
+  it('an encrypted store returns deduplicated step results whole, and holds none as plain text', async () => {
     const [place, item, key] = [newPlace(), newItem(), join(newHome(), 'key')];
     writeFileSync(key, 'ab'.repeat(32));
     const app = await place.open(pipeline().definition, { security: { keySource: `file:${key}` } });
@@ -121,7 +121,7 @@ describe('in an embedded fleet', () => {
     expect(place.holders(item.text.slice(100, 140))).toEqual([]);
   });
 
-  it('a replay and a timeline read the values that steps share', async () => {
+  it("a replay and a message's timeline get the full value when several steps' results share one stored copy", async () => {
     const [api, item, { work, definition }] = [await startApi(), newItem(), pipeline()];
     const app = await embeddedPlace().open(definition, { home: api.home });
     const { id } = await app.send(Process, item);

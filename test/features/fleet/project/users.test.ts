@@ -43,7 +43,7 @@ describe('the end users of an embedded fleet', () => {
     expect(files.filter(holds)).toEqual([]);
   });
 
-  it('need a field that exists and is not encrypted', () => {
+  it('must be identified by a contract field that exists and is not encrypted', () => {
     const schema = Type.Object({ who: Type.String() });
     expect(() => defineContract('a', schema, { user: 'whom' })).toThrow('whom is not a field');
     expect(() => defineContract('a', schema, { user: 'who', encrypted: ['who'] })).toThrow('identifies the user');
@@ -60,7 +60,7 @@ describe('the memory of a fleet without users', () => {
     return { learn, recall: (request) => app.call(Plain, { recall: request }) };
   };
 
-  it('keeps what is learned for an instance to that instance', async () => {
+  it('recalls an entry that was learned with an `instance` id only for a query with that id', async () => {
     const { learn, recall } = await open();
     await learn({ text: 'my diagnosis', instance: 'ann' });
     expect(await recall({ text: 'diagnosis', instance: 'ann' })).toMatchObject({ length: 1 });
@@ -77,7 +77,7 @@ describe('the memory of a fleet without users', () => {
   });
 });
 
-describe('the policy log', () => {
+describe('the log of policy decisions', () => {
   const quiet = (options) => fleet({ name: 'desk', agents: [agent('a', { offers: [Plain] }, () => null)], ...options });
 
   it("drops a message's entries when the message is pruned", async () => {

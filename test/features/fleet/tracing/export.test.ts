@@ -30,8 +30,8 @@ async function up(command, env = {}) {
   return { project, id, lines: jsonLines(stdout) };
 }
 
-describe('the commands', { timeout: 180_000 }, () => {
-  it('skein up exports on drain, and its logs name the spans', async () => {
+describe('OpenTelemetry export', { timeout: 180_000 }, () => {
+  it('skein up exports its spans when it shuts down, and its logs name the spans', async () => {
     const collector = await startCollector();
     const command = blockOf(guide, { containing: 'OTEL_EXPORTER' }).text.replace('http://localhost:4318', collector.url);
     const env = { OTEL_EXPORTER_OTLP_HEADERS: 'x-team=desk', OTEL_BSP_SCHEDULE_DELAY: '9000000' };
@@ -48,7 +48,7 @@ describe('the commands', { timeout: 180_000 }, () => {
     expect((await documentOf(project, 'skein logs support')).events).toMatchObject([logged]);
   });
 
-  it('skein up runs without the packages, and says how to install them', async () => {
+  it('skein up runs without the OpenTelemetry packages, and says how to install them', async () => {
     const collector = await startCollector();
     const env = { OTEL_EXPORTER_OTLP_ENDPOINT: collector.url };
     const { lines } = await up('NODE_OPTIONS="$NODE_OPTIONS --import ./without.mjs" exec skein up', env);
@@ -58,7 +58,7 @@ describe('the commands', { timeout: 180_000 }, () => {
     expect(collector.requests).toEqual([]);
   });
 
-  it("a program's own provider gets the spans", async () => {
+  it("a program's own tracer provider gets the spans", async () => {
     const project = scratchProject();
     project.write(page);
     mkdirSync(join(project.directory, 'node_modules'), { recursive: true });
@@ -132,7 +132,7 @@ describe('the OpenTelemetry environment variables', { timeout: 60_000 }, () => {
     expect(spans).toHaveLength(1);
   });
 
-  it('a collector that never answers gets a bounded queue, and does not hold up the end', async () => {
+  it('a collector that never answers gets a bounded queue, and does not hold up shutdown', async () => {
     const limits = { BSP_MAX_QUEUE_SIZE: '8', BSP_MAX_EXPORT_BATCH_SIZE: '8', EXPORTER_OTLP_TIMEOUT: '1000' };
     const { spans, warnings, flush } = await start({ ...limits, SERVICE_NAME: 'named' }, { status: null });
     for (let n = 0; n < 1000; n++) startSpan('x', 'internal', {}).end();

@@ -171,7 +171,7 @@ it('the trace of a client survives a restart, a policy gate and a retried dead l
   await eventually(() => expect(spans.at(-1).attributes).toMatchObject({ 'skein.duplicate': true, 'messaging.message.id': id }));
 });
 
-it('a message that was stored without a context gets one trace for all its runs', async () => {
+it('a message that was stored before tracing was enabled gets one trace for all its later spans', async () => {
   const home = newHome();
   const work = agent('work', { offers: [Job] }, async (_, ctx) => {
     await ctx.waitForSignal('go');
@@ -190,7 +190,7 @@ it('a message that was stored without a context gets one trace for all its runs'
   expect(new Set(spans.map((span) => span.trace)).size).toBe(1);
 });
 
-it("follows the caller's sampling decision, and does not take a parent from where the fleet was opened", async () => {
+it("follows the caller's sampling decision, and does not take a parent span from where the fleet was opened", async () => {
   const spans = register();
   const work = agent('work', { offers: [Job], outputs: [Out] }, async (job, ctx) => {
     await ctx.step('draft', () => own('chat'));
@@ -232,7 +232,7 @@ require('readline').createInterface({ input: process.stdin }).on('line', (text) 
   if (type === 'reply') send({ type: 'done', result: [...outer, value] });
 });`;
 
-it.each([true, false])('passes the context to HTTP, command and worker agents (own provider: %s)', async (isTracing) => {
+it.each([true, false])('passes the trace context to HTTP, command and worker agents (own provider: %s)', async (isTracing) => {
   const spans = isTracing ? register() : [];
   const url = await serve(({ headers }, response) => response.end(JSON.stringify([headers.traceparent, headers.tracestate])));
   const handlers = {
@@ -253,7 +253,7 @@ it.each([true, false])('passes the context to HTTP, command and worker agents (o
   if (isTracing) expect(spans.at(-1).attributes).toMatchObject({ 'gen_ai.request.model': 'm2', 'skein.usage.tokens': 3 });
 });
 
-it('passes the context to an A2A agent', async () => {
+it('passes the trace context to an A2A agent', async () => {
   const spans = register();
   const received = [];
   const url = await serve(({ headers }, response) => (received.push(headers.traceparent), response.writeHead(404).end()));
@@ -262,7 +262,7 @@ it('passes the context to an A2A agent', async () => {
   expect(received[0]).toBe(`00-${TRACE}-${spans.at(-1).id}-01`);
 });
 
-it('accepts only valid W3C headers', () => {
+it('accepts only valid W3C trace context headers', () => {
   const { traceparent } = REMOTE;
   const ids = `${TRACE}-${PARENT}`;
   const zeros = [`00-${'0'.repeat(32)}-${PARENT}-01`, `00-${TRACE}-${'0'.repeat(16)}-01`];

@@ -93,7 +93,7 @@ describe.for([
     expect(await recalled(a)).toEqual(['refunds stop at 100']);
   });
 
-  it('decides more proposals than it starts at a time, including those from before the group', async () => {
+  it('agrees on all pending memories, even more than it runs concurrently and those learned before the group existed', async () => {
     const earlier = (memory) =>
       Promise.all(
         Array.from({ length: 3 }, (_, i) => memory.learn({ scope: 'universal', text: `note ${i} of ${memory.agent}` })),
@@ -177,7 +177,7 @@ describe('a consensus group', () => {
     expect((await refusal(c.learnWithConsensus(limit('200'), PATIENT))).agreement).toMatchObject({ status: 'lost', winner: id });
   });
 
-  it('names a member that was given another definition', async () => {
+  it("reports a member whose definition of the group differs from the others'", async () => {
     const { members, plain, open } = await group('paxos', ['a', 'b', 'c']);
     const [a, b] = [await open('a'), await plain('b', { consensus: { protocol: 'paxos', members, quorum: 3 } })];
     const { agreement } = await refusal(a.learnWithConsensus(limit('1'), { timeoutMs: 0 }));

@@ -26,18 +26,21 @@ it('a Paxos proposer does not count a promise for its earlier ballot', () => {
 it.for([
   [1, 0],
   [2, 3],
-])('a PBFT replica answers a new view 2 that cites the view changes of view %i with %i prepares', ([view, prepares]) => {
-  const { sent, ...rest } = environment(4, 3);
-  const verify = (member, text, given) => given === signature(member, text);
-  const replica = new Pbft({ ...rest, firstPrimary: 0, verify, sign: (text) => signature(0, text) }, null);
-  replica.propose('a', true, 0);
-  const viewChanges = [1, 2, 3].map((member) => ({
-    member,
-    view,
-    prepared: null,
-    signature: signature(member, viewChangeText(view, null)),
-  }));
-  const signed = signature(2, voteText('pre-prepare', 2, 'a'));
-  replica.receive(2, { type: 'pre-prepare', view: 2, value: 'a', signature: signed, viewChanges }, 0);
-  expect(sent.filter((each) => each.type === 'prepare' && each.view === 2)).toHaveLength(prepares);
-});
+])(
+  'a PBFT replica enters view 2 only on view-change messages for that view: given those of view %i, it sends %i prepares',
+  ([view, prepares]) => {
+    const { sent, ...rest } = environment(4, 3);
+    const verify = (member, text, given) => given === signature(member, text);
+    const replica = new Pbft({ ...rest, firstPrimary: 0, verify, sign: (text) => signature(0, text) }, null);
+    replica.propose('a', true, 0);
+    const viewChanges = [1, 2, 3].map((member) => ({
+      member,
+      view,
+      prepared: null,
+      signature: signature(member, viewChangeText(view, null)),
+    }));
+    const signed = signature(2, voteText('pre-prepare', 2, 'a'));
+    replica.receive(2, { type: 'pre-prepare', view: 2, value: 'a', signature: signed, viewChanges }, 0);
+    expect(sent.filter((each) => each.type === 'prepare' && each.view === 2)).toHaveLength(prepares);
+  },
+);

@@ -114,7 +114,7 @@ describe('a gather', () => {
     expect(aborted()).toEqual([true]);
   });
 
-  it('hedges within the budget, takes the first answer and survives the failure of one call', async () => {
+  it('sends duplicate requests to slow members up to the hedge budget, takes the first answer and survives one failed call', async () => {
     const { gather, calls, called, aborted } = gathering(3, { hedge: { budget: { count: 2 }, afterMs: 0 } });
     await called(5);
     expect(calls.map(({ member }) => member)).toEqual([0, 1, 2, 0, 1]);
@@ -133,7 +133,7 @@ describe('a gather', () => {
     expect(hedges).toBe(2);
   });
 
-  it('learns when to hedge from the answers', async () => {
+  it('learns from response times how long to wait before sending a hedged request', async () => {
     const { gather, calls, called } = gathering(3, { hedge: true });
     await called(3);
     for (const i of [0, 2]) calls[i]!.resolve('a');
@@ -142,7 +142,7 @@ describe('a gather', () => {
     expect((await gather).answers.at(-1)).toMatchObject({ member: 'm1', hedged: true });
   });
 
-  it('invites by name and label', async () => {
+  it('selects the members to ask by name and label', async () => {
     const { gather } = gathering(5, { members: ['m1', 'm2', 'm3'], labels: { parity: 'odd' }, timeoutMs: 1 });
     expect((await gather).unanswered).toEqual(['m1', 'm3']);
   });

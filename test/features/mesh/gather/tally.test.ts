@@ -35,13 +35,13 @@ function play(rule: TallyRule, reply: () => { ms: number; key: string | null | u
 }
 
 describe('the tally of a gather', () => {
-  it('turns every whole percentage into the exact count', () => {
+  it('converts every whole-percent quorum into the exact number of answers needed', () => {
     for (let percent = 1; percent <= 100; percent++)
       for (const invited of [1, 7, 100, 3000])
         expect(amountToCount(percent / 100, invited)).toBe(Math.ceil((percent * invited) / 100));
   });
 
-  it('decides exactly when a recount would, and keeps the hedge budget', () => {
+  it('declares a quorum reached or impossible exactly when a full recount would, and stays within the limit on hedged calls', () => {
     const ends = new Set<unknown>();
     for (let seed = 0; seed < 300; seed++) {
       const random = seededRandom(`gather ${seed}`);
@@ -60,7 +60,7 @@ describe('the tally of a gather', () => {
     expect(ends.size).toBe(4);
   });
 
-  it('cuts a heavy tail by hedging, and does not hedge members of similar speed', () => {
+  it('cuts tail latency by hedging, and does not hedge members of similar speed', () => {
     const rule = { invited: 1000, needed: 990, waitsForAll: false, hedgeBudget: 100, hedgeAfterMs: undefined };
     const pareto = (hedgeBudget: number) => {
       const random = seededRandom('tail');

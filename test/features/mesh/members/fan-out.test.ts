@@ -18,15 +18,18 @@ describe.each([false, true])('with a root on another node: %s', (hasRoot) => {
     return { world, node, grow };
   }
 
-  it.each([false, true])('reaches every member in the first action, after growth and later (functions: %s)', (isFunction) => {
-    const { world, grow } = start({ sendMs: 8 }, isFunction);
-    for (const size of [25, 60, 60]) {
-      grow(size);
-      expect(world.act('a', { quorum: 1 }).counts.committed).toBe(size);
-    }
-  });
+  it.each([false, true])(
+    'an action commits on every member despite slow sends, both at first and after the mesh grows (serverless: %s)',
+    (isFunction) => {
+      const { world, grow } = start({ sendMs: 8 }, isFunction);
+      for (const size of [25, 60, 60]) {
+        grow(size);
+        expect(world.act('a', { quorum: 1 }).counts.committed).toBe(size);
+      }
+    },
+  );
 
-  it('aborts if the decision cannot be sent to everyone before a fixed T', () => {
+  it('an action aborts if its commit decision cannot be sent to every member before a fixed target time', () => {
     const { world, node, grow } = start({ sendMs: 8 });
     grow(60);
     expect(world.act('a', { quorum: 1, at: node.clock() + 800 }).decision).toBe('abort');
@@ -50,7 +53,7 @@ describe.each([false, true])('with a root on another node: %s', (hasRoot) => {
     expect(world.act('a').counts.committed).toBe(3);
   });
 
-  it('delivers the current value to as many function members as the limit allows', () => {
+  it('delivers a kept action to as many serverless members as the connection limit allows, and counts the rest as missed', () => {
     const { world, grow } = start({ functionsMax: () => 2 });
     grow(3);
     const { counts } = world.act('a', { members: ['m0', 'm1', 'm2'], quorum: 0.01, isDelivery: true });

@@ -20,7 +20,7 @@ const mean = (values) => values.reduce((sum, value) => sum + value) / values.len
 const untilStored = (world, id, part) => world.run(60_000, () => world.records.get(id)?.[part]);
 
 describe('membership', () => {
-  it('measures delays and clock offsets over both hops without calling a member', () => {
+  it('measures network delay and clock offset from the root through a node to each member, without calling its handlers', () => {
     const { world } = mesh();
     const [a1, , b1] = world.survey('a');
     expect(a1).toMatchObject({ name: 'a1', node: 'a', class: 'A', prepareMs: null, state: 'active' });
@@ -181,7 +181,7 @@ describe('an operation', () => {
     expect(world.act('a', { members: ['early'] }).members[0].lateMs).toBeCloseTo(-30, 1);
   });
 
-  it('answers a repeated key with the same result, and refuses it for another payload', () => {
+  it('answers a repeated idempotency key with the same result, and refuses it for another payload', () => {
     const { world } = mesh();
     const first = world.act('a', { id: 'key' });
     expect(world.act('b', { id: 'key' })).toEqual(first);
@@ -199,7 +199,7 @@ describe('an operation', () => {
     expect(world.callsOf(id, 'abort').length).toBe(3);
   });
 
-  it('keeps 99 % of a slow mesh inside the window, with half the waiting of a fixed safe T', () => {
+  it('commits 99 % of slow members on time, with under half the waiting that a worst-case target time would need', () => {
     const world = new World('wide', { jitter: 0.1, driftPpm: 50 });
     const { random } = world;
     const arrivals = [];
@@ -274,7 +274,7 @@ describe('after a failure', () => {
     for (const { at } of world.callsOf(id, 'commit')) expect(old.clockAt(at) - result.at).toBeCloseTo(0, 1);
   });
 
-  it('sectors carry out a decision without the root, keep their reports and act on their own', () => {
+  it('sectors that lose the root still commit a decided action, run local actions, and report once the root is back', () => {
     const { world } = mesh();
     const id = world.ask('a');
     untilStored(world, id, 'decision');
@@ -292,7 +292,7 @@ describe('after a failure', () => {
     expect(world.resultOf(id).counts).toMatchObject({ committed: 3, unknown: 0 });
   });
 
-  it.each(['node', 'host'])('the members of a %s that dies after the decision are unknown', (kind) => {
+  it.each(['node', 'host'])('the members of a %s that dies after the commit decision get the outcome "unknown"', (kind) => {
     const { world, b } = mesh();
     const id = world.ask('a');
     untilStored(world, id, 'decision');

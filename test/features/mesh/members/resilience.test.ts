@@ -45,7 +45,7 @@ it('a failing cluster is skipped, probed through its healthiest member, and invi
   expect(invitedOnA()).toEqual(names(members.a));
 });
 
-it('two failing sectors open the breaker of the mesh, until one is healed', () => {
+it('two failing sectors open the circuit breaker of the whole mesh, which closes when an operator resets one of them', () => {
   const { world, members, status } = mesh({ a: 100, b: 100, c: 400 });
   set([...members.a, ...members.b], { commit: 'throw' });
   world.act('a');
@@ -56,7 +56,7 @@ it('two failing sectors open the breaker of the mesh, until one is healed', () =
   expect(status()).toMatchObject({ breaker: 'closed', active: 500 });
 });
 
-it('a result waits until the breakers are stored, and a restarted node keeps them for their remaining time', () => {
+it('an action returns only once open circuit breakers are stored, and a restarted node keeps them for their remaining time', () => {
   const { world, members, status } = mesh({ a: 1, b: 100 });
   const node = world.nodes.get('b');
   node.input({ type: 'restore', record: null });
@@ -82,7 +82,7 @@ it('a result waits until the breakers are stored, and a restarted node keeps the
   expect(world.answer(({ type }) => type === 'store-sector').record.breakers).toEqual([]);
 });
 
-it('a large batch commits a member that prepares after the decision, and none that has left since', () => {
+it('among 150 members of one host, one that prepares after the commit decision still commits, and one that has left does not', () => {
   const { world, members, hosts } = mesh({ a: 150 });
   members.a[0].takesMs = 5_000;
   const id = world.ask('a', { marginMs: 2_000 });
@@ -93,7 +93,7 @@ it('a large batch commits a member that prepares after the decision, and none th
   expect(names(world.callsOf(id, 'commit'))).toEqual([...names(members.a).slice(2), 'a0']);
 });
 
-it('a conflict quarantines its member at once, and opens no breaker', () => {
+it('a member that reports a data conflict is quarantined at once, and no circuit breaker opens', () => {
   const { world, members, status } = mesh({ a: 30, b: 10 });
   set(members.b, { prepare: 'throw', conflict: 'HASH_MISMATCH' });
   const { id, counts } = world.act('a', { quorum: 0.5 });
@@ -104,26 +104,29 @@ it('a conflict quarantines its member at once, and opens no breaker', () => {
   expect(status().conflicted).toEqual([]);
 });
 
-it.each(['host', 'node', 'node and root'])('a lost %s degrades the mesh for operations with a priority', (lost) => {
-  const { world, hosts, status } = mesh({ a: 4, b: 6 });
-  (lost === 'host' ? hosts.b : world.nodes.get('b')).isAlive = false;
-  world.announceNodes();
-  if (lost === 'node and root') {
-    world.root.isAlive = false;
-    world.startRoot();
-  }
-  world.run(15_000);
-  expect(status()).toMatchObject({ mode: 'DEGRADED_SEVERE', sectors: [{ lost: 0 }, { lost: 6 }] });
-  expect(world.act('a', { priority: 3 }).reason).toContain('needs approval');
-  expect(world.calls).toEqual([]);
-  expect(world.act('a', { priority: 3, approvedBy: 'ops' }).reason).toBe('4 of 4 members prepared; approved by ops');
-  expect(world.act('a').counts.committed).toBe(4);
-  if (lost === 'node') world.survey('a', { members: ['sector/b'] }, true);
-  else world.run(600_000);
-  expect(status()).toMatchObject({ mode: 'FULL', members: 4 });
-});
+it.each(['host', 'node', 'node and root'])(
+  'losing a %s with most of the members degrades the mesh, so that an action with a priority needs approval',
+  (lost) => {
+    const { world, hosts, status } = mesh({ a: 4, b: 6 });
+    (lost === 'host' ? hosts.b : world.nodes.get('b')).isAlive = false;
+    world.announceNodes();
+    if (lost === 'node and root') {
+      world.root.isAlive = false;
+      world.startRoot();
+    }
+    world.run(15_000);
+    expect(status()).toMatchObject({ mode: 'DEGRADED_SEVERE', sectors: [{ lost: 0 }, { lost: 6 }] });
+    expect(world.act('a', { priority: 3 }).reason).toContain('needs approval');
+    expect(world.calls).toEqual([]);
+    expect(world.act('a', { priority: 3, approvedBy: 'ops' }).reason).toBe('4 of 4 members prepared; approved by ops');
+    expect(world.act('a').counts.committed).toBe(4);
+    if (lost === 'node') world.survey('a', { members: ['sector/b'] }, true);
+    else world.run(600_000);
+    expect(status()).toMatchObject({ mode: 'FULL', members: 4 });
+  },
+);
 
-it('listing only exceptions keeps counts exact and root traffic independent of the member count', () => {
+it('an action that lists only its unsuccessful members keeps counts exact and root traffic independent of the member count', () => {
   const [few, many] = [30, 1500].map((size) => {
     const { world, members } = mesh({ a: size, b: size });
     set([members.b[7]], { commit: 'throw' });
@@ -167,7 +170,7 @@ it('a cluster of separate hosts reports its impedances, and has a new lead as so
   expect(summaries()[0]).toMatchObject({ name: full.name, members: 29, lead: 'm1' });
 });
 
-it('a new member of a pool avoids a tripped cluster, and one that left it returns to it', () => {
+it('a new member is not assigned to a cluster whose circuit breaker is open, but a reconnecting member returns to it', () => {
   const { world, members, summaries, close } = pooled(10);
   set(members.slice(0, 4), { commit: 'throw' });
   world.act('a');
@@ -180,7 +183,7 @@ it('a new member of a pool avoids a tripped cluster, and one that left it return
   ]);
 });
 
-it("a health survey's size grows with the clusters, and a grouped list adds little beyond the names", () => {
+it('a health report grows with the number of clusters, not members, and grouping makes a member list five times smaller', () => {
   const bytes = (size: number, mode) => survey(mesh({ a: size }).world, mode).bytes;
   const health = { health: true, summaries: true };
   expect(bytes(30, health) - bytes(2, health)).toBeLessThan(20);
@@ -188,7 +191,7 @@ it("a health survey's size grows with the clusters, and a grouped list adds litt
   expect(bytes(600, { grouped: true })).toBeLessThan(bytes(600, {}) / 5);
 });
 
-it('a grouped list expands to the same members', () => {
+it('a member list that is compressed by grouping similar members expands to the same list as an uncompressed one', () => {
   const { world, members } = mesh({ a: 70 });
   set(members.a.slice(0, 2), { commit: 'throw' });
   world.startHost('a', ['x', 'y', { name: 'z', labels: { zone: 'z' } }, { name: 'slow', labels: { zone: 'z' }, takesMs: 900 }]);
