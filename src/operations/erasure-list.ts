@@ -212,7 +212,7 @@ async function applyToFleet(
     if (existsSync(recordPath(home, fleet))) throw new Error('it runs in a cluster: pass --store with the restored database');
     if (memories.length > 0) throw new Error('the list has memories of a cluster: pass --store with the restored database');
     if (!existsSync(join(partitionDirectory(home, fleet, 0), 'store.db'))) throw new Error(`${home} has no such fleet`);
-    return [...(await repeatRevocations(home, fleet, revocations)), ...((await askEmbeddedFleet(home, fleet, task)) as string[])];
+    return [...(await repeatRevocations(home, fleet, revocations)), ...(await askEmbeddedFleet(home, fleet, task))];
   }
   const isUp = await withDatabase(given, async (database) => {
     await findStoredFleet(database, fleet);
@@ -247,14 +247,19 @@ async function renewsLease(database: Database, fleet: string): Promise<boolean> 
 }
 
 /** Returns null if no node is running after all. */
-async function repeatOnNodes(home: string, given: ClusterSettings, fleet: string, task: FleetTask): Promise<string[] | null> {
+async function repeatOnNodes(
+  home: string,
+  given: ClusterSettings,
+  fleet: string,
+  task: FleetTask<'repeat'>,
+): Promise<string[] | null> {
   const link = await connectToFleet(home, given, fleet).catch((error: unknown) => {
     // A restored database lists the nodes that ran during the backup, until their leases expire.
     if (error instanceof SkeinError && error.code === 'not-running') return null;
     throw error;
   });
   try {
-    return link && ((await askRemoteFleet((request) => link.connection.request(request), task)) as string[]);
+    return link && (await askRemoteFleet((request) => link.connection.request(request), task));
   } finally {
     await link?.close();
   }

@@ -15,6 +15,7 @@ import { checkArgument, is } from '../core/kernel/index.ts';
 import type { Directory, Placement } from '../core/ports/index.ts';
 import { readAllPages } from '../runtime/embedded/pages.ts';
 import type { Left, OpenHost } from './host-handle.ts';
+import { askHostActor } from './ask.ts';
 
 export type { Left };
 
@@ -69,8 +70,7 @@ export class AgentOwnership {
     checkArgument('release', 'agent', agent, anAgent);
     await this.#host.say(own.ReleaseAgent, { agent });
     const handled = await readAllPages<own.Handled>(async (last) => {
-      const page = await this.#ask({ kind: 'handled', agent, after: last?.key ?? null });
-      if (page.kind !== 'handled') throw new Error('the host returned an unexpected answer');
+      const page = await askHostActor(this.#host, { kind: 'handled', agent, after: last?.key ?? null });
       return page.handled;
     });
     return { agent, epoch: (await this.#findPlacement(agent))?.epoch ?? 0, handled };
@@ -78,17 +78,13 @@ export class AgentOwnership {
 
   /** Releases the agents that other hosts adopted while this one was down. Call it before attaching the host to the bus. */
   async releaseMovedAgents(): Promise<void> {
-    const answer = await this.#ask({ kind: 'agents' });
-    for (const agent of answer.kind === 'agents' ? answer.agents : []) {
+    const answer = await askHostActor(this.#host, { kind: 'agents' });
+    for (const agent of answer.agents) {
       // oxlint-disable-next-line no-await-in-loop -- most have none or a few
       const found = await this.#findPlacement(agent);
       // oxlint-disable-next-line no-await-in-loop
       if (found !== null && found.host !== this.#host.address) await this.#host.say(own.ReleaseAgent, { agent });
     }
-  }
-
-  #ask(question: own.HostQuestion): Promise<own.HostAnswer> {
-    return this.#host.ask(own.HOST_ACTOR, question) as Promise<own.HostAnswer>;
   }
 
   #findPlacement(agent: string): Promise<Placement | null> {

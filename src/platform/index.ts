@@ -91,3 +91,4 @@ export { compareRelease } from './release.ts';
 // Import the code from its file, so that a start without a proxy does not load it.
 export type { followProxyVariables } from './proxy.ts';
 export type { limitOldGeneration, limitYoungGeneration } from './heap-growth.ts';
+export type { ActorAsker, actorAsker, Askable, Asker, askHostActor, AsyncHandlers, dispatchRequest } from './ask.ts';

@@ -17,27 +17,26 @@ import { monitorEventLoopDelay } from 'node:perf_hooks';
 import { mesh } from '../../core/contracts/index.ts';
 import { checkArgument, is, type Json, errorMessage, StorageError } from '../../core/kernel/index.ts';
 import {
-  type Accuracy,
   type AgentStatus,
   type Calibration,
   CLASSES,
   type ConflictPage,
   type Incident,
-  type MeshQuery,
+  type MeshQueries,
   type MeshStatus,
   type SectorStatus,
   type AvailabilityReport,
   type Job,
   type OnCallPerson,
-  type RouteResult,
   type Sample,
 } from './core/index.ts';
 import type { WorkInProgress, Mix, Traffic, TrafficActor } from './io/index.ts';
 import { formatPrometheus, type HealthServer, serveHealth } from '../../runtime/embedded/index.ts';
-import type { StoredWrite } from '../../core/ports/index.ts';
 import type { OpenHost } from '../../platform/open-host.ts';
 import { type AgentSnapshot, type BackupSummary, writeBackup } from './backup.ts';
 import { storePath } from '../../platform/mesh-store-path.ts';
+import type { ConflictQuery } from '../../features/mesh/core/conflicts.ts';
+import { type ActorAsker, actorAsker } from '../../platform/ask.ts';
 import type { BroadcastHistory } from './broadcasts.ts';
 import { type Kpis, computeKpis, type OperationEntry } from './kpis.ts';
 import { machineLoad, type MeshReport, type Moment, buildMoment, type Said } from './report.ts';
@@ -52,6 +51,9 @@ import { measureAgents, untilAllReported, untilRoutable } from './live/warm-up.t
 import { meshReadiness, readOperations } from './live/monitoring.ts';
 import { anAgentList, aNumber, checkMeshOptions, checkOperation } from './live/options.ts';
 import { Halts } from './live/halts.ts';
+
+/** The root always has a coordinator, so it answers null only about something that does not exist. */
+const askMesh: ActorAsker<MeshQueries> = actorAsker(MESH);
 
 export type {
   AgentAnswer,
@@ -309,7 +311,7 @@ export class LiveMesh {
   async backup(file: string): Promise<BackupSummary> {
     checkArgument('mesh.backup', 'file', file, is.path);
     const { home, started } = this.#parts;
-    const measured = await this.#ask<readonly StoredWrite[]>({ ask: 'measured' });
+    const measured = (await askMesh(this.#parts.root, { ask: 'measured' }))!;
     const done = writeBackup(file, home, started, this.snapshot(), measured);
     await this.#parts.root.say(mesh.BackedUpEvent, { at: Date.now() });
     return done;
@@ -322,7 +324,7 @@ export class LiveMesh {
 
   /** Resolves when the agents have been measured well enough to route work to them, or after five seconds. */
   settled(): Promise<void> {
-    return untilRoutable((question) => this.#ask<RouteResult>(question));
+    return untilRoutable((question) => askMesh(this.#parts.root, question));
   }
 
   /** Number of agents. */
@@ -390,13 +392,13 @@ export class LiveMesh {
 
   /** Availability and outages. */
   service(): Promise<AvailabilityReport> {
-    return this.#ask({ ask: 'service' });
+    return askMesh(this.#parts.root, { ask: 'service' });
   }
 
   /** Measured service levels beside their targets. */
   async kpis(): Promise<Kpis> {
     const service = await this.service();
-    const accuracy = await this.#ask<Accuracy>({ ask: 'accuracy' });
+    const accuracy = (await askMesh(this.#parts.root, { ask: 'accuracy' }))!;
     const calibration = await this.calibration();
     const jobs = await this.jobs(false, 1_000);
     const hosts = this.#parts.places.layout.hosts.map((_, host) => this.agent(this.agentsOf(`host/${host}`)[0] ?? 0));
@@ -493,37 +495,37 @@ export class LiveMesh {
 
   /** Agent counts, mode, frozen targets and running operations. */
   async status(): Promise<MeshStatus & { readonly synthetic: boolean }> {
-    return { ...(await this.#ask<MeshStatus>({ ask: 'status' })), synthetic: this.synthetic };
+    return { ...(await askMesh(this.#parts.root, { ask: 'status' })), synthetic: this.synthetic };
   }
 
   /** Status of a sector, or null if it does not exist. */
   async sector(sector: number): Promise<SectorStatus | null> {
     checkArgument('mesh.sector', 'sector', sector, aNumber);
-    return this.#ask({ ask: 'sector', sector });
+    return askMesh(this.#parts.root, { ask: 'sector', sector });
   }
 
   /** Status of an agent, or null if it does not exist. */
   async agent(agent: number): Promise<AgentStatus | null> {
     checkArgument('mesh.agent', 'agent', agent, aNumber);
-    return this.#ask({ ask: 'agent', agent, now: Date.now() });
+    return askMesh(this.#parts.root, { ask: 'agent', agent, now: Date.now() });
   }
 
   /** A sector's samples, one per minute, oldest first. */
   async history(sector: number, minutes: number): Promise<readonly Sample[] | null> {
     checkArgument('mesh.history', 'sector', sector, aNumber);
     checkArgument('mesh.history', 'minutes', minutes, aNumber);
-    return this.#ask({ ask: 'history', sector, minutes });
+    return askMesh(this.#parts.root, { ask: 'history', sector, minutes });
   }
 
   /** How often latency predictions held, by class and quantile. */
-  calibration(): Promise<readonly Calibration[]> {
-    return this.#ask({ ask: 'calibration' });
+  async calibration(): Promise<readonly Calibration[]> {
+    return (await askMesh(this.#parts.root, { ask: 'calibration' }))!;
   }
 
   /** One page of the conflict log. */
-  async conflicts(question: Omit<Extract<MeshQuery, { ask: 'conflicts' }>, 'ask'>): Promise<ConflictPage> {
+  async conflicts(question: ConflictQuery): Promise<ConflictPage> {
     checkArgument('mesh.conflicts', 'question', question, is.object);
-    return this.#ask({ ask: 'conflicts', ...question });
+    return (await askMesh(this.#parts.root, { ask: 'conflicts', ...question }))!;
   }
 
   /** Reports a conflict found by an outside check. It is handled as if the agent had reported it. */
@@ -537,7 +539,7 @@ export class LiveMesh {
   /** The latest incidents, newest first. */
   async incidents(limit: number): Promise<readonly Incident[]> {
     checkArgument('mesh.incidents', 'limit', limit, aNumber);
-    return this.#ask({ ask: 'incidents', limit });
+    return (await askMesh(this.#parts.root, { ask: 'incidents', limit }))!;
   }
 
   /** Work in progress, longest-running first. */
@@ -574,7 +576,8 @@ export class LiveMesh {
    */
   async ills(target: string): Promise<{ readonly restart: number; readonly reload: number; readonly breakers: number }> {
     checkArgument('mesh.ills', 'target', target, is.string);
-    return this.#ask({ ask: 'plan', operate: { action: 'heal', target, by: 'operator' }, now: Date.now() });
+    const operate = { action: 'heal', target, by: 'operator' } as const;
+    return askMesh(this.#parts.root, { ask: 'plan', operate, now: Date.now() }) as ReturnType<LiveMesh['ills']>;
   }
 
   /** Event loop lag, memory use and message counts. */
@@ -626,9 +629,5 @@ export class LiveMesh {
         await this.afterClose();
       }
     }
-  }
-
-  #ask<A>(question: MeshQuery): Promise<A> {
-    return this.#parts.root.ask(MESH, question) as Promise<A>;
   }
 }

@@ -17,6 +17,7 @@ import type { Json } from '../kernel/index.ts';
 import type { Contract } from '../protocol/index.ts';
 import { builtInContract } from '../protocol/schemas/contract.ts';
 import { Type } from '../protocol/schemas/schema.ts';
+import type { TableOf } from '../ports/index.ts';
 import { closed, Count, Document, Key, Ratio, recordSchema, Span, Time, Identity, ShortText } from './field-schemas.ts';
 
 export const FLEET_ACTOR = 'fleet';
@@ -354,7 +355,7 @@ export const DUTY_TABLE = 'duty';
 export const ENDED_TABLE = 'ended';
 
 /** The table with one `EntityRecord` for each shared entity. */
-export const ENTITY_TABLE = 'entity';
+export const ENTITY_TABLE: TableOf<'entity', EntityRecord> = 'entity';
 /** One write to an entity's field. `by` is the writing shard, and `version` and `seen` are those of its `Delta`. */
 export interface FieldWrite {
   readonly by: string;

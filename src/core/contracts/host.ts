@@ -5,8 +5,8 @@
  * The *directory* maps each agent to its current host. A *directory epoch* is a number that increases whenever an agent moves.
  */
 import type { Static } from 'typebox';
-import type { Id } from '../kernel/index.ts';
-import type { Diagnosis } from '../ports/index.ts';
+import type { Id, AnswerTo, QuestionOf } from '../kernel/index.ts';
+import type { Diagnosis, TableOf } from '../ports/index.ts';
 import type { Contract, Envelope, RefusalReason } from '../protocol/index.ts';
 import { builtInContract } from '../protocol/schemas/contract.ts';
 import { IDENTITY_KEY_CHARS_MAX } from '../protocol/transport/envelope.ts';
@@ -127,7 +127,7 @@ export const Breach: Contract<Breach> = builtInContract('host.event.breach.v1', 
 /** The actor name under which a host stores its own records and answers queries. */
 export const HOST_ACTOR = 'host';
 /** The host's table of dead letters, by their keys. */
-export const DEAD_TABLE = 'dead';
+export const DEAD_TABLE: TableOf<'dead', DeadLetter> = 'dead';
 /** The number of dead letters in a full page. */
 export const LETTERS_PAGE = 100;
 /** The host's index of dead letters, by their keys. The key `DEAD_INDEX_STATE` has a `DeadIndexState`. */
@@ -230,27 +230,21 @@ export function letterMessageId({ kind, key }: Pick<DeadLetter, 'kind' | 'key'>)
   return kind === 'timer' ? null : (key.slice(kind.length + 1) as Id);
 }
 
-export type HostQuestion =
+export interface HostQueries {
   /** Lists up to 100 dead letters in key order, starting after `after`. */
-  | { readonly kind: 'dead-letters'; readonly after: string | null }
-  | { readonly kind: 'dead-letter'; readonly key: string }
+  'dead-letters'(question: {
+    after: string | null;
+  }): Readonly<{ kind: 'dead-letters'; letters: readonly DeadLetter[]; total: number }>;
+  'dead-letter'(question: { key: string }): Readonly<{ kind: 'dead-letter'; letter: DeadLetter | null }>;
   /** Whether the retry of this dead letter has been accepted, but has not reached its actor yet. */
-  | { readonly kind: 'retrying'; readonly key: string }
-  | { readonly kind: 'outbox' }
-  /** The reply that a duplicate would get. `key` is a `messageIdentityKey`. */
-  | { readonly kind: 'reply'; readonly key: string }
-  | { readonly kind: 'agents' }
+  retrying(question: { key: string }): Readonly<{ kind: 'retrying'; isRetrying: boolean }>;
+  outbox(): Readonly<{ kind: 'outbox'; peers: readonly Readonly<{ audience: string; pending: number; bytes: number }>[] }>;
+  /** The reply that a duplicate would get, as JSON text, or null if there is none. `key` is a `messageIdentityKey`. */
+  reply(question: { key: string }): Readonly<{ kind: 'reply'; reply: string | null }>;
+  agents(): Readonly<{ kind: 'agents'; agents: readonly string[] }>;
   /** Lists up to 64 deduplication records of an agent, starting after `after`. Works even after the agent has left this host. */
-  | { readonly kind: 'handled'; readonly agent: string; readonly after: string | null };
-export type HostAnswer =
-  /** `reply` is JSON text, or null if the key is unknown or its message got no reply. */
-  | { readonly kind: 'reply'; readonly reply: string | null }
-  | { readonly kind: 'retrying'; readonly isRetrying: boolean }
-  | { readonly kind: 'dead-letters'; readonly letters: readonly DeadLetter[]; readonly total: number }
-  | { readonly kind: 'dead-letter'; readonly letter: DeadLetter | null }
-  | {
-      readonly kind: 'outbox';
-      readonly peers: readonly { readonly audience: string; readonly pending: number; readonly bytes: number }[];
-    }
-  | { readonly kind: 'agents'; readonly agents: readonly string[] }
-  | { readonly kind: 'handled'; readonly handled: readonly Handled[] };
+  handled(question: { agent: string; after: string | null }): Readonly<{ kind: 'handled'; handled: readonly Handled[] }>;
+}
+
+export type HostQuestion = QuestionOf<HostQueries, keyof HostQueries, 'kind'>;
+export type HostAnswer = AnswerTo<HostQueries>;

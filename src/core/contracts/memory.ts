@@ -10,6 +10,7 @@ import type { Static, TSchema } from 'typebox';
 import type { Contract } from '../protocol/index.ts';
 import { builtInContract } from '../protocol/schemas/contract.ts';
 import { Type } from '../protocol/schemas/schema.ts';
+import type { TableOf } from '../ports/index.ts';
 import { closed, Count, Key, Permille, recordSchema, Span, Time, Identity, ShortText } from './field-schemas.ts';
 import type { Metadata, MetadataFilter } from './memory-metadata.ts';
 
@@ -18,7 +19,7 @@ export { WHO_CHARS_MAX } from './field-schemas.ts';
 export const TEXT_CHARS_MAX = 16_384; // a memory is at most a few pages; longer content belongs in a file
 export const USER_CHARS_MAX = 512; // a longer id of an end user is shortened
 const QUERY_CHARS_MAX = 262_144; // enough for the whole text of a task
-export const ENGRAM_TABLE = 'engram';
+export const ENGRAM_TABLE: TableOf<'engram', EngramRecord> = 'engram';
 /**
  * The table of scopes whose erased content may still be on disk. The store's owner scrubs the file and then deletes the record.
  */

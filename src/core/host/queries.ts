@@ -80,7 +80,7 @@ export class Queries {
       const question = asked as own.HostQuestion;
       if (slot !== undefined) answer = slot.room.query(asked);
       else if (question.kind === 'retrying')
-        answer = { kind: 'retrying', isRetrying: loaded.intake.isRetrying(question.key, loaded.urgent) };
+        answer = { kind: 'retrying', isRetrying: loaded.intake.isRetrying(question.key, loaded.urgent) } satisfies own.HostAnswer;
       else if (question.kind === 'dead-letters' || question.kind === 'dead-letter')
         return this.#readLetters(query, loaded, question);
       else if (question.kind === 'reply') {
@@ -94,7 +94,10 @@ export class Queries {
       } else if (question.kind !== 'handled') answer = loaded.hostActor.answer(question);
       else {
         const keys = loaded.dedupe.handledQuery(question.agent, question.after);
-        return this.#read(query, loaded, keys, (records) => ({ kind: 'handled', handled: parseHandledKeys(records) }));
+        return this.#read(query, loaded, keys, (records): own.HostAnswer => ({
+          kind: 'handled',
+          handled: parseHandledKeys(records),
+        }));
       }
     } catch (error) {
       return this.#fail(query, error);
@@ -113,7 +116,7 @@ export class Queries {
       this.#fetch(query, loaded, letterRange(after, own.LETTERS_PAGE), (records) => {
         let chars = 0;
         const page = records.filter(({ value }, i) => (chars += value.length) <= LETTERS_PAGE_CHARS_MAX || i === 0);
-        this.#finish(query, () => ({ kind: 'dead-letters', letters: page.map(parseLetter), total }));
+        this.#finish(query, (): own.HostAnswer => ({ kind: 'dead-letters', letters: page.map(parseLetter), total }));
       });
 
     const count = (after: string | null, counted: number, then: (total: number) => void): void =>
@@ -127,7 +130,10 @@ export class Queries {
     this.#commits.whenDurable(() => {
       if (question.kind === 'dead-letter')
         return this.#fetch(query, loaded, { ...LETTERS, keys: [storedKey(question.key)] }, ([record]) =>
-          this.#finish(query, () => ({ kind: 'dead-letter', letter: record === undefined ? null : parseLetter(record) })),
+          this.#finish(query, (): own.HostAnswer => ({
+            kind: 'dead-letter',
+            letter: record === undefined ? null : parseLetter(record),
+          })),
         );
       if (letters.total === null) count(null, 0, (total) => readPage(question.after, total));
       else readPage(question.after, letters.total);

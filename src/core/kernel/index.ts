@@ -60,3 +60,4 @@ export type { naturalExp, naturalLog } from './math.ts';
 export type { isJson } from './is-json.ts';
 export type { estimateFlag, estimateSuffix, formatSpending } from './cost-estimate.ts';
 export type { shortenNote } from './shorten-note.ts';
+export type { AnswerTo, dispatchQuery, QuestionOf } from './queries.ts';

@@ -87,4 +87,5 @@ export {
 } from './trace-context.ts';
 export { ForgeError } from './forge-error.ts';
 export type { LetterPosition, LetterTally } from './cold-records.ts';
-export type { DeclaredTable, MessageTable, TableEffects, UnownedTable, UserTable } from './tables.ts';
+export type { DeclaredTable, MessageTable, RecordOf, TableEffects, TableOf, UnownedTable, UserTable } from './tables.ts';
+export type { isRecordOf, parseRecordValue, recordValue } from './tables.ts';

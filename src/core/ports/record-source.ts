@@ -1,5 +1,6 @@
 /** Synchronous reads of one actor's committed records, for data that is too large to keep in memory. */
 import type { Json } from '../kernel/index.ts';
+import type { RecordOf } from './tables.ts';
 
 const PAGE = 256;
 
@@ -20,8 +21,13 @@ export interface RecordSource {
 }
 
 /** All records of a table whose keys start with `prefix`, in key order, with one page in memory at a time. */
-export function* eachRecord(source: RecordSource, table: string, prefix = ''): Generator<KeyedValue, void> {
-  let page = source.scan(table, { prefix, limit: PAGE });
-  for (; page.length === PAGE; page = source.scan(table, { prefix, after: page.at(-1)!.key, limit: PAGE })) yield* page;
+export function* eachRecord<Table extends string>(
+  source: RecordSource,
+  table: Table,
+  prefix = '',
+): Generator<RecordOf<Table>, void> {
+  const scan = (range: { after?: string }) => source.scan(table, { prefix, limit: PAGE, ...range }) as readonly RecordOf<Table>[];
+  let page = scan({});
+  for (; page.length === PAGE; page = scan({ after: page.at(-1)!.key })) yield* page;
   yield* page;
 }

@@ -4,7 +4,7 @@
  */
 import { parseExactJson } from '../../core/kernel/exact-json.ts';
 import { canonicalJson } from '../../core/kernel/index.ts';
-import { FLOW_ACTOR, type FlowStatus, STATE_TABLE, stateOwner, statePrefix } from '../flow/core/index.ts';
+import { FLOW_ACTOR, STATE_TABLE, stateOwner, statePrefix } from '../flow/core/index.ts';
 import { type Contract, defineContract, Type } from '../../core/protocol/index.ts';
 import { type Agent, agent as defineAgent, NonRetryableError } from '../flow/open.ts';
 import type { FlowPort } from '../flow/port.ts';
@@ -19,6 +19,7 @@ import { RefusedOutput } from './topics/refused-output.ts';
 import type { ComposedFleet, FleetDefinition, FleetServices, ShardProbe, ShardSupport, SharedFlowOptions } from './types.ts';
 import { agentFleets, meshAgent, meshMethods } from './mesh/handler-methods.ts';
 import { withWork } from '../flow/execution/work-ids.ts';
+import { askFlow } from '../flow/ask.ts';
 
 interface FleetParts extends Omit<
   FleetDefinition,
@@ -33,7 +34,7 @@ interface FleetParts extends Omit<
  */
 export function localProbe(withHost: <T>(use: (host: Pick<FlowPort, 'ask' | 'read'>) => Promise<T>) => Promise<T>): ShardProbe {
   return {
-    status: () => withHost((host) => host.ask(FLOW_ACTOR, { ask: 'status' })) as Promise<FlowStatus>,
+    status: () => withHost((host) => askFlow(host, { ask: 'status' })),
     async hasState({ name }, key) {
       const prefix = statePrefix(stateOwner(name, canonicalJson(key)).owner);
       return (await withHost((host) => host.read(FLOW_ACTOR, { table: STATE_TABLE, prefix, limit: 1 }))).length > 0;

@@ -73,8 +73,7 @@ export {
 export { addPendingChats, createErasureLog, mergeRevocations, readLog } from './cluster/users/erasure-log.ts';
 export { markErasuresApplied, refuseUnerasedData } from './cluster/users/restore-notice.ts';
 export { runJob } from './users/jobs.ts';
-export type { NodeAmended, UserRecords } from './users/memories.ts';
-export type { FleetTask } from './users/types.ts';
+export type { FleetTask, FleetTasks, UserRecords } from './users/types.ts';
 export { isLive, readRoster } from './cluster/roster.ts';
 export { gatherThrough } from './mesh/gather/gather-client.ts';
 export type { PeopleListener } from './mesh/gather/gather-method.ts';

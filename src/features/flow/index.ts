@@ -259,3 +259,4 @@ export type { withWork, deriveWorkId, WORK_KEY_PREFIX } from './execution/work-i
 export type { skipStored, startAnywhere } from './execution/execution-skips.ts';
 export type { Execution } from './execution/execution.ts';
 export { type MapItem, runInTool, TOOL_KEYS, type ToolScope } from './operations/map-items.ts';
+export { askFlow } from './ask.ts';

@@ -1,6 +1,6 @@
 /** Everything that a flow's handlers and callers need from its host. The real host and the simulation both provide it. */
 import type { Id, Json } from '../../core/kernel/index.ts';
-import type { RecordQuery, StoredRecord } from '../../core/ports/index.ts';
+import type { RecordQuery, StoredRecord, RecordOf } from '../../core/ports/index.ts';
 import type { Contract, EnvelopeFields } from '../../core/protocol/index.ts';
 import type { Blobs } from '../../runtime/embedded/index.ts';
 import { FLOW_ACTOR, type Report } from './core/index.ts';
@@ -30,10 +30,10 @@ export interface FlowPort {
 }
 
 /** All records of a table of the flow whose keys start with `prefix`. */
-export async function readAll(port: FlowPort, table: string, prefix: string): Promise<StoredRecord[]> {
+export async function readAll<Table extends string>(port: FlowPort, table: Table, prefix: string): Promise<RecordOf<Table>[]> {
   const records = [...(await port.read(FLOW_ACTOR, { table, prefix, limit: PAGE }))];
   for (let full = PAGE; records.length === full; full += PAGE)
     // oxlint-disable-next-line no-await-in-loop -- page by page
     records.push(...(await port.read(FLOW_ACTOR, { table, prefix, after: records.at(-1)!.key, limit: PAGE })));
-  return records;
+  return records as (StoredRecord & RecordOf<Table>)[];
 }

@@ -50,8 +50,7 @@ export class MemoryRecords implements RecordSource {
 
   /** Yields every memory in id order, with one page in RAM at a time. */
   *engrams(): Generator<memory.EngramRecord, void> {
-    for (const { value } of eachRecord(this, memory.ENGRAM_TABLE)) {
-      const record = value as unknown as memory.EngramRecord;
+    for (const { value: record } of eachRecord(this, memory.ENGRAM_TABLE)) {
       if (!isLinkScope(record.scope)) yield record;
     }
   }

@@ -11,6 +11,7 @@ import { askHost } from '../../platform/host-commands.ts';
 import { refuse } from '../../platform/problem.ts';
 import type { Outcome } from '../../platform/types.ts';
 import { readStoreStatus, readStore, type StoreReading } from '../../runtime/embedded/store/reading.ts';
+import { parseRecordValue } from '../../core/ports/tables.ts';
 import type { FleetView, HealthNode } from './core/index.ts';
 import { SharedState } from './shared-state.ts';
 
@@ -106,7 +107,7 @@ function byFreshness(a: StoreReading, b: StoreReading): number {
 
 function countUpdates({ records }: StoreReading): number {
   const entities = records.filter(({ table }) => table === fleet.ENTITY_TABLE);
-  const versions = entities.flatMap(({ value }) => Object.values((JSON.parse(value) as fleet.EntityRecord).versions));
+  const versions = entities.flatMap(({ value }) => Object.values(parseRecordValue(fleet.ENTITY_TABLE, value).versions));
   return versions.reduce((sum, version) => sum + version, 0);
 }
 

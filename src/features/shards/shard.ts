@@ -4,7 +4,7 @@
  */
 import { randomBytes } from 'node:crypto';
 import { setTimeout as after } from 'node:timers/promises';
-import { fleet, host as own } from '../../core/contracts/index.ts';
+import { fleet } from '../../core/contracts/index.ts';
 import {
   CancelledError,
   checkArgument,
@@ -19,11 +19,13 @@ import {
   errorMessage,
   sha256Hex,
 } from '../../core/kernel/index.ts';
+import type { AnswerTo } from '../../core/kernel/queries.ts';
 import type { OpenHost } from '../../platform/open-host.ts';
 import { type Contract, isContract } from '../../core/protocol/index.ts';
+import { type Askable, actorAsker, askHostActor } from '../../platform/ask.ts';
 import type { Activation } from './activation.ts';
 import type { Callbacks } from './callbacks.ts';
-import type { FleetView } from './core/index.ts';
+import type { FleetView, FleetActor } from './core/index.ts';
 import { requestChecksum } from './core/request-checksum.ts';
 import { ENTITY_CHARS_MAX } from './core/entities.ts';
 import { HEALTH_NODE, type HealthNode, type HealthStatus } from './core/health.ts';
@@ -43,6 +45,8 @@ import type {
   ShareOptions,
 } from './types.ts';
 import { toStrictJson, type Values } from './values.ts';
+
+const askView: (host: Askable, question: null) => Promise<AnswerTo<FleetActor, 'query'>> = actorAsker(fleet.FLEET_ACTOR);
 
 const DEFAULT_TIMEOUT_MS = 10 * 60_000;
 const POLL_MS = 20;
@@ -206,7 +210,7 @@ export class OpenShard implements Shard {
   }
 
   async status(): Promise<FleetView> {
-    return structuredClone((await this.#parts.host.ask(fleet.FLEET_ACTOR, null)) as FleetView);
+    return structuredClone(await askView(this.#parts.host, null));
   }
 
   async retire(reason = 'retired by the program'): Promise<void> {
@@ -293,8 +297,7 @@ export class OpenShard implements Shard {
 
   async #hasPendingMessages(): Promise<boolean> {
     // The query fails if the host has closed, and then there is nothing to wait for.
-    const outbox = await this.#parts.host.ask(own.HOST_ACTOR, { kind: 'outbox' }).catch(() => ({ peers: [] }));
-    const { peers } = outbox as { readonly peers: readonly { readonly pending: number }[] };
+    const { peers } = await askHostActor(this.#parts.host, { kind: 'outbox' }).catch(() => ({ peers: [] }));
     return !this.#isClosing && peers.some(({ pending }) => pending > 0);
   }
 }

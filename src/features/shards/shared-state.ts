@@ -5,6 +5,7 @@
 import * as fleet from '../../core/contracts/fleet.ts';
 import { isPlainObject, type Json, setField } from '../../core/kernel/index.ts';
 import type { RecordWrite } from '../../core/ports/index.ts';
+import { parseRecordValue } from '../../core/ports/tables.ts';
 import type { HealthNode } from './core/index.ts';
 import { HEALTH_NODE, rollUpHealth } from './core/health.ts';
 import type { Entity, EntityFilter } from './types.ts';
@@ -44,7 +45,7 @@ export class SharedState {
   apply(writes: readonly RecordWrite[], loaded: boolean): void {
     for (const { room, table, key, value } of writes) {
       if (room !== fleet.FLEET_ACTOR || table !== fleet.ENTITY_TABLE || value === null) continue;
-      const record = JSON.parse(value) as fleet.EntityRecord;
+      const record = parseRecordValue(fleet.ENTITY_TABLE, value);
       const before = this.#entities.get(key);
       const entity = toEntity(key, record);
       this.#entities.set(key, entity);

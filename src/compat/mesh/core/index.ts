@@ -23,7 +23,7 @@ export {
   JOB_ACTOR,
   type Job,
   type JobPayload,
-  type JobQuery,
+  type JobQueries,
   type JobResult,
   JobActor,
   type OnCallPerson,
@@ -34,7 +34,7 @@ export { type MeshLayout, MeshPlacement, SKILLS } from './placement.ts';
 export {
   type AgentStatus,
   type Calibration,
-  type MeshQuery,
+  type MeshQueries,
   MeshActor,
   type MeshStatus,
   type SectorStatus,

@@ -9,6 +9,7 @@
  */
 import { mesh } from '../../../core/contracts/index.ts';
 import type { Json, Millis } from '../../../core/kernel/index.ts';
+import { type AnswerTo, type QuestionOf, dispatchQuery } from '../../../core/kernel/queries.ts';
 import type { Context, Effects, ActivityOutcome, Actor, ActorInput, StoredRecord } from '../../../core/ports/index.ts';
 import type { Contract } from '../../../core/protocol/index.ts';
 import { isOnCall, nextOnCall } from './on-call.ts';
@@ -65,14 +66,16 @@ export interface JobResult {
   readonly cost: number | null;
 }
 
-export type JobQuery =
-  | { readonly ask: 'job'; readonly job: number }
+export interface JobQueries {
+  job(question: { job: number }): Job | null;
   /** Lists jobs, newest first. */
-  | { readonly ask: 'jobs'; readonly open: boolean; readonly limit: number }
-  | { readonly ask: 'people'; readonly now: Millis };
+  jobs(question: { open: boolean; limit: number }): readonly Job[];
+  people(question: { now: Millis }): readonly OnCallPerson[];
+}
+
 export type OnCallPerson = mesh.OnCall & { readonly isOnCall: boolean; readonly next: Millis | null };
 
-export class JobActor implements Actor<ActorInput, JobQuery, Job | null | readonly Job[] | readonly OnCallPerson[]> {
+export class JobActor implements Actor<ActorInput, QuestionOf<JobQueries>, AnswerTo<JobQueries>> {
   readonly name: string = JOB_ACTOR;
   readonly recordVersion = 1;
   readonly contracts: readonly Contract[] = [mesh.OnCallIntent, mesh.AssignIntent, mesh.AnswerIntent, mesh.CancelIntent];
@@ -125,21 +128,20 @@ export class JobActor implements Actor<ActorInput, JobQuery, Job | null | readon
     }
   }
 
-  query(question: JobQuery): Job | null | readonly Job[] | readonly OnCallPerson[] {
-    switch (question.ask) {
-      case 'job':
-        return this.#jobs.get(question.job) ?? null;
-      case 'jobs':
-        return [...this.#jobs.values()]
-          .filter(({ ended_at: endedAt }) => !question.open || endedAt === null)
-          .slice(-question.limit)
-          .toReversed();
-      case 'people':
-        return [...this.#people.values()].map((person) => {
-          const next = nextOnCall(person, question.now);
-          return { ...person, isOnCall: isOnCall(person, question.now), next: next === Infinity ? null : next };
-        });
-    }
+  query<Name extends keyof JobQueries>(question: QuestionOf<JobQueries, Name>): AnswerTo<JobQueries, Name> {
+    return dispatchQuery<JobQueries, Name>(question.ask, question, {
+      job: ({ job }) => this.#jobs.get(job) ?? null,
+      jobs: ({ open, limit }) =>
+        [...this.#jobs.values()]
+          .filter(({ ended_at: endedAt }) => !open || endedAt === null)
+          .slice(-limit)
+          .toReversed(),
+      people: ({ now }) =>
+        [...this.#people.values()].map((person) => {
+          const next = nextOnCall(person, now);
+          return { ...person, isOnCall: isOnCall(person, now), next: next === Infinity ? null : next };
+        }),
+    });
   }
 
   #setOnCall(person: mesh.OnCall, now: Millis, out: Effects): void {

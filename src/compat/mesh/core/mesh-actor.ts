@@ -24,7 +24,8 @@
  */
 import { mesh } from '../../../core/contracts/index.ts';
 import { assert, canonicalJson, type Millis } from '../../../core/kernel/index.ts';
-import type { Context, Effects, RecordWrite, Actor, ActorInput, StoredRecord } from '../../../core/ports/index.ts';
+import { type AnswerTo, type QuestionOf, dispatchQuery } from '../../../core/kernel/queries.ts';
+import type { Context, Effects, Actor, ActorInput, StoredRecord, StoredWrite } from '../../../core/ports/index.ts';
 import type { Contract, Envelope } from '../../../core/protocol/index.ts';
 import type { HealthCounts, Need } from '../../../core/structures/index.ts';
 import type { Accuracy } from './accuracy.ts';
@@ -64,31 +65,26 @@ export interface MeshActorOptions {
   readonly stageAnswer?: ConductorView['stageAnswer'];
 }
 
-export type MeshQuery =
-  | { readonly ask: 'status' }
-  | { readonly ask: 'sector'; readonly sector: number }
-  | { readonly ask: 'agent'; readonly agent: number; readonly now: Millis }
-  | ({ readonly ask: 'conflicts' } & ConflictQuery)
-  | { readonly ask: 'incidents'; readonly limit: number }
-  | { readonly ask: 'escalated' }
-  | { readonly ask: 'result'; readonly operation: string }
-  | {
-      readonly ask: 'route';
-      readonly needs: readonly Need[];
-      readonly limit: number;
-      readonly cluster?: number;
-      readonly now: Millis;
-    }
-  | { readonly ask: 'calibration' }
-  | { readonly ask: 'accuracy' }
+export interface MeshQueries {
+  status(): MeshStatus;
+  sector(question: { sector: number }): SectorStatus | null;
+  agent(question: { agent: number; now: Millis }): AgentStatus | null;
+  conflicts(question: ConflictQuery): ConflictPage | null;
+  incidents(question: { limit: number }): readonly Incident[] | null;
+  escalated(): readonly mesh.Escalated[];
+  result(question: { operation: string }): mesh.Result | null;
+  route(question: { needs: readonly Need[]; limit: number; cluster?: number; now: Millis }): RouteResult | null;
+  calibration(): readonly Calibration[] | null;
+  accuracy(): Accuracy | null;
   /** The registry's latency measurements, as records for a backup. */
-  | { readonly ask: 'measured' }
+  measured(): readonly StoredWrite[] | null;
   /** Availability and recovery times. */
-  | { readonly ask: 'service' }
+  service(): AvailabilityReport;
   /** The history of one sector, with one sample a minute. */
-  | { readonly ask: 'history'; readonly sector: number; readonly minutes: number }
+  history(question: { sector: number; minutes: number }): readonly Sample[] | null;
   /** A dry run of an operator's action, which returns counts of what it would affect. */
-  | { readonly ask: 'plan'; readonly operate: mesh.Operate; readonly now: Millis };
+  plan(question: { operate: mesh.Operate; now: Millis }): Readonly<Record<string, number>> | null;
+}
 
 export interface MeshStatus {
   readonly agents: number;
@@ -168,23 +164,6 @@ export interface Calibration {
   readonly predictions: number;
 }
 
-export type MeshQueryResult =
-  | MeshStatus
-  | SectorStatus
-  | AgentStatus
-  | ConflictPage
-  | RouteResult
-  | readonly Incident[]
-  | readonly mesh.Escalated[]
-  | readonly Calibration[]
-  | Accuracy
-  | readonly Sample[]
-  | readonly RecordWrite[]
-  | AvailabilityReport
-  | Readonly<Record<string, number>>
-  | mesh.Result
-  | null;
-
 /** What this actor knows about a region: its coordinator's last report, when that arrived, and the coordinator's clock offset. */
 interface Region {
   state: mesh.RegionState | null;
@@ -194,7 +173,7 @@ interface Region {
   readonly clock: ClockBound;
 }
 
-export class MeshActor implements Actor<ActorInput, MeshQuery, MeshQueryResult> {
+export class MeshActor implements Actor<ActorInput, QuestionOf<MeshQueries>, AnswerTo<MeshQueries>> {
   readonly name = 'mesh';
   readonly recordVersion = 1;
   readonly contracts: readonly Contract[] = [
@@ -561,56 +540,48 @@ export class MeshActor implements Actor<ActorInput, MeshQuery, MeshQueryResult> 
 
   // ---- queries ------------------------------------------------------------------------------------------------------
 
-  query(question: MeshQuery): MeshQueryResult {
+  query<Name extends keyof MeshQueries>(question: QuestionOf<MeshQueries, Name>): AnswerTo<MeshQueries, Name> {
     const coordinator = this.#coordinator;
-    switch (question.ask) {
-      case 'status':
-        return this.#status();
-      case 'result':
-        return this.#results.get(question.operation) ?? null;
-      case 'escalated':
-        return this.#escalated.toReversed();
-      case 'sector':
-        return coordinator === null ? null : this.#sector(coordinator, question.sector);
-      case 'agent': {
-        if (coordinator === null || !(question.agent >= 0 && question.agent < coordinator.registry.size)) return null;
+    return dispatchQuery<MeshQueries, Name>(question.ask, question, {
+      status: () => this.#status(),
+      result: ({ operation }) => this.#results.get(operation) ?? null,
+      escalated: () => this.#escalated.toReversed(),
+      sector: ({ sector }) => (coordinator === null ? null : this.#sector(coordinator, sector)),
+      agent: ({ agent, now }) => {
+        if (coordinator === null || !(agent >= 0 && agent < coordinator.registry.size)) return null;
         const { registry, recovery } = coordinator;
-        const row = registry.read(question.agent, question.now);
-        const clock = coordinator.hostClock(this.#places.hostOf(row.cluster), question.now);
-        const anomalies = detectAnomalies(coordinator.estimator, question.agent);
+        const row = registry.read(agent, now);
+        const clock = coordinator.hostClock(this.#places.hostOf(row.cluster), now);
+        const anomalies = detectAnomalies(coordinator.estimator, agent);
         return {
           ...row,
           clock,
           anomalies,
-          skills: registry.agentCapabilities(question.agent),
-          goneSince: recovery.since(question.agent),
+          skills: registry.agentCapabilities(agent),
+          goneSince: recovery.since(agent),
         };
-      }
-      case 'conflicts':
-        return coordinator?.conflicts.query(question) ?? null;
-      case 'incidents':
-        return coordinator?.recovery.incidents(question.limit) ?? null;
-      case 'route': {
+      },
+      conflicts: (filter) => coordinator?.conflicts.query(filter) ?? null,
+      incidents: ({ limit }) => coordinator?.recovery.incidents(limit) ?? null,
+      route: ({ needs, limit, cluster, now }) => {
         if (coordinator === null) return null;
-        const { needs, limit, cluster, now } = question;
         const { clusterOf } = this.#places.topology;
         const isRoutable = coordinator.breakers.routable(now);
         const isWanted = (agent: number): boolean => isRoutable(agent) && (cluster === undefined || clusterOf[agent] === cluster);
         return coordinator.registry.route(needs, limit, { isWanted });
-      }
-      case 'history': {
-        const index = coordinator?.state?.sectors.indexOf(question.sector) ?? -1;
-        return coordinator === null || index === -1 ? null : coordinator.history.samples(index, question.minutes);
-      }
-      case 'plan':
-        return coordinator?.plan(question.operate, question.now) ?? null;
-      case 'service': {
+      },
+      history: ({ sector, minutes }) => {
+        const index = coordinator?.state?.sectors.indexOf(sector) ?? -1;
+        return coordinator === null || index === -1 ? null : coordinator.history.samples(index, minutes);
+      },
+      plan: ({ operate, now }) => coordinator?.plan(operate, now) ?? null,
+      service: () => {
         const { over: outages = [], open = [] } = coordinator?.outages ?? {};
         const at = this.#pulseDue - PULSE_MS;
         const lost = coordinator?.recovery.lostInDay(at) ?? 0;
         return { at, days: this.#availability.days, outages, open, lost, backedUpAt: this.#backedUpAt };
-      }
-      case 'measured': {
+      },
+      measured: () => {
         if (coordinator === null) return null;
         const { registry } = coordinator;
         return Array.from({ length: Math.ceil(registry.size / AGENTS_PER_BACKUP_RECORD) }, (_, i) => ({
@@ -620,17 +591,16 @@ export class MeshActor implements Actor<ActorInput, MeshQuery, MeshQueryResult> 
           version: this.recordVersion,
           value: canonicalJson(registry.exportMeasurements(i * AGENTS_PER_BACKUP_RECORD, AGENTS_PER_BACKUP_RECORD)),
         }));
-      }
-      case 'accuracy':
-        return coordinator?.accuracy.read() ?? null;
-      case 'calibration':
-        return coordinator === null
+      },
+      accuracy: () => coordinator?.accuracy.read() ?? null,
+      calibration: () =>
+        coordinator === null
           ? null
           : // The classes A to E, which are all but people.
             CLASSES.slice(0, 5).flatMap((agentClass, i) =>
               TAUS.map((tau) => ({ agentClass, ...coordinator.estimator.coverage(i, tau) })),
-            );
-    }
+            ),
+    });
   }
 
   /**

@@ -9,12 +9,15 @@
  */
 import { mesh } from '../../../core/contracts/index.ts';
 import { InvalidOptionError, type Json } from '../../../core/kernel/index.ts';
-import { JOB_ACTOR, type Job, type JobQuery, type OnCallPerson } from '../core/index.ts';
+import { type ActorAsker, actorAsker } from '../../../platform/ask.ts';
+import { JOB_ACTOR, type Job, type JobQueries, type OnCallPerson } from '../core/index.ts';
 import type { AskOptions, WorkOptions, Told, Begun } from './types.ts';
 import { agentsIn } from './targets.ts';
 import type { MeshParts } from './start.ts';
 import type { Operations } from './operations.ts';
 import { JOB_MINUTES } from './timing.ts';
+
+const askJobs: ActorAsker<JobQueries> = actorAsker(JOB_ACTOR);
 
 /** The most pipeline jobs whose next stage is remembered. */
 const STAGES_KEPT = 1_000;
@@ -95,15 +98,15 @@ export class Jobs {
   }
 
   job(job: number): Promise<Job | null> {
-    return this.#query({ ask: 'job', job });
+    return askJobs(this.#parts.root, { ask: 'job', job });
   }
 
   jobs(open: boolean, limit: number): Promise<readonly Job[]> {
-    return this.#query({ ask: 'jobs', open, limit });
+    return askJobs(this.#parts.root, { ask: 'jobs', open, limit });
   }
 
   people(): Promise<readonly OnCallPerson[]> {
-    return this.#query({ ask: 'people', now: Date.now() });
+    return askJobs(this.#parts.root, { ask: 'people', now: Date.now() });
   }
 
   /** Puts a person on call. Each person occupies one agent of class F, the class reserved for people. */
@@ -189,10 +192,6 @@ export class Jobs {
     const current = await this.job(job);
     if (current === null) throw new InvalidOptionError(`job ${job} does not exist`);
     return current.ended_at === null ? end : current;
-  }
-
-  #query<A>(question: JobQuery): Promise<A> {
-    return this.#parts.root.ask(JOB_ACTOR, question) as Promise<A>;
   }
 }
 

@@ -1,5 +1,7 @@
 /** The steps between starting a mesh and using it: wait for the hosts, measure the agents, wait until routing can use the result. */
-import type { MeshQuery, MeshStatus, MeshPlacement, RouteResult } from '../core/index.ts';
+import type { QuestionOf } from '../../../core/kernel/index.ts';
+import type { Asker } from '../../../platform/ask.ts';
+import type { MeshQueries, MeshStatus, MeshPlacement } from '../core/index.ts';
 import { MEASURE } from '../kpis.ts';
 import { SETTLED_MS_MAX } from './broadcaster.ts';
 import type { Operations } from './operations.ts';
@@ -45,11 +47,11 @@ export async function measureAgents(
 }
 
 /** Waits until a trial routing query finds an agent. Returns anyway after `SETTLED_MS_MAX`. */
-export async function untilRoutable(query: (question: MeshQuery) => Promise<RouteResult>): Promise<void> {
-  const route: MeshQuery = { ask: 'route', needs: [{ capability: 'routing' }], limit: 1, now: Date.now() };
+export async function untilRoutable(query: Asker<MeshQueries>): Promise<void> {
+  const route: QuestionOf<MeshQueries, 'route'> = { ask: 'route', needs: [{ capability: 'routing' }], limit: 1, now: Date.now() };
   for (const until = performance.now() + SETTLED_MS_MAX; performance.now() < until;) {
     // oxlint-disable-next-line no-await-in-loop -- polling
-    const found = await query(route);
+    const found = (await query(route))!;
     if (found.ok && found.agents.length > 0) return;
     // oxlint-disable-next-line no-await-in-loop
     await new Promise((resolve) => void setTimeout(resolve, POLL_MS));

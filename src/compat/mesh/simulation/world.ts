@@ -225,7 +225,7 @@ export class MeshWorld implements Scenario {
   }
 
   status(): MeshStatus {
-    return this.room().query({ ask: 'status' }) as MeshStatus;
+    return this.room().query({ ask: 'status' });
   }
 
   /** Starts an operation at the host `at`, and returns its id. Calls `onResult` with the result. */
@@ -237,7 +237,7 @@ export class MeshWorld implements Scenario {
     const operation = begin.operation ?? `o${(this.#nextId += 1)}`;
     this.say(mesh.BeginIntent, { operation, verb: 'decide', payload: null, ...begin }, at);
     const poll = (): void => {
-      const result = this.room(at).query({ ask: 'result', operation }) as mesh.Result | null;
+      const result = this.room(at).query({ ask: 'result', operation });
       if (result === null) return this.after(20, poll);
       onResult?.(result);
     };

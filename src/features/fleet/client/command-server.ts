@@ -5,11 +5,12 @@
 import { CancelledError, InvalidOptionError, type Json, SkeinError } from '../../../core/kernel/index.ts';
 import type { ControlAnswer, ControlRequest } from '../../../runtime/embedded/index.ts';
 import { findRecipient, signalSender } from '../../flow/client/chosen-ids.ts';
-import { ANSWER_PREFIX, FLOW_ACTOR } from '../../flow/core/index.ts';
+import { ANSWER_PREFIX } from '../../flow/core/index.ts';
 import type { Flow, FlowOutput, OnBehalf } from '../../flow/index.ts';
 import type { MessageAccess } from '../../flow/client/message-access.ts';
 import { pickDeliveryOptions } from '../../flow/client/send-options.ts';
 import { decodeValue } from '../../flow/storage/values.ts';
+import { askFlow } from '../../flow/ask.ts';
 import { listContracts } from '../catalog/contract-list.ts';
 import { REQUEST_ENDED, unlessAborted } from './abort.ts';
 import type { SendWithChosenId } from '../backlog/send.ts';
@@ -137,7 +138,7 @@ export class CommandServer {
           ),
         );
       case 'signals':
-        return flow.host.ask(FLOW_ACTOR, { ask: 'signals', id: await this.#recipient(flow, request) });
+        return askFlow(flow.host, { ask: 'signals', id: await this.#recipient(flow, request) });
       case 'cancel':
         return flow.cancel(request.id, request);
       case 'forget-user':

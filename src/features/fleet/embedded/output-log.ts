@@ -2,8 +2,9 @@
 import { OverloadedError } from '../../../core/kernel/index.ts';
 import { FLOW_ACTOR, KEEP_OUTPUTS, type OutputRelease } from '../../flow/core/index.ts';
 import type { Flow } from '../../flow/index.ts';
-import { CURSOR_ACTOR, type CursorMove, MoveCursor } from '../core/index.ts';
+import { type CursorMove, MoveCursor } from '../core/index.ts';
 import type { LoggedOutput, OutputLog, SubscribeOptions } from '../subscriptions.ts';
+import { askCursor } from '../ask.ts';
 
 const WAIT_MS = 1_000;
 /** Outputs are released in steps of this share of `keepOutputs`, because each release is a commit. */
@@ -31,7 +32,7 @@ export class LocalOutputLog implements OutputLog {
 
   async start(name: string, from: SubscribeOptions['from']): Promise<number> {
     const flow = await this.#flow;
-    const stored = from === undefined ? ((await flow.host.ask(CURSOR_ACTOR, name)) as number | null) : null;
+    const stored = from === undefined ? await askCursor(flow.host, name) : null;
     if (stored !== null) return this.#release(name, stored).then(() => stored);
     const { first, last } = (await flow.status()).outputs;
     const after = from === 'latest' ? last : Math.max(0, first - 1);

@@ -1,6 +1,7 @@
 /** Where the settings of feature flags are kept: in the fleet's host, which in a cluster is its first partition. */
 import type { Flow } from '../../flow/index.ts';
-import { ChangeFlag, FLAG_ACTOR, type FlagChange, type FlagSetting } from '../core/index.ts';
+import { ChangeFlag, type FlagChange, type FlagSetting } from '../core/index.ts';
+import { askFlags } from '../ask.ts';
 
 export type FlagSettings = ReadonlyMap<string, FlagSetting>;
 
@@ -13,7 +14,7 @@ export interface FlagStore {
 
 export function hostFlags(opened: Promise<Pick<Flow, 'host'>>): FlagStore {
   return {
-    read: async () => new Map((await (await opened).host.ask(FLAG_ACTOR, null)) as [string, FlagSetting][]),
+    read: async () => new Map(await askFlags((await opened).host, null)),
     async change(change, token) {
       await (await opened).host.say(ChangeFlag, change, { priority: 0, idempotencyKey: `flag/${token}` });
     },

@@ -11,6 +11,7 @@ import { boundedKey, isId, type Json, splitScopedKey } from '../../../core/kerne
 import { DEAD_TABLE, type DeadLetter, HOST_ACTOR, letterMessageId } from '../../../core/contracts/host.ts';
 import type { MentionsPage, PlacedInput } from '../../../core/ports/history.ts';
 import { handlerRequests, type LedgerEntry, type ActivityOutcome } from '../../../core/ports/index.ts';
+import { recordValue } from '../../../core/ports/tables.ts';
 import type { Envelope } from '../../../core/protocol/index.ts';
 import { decodeLedgerHeader } from '../../../core/protocol/ledger.ts';
 import { fromHistory } from '../../../runtime/embedded/store/history/history.ts';
@@ -140,7 +141,7 @@ export class Facts {
     // A message that is still queued is in no ledger yet, so look for it among the stored items too.
     const query = { room: flow.FLOW_ACTOR, table: flow.ITEM_TABLE, keys: agents.map((agent) => `${agent}/${subject}`) };
     for (const { value } of (await Promise.all(this.#partitions.map((partition) => partition.records(query)))).flat())
-      this.correlations.add((value as unknown as flow.ItemRecord).correlation ?? subject);
+      this.correlations.add(recordValue(flow.ITEM_TABLE, value).correlation ?? subject);
     this.correlations.add(subject);
     this.ids.add(subject);
   }

@@ -1,6 +1,7 @@
 /** Reads what a fleet or flow has spent on a range of days. It reads only the records of those days. */
 import { userHash, userKey } from '../../../core/protocol/user-key.ts';
 import { recordPages } from '../../../runtime/embedded/pages.ts';
+import { recordValue } from '../../../core/ports/tables.ts';
 import type * as flow from '../../flow/core/index.ts';
 import { BUDGET_TABLE, ZERO, addAmounts } from '../../flow/core/limits/budgets.ts';
 import { FLOW_ACTOR, WHOLE } from '../../flow/core/plan.ts';
@@ -57,7 +58,7 @@ async function readDays(partition: PartitionReader, table: string, from: number,
     const page = await partition.records({ room: FLOW_ACTOR, table, prefix: '', after: dayPrefix(from), ...range });
     return page.filter(({ key }) => key < end);
   });
-  return (await Array.fromAsync(days)).flat().map(({ value }) => value as unknown as flow.SpendingRecord);
+  return (await Array.fromAsync(days)).flat().map(({ value }) => recordValue(SPENDING_TABLE, value));
 }
 
 /**

@@ -1,5 +1,6 @@
 /** Reads the committed states of a fleet's agent (one for each ordering key), and the instances of its shards, from all partitions. */
 import { canonicalJson, type Json, sha256Hex } from '../../../core/kernel/index.ts';
+import { recordValue } from '../../../core/ports/tables.ts';
 import { decodeValue } from '../../flow/storage/values.ts';
 import { FLOW_ACTOR, INSTANCE_TABLE, STATE_TABLE, stateOwner, type StatePart, statePrefix } from '../../flow/core/index.ts';
 import { readState } from '../../flow/storage/state-text.ts';
@@ -32,7 +33,7 @@ export async function listStates({ partitions }: FleetSource, agent: string, key
       for (const [encodedKey, parts] of completeStates)
         partsByKey.set(
           encodedKey,
-          parts.map(({ value }) => value as StatePart),
+          parts.map(({ value }) => recordValue(STATE_TABLE, value)),
         );
       after = records.length === PAGE ? completeStates.at(-1)![1].at(-1)!.key : undefined;
     }

@@ -7,6 +7,7 @@ import { DEAD_TABLE, type DeadLetter, HOST_ACTOR, resumes } from '../../../core/
 import { canonicalJson, getField, type Json, splitScopedKey } from '../../../core/kernel/index.ts';
 import { type MessageMetadata, pickMetadata } from '../../../core/structures/message-metadata.ts';
 import { fromHistory } from '../../../runtime/embedded/store/history/history.ts';
+import { recordValue } from '../../../core/ports/tables.ts';
 import { FLOW_ACTOR, ITEM_TABLE, type ItemRecord, OUTPUT_AGENT } from '../../flow/core/index.ts';
 import { type Cost, Timeline, type TimelineEvent } from './events.ts';
 import { Facts } from './facts.ts';
@@ -100,7 +101,7 @@ export async function readHistory(source: FleetSource, outline: StoredOutline, s
     isCancelled || isCall(message) || ended.has(`${agent}/${message}`);
   for (const event of events) if (event.status === 'waiting' && !isOpen(event) && hasEnded(event)) event.status = 'abandoned';
   const letters = stored.flatMap((one) =>
-    one.letters.map(({ value }) => ({ ledger: one.ledger, letter: value as unknown as DeadLetter })),
+    one.letters.map(({ value }) => ({ ledger: one.ledger, letter: recordValue(DEAD_TABLE, value) })),
   );
   // A dead letter's `resume` names the message and the step that failed. `callerItemKey` gives the item whose call sent that
   // message, and `letterItemKey` gives the item that failed.
@@ -150,7 +151,7 @@ export async function readHistory(source: FleetSource, outline: StoredOutline, s
     ...messageLabels(facts, facts.messages.has(subject) ? subject : correlation, outline),
     cost,
     open: stored.flatMap(({ partition, items }) =>
-      items.map((one) => ({ partition, key: one.key, record: one.value as unknown as ItemRecord })),
+      items.map((one) => ({ partition, key: one.key, record: recordValue(ITEM_TABLE, one.value) })),
     ),
     events,
     notes: [

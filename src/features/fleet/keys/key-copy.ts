@@ -1,6 +1,6 @@
 /** A cluster node's own copy of the revocations and enrolments, which it puts back into a restored database. */
 import type { KeyFile } from './key-file.ts';
-import { isRevocation, type KeyRow, type NameRow } from './key-rows.ts';
+import { isRevocation, type KeyRow, isRowOf, rowsOf } from './key-rows.ts';
 
 export class KeyCopy {
   readonly #file: KeyFile;
@@ -14,7 +14,7 @@ export class KeyCopy {
   /** Returns the rows, and deletes the enrolments that no name has any more. */
   async load(): Promise<KeyRow[]> {
     const rows = await this.#file.read();
-    const used = new Set(rows.map(([, value]) => `enrolment/${(value as NameRow).enrolment}`));
+    const used = new Set(Array.from(rowsOf('name', rows).values(), ({ enrolment }) => `enrolment/${enrolment}`));
     const isUnused = ([id]: KeyRow): boolean => id.startsWith('enrolment/') && !used.has(id);
     await this.#write(rows.filter(isUnused).map(([id]) => [id, null]));
     this.#latest = new Map(rows.filter((row) => !isUnused(row)));
@@ -33,9 +33,7 @@ export class KeyCopy {
   }
 }
 
-function isKept([id, value]: KeyRow): boolean {
-  if (value === null) return id.startsWith('enrolment/');
-  if (!id.startsWith('name/')) return id.startsWith('enrolment/') || isRevocation(value);
-  const { enrolment, isTemporary } = value as NameRow;
-  return enrolment !== undefined && isTemporary !== true;
+function isKept(row: KeyRow): boolean {
+  if (isRowOf('name', row)) return row[1]?.enrolment !== undefined && row[1].isTemporary !== true;
+  return isRowOf('enrolment', row) || isRevocation(row);
 }

@@ -58,7 +58,7 @@ export class KeyFile implements KeyRowStore {
         for (const [id, value] of JSON.parse(line) as KeyRow[]) {
           count += 1;
           if (value === null) rows.delete(id);
-          else if (!isRevocation(rows.get(id))) rows.set(id, value);
+          else if (!isRevocation([id, rows.get(id) ?? null])) rows.set(id, value);
         }
       } catch {
         throw new SkeinError('corrupt', `line ${index + 1} of ${this.#path} is damaged: restore the file from a backup`);

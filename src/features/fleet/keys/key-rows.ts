@@ -51,8 +51,17 @@ export interface EndedKey {
   readonly next?: string;
 }
 
-/** A row by its id; null deletes it. The row `entry/<uuid>` is a ledger entry that has not been written yet. */
-export type KeyRow = readonly [id: string, value: NameRow | EndedKey | Enrolment | Json];
+/** The value of each kind of row. A row's id is `<kind>/<subject>`. */
+interface KeyRows {
+  name: NameRow;
+  key: EndedKey;
+  enrolment: Enrolment;
+  /** A ledger entry that has not been written yet. */
+  entry: Json;
+}
+
+/** A row by its id; null deletes it. */
+export type KeyRow = readonly [id: string, value: KeyRows[keyof KeyRows] | null];
 
 export interface KeyRowStore {
   /** Returns the rows that were written since the last call of either method; at first, all of them. */
@@ -61,6 +70,20 @@ export interface KeyRowStore {
   write(decide: (unread: readonly KeyRow[]) => readonly KeyRow[]): Promise<void>;
 }
 
-export function isRevocation(value: KeyRow[1] | undefined): boolean {
-  return (value as Partial<EndedKey> | null | undefined)?.ended === 'revoked';
+export function isRowOf<Kind extends keyof KeyRows>(
+  kind: Kind,
+  row: KeyRow,
+): row is readonly [`${Kind}/${string}`, KeyRows[Kind] | null] {
+  return row[0].startsWith(`${kind}/`);
+}
+
+/** The rows of one kind by their subjects, without deletions. */
+export function rowsOf<Kind extends keyof KeyRows>(kind: Kind, rows: readonly KeyRow[]): Map<string, KeyRows[Kind]> {
+  const found = new Map<string, KeyRows[Kind]>();
+  for (const row of rows) if (isRowOf(kind, row) && row[1] !== null) found.set(row[0].slice(kind.length + 1), row[1]);
+  return found;
+}
+
+export function isRevocation(row: KeyRow): boolean {
+  return isRowOf('key', row) && row[1]?.ended === 'revoked';
 }

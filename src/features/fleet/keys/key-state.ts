@@ -7,7 +7,7 @@ import { reportKey } from '../mesh/sector-report.ts';
 import type { RevokedKey } from '../mesh/types.ts';
 import type { MemberGrant } from '../users/token-types.ts';
 import { type EnrolledGroup, enrolmentId, Enrolments, grantEnd, hashToken } from './enrolments.ts';
-import type { EndedKey, Enrolment, KeyRow, NameRow } from './key-rows.ts';
+import { type EndedKey, type Enrolment, type KeyRow, type NameRow, isRowOf } from './key-rows.ts';
 import { isFunctionId, isToken, isTokenId } from './token-ids.ts';
 import type { VerifiedKey } from './verify.ts';
 
@@ -33,21 +33,23 @@ export class KeyState {
   }
 
   /** Applies a row, and returns the row that undoes it. */
-  apply([id, value]: KeyRow): KeyRow {
+  apply(applied: KeyRow): KeyRow {
+    const [id] = applied;
     const subject = id.slice(id.indexOf('/') + 1);
-    if (id.startsWith('key/')) {
+    if (isRowOf('key', applied)) {
+      const [, value] = applied;
       const before = this.ended.get(subject) ?? null;
       if (value === null) this.ended.delete(subject);
-      else this.ended.set(subject, value as EndedKey);
+      else this.ended.set(subject, value);
       if (this.ended.get(subject)?.ended === 'rotated') this.rotated.add(subject);
       else this.rotated.delete(subject);
       for (const name of this.namesOf(subject)) this.enrolments.index(name, this.names.get(name)!, value === null);
       return [id, before];
     }
-    if (id.startsWith('enrolment/')) return [id, this.enrolments.apply(subject, value as Enrolment | null)];
-    if (!id.startsWith('name/')) return [id, null];
+    if (isRowOf('enrolment', applied)) return [id, this.enrolments.apply(subject, applied[1])];
+    if (!isRowOf('name', applied)) return [id, null];
     const before = this.names.get(subject);
-    const row = value as NameRow | null;
+    const [, row] = applied;
     const former = before && this.#namesByKey.get(before.key);
     if (former?.delete(subject) === true && former.size === 0) this.#namesByKey.delete(before!.key);
     this.#countName(before?.issuedAt, -1);

@@ -2,7 +2,7 @@
 import { type Database, migrate, type Queryable } from '../../../runtime/postgres/index.ts';
 import { KeyCopy } from './key-copy.ts';
 import type { KeyFile } from './key-file.ts';
-import { type EndedKey, isRevocation, type KeyRow, type KeyRowStore, type NameRow } from './key-rows.ts';
+import { isRevocation, type KeyRow, type KeyRowStore, type NameRow, isRowOf, rowsOf } from './key-rows.ts';
 
 const MIGRATIONS = [
   `CREATE TABLE skein.member_key (fleet text, id text, version bigint NOT NULL, value text NOT NULL, PRIMARY KEY (fleet, id));
@@ -39,21 +39,20 @@ export class KeyTable implements KeyRowStore {
   /** The unrevoked keys that a node has enrolled, each with its names. */
   static async enrolledBy(database: Database, fleet: string, node: string): Promise<{ key: string; members: string[] }[]> {
     await migrate(database, 'member-keys', MIGRATIONS);
-    const rows = new Map(await new KeyTable(database, fleet, null).read());
-    const names = [...rows].filter(([id, value]) => id.startsWith('name/') && (value as NameRow).enrolledBy === node);
-    return [...Map.groupBy(names, ([, value]) => (value as NameRow).key)]
-      .filter(([key]) => !rows.has(`key/${key}`))
-      .map(([key, named]) => ({ key, members: named.map(([id]) => id.slice('name/'.length)).toSorted() }));
+    const rows = await new KeyTable(database, fleet, null).read();
+    const ended = rowsOf('key', rows);
+    const names = [...rowsOf('name', rows)].filter(([, { key, enrolledBy }]) => enrolledBy === node && !ended.has(key));
+    return [...Map.groupBy(names, ([, { key }]) => key)].map(([key, named]) => ({
+      key,
+      members: named.map(([name]) => name).toSorted(),
+    }));
   }
 
   /** Adds the rows that the table lacks. A revocation also replaces a row that is none, and a name's row an older one. */
   static async merge(database: Database, fleet: string, rows: readonly KeyRow[]): Promise<void> {
     await migrate(database, 'member-keys', MIGRATIONS);
     if (rows.length === 0) return;
-    await new KeyTable(database, fleet, null).write((unread) => {
-      const stored = new Map(unread);
-      return rows.filter((row) => supersedes(row, stored));
-    });
+    await new KeyTable(database, fleet, null).write((stored) => supersedingRows(rows, stored));
   }
 
   read(): Promise<readonly KeyRow[]> {
@@ -83,14 +82,20 @@ export class KeyTable implements KeyRowStore {
   }
 }
 
-function supersedes([id, value]: KeyRow, stored: ReadonlyMap<string, KeyRow[1]>): boolean {
-  const before = stored.get(id);
-  if (before === undefined) return true;
-  if (!id.startsWith('name/')) return isRevocation(value) && !isRevocation(before);
-  const row = value as NameRow;
-  // The nodes' clocks may differ by more than the time between an enrolment and a rotation.
-  const isRotated = (stored.get(`key/${row.key}`) as EndedKey | undefined)?.ended === 'rotated';
-  return !isRotated && row.enrolment !== undefined && changedAt(row) > changedAt(before as NameRow);
+function supersedingRows(rows: readonly KeyRow[], stored: readonly KeyRow[]): KeyRow[] {
+  const byId = new Map(stored.map((row) => [row[0], row]));
+  const ended = rowsOf('key', stored);
+
+  return rows.filter((row) => {
+    const before = byId.get(row[0]);
+    if (before === undefined) return true;
+    if (!isRowOf('name', row) || !isRowOf('name', before)) return isRevocation(row) && !isRevocation(before);
+
+    const [, name] = row;
+    // The nodes' clocks may differ by more than the time between an enrolment and a rotation.
+    if (name?.enrolment === undefined || ended.get(name.key)?.ended === 'rotated') return false;
+    return before[1] === null || changedAt(name) > changedAt(before[1]);
+  });
 }
 
 function changedAt({ since, enrolledAt = 0 }: NameRow): number {

@@ -11,7 +11,7 @@ import { partitionDirectory } from '../names.ts';
 import type { FleetDefinition } from '../types.ts';
 import { enrolmentId } from './enrolments.ts';
 import { KeyFile } from './key-file.ts';
-import type { KeyRow, KeyRowStore } from './key-rows.ts';
+import { type KeyRow, type KeyRowStore, rowsOf } from './key-rows.ts';
 import { KeyChange, type KeyRefusal, KeyState } from './key-state.ts';
 import type { VerifiedKey } from './verify.ts';
 
@@ -194,12 +194,11 @@ export class KeyRegistry {
 
   /** Writes the pending entries among `rows` to the ledger, and deletes them. What fails is left for the next start. */
   #recordEntries(rows: readonly KeyRow[]): void {
-    for (const [id, entry] of rows)
-      if (id.startsWith('entry/') && entry !== null)
-        this.#options
-          .record(entry as Json, id)
-          .then((isDurable) => (isDurable ? this.#request((change) => change.put(id, null)) : undefined))
-          .catch(() => {});
+    for (const [uuid, entry] of rowsOf('entry', rows))
+      this.#options
+        .record(entry, `entry/${uuid}`)
+        .then((isDurable) => (isDurable ? this.#request((change) => change.put(`entry/${uuid}`, null)) : undefined))
+        .catch(() => {});
   }
 
   /** Waits until the other nodes have read the registry. One that does not answer reads it at its next lease renewal. */

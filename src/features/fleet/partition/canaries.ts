@@ -4,7 +4,7 @@
  * It stores nothing, so any node can take over.
  */
 import { setTimeout as sleep } from 'node:timers/promises';
-import { fleetStep, fleetVerdict, type FlowAgent, type FlowStatus } from '../../flow/core/index.ts';
+import { fleetStep, fleetVerdict, type FlowAgent } from '../../flow/core/index.ts';
 import type { ClusterNode } from '../cluster/types.ts';
 import { partitionHost } from '../names.ts';
 import type { PartitionLink } from './link.ts';
@@ -24,7 +24,7 @@ export async function alignCanaries(node: ClusterNode, link: PartitionLink, agen
  * partitions with too small a share are advanced. A partition that does not answer is updated in a later round.
  */
 async function align(node: ClusterNode, link: PartitionLink, agents: readonly FlowAgent[]): Promise<void> {
-  const statuses = await Promise.all(link.all.map((one) => link.request<FlowStatus>(one, { op: 'status' }).catch(() => null)));
+  const statuses = await Promise.all(link.all.map((one) => link.request(one, { op: 'status' }).catch(() => null)));
   if (statuses[0] === null) return; // skip the round, since the first partition may have an operator's decision
   for (const { name: agent, next } of agents) {
     if (next === undefined) continue;

@@ -8,10 +8,12 @@ import { ClosedError, errorMessage } from '../../../core/kernel/index.ts';
 import type { OpenHost } from '../../../platform/open-host.ts';
 import type { RecordWrite } from '../../../core/ports/index.ts';
 import type { Blobs } from '../../../runtime/embedded/index.ts';
-import { FLOW_ACTOR, OUTBOUND_TABLE, type TransferBatch, type TransferReceipt } from '../../flow/core/index.ts';
+import { FLOW_ACTOR, OUTBOUND_TABLE, type TransferReceipt } from '../../flow/core/index.ts';
 import { backoffMs } from '../../../core/structures/retry.ts';
+import { askFlow } from '../../flow/ask.ts';
 import { sendBlobs } from './blob-transfer.ts';
 import type { PartitionLink } from './link.ts';
+import { partitionActors } from './requests.ts';
 
 const PAUSE_MS_MIN = 20;
 const PAUSE_MS_MAX = 1_000;
@@ -89,16 +91,16 @@ export class Forwarder {
     const host = await this.#host;
     const { to, receipt: before } = stream;
     stream.hasNews = false;
-    const batch = (await host.ask(FLOW_ACTOR, { ask: 'transfers', to, after: before.upTo })) as TransferBatch;
+    const batch = await askFlow(host, { ask: 'transfers', to, after: before.upTo });
     const isEmpty = batch.transfers.length === 0;
     if (isEmpty && before.congested.length === 0) return true;
     // A partition in another region may use another database, so first copy the blobs that the batch refers to.
     if (this.#link.crossesRegions(this.#from, to))
       await sendBlobs(this.#blobs, batch, (request) => this.#link.requestUntilAnswered(to, request, this.#ended));
-    const question = { op: 'ask', room: FLOW_ACTOR, question: { ask: 'congested' } } as const;
+    const destination = partitionActors((request) => this.#link.requestUntilAnswered(to, request, this.#ended));
     const { upTo, congested, problem }: TransferReceipt = isEmpty
-      ? { upTo: before.upTo, congested: await this.#link.requestUntilAnswered<string[]>(to, question, this.#ended) }
-      : await this.#link.requestUntilAnswered<TransferReceipt>(to, { op: 'transfer', from: this.#from, ...batch }, this.#ended);
+      ? { upTo: before.upTo, congested: await askFlow(destination, { ask: 'congested' }) }
+      : await this.#link.requestUntilAnswered(to, { op: 'transfer', from: this.#from, ...batch }, this.#ended);
     stream.hasNews ||= !isEmpty;
     if (problem !== undefined) this.#link.reportDelay(to, problem);
     if (upTo === before.upTo && congested.join() === before.congested.join()) return false;

@@ -5,11 +5,11 @@
 import { randomUUID } from 'node:crypto';
 import { setMaxListeners } from 'node:events';
 import { setTimeout as sleep } from 'node:timers/promises';
-import { ClosedError, SkeinError } from '../../../core/kernel/index.ts';
+import { ClosedError, SkeinError, type AnswerTo } from '../../../core/kernel/index.ts';
 import type { ControlAnswer, ControlRequest } from '../../../runtime/embedded/index.ts';
 import { partitionHost } from '../names.ts';
 import { decodeError } from '../client/wire.ts';
-import type { PartitionAnswer, PartitionRequest } from './requests.ts';
+import type { PartitionAnswer, PartitionRequest, PartitionRequests } from './requests.ts';
 
 const RETRY_MS = 50;
 
@@ -69,7 +69,10 @@ export class PartitionLink {
   }
 
   /** Sends a request. Rejects with the code `unreachable` if the partition is unavailable for `patienceMs`. */
-  request<T>(partition: number, request: PartitionRequest): Promise<T> {
+  request<Op extends keyof PartitionRequests>(
+    partition: number,
+    request: PartitionRequest<Op>,
+  ): Promise<AnswerTo<PartitionRequests, Op>> {
     return this.#repeat(partition, request, this.closed, (why) => {
       throw new SkeinError('unreachable', why, { retryable: true });
     });
@@ -78,7 +81,11 @@ export class PartitionLink {
   /**
    * Sends a request, and retries for as long as the partition is unavailable. `signal` must also be aborted when the link closes.
    */
-  requestUntilAnswered<T>(partition: number, request: PartitionRequest, signal: AbortSignal = this.closed): Promise<T> {
+  requestUntilAnswered<Op extends keyof PartitionRequests>(
+    partition: number,
+    request: PartitionRequest<Op>,
+    signal: AbortSignal = this.closed,
+  ): Promise<AnswerTo<PartitionRequests, Op>> {
     return this.#repeat(partition, request, signal, (why) => this.reportDelay(partition, why));
   }
 

@@ -2,16 +2,19 @@
  * The requests that a partition of a clustered fleet answers, under the control command `partition`. Every request may run more
  * than once.
  */
-import type { Json } from '../../../core/kernel/index.ts';
+import type { Json, QuestionOf } from '../../../core/kernel/index.ts';
+import type { DeadLetter } from '../../../core/contracts/host.ts';
+import type { Askable } from '../../../platform/ask.ts';
 import type { Input } from '../../flow/client/input.ts';
-import type { Advance, TransferBatch } from '../../flow/core/index.ts';
-import type { OnBehalf, RetryOptions } from '../../flow/index.ts';
+import type { Advance, TransferBatch, FlowStatus, TransferReceipt } from '../../flow/core/index.ts';
+import type { OnBehalf, RetryOptions, Receipt, ApprovalRequest, FlowOutput } from '../../flow/index.ts';
 import type { AccessRequest } from '../../flow/client/message-access.ts';
 import type { FlagChange, PositionChange } from '../core/index.ts';
-import type { JobRequest } from '../users/jobs.ts';
+import type { JobRequest, Slice } from '../users/jobs.ts';
 import type { PartitionTask } from '../users/types.ts';
 import type { WireError } from '../client/wire.ts';
 import type { Charge } from '../../flow/core/limits/budgets.ts';
+import type { LoggedOutput } from '../subscriptions.ts';
 
 /** The size limit for the list in a request or an answer. A single larger element is sent alone. */
 export const BATCH_CHARS_MAX = 500_000;
@@ -21,39 +24,49 @@ export interface SentInput extends Input {
   readonly isCall?: true;
 }
 
-export type PartitionRequest =
-  | AccessRequest
+export interface PartitionRequests {
+  message(request: AccessRequest): unknown;
   /**
    * Submits inputs. `via` lists the other partitions to which some inputs must be forwarded. The answer waits until they have
    * arrived there.
    */
-  | { readonly op: 'send'; readonly inputs: readonly SentInput[]; readonly via: readonly number[] }
+  send(request: { inputs: readonly SentInput[]; via: readonly number[] }): readonly PartitionReply<Receipt>[];
   /** Long-polls for results. It answers as soon as one of the messages has ended, or after a short timeout. */
-  | { readonly op: 'results'; readonly ids: readonly string[] }
-  | ({ readonly op: 'signal'; readonly id: string; readonly name: string; readonly data: Json; readonly key: string } & OnBehalf)
-  | ({ readonly op: 'cancel'; readonly id: string; readonly key: string } & OnBehalf)
-  | { readonly op: 'advance-canary'; readonly advance: Advance }
-  | { readonly op: 'charge'; readonly charge: Charge; readonly key: string }
-  | { readonly op: 'retry'; readonly letter: string; readonly key: string; readonly options?: RetryOptions | undefined }
-  | { readonly op: 'ask'; readonly room: string; readonly question: unknown }
-  | (JobRequest & { readonly op: 'user'; readonly task: PartitionTask })
-  | { readonly op: 'state'; readonly owner: string }
-  | { readonly op: 'status' | 'settled' | 'approvals' | 'flush-outputs' }
-  | { readonly op: 'dead-letters'; readonly after?: string | undefined }
-  | ({ readonly op: 'transfer'; readonly from: number } & TransferBatch)
+  results(request: { ids: readonly string[] }): readonly (readonly [id: string, outcome: PartitionReply])[];
+  signal(request: { id: string; name: string; data: Json; key: string } & OnBehalf): boolean;
+  cancel(request: { id: string; key: string } & OnBehalf): boolean;
+  'advance-canary'(request: { advance: Advance }): unknown;
+  charge(request: { charge: Charge; key: string }): unknown;
+  retry(request: { letter: string; key: string; options?: RetryOptions | undefined }): void;
+  ask(request: { room: string; question: unknown }): unknown;
+  user(request: JobRequest & { task: PartitionTask }): Slice;
+  state(request: { owner: string }): Json;
+  status(): FlowStatus;
+  settled(): number;
+  approvals(): readonly ApprovalRequest[];
+  'flush-outputs'(): void;
+  'dead-letters'(request: { after?: string | undefined }): readonly DeadLetter[];
+  transfer(request: { from: number } & TransferBatch): TransferReceipt;
   /**
    * Copies a blob to this partition. It precedes the `transfer` request (messages forwarded from another partition) that refers
    * to the blob.
    */
-  | { readonly op: 'blob'; readonly value: Json }
+  blob(request: { value: Json }): unknown;
   // The remaining requests go to the first partition, which stores the feature flags, the sources' positions, the log of the fleet's outputs and its
   // subscribers' cursors.
-  | { readonly op: 'flag'; readonly change: FlagChange; readonly token: string }
-  | { readonly op: 'positions'; readonly change: PositionChange }
-  | { readonly op: 'outputs'; readonly after: number; readonly limit: number }
-  | { readonly op: 'start'; readonly name: string; readonly from?: 'earliest' | 'latest' }
-  | { readonly op: 'read'; readonly after: number; readonly wait: boolean }
-  | { readonly op: 'acknowledge'; readonly name: string; readonly number: number };
+  flag(request: { change: FlagChange; token: string }): void;
+  positions(request: { change: PositionChange }): unknown;
+  outputs(request: { after: number; limit: number }): readonly FlowOutput[];
+  start(request: { name: string; from?: 'earliest' | 'latest' }): number;
+  read(request: { after: number; wait: boolean }): readonly LoggedOutput[];
+  acknowledge(request: { name: string; number: number }): void;
+}
+
+export type PartitionRequest<Name extends keyof PartitionRequests = keyof PartitionRequests> = QuestionOf<
+  PartitionRequests,
+  Name,
+  'op'
+>;
 
 export type PartitionReply<T = unknown> = { readonly value: T } | { readonly error: WireError };
 
@@ -62,6 +75,11 @@ export type PartitionReply<T = unknown> = { readonly value: T } | { readonly err
  * caller repeats it.
  */
 export type PartitionAnswer = PartitionReply | { readonly pending: true } | { readonly again: string };
+
+/** `Host.ask` for the partition that `send` reaches. */
+export function partitionActors(send: (request: PartitionRequest<'ask'>) => Promise<unknown>): Askable {
+  return { ask: (room, question) => send({ op: 'ask', room, question }) };
+}
 
 /** Returns the longest prefix of a list that fits in one request or answer, and at least its first element. */
 export function takeBatch<T>(list: readonly T[], measure: (one: T) => number = (one) => JSON.stringify(one).length): T[] {

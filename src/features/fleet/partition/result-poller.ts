@@ -47,7 +47,7 @@ export class ResultPoller {
   async #poll(ids: readonly string[]): Promise<void> {
     let ended: ReadonlyMap<string, PartitionReply>;
     try {
-      ended = new Map(await this.#link.requestUntilAnswered<[string, PartitionReply][]>(this.#partition, { op: 'results', ids }));
+      ended = new Map(await this.#link.requestUntilAnswered(this.#partition, { op: 'results', ids }));
     } catch (error) {
       for (const id of ids) for (const { reject } of this.#take(id)) reject(error);
       return;

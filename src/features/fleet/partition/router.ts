@@ -17,15 +17,13 @@ import {
   type Json,
   MessageFailedError,
 } from '../../../core/kernel/index.ts';
+import type { AnswerTo } from '../../../core/kernel/queries.ts';
 import { type Contract, isContract } from '../../../core/protocol/index.ts';
-import type { ApprovalRequest } from '../../flow/approvals/approval-store.ts';
 import { findRecipient, signalSender } from '../../flow/client/chosen-ids.ts';
 import { acceptInput, acceptRetryOptions, anId, requireInputContract, inputContracts } from '../../flow/client/client.ts';
 import {
-  FLOW_ACTOR,
   type FlowAgent,
   type FlowPlan,
-  type FlowStatus,
   type Layout,
   namesUsers,
   OUTPUT_PARTITION,
@@ -41,11 +39,12 @@ import { aMessageId, deriveMessageId, calledId, warnOfConflict } from '../../flo
 import { openSigner } from '../../flow/approvals/signer.ts';
 import { notUpgraded } from '../../flow/client/user-addresses.ts';
 import { encodeValue } from '../../flow/storage/values.ts';
+import { askFlow } from '../../flow/ask.ts';
 import { unlessAborted } from '../client/abort.ts';
 import type { OutputLog } from '../subscriptions.ts';
 import { type ClusterAccess, clusterAccess } from './access.ts';
 import type { PartitionLink } from './link.ts';
-import type { PartitionRequest } from './requests.ts';
+import { type PartitionRequest, partitionActors, type PartitionRequests } from './requests.ts';
 import { ResultPoller } from './result-poller.ts';
 import { type ClaimKeys, partitionOfInput, Sender } from './sender.ts';
 import { mergeStatus } from './status.ts';
@@ -122,9 +121,9 @@ export class FleetRouter {
       cancel: (id: string, by?: OnBehalf) =>
         this.#withResolvedId('cancel', id, (resolvedId) => this.#cancel(resolvedId, by?.person)),
       settled: () => this.#settled(),
-      status: async () => mergeStatus(await this.#askAllPartitions<FlowStatus>({ op: 'status' })),
+      status: async () => mergeStatus(await this.#askAllPartitions({ op: 'status' })),
       outputs: (after?: number, limit?: number) => this.#outputs(after, limit),
-      approvals: async () => (await this.#askAllPartitions<ApprovalRequest[]>({ op: 'approvals' })).flat(),
+      approvals: async () => (await this.#askAllPartitions({ op: 'approvals' })).flat(),
       deadLetters: (after?: string) => this.#deadLetters(after),
       retry: (letter: string, options?: RetryOptions) => this.#retry(letter, options),
     };
@@ -249,17 +248,17 @@ export class FleetRouter {
    * partition is tried first, since it forwards the request to wherever an input is handled. The others are tried because a
    * retried dead letter, or a message that a handler emitted, can be in any partition.
    */
-  async #sendWhereUnfinished(id: string, request: PartitionRequest): Promise<boolean> {
+  async #sendWhereUnfinished(id: string, request: PartitionRequest<'signal' | 'cancel'>): Promise<boolean> {
     const home = await this.#homePartition(id);
     // A partition writes a signal to its journal even if it rejects it. If the fleet spans regions, first ask whether the
     // partition would accept the signal, so that its data stays out of other regions.
     const isCrossRegionSignal =
       request.op === 'signal' && this.#link.all.some((partition) => this.#link.crossesRegions(0, partition));
-    const question = { op: 'ask', room: FLOW_ACTOR, question: { ask: 'takes-signal', id } } as const;
     for (const partition of [home, ...this.#link.all.filter((other) => other !== home)]) {
-      const ask = (asked: PartitionRequest): Promise<boolean | null> =>
+      const ask = <Op extends keyof PartitionRequests>(asked: PartitionRequest<Op>) =>
         partition === home ? this.#link.requestUntilAnswered(partition, asked) : this.#link.request(partition, asked);
-      if ((!isCrossRegionSignal || (await ask(question)) !== false) && (await ask(request)) === true) return true;
+      if (isCrossRegionSignal && (await askFlow(partitionActors(ask), { ask: 'takes-signal', id })) === false) continue;
+      if (await ask(request)) return true;
     }
     return false;
   }
@@ -271,9 +270,7 @@ export class FleetRouter {
   async #settled(): Promise<void> {
     for (let before = ''; ;) {
       const received = (
-        await Promise.all(
-          this.#link.all.map((partition) => this.#link.requestUntilAnswered<number>(partition, { op: 'settled' })),
-        )
+        await Promise.all(this.#link.all.map((partition) => this.#link.requestUntilAnswered(partition, { op: 'settled' })))
       ).join();
       if (received === before) return;
       before = received;
@@ -282,7 +279,7 @@ export class FleetRouter {
 
   async #deadLetters(after: string | undefined): Promise<host.DeadLetter[]> {
     checkArgument('deadLetters', 'after', after, is.optional(is.text));
-    const letters = (await this.#askAllPartitions<host.DeadLetter[]>({ op: 'dead-letters', after })).flat();
+    const letters = (await this.#askAllPartitions({ op: 'dead-letters', after })).flat();
     // A node of an earlier release ignores `after`.
     if (after !== undefined && letters.some(({ key }) => compareKeys(key, after) <= 0))
       throw notUpgraded('dead letters cannot be read in pages yet');
@@ -307,7 +304,7 @@ export class FleetRouter {
     const outputs: FlowOutput[] = [];
     while (outputs.length < limit) {
       const from = outputs.at(-1)?.number ?? Math.min(Math.max(0, after), Number.MAX_SAFE_INTEGER);
-      const page = await this.#link.request<FlowOutput[]>(OUTPUT_PARTITION, {
+      const page = await this.#link.request(OUTPUT_PARTITION, {
         op: 'outputs',
         after: from,
         limit: limit - outputs.length,
@@ -328,7 +325,7 @@ export class FleetRouter {
       },
       read: async (after, wait, signal) => {
         if (!wait) await this.#flushOutputs();
-        const page = link.requestUntilAnswered<FlowOutput[]>(OUTPUT_PARTITION, { op: 'read', after, wait });
+        const page = link.requestUntilAnswered(OUTPUT_PARTITION, { op: 'read', after, wait });
         return unlessAborted(page, signal).catch((error: unknown) => (signal?.aborted === true ? [] : Promise.reject(error)));
       },
       acknowledge: (name, number) => link.requestUntilAnswered(OUTPUT_PARTITION, { op: 'acknowledge', name, number }),
@@ -340,8 +337,10 @@ export class FleetRouter {
     await this.#askAllPartitions({ op: 'flush-outputs' });
   }
 
-  #askAllPartitions<T>(request: PartitionRequest): Promise<T[]> {
-    return Promise.all(this.#link.all.map((partition) => this.#link.request<T>(partition, request)));
+  #askAllPartitions<Op extends keyof PartitionRequests>(
+    request: PartitionRequest<Op>,
+  ): Promise<AnswerTo<PartitionRequests, Op>[]> {
+    return Promise.all(this.#link.all.map((partition) => this.#link.request(partition, request)));
   }
 
   async #homePartition(id: string): Promise<number> {

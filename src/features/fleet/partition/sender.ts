@@ -27,7 +27,7 @@ import { idempotencyKeyForName } from '../../flow/client/client.ts';
 import { userOfInput } from '../../flow/client/user-addresses.ts';
 import { decodeError } from '../client/wire.ts';
 import type { PartitionLink } from './link.ts';
-import { takeBatch, type PartitionReply, type SentInput } from './requests.ts';
+import { takeBatch, type SentInput } from './requests.ts';
 
 const BATCH_MAX = 512;
 
@@ -223,7 +223,7 @@ export class Sender {
     closed.addEventListener('abort', onClosed);
     this.#inFlight.set(batch, retries);
     try {
-      const outcomes = await this.#link.requestUntilAnswered<PartitionReply<Receipt>[]>(partition, request, retries.signal);
+      const outcomes = await this.#link.requestUntilAnswered(partition, request, retries.signal);
       for (const [i, outcome] of outcomes.entries())
         if ('error' in outcome) batch[i]!.reject(decodeError(outcome.error));
         else batch[i]!.resolve(outcome.value);

@@ -4,9 +4,11 @@
  * `again` (cannot be served now). After `pending` or `again`, the sender repeats the request.
  */
 import { flow as contracts } from '../../../core/contracts/index.ts';
-import { OverloadedError, SkeinError } from '../../../core/kernel/index.ts';
+import { OverloadedError, SkeinError, type Json } from '../../../core/kernel/index.ts';
 import type { Contract } from '../../../core/protocol/index.ts';
 import type { Blobs, ControlAnswer, ControlRequest } from '../../../runtime/embedded/index.ts';
+import { type AsyncHandlers, dispatchRequest } from '../../../platform/ask.ts';
+import { recordValue } from '../../../core/ports/tables.ts';
 import type { FlowClient } from '../../flow/client/client.ts';
 import {
   AdvanceIntent,
@@ -14,15 +16,16 @@ import {
   type FlowStatus,
   OUTPUT_PARTITION,
   STATE_TABLE,
-  type StatePart,
   statePrefix,
   type StreamTotals,
+  type TransferReceipt,
 } from '../../flow/core/index.ts';
 import { PARTS_MAX } from '../../flow/core/state.ts';
 import type { Flow, Receipt } from '../../flow/index.ts';
 import { readState } from '../../flow/storage/state-text.ts';
 import { decodeValue } from '../../flow/storage/values.ts';
 import { localMessageAccess } from '../../flow/open.ts';
+import { askFlow } from '../../flow/ask.ts';
 import { SavePositions } from '../core/index.ts';
 import { hostFlags } from '../flags/store.ts';
 import { AccessServer } from '../client/remote-access.ts';
@@ -37,6 +40,7 @@ import {
   type PartitionReply,
   type PartitionAnswer,
   type PartitionRequest,
+  type PartitionRequests,
 } from './requests.ts';
 import { ResultWatch } from './result-watch.ts';
 
@@ -110,67 +114,48 @@ export class PartitionServer {
     }
   }
 
-  async #perform(request: PartitionRequest): Promise<unknown> {
+  #perform(asked: PartitionRequest): Promise<unknown> {
     const { flow, client, log } = this.#served;
-    switch (request.op) {
-      case 'send':
-        return this.#send(request);
-      case 'message':
-        return this.#messages.answer(request);
-      case 'results':
-        return this.#results.collect(request.ids);
-      case 'transfer': {
+    const handlers: AsyncHandlers<PartitionRequests> = {
+      send: (request) => this.#send(request),
+      message: (request) => this.#messages.answer(request),
+      results: ({ ids }) => this.#results.collect(ids),
+      transfer: (request) => {
         const { from, first } = request;
         const transfers = request.transfers as unknown as Record<string, unknown>[];
-        return client.guard(() => flow.host.say(contracts.TransferIntent, { from, first, transfers }, { priority: 0 }));
-      }
-      case 'blob':
-        return receiveBlob(this.#served.blobs, request.value);
-      case 'signal':
-        return client.signal(request.id, request.name, decodeValue(request.data), request.key, request);
-      case 'cancel':
-        return client.cancel(request.id, request.key, request.person);
-      case 'advance-canary':
-        return client.guard(() => flow.host.say(AdvanceIntent, request.advance, { priority: 0 }));
-      case 'charge':
-        return client.charge(request.charge, request.key);
-      case 'retry':
-        return client.retry(request.letter, request.options, request.key);
-      case 'flag':
-        return client.guard(() => hostFlags(Promise.resolve(flow)).change(request.change, request.token));
-      case 'positions':
-        return client.guard(() => flow.host.say(SavePositions, request.change));
-      case 'ask':
-        return client.guard(() => flow.host.ask(request.room, request.question));
-      case 'state':
-        return client.guard(() => this.#state(request.owner));
-      case 'user':
-        return client.guard(() => this.#jobs.answer(request, () => askOpenPartition(flow.host, request.task)));
-      case 'status':
-        return this.status();
-      case 'settled':
-        return this.#settled();
-      case 'approvals':
-        return flow.approvals();
-      case 'dead-letters':
-        return flow.deadLetters(request.after);
-      case 'flush-outputs':
-        // Waits until this partition's outputs have arrived in the partition that holds the output log.
-        return client.transferred([OUTPUT_PARTITION]);
-      case 'outputs':
-        return takeBatch(await flow.outputs(request.after, request.limit));
-      case 'start':
-        return log.start(request.name, request.from);
-      case 'read':
-        return takeBatch(await log.read(request.after, request.wait));
-      case 'acknowledge':
-        return log.acknowledge(request.name, request.number);
-      default:
-        throw new SkeinError('unsupported', 'the partition runs a version of Skein that does not support this request');
-    }
+        return client.guard(() =>
+          flow.host.say(contracts.TransferIntent, { from, first, transfers }, { priority: 0 }),
+        ) as Promise<Json & TransferReceipt>;
+      },
+      blob: ({ value }) => receiveBlob(this.#served.blobs, value),
+      signal: (request) => client.signal(request.id, request.name, decodeValue(request.data), request.key, request),
+      cancel: ({ id, key, person }) => client.cancel(id, key, person),
+      'advance-canary': ({ advance }) => client.guard(() => flow.host.say(AdvanceIntent, advance, { priority: 0 })),
+      charge: ({ charge, key }) => client.charge(charge, key),
+      retry: ({ letter, options, key }) => client.retry(letter, options, key),
+      flag: ({ change, token }) => client.guard(() => hostFlags(Promise.resolve(flow)).change(change, token)),
+      positions: ({ change }) => client.guard(() => flow.host.say(SavePositions, change)),
+      ask: ({ room, question }) => client.guard(() => flow.host.ask(room, question)),
+      state: ({ owner }) => client.guard(() => this.#state(owner)),
+      user: (request) => client.guard(() => this.#jobs.answer(request, () => askOpenPartition(flow.host, request.task))),
+      status: () => this.status(),
+      settled: () => this.#settled(),
+      approvals: () => flow.approvals(),
+      'dead-letters': ({ after }) => flow.deadLetters(after),
+      // Waits until this partition's outputs have arrived in the partition that holds the output log.
+      'flush-outputs': () => client.transferred([OUTPUT_PARTITION]),
+      outputs: async ({ after, limit }) => takeBatch(await flow.outputs(after, limit)),
+      start: ({ name, from }) => log.start(name, from),
+      read: async ({ after, wait }) => takeBatch(await log.read(after, wait)),
+      acknowledge: ({ name, number }) => log.acknowledge(name, number),
+    };
+
+    return dispatchRequest<PartitionRequests, typeof asked.op>(asked.op, asked, handlers, () => {
+      throw new SkeinError('unsupported', 'the partition runs a version of Skein that does not support this request');
+    });
   }
 
-  async #send({ inputs, via }: Extract<PartitionRequest, { op: 'send' }>): Promise<PartitionReply<Receipt>[]> {
+  async #send({ inputs, via }: Omit<PartitionRequest<'send'>, 'op'>): Promise<PartitionReply<Receipt>[]> {
     const { client } = this.#served;
     const outcomes = await Promise.all(
       inputs.map((input): Promise<PartitionReply<Receipt>> => {
@@ -202,19 +187,19 @@ export class PartitionServer {
     }
   }
 
-  async #state(owner: string): Promise<unknown> {
+  async #state(owner: string): Promise<Json> {
     const { flow, blobs } = this.#served;
     const records = await flow.host.read(FLOW_ACTOR, { table: STATE_TABLE, prefix: statePrefix(owner), limit: PARTS_MAX });
     const { text } = await readState(
       blobs,
-      records.map(({ value }) => value as StatePart),
+      records.map(({ value }) => recordValue(STATE_TABLE, value)),
       `the state of ${owner}`,
     );
-    return JSON.parse(text ?? 'null');
+    return JSON.parse(text ?? 'null') as Json;
   }
 
   #totals(): Promise<StreamTotals> {
     const { client, flow } = this.#served;
-    return client.guard(() => flow.host.ask(FLOW_ACTOR, { ask: 'streams' }) as Promise<StreamTotals>);
+    return client.guard(() => askFlow(flow.host, { ask: 'streams' }));
   }
 }

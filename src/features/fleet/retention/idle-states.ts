@@ -1,7 +1,8 @@
 /** Finds the states whose keys have had no message for `idleStateMs`, and asks their partitions to delete them. */
-import { DEAD_TABLE, type DeadLetter, HOST_ACTOR } from '../../../core/contracts/host.ts';
+import { DEAD_TABLE, HOST_ACTOR } from '../../../core/contracts/host.ts';
 import type { Json } from '../../../core/kernel/index.ts';
 import type { StoredWrite } from '../../../core/ports/index.ts';
+import { parseRecordValue } from '../../../core/ports/tables.ts';
 import type { ErasableStore } from '../../../runtime/embedded/store/erasable.ts';
 import {
   FLOW_ACTOR,
@@ -77,7 +78,7 @@ function* ownersOfEnvelope(write: StoredWrite, agents: readonly FlowAgent[]): Ge
   if (envelope === null) return;
   const { type, correlation } = envelope;
   const data = envelope.data as Json;
-  const original = write.table === DEAD_TABLE ? (JSON.parse(write.value) as DeadLetter).resume?.message : undefined;
+  const original = write.table === DEAD_TABLE ? parseRecordValue(DEAD_TABLE, write.value).resume?.message : undefined;
   for (const { name, takes } of agents)
     for (const contract of takes.filter((one) => one.type === type)) {
       const { user } = withUser({ data, correlation, ...userFromSession(envelope) }, contract);

@@ -6,7 +6,6 @@ import {
   FLOW_ACTOR,
   hashStateOwner,
   STATE_TABLE,
-  type StatePart,
   statePrefix,
   VIEW_TABLE,
 } from '../../flow/core/index.ts';
@@ -14,6 +13,7 @@ import { threadOwner, type ThreadPlace, threadPrefix } from '../../flow/core/thr
 import { scanRecords } from '../users/user-data.ts';
 import { readState } from '../../flow/storage/state-text.ts';
 import { getField, isId } from '../../../core/kernel/index.ts';
+import { parseRecordValue } from '../../../core/ports/tables.ts';
 
 /** Yields the keys of a thread's views in `VIEW_TABLE`. */
 export async function* threadViews(store: ErasableStore, owner: string): AsyncGenerator<string> {
@@ -22,7 +22,7 @@ export async function* threadViews(store: ErasableStore, owner: string): AsyncGe
   const pageKey = /\/"([0-9a-f]{40})"$/.exec(owner)?.[1];
   // The turns of Skein 0.4.0 are found only by the state, and by a page's attribute.
   const records = scanRecords(store, [FLOW_ACTOR, STATE_TABLE], statePrefix(owner));
-  const parts = await Array.fromAsync(records, ({ value }) => JSON.parse(value) as StatePart);
+  const parts = await Array.fromAsync(records, ({ value }) => parseRecordValue(STATE_TABLE, value));
   const state: unknown = JSON.parse((await readState(store.blobs, parts, 'a chat')).text ?? '[]');
   for (const id of Array.isArray(state) ? state.map((entry) => getField(entry, 'id')) : [])
     if (typeof id === 'string' && isId(id)) yield* unlessInThread(store, `${id}/${agent}`);

@@ -1,5 +1,6 @@
 /** Deletes old records of daily spending. Those that name an end user last as long as the history, and totals at least a year. */
-import { dayPrefix, FLOW_ACTOR, SPENDING_TABLE, type SpendingRecord, USER_SPENDING_TABLE } from '../../flow/core/index.ts';
+import { parseRecordValue } from '../../../core/ports/tables.ts';
+import { dayPrefix, FLOW_ACTOR, SPENDING_TABLE, USER_SPENDING_TABLE } from '../../flow/core/index.ts';
 import { scanRecords } from '../users/user-data.ts';
 import type { ExpiringPartition } from './partition.ts';
 
@@ -15,7 +16,7 @@ export async function expireSpending(partitions: readonly ExpiringPartition[], m
       const keys: string[] = [];
       for await (const { key, value } of scanRecords(store, [FLOW_ACTOR, table])) {
         if (key.slice(0, lastDay.length) > lastDay) break;
-        if ((JSON.parse(value) as SpendingRecord).at < before && keys.push(key) === BATCH)
+        if (parseRecordValue(SPENDING_TABLE, value).at < before && keys.push(key) === BATCH)
           await expire({ spending: { table, keys: keys.splice(0) } });
       }
       if (keys.length > 0) await expire({ spending: { table, keys } });

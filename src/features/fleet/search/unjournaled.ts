@@ -5,7 +5,8 @@
  */
 import { decisionsAmong } from '../../../platform/host-decisions.ts';
 import type { SearchTables } from '../../../runtime/embedded/store/search/search-tables.ts';
-import { FLOW_ACTOR, ITEM_TABLE, type ItemRecord } from '../../flow/core/index.ts';
+import { recordValue } from '../../../core/ports/tables.ts';
+import { FLOW_ACTOR, ITEM_TABLE } from '../../flow/core/index.ts';
 import type { PartitionReader } from '../inspect/source.ts';
 import { IndexBatch } from './batch.ts';
 import { itemEntry } from './commits.ts';
@@ -26,7 +27,7 @@ export async function indexWithoutJournal(partition: PartitionReader, tables: Se
     }
   }
   for (const { key, value } of items)
-    found.push({ at: (value as unknown as ItemRecord).at, id: key.slice(-32), entry: itemEntry(key, value, new Map()) });
+    found.push({ at: recordValue(ITEM_TABLE, value).at, id: key.slice(-32), entry: itemEntry(key, value, new Map()) });
   const batch = new IndexBatch([], 0);
   for (const { at, id, entry } of found.toSorted((a, b) => a.at - b.at)) batch.put(at, id, entry);
   await tables.write({ revision: 0, at: 0, state: '', ...batch.changes(secret, 0) });

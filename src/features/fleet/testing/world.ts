@@ -9,6 +9,7 @@ import { basename, dirname, join } from 'node:path';
 import { type Random, seededRandom, SkeinError } from '../../../core/kernel/index.ts';
 import { hostAddress } from '../../../platform/host-address.ts';
 import type { RecordWrite } from '../../../core/ports/index.ts';
+import { parseRecordValue } from '../../../core/ports/tables.ts';
 import { blobPath, type Blobs, openOperator } from '../../../runtime/embedded/index.ts';
 import { EPOCH, Oscillator, SimStore } from '../../../runtime/simulation/index.ts';
 import { setUpApprovals } from '../../flow/approvals/approval-setup.ts';
@@ -228,7 +229,7 @@ export class World {
     for (const { table, key, value } of writes) {
       if (table !== APPROVAL_TABLE) continue;
       if (value === null) this.#approvals.delete(key);
-      else this.#approvals.set(key, JSON.parse(value) as ApprovalRecord);
+      else this.#approvals.set(key, parseRecordValue(APPROVAL_TABLE, value));
     }
     this.#machine.approvals.onCommitted(writes, loaded);
   }

@@ -1,7 +1,8 @@
 /** Finds where a JetStream source continues, and gives it a durable consumer. */
 import type { ConsumerInfo, JetStreamManager, StreamAPI, StreamInfo } from '@nats-io/jetstream';
 import { sha256Hex } from '../../../core/kernel/index.ts';
-import { CURSOR_ACTOR, type SourcePosition } from '../core/index.ts';
+import type { SourcePosition } from '../core/index.ts';
+import { askCursor } from '../ask.ts';
 import type { Position } from './positions.ts';
 import type { SourceSession } from './source-session.ts';
 import { describeInheritedGap, formatMark, parseMark, reportSkipToLatest } from './start-mark.ts';
@@ -38,9 +39,7 @@ export async function prepareSource(
   } else if (stored !== undefined) position = { ...stored, log };
 
   const isLegacy = stored === undefined || stored.isShared;
-  const legacy = isLegacy
-    ? ((await session.fleet.methods.host.ask(CURSOR_ACTOR, legacyCursor(name, log))) as number | null)
-    : null;
+  const legacy = isLegacy ? await askCursor(session.fleet.methods.host, legacyCursor(name, log)) : null;
   const mark = parseMark(existing?.config.description);
   const startAt = (offset: number, isInherited = false): Position => ({
     ...position,

@@ -1,13 +1,12 @@
 /** Decides how a Kafka sink maps keys to partitions, and remembers it: another mapping would move keys that have records. */
 import { sha256Hex } from '../../../core/kernel/index.ts';
-import { CURSOR_ACTOR } from '../core/index.ts';
+import { askCursor } from '../ask.ts';
 import type { ConnectionContext } from './connection-context.ts';
 import type { KafkaSink, Partitioner } from './types.ts';
 
 /** Call it before the sink's cursor is created. A cursor without a stored choice is that of a sink of Skein 0.3.0. */
 export async function choosePartitioner(sink: KafkaSink, { name, label, fleet, warn }: ConnectionContext): Promise<Partitioner> {
-  const readCursor = async (cursor: string): Promise<number | null> =>
-    (await fleet.methods.host.ask(CURSOR_ACTOR, cursor)) as number | null;
+  const readCursor = async (cursor: string): Promise<number | null> => await askCursor(fleet.methods.host, cursor);
   // The choice is stored as a cursor, which every release can read. A cursor only advances, so odd stands for `kafka`.
   const marker = `skein-partitioner-${sha256Hex(name).slice(0, 24)}`;
   const count = await readCursor(marker);

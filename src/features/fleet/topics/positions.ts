@@ -5,7 +5,8 @@
 import { sha256Hex } from '../../../core/kernel/index.ts';
 import type { Origin } from '../../flow/core/index.ts';
 import type { StartedFleet } from '../backend.ts';
-import { POSITION_ACTOR, type SourcePosition, type SourceStart } from '../core/index.ts';
+import type { SourcePosition, SourceStart } from '../core/index.ts';
+import { askPositions } from '../ask.ts';
 
 const SAVE_MAX = 500; // keeps a message small, however many partitions a topic has
 
@@ -24,7 +25,7 @@ export class Positions {
 
   static async load(fleet: StartedFleet, name: string): Promise<Positions> {
     const source = sha256Hex(name).slice(0, 16);
-    return new Positions(fleet, source, (await fleet.methods.host.ask(POSITION_ACTOR, source)) as SourcePosition[]);
+    return new Positions(fleet, source, await askPositions(fleet.methods.host, source));
   }
 
   /** Whether the cluster has a node of Skein 0.3.0, which would continue at the broker's position if it took over. */

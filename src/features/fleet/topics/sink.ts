@@ -4,14 +4,14 @@
  */
 import { getField, sha256Hex } from '../../../core/kernel/index.ts';
 import { userHash } from '../../../core/protocol/user-key.ts';
-import { FLOW_ACTOR, type FlowStatus } from '../../flow/core/index.ts';
 import { NonRetryableError } from '../../flow/open.ts';
+import { askFlow } from '../../flow/ask.ts';
 import type { StartedFleet } from '../backend.ts';
-import { CURSOR_ACTOR } from '../core/index.ts';
 import { connectorName } from '../names.ts';
 import type { LoggedOutput } from '../subscriptions.ts';
 import type { FleetDefinition } from '../types.ts';
 import { copyUnlessErasing } from '../users/erasure-fence.ts';
+import { askCursor } from '../ask.ts';
 import { jetStreamPublisher } from './jetstream-sink.ts';
 import { kafkaPublisher } from './kafka-sink.ts';
 import { choosePartitioner } from './partitioner.ts';
@@ -37,8 +37,8 @@ export class SinkRunner {
   /** Counts the outputs after the cursor, of any contract. It needs no connection, so the lag also grows during an outage. */
   async progress(): Promise<{ lag: number }> {
     const { host } = this.#fleet.methods;
-    const { first, last } = ((await host.ask(FLOW_ACTOR, { ask: 'status' })) as FlowStatus).outputs;
-    const cursor = Math.max(((await host.ask(CURSOR_ACTOR, this.#name)) as number | null) ?? 0, first - 1);
+    const { first, last } = (await askFlow(host, { ask: 'status' })).outputs;
+    const cursor = Math.max((await askCursor(host, this.#name)) ?? 0, first - 1);
     // The cursor stays before erased outputs until another output follows them.
     const [next] = cursor < last ? await this.#fleet.methods.outputs(cursor, 1) : [];
     return { lag: next === undefined ? 0 : Math.max(0, last + 1 - next.number) };

@@ -26,12 +26,12 @@ export async function eraseInCalledFleets(
   const notCalled = new Set<string>();
   const follow = async (fleet: string): Promise<void> => {
     reached.add(fleet);
-    const results = (await others.ask(fleet, {
+    const results = await others.ask(fleet, {
       do: 'follow',
       erasure: { user, at, ...(common === true && { common }) },
       by,
       via: [...reached],
-    })) as UserErasure[] | typeof NOT_CALLED;
+    });
     if (results === NOT_CALLED) return void notCalled.add(fleet);
     const total = (field: keyof ErasedCounts): number => results.reduce((sum, one) => sum + one[field], 0);
     const messages = total('messages');

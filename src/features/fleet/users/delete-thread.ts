@@ -7,9 +7,11 @@
 import { randomUUID } from 'node:crypto';
 import { setTimeout as sleep } from 'node:timers/promises';
 import { DEAD_TABLE } from '../../../core/contracts/host.ts';
-import { errorMessage, getField, type Json, SkeinError } from '../../../core/kernel/index.ts';
+import { errorMessage, getField, type Json, SkeinError, type AnswerTo } from '../../../core/kernel/index.ts';
 import type { ErasableStore } from '../../../runtime/embedded/store/erasable.ts';
 import { partContents } from '../../../runtime/embedded/store/history/journal-parts.ts';
+import { dispatchRequest } from '../../../platform/ask.ts';
+import { parseRecordValue } from '../../../core/ports/tables.ts';
 import { TOOL_AGENT } from '../../flow/core/approvals.ts';
 import {
   decodeMessageRecord,
@@ -18,7 +20,6 @@ import {
   hashStateOwner,
   PAYLOAD_TABLE,
   STATE_TABLE,
-  type StatePart,
   statePrefix,
   USER_TABLE,
   userPrefix,
@@ -27,16 +28,13 @@ import type { ThreadDeletion } from '../../flow/storage/thread-queries.ts';
 import { readState } from '../../flow/storage/state-text.ts';
 import { noteId } from './erasure-file.ts';
 import { idsOfRecord } from './ownership.ts';
-import type { ChatNote, Holders, PartitionTask, Subject, ThreadTask } from './types.ts';
+import type { ChatNote, Holders, PartitionTask, Subject, ThreadTask, PartitionTasks, ThreadPhases, ChatState } from './types.ts';
 import { readLinks, scanRecords, UserData } from './user-data.ts';
 
 const STOP_MS = 30_000;
 const POLL_MS = 50;
 const BATCH = 100;
 const MARK = 'deleted-chat/';
-
-/** A state that has turns of a deleted chat. `own` are those that are known to be the user's. */
-type ChatState = Readonly<{ owner: string; isShared: boolean; own: readonly string[] }>;
 
 /** `earlier` is the note of the deletion that this one repeats. */
 export async function deleteThread(
@@ -45,10 +43,12 @@ export async function deleteThread(
   earlier?: ChatNote,
   waitMs: number = STOP_MS,
 ): Promise<void> {
-  const askAll = <T>(task: PartitionTask): Promise<T[]> =>
-    Promise.all(partitions.map((partition) => partition.ask(task) as Promise<T>));
+  const askAll = <Name extends keyof PartitionTasks>(task: PartitionTask<Name>) =>
+    Promise.all(partitions.map((partition) => partition.ask<Name>(task)));
+  const runPhase = <Phase extends keyof ThreadPhases>(task: ThreadTask<Phase>) =>
+    askAll({ do: 'thread', ...task }) as Promise<AnswerTo<ThreadPhases, Phase>[]>;
   // A sender can put any id into their chat, as that of an unfinished turn.
-  const given = { ...asked, ids: (await askAll<string[]>({ do: 'thread', phase: 'own', deletion: asked })).flat() };
+  const given = { ...asked, ids: (await runPhase({ phase: 'own', deletion: asked })).flat() };
   const until = performance.now() + waitMs;
   const repeat = async (isDone: () => Promise<boolean>): Promise<void> => {
     for (let round = 0; !(await isDone()); round++) {
@@ -60,10 +60,10 @@ export async function deleteThread(
     }
   };
   await repeat(async () => {
-    const stopped = await askAll<{ readonly open: readonly string[] }>({ do: 'stop', subject: toSubject(given) });
+    const stopped = await askAll({ do: 'stop', subject: toSubject(given) });
     return stopped.every(({ open }) => open.length === 0);
   });
-  const ids = [...new Set((await askAll<string[]>({ do: 'thread', phase: 'note', deletion: given })).flat())];
+  const ids = [...new Set((await runPhase({ phase: 'note', deletion: given })).flat())];
   if (ids.length + asked.ids.length === 0) return;
   const deletion = { ...given, ids };
   const { state, at } = toSubject(deletion);
@@ -73,9 +73,9 @@ export async function deleteThread(
   const noteOnNodes = (): Promise<unknown> =>
     Promise.all(nodes.filter(({ isDown }) => isDown !== true).map((node) => node.ask({ do: 'note-chat', chat })));
   await noteOnNodes();
-  await repeat(async () => (await askAll<boolean>({ do: 'thread', phase: 'states', deletion })).every(Boolean));
-  const erased = await askAll<{ readonly blobs: readonly string[] }>({ do: 'erase', subject });
-  await askAll({ do: 'thread', phase: 'finish', deletion, blobs: erased.flatMap(({ blobs }) => blobs), at, note: noteId(chat) });
+  await repeat(async () => (await runPhase({ phase: 'states', deletion })).every(Boolean));
+  const erased = await askAll({ do: 'erase', subject });
+  await runPhase({ phase: 'finish', deletion, blobs: erased.flatMap(({ blobs }) => blobs), at, note: noteId(chat) });
   // This raises the log's version again, because a backup from the middle of the deletion still has the chat.
   if (isCluster) await noteOnNodes();
 }
@@ -88,7 +88,7 @@ export async function repeatDeletions(holders: Holders, chats: readonly ChatNote
     try {
       // A stopped fleet cannot cancel a turn, and then needs the note at its next start.
       if (!isRunning) await nodes[0]!.ask({ do: 'note-chat', chat });
-      const found = partitions.map((partition) => partition.ask({ do: 'chat-states', chat }) as Promise<ChatState[]>);
+      const found = partitions.map((partition) => partition.ask({ do: 'chat-states', chat }));
       const states = (await Promise.all(found)).flat();
       // Only a handler can change a state that others use, so this is the message that `chatStore` sends.
       for (const { owner, own } of states.filter(({ isShared }) => isShared)) {
@@ -111,7 +111,7 @@ export async function repeatDeletions(holders: Holders, chats: readonly ChatNote
 /** As in `completeErasures`, a partition that was added later need not have the deletions from before its own first one. */
 export async function findUndeletedChats(partitions: Holders['partitions'], chats: readonly ChatNote[]): Promise<ChatNote[]> {
   if (chats.length === 0) return [];
-  const lists = await Promise.all(partitions.map((partition) => partition.ask({ do: 'deleted-chats' }) as Promise<string[]>));
+  const lists = await Promise.all(partitions.map((partition) => partition.ask({ do: 'deleted-chats' })));
   const known = lists.map((ids, number) => ({
     ids: new Set(ids),
     first: number === 0 ? '' : (ids[0] ?? '~'),
@@ -132,7 +132,7 @@ export async function findChatStates(store: ErasableStore, { user, ids, at }: Ch
   const data = new UserData(store, { ...links, user, at }, {});
   const found: ChatState[] = [];
   for (const { owner, parts } of await data.states()) {
-    const stored = parts.map(({ value }) => JSON.parse(value) as StatePart);
+    const stored = parts.map(({ value }) => parseRecordValue(STATE_TABLE, value));
     const state: unknown = JSON.parse((await readState(store.blobs, stored, 'the state of a chat')).text ?? 'null');
     const turns = (Array.isArray(state) ? state : []).filter((turn) => Array.isArray(getField(turn, 'items')));
     const deleted = new Set(turns.map((turn) => getField(turn, 'id') as string).filter((id) => ids.includes(id)));
@@ -150,38 +150,41 @@ export async function performThreadTask(
   store: ErasableStore,
   apply: (request: ErasureRequest) => Promise<unknown>,
   task: ThreadTask,
-): Promise<unknown> {
+): Promise<AnswerTo<ThreadPhases>> {
   const { job, user, owners } = task.deletion;
-  if (task.phase === 'own') {
-    const own = new Set((await readLinks(store, user)).message);
-    return task.deletion.ids.filter((id) => own.has(id));
-  }
-  if (task.phase === 'finish') {
-    if (task.blobs.length > 0) await store.sweepBlobs(task.blobs, task.at);
-    for (const prefix of [`blob/${job}/`, userPrefix(job)]) {
-      const marks = await Array.fromAsync(
-        scanRecords(store, [FLOW_ACTOR, USER_TABLE], prefix),
-        ({ key }) => [USER_TABLE, key] as const,
-      );
-      while (marks.length > 0) await apply({ do: 'erase', user: job, records: marks.splice(0, BATCH) });
-    }
-    await apply({ do: 'erase', user: job, mark: MARK + task.note });
-    return null;
-  }
-  if (task.phase === 'states') {
-    const states: string[] = [];
-    for (const owner of owners)
-      if ((await store.records({ room: FLOW_ACTOR, table: STATE_TABLE, prefix: statePrefix(owner), limit: 1 })).length > 0)
-        states.push(owner);
-    if (states.length > 0) await apply({ do: 'erase', user, states });
-    return states.length === 0;
-  }
-  const ids = [...(await withRelated(store, task.deletion)), ...(await readLinks(store, job)).message];
-  for (let from = 0; from < ids.length; from += BATCH)
-    await Promise.all(
-      ids.slice(from, from + BATCH).map((id) => apply({ do: 'erase', user: job, mark: `${userPrefix(job)}message/${id}` })),
-    );
-  return ids;
+  return dispatchRequest<ThreadPhases, typeof task.phase>(task.phase, task, {
+    async own() {
+      const own = new Set((await readLinks(store, user)).message);
+      return task.deletion.ids.filter((id) => own.has(id));
+    },
+    async finish({ blobs, at, note }) {
+      if (blobs.length > 0) await store.sweepBlobs(blobs, at);
+      for (const prefix of [`blob/${job}/`, userPrefix(job)]) {
+        const marks = await Array.fromAsync(
+          scanRecords(store, [FLOW_ACTOR, USER_TABLE], prefix),
+          ({ key }) => [USER_TABLE, key] as const,
+        );
+        while (marks.length > 0) await apply({ do: 'erase', user: job, records: marks.splice(0, BATCH) });
+      }
+      await apply({ do: 'erase', user: job, mark: MARK + note });
+    },
+    async states() {
+      const states: string[] = [];
+      for (const owner of owners)
+        if ((await store.records({ room: FLOW_ACTOR, table: STATE_TABLE, prefix: statePrefix(owner), limit: 1 })).length > 0)
+          states.push(owner);
+      if (states.length > 0) await apply({ do: 'erase', user, states });
+      return states.length === 0;
+    },
+    async note() {
+      const ids = [...(await withRelated(store, task.deletion)), ...(await readLinks(store, job)).message];
+      for (let from = 0; from < ids.length; from += BATCH)
+        await Promise.all(
+          ids.slice(from, from + BATCH).map((id) => apply({ do: 'erase', user: job, mark: `${userPrefix(job)}message/${id}` })),
+        );
+      return ids;
+    },
+  });
 }
 
 function toSubject({ job, ids, owners }: ThreadDeletion): Subject {

@@ -8,16 +8,13 @@
  */
 /* oxlint-disable no-await-in-loop -- each round depends on the one before */
 import { setTimeout as sleep } from 'node:timers/promises';
-import type { memory } from '../../../core/contracts/index.ts';
-import { type Id, type Json, errorMessage } from '../../../core/kernel/index.ts';
+import { type Id, type Json, errorMessage, type AnswerTo, type QuestionOf } from '../../../core/kernel/index.ts';
 import { userHash, userKey } from '../../../core/protocol/user-key.ts';
+import { dispatchRequest } from '../../../platform/ask.ts';
 import { CALL_AGENT, withUser } from '../../flow/core/index.ts';
 import type { Backlog, BacklogRow, QueuedMessage } from '../backlog/table.ts';
 import { eraseInCalledFleets, NOT_CALLED } from './called-fleets.ts';
-import { learnedIds, type LedgerEntries } from './learned.ts';
-import type { NodeErased } from './node-data.ts';
-import type { Erased, Stopped } from './partition-eraser.ts';
-import type { PartitionExport } from './partition-export.ts';
+import { learnedIds } from './learned.ts';
 import { buildReport } from './report.ts';
 import { mergeTraces, NO_TRACES } from './signals.ts';
 import type {
@@ -28,16 +25,13 @@ import type {
   Holder,
   Holders,
   Links,
-  NodeTask,
-  PartitionTask,
   Subject,
-  Traces,
   UserErasure,
   UserExport,
+  FleetTasks,
 } from './types.ts';
 import { deleteThread, repeatDeletions } from './delete-thread.ts';
-
-type TracedLinks = Links & { readonly traces?: Traces };
+import { amendMemory, listMemories } from './memories.ts';
 
 const STOP_MS = 10_000;
 const POLL_MS = 50;
@@ -87,23 +81,18 @@ async function runPhases(holders: Holders, erasure: ErasureNote, options: EraseO
   // A step that is still running must be able to store its result, or its compensation would be lost. So the repeated erasure
   // collects the blobs. A node of an earlier release answers null.
   const collect = { do: 'note', erasure, phase: 'blobs' } as const;
-  const recentBlobs = open.length > 0 ? [] : await requests.all<string[] | null, NodeTask>(nodes, collect);
+  const recentBlobs = open.length > 0 ? [] : await requests.all(nodes, collect);
   const stoppedAt = Date.now();
   const { subject, gaps } = await addTraces(requests, partitions, stopped);
   // The called fleets come first, because they may still answer this fleet's shard.
   const others = await eraseInCalledFleets(holders, subject, by, via ?? []);
   const { reader, sender } = subject.traces ?? NO_TRACES;
   // The memory must know what the history shows before that history is erased.
-  const learned = learnedIds(
-    await requests.all<LedgerEntries, PartitionTask>(partitions, { do: 'export', subject, only: 'learned' }),
-  );
+  const learned = learnedIds(await requests.all(partitions, { do: 'export', subject, only: 'learned' }));
   if (learned.length > 0) await requests.all(nodes, { do: 'note', erasure, learned });
   const [erased, nodeResults] = await Promise.all([
-    requests.all<Erased, PartitionTask>(partitions, { do: 'erase', subject }),
-    requests.all<NodeErased, NodeTask>(nodes, {
-      do: 'erase',
-      subject: { ...subject, cause: [...subject.cause, ...reader, ...sender] },
-    }),
+    requests.all(partitions, { do: 'erase', subject }),
+    requests.all(nodes, { do: 'erase', subject: { ...subject, cause: [...subject.cause, ...reader, ...sender] } }),
   ]);
   const left = [...new Set([...erased, ...nodeResults, others].flatMap(({ unreached }) => unreached)), ...gaps];
   if (recentBlobs.some((one) => one == null)) left.push(EARLIER_NODE);
@@ -112,7 +101,7 @@ async function runPhases(holders: Holders, erasure: ErasureNote, options: EraseO
   const outcome =
     open.length > 0 || requests.hasFailed(partitions) ? 'open' : left.length + requests.problems.length > 0 ? 'left' : 'erased';
   const finish = { do: 'finish', subject, blobs, stoppedAt, outcome, by } as const;
-  const finished = await requests.all<string[] | null, PartitionTask>(partitions, finish);
+  const finished = await requests.all(partitions, finish);
   left.push(...new Set(finished.flatMap((notes) => notes ?? [])));
   const total = (field: 'records' | 'journaled' | 'entries'): number => erased.reduce((sum, one) => sum + one[field], 0);
   return {
@@ -133,12 +122,8 @@ export async function exportUser(holders: Holders, id: string): Promise<UserExpo
   const user = userHash(userKey(id));
   const linked = await collectSubject(requests, holders.partitions, { user, at: Date.now() }, []);
   const { subject, gaps } = await addTraces(requests, holders.partitions, linked);
-  const parts = await requests.all<PartitionExport, PartitionTask>(holders.partitions, { do: 'export', subject });
-  const memories = await requests.all<memory.EngramRecord[], NodeTask>(holders.nodes, {
-    do: 'export',
-    user,
-    learned: learnedIds(parts),
-  });
+  const parts = (await requests.all(holders.partitions, { do: 'export', subject })).filter((part) => 'records' in part);
+  const memories = await requests.all(holders.nodes, { do: 'export', user, learned: learnedIds(parts) });
   const queued = [...(await findBackloggedMessages(holders, user)).values()].flat();
   const records: Record<string, ExportedRecord[]> = {};
   for (const [table, found] of parts.flatMap((part) => Object.entries(part.records)))
@@ -170,12 +155,26 @@ export async function exportUser(holders: Holders, id: string): Promise<UserExpo
   };
 }
 
-export async function performFleetTask(holders: Holders, task: FleetTask, isRunning: boolean): Promise<unknown> {
-  if (task.do === 'signal-contract') return holders.partitions[0]!.ask(task);
-  if (task.do === 'memories' || task.do === 'amend') return (await import('./memories.ts')).performMemoryTask(holders, task);
-  if (task.do === 'delete-thread') return deleteThread(holders, task.deletion);
-  if (task.do === 'repeat') return repeatErasures(holders, task, isRunning);
-  const { erasure, by, via } = task;
+export async function performFleetTask<Name extends keyof FleetTasks>(
+  holders: Holders,
+  task: FleetTask<Name>,
+  isRunning: boolean,
+): Promise<AnswerTo<FleetTasks, Name>> {
+  return dispatchRequest<FleetTasks, Name>(task.do, task, {
+    'signal-contract': ({ type, field }) => holders.partitions[0]!.ask({ do: 'signal-contract', type, field }),
+    memories: ({ user, ids }) => listMemories(holders, user, ids),
+    amend: (amendment) => amendMemory(holders, amendment),
+    'delete-thread': ({ deletion }) => deleteThread(holders, deletion),
+    repeat: (notes) => repeatErasures(holders, notes, isRunning),
+    follow: ({ erasure, by, via }) => followErasure(holders, erasure, { by, isRunning, via }),
+  });
+}
+
+async function followErasure(
+  holders: Holders,
+  erasure: ErasureNote,
+  options: EraseOptions,
+): Promise<AnswerTo<FleetTasks, 'follow'>> {
   const complete = await completeErasures(holders.partitions);
   // The caller may be repeating an old erasure after a restore, which must not erase what the user has done here since.
   if (complete.some(({ user, at }) => user === erasure.user && at >= erasure.at)) return [];
@@ -185,7 +184,7 @@ export async function performFleetTask(holders: Holders, task: FleetTask, isRunn
   const results: UserErasure[] = [];
   for (const user of aliased.message.length === 0 ? [erasure.user] : [alias, erasure.user])
     if (!(await mayBeOtherPerson(holders, { ...erasure, user })))
-      results.push(await eraseUser(holders, { ...erasure, user }, { by, isRunning, via }));
+      results.push(await eraseUser(holders, { ...erasure, user }, options));
   return results.length === 0 ? NOT_CALLED : results;
 }
 
@@ -198,7 +197,7 @@ async function mayBeOtherPerson(holders: Holders, erasure: ErasureNote): Promise
   // Only the history shows the calls that 0.3.0 accepted.
   if (isCalled(linked) || isCalled((await addTraces(requests, holders.partitions, linked)).subject)) return false;
   if (requests.hasFailed(holders.partitions)) throw new Error(requests.problems[0]);
-  const memories = await requests.all<memory.EngramRecord[], NodeTask>(holders.nodes, { do: 'export', user });
+  const memories = await requests.all(holders.nodes, { do: 'export', user });
   const queued = [...(await findBackloggedMessages(holders, user)).values()];
   return linked.message.length + memories.flat().length + queued.flat().length > 0;
 }
@@ -226,7 +225,7 @@ export async function repeatErasures(
  * first one and than its `since`, because it may have been added to the fleet after them.
  */
 export async function completeErasures(partitions: Holders['partitions']): Promise<ErasureNote[]> {
-  const [first = [], ...others] = (await Promise.all(partitions.map((one) => one.ask({ do: 'erasures' })))) as ErasureNote[][];
+  const [first = [], ...others] = await Promise.all(partitions.map((one) => one.ask({ do: 'erasures' })));
   const known = others.map((notes, index) => ({
     times: new Set(notes.map(({ at }) => at)),
     since: Math.min(notes[0]?.at ?? Infinity, partitions[index + 1]!.since ?? Infinity),
@@ -261,7 +260,7 @@ async function stopWork(
   const until = performance.now() + waitMs;
   for (let previousQuietCount = -1; ;) {
     const subject = await collectSubject(requests, partitions, erasure, deadLetterIds);
-    const stopped = await requests.all<Stopped, PartitionTask>(partitions, { do: 'stop', subject });
+    const stopped = await requests.all(partitions, { do: 'stop', subject });
     const open = new Set(stopped.flatMap((one) => one.open));
     const dropped = stopped.flatMap((one) => one.letters);
     for (const id of dropped) deadLetterIds.add(id);
@@ -289,7 +288,7 @@ async function collectSubject(
   erasure: ErasureNote,
   extraMessageIds: Iterable<string>,
 ): Promise<Subject> {
-  const links = await requests.all<TracedLinks, PartitionTask>(partitions, { do: 'links', user: erasure.user });
+  const links = await requests.all(partitions, { do: 'links', user: erasure.user });
   const all = (kind: keyof Links): string[] => [...new Set(links.flatMap((one) => one[kind]))];
   const own = new Set([...all('message'), ...extraMessageIds]);
   return {
@@ -308,7 +307,7 @@ async function addTraces(
   partitions: Holders['partitions'],
   subject: Subject,
 ): Promise<{ readonly subject: Subject; readonly gaps: readonly string[] }> {
-  const found = await requests.all<TracedLinks, PartitionTask>(partitions, { do: 'links', user: subject.user, subject });
+  const found = await requests.all(partitions, { do: 'links', user: subject.user, subject });
   const traces = mergeTraces([subject.traces ?? NO_TRACES, ...found.flatMap((one) => one.traces ?? [])]);
   const gaps = traces.unclear.map(
     (id) => `a signal or callback for message ${id} has their id, but no known contract says that it is theirs`,
@@ -373,10 +372,13 @@ class HolderRequests {
     return holders.some((holder) => this.#failures.has(holder));
   }
 
-  async all<T, Task>(holders: readonly Holder<Task>[], task: Task): Promise<T[]> {
-    const answers = holders.map(async (holder): Promise<T[]> => {
+  async all<Tasks, Name extends keyof Tasks>(
+    holders: readonly Holder<Tasks>[],
+    task: QuestionOf<Tasks, Name, 'do'>,
+  ): Promise<AnswerTo<Tasks, Name>[]> {
+    const answers = holders.map(async (holder): Promise<AnswerTo<Tasks, Name>[]> => {
       try {
-        return this.#failures.has(holder) ? [] : [(await holder.ask(task)) as T];
+        return this.#failures.has(holder) ? [] : [await holder.ask<Name>(task)];
       } catch (error) {
         this.#failures.set(holder, `${holder.name} was not reached: ${errorMessage(error)}`);
         return [];

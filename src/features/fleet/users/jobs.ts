@@ -24,7 +24,7 @@ export type UserRequest = JobRequest & {
   readonly task?: FleetTask;
 };
 
-interface Slice {
+export interface Slice {
   readonly text: string;
   readonly length: number;
 }

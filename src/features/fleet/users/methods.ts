@@ -4,7 +4,7 @@
  */
 import type { OpenHost } from '../../../platform/open-host.ts';
 import { DropDead } from '../../../core/contracts/host.ts';
-import { checkArgument, checkOptions, is, errorMessage } from '../../../core/kernel/index.ts';
+import { checkArgument, checkOptions, is, errorMessage, type AnswerTo, type QuestionOf } from '../../../core/kernel/index.ts';
 import type { LocalRequest } from '../../../core/ports/index.ts';
 import { isContract } from '../../../core/protocol/index.ts';
 import { looksShortened, SHORTENED_ID, userHash, userKey } from '../../../core/protocol/user-key.ts';
@@ -18,7 +18,17 @@ import type { NodeData } from './node-data.ts';
 import { acceptMemberTokenOptions, acceptTokenOptions } from './token-options.ts';
 import type { MemberToken, MemberTokenRequest, TokenRequest, UserToken, UserTokenMethods } from './token-types.ts';
 import type { TokenSource, UserTokens } from './tokens.ts';
-import type { ErasureNotes, FleetTask, Holders, NodeTask, PartitionTask, UserErasure, UserExport, UserMethods } from './types.ts';
+import type {
+  ErasureNotes,
+  FleetTask,
+  Holders,
+  UserErasure,
+  UserExport,
+  UserMethods,
+  PartitionTasks,
+  NodeTasks,
+  FleetTasks,
+} from './types.ts';
 import type { ThreadDeletion } from '../../flow/storage/thread-queries.ts';
 
 /** The methods as a server offers them. `person` names the person who asked, for the ledger. */
@@ -136,7 +146,10 @@ export function remoteUsers(request: (asked: UserRequest) => Promise<unknown>): 
   };
 }
 
-export async function askRemoteFleet(request: (asked: UserRequest) => Promise<unknown>, task: FleetTask): Promise<unknown> {
+export async function askRemoteFleet<Name extends keyof FleetTasks>(
+  request: (asked: UserRequest) => Promise<unknown>,
+  task: FleetTask<Name>,
+): Promise<AnswerTo<FleetTasks, Name>> {
   return (await import('./jobs.ts')).runJob((job) => request({ op: 'forget-user', user: '', task, ...job }));
 }
 
@@ -164,7 +177,10 @@ export function tokenMethods(request: AnswerToken): UserTokenMethods {
  * Carries out a step of an erasure or export in a partition that is open in this process. All changes go through the flow actor.
  * `stops` names the tables of unfinished work whose records that actor is able to remove.
  */
-export async function askOpenPartition(host: OpenHost, task: PartitionTask): Promise<unknown> {
+export async function askOpenPartition<Name extends keyof PartitionTasks>(
+  host: OpenHost,
+  task: QuestionOf<PartitionTasks, Name, 'do'>,
+): Promise<AnswerTo<PartitionTasks, Name>> {
   const { performTask } = await import('./partition-eraser.ts');
   const dropLetter = (key: string): Promise<unknown> =>
     host.say(DropDead, { key }, { priority: 0 }).catch((error: unknown) => {
@@ -174,11 +190,14 @@ export async function askOpenPartition(host: OpenHost, task: PartitionTask): Pro
   // The actor's requests normally come from a handler's run. This one does not, so `key` and `run` are placeholders.
   const apply = (request: object): Promise<unknown> =>
     host.submit!(FLOW_ACTOR, [{ ...request, key: '', run: 0 } as LocalRequest]);
-  if (task.do === 'expire') return apply(task);
+  if (task.do === 'expire') return apply(task) as Promise<AnswerTo<PartitionTasks, Name>>;
   return performTask(await host.erasable!(), { stops: ['item', 'retained', 'signal', 'breaker'], apply, dropLetter }, task);
 }
 
-export async function askOwnNode(node: NodeData, task: NodeTask): Promise<unknown> {
+export async function askOwnNode<Name extends keyof NodeTasks>(
+  node: NodeData,
+  task: QuestionOf<NodeTasks, Name, 'do'>,
+): Promise<AnswerTo<NodeTasks, Name>> {
   return (await import('./node-data.ts')).performNodeTask(node, task);
 }
 

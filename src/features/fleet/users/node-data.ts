@@ -7,15 +7,16 @@
  */
 import { userHash, userKey } from '../../../core/protocol/user-key.ts';
 import { PolicyFiles } from '../../../runtime/embedded/policy/files.ts';
+import type { AnswerTo, QuestionOf } from '../../../core/kernel/index.ts';
+import { dispatchRequest } from '../../../platform/ask.ts';
 import type { Memory } from '../../memory/client/client.ts';
 import { MemoryRefused } from '../../memory/errors.ts';
 import type { Amendment } from '../../memory/index.ts';
 import { beginErasure, endErasure } from './erasure-fence.ts';
 import { noteErasures } from './erasure-file.ts';
-import type { NodeAmended } from './memories.ts';
 import { mentionTest } from './ownership.ts';
 import type { ShardPlace } from './shard-copies.ts';
-import type { ChatNote, NodeTask, Subject } from './types.ts';
+import type { ChatNote, NodeTask, Subject, NodeTasks, NodeAmended, NodeErased } from './types.ts';
 import { removeLeftovers } from './leftovers.ts';
 
 export { ERASURES_FILE, noteErasures, readErasures } from './erasure-file.ts';
@@ -39,27 +40,30 @@ export interface NodeData extends ShardPlace {
   readonly userBlobs?: readonly { collectForErasure(user: string): Promise<string[]> }[];
 }
 
-export interface NodeErased {
-  readonly memories: readonly string[];
-  /** The common memories that remain. A node of an earlier release leaves it out. */
-  readonly common?: readonly string[];
-  readonly unreached: readonly string[];
+export async function performNodeTask<Name extends keyof NodeTasks>(
+  node: NodeData,
+  task: QuestionOf<NodeTasks, Name, 'do'>,
+): Promise<AnswerTo<NodeTasks, Name>> {
+  return dispatchRequest<NodeTasks, Name>(task.do, task, {
+    note: (asked) => note(node, asked),
+    erase: ({ subject }) => erase(node, subject),
+    'note-chat': ({ chat }) => eraseChatDecisions(node, [chat]),
+    amend: (amendment) => amend(node, amendment),
+    export: ({ user, learned = [] }) => inEachMemory(node, (users) => users.read(user, learned)),
+  });
 }
 
-export async function performNodeTask(node: NodeData, task: NodeTask): Promise<unknown> {
-  if (task.do === 'erase') return erase(node, task.subject);
-  if (task.do === 'note-chat') return eraseChatDecisions(node, [task.chat]);
-  if (task.do === 'amend') return amend(node, task);
-  const { learned = [] } = task;
-  if (task.do === 'export') return inEachMemory(node, (users) => users.read(task.user, learned));
-  if (task.phase === 'end') return endErasure(node.directory, task.erasure);
-  if (task.phase === 'withdraw')
-    return void (await Promise.all((node.senders ?? []).map((one) => one.withdraw(task.erasure.user))));
-  if (task.phase === 'blobs')
-    return (await Promise.all((node.userBlobs ?? []).map((one) => one.collectForErasure(task.erasure.user)))).flat();
-  noteErasures(node.directory, [task.erasure]);
-  if (task.phase === 'begin') await beginErasure(node.directory, task.erasure);
-  if (learned.length > 0) await inEachMemory(node, async (users) => [await users.link(task.erasure.user, learned)]);
+async function note(
+  node: NodeData,
+  { erasure, phase, learned = [] }: Omit<NodeTask<'note'>, 'do'>,
+): Promise<string[] | undefined> {
+  if (phase === 'end') return void endErasure(node.directory, erasure);
+  if (phase === 'withdraw') return void (await Promise.all((node.senders ?? []).map((one) => one.withdraw(erasure.user))));
+  if (phase === 'blobs')
+    return (await Promise.all((node.userBlobs ?? []).map((one) => one.collectForErasure(erasure.user)))).flat();
+  noteErasures(node.directory, [erasure]);
+  if (phase === 'begin') await beginErasure(node.directory, erasure);
+  if (learned.length > 0) await inEachMemory(node, async (users) => [await users.link(erasure.user, learned)]);
   return undefined;
 }
 

@@ -9,9 +9,10 @@
  * - one `element` of an input that holds a list. An element with the field `is` is a transfer (something forwarded between
  * partitions), one with `table` is a record, and any other is a handler's request.
  */
-import type { DeadLetter } from '../../../core/contracts/host.ts';
+import { DEAD_TABLE } from '../../../core/contracts/host.ts';
 import type { Json } from '../../../core/kernel/index.ts';
 import type { RecordWrite } from '../../../core/ports/index.ts';
+import { parseRecordValue } from '../../../core/ports/tables.ts';
 import type { Envelope } from '../../../core/protocol/index.ts';
 import type { JournalPartContent } from '../../../runtime/embedded/store/history/journal-parts.ts';
 import { ChargeIntent, FLOW_ACTOR, decodeMessageRecord } from '../../flow/core/index.ts';
@@ -60,7 +61,7 @@ export function idsOfRecord({ room, table, key, value }: Omit<RecordWrite, 'vers
     case 'envelope':
       return idsOfEnvelope(JSON.parse(value) as Envelope);
     case 'dead-letter':
-      return [...idsIn(key), ...stringFields((JSON.parse(value) as DeadLetter).resume ?? {}, 'message')];
+      return [...idsIn(key), ...stringFields(parseRecordValue(DEAD_TABLE, value).resume ?? {}, 'message')];
     case 'key-after-time':
       return idsIn(key.slice(RESULT_AGE_DIGITS));
     case 'key':
@@ -81,7 +82,7 @@ export function findEnvelope(content: JournalPartContent): Envelope | null {
   if (!('write' in content) || content.write.value === null) return null;
   const { value } = content.write;
   const idIn = findMessageTable(content.write)?.idIn;
-  const text = idIn === 'envelope' ? value : idIn === 'dead-letter' ? (JSON.parse(value) as DeadLetter).bytes : null;
+  const text = idIn === 'envelope' ? value : idIn === 'dead-letter' ? parseRecordValue(DEAD_TABLE, value).bytes : null;
   return text === null ? null : (JSON.parse(text) as Envelope);
 }
 

@@ -13,7 +13,7 @@
  */
 import { setTimeout as sleep } from 'node:timers/promises';
 import { DEAD_TABLE } from '../../../core/contracts/host.ts';
-import { InvariantError, type Json } from '../../../core/kernel/index.ts';
+import { InvariantError, type Json, type AnswerTo, type QuestionOf } from '../../../core/kernel/index.ts';
 import type { RecordWrite, StoredWrite } from '../../../core/ports/index.ts';
 import { BLOB_FIELD } from '../../../core/protocol/stored-payload.ts';
 import type { ErasableStore } from '../../../runtime/embedded/store/erasable.ts';
@@ -23,6 +23,7 @@ import {
   journalParts,
 } from '../../../runtime/embedded/store/history/journal-parts.ts';
 import { blobNamesIn } from '../../../runtime/embedded/store/pruning/prune-blobs.ts';
+import { dispatchRequest } from '../../../platform/ask.ts';
 import {
   type ErasureRequest,
   FLOW_ACTOR,
@@ -43,7 +44,7 @@ import { exportPartition } from './partition-export.ts';
 import { mergeTraces, NO_TRACES } from './signals.ts';
 import { findMessageTable, MESSAGE_TABLES, OPEN_TABLES } from './tables.ts';
 import { readTraces, searchTraces, traceKeys } from './traces.ts';
-import type { ErasureNote, PartitionTask, Subject } from './types.ts';
+import type { ErasureNote, PartitionTask, Subject, Erased, Stopped, PartitionTasks } from './types.ts';
 import { readLinks, scanRecords, UNINDEXED, UserData } from './user-data.ts';
 import { findChatStates, listDeletedChats, performThreadTask } from './delete-thread.ts';
 
@@ -66,55 +67,47 @@ export interface PartitionWriter {
   dropLetter(key: string): Promise<unknown>;
 }
 
-export interface Stopped {
-  /**
-   * `open` has the ids of the messages that were still unfinished, and `letters` the ids of those whose dead letters were
-   * dropped.
-   */
-  readonly open: readonly string[];
-  readonly letters: readonly string[];
-}
+export async function performTask<Name extends keyof PartitionTasks>(
+  store: ErasableStore,
+  writer: PartitionWriter,
+  task: QuestionOf<PartitionTasks, Name, 'do'>,
+): Promise<AnswerTo<PartitionTasks, Name>> {
+  const readFields = async () => (await storedOutline(store))?.users ?? {};
+  const eraserFor = async (subject: Subject): Promise<PartitionEraser> =>
+    new PartitionEraser(store, writer, subject, new UserData(store, subject, await readFields()));
 
-/** The numbers of erased records, journal parts and ledger entries, and the hashes of the blobs that they referred to. */
-export interface Erased {
-  readonly records: number;
-  readonly journaled: number;
-  readonly entries: number;
-  readonly blobs: readonly string[];
-  readonly unreached: readonly string[];
-}
+  return dispatchRequest<PartitionTasks, Name>(task.do, task, {
+    'signal-contract': ({ type, field }) => writer.apply({ do: 'erase', user: '', mark: signalFieldKey(type, field) }),
+    thread: (step) => performThreadTask(store, (request) => writer.apply(request), step),
+    'deleted-chats': () => listDeletedChats(store),
+    'chat-states': ({ chat }) => findChatStates(store, chat),
+    expire: () => Promise.reject(new InvariantError('only a running flow can expire its records')),
+    erasures: () =>
+      Array.fromAsync(scanRecords(store, [FLOW_ACTOR, USER_TABLE], MARK), ({ key }) => ({
+        at: Number.parseInt(key.slice(MARK.length), 10),
+        user: key.slice(key.indexOf('-') + 1),
+      })),
+    async links({ user, subject }) {
+      const traces = subject === undefined ? readTraces(store, user) : searchTraces(store, subject, await readFields());
+      return { traces: await traces, ...(await readLinks(store, user)) };
+    },
+    async export({ subject, only }) {
+      const data = new UserData(store, subject, await readFields());
+      return only === 'learned' ? learnEntries(data) : exportPartition(store, data);
+    },
+    finish: async (asked) => (await eraserFor(asked.subject)).finish(asked),
+    stop: async ({ subject }) => (await eraserFor(subject)).stop(),
+    async erase({ subject }) {
+      const eraser = await eraserFor(subject);
+      const { traces = NO_TRACES } = subject;
+      if (traces.target.length === 0) return eraser.erase(0);
 
-export async function performTask(store: ErasableStore, writer: PartitionWriter, task: PartitionTask): Promise<unknown> {
-  if (task.do === 'signal-contract') return writer.apply({ do: 'erase', user: '', mark: signalFieldKey(task.type, task.field) });
-  if (task.do === 'thread') return performThreadTask(store, (request) => writer.apply(request), task);
-  if (task.do === 'deleted-chats') return listDeletedChats(store);
-  if (task.do === 'chat-states') return findChatStates(store, task.chat);
-  if (task.do === 'expire') throw new InvariantError('only a running flow can expire its records');
-  if (task.do === 'erasures')
-    return Array.fromAsync(scanRecords(store, [FLOW_ACTOR, USER_TABLE], MARK), ({ key }): ErasureNote => ({
-      at: Number.parseInt(key.slice(MARK.length), 10),
-      user: key.slice(key.indexOf('-') + 1),
-    }));
-  const fields = (await storedOutline(store))?.users ?? {};
-  if (task.do === 'links') {
-    const traces = task.subject === undefined ? readTraces(store, task.user) : searchTraces(store, task.subject, fields);
-    return { traces: await traces, ...(await readLinks(store, task.user)) };
-  }
-  if (task.do === 'export') {
-    const data = new UserData(store, task.subject, fields);
-    return task.only === 'learned' ? learnEntries(data) : exportPartition(store, data);
-  }
-  const eraserFor = (subject: Subject): PartitionEraser =>
-    new PartitionEraser(store, writer, subject, new UserData(store, subject, fields));
-  const eraser = eraserFor(task.subject);
-  if (task.do === 'finish') return eraser.finish(task);
-  if (task.do === 'stop') return eraser.stop();
-  const { traces = NO_TRACES } = task.subject;
-  if (traces.target.length === 0) return eraser.erase(0);
-  // A handler may have read a buffered signal since the search. Once those are removed, a new search finds all readers.
-  const removed = await eraser.removeSignals();
-  const found = await searchTraces(store, task.subject, fields);
-  return eraserFor({ ...task.subject, traces: mergeTraces([traces, found]) }).erase(removed);
+      // A handler may have read a buffered signal since the search. Once those are removed, a new search finds all readers.
+      const removed = await eraser.removeSignals();
+      const found = await searchTraces(store, subject, await readFields());
+      return (await eraserFor({ ...subject, traces: mergeTraces([traces, found]) })).erase(removed);
+    },
+  });
 }
 
 export async function storedOutline(store: Pick<ErasableStore, 'records'>): Promise<StoredOutline | null> {
@@ -207,7 +200,7 @@ class PartitionEraser {
    * to find what remains. The outcome `open` means that the erasure must be repeated, so it is not marked as done. Returns
    * notes about blobs that remain.
    */
-  async finish({ blobs, stoppedAt, outcome, by }: Extract<PartitionTask, { do: 'finish' }>): Promise<string[]> {
+  async finish({ blobs, stoppedAt, outcome, by }: Omit<PartitionTask<'finish'>, 'do'>): Promise<string[]> {
     const { user, at, message, cause, state, agent } = this.#subject;
     // A step that is still running may be about to commit one of the user's blobs.
     const unattributed = await this.#store.sweepBlobs(blobs, stoppedAt ?? at, outcome === 'open' ? undefined : user);

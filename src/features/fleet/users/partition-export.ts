@@ -5,6 +5,7 @@
  */
 import { canonicalJson, getField, isPlainObject, type Json } from '../../../core/kernel/index.ts';
 import type { RecordWrite } from '../../../core/ports/index.ts';
+import { parseRecordValue } from '../../../core/ports/tables.ts';
 import { decodeLedgerHeader } from '../../../core/protocol/ledger.ts';
 import { referencedBlob } from '../../../core/protocol/stored-payload.ts';
 import type { ErasableStore } from '../../../runtime/embedded/store/erasable.ts';
@@ -16,26 +17,18 @@ import {
   PAYLOAD_TABLE,
   SharedValuesByItem,
   STATE_TABLE,
-  type StatePart,
   STEP_TABLE,
-  type StepEntry,
 } from '../../flow/core/index.ts';
 import { loadPayload } from '../../flow/storage/payloads.ts';
 import { readState } from '../../flow/storage/state-text.ts';
 import { findEnvelope } from './ownership.ts';
-import type { ExportedSignal } from './report.ts';
 import { findSignal } from './signals.ts';
 import { findMessageTable, MESSAGE_TABLES } from './tables.ts';
 import { loadSignal } from './traces.ts';
-import type { ExportedRecord, UserExport } from './types.ts';
+import type { ExportedRecord, UserExport, PartitionExport, ExportedSignal } from './types.ts';
 import { UNINDEXED, type UserData } from './user-data.ts';
 
 const PAYLOAD_FIELDS = ['data', 'value', 'result', 'text', 'message', 'input', 'envelope', 'outcome'];
-
-export type PartitionExport = Pick<UserExport, 'messages' | 'states' | 'records' | 'inputs' | 'entries' | 'unreached'> & {
-  /** Absent if the partition runs release 0.3.0. */
-  readonly signals?: readonly ExportedSignal[];
-};
 
 /**
  * The order of the passes matters. The journal comes first, because scanning it finds the ids of unindexed messages, which the
@@ -111,7 +104,7 @@ class Collector {
     if (value === null || table === STATE_TABLE || findMessageTable(write)?.isExported === false || isStepMarker(write)) return;
     if (table !== STEP_TABLE) return void this.#writes.set(`${table}/${key}`, write);
     const [item, index] = parseStepKey(key);
-    const stored = JSON.parse(value) as StepEntry;
+    const stored = parseRecordValue(STEP_TABLE, value);
     const step = this.#sharedValues.restoreReadably(item, index, stored);
     if (step !== stored) this.#results.set(resultName(item, stored), getField(step, 'value'));
     this.#writes.set(`${table}/${key}`, { ...write, value: JSON.stringify(step) });
@@ -165,7 +158,7 @@ async function exportStates(store: ErasableStore, data: UserData): Promise<Pick<
     else {
       const { text } = await readState(
         store.blobs,
-        parts.map(({ value }) => JSON.parse(value) as StatePart),
+        parts.map(({ value }) => parseRecordValue(STATE_TABLE, value)),
         `the state of ${owner}`,
       );
       states.push({ key: owner, value: JSON.parse(text ?? 'null') as Json });

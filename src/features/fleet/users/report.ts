@@ -5,16 +5,7 @@ import { CALLBACK_STEP } from '../../flow/client/callbacks.ts';
 import { CALLBACK_PREFIX, type EndedView, type Ending, isSystemAgent, type StepEntry } from '../../flow/core/index.ts';
 import { readableValue } from '../../flow/storage/values.ts';
 import type { MessageOutcome, UserReport } from './report-types.ts';
-import type { ExportedRecord, UserExport } from './types.ts';
-
-/** One stored copy of a signal. `origin` identifies the sending, and is null for the later copies. */
-export interface ExportedSignal {
-  readonly origin: string | null;
-  readonly time: number | null;
-  readonly message: string;
-  readonly name: string;
-  readonly data: Json;
-}
+import type { ExportedRecord, UserExport, ExportedSignal } from './types.ts';
 
 type Stored = Omit<UserExport, 'user' | 'report' | 'unreached'>;
 type Fields = Readonly<Record<string, Json | undefined>>;

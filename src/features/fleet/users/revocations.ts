@@ -1,21 +1,17 @@
 /** Converts between the rows of the key registry and the revocations in the list of erasures. */
 import { KeyFile } from '../keys/key-file.ts';
-import { type EndedKey, isRevocation, type KeyRow, type NameRow } from '../keys/key-rows.ts';
+import { type KeyRow, rowsOf } from '../keys/key-rows.ts';
 import { readRevocations } from './erasure-file.ts';
 import type { RevocationNote } from './types.ts';
 
 /** Includes the keys that were rotated to a revoked key, because a backup may have one of them as the current key. */
 export function findRevocations(rows: readonly KeyRow[]): RevocationNote[] {
-  const subject = ([id]: KeyRow): string => id.slice(id.indexOf('/') + 1);
-  const keys = rows.filter(([id]) => id.startsWith('key/'));
-  const predecessors = Map.groupBy(keys, ([, value]) => (value as EndedKey).next);
-  const names = Map.groupBy(
-    rows.filter(([id]) => id.startsWith('name/')),
-    ([, value]) => (value as NameRow).key,
-  );
-  const times = new Map(keys.filter(([, value]) => isRevocation(value)).map((row) => [subject(row), (row[1] as EndedKey).at]));
-  for (const [key, at] of times) for (const row of predecessors.get(key) ?? []) times.set(subject(row), at);
-  return Array.from(times, ([key, at]) => ({ key, members: (names.get(key) ?? []).map(subject).toSorted(), at }));
+  const keys = [...rowsOf('key', rows)];
+  const predecessors = Map.groupBy(keys, ([, { next }]) => next);
+  const names = Map.groupBy(rowsOf('name', rows), ([, { key }]) => key);
+  const times = new Map(keys.filter(([, { ended }]) => ended === 'revoked').map(([key, { at }]) => [key, at]));
+  for (const [key, at] of times) for (const [earlier] of predecessors.get(key) ?? []) times.set(earlier, at);
+  return Array.from(times, ([key, at]) => ({ key, members: (names.get(key) ?? []).map(([name]) => name).toSorted(), at }));
 }
 
 /** The revocations that a fleet's directory knows of. A key may appear twice. */

@@ -6,7 +6,7 @@ import { existsSync } from 'node:fs';
 import { join } from 'node:path';
 import { DEAD_INDEX_TABLE, DEAD_TABLE, HOST_ACTOR } from '../../../core/contracts/host.ts';
 import { fleet as shards } from '../../../core/contracts/index.ts';
-import { SkeinError } from '../../../core/kernel/index.ts';
+import { SkeinError, type AnswerTo } from '../../../core/kernel/index.ts';
 import type { RecordWrite } from '../../../core/ports/index.ts';
 import { namesIn } from '../../../runtime/embedded/paths.ts';
 import { witnessPath } from '../../../runtime/embedded/places.ts';
@@ -28,7 +28,7 @@ import { readRepeatable } from './erasure-file.ts';
 import { KeyFile } from '../keys/key-file.ts';
 import { missingRevocationRows } from './revocations.ts';
 import { type PartitionWriter, performTask, storedOutline } from './partition-eraser.ts';
-import type { FleetTask, Holders, Offerers, RevocationNote } from './types.ts';
+import type { FleetTask, Holders, Offerers, RevocationNote, FleetTasks } from './types.ts';
 
 /** The version of the flow actor's record format. */
 const RECORD_VERSION = 3;
@@ -46,7 +46,11 @@ export async function repeatStoppedErasures(home: string, fleet: string): Promis
 }
 
 /** Sends a task to a fleet's process, or carries it out in its files if it is not running. */
-export async function askEmbeddedFleet(home: string, fleet: string, task: FleetTask): Promise<unknown> {
+export async function askEmbeddedFleet<Name extends keyof FleetTasks>(
+  home: string,
+  fleet: string,
+  task: FleetTask<Name>,
+): Promise<AnswerTo<FleetTasks, Name>> {
   const connection = await connectIfRunning(home, fleet);
   if (connection !== null) return askRemoteFleet((request) => connection.request(request), task);
   return withHolders(home, fleet, (holders) => performFleetTask(holders, task, false));

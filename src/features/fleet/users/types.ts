@@ -4,9 +4,10 @@
  */
 import type { ExpiryRequest } from '../../flow/core/index.ts';
 import type { memory } from '../../../core/contracts/index.ts';
-import type { Json } from '../../../core/kernel/index.ts';
+import type { Json, AnswerTo, QuestionOf } from '../../../core/kernel/index.ts';
+import type { Asker } from '../../../platform/ask.ts';
 import type { LinkKind, TraceKind } from '../../flow/core/retention/user-index.ts';
-import type { Amendment, ForgetUserOptions } from '../../memory/index.ts';
+import type { Amendment, ForgetUserOptions, Amended } from '../../memory/index.ts';
 import type { Backlog } from '../backlog/table.ts';
 import type { UserReport } from './report-types.ts';
 import type { ThreadDeletion } from '../../flow/storage/thread-queries.ts';
@@ -115,61 +116,66 @@ export interface Subject extends Links {
  */
 export type Traces = Readonly<Record<TraceKind | 'field' | 'target' | 'sender' | 'blob' | 'unclear', readonly string[]>>;
 
-export type PartitionTask =
+export interface PartitionTasks {
   /** Returns `Links` with `traces`. With `subject`, it also searches the history for them. */
-  | { readonly do: 'links'; readonly user: string; readonly subject?: Subject }
-  | SignalContractTask
-  | ExpiryRequest
-  | ThreadTask
+  links(task: { user: string; subject?: Subject }): Links & { readonly traces?: Traces };
+  /** Records which field of a signal's contract names its user. */
+  'signal-contract'(task: { type: string; field: string }): unknown;
+  expire(task: ExpiryRequest): unknown;
+  thread(task: ThreadTask): AnswerTo<ThreadPhases>;
   /** Lists the erasures that the partition has completed. */
-  | { readonly do: 'erasures' }
+  erasures(): ErasureNote[];
   /** Lists the `noteId`s of the chats that it has deleted, oldest first. */
-  | { readonly do: 'deleted-chats' }
-  | { readonly do: 'chat-states'; readonly chat: ChatNote }
-  | { readonly do: 'stop' | 'erase'; readonly subject: Subject }
+  'deleted-chats'(): string[];
+  'chat-states'(task: { chat: ChatNote }): ChatState[];
+  stop(task: { subject: Subject }): Stopped;
+  erase(task: { subject: Subject }): Erased;
   /** With `only`, the result has only ledger entries. An earlier release ignores it, and returns everything. */
-  | { readonly do: 'export'; readonly subject: Subject; readonly only?: 'learned' }
-  | {
-      readonly do: 'finish';
-      readonly subject: Subject;
-      readonly blobs: readonly string[];
-      /** When the user's work had stopped. A blob that was stored later is kept. An earlier release leaves it out. */
-      readonly stoppedAt?: number;
-      /**
-       * `left` means that some data could not be erased and must be reported again next time. `open` means that the erasure has
-       * to be repeated.
-       */
-      readonly outcome: 'erased' | 'left' | 'open';
-      readonly by: string;
-    };
-
-/** A step in the deletion of a chat. See `delete-thread.ts`. */
-export type ThreadTask = { readonly do: 'thread'; readonly deletion: ThreadDeletion } & (
-  | { readonly phase: 'own' | 'note' | 'states' }
-  | { readonly phase: 'finish'; readonly blobs: readonly string[]; readonly at: number; readonly note: string }
-);
-
-/** Records which field of a signal's contract names its user. */
-export interface SignalContractTask {
-  readonly do: 'signal-contract';
-  readonly type: string;
-  readonly field: string;
+  export(task: { subject: Subject; only?: 'learned' }): PartitionExport | Pick<PartitionExport, 'entries'>;
+  finish(task: {
+    subject: Subject;
+    blobs: readonly string[];
+    /** When the user's work had stopped. A blob that was stored later is kept. An earlier release leaves it out. */
+    stoppedAt?: number;
+    /**
+     * `left` means that some data could not be erased and must be reported again next time. `open` means that the erasure has
+     * to be repeated.
+     */
+    outcome: 'erased' | 'left' | 'open';
+    by: string;
+  }): string[] | null;
 }
 
-/** What one fleet asks of another, or the CLI of a fleet. It names users by their hashes. */
-export type FleetTask =
-  /** Erases a user whose messages called this fleet. `via` are the fleets that the erasure has reached already. */
-  | { readonly do: 'follow'; readonly erasure: ErasureNote; readonly by: string; readonly via: readonly string[] }
-  /** Repeats those of the erasures that the fleet has not completed. Returns what remains. */
-  | ({ readonly do: 'repeat' } & ErasureNotes)
-  | SignalContractTask
-  | { readonly do: 'delete-thread'; readonly deletion: ThreadDeletion }
-  | MemoryTask;
+export type PartitionTask<Name extends keyof PartitionTasks = keyof PartitionTasks> = QuestionOf<PartitionTasks, Name, 'do'>;
 
-/** Lists the memories of the user with this hash and the common ones among `ids`, or corrects or erases one memory. */
-export type MemoryTask =
-  | { readonly do: 'memories'; readonly user: string; readonly ids: readonly string[] }
-  | ({ readonly do: 'amend' } & Amendment);
+/** The steps in the deletion of a chat. See `delete-thread.ts`. */
+export interface ThreadPhases {
+  own(): string[];
+  note(): string[];
+  states(): boolean;
+  finish(task: { blobs: readonly string[]; at: number; note: string }): void;
+}
+
+export type ThreadTask<Phase extends keyof ThreadPhases = keyof ThreadPhases> = QuestionOf<ThreadPhases, Phase, 'phase'> & {
+  readonly deletion: ThreadDeletion;
+};
+
+/** What one fleet asks of another, or the CLI of a fleet. It names users by their hashes. */
+export interface FleetTasks {
+  /** Erases a user whose messages called this fleet. `via` are the fleets that the erasure has reached already. */
+  follow(task: { erasure: ErasureNote; by: string; via: readonly string[] }): UserErasure[] | 'not-called';
+  /** Repeats those of the erasures that the fleet has not completed. Returns what remains. */
+  repeat(task: ErasureNotes): string[];
+  /** Records which field of a signal's contract names its user. */
+  'signal-contract'(task: { type: string; field: string }): unknown;
+  'delete-thread'(task: { deletion: ThreadDeletion }): void;
+  /** Lists the memories of the user with this hash, and the common ones among `ids`. */
+  memories(task: { user: string; ids: readonly string[] }): UserRecords;
+  /** Corrects or erases one memory. */
+  amend(task: Amendment): NodeAmended;
+}
+
+export type FleetTask<Name extends keyof FleetTasks = keyof FleetTasks> = QuestionOf<FleetTasks, Name, 'do'>;
 
 /** The names of the fleets and the standalone shards that offer a contract. */
 export type Offerers = Readonly<Record<'fleets' | 'shards', readonly string[]>>;
@@ -177,23 +183,76 @@ export type Offerers = Readonly<Record<'fleets' | 'shards', readonly string[]>>;
 /** The other fleets of the state directory or the database. */
 export interface OtherFleets {
   offering(type: string): Promise<Offerers>;
-  ask(fleet: string, task: FleetTask): Promise<unknown>;
+  ask<Name extends keyof FleetTasks>(fleet: string, task: FleetTask<Name>): Promise<AnswerTo<FleetTasks, Name>>;
 }
 
 /** `learned` has the ids of the memories that the user's messages stored, as far as the history shows. */
-export type NodeTask =
+export interface NodeTasks {
   /** The phase `withdraw` cancels the user's sends that wait on the node. `blobs` returns the hashes of their recent blobs. */
-  | {
-      readonly do: 'note';
-      readonly erasure: ErasureNote;
-      readonly learned?: readonly string[];
-      readonly phase?: 'begin' | 'withdraw' | 'blobs' | 'end';
-    }
-  | { readonly do: 'erase'; readonly subject: Subject }
+  note(task: {
+    erasure: ErasureNote;
+    learned?: readonly string[];
+    phase?: 'begin' | 'withdraw' | 'blobs' | 'end';
+  }): string[] | null | undefined;
+  erase(task: { subject: Subject }): NodeErased;
   /** Records a deleted chat, and erases it from the policy log. */
-  | { readonly do: 'note-chat'; readonly chat: ChatNote }
-  | ({ readonly do: 'amend' } & Amendment)
-  | { readonly do: 'export'; readonly user: string; readonly learned?: readonly string[] };
+  'note-chat'(task: { chat: ChatNote }): void;
+  amend(task: Amendment): NodeAmended;
+  export(task: { user: string; learned?: readonly string[] }): memory.EngramRecord[];
+}
+
+export type NodeTask<Name extends keyof NodeTasks = keyof NodeTasks> = QuestionOf<NodeTasks, Name, 'do'>;
+
+export interface Stopped {
+  /**
+   * `open` has the ids of the messages that were still unfinished, and `letters` the ids of those whose dead letters were
+   * dropped.
+   */
+  readonly open: readonly string[];
+  readonly letters: readonly string[];
+}
+
+/** The numbers of erased records, journal parts and ledger entries, and the hashes of the blobs that they referred to. */
+export interface Erased {
+  readonly records: number;
+  readonly journaled: number;
+  readonly entries: number;
+  readonly blobs: readonly string[];
+  readonly unreached: readonly string[];
+}
+
+/** One stored copy of a signal. `origin` identifies the sending, and is null for the later copies. */
+export interface ExportedSignal {
+  readonly origin: string | null;
+  readonly time: number | null;
+  readonly message: string;
+  readonly name: string;
+  readonly data: Json;
+}
+
+export type PartitionExport = Pick<UserExport, 'messages' | 'states' | 'records' | 'inputs' | 'entries' | 'unreached'> & {
+  /** Absent if the partition runs release 0.3.0. */
+  readonly signals?: readonly ExportedSignal[];
+};
+
+/** A state that has turns of a deleted chat. `own` are those that are known to be the user's. */
+export type ChatState = Readonly<{ owner: string; isShared: boolean; own: readonly string[] }>;
+
+export interface NodeErased {
+  readonly memories: readonly string[];
+  /** The common memories that remain. A node of an earlier release leaves it out. */
+  readonly common?: readonly string[];
+  readonly unreached: readonly string[];
+}
+
+export interface UserRecords {
+  readonly records: readonly memory.EngramRecord[];
+  /** One sentence for each node that did not answer. It may be the only one with the memory of its region. */
+  readonly notes: readonly string[];
+}
+
+/** What a node answers to a change. `refused` is the memory's reason, which another node would repeat. */
+export type NodeAmended = Amended | { readonly refused: string } | null;
 
 /** An erasure as it is recorded in a state directory. */
 export type ErasureNote = Pick<Subject, 'user' | 'at' | 'common'>;
@@ -207,12 +266,12 @@ export type RevocationNote = Readonly<{ key: string; members: readonly string[];
 export type ErasureNotes = Readonly<{ erasures: readonly ErasureNote[]; chats?: readonly ChatNote[] }>;
 
 /** A partition or a node that stores some of a fleet's data. */
-export interface Holder<Task> {
+export interface Holder<Tasks> {
   /** Its name in error messages. */
   readonly name: string;
   /** True for a dead node, which rejects every task. */
   readonly isDown?: boolean;
-  readonly ask: (task: Task) => Promise<unknown>;
+  readonly ask: Asker<Tasks, 'do'>;
 }
 
 /** Everything that stores a fleet's data. */
@@ -220,8 +279,8 @@ export interface Holders {
   readonly fleet: string;
   readonly others: OtherFleets;
   /** `since` is a time at which the partition is known to have existed. */
-  readonly partitions: readonly (Holder<PartitionTask> & { readonly since?: number | undefined })[];
-  readonly nodes: readonly Holder<NodeTask>[];
+  readonly partitions: readonly (Holder<PartitionTasks> & { readonly since?: number | undefined })[];
+  readonly nodes: readonly Holder<NodeTasks>[];
   readonly backlogs: readonly Backlog[];
   /** By contract type: the field that names the user. */
   readonly fields: Readonly<Record<string, string>>;

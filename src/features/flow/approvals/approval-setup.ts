@@ -13,6 +13,7 @@ import type { HostCommands } from '../../../platform/host-commands.ts';
 import { CannotStart, type OpenHost } from '../../../platform/open-host.ts';
 import { loadRestriction, type Vocabulary } from '../../../platform/policy/restriction.ts';
 import type { Gate, RecordWrite } from '../../../core/ports/index.ts';
+import { parseRecordValue } from '../../../core/ports/tables.ts';
 import type { Contract, Envelope, Refusal } from '../../../core/protocol/index.ts';
 import type { Blobs } from '../../../runtime/embedded/index.ts';
 import { HaltRecordError } from '../../../runtime/embedded/halt/register.ts';
@@ -171,7 +172,7 @@ export function setUpApprovals(options: ApprovalOptions): ApprovalSetup {
       if (loaded) waiting.clear();
       for (const { room, table, key, value } of writes) {
         if (room !== FLOW_ACTOR) continue;
-        if (table === APPROVAL_TABLE) track(key, value === null ? null : (JSON.parse(value) as ApprovalRecord), loaded);
+        if (table === APPROVAL_TABLE) track(key, value === null ? null : parseRecordValue(APPROVAL_TABLE, value), loaded);
         else if (table === BUDGET_TABLE && value !== null) accounts.set(key, budgetStatus(JSON.parse(value) as Json));
       }
     },

@@ -16,6 +16,7 @@ import { signerRoles } from '../../../core/protocol/halts/halt-order.ts';
 import { openOperator, type Operator } from '../../../runtime/embedded/halt/operator.ts';
 import { HaltRecordError } from '../../../runtime/embedded/halt/register.ts';
 import { readStoreStatus, readStore } from '../../../runtime/embedded/store/reading.ts';
+import { parseRecordValue } from '../../../core/ports/tables.ts';
 import { type Approvers, readApprovers, signDecision } from './approval-signature.ts';
 import {
   APPROVAL_TABLE,
@@ -135,7 +136,7 @@ export function readFlowApprovals(store: string): FlowApprovals & StoredApproval
   ]);
   const outline = all.find(({ table }) => table === 'outline');
   const name = outline === undefined ? host : (JSON.parse(outline.value) as { readonly name: string }).name;
-  const records = all.filter(({ table }) => table === APPROVAL_TABLE).map(({ value }) => JSON.parse(value) as ApprovalRecord);
+  const records = all.filter(({ table }) => table === APPROVAL_TABLE).map(({ value }) => parseRecordValue(APPROVAL_TABLE, value));
   return {
     name,
     address: `host:${realm}/${host}`,
@@ -275,7 +276,7 @@ async function deliver(store: string, decision: ApprovalDecision, attemptsLeft: 
       const stored = records.find(
         ({ room, table, key }) => room === FLOW_ACTOR && table === APPROVAL_TABLE && key === decision.message,
       );
-      const record = stored === undefined ? undefined : (JSON.parse(stored.value) as ApprovalRecord);
+      const record = stored === undefined ? undefined : parseRecordValue(APPROVAL_TABLE, stored.value);
       // The flow may have stored this very decision and exited before it replied.
       if (record?.decision?.signature === decision.signature) return null;
       problem = findUndecidable(record, decision);

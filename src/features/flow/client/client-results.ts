@@ -1,6 +1,7 @@
 /** Waits for the results of a flow's inputs by watching its commits, and loads them. */
 import type { Json } from '../../../core/kernel/index.ts';
 import { HighChurnMap, SkeinError } from '../../../core/kernel/index.ts';
+import { parseRecordValue } from '../../../core/ports/tables.ts';
 import { RESULT_TABLE, type ResultRecord } from '../core/index.ts';
 import { errorFrom } from '../failures.ts';
 import { loadPayload } from '../storage/payloads.ts';
@@ -25,7 +26,7 @@ export class ClientResults {
   onWritten(key: string, value: string): void {
     if (this.#waiters.size === 0) return;
     const id = key.slice(0, key.indexOf('/'));
-    const record = this.#waiters.has(id) ? (JSON.parse(value) as ResultRecord) : null;
+    const record = this.#waiters.has(id) ? parseRecordValue(RESULT_TABLE, value) : null;
     if (record?.isLast === true) this.notify(id, record);
   }
 
@@ -56,9 +57,7 @@ export class ClientResults {
    */
   async load(id: string, last: ResultRecord | null): Promise<Json> {
     const records =
-      last?.isOnly === true
-        ? [last]
-        : (await readAll(this.#port, RESULT_TABLE, `${id}/`)).map(({ value }) => value as unknown as ResultRecord);
+      last?.isOnly === true ? [last] : (await readAll(this.#port, RESULT_TABLE, `${id}/`)).map(({ value }) => value);
     const record =
       records.find(({ isOffered }) => isOffered) ??
       records.find(({ error }) => error !== undefined) ??

@@ -21,7 +21,9 @@ import {
 } from '../../../core/kernel/index.ts';
 import { InvalidOptionError, errorMessage, type OptionRule, HighChurnMap, SkeinError } from '../../../core/kernel/index.ts';
 import type { RecordWrite } from '../../../core/ports/index.ts';
+import { recordValue } from '../../../core/ports/tables.ts';
 import { aContract, referencedBlob, type Contract, isContract } from '../../../core/protocol/index.ts';
+import { askHostActor } from '../../../platform/ask.ts';
 import { Admission, type WaitingSends } from './admission.ts';
 import { contractsNamed, findByChosenId, findRecipient, type IdLookup, signalSender } from './chosen-ids.ts';
 import { ClientResults } from './client-results.ts';
@@ -30,7 +32,6 @@ import {
   FLOW_ACTOR,
   type ApprovalDecision,
   type FlowPlan,
-  type FlowQuestion,
   type FlowStatus,
   OUTPUT_TABLE,
   outputKey,
@@ -67,6 +68,7 @@ import { hasThreads } from '../core/threads.ts';
 import { latestId } from './reused-ids.ts';
 import { sliceAnswer } from '../storage/thread-queries.ts';
 import { ThreadReader } from '../storage/thread-reader.ts';
+import { askFlow } from '../ask.ts';
 
 export type { ClusterServices } from './client-sender.ts';
 
@@ -197,7 +199,7 @@ export class FlowClient {
     this.#signalContracts = signalContracts;
     this.#onOutput = onOutput;
     const admission = new Admission(
-      () => this.#ask({ ask: 'capacity' }) as Promise<number>,
+      () => askFlow(this.#port, { ask: 'capacity' }),
       () => this.#committed(),
     );
     this.#sender = new ClientSender(port, plan, place, admission);
@@ -260,7 +262,7 @@ export class FlowClient {
 
   /** Like `isPending`, but does not resolve a chosen id. */
   #isPending(id: string): Promise<boolean> {
-    return this.guard(() => this.#ask({ ask: 'pending', id }) as Promise<boolean>);
+    return this.guard(() => askFlow(this.#port, { ask: 'pending', id }));
   }
 
   signal(given: string, signal: Contract | string, data: unknown = true, key?: string, by: OnBehalf = {}): Promise<boolean> {
@@ -310,7 +312,7 @@ export class FlowClient {
   }
 
   status(): Promise<FlowStatus> {
-    return this.guard(async () => structuredClone((await this.#ask({ ask: 'status' })) as FlowStatus));
+    return this.guard(async () => structuredClone(await askFlow(this.#port, { ask: 'status' })));
   }
 
   outputs(after = 0, limit: number = OUTPUTS_LIMIT): Promise<readonly NumberedOutput[]> {
@@ -330,7 +332,7 @@ export class FlowClient {
     return this.guard(async () => {
       checkArgument('deadLetters', 'after', after, is.optional(is.text));
       const page = { table: own.DEAD_TABLE, prefix: '', limit: own.LETTERS_PAGE, ...(after === undefined ? {} : { after }) };
-      return (await this.#port.read(own.HOST_ACTOR, page)).map(({ value }) => value as unknown as own.DeadLetter);
+      return (await this.#port.read(own.HOST_ACTOR, page)).map(({ value }) => recordValue(own.DEAD_TABLE, value));
     });
   }
 
@@ -342,8 +344,8 @@ export class FlowClient {
       else await this.#port.say(own.RestartDead, { key: letter, from }, controlOptions(key));
       // The message may reach the actor in a later commit than the command. Until then, it still reads as failed.
       await this.#until(async () => {
-        const answer = await this.#port.ask(own.HOST_ACTOR, { kind: 'retrying', key: letter });
-        return !(answer as { readonly isRetrying: boolean }).isRetrying;
+        const answer = await askHostActor(this.#port, { kind: 'retrying', key: letter });
+        return !answer.isRetrying;
       });
     });
   }
@@ -351,7 +353,7 @@ export class FlowClient {
   /** In a cluster: resolves when the `destinations` have committed everything that this partition has sent them so far. */
   transferred(destinations: readonly number[]): Promise<void> {
     return this.guard(async () => {
-      const totals = (): Promise<StreamTotals> => this.#ask({ ask: 'streams' }) as Promise<StreamTotals>;
+      const totals = (): Promise<StreamTotals> => askFlow(this.#port, { ask: 'streams' });
       const { sent } = await totals();
       await this.#until(async () => {
         const { acknowledged } = await totals();
@@ -367,7 +369,7 @@ export class FlowClient {
   }
 
   running(): Promise<number> {
-    return this.guard(() => this.#ask({ ask: 'running' }) as Promise<number>);
+    return this.guard(() => askFlow(this.#port, { ask: 'running' }));
   }
 
   /** Resolves when no handler is running. */
@@ -506,10 +508,6 @@ export class FlowClient {
 
   #committed(): Promise<void> {
     return (this.#nextCommit ??= Promise.withResolvers()).promise;
-  }
-
-  #ask(question: FlowQuestion): Promise<unknown> {
-    return this.#port.ask(FLOW_ACTOR, question);
   }
 }
 

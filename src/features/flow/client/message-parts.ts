@@ -6,12 +6,12 @@
 import type { Json } from '../../../core/kernel/index.ts';
 import { userHash } from '../../../core/protocol/user-key.ts';
 import { pickMetadata } from '../../../core/structures/message-metadata.ts';
+import { recordValue } from '../../../core/ports/tables.ts';
 import {
   ATTRIBUTE_TABLE,
   attributePrefix,
   type EndedView,
   FLOW_ACTOR,
-  type OpenPart,
   RESULT_TABLE,
   type ResultRecord,
   STATUS_SUFFIX,
@@ -21,13 +21,14 @@ import {
 } from '../core/index.ts';
 import type { AttributeQuery, MessagePart } from './message-access.ts';
 import { type FlowPort, readAll } from '../port.ts';
+import { askFlow } from '../ask.ts';
 
 /**
  * Asks for the open parts before reading the stored ones, so that a part which ends meanwhile is found among the records. With
  * `user`, a `userKey`, the result is empty unless the message is theirs.
  */
 export async function readParts(port: FlowPort, id: string, user?: string): Promise<MessagePart[]> {
-  const open = (await port.ask(FLOW_ACTOR, { ask: 'parts', id })) as readonly OpenPart[];
+  const open = await askFlow(port, { ask: 'parts', id });
   const byAgent = async (table: string): Promise<Map<string, Json>> =>
     new Map((await readAll(port, table, `${id}/`)).map(({ key, value }) => [key.slice(id.length + 1), value]));
   const [views, results] = await Promise.all([byAgent(VIEW_TABLE), byAgent(RESULT_TABLE)]);
@@ -60,7 +61,7 @@ export async function readParts(port: FlowPort, id: string, user?: string): Prom
     user: owner ?? undefined,
   });
   for (const [agent, value] of results) {
-    const result = value as unknown as ResultRecord;
+    const result = recordValue(RESULT_TABLE, value);
     add(agent, { ...endedFields(result), type: result.type ?? null });
   }
   for (const [agent, value] of views) {

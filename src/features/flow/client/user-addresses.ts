@@ -5,15 +5,17 @@
  * Skein 0.3.0 used the key and id as given, which is the *common* address. A repeat keeps it if the earlier message there is the
  * same user's. In a cluster, all inputs keep it until every node supports namespaces, because a partition can move to any node.
  */
-import { flow as contracts, host } from '../../../core/contracts/index.ts';
+import { flow as contracts } from '../../../core/contracts/index.ts';
 import { type Id, InvalidDataError, type Json, SkeinError } from '../../../core/kernel/index.ts';
 import { type Contract, type Envelope, messageIdentityKey, scopeKey } from '../../../core/protocol/index.ts';
+import { askHostActor } from '../../../platform/ask.ts';
 import { hasExpired } from './chosen-ids.ts';
-import { FLOW_ACTOR, isReceiptForOther, namedUser, receiptAnswer, threadMode } from '../core/index.ts';
+import { isReceiptForOther, namedUser, receiptAnswer, threadMode } from '../core/index.ts';
 import type { Input } from './input.ts';
 import type { MessageAccess, MessagePart } from './message-access.ts';
 import { isIndexedUnder, readParts } from './message-parts.ts';
 import type { FlowPort } from '../port.ts';
+import { askFlow } from '../ask.ts';
 import { latestId, nextId } from './reused-ids.ts';
 import { deriveMessageId } from './send-options.ts';
 
@@ -133,11 +135,11 @@ export class UserAddresses {
     const envelope = { type, source: this.#hostAddress, audience: this.#hostAddress, idempotencyKey } as Envelope;
     const key = messageIdentityKey({ idempotency: 'id' }, envelope);
     const [answer, open] = await Promise.all([
-      this.#port.ask(host.HOST_ACTOR, { kind: 'reply', key }),
-      this.#port.ask(FLOW_ACTOR, { ask: 'receipt', key }),
+      askHostActor(this.#port, { kind: 'reply', key }),
+      askFlow(this.#port, { ask: 'receipt', key }),
     ]);
-    const receipt: unknown = JSON.parse((answer as { readonly reply: string | null }).reply ?? 'null');
-    return typeof receipt === 'string' ? receipt : (open as string | null);
+    const receipt: unknown = JSON.parse(answer.reply ?? 'null');
+    return typeof receipt === 'string' ? receipt : open;
   }
 }
 

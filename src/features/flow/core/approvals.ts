@@ -5,13 +5,14 @@
  */
 import { canonicalJson, type Json, type Millis, sha256Hex } from '../../../core/kernel/index.ts';
 import type { Refusal } from '../../../core/protocol/index.ts';
+import type { TableOf } from '../../../core/ports/index.ts';
 import type { ApprovalDecision, ApprovalState } from './approval-decision.ts';
 import type { FlowMessage } from './handlers/run-payload.ts';
 import type { Effects } from './tables.ts';
 
 export type { ApprovalDecision, ApprovalState } from './approval-decision.ts';
 
-export const APPROVAL_TABLE = 'approval';
+export const APPROVAL_TABLE: TableOf<'approval', ApprovalRecord> = 'approval';
 
 /** The system agent that holds an output of the flow while it waits for approval. */
 export const OUTPUT_AGENT = 'skein-output';
@@ -79,8 +80,8 @@ export class Approvals {
     this.#address = address;
   }
 
-  load(messageId: string, value: Json): void {
-    this.#records.set(messageId, value as unknown as ApprovalRecord);
+  load(messageId: string, value: ApprovalRecord): void {
+    this.#records.set(messageId, value);
   }
 
   /** Whether the message waits for a decision in this agent's queue. */
@@ -150,7 +151,7 @@ export class Approvals {
 
   #put(record: ApprovalRecord, out: Effects): void {
     this.#records.set(record.message.id, record);
-    out.put(APPROVAL_TABLE, record.message.id, record as unknown as Json);
+    out.put(APPROVAL_TABLE, record.message.id, record);
   }
 }
 

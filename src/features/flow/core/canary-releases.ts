@@ -9,12 +9,13 @@
 import type { flow } from '../../../core/contracts/index.ts';
 import type { Json, Millis } from '../../../core/kernel/index.ts';
 import { type Contract, defineContract, Type } from '../../../core/protocol/index.ts';
+import type { TableOf } from '../../../core/ports/index.ts';
 import { Canary, type Release } from './canary.ts';
 import type { Item } from './items.ts';
 import type { AgentQueue } from './limits/agent-queue.ts';
 import type { Effects } from './tables.ts';
 
-export const RELEASE_TABLE = 'release';
+export const RELEASE_TABLE: TableOf<'release', Release> = 'release';
 
 /**
  * Tells a partition to raise a canary's share of the messages from `from` percent to the next level. It is sent when the combined
@@ -51,7 +52,7 @@ export class CanaryReleases {
       if (agent.next === undefined) continue;
       const canary = new Canary(agent.next, agent.slo ?? null, releases.get(agent.name) ?? null, now, this.#isPartition);
       this.#canaries.set(agent.name, canary);
-      out.put(RELEASE_TABLE, agent.name, canary.release as unknown as Json);
+      out.put(RELEASE_TABLE, agent.name, canary.release);
     }
     // Delete the records of canaries that the program no longer has. A rollback is kept, in case the same canary is added again.
     for (const [name, { state }] of releases)
@@ -88,7 +89,7 @@ export class CanaryReleases {
     if (canary === undefined || returned !== undefined) return;
     const before = canary.release;
     const decided = canary.recordAttempt(edition, { isFirst: item.failures === 0, isLast, ms }, now);
-    if (canary.release !== before) out.put(RELEASE_TABLE, agent, canary.release as unknown as Json);
+    if (canary.release !== before) out.put(RELEASE_TABLE, agent, canary.release);
     if (decided !== null) this.#recordDecision(agent, decided, now, out);
   }
 
@@ -99,7 +100,7 @@ export class CanaryReleases {
       return out.answer({ refused: `${agent} has no canary version ${edition}: check the current one with skein flow show` });
     const decided = canary.decide(to, `decided by ${by}`, now);
     if (decided !== null) {
-      out.put(RELEASE_TABLE, agent, canary.release as unknown as Json);
+      out.put(RELEASE_TABLE, agent, canary.release);
       this.#recordDecision(agent, decided, now, out);
     }
     return out.answer({ share: canary.release.share });
@@ -109,7 +110,7 @@ export class CanaryReleases {
     const canary = this.#canaries.get(agent);
     const decided = canary?.release.edition === edition ? canary.advance(from, why, now) : null;
     if (decided === null) return;
-    out.put(RELEASE_TABLE, agent, canary!.release as unknown as Json);
+    out.put(RELEASE_TABLE, agent, canary!.release);
     this.#recordDecision(agent, decided, now, out);
   }
 

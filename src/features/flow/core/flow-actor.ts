@@ -14,7 +14,9 @@
  */
 import { flow, host } from '../../../core/contracts/index.ts';
 import { assert, type Id, isId, type Json, type Millis, sha256Hex } from '../../../core/kernel/index.ts';
+import { type AnswerTo, type QuestionOf, dispatchQuery } from '../../../core/kernel/queries.ts';
 import type { ColdActor, ColdActorInput, Context, LocalInput, RecordsInput, StoredRecord } from '../../../core/ports/index.ts';
+import { isRecordOf } from '../../../core/ports/tables.ts';
 import { unpackTrace } from '../../../core/ports/trace-context.ts';
 import { type Contract, messageIdentityKey, type Envelope } from '../../../core/protocol/index.ts';
 import { sendingPerson } from './person.ts';
@@ -58,7 +60,7 @@ import { SPENDING_HEAD_TABLE, SPENDING_TABLE, USER_SPENDING_TABLE } from './limi
 import { SPAN_TABLE, SPAN_TIMER, WANT_TABLE } from './partitions/spans.ts';
 import type { FlowMessage } from './handlers/run-payload.ts';
 import { STATE_TABLE, STATE_USE_TABLE, STATEFUL_TABLE } from './state.ts';
-import { type FlowStatus, type Outline, buildOutline, inputCapacity, buildFlowStatus } from './reports/status.ts';
+import { type FlowStatus, type Outline, buildOutline, inputCapacity, buildFlowStatus, COUNT_TABLE } from './reports/status.ts';
 import { type Report, type SignalState, STEP_TABLE } from './handlers/steps.ts';
 import { OUTBOUND_TABLE, STREAM_TABLE, type StreamTotals, type Transfer, type TransferBatch } from './partitions/streams.ts';
 import { linkToUser, traceCall, USER_TABLE } from './retention/user-index.ts';
@@ -103,38 +105,28 @@ const COMMANDS: readonly Contract[] = [
 const PARTITION_COMMANDS: readonly Contract[] = [flow.TransferIntent, flow.TransferredIntent, AdvanceIntent];
 const COMMAND_TYPES: ReadonlySet<string> = new Set([...COMMANDS, ...PARTITION_COMMANDS].map(({ type }) => type));
 
-export type FlowQuestion =
-  | { readonly ask: 'status' }
+export interface FlowQueries {
+  status(): FlowStatus;
   /** How many inputs may be sent now. */
-  | { readonly ask: 'capacity' }
+  capacity(): number;
   /** How many handlers are running. */
-  | { readonly ask: 'running' }
+  running(): number;
   /** Whether the result of this input is still to come. */
-  | { readonly ask: 'pending'; readonly id: string }
+  pending(question: { id: string }): boolean;
   /** The receipt of the open input with this `messageIdentityKey`, or null. */
-  | { readonly ask: 'receipt'; readonly key: string }
-  | { readonly ask: 'reservation'; readonly key: string }
-  | { readonly ask: 'call-reservation'; readonly key: string; readonly id: string }
-  | { readonly ask: 'signals' | 'takes-signal' | 'parts'; readonly id: string }
+  receipt(question: { key: string }): string | null;
+  reservation(question: { key: string }): Reservation | null;
+  'call-reservation'(question: { key: string; id: string }): ReservationState;
+  signals(question: { id: string }): SignalState;
+  'takes-signal'(question: { id: string }): boolean;
+  parts(question: { id: string }): readonly OpenPart[];
   /** In a cluster: the next transfers that this partition has for the partition `to`. */
-  | { readonly ask: 'transfers'; readonly to: number; readonly after: number }
-  | { readonly ask: 'streams' | 'congested' };
+  transfers(question: { to: number; after: number }): TransferBatch;
+  streams(): StreamTotals;
+  congested(): readonly string[];
+}
 
-type FlowAnswer =
-  | FlowStatus
-  | SignalState
-  | TransferBatch
-  | StreamTotals
-  | Reservation
-  | ReservationState
-  | readonly OpenPart[]
-  | readonly string[]
-  | string
-  | number
-  | boolean
-  | null;
-
-export class FlowActor implements ColdActor<FlowQuestion, FlowAnswer> {
+export class FlowActor implements ColdActor<QuestionOf<FlowQueries>, AnswerTo<FlowQueries>> {
   readonly name: string = FLOW_ACTOR;
   readonly recordVersion = 3;
   /** Each activity begins new work, so no handler starts during a freeze. */
@@ -172,35 +164,40 @@ export class FlowActor implements ColdActor<FlowQuestion, FlowAnswer> {
     let wasClosed = false;
     let outline: Json | undefined;
     work.waits.followClock(now, out);
-    for (const { table, key, value } of records)
-      if (table === ITEM_TABLE) items.push(work.items.load(key, value, (agent, type) => work.contractFor(agent, type), out));
-      else if (table === WAIT_TABLE) work.waits.loadWait(key, value, out);
-      else if (table === SIGNAL_TABLE) work.waits.loadSignal(value, now, out);
-      else if (table === 'count') work.counters.load(key, value);
-      else if (table === 'outline') outline = value;
-      else if (table === SERIES_TABLE) work.series.load(key, value);
-      else if (table === SPENDING_HEAD_TABLE) work.spending.load(value);
-      else if (table === RELEASE_TABLE) releases.set(key, value as unknown as Release);
-      else if (table === RATE_TABLE) rates.set(key, value);
-      else if (table === ORIGIN_TABLE) this.#origins.load(key, value);
-      else if (table === RANGE_TABLE) work.archive.load(value);
+    for (const record of records) {
+      const { table, key } = record;
+      if (isRecordOf(ITEM_TABLE, record))
+        items.push(work.items.load(key, record.value, (agent, type) => work.contractFor(agent, type), out));
+      else if (isRecordOf(WAIT_TABLE, record)) work.waits.loadWait(key, record.value, out);
+      else if (isRecordOf(SIGNAL_TABLE, record)) work.waits.loadSignal(record.value, now, out);
+      else if (isRecordOf(COUNT_TABLE, record)) work.counters.load(key, record.value);
+      else if (table === 'outline') outline = record.value;
+      else if (table === SERIES_TABLE) work.series.load(key, record.value);
+      else if (isRecordOf(SPENDING_HEAD_TABLE, record)) work.spending.load(record.value);
+      else if (isRecordOf(RELEASE_TABLE, record)) releases.set(key, record.value);
+      else if (table === RATE_TABLE) rates.set(key, record.value);
+      else if (isRecordOf(ORIGIN_TABLE, record)) this.#origins.load(key, record.value);
+      else if (isRecordOf(RANGE_TABLE, record)) work.archive.load(record.value);
       else if (table === STATEFUL_TABLE) runs.states.load(key);
-      else if (table === APPROVAL_TABLE) work.approvals.load(key, value);
-      else if (table === BUDGET_TABLE) runs.budgets.load(key, value);
-      else if (table === RESERVATION_TABLE) runs.accounting.reservations.load(key, value);
-      else if (table === RETAINED_TABLE) work.recovery.retained.load(key, value);
-      else if (table === COLD_COUNT_TABLE) work.coldRetained.load(value);
+      else if (isRecordOf(APPROVAL_TABLE, record)) work.approvals.load(key, record.value);
+      else if (isRecordOf(BUDGET_TABLE, record)) runs.budgets.load(key, record.value);
+      else if (isRecordOf(RESERVATION_TABLE, record)) runs.accounting.reservations.load(key, record.value);
+      else if (isRecordOf(RETAINED_TABLE, record)) work.recovery.retained.load(key, record.value);
+      else if (isRecordOf(COLD_COUNT_TABLE, record)) work.coldRetained.load(record.value);
       else if (table === COMPENSATING_TABLE) work.cancellation.load(key);
       // Circuit breakers start closed, so their stored records are deleted.
       else if (table === BREAKER_TABLE) out.put(table, key, null);
-      else if (KEY_TABLES.has(table)) work.keyLimits.load(table, key, value, now, out);
+      else if (KEY_TABLES.has(table)) work.keyLimits.load(record, now, out);
       else if (table === STOPPED_TABLE) wasClosed = true;
-      else if (table === OUTBOUND_TABLE || table === STREAM_TABLE) this.#loadStream(table, key, value);
-      else if (table === SPAN_TABLE) work.partition!.spans.loadSpan(key, value, now, out);
-      else if (table === WANT_TABLE) work.partition!.spans.loadWant(value);
+      else if (isRecordOf(OUTBOUND_TABLE, record)) this.#loadTransfer(key, record.value);
+      else if (isRecordOf(STREAM_TABLE, record)) work.partition!.streams.loadPosition(key, record.value);
+      else if (isRecordOf(SPAN_TABLE, record)) work.partition!.spans.loadSpan(key, record.value, now, out);
+      else if (isRecordOf(WANT_TABLE, record)) work.partition!.spans.loadWant(record.value);
       // `memory` and `said` are an earlier storage format's tables of states and outputs.
-      else if (table === 'memory') runs.states.migrate(key, value, out);
-      else if (table === 'said') work.archive.migrate(key, value, out);
+      else if (table === 'memory') runs.states.migrate(key, record.value, out);
+      else if (table === 'said') work.archive.migrate(key, record.value, out);
+    }
+
     out.put('outline', FLOW_ACTOR, { ...this.#outline, ...this.#expiry.load(outline, now) });
     if (wasClosed) out.put(STOPPED_TABLE, FLOW_ACTOR, null);
     for (const [name, queue] of work.lines)
@@ -242,38 +239,28 @@ export class FlowActor implements ColdActor<FlowQuestion, FlowAnswer> {
     return { do: 'discard', letter, key: '', run: 0 };
   }
 
-  query(question: FlowQuestion): FlowAnswer {
+  query<Name extends keyof FlowQueries>(question: QuestionOf<FlowQueries, Name>): AnswerTo<FlowQueries, Name> {
     const { lines, items, counters, approvals, archive, partition } = this.#work;
-    switch (question.ask) {
-      case 'capacity':
+    const handlers: FlowQueries = {
+      capacity: () => {
         if (partition !== undefined && (partition.isBacklogged || partition.streams.isCongested())) return 0;
         return Math.min(
           ...[...lines.values()].map(({ size, suspended, agent }) => inputCapacity(size - suspended, agent.waitingMax)),
         );
-      case 'running':
-        return this.#runs.count;
-      case 'reservation':
-        return this.#runs.budgets.firstReservation(question.key);
-      case 'call-reservation':
-        return this.#runs.accounting.describeReservation(question.key, question.id);
-      case 'receipt':
-        return openReceipt(items.withInputKey(keyDigest(question.key)));
-      case 'pending':
-        return [...items.causedBy(question.id)].some(({ record }) => record.resultId === question.id);
-      case 'signals':
-        return this.#work.waits.describe(question.id);
-      case 'parts':
-        return openParts(this.#work, this.#runs.accounting, question.id);
-      case 'takes-signal':
-        return partition?.spans.isBranch(question.id) !== true && this.#work.waits.isOpen(question.id);
-      case 'transfers':
-        return partition!.streams.batch(question.to, question.after);
-      case 'congested':
-        return this.#work.congested;
-      case 'streams':
-        return partition!.streams.totals;
-      case 'status':
-        return buildFlowStatus(this.#outline, {
+      },
+      running: () => this.#runs.count,
+      reservation: ({ key }) => this.#runs.budgets.firstReservation(key),
+      'call-reservation': ({ key, id }) => this.#runs.accounting.describeReservation(key, id),
+      receipt: ({ key }) => openReceipt(items.withInputKey(keyDigest(key))),
+      pending: ({ id }) => [...items.causedBy(id)].some(({ record }) => record.resultId === id),
+      signals: ({ id }) => this.#work.waits.describe(id),
+      parts: ({ id }) => openParts(this.#work, this.#runs.accounting, id),
+      'takes-signal': ({ id }) => partition?.spans.isBranch(id) !== true && this.#work.waits.isOpen(id),
+      transfers: ({ to, after }) => partition!.streams.batch(to, after),
+      congested: () => this.#work.congested,
+      streams: () => partition!.streams.totals,
+      status: () =>
+        buildFlowStatus(this.#outline, {
           queues: lines,
           counts: counters.counts,
           releases: this.#runs.editions.releases,
@@ -281,8 +268,11 @@ export class FlowActor implements ColdActor<FlowQuestion, FlowAnswer> {
           budgets: this.#runs.budgets.status(),
           breakers: this.#runs.breakers,
           outputs: archive.range,
-        });
-    }
+        }),
+    };
+
+    // A node of a later release takes an empty answer to mean that this one does not know the query.
+    return dispatchQuery<FlowQueries, Name>(question.ask, question, handlers, () => undefined);
   }
 
   #report(report: Report | OutputRelease, context: Context, out: ColdEffects): void {
@@ -292,11 +282,10 @@ export class FlowActor implements ColdActor<FlowQuestion, FlowAnswer> {
     else this.#runs.report(report, context, out);
   }
 
-  #loadStream(table: string, key: string, value: Json): void {
-    const transfer = value as unknown as Transfer;
+  #loadTransfer(key: string, transfer: Transfer): void {
     // Fail the load if the code no longer has this agent or contract. The transfer would block its stream forever.
-    if (table === OUTBOUND_TABLE && transfer.is === 'message') this.#work.contractFor(transfer.agent, transfer.type);
-    this.#work.partition!.streams.load(table, key, value);
+    if (transfer.is === 'message') this.#work.contractFor(transfer.agent, transfer.type);
+    this.#work.partition!.streams.loadTransfer(key, transfer);
   }
 
   /**

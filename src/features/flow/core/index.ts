@@ -64,7 +64,7 @@ export { type Advance, AdvanceIntent } from './canary-releases.ts';
 export { listNames } from './reports/leftovers.ts';
 export type { Leftovers, MessageRequest } from './handlers/steps.ts';
 export { EVENT_TABLE, type FlowEvent } from './reports/events.ts';
-export { type FlowQuestion, FlowActor } from './flow-actor.ts';
+export { type FlowQueries, FlowActor } from './flow-actor.ts';
 export { ITEM_TABLE, type ItemRecord, decodeMessageRecord, PAYLOAD_TABLE } from './items.ts';
 export {
   MESH_AGENT,
@@ -242,3 +242,4 @@ export {
   userThreadsPrefix,
 } from './threads.ts';
 export { anonymousUser } from './users.ts';
+export { RELEASE_TABLE } from './canary-releases.ts';

@@ -6,7 +6,7 @@
  * stand-in is a local item that waits for the result of an item in another partition.
  */
 import { type Id, type Json, type Millis, HighChurnMap } from '../../../core/kernel/index.ts';
-import type { FailedAttempt } from '../../../core/ports/index.ts';
+import type { FailedAttempt, TableOf } from '../../../core/ports/index.ts';
 import { NO_TRACE, pickTraceContext, unpackTrace, type TraceContext } from '../../../core/ports/trace-context.ts';
 import { referencedBlob, type Contract, type Refusal } from '../../../core/protocol/index.ts';
 import type { MessageMetadata } from '../../../core/structures/message-metadata.ts';
@@ -18,7 +18,7 @@ import { type Failure, STEP_TABLE, type StepEntry, stepKey, type UnreportedCalls
 import type { ThreadPlace } from './threads.ts';
 import type { Effects } from './tables.ts';
 
-export const ITEM_TABLE = 'item';
+export const ITEM_TABLE: TableOf<'item', ItemRecord> = 'item';
 export const PAYLOAD_TABLE = 'payload';
 
 const TEXT_CHARS_MAX = 100_000; // JSON escaping at most doubles this, which still fits into a record
@@ -288,8 +288,13 @@ export class Items {
    * Loads a stored item, and migrates one of record version 1, which contained its message. `findContract` may throw for a type
    * that the flow no longer has.
    */
-  load(key: string, value: Json, findContract: (agent: string, type: string) => Contract, out: Effects): Item {
-    const { message, ...stored } = value as unknown as ItemRecord & { readonly message?: FlowMessage };
+  load(
+    key: string,
+    value: ItemRecord & { readonly message?: FlowMessage },
+    findContract: (agent: string, type: string) => Contract,
+    out: Effects,
+  ): Item {
+    const { message, ...stored } = value;
     const item = new Item(key.slice(key.indexOf('/') + 1) as Id, Object.assign(new ItemRecord(), stored), key);
     const { record } = item;
     const contract = findContract(record.agent, message?.type ?? record.type);
@@ -331,7 +336,7 @@ export class Items {
 
   append(item: Item, entry: StepEntry, out: Effects): void {
     const index = item.record.log ?? 0;
-    out.put(STEP_TABLE, stepKey(item.key, index), entry as unknown as Json);
+    out.put(STEP_TABLE, stepKey(item.key, index), entry);
     item.record.log = index + 1;
     if (entry.is === 'ended' || entry.is === 'due') item.endedAt = index + 1;
     this.save(item);
@@ -410,11 +415,11 @@ export function decodeMessageRecord(record: Json): FlowMessage {
   return (typeof record === 'string' ? JSON.parse(record) : record) as FlowMessage;
 }
 
-function storedForm(record: ItemRecord): Json {
-  const stored: Record<string, unknown> = {};
+function storedForm(record: ItemRecord): ItemRecord {
+  const stored: Partial<Record<keyof ItemRecord, unknown>> = {};
   for (const name in record) {
     const value = record[name as keyof ItemRecord];
-    if (value !== undefined) stored[name] = value;
+    if (value !== undefined) stored[name as keyof ItemRecord] = value;
   }
-  return stored as Json;
+  return stored as ItemRecord;
 }

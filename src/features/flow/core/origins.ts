@@ -3,11 +3,11 @@
  * message, and unlike an idempotency key it does not expire. So a source that repeats its last batch after a crash or a restore
  * doubles nothing, however much later that is.
  */
-import type { Json } from '../../../core/kernel/index.ts';
+import type { TableOf } from '../../../core/ports/index.ts';
 import type { Origin } from './input-options.ts';
 import type { ColdEffects } from './tables.ts';
 
-export const ORIGIN_TABLE = 'origin';
+export const ORIGIN_TABLE: TableOf<'origin', Accepted> = 'origin';
 
 interface Accepted {
   readonly epoch: number;
@@ -18,8 +18,8 @@ interface Accepted {
 export class Origins {
   readonly #logs = new Map<string, Accepted>();
 
-  load(log: string, value: Json): void {
-    this.#logs.set(log, value as unknown as Accepted);
+  load(log: string, value: Accepted): void {
+    this.#logs.set(log, value);
   }
 
   /** Marks the record as accepted. Returns false if it was accepted before. */

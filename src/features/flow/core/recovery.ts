@@ -24,6 +24,7 @@ import { linkToUser } from './retention/user-index.ts';
 import { discardStream } from './reports/views.ts';
 import { encodeSession, pickUser } from './users.ts';
 import type { ColdEffects } from './tables.ts';
+import { COUNT_TABLE } from './reports/status.ts';
 
 export class Recovery {
   readonly retained: RetainedItems = new RetainedItems();
@@ -133,7 +134,7 @@ export class Recovery {
   ): void {
     const { id, type } = message;
     this.#lifecycle.series.advance(agent, now, out);
-    out.put('count', agent, this.#lifecycle.counters.add(agent, 'given_up') as unknown as Json);
+    out.put(COUNT_TABLE, agent, this.#lifecycle.counters.add(agent, 'given_up'));
     const thrown = item?.record.failure === undefined ? {} : { error: item.record.failure.error };
     const ids = sampledIds(item?.trace ?? message);
     const body = {

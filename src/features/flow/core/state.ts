@@ -6,13 +6,14 @@
  * The owner of a state is `<agent>/<lane>`, where the lane is the ordering key as canonical JSON.
  */
 import { type Json, sha256Hex } from '../../../core/kernel/index.ts';
+import type { TableOf } from '../../../core/ports/index.ts';
 import type { Effects } from './tables.ts';
 
-export const STATE_TABLE = 'state';
+export const STATE_TABLE: TableOf<'state', StatePart> = 'state';
 /** The table of the agents that have ever stored state. Other agents skip the read for each message. */
 export const STATEFUL_TABLE = 'stateful';
 /** With `idleStateMs`: by a hash of a state's owner, the time at which its last message ended. */
-export const STATE_USE_TABLE = 'state-use';
+export const STATE_USE_TABLE: TableOf<'state-use', number> = 'state-use';
 
 /** The maximum number of parts of one state. All of them are read for each message. */
 export const PARTS_MAX = 64;

@@ -12,6 +12,7 @@ import { once } from 'node:events';
 import type { RefusedInput } from '../../../core/host/index.ts';
 import { HighChurnMap } from '../../../core/kernel/index.ts';
 import type { RecordWrite } from '../../../core/ports/index.ts';
+import { parseRecordValue } from '../../../core/ports/tables.ts';
 import type { Contract } from '../../../core/protocol/index.ts';
 import { ActivityError } from '../../../runtime/embedded/activity.ts';
 import type { Agent } from '../definition/agent.ts';
@@ -21,21 +22,17 @@ import {
   FLOW_ACTOR,
   type FlowAgent,
   ITEM_TABLE,
-  type ItemRecord,
   parseStepKey,
   type Release,
   type Report,
-  type Reservation,
   type RunOutcome,
   type Spend,
   STATE_TABLE,
-  type StatePart,
   statePrefix,
   STEP_TABLE,
   type StepEntry,
   TOOL_TYPE,
 } from '../core/index.ts';
-import type { ReservationState } from '../core/limits/accounting.ts';
 import { findAmbiguity, isSystemAgent, offerersByType } from '../core/plan.ts';
 import type { StepLink } from './execution-types.ts';
 import { type FlowPort, readAll } from '../port.ts';
@@ -45,6 +42,8 @@ import { LetterUpkeep } from '../storage/letter-upkeep.ts';
 import { StreamWriters } from '../streams/stream-writer.ts';
 import { RunTrace } from '../inspection/tracing.ts';
 import type { UserBlobs } from '../storage/user-blobs.ts';
+import { askFlow } from '../ask.ts';
+import { RELEASE_TABLE } from '../core/canary-releases.ts';
 
 const BATCH_REQUESTS_MAX = 256;
 const BATCH_CHARS_MAX = 400_000;
@@ -156,8 +155,7 @@ export class FlowActivities {
       hasBudget:
         (hooks.budget ?? plan.budget ?? plan.perKey?.budget ?? plan.maxCostUsd) !== undefined && !isSystemAgent(plan.name),
       confirmReservation: hooks.confirmReservation?.bind(null, plan),
-      reservationOf: (id) =>
-        port.ask(FLOW_ACTOR, { ask: 'reservation', key: `${plan.name}/${id}` }) as Promise<Reservation | null>,
+      reservationOf: (id) => askFlow(port, { ask: 'reservation', key: `${plan.name}/${id}` }),
       // Only the port of a simulation has no `traceSource`, and only a fleet has an agent that offers `TOOL_TYPE`.
       isSimulated: port.traceSource === undefined,
       hasEncrypted,
@@ -174,7 +172,7 @@ export class FlowActivities {
       replayRules: hooks.replayRules,
       readThreads: hooks.readThreads,
       extendContext: hooks.extendContext,
-      readState: async (owner) => (await readAll(port, STATE_TABLE, statePrefix(owner))).map(({ value }) => value as StatePart),
+      readState: async (owner) => (await readAll(port, STATE_TABLE, statePrefix(owner))).map(({ value }) => value),
       findUncallable: (contract) =>
         findAmbiguity(contract.type, offerers.get(contract.type)) ?? findUncallable(contract, offered.get(contract.type)),
       onSignalContract: (contract) => void this.signalContracts.set(contract.type, contract),
@@ -210,13 +208,13 @@ export class FlowActivities {
         this.#writers.close(key);
       } else if (table === STEP_TABLE) {
         const [item, index] = parseStepKey(key);
-        (this.#suspendedInMemory.get(item)?.listener ?? this.#listeners.get(item))?.(index, JSON.parse(value) as StepEntry);
+        (this.#suspendedInMemory.get(item)?.listener ?? this.#listeners.get(item))?.(index, parseRecordValue(STEP_TABLE, value));
         // The table `release` has the state of each agent's canary.
-      } else if (table === 'release') this.#releases.set(key, JSON.parse(value) as Release);
+      } else if (table === RELEASE_TABLE) this.#releases.set(key, parseRecordValue(RELEASE_TABLE, value));
       else if (!loaded && table === ITEM_TABLE && value.includes('"cancelled":true') && this.#listeners.has(key))
         this.#cancelled.add(key);
       else if (loaded && table === ITEM_TABLE && value.includes('"running":true')) {
-        const { running, run } = JSON.parse(value) as ItemRecord;
+        const { running, run } = parseRecordValue(ITEM_TABLE, value);
         if (running) this.#runsAtLoad.set(key, run);
       }
     }
@@ -305,8 +303,7 @@ export class FlowActivities {
         unstored: this.#unstoredResults(key),
         suspended: kept?.handler,
         keep: (handler) => this.#keepInMemory(key, handler, listener!),
-        describeReservation: (id) =>
-          this.#port.ask(FLOW_ACTOR, { ask: 'call-reservation', key, id }) as Promise<ReservationState>,
+        describeReservation: (id) => askFlow(this.#port, { ask: 'call-reservation', key, id }),
         ...services,
       };
 
@@ -348,8 +345,7 @@ export class FlowActivities {
   }
 
   async #readLog(item: string, listener: Listener): Promise<void> {
-    for (const { key, value } of await readAll(this.#port, STEP_TABLE, `${item}/`))
-      listener(parseStepKey(key)[1], value as unknown as StepEntry);
+    for (const { key, value } of await readAll(this.#port, STEP_TABLE, `${item}/`)) listener(parseStepKey(key)[1], value);
   }
 
   /**

@@ -5,7 +5,7 @@
  */
 import { existsSync, readdirSync } from 'node:fs';
 import { basename, join } from 'node:path';
-import { type ReleaseDecision, decideRelease, type Release } from '../core/canary.ts';
+import { type ReleaseDecision, decideRelease } from '../core/canary.ts';
 import { FLOW_ACTOR } from '../core/plan.ts';
 import { type FlowStatus, readStatus, STATUS_TABLES } from '../core/reports/status.ts';
 import { canonicalJson, type Json } from '../../../core/kernel/index.ts';
@@ -16,6 +16,8 @@ import { hostAddress } from '../../../platform/host-address.ts';
 import { askHost, changeStored } from '../../../platform/host-commands.ts';
 import { refuse } from '../../../platform/problem.ts';
 import type { Outcome } from '../../../platform/types.ts';
+import { parseRecordValue } from '../../../core/ports/tables.ts';
+import { RELEASE_TABLE } from '../core/canary-releases.ts';
 import { type FlowHalt, readFlowHalt } from './halt-state.ts';
 
 export const FLOW_REALM = 'flow';
@@ -95,8 +97,8 @@ export async function decideEdition(
     return answer.ok ? { ok: true, value: 'live' } : refuse('refused', answer.detail, [], nextCommand);
   try {
     await changeStored(store, (records, now) => {
-      const record = records.find((one) => one.room === FLOW_ACTOR && one.table === 'release' && one.key === agent);
-      const release = record === undefined ? null : (JSON.parse(record.value) as Release);
+      const record = records.find((one) => one.room === FLOW_ACTOR && one.table === RELEASE_TABLE && one.key === agent);
+      const release = record === undefined ? null : parseRecordValue(RELEASE_TABLE, record.value);
       if (release?.edition !== edition) return null;
       const decided = decideRelease(release, to, `decided by ${by}`, now);
       if (decided === null) return null;

@@ -4,6 +4,7 @@
  */
 import { type Json, errorMessage } from '../../../core/kernel/index.ts';
 import type { StoreQuery } from '../../../core/ports/index.ts';
+import { recordValue } from '../../../core/ports/tables.ts';
 import type { Blobs } from '../../../runtime/embedded/index.ts';
 import type { Agent } from '../definition/agent.ts';
 import {
@@ -73,7 +74,7 @@ export async function checkOpenMessages(
   const failing: OpenDifference[] = [];
   let open = 0;
   for await (const { key, value } of scanTable(store, ITEM_TABLE, '')) {
-    const record = value as unknown as ItemRecord;
+    const record = recordValue(ITEM_TABLE, value);
     const agent = known.get(record.agent);
     // `remote` marks a placeholder for a message that another partition handles.
     if (isSystemAgent(record.agent) || record.remote !== undefined || (agent === undefined && !hasAllAgents)) continue;

@@ -5,7 +5,8 @@
  */
 import { DEAD_TABLE, HOST_ACTOR } from '../../../core/contracts/host.ts';
 import type { RecordWrite } from '../../../core/ports/index.ts';
-import { FLOW_ACTOR, HOT_INPUTS_MAX, RETAINED_TABLE, type Retained } from '../core/index.ts';
+import { parseRecordValue } from '../../../core/ports/tables.ts';
+import { FLOW_ACTOR, HOT_INPUTS_MAX, RETAINED_TABLE } from '../core/index.ts';
 import type { FlowPort } from '../port.ts';
 
 const OFFLOAD_EVERY = 256; // new retained records
@@ -37,7 +38,7 @@ export class LetterUpkeep {
         if (table === DEAD_TABLE && room === HOST_ACTOR) void this.#discard(key.slice(key.indexOf('/') + 1));
       } else if (table === RETAINED_TABLE && room === FLOW_ACTOR) {
         this.#retained += 1;
-        const letter = loaded ? (JSON.parse(value) as Retained).letter : undefined;
+        const letter = loaded ? parseRecordValue(RETAINED_TABLE, value).letter : undefined;
         if (letter !== undefined) letters.push(letter);
       }
     // A failure can be ignored here and below, because the next load finds the same records again.

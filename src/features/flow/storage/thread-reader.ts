@@ -11,7 +11,6 @@ import {
   FLOW_ACTOR,
   hashStateOwner,
   STATE_TABLE,
-  type StatePart,
   statePrefix,
   USER_TABLE,
   userPrefix,
@@ -119,7 +118,7 @@ export class ThreadReader {
   }
 
   async #entries(owner: string): Promise<ThreadEntry[]> {
-    const parts = (await readAll(this.#port, STATE_TABLE, statePrefix(owner))).map(({ value }) => value as StatePart);
+    const parts = (await readAll(this.#port, STATE_TABLE, statePrefix(owner))).map(({ value }) => value);
     return JSON.parse((await readState(this.#port.blobs, parts, 'a chat')).text ?? '[]') as ThreadEntry[];
   }
 

@@ -5,10 +5,11 @@
  */
 import type { Json } from '../../../core/kernel/index.ts';
 import type { RecordWrite } from '../../../core/ports/index.ts';
-import { CHUNK_TABLE, chunkKey, FLOW_ACTOR, ITEM_TABLE, type OpenPart, parseChunkKey } from '../core/index.ts';
+import { CHUNK_TABLE, chunkKey, FLOW_ACTOR, ITEM_TABLE, parseChunkKey } from '../core/index.ts';
 import type { StopToken, StreamCursor, StreamPage } from '../client/message-access.ts';
 import { loadPayload } from '../storage/payloads.ts';
 import type { FlowPort } from '../port.ts';
+import { askFlow } from '../ask.ts';
 
 const RECENT_BATCHES_MAX = 16;
 const RECENT_CHARS_MAX = 64 * 1024;
@@ -83,7 +84,7 @@ export class StreamTails {
     const tail: Tail = { ready: null, last: 0, isOpen: true, recent: [], chars: 0, waiters: new Set(), usedAt: 0 };
     const drop = (): void => void (this.#tails.get(key) === tail && this.#drop(key));
     const load = async (): Promise<void> => {
-      const parts = (await this.#port.ask(FLOW_ACTOR, { ask: 'parts', id })) as readonly OpenPart[];
+      const parts = await askFlow(this.#port, { ask: 'parts', id });
       // `parts` are the unfinished items of the message. `remote` marks one that another partition handles.
       const part = parts.find((one) => one.agent === agent && one.remote === undefined);
       if (part === undefined) drop();

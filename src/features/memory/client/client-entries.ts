@@ -14,6 +14,7 @@ import { pendingDirectory, readPendingLearns, removeProposals, type PendingLearn
 import type { MemoryRecords } from '../records.ts';
 import { checkCaller, type MemoryCaller, type MemoryRequests } from './requests.ts';
 import { type ForgetUserOptions, UserMemories, type UserMemoryErasure } from '../users/user-memories.ts';
+import { askMemory } from '../ask.ts';
 
 export abstract class EntryMethods extends SharingMethods {
   /** @internal */
@@ -29,7 +30,7 @@ export abstract class EntryMethods extends SharingMethods {
   constructor(identity: MemoryIdentity, agent: string, opened: MemoryParts, requests: MemoryRequests) {
     super(identity, agent, opened, requests);
     const { host, stored: records, group, plan: options } = opened;
-    this.users = new UserMemories(this, (question) => host.ask(memory.MEMORY_ROOM, question));
+    this.users = new UserMemories(this, (question) => askMemory(host, question));
     this.#records = records;
     this.#requests = requests;
     this.#scrubbed = opened.scrubbed;

@@ -13,6 +13,7 @@ import { outboxEmptied, SETTLE_POLL_MS, buildAddReplicaRequest } from '../sync/r
 import { ANSWER_MS, type MemoryRequests } from './requests.ts';
 import type { MemoryHost, StoreLink } from '../shared/link.ts';
 import type { SyncPeer } from '../sync/sharing.ts';
+import { askMemory } from '../ask.ts';
 
 export const SYNC_EVERY_MS = 30_000;
 
@@ -59,7 +60,7 @@ export abstract class ReplicationMethods {
 
   /** Peers that withhold operations, exceed their quota or signed two different histories. */
   troubles(): Promise<readonly ReplicaProblem[]> {
-    return this.#host.ask(memory.MEMORY_ROOM, { ask: 'troubles' }) as Promise<readonly ReplicaProblem[]>;
+    return askMemory(this.#host, { ask: 'troubles' });
   }
 
   /** The sync state of each peer and scope. */
@@ -141,7 +142,7 @@ export abstract class ReplicationMethods {
     if (cut) await this.#requests.request(LoadIntent, {}, this.#host.address); // only loaded scopes are compacted
     for (;;) {
       // oxlint-disable-next-line no-await-in-loop -- polling
-      const busy = await this.#host.ask(memory.MEMORY_ROOM, { ask: 'busy' });
+      const busy = await askMemory(this.#host, { ask: 'busy' });
       if (busy === null || (busy === 'cutting' && !cut)) return;
       // oxlint-disable-next-line no-await-in-loop
       await new Promise((resolve) => setTimeout(resolve, SETTLE_POLL_MS));

@@ -12,6 +12,7 @@ import type { MemoryRecords } from '../records.ts';
 import { waitForMembership } from '../sync/replication.ts';
 import { ANSWER_MS, type MemoryCaller, type MemoryRequests } from './requests.ts';
 import type { MemoryHost } from '../shared/link.ts';
+import { askMemory } from '../ask.ts';
 
 export abstract class SharingMethods extends ReplicationMethods {
   readonly #host: MemoryHost;
@@ -29,7 +30,7 @@ export abstract class SharingMethods extends ReplicationMethods {
 
   /** The federations that this host knows. */
   federations(): Promise<readonly FederationView[]> {
-    return this.#host.ask(memory.MEMORY_ROOM, { ask: 'federations' }) as Promise<readonly FederationView[]>;
+    return askMemory(this.#host, { ask: 'federations' });
   }
 
   /**

@@ -12,12 +12,13 @@ import { setTimeout as sleep } from 'node:timers/promises';
 import { memory } from '../../../core/contracts/index.ts';
 import { checkArgument, checkOptions, ClosedError, is, errorMessage } from '../../../core/kernel/index.ts';
 import { userHash, userKey } from '../../../core/protocol/user-key.ts';
+import type { Asker } from '../../../platform/ask.ts';
 import type { Amended, Amendment } from './amend.ts';
 import { EntryMethods } from './client-entries.ts';
 import type { MemoryParts } from './client-parts.ts';
 import { SYNC_EVERY_MS } from './client-replication.ts';
 import { type Consistency, consistentRecall } from './consistency.ts';
-import type { MemoryQuestion } from '../core/index.ts';
+import type { MemoryQueries } from '../core/index.ts';
 import { isScopeOfUser } from '../core/sharing/access.ts';
 import { MemoryRefused } from '../errors.ts';
 import type { EmbeddingStatus } from '../io/index.ts';
@@ -33,6 +34,7 @@ import { type ImportOptions, type ImportResult, type ImportSource, importMemorie
 import { TransferStore } from '../transfer/store.ts';
 import { createUserMemory } from '../users/user-memory.ts';
 import type { UserCaller, UserMemory } from '../users/user-types.ts';
+import { askMemory } from '../ask.ts';
 
 const DRAIN_MS = 5000;
 
@@ -93,7 +95,7 @@ export class Memory extends EntryMethods {
     checkArgument('forUser', 'method', method, is.text);
     checkArgument('forUser', 'arguments', args, is.rule('a list', Array.isArray));
     const { UserStore } = await import('../users/user-store.ts');
-    const ask = (question: MemoryQuestion): Promise<unknown> => this.#host.ask(memory.MEMORY_ROOM, question);
+    const ask: Asker<MemoryQueries> = (question) => askMemory(this.#host, question);
     const store = new UserStore({ client: this, home: this.#home, ask }, caller);
     const run: unknown = Object.hasOwn(UserStore.prototype, method) ? Reflect.get(store, method) : undefined;
     if (typeof run !== 'function') throw new MemoryRefused('invalid', `the program that has this memory open cannot ${method}`);

@@ -10,11 +10,12 @@ import { guarded } from '../../../platform/callbacks.ts';
 import { type Contract, type Envelope, userHash, userKey } from '../../../core/protocol/index.ts';
 import { readAllPages } from '../../../runtime/embedded/pages.ts';
 import { awaitWrite, type Consistency } from './consistency.ts';
-import type { MemoryQuestion, Offer, PeerState } from '../core/index.ts';
+import type { MemoryQueries } from '../core/index.ts';
 import { isUserInstance, userInstance } from '../core/sharing/access.ts';
 import { MemoryRefused, refuseUndefinedUser } from '../errors.ts';
 import type { MemoryOptions } from '../options.ts';
 import type { MemoryHost } from '../shared/link.ts';
+import { askMemory } from '../ask.ts';
 
 export const ANSWER_MS = 30_000;
 
@@ -130,11 +131,10 @@ export class MemoryRequests {
   }
 
   /** Reads a whole list from the actor, page by page. `ask` names the list, and `getKey` returns an item's cursor. */
-  allPages<K extends keyof Pages>(ask: K, getKey: (each: Pages[K]) => string): Promise<readonly Pages[K][]> {
-    return readAllPages<Pages[K]>((last) => {
-      const question: MemoryQuestion = { ask, after: last === undefined ? '' : getKey(last) };
-      return this.#host.ask(memory.MEMORY_ROOM, question) as Promise<readonly Pages[K][]>;
-    });
+  allPages<Name extends PagedQuery>(ask: Name, getKey: (each: Listed<Name>) => string): Promise<readonly Listed<Name>[]> {
+    return readAllPages<Listed<Name>>((last) =>
+      askMemory<PagedQuery>(this.#host, { ask, after: last === undefined ? '' : getKey(last) }),
+    );
   }
 
   /**
@@ -272,12 +272,8 @@ function forCaller<T>(contract: Pick<Contract, 'type'>, request: T, caller: Memo
   );
 }
 
-interface Pages {
-  readonly conflicts: memory.Conflict;
-  readonly scopes: string;
-  readonly peers: PeerState;
-  readonly offers: Offer;
-}
+type PagedQuery = 'conflicts' | 'scopes' | 'peers' | 'offers';
+type Listed<Name extends PagedQuery> = ReturnType<MemoryQueries[Name]>[number];
 
 /** Returns the key on which to match an event that does not carry its request's id, or null for other events. */
 function replyKey(type: string, data: unknown): string | null {

@@ -7,7 +7,7 @@ import { setTimeout as sleep } from 'node:timers/promises';
 import { memory, memorySync } from '../../../core/contracts/index.ts';
 import { checkArgument, checkOptions, is, type OptionRules } from '../../../core/kernel/index.ts';
 import type { Agreement, ConsensusOptions } from './consensus-options.ts';
-import type { MemoryQuestion, ProposalStatus } from '../core/index.ts';
+import type { ProposalStatus } from '../core/index.ts';
 import { memberIndex, questionKey, REPLACES, type Group } from '../core/consensus/group.ts';
 import { MemoryRefused } from '../errors.ts';
 import type { MemoryIdentity } from '../keys.ts';
@@ -15,6 +15,7 @@ import type { CheckedOptions } from '../options.ts';
 import type { MemoryRecords } from '../records.ts';
 import type { MemoryRequests } from '../client/requests.ts';
 import type { MemoryHost } from '../shared/link.ts';
+import { askMemory } from '../ask.ts';
 
 const CONSENSUS_MS = 10_000;
 export const CONSENSUS_MS_MAX = 300_000; // below the timeout of a command that another process forwards to this one
@@ -75,7 +76,7 @@ export class Proposals {
     /* oxlint-disable no-await-in-loop -- polling */
     for (let polls = 0; ; polls++) {
       // `standing` asks for the current status of a proposal.
-      const status = await this.#queryActor<ProposalStatus | null>({ ask: 'standing', id });
+      const status = await askMemory(this.#parts.host, { ask: 'standing', id });
       if (status === null) throw new MemoryRefused('not-found', `this host has no universal memory ${id}`);
       const waited = performance.now() - start;
       // Also wait for the stored record to show the agreement. `recall` reads that record, which can lag a few turns behind the
@@ -135,7 +136,7 @@ export class Proposals {
     const known = this.#parts.records.engram(id);
     if (known?.scope === 'universal' && !known.proposed && questionKey(known) === question) return;
     // The `chain` query lists every memory that was ever decided for the question.
-    if ((await this.#queryActor<readonly string[]>({ ask: 'chain', question })).includes(id)) return;
+    if ((await askMemory(this.#parts.host, { ask: 'chain', question })).includes(id)) return;
     throw new MemoryRefused('not-found', `this member knows no agreed memory ${id} about "${subject}", so it cannot be replaced`);
   }
 
@@ -158,10 +159,6 @@ export class Proposals {
       return 'raft needs a JetStream cluster, but the memory was opened without the nats option or --nats';
     const isAlone = members.length > 1 && peers !== 'machine' && bus === undefined;
     return isAlone ? 'the process that has the memory open is not connected to the other members' : null;
-  }
-
-  #queryActor<T>(question: MemoryQuestion): Promise<T> {
-    return this.#parts.host.ask(memory.MEMORY_ROOM, question) as Promise<T>;
   }
 }
 

@@ -4,7 +4,7 @@
  */
 import type { memory } from '../../../core/contracts/index.ts';
 import type { Millis } from '../../../core/kernel/index.ts';
-import type { Activity, Context, Effects, ActivityOutcome, StoredRecord } from '../../../core/ports/index.ts';
+import type { Activity, Context, Effects, ActivityOutcome, StoredRecord, TableEffects } from '../../../core/ports/index.ts';
 import type { Contract, Envelope } from '../../../core/protocol/index.ts';
 import type { Requester } from './sharing/access.ts';
 import type { EntryChanges } from './entries/entry-scope.ts';
@@ -13,7 +13,7 @@ import type { EntryChanges } from './entries/entry-scope.ts';
 export interface Turn {
   readonly now: Millis;
   readonly ctx: Context;
-  readonly out: Effects;
+  readonly out: TableEffects;
 }
 
 /** A turn that handles a message. `speaker` is the message's sender. */

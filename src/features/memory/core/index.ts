@@ -2,7 +2,7 @@
  * The entry point of the memory feature's deterministic core: the `memory` actor, which keeps agents' memories in signed logs
  * that converge on every replica.
  */
-export { type MemoryOptions, type MemoryQuestion, MemoryActor } from './memory-actor.ts';
+export { type MemoryOptions, type MemoryQueries, MemoryActor } from './memory-actor.ts';
 export {
   DEFAULT_SCOPE_SETTINGS,
   isHashedInstance,

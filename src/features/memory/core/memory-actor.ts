@@ -19,6 +19,7 @@
 import { memory } from '../../../core/contracts/index.ts';
 import { isLinkScope } from '../../../core/protocol/user-key.ts';
 import { assert, concat, fromHex, hex, type Json, type Millis, utf8 } from '../../../core/kernel/index.ts';
+import { type AnswerTo, type QuestionOf, dispatchQuery } from '../../../core/kernel/queries.ts';
 import type { Context, Draft, Effects, Gate, RecordSource, Actor, ActorInput, StoredRecord } from '../../../core/ports/index.ts';
 import type { Contract, Crypto, Envelope, KeyPair } from '../../../core/protocol/index.ts';
 import {
@@ -96,67 +97,53 @@ export interface MemoryOptions {
 }
 
 /** The read-only queries that the actor answers. */
-export type MemoryQuestion =
-  | { readonly ask: 'engram'; readonly id: string }
-  /** One page of up to a hundred items, starting after the key `after`. */
-  | { readonly ask: 'conflicts' | 'scopes' | 'peers' | 'offers'; readonly after?: string }
+export interface MemoryQueries {
+  engram(question: { id: string }): memory.EngramRecord | null;
+  /** These four return one page of up to a hundred items, starting after the key `after`. */
+  conflicts(question: { after?: string }): readonly memory.Conflict[];
+  scopes(question: { after?: string }): readonly string[];
+  peers(question: { after?: string }): readonly PeerState[];
+  offers(question: { after?: string }): readonly Offer[];
   /** Problems with peers and authors, such as a log with two signed histories or an exceeded quota. */
-  | { readonly ask: 'troubles' }
-  | { readonly ask: 'federations' }
+  troubles(): readonly ReplicaProblem[];
+  federations(): readonly FederationView[];
   /** The ids of an end user's memories that are not erased, including withdrawn ones. `user` is the hash of their id. */
-  | { readonly ask: 'unerased'; readonly user: string }
+  unerased(question: { user: string }): readonly string[];
   /** The links to the common memories that were written for an end user. */
-  | { readonly ask: 'common-links'; readonly user: string }
+  'common-links'(question: { user: string }): readonly CommonLink[];
   /** Those of the ids that belong to no end user's scope, and whose text is still stored. */
-  | { readonly ask: 'stored-common'; readonly ids: readonly string[] }
+  'stored-common'(question: { ids: readonly string[] }): readonly string[];
   /** Those of the ids whose text is still stored, or is known to be gone, on this replica. */
-  | { readonly ask: 'in-state'; readonly ids: readonly string[]; readonly state: 'stored' | 'erased' }
+  'in-state'(question: { ids: readonly string[]; state: 'stored' | 'erased' }): readonly string[];
   /** The scopes of an end user that an agent may read. `user` is their id in stored form. */
-  | { readonly ask: 'user-scopes'; readonly agent: string; readonly user: string }
+  'user-scopes'(question: { agent: string; user: string }): readonly string[];
   /** A list with the name of a memory's scope, also after the memory was erased. Empty if the scope is unknown. */
-  | { readonly ask: 'scope-name'; readonly id: string }
+  'scope-name'(question: { id: string }): readonly string[];
   /** See `entry-history.ts`. */
-  | { readonly ask: 'positions'; readonly scopes: readonly string[]; readonly before: string | null }
-  | { readonly ask: 'versions'; readonly id: string }
+  positions(question: { scopes: readonly string[]; before: string | null }): readonly string[];
+  versions(question: { id: string }): readonly EntryVersion[];
   /**
    * For a consensus group: `standing` returns a proposal's status, and `chain` the ids of the memories decided for one subject
    * and relation, oldest first.
    */
-  | { readonly ask: 'standing'; readonly id: string }
-  | { readonly ask: 'chain'; readonly question: string }
+  standing(question: { id: string }): ProposalStatus | null;
+  chain(question: { question: string }): readonly string[];
   /** Snapshots that are being sent, received or merged. */
-  | { readonly ask: 'transfers' }
+  transfers(): readonly Transfer[];
   /** Background work: `showing` while entries are being derived or erased, `cutting` during compaction, otherwise null. */
-  | { readonly ask: 'busy' }
+  busy(): 'showing' | 'cutting' | null;
   /**
    * Creates a checkpoint of the scope, or compares the scope with the checkpoint `of`. Takes O(memories) time, so use a separate
    * instance of the actor.
    */
-  | { readonly ask: 'checkpoint'; readonly scope: string; readonly of?: Uint8Array };
-
-export type MemoryReply =
-  | Uint8Array
-  | ReturnType<typeof compareCheckpoint>
-  | 'showing'
-  | 'cutting'
-  | memory.EngramRecord
-  | ProposalStatus
-  | null
-  | readonly memory.Conflict[]
-  | readonly string[]
-  | readonly CommonLink[]
-  | readonly EntryVersion[]
-  | readonly PeerState[]
-  | readonly Offer[]
-  | readonly ReplicaProblem[]
-  | readonly Transfer[]
-  | readonly FederationView[];
+  checkpoint(question: { scope: string; of?: Uint8Array }): Uint8Array | ReturnType<typeof compareCheckpoint> | null;
+}
 
 const PAGE_SIZE = 100;
 // The timer that derives backlog entries in separate turns, because applying received operations can fill a whole turn.
 const BACKLOG_TIMER = 'more';
 
-export class MemoryActor implements Actor<ActorInput, MemoryQuestion, MemoryReply> {
+export class MemoryActor implements Actor<ActorInput, QuestionOf<MemoryQueries>, AnswerTo<MemoryQueries>> {
   readonly name: string = memory.MEMORY_ROOM;
   readonly recordVersion: number = RECORD_VERSION;
   readonly coldTables: readonly string[];
@@ -332,48 +319,44 @@ export class MemoryActor implements Actor<ActorInput, MemoryQuestion, MemoryRepl
     this.#flush(turn, deriveBacklog);
   }
 
-  query(question: MemoryQuestion): MemoryReply {
-    if (question.ask === 'engram') return this.#scopes.findByEntryId(question.id)?.read(question.id) ?? null;
-    if (question.ask === 'scope-name') return [this.#scopes.findByEntryId(question.id)?.name ?? []].flat();
-    if (question.ask === 'unerased')
-      return [...this.#scopes.names()]
-        .filter((name) => isScopeOfUser(name, question.user))
-        .flatMap((name) => unerasedIds(this.#scopes.get(name)!));
-    if (question.ask === 'common-links') return readLinks(this.#scopes, question.user);
-    if (question.ask === 'stored-common')
-      return question.ids.filter(
-        (id) => storageState(this.#scopes, id) === 'stored' && !isUserScope(this.#scopes.findByEntryId(id)!.name),
-      );
-    if (question.ask === 'in-state') return question.ids.filter((id) => storageState(this.#scopes, id) === question.state);
-    if (question.ask === 'user-scopes') return this.#userScopes(question.agent, question.user);
-    if (question.ask === 'positions')
-      return question.scopes
-        .flatMap((name) => this.#scopes.get(name) ?? [])
-        .flatMap((one) => entryPositions(one, question.before));
-    if (question.ask === 'versions') {
-      const scope = this.#scopes.findByEntryId(question.id);
-      return scope === null ? [] : entryVersions(scope, question.id);
-    }
-    if (question.ask === 'troubles') return this.#replicas.problems();
-    if (question.ask === 'transfers') return this.#replicas.transfers();
-    if (question.ask === 'checkpoint') return this.#checkpoint(question.scope, question.of);
-    if (question.ask === 'standing') return this.#agreements?.proposalStatus(question.id) ?? null;
-    if (question.ask === 'chain') return this.#agreements?.chain(question.question) ?? [];
-    // A snapshot merge, or joining a consensus group, also leaves entries to be derived.
-    if (question.ask === 'busy' && (this.#replicas.merging || this.#agreements?.isJoining === true)) return 'showing';
-    if (question.ask === 'busy')
-      return this.#scopes.hasPendingWork || this.#entries.erasing ? 'showing' : this.#replicas.busy ? 'cutting' : null;
-    if (question.ask === 'federations') return this.#federations.views();
-    const { after = '' } = question;
-    if (question.ask === 'peers') return this.#syncs.peers(after, PAGE_SIZE);
-    if (question.ask === 'scopes')
-      return pageAfter(
-        [...this.#scopes.names()].filter((name) => !isLinkScope(name)),
-        after,
-        (each) => each,
-      );
-    if (question.ask === 'offers') return pageAfter(this.#shares.offers(), after, offerKey);
-    return pageAfter(this.#conflicts.conflicts(), after, ({ id }) => id);
+  query<Name extends keyof MemoryQueries>(question: QuestionOf<MemoryQueries, Name>): AnswerTo<MemoryQueries, Name> {
+    const scopes = this.#scopes;
+    return dispatchQuery<MemoryQueries, Name>(question.ask, question, {
+      engram: ({ id }) => scopes.findByEntryId(id)?.read(id) ?? null,
+      'scope-name': ({ id }) => [scopes.findByEntryId(id)?.name ?? []].flat(),
+      unerased: ({ user }) =>
+        [...scopes.names()].filter((name) => isScopeOfUser(name, user)).flatMap((name) => unerasedIds(scopes.get(name)!)),
+      'common-links': ({ user }) => readLinks(scopes, user),
+      'stored-common': ({ ids }) =>
+        ids.filter((id) => storageState(scopes, id) === 'stored' && !isUserScope(scopes.findByEntryId(id)!.name)),
+      'in-state': ({ ids, state }) => ids.filter((id) => storageState(scopes, id) === state),
+      'user-scopes': ({ agent, user }) => this.#userScopes(agent, user),
+      positions: ({ scopes: names, before }) =>
+        names.flatMap((name) => scopes.get(name) ?? []).flatMap((scope) => entryPositions(scope, before)),
+      versions: ({ id }) => {
+        const scope = scopes.findByEntryId(id);
+        return scope === null ? [] : entryVersions(scope, id);
+      },
+      troubles: () => this.#replicas.problems(),
+      transfers: () => this.#replicas.transfers(),
+      checkpoint: ({ scope, of }) => this.#checkpoint(scope, of),
+      standing: ({ id }) => this.#agreements?.proposalStatus(id) ?? null,
+      chain: (asked) => this.#agreements?.chain(asked.question) ?? [],
+      busy: () => {
+        // A snapshot merge, or joining a consensus group, also leaves entries to be derived.
+        if (this.#replicas.merging || this.#agreements?.isJoining === true) return 'showing';
+        if (scopes.hasPendingWork || this.#entries.erasing) return 'showing';
+        return this.#replicas.busy ? 'cutting' : null;
+      },
+      federations: () => this.#federations.views(),
+      peers: ({ after = '' }) => this.#syncs.peers(after, PAGE_SIZE),
+      scopes: ({ after = '' }) => {
+        const names = [...scopes.names()].filter((name) => !isLinkScope(name));
+        return pageAfter(names, after, (name) => name);
+      },
+      offers: ({ after = '' }) => pageAfter(this.#shares.offers(), after, offerKey),
+      conflicts: ({ after = '' }) => pageAfter(this.#conflicts.conflicts(), after, ({ id }) => id),
+    });
   }
 
   #userScopes(agent: string, user: string): readonly string[] {
@@ -385,7 +368,7 @@ export class MemoryActor implements Actor<ActorInput, MemoryQuestion, MemoryRepl
     return scopes;
   }
 
-  #checkpoint(name: string, expected: Uint8Array | undefined): MemoryReply {
+  #checkpoint(name: string, expected: Uint8Array | undefined): AnswerTo<MemoryQueries, 'checkpoint'> {
     const scope = this.#scopes.get(name)?.scope;
     if (scope === undefined) return null;
     if (expected === undefined) return encodeCheckpoint(makeCheckpoint(scope, this.#keys));

@@ -7,6 +7,7 @@ import { warn } from '../../../platform/callbacks.ts';
 import type { OpenHost } from '../../../platform/open-host.ts';
 import type { StoredWrite, Telemetry } from '../../../core/ports/index.ts';
 import { LoadIntent } from '../core/scopes/load-requests.ts';
+import { askMemory } from '../ask.ts';
 
 const DAMAGED_METRIC = 'skein_memory_damaged_records_total';
 
@@ -59,7 +60,7 @@ export class DamageNotice {
     this.#missing.clear();
     // The index can lag behind an erasure, so only the log tells whether a record should exist.
     for (const id of missing)
-      if ((await (await this.#opened).ask(memory.MEMORY_ROOM, { ask: 'engram', id })) !== null)
+      if ((await askMemory(await this.#opened, { ask: 'engram', id })) !== null)
         this.#onDamaged({ table: memory.ENGRAM_TABLE, key: id });
     if ((this.#metrics()[DAMAGED_METRIC] ?? 0) === 0) return null;
     const gap = 'changed or deleted records were found, so a memory may be missing: run skein verify --all';

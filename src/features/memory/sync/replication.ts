@@ -2,9 +2,10 @@
  * Functions that the memory's client uses for replication: adding a peer as a replica of a scope, waiting to become a member of a
  * federation, and waiting for messages to be delivered.
  */
-import { host as hosts, type memory } from '../../../core/contracts/index.ts';
+import type { memory } from '../../../core/contracts/index.ts';
 import { TimeoutError } from '../../../core/kernel/index.ts';
 import type { Contract } from '../../../core/protocol/index.ts';
+import { askHostActor } from '../../../platform/ask.ts';
 import type { ScopeSettings } from '../core/index.ts';
 import { MemoryRefused } from '../errors.ts';
 import type { MemoryRecords } from '../records.ts';
@@ -66,9 +67,8 @@ export async function waitForMembership(records: MemoryRecords, federation: stri
 /** Resolves when the peer has acknowledged all messages, or after five seconds. */
 export async function outboxEmptied(host: MemoryHost, peer: string): Promise<void> {
   for (const until = Date.now() + DELIVERED_MS; Date.now() < until;) {
-    const question: hosts.HostQuestion = { kind: 'outbox' };
     // oxlint-disable-next-line no-await-in-loop -- polling
-    const { peers } = (await host.ask(hosts.HOST_ACTOR, question)) as Extract<hosts.HostAnswer, { kind: 'outbox' }>;
+    const { peers } = await askHostActor(host, { kind: 'outbox' });
     if (!peers.some(({ audience, pending }) => audience === peer && pending > 0)) return;
     // oxlint-disable-next-line no-await-in-loop
     await new Promise((resolve) => setTimeout(resolve, SETTLE_POLL_MS));

@@ -9,6 +9,7 @@ import { memory } from '../../../core/contracts/index.ts';
 import { checkArgument, ClosedError, is } from '../../../core/kernel/index.ts';
 import { eachRecord } from '../../../core/ports/record-source.ts';
 import type { Contract } from '../../../core/protocol/index.ts';
+import { recordValue } from '../../../core/ports/tables.ts';
 import {
   DEFAULT_SCOPE_SETTINGS,
   isHashedInstance,
@@ -121,7 +122,7 @@ export class TransferStore {
     const name = resolveScopeName(scope, parseRequester(agent, undefined, NO_OPERATORS));
     const page = this.#records.scan(memory.ENGRAM_TABLE, { limit: PAGE_RECORDS, ...(after === '' ? {} : { after }) });
     const notes = page.flatMap(({ value }) => {
-      const { id, author, scope: holder, imported, validTo, origin, tags, changed } = value as unknown as memory.EngramRecord;
+      const { id, author, scope: holder, imported, validTo, origin, tags, changed } = recordValue(memory.ENGRAM_TABLE, value);
       return imported !== undefined && validTo === null && author === agent && baseScopeName(holder) === name
         ? { id, key: imported.key, holders: imported.holders ?? [], origin, tags, changed }
         : [];
@@ -187,7 +188,7 @@ export class TransferStore {
     let chars: number = 0;
     let revised: ReadonlySet<string> | null = null;
     for (const { key, value } of page) {
-      const record = value as unknown as memory.EngramRecord;
+      const record = recordValue(memory.ENGRAM_TABLE, value);
       if (!scopes.includes(baseScopeName(record.scope)) || !isExported(record)) continue;
       if (this.#isAgreedOnly && record.proposed) continue;
       // A `contested` memory has an open conflict. Its other values are exported only if they are revisions of this same memory.

@@ -3,9 +3,10 @@
  * such a `learn` keeps that key. During a rolling upgrade a new `learn` takes it too if it is free, because its repeat may reach a
  * node of 0.3.0.
  */
-import { host as hostContracts, memory } from '../../../core/contracts/index.ts';
+import { memory } from '../../../core/contracts/index.ts';
 import { getField } from '../../../core/kernel/index.ts';
 import { type Envelope, messageIdentityKey } from '../../../core/protocol/index.ts';
+import { askHostActor } from '../../../platform/ask.ts';
 import {
   baseScopeName,
   isInstanceScope,
@@ -14,8 +15,8 @@ import {
   parseRequester,
   resolveScopeName,
 } from '../core/sharing/access.ts';
-import type { CommonLink } from '../core/entries/user-links.ts';
 import type { MemoryHost } from '../shared/link.ts';
+import { askMemory } from '../ask.ts';
 
 interface Sender {
   readonly agent: string;
@@ -51,7 +52,7 @@ export async function learnForUser(
 
 /** Records that a shared memory was written for the user, which 0.3.0 did not. Returns the refusal if there is one. */
 async function linkIfShared(host: MemoryHost, id: string, user: string): Promise<memory.MemoryAnswer | null> {
-  const shared = (await host.ask(memory.MEMORY_ROOM, { ask: 'stored-common', ids: [id] })) as readonly string[];
+  const shared = await askMemory(host, { ask: 'stored-common', ids: [id] });
   if (shared.length === 0 || (await isLinked(host, id, user))) return null;
   const link = { scope: linkScope(user), text: id };
   const answer = (await host.say(memory.LearnIntent, link, { source: host.address })) as unknown as memory.MemoryAnswer;
@@ -59,13 +60,13 @@ async function linkIfShared(host: MemoryHost, id: string, user: string): Promise
 }
 
 async function isLinked(host: MemoryHost, id: string, user: string): Promise<boolean> {
-  const links = (await host.ask(memory.MEMORY_ROOM, { ask: 'common-links', user })) as readonly CommonLink[];
+  const links = await askMemory(host, { ask: 'common-links', user });
   return links.some((one) => one.id === id);
 }
 
 /** Whether `id`, which was stored under the key as given, is this user's memory. That also holds after it was erased. */
 async function isOwn(host: MemoryHost, id: string, request: unknown, sender: Sender): Promise<boolean> {
-  const [scope] = (await host.ask(memory.MEMORY_ROOM, { ask: 'scope-name', id })) as readonly string[];
+  const [scope] = await askMemory(host, { ask: 'scope-name', id });
   if (scope === undefined) return false;
   if (isInstanceScope(scope)) return isScopeOfUser(scope, sender.user);
   if (await isLinked(host, id, sender.user)) return true;
@@ -74,7 +75,7 @@ async function isOwn(host: MemoryHost, id: string, request: unknown, sender: Sen
   if (typeof requested !== 'string') return false;
   if (baseScopeName(resolveScopeName(requested, parseRequester(sender.agent, '', new Set()))) !== baseScopeName(scope))
     return false;
-  const stored = (await host.ask(memory.MEMORY_ROOM, { ask: 'engram', id })) as memory.EngramRecord | null;
+  const stored = await askMemory(host, { ask: 'engram', id });
   return stored !== null && stored.text === getField(request, 'text');
 }
 
@@ -82,7 +83,7 @@ async function isOwn(host: MemoryHost, id: string, request: unknown, sender: Sen
 async function findHandled(host: MemoryHost, agent: string, idempotencyKey: string): Promise<string | null> {
   const envelope = { type: memory.LearnIntent.type, source: agent, audience: host.address, idempotencyKey } as Envelope;
   const key = messageIdentityKey({ idempotency: 'id' }, envelope);
-  const { reply } = (await host.ask(hostContracts.HOST_ACTOR, { kind: 'reply', key })) as { readonly reply: string | null };
+  const { reply } = await askHostActor(host, { kind: 'reply', key });
   const answer = JSON.parse(reply ?? 'null') as memory.MemoryAnswer | null;
   return answer?.ok === true ? (answer.id ?? null) : null;
 }

@@ -4,9 +4,10 @@
  */
 import { memory } from '../../../core/contracts/index.ts';
 import type { Contract } from '../../../core/protocol/index.ts';
+import type { Asker } from '../../../platform/ask.ts';
 import { isUserScope, linkScope } from '../core/sharing/access.ts';
 import type { CommonLink } from '../core/entries/user-links.ts';
-import type { MemoryQuestion } from '../core/index.ts';
+import type { MemoryQueries } from '../core/index.ts';
 import { MemoryRefused } from '../errors.ts';
 import type { Erasure } from '../client/forget.ts';
 
@@ -34,9 +35,9 @@ interface Client {
 
 export class UserMemories {
   readonly #client: Client;
-  readonly #ask: (question: MemoryQuestion) => Promise<unknown>;
+  readonly #ask: Asker<MemoryQueries>;
 
-  constructor(client: Client, ask: (question: MemoryQuestion) => Promise<unknown>) {
+  constructor(client: Client, ask: Asker<MemoryQueries>) {
     this.#client = client;
     this.#ask = ask;
   }
@@ -81,8 +82,7 @@ export class UserMemories {
 
   /** Erases those of `ids` that a restore has brought back. Returns the ids whose text is gone, and the memories that remain. */
   async forgetAgain(ids: readonly string[]): Promise<{ readonly gone: readonly string[]; readonly kept: Erasure['kept'] }> {
-    const inState = (state: 'stored' | 'erased'): Promise<readonly string[]> =>
-      this.#ask({ ask: 'in-state', ids, state }) as Promise<readonly string[]>;
+    const inState = (state: 'stored' | 'erased'): Promise<readonly string[]> => this.#ask({ ask: 'in-state', ids, state });
     await this.#catchUp();
     const { kept, missing } = await this.#client.forget(await inState('stored'), 'it was erased before a restore');
     await this.#client.flushStore();
@@ -102,15 +102,15 @@ export class UserMemories {
 
   /** The ids of the user's own memories that are not erased, including withdrawn ones. */
   #own(user: string): Promise<readonly string[]> {
-    return this.#ask({ ask: 'unerased', user }) as Promise<readonly string[]>;
+    return this.#ask({ ask: 'unerased', user });
   }
 
   #storedCommon(ids: readonly string[]): Promise<readonly string[]> {
-    return this.#ask({ ask: 'stored-common', ids }) as Promise<readonly string[]>;
+    return this.#ask({ ask: 'stored-common', ids });
   }
 
   #links(user: string): Promise<readonly CommonLink[]> {
-    return this.#ask({ ask: 'common-links', user }) as Promise<readonly CommonLink[]>;
+    return this.#ask({ ask: 'common-links', user });
   }
 }
 

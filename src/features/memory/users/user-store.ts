@@ -5,7 +5,8 @@
 import { setImmediate as nextTurn } from 'node:timers/promises';
 import { memory, memoryMetadata } from '../../../core/contracts/index.ts';
 import { userKey } from '../../../core/protocol/index.ts';
-import type { EntryVersion, MemoryQuestion } from '../core/index.ts';
+import type { Asker } from '../../../platform/ask.ts';
+import type { MemoryQueries } from '../core/index.ts';
 import { MemoryRefused } from '../errors.ts';
 import type { Erasure } from '../client/forget.ts';
 import type { MemoryIdentity } from '../keys.ts';
@@ -34,7 +35,7 @@ interface Client {
 interface OpenMemory {
   readonly client: Client;
   readonly home: string;
-  readonly ask: (question: MemoryQuestion) => Promise<unknown>;
+  readonly ask: Asker<MemoryQueries>;
 }
 
 type Known = Pick<memory.EngramRecord, 'id' | 'text' | 'subject' | 'relation' | 'object'> & { readonly isInOtherScope: boolean };
@@ -106,7 +107,7 @@ export class UserStore {
   async list(options: ListMemoryOptions): Promise<{ memories: MemoryItem[]; next: string | null }> {
     const { filter = {}, limit = PAGE_SIZE, cursor = null, all = false } = options;
     const question = { ask: 'positions', scopes: await this.#readableScopes(), before: cursor } as const;
-    const positions = ((await this.#opened.ask(question)) as readonly string[]).toSorted().toReversed();
+    const positions = (await this.#opened.ask(question)).toSorted().toReversed();
     const now = Date.now();
     const memories: MemoryItem[] = [];
     let last: string | null = null;
@@ -149,7 +150,7 @@ export class UserStore {
 
   async history(id: string): Promise<MemoryChange[]> {
     const { text, metadata = {}, validTo } = await this.#require(id);
-    const versions = (await this.#opened.ask({ ask: 'versions', id })) as readonly EntryVersion[];
+    const versions = await this.#opened.ask({ ask: 'versions', id });
     const changes = versions.map((one, i): MemoryChange => ({ event: i === 0 ? 'added' : 'updated', ...one, at: iso(one.at) }));
     return validTo === null || validTo >= Date.now()
       ? changes
@@ -163,7 +164,7 @@ export class UserStore {
   async #readableScopes(): Promise<string[]> {
     const { agent, user } = this.#caller;
     await this.#client.recall({ scopes: ['instance'], types: [] }, this.#caller);
-    const scopes = (await this.#opened.ask({ ask: 'user-scopes', agent, user: userKey(user) })) as string[];
+    const scopes = [...(await this.#opened.ask({ ask: 'user-scopes', agent, user: userKey(user) }))];
     if (scopes.length > 1) await this.#client.recall({ scopes, types: [] }, this.#caller);
     return scopes;
   }

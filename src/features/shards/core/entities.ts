@@ -19,6 +19,7 @@
 import { fleet } from '../../../core/contracts/index.ts';
 import { canonicalJson, type Json, setField, sha256Hex } from '../../../core/kernel/index.ts';
 import type { StoredRecord } from '../../../core/ports/index.ts';
+import { recordValue } from '../../../core/ports/tables.ts';
 import type { Turn } from './turn.ts';
 
 const ENTITIES_MAX = 1024; // per group of shards; to stay below it, store related items as fields of one entity
@@ -39,7 +40,7 @@ export class Entities {
   }
 
   load(records: readonly StoredRecord[]): void {
-    for (const { key, value } of records) this.#setRecord(key, value as unknown as fleet.EntityRecord);
+    for (const { key, value } of records) this.#setRecord(key, recordValue(fleet.ENTITY_TABLE, value));
   }
 
   /**
@@ -97,7 +98,7 @@ export class Entities {
     if (Object.keys(record.fields).length > FIELDS_MAX) return false;
     if (canonicalJson(record).length > ENTITY_CHARS_MAX) return false;
     this.#setRecord(id, record);
-    out.put(fleet.ENTITY_TABLE, id, record as unknown as Json);
+    out.put(fleet.ENTITY_TABLE, id, record);
     return true;
   }
 

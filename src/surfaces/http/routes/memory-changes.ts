@@ -4,7 +4,7 @@
  */
 import { memory } from '../../../core/contracts/index.ts';
 import { Type, userHash, userKey } from '../../../core/protocol/index.ts';
-import { askRemoteFleet, type FleetTask, type NodeAmended, type UserRecords } from '../../../features/fleet/index.ts';
+import { askRemoteFleet, type FleetTask, type UserRecords, type FleetTasks } from '../../../features/fleet/index.ts';
 import {
   type Amendment,
   isScopeOfUser,
@@ -14,6 +14,7 @@ import {
   withMemory,
 } from '../../../features/memory/index.ts';
 import { requireFleet } from '../../../operations/index.ts';
+import type { AnswerTo } from '../../../core/kernel/index.ts';
 import { ApiError, notFound } from '../errors.ts';
 import { FleetParams } from '../fleet-requests.ts';
 import { Page, PAGE, paginate } from '../pagination.ts';
@@ -114,7 +115,7 @@ export async function readUserRecords(
   user: string,
   ids: readonly string[] = [],
 ): Promise<UserRecords> {
-  if (await isClustered(request, fleet)) return (await askNodes(request, fleet, { do: 'memories', user, ids })) as UserRecords;
+  if (await isClustered(request, fleet)) return await askNodes(request, fleet, { do: 'memories', user, ids });
   const target = findTarget(request, `fleet-${fleet}`);
   // A fleet creates its memory when it first uses it.
   const records = target === undefined ? [] : await withMemory(target, (opened) => opened.userRecords(user, ids)).catch(rethrow);
@@ -132,13 +133,13 @@ async function amend(
   } = request;
   if (fleet !== undefined && name !== undefined) throw new ApiError(422, 'invalid-request', 'pass "fleet" or "memory", not both');
   const amendment = { id, revision, person: person.name };
-  const inDirectory = async (): Promise<NodeAmended> => {
+  const inDirectory = async (): Promise<AnswerTo<FleetTasks, 'amend'>> => {
     const target = findTarget(request, fleet === undefined ? name : `fleet-${fleet}`);
     return target === undefined ? null : withMemory(target, (opened) => opened.amend(amendment)).catch(rethrow);
   };
   const amended =
     fleet !== undefined && (await isClustered(request, fleet))
-      ? ((await askNodes(request, fleet, { do: 'amend', ...amendment })) as NodeAmended)
+      ? await askNodes(request, fleet, { do: 'amend', ...amendment })
       : await inDirectory();
   if (amended === null) throw notFound(`there is no memory ${id} here: it may have been erased`);
   if ('refused' in amended) throw new ApiError(409, 'refused', amended.refused);
@@ -152,7 +153,11 @@ async function isClustered({ context }: ApiRequest, fleet: string): Promise<bool
   return deployment.kind === 'postgres';
 }
 
-async function askNodes({ context, signal }: ApiRequest, fleet: string, task: FleetTask): Promise<unknown> {
+async function askNodes<Name extends keyof FleetTasks>(
+  { context, signal }: ApiRequest,
+  fleet: string,
+  task: FleetTask<Name>,
+): Promise<AnswerTo<FleetTasks, Name>> {
   const connection = await context.fleet(fleet);
   return askRemoteFleet((asked) => connection.request(asked, signal), task);
 }

@@ -7,6 +7,7 @@ import { hostAddress } from '../../../../platform/host-address.ts';
 import { refuse } from '../../../../platform/problem.ts';
 import type { Outcome } from '../../../../platform/types.ts';
 import type { ControlAnswer, ControlRequest } from '../../../../runtime/embedded/index.ts';
+import { recordValue } from '../../../../core/ports/tables.ts';
 import type { FlowApprovals } from '../../../flow/approvals/approval-store.ts';
 import { APPROVAL_TABLE, type ApprovalRecord } from '../../../flow/core/approvals.ts';
 import { FLOW_ACTOR } from '../../../flow/core/plan.ts';
@@ -26,7 +27,7 @@ export async function readClusterApprovals(
   const flows = partitions.map(({ name, records }): FlowApprovals => ({
     name: link.fleet.name,
     address: hostAddress('flow', name),
-    records: records.map(({ value }) => value as unknown as ApprovalRecord),
+    records: records.map(({ value }) => recordValue(APPROVAL_TABLE, value)),
     load: (stored) => loaded.get(stored) ?? stored,
     async deliver(decision) {
       const outcome = await commandPartition(link, name, { verb: 'approval', decision: { ...decision } }, 'skein review');

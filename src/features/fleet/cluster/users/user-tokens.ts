@@ -2,7 +2,6 @@
 import { notUpgraded } from '../../../flow/client/user-addresses.ts';
 import type { Partitions } from '../../partition/start.ts';
 import type { TokenSource } from '../../users/tokens.ts';
-import type { ErasureNote } from '../../users/types.ts';
 import { everyNodeSupports } from '../roster.ts';
 import type { Keyring } from '../security/keyring.ts';
 import { readMessageKey } from '../security/message-key.ts';
@@ -23,7 +22,7 @@ export function clusterTokenSource(node: ClusterNode, { users: partitions }: Par
       return (await readKey()).key;
     },
     // A node is told of each erasure before it begins. This covers those for which it was down or unreachable.
-    erasures: cached(ERASURES_MS, async () => (await partitions()[0]!.ask({ do: 'erasures' })) as ErasureNote[]),
+    erasures: cached(ERASURES_MS, async () => await partitions()[0]!.ask({ do: 'erasures' })),
   };
 }
 

@@ -45,7 +45,7 @@ export function startUsers(
   };
   // Runs an erasure or export task on a node. The task may outlast one request, so it runs there as a background job, and
   // `runJob` repeats the request until it has the result. `slice` is the node's reply to one such request.
-  const askNode = (name: string, request: { readonly verb: string; readonly task?: NodeTask }): Promise<unknown> =>
+  const askNode = <T>(name: string, request: { readonly verb: string; readonly task?: NodeTask }): Promise<T> =>
     runJob(async (job) => {
       const answer = await node.ask({ node: name }, { ...request, ...job }, { timeoutMs: NODE_TIMEOUT_MS });
       if (!answer.ok) throw new Error(answer.detail);
@@ -90,7 +90,7 @@ export function startUsers(
     if ((await readPendingMemories(node.database, definition.name)).length === 0) return [];
     const running = (await node.nodes()).filter(({ state }) => state !== 'dead');
     const answers = running.map(({ name }) =>
-      (askNode(name, { verb: 'forget-pending' }) as Promise<string[]>).catch((error: unknown) => [
+      askNode<string[]>(name, { verb: 'forget-pending' }).catch((error: unknown) => [
         `the node ${name} was not reached: ${errorMessage(error)}`,
       ]),
     );

@@ -12,8 +12,9 @@
  */
 import type { Id, Json } from '../../../../core/kernel/index.ts';
 import type { Context, RecordsInput } from '../../../../core/ports/index.ts';
+import { recordValue } from '../../../../core/ports/tables.ts';
 import { userHash } from '../../../../core/protocol/user-key.ts';
-import { RESULT_TABLE, type ResultRecord } from '../retention/archive.ts';
+import { RESULT_TABLE } from '../retention/archive.ts';
 import type { Item } from '../items.ts';
 import { reportDropped } from '../reports/leftovers.ts';
 import type { Lifecycle } from '../lifecycle.ts';
@@ -89,7 +90,7 @@ export class MessageRequests {
     const request = this.#work.waits.of(parentKey).find((wait) => wait.at === Number(at))?.request;
     // The child may be open again, because its dead letter was retried.
     if (request?.is !== 'result' || this.#openChild(request.id) !== undefined) return;
-    const result = records.map(({ value }) => value as unknown as ResultRecord).find(({ isOffered }) => isOffered);
+    const result = records.map(({ value }) => recordValue(RESULT_TABLE, value)).find(({ isOffered }) => isOffered);
     const missing = {
       kind: 'failed',
       reason: 'not-found',

@@ -48,6 +48,7 @@ import { inheritedOptions, type Workload } from '../workload.ts';
 import { encodeSession, pickUser, withUser } from '../users.ts';
 import { hasThreads } from '../threads.ts';
 import type { ColdEffects } from '../tables.ts';
+import { COUNT_TABLE } from '../reports/status.ts';
 
 /** The failure reasons that count against a canary. A halt or a policy denial does not. */
 const CANARY_FAULT_REASONS: ReadonlySet<string> = new Set(['unavailable', 'timed-out', 'invalid']);
@@ -716,11 +717,11 @@ export class HandlerRuns {
 
   #countFailure(agent: string, now: Millis, out: ColdEffects): void {
     this.#workload.series.advance(agent, now, out);
-    out.put('count', agent, this.#workload.counters.add(agent, 'failed') as unknown as Json);
+    out.put(COUNT_TABLE, agent, this.#workload.counters.add(agent, 'failed'));
   }
 
   #recordLatency(name: string, ms: number, out: ColdEffects): void {
-    out.put('count', name, this.#workload.counters.done(name, ms) as unknown as Json);
+    out.put(COUNT_TABLE, name, this.#workload.counters.done(name, ms));
     out.measure(`skein_flow_ms{class="${name}"}`, ms);
   }
 }

@@ -9,6 +9,7 @@
  * - A *timeline* shows a message's history, as in `skein explain`. It is built from the journal.
  */
 import type { ErrorInfo, Id, Json, Millis } from '../../../../core/kernel/index.ts';
+import type { TableOf } from '../../../../core/ports/index.ts';
 import type { Spend, SpendDetails } from '../limits/budgets.ts';
 import type { PendingCost } from '../limits/reservations.ts';
 import type { ErasureRequest } from '../retention/erasure-request.ts';
@@ -389,7 +390,7 @@ export function errorInfo({ message, fields, className, stack, cause }: StoredEr
   };
 }
 
-export const STEP_TABLE = 'step';
+export const STEP_TABLE: TableOf<'step', StepEntry> = 'step';
 
 export function stepKey(itemKey: string, index: number): string {
   return `${itemKey}/${String(index).padStart(8, '0')}`;

@@ -9,6 +9,7 @@
  * it.
  */
 import { type Id, type Json, type Millis, HighChurnMap } from '../../../../core/kernel/index.ts';
+import type { TableOf } from '../../../../core/ports/index.ts';
 import type { Spend } from '../limits/budgets.ts';
 import type { Item, Items } from '../items.ts';
 import {
@@ -23,8 +24,8 @@ import {
 import { signalFieldKey, USER_TABLE } from '../retention/user-index.ts';
 import type { Effects } from '../tables.ts';
 
-export const WAIT_TABLE = 'wait';
-export const SIGNAL_TABLE = 'signal';
+export const WAIT_TABLE: TableOf<'wait', Wait> = 'wait';
+export const SIGNAL_TABLE: TableOf<'signal', Signal> = 'signal';
 
 /** The prefix of the signals of `ctx.callback`. They only reach a wait that has begun, and are never buffered. */
 export const CALLBACK_PREFIX = 'skein.callback.';
@@ -134,14 +135,13 @@ export class Waits {
     for (const [key, waits] of this.#waits) for (const wait of waits) if (wait.isDate === true) this.#setTimer(key, wait, out);
   }
 
-  loadWait(key: string, value: Json, out: Effects): void {
+  loadWait(key: string, value: Wait, out: Effects): void {
     const itemKey = key.slice(0, key.lastIndexOf('/'));
     // Use the item's own key string. A slice would keep the wait's longer key in memory.
-    this.#add(this.#items.get(itemKey)?.key ?? itemKey, value as unknown as Wait, out);
+    this.#add(this.#items.get(itemKey)?.key ?? itemKey, value, out);
   }
 
-  loadSignal(value: Json, now: Millis, out: Effects): void {
-    const signal = value as unknown as Signal;
+  loadSignal(signal: Signal, now: Millis, out: Effects): void {
     this.#bufferSignal(signal);
     out.timer(SIGNAL_TIMER + signal.id, now + LINGER_MS);
   }
@@ -354,7 +354,7 @@ export class Waits {
   }
 
   store(item: Item, wait: Wait, out: Effects): void {
-    out.put(WAIT_TABLE, waitKey(item.key, wait), wait as unknown as Json);
+    out.put(WAIT_TABLE, waitKey(item.key, wait), wait);
     this.#add(item.key, wait, out);
   }
 

@@ -18,11 +18,12 @@ import { type Budget, WHOLE } from '../plan.ts';
 import type { Contract } from '../../../../core/protocol/index.ts';
 import { defineContract } from '../../../../core/protocol/schemas/contract.ts';
 import { Type } from '../../../../core/protocol/schemas/schema.ts';
+import type { TableOf } from '../../../../core/ports/index.ts';
 import type { Effects } from '../tables.ts';
 
 export type { Budget } from '../plan.ts';
 
-export const BUDGET_TABLE = 'budget';
+export const BUDGET_TABLE: TableOf<'budget', Account> = 'budget';
 
 /** A timer name that cannot collide with that of an agent or an item. */
 export const BUDGET_TIMER = '#budget';
@@ -207,8 +208,8 @@ export class Budgets {
     this.#limits.set(WHOLE, whole);
   }
 
-  load(accountName: string, value: Json): void {
-    const { reserved: _, ...account } = value as unknown as Account;
+  load(accountName: string, value: Account): void {
+    const { reserved: _, ...account } = value;
     this.#accounts.set(accountName, account);
   }
 
@@ -457,7 +458,7 @@ export class Budgets {
   #put(accountName: string, account: Account, out: Effects): void {
     this.#shared?.update(accountName, account);
     this.#accounts.set(accountName, account);
-    out.put(BUDGET_TABLE, accountName, account as unknown as Json);
+    out.put(BUDGET_TABLE, accountName, account);
   }
 
   #schedule(out: Effects): void {

@@ -4,11 +4,12 @@
  * `key-limits.ts`). A step starts only within that allowance, so enforcing the limit needs no further round trip in a cluster.
  */
 import type { Millis } from '../../../../core/kernel/index.ts';
+import type { TableOf } from '../../../../core/ports/index.ts';
 import { type Amount, toAmount, addAmounts, ZERO } from './budgets.ts';
 import type { Budget } from '../plan.ts';
 
 /** Has a `KeyAccount` under `<agent>/<hash of the key>`. */
-export const KEY_BUDGET_TABLE = 'key-budget';
+export const KEY_BUDGET_TABLE: TableOf<'key-budget', KeyAccount> = 'key-budget';
 
 /** Stands for no limit, because records hold only finite numbers. */
 const UNLIMITED = Number.MAX_SAFE_INTEGER;

@@ -9,6 +9,8 @@
  * A shard with instances uses the same permits, all in one group whose key is the shard's name. See `instances.ts`.
  */
 import { canonicalJson, getField, type Json, type Millis, sha256Hex } from '../../../../core/kernel/index.ts';
+import type { StoredRecord } from '../../../../core/ports/index.ts';
+import { type TableOf, isRecordOf, recordValue } from '../../../../core/ports/tables.ts';
 import { type Amount, toAmount, type Spend, addAmounts, ZERO } from './budgets.ts';
 import type { InstancePool } from '../instances.ts';
 import type { Item } from '../items.ts';
@@ -22,9 +24,9 @@ import type { PermitTransfer } from '../partitions/streams.ts';
 import type { Effects } from '../tables.ts';
 
 /** Has a `Permit` under the key of each item that has requested one. */
-export const PERMIT_TABLE = 'permit';
+export const PERMIT_TABLE: TableOf<'permit', Permit> = 'permit';
 /** Stores each group's `Group.arrivalAt`, while that time is in the future. */
-export const KEY_RATE_TABLE = 'key-rate';
+export const KEY_RATE_TABLE: TableOf<'key-rate', number> = 'key-rate';
 /** Has the instances of each shard, under the name of its group. */
 export const INSTANCE_TABLE = 'instances';
 export const KEY_TABLES: ReadonlySet<string> = new Set([PERMIT_TABLE, KEY_RATE_TABLE, KEY_BUDGET_TABLE, INSTANCE_TABLE]);
@@ -96,16 +98,17 @@ export class KeyLimits {
     this.#lifecycle = work;
   }
 
-  load(table: string, key: string, value: Json, now: Millis, out: Effects): void {
+  load(record: StoredRecord, now: Millis, out: Effects): void {
+    const { table, key, value } = record;
     if (table === INSTANCE_TABLE) {
       const pool = this.pools.get(key);
       // Code without `instances` does not notice that an incident is resolved, so it would stay open if the option came back.
       return pool === undefined ? out.put(table, key, { ...(value as Record<string, Json>), incidents: [] }) : pool.load(value);
     }
-    const permit = table === PERMIT_TABLE ? { ...(value as unknown as Permit) } : null;
+    const permit = table === PERMIT_TABLE ? { ...recordValue(PERMIT_TABLE, value) } : null;
     if (permit !== null) this.#add(permit);
-    else if (table === KEY_RATE_TABLE) this.#getOrCreateGroup(key).arrivalAt = value as number;
-    else this.#getOrCreateGroup(key).account = value as unknown as KeyAccount;
+    else if (isRecordOf(KEY_RATE_TABLE, record)) this.#getOrCreateGroup(key).arrivalAt = record.value;
+    else if (isRecordOf(KEY_BUDGET_TABLE, record)) this.#getOrCreateGroup(key).account = record.value;
     out.timer(KEY_TIMER + (permit?.group ?? key), now); // the limits may have changed
   }
 
@@ -297,7 +300,7 @@ export class KeyLimits {
     this.#renewBudget(name, now, out);
     const group = this.#getOrCreateGroup(name);
     group.account = { used: addAmounts(group.account?.used ?? ZERO, amount), at: now };
-    out.put(KEY_BUDGET_TABLE, name, group.account as unknown as Json);
+    out.put(KEY_BUDGET_TABLE, name, group.account);
     if (permit?.allowance === undefined) return;
     permit.allowance = subtractAmount(permit.allowance, amount);
     this.#save(permit, out);
@@ -351,7 +354,7 @@ export class KeyLimits {
   }
 
   #save(permit: Permit, out: Effects): void {
-    out.put(PERMIT_TABLE, permit.item, { ...permit } as unknown as Json);
+    out.put(PERMIT_TABLE, permit.item, { ...permit });
   }
 
   #getOrCreateGroup(name: string): Group {

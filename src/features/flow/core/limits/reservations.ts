@@ -2,12 +2,13 @@
  * Stores the reservation of each paid call from before it starts until it is settled. One that its run never settles, because of a
  * crash, a shutdown or a timeout, is charged as an estimate. `Budgets` decides what fits.
  */
-import type { Json, Millis } from '../../../../core/kernel/index.ts';
+import type { Millis } from '../../../../core/kernel/index.ts';
+import type { TableOf } from '../../../../core/ports/index.ts';
 import type { Effects } from '../tables.ts';
 import type { Budgets, Slot, Spend, SpendDetails } from './budgets.ts';
 
 /** Has a `StoredReservation` under `<item key>/<id>`. */
-export const RESERVATION_TABLE = 'reservation';
+export const RESERVATION_TABLE: TableOf<'reservation', StoredReservation> = 'reservation';
 
 /** How many charged estimates are remembered, in case their steps still report. */
 const CHARGED_MAX = 10_000;
@@ -42,8 +43,8 @@ export class Reservations {
     this.#charge = charge;
   }
 
-  load(key: string, value: Json): void {
-    this.#add(key.slice(0, key.lastIndexOf('/')), value as unknown as StoredReservation);
+  load(key: string, value: StoredReservation): void {
+    this.#add(key.slice(0, key.lastIndexOf('/')), value);
   }
 
   /** Call after the budgets are loaded. The amounts stay reserved until the outcomes of the interrupted runs arrive. */
@@ -63,7 +64,7 @@ export class Reservations {
 
   store(itemKey: string, reservation: StoredReservation, out: Effects): void {
     this.#add(itemKey, reservation);
-    out.put(RESERVATION_TABLE, `${itemKey}/${reservation.id}`, reservation as unknown as Json);
+    out.put(RESERVATION_TABLE, `${itemKey}/${reservation.id}`, reservation);
   }
 
   /** Notes what an attempt reports, and returns the part that an estimate has not covered already. */

@@ -5,17 +5,18 @@
  * The records stay on disk, and the actor never reads them. It adds to the records of the current *batch*, and starts a new batch
  * whenever it no longer has those in memory. A reader sums all records of a day.
  */
-import type { Json, Millis } from '../../../../core/kernel/index.ts';
+import type { Millis } from '../../../../core/kernel/index.ts';
 import { userHash } from '../../../../core/protocol/user-key.ts';
+import type { TableOf } from '../../../../core/ports/index.ts';
 import { type Amount, type Spend, type SpendDetails, toAmount, ZERO } from './budgets.ts';
 import type { Effects } from '../tables.ts';
 
 /** Has a `SpendingRecord` under `<day>/<batch>.<number>`. */
-export const SPENDING_TABLE = 'spending';
+export const SPENDING_TABLE: TableOf<'spending', SpendingRecord> = 'spending';
 /** Has a `SpendingRecord` under `<day>/<hash of the user>/<batch>.<number>`. */
-export const USER_SPENDING_TABLE = 'user-spending';
+export const USER_SPENDING_TABLE: TableOf<'user-spending', SpendingRecord> = 'user-spending';
 /** Has one `SpendingHead`, under the table's name. */
-export const SPENDING_HEAD_TABLE = 'spending-head';
+export const SPENDING_HEAD_TABLE: TableOf<'spending-head', SpendingHead> = 'spending-head';
 
 const DAY_MS = 86_400_000;
 const BATCH_RECORDS_MAX = 10_000;
@@ -60,8 +61,8 @@ export class Spending {
   readonly #totals = new Map<string, BatchEntry>();
   readonly #byUser = new Map<string, BatchEntry>();
 
-  load(value: Json): void {
-    this.#head = value as unknown as SpendingHead;
+  load(value: SpendingHead): void {
+    this.#head = value;
   }
 
   /** Call it before the amount is added to the budgets. */

@@ -11,12 +11,13 @@
  */
 import { type Id, type Json, type Millis, HighChurnMap } from '../../../../core/kernel/index.ts';
 import { userHash } from '../../../../core/protocol/user-key.ts';
+import type { TableOf } from '../../../../core/ports/index.ts';
 import type { Streams } from './streams.ts';
 import { LINGER_MS, matchesSignal, type RemoteWaits } from '../handlers/waits.ts';
 import type { Effects } from '../tables.ts';
 
-export const SPAN_TABLE = 'span';
-export const WANT_TABLE = 'want';
+export const SPAN_TABLE: TableOf<'span', Span> = 'span';
+export const WANT_TABLE: TableOf<'want', SignalRequest> = 'want';
 export const SPAN_TIMER = '#span ';
 
 interface Span {
@@ -56,14 +57,13 @@ export class Spans implements RemoteWaits {
     this.#streams = streams;
   }
 
-  loadSpan(id: string, value: Json, now: Millis, out: Effects): void {
-    const span = value as unknown as Span;
+  loadSpan(id: string, span: Span, now: Millis, out: Effects): void {
     this.#spans.set(id, { ...span, sent: { ...span.sent } });
     this.linger(id, now, out);
   }
 
-  loadWant(value: Json): void {
-    this.#addRequest(value as unknown as SignalRequest);
+  loadWant(value: SignalRequest): void {
+    this.#addRequest(value);
   }
 
   isOpen(id: string): boolean {

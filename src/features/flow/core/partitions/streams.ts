@@ -6,15 +6,16 @@
  * An item is one message at one agent, and a callee is an item that another item has called.
  */
 import type { Id, Json, Millis } from '../../../../core/kernel/index.ts';
+import type { TableOf } from '../../../../core/ports/index.ts';
 import type { Amount } from '../limits/budgets.ts';
 import type { InputOptions } from '../input-options.ts';
 import type { Ending, MessageTarget, StoredError } from '../handlers/steps.ts';
 import type { Effects } from '../tables.ts';
 
 /** Has each unacknowledged transfer under `<destination>/<number>`. */
-export const OUTBOUND_TABLE = 'outbound';
+export const OUTBOUND_TABLE: TableOf<'outbound', Transfer> = 'outbound';
 /** Has the last transfer number under `sent/<destination>` and `received/<source>`. */
-export const STREAM_TABLE = 'stream';
+export const STREAM_TABLE: TableOf<'stream', number> = 'stream';
 
 const BATCH_MAX = 512;
 const BATCH_CHARS_MAX = 400_000;
@@ -142,11 +143,16 @@ export class Streams {
     };
   }
 
-  load(table: string, key: string, value: Json): void {
-    const [first, second] = key.split('/');
-    this.#growTo(Number(table === OUTBOUND_TABLE ? first : second));
-    if (table === OUTBOUND_TABLE) this.#addOutbound(Number(first), Number(second), value as unknown as Transfer);
-    else (first === 'sent' ? this.#sent : this.#received)[Number(second)] = value as number;
+  loadTransfer(key: string, transfer: Transfer): void {
+    const [to, number] = key.split('/');
+    this.#growTo(Number(to));
+    this.#addOutbound(Number(to), Number(number), transfer);
+  }
+
+  loadPosition(key: string, position: number): void {
+    const [direction, partition] = key.split('/');
+    this.#growTo(Number(partition));
+    (direction === 'sent' ? this.#sent : this.#received)[Number(partition)] = position;
   }
 
   send(to: number, transfer: Transfer, out: Effects): void {
@@ -154,7 +160,7 @@ export class Streams {
     const number = (this.#sent[to]! += 1);
     this.#addOutbound(to, number, transfer);
     this.#changed.add(to);
-    out.put(OUTBOUND_TABLE, `${to}/${number}`, transfer as unknown as Json);
+    out.put(OUTBOUND_TABLE, `${to}/${number}`, transfer);
   }
 
   /** The next batch for the partition `to`: the unacknowledged transfers whose numbers are above `after`. */

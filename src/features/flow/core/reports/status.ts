@@ -4,14 +4,19 @@
  */
 import type { Json, Millis } from '../../../../core/kernel/index.ts';
 import type { StoredRecord } from '../../../../core/ports/index.ts';
+import { type TableOf, isRecordOf } from '../../../../core/ports/tables.ts';
 import { QuantileSketch } from '../../../../core/structures/quantile.ts';
 import { APPROVAL_TABLE, type ApprovalRecord, countWaiting, OUTPUT_AGENT, TOOL_AGENT } from '../approvals.ts';
 import { NO_OUTPUTS, type OutputRange, RANGE_TABLE } from '../retention/output-range.ts';
 import { BUDGET_TABLE, type BudgetStatus, budgetStatus } from '../limits/budgets.ts';
 import { BREAKER_TABLE, type BreakerStatus } from '../limits/breaker.ts';
 import type { Release } from '../canary.ts';
-import type { ItemRecord } from '../items.ts';
+import { type ItemRecord, ITEM_TABLE } from '../items.ts';
 import { consumersByAgent, type FlowAgent, type FlowPlan, isSystemAgent, WHOLE } from '../plan.ts';
+import { RELEASE_TABLE } from '../canary-releases.ts';
+
+export const COUNT_TABLE: TableOf<'count', Counts> = 'count';
+const OUTLINE_TABLE: TableOf<'outline', Outline> = 'outline';
 
 /** The counts of one agent, since its flow was first opened. */
 export interface Counts {
@@ -226,15 +231,15 @@ export function readStatus(records: Iterable<StoredRecord>): { readonly name: st
       overBudget: sum.overBudget + Number(overBudget === true),
     });
   };
-  for (const { table, key, value } of records)
-    if (table === 'outline') outline = value as unknown as Outline;
-    else if (table === 'count') counts.set(key, value as unknown as Counts);
-    else if (table === 'release') releases.set(key, value as unknown as Release);
-    else if (table === BUDGET_TABLE) budgets.set(key, budgetStatus(value));
-    else if (table === APPROVAL_TABLE) requests.push(value as unknown as ApprovalRecord);
-    else if (table === RANGE_TABLE) outputs = value as unknown as OutputRange;
-    else if (table === BREAKER_TABLE) breakers.set(key, breakerStatus(value));
-    else if (table === 'item' && (value as unknown as ItemRecord).remote === undefined) add(value as unknown as ItemRecord);
+  for (const record of records)
+    if (isRecordOf(OUTLINE_TABLE, record)) outline = record.value;
+    else if (isRecordOf(COUNT_TABLE, record)) counts.set(record.key, record.value);
+    else if (isRecordOf(RELEASE_TABLE, record)) releases.set(record.key, record.value);
+    else if (isRecordOf(BUDGET_TABLE, record)) budgets.set(record.key, budgetStatus(record.value));
+    else if (isRecordOf(APPROVAL_TABLE, record)) requests.push(record.value);
+    else if (isRecordOf(RANGE_TABLE, record)) outputs = record.value;
+    else if (record.table === BREAKER_TABLE) breakers.set(record.key, breakerStatus(record.value));
+    else if (isRecordOf(ITEM_TABLE, record) && record.value.remote === undefined) add(record.value);
   if (outline === null) return null;
   const approvals = countWaiting(requests);
   return {
@@ -254,8 +259,8 @@ export class Counters {
   readonly counts: Map<string, Counts> = new Map();
   readonly #times = new Map<string, QuantileSketch>();
 
-  load(name: string, value: Json): void {
-    this.counts.set(name, value as unknown as Counts);
+  load(name: string, value: Counts): void {
+    this.counts.set(name, value);
   }
 
   done(name: string, ms: Millis): Counts {

@@ -8,6 +8,7 @@
  */
 import type { Id, Json, Millis } from '../../../../core/kernel/index.ts';
 import type { StoredRecord } from '../../../../core/ports/index.ts';
+import { type TableOf, recordValue } from '../../../../core/ports/tables.ts';
 import type { View } from '../items.ts';
 import type { FlowMessage } from '../handlers/run-payload.ts';
 import type { Ending } from '../handlers/steps.ts';
@@ -16,14 +17,14 @@ import type { ColdEffects } from '../tables.ts';
 import { NO_OUTPUTS, type OutputRange, RANGE_TABLE } from './output-range.ts';
 
 export const OUTPUT_TABLE = 'output';
-export const RESULT_TABLE = 'result';
+export const RESULT_TABLE: TableOf<'result', ResultRecord> = 'result';
 /**
  * An index by age, for expiry. Each key starts with a time. For a result, the rest of the key is its key in `RESULT_TABLE`, and
  * the value is `true`, or names the item that started its message (`parent`). For a view, the value is an `ExpiredView`.
  */
 export const RESULT_AGE_TABLE = 'result-age';
 /** By the key of a result that is kept for its parent: its key in `RESULT_AGE_TABLE`. */
-export const RESULT_HOLD_TABLE = 'result-hold';
+export const RESULT_HOLD_TABLE: TableOf<'result-hold', string> = 'result-hold';
 /** The prefix of the reads that end such a hold. */
 export const RELEASE_READ = '#release ';
 /** The key of the timer and of the read that delete what has expired. */
@@ -98,8 +99,8 @@ export class Archive {
     return this.#range;
   }
 
-  load(range: Json): void {
-    this.#range = range as unknown as OutputRange;
+  load(range: OutputRange): void {
+    this.#range = range;
   }
 
   /** Moves an output from the table `said`, which an earlier storage format used. Call it in output order. */
@@ -135,7 +136,7 @@ export class Archive {
 
   putResult(id: Id, agent: string, result: ResultRecord, now: Millis, out: ColdEffects, parent?: string): void {
     const key = `${id}/${agent}`;
-    out.put(RESULT_TABLE, key, result as unknown as Json);
+    out.put(RESULT_TABLE, key, result);
     indexResult(key, now, result.isOffered ? parent : undefined, out);
     if (!this.#isSweeping) this.#sweepAfter(now, now, out);
   }
@@ -149,7 +150,7 @@ export class Archive {
   released(records: readonly StoredRecord[], now: Millis, out: ColdEffects): void {
     for (const { key, value } of records) {
       out.put(RESULT_HOLD_TABLE, key, null);
-      out.put(RESULT_AGE_TABLE, value as string, null);
+      out.put(RESULT_AGE_TABLE, recordValue(RESULT_HOLD_TABLE, value), null);
       indexResult(key, now, undefined, out);
       if (!this.#isSweeping) this.#sweepAfter(now, now, out);
     }

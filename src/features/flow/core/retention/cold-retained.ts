@@ -7,17 +7,17 @@
  */
 import { flow } from '../../../../core/contracts/index.ts';
 import type { MessageRoute } from '../../../../core/contracts/host.ts';
-import type { Json } from '../../../../core/kernel/index.ts';
 import { READ_RECORDS_MAX } from '../../../../core/ports/cold-records.ts';
 import type { RecordsInput } from '../../../../core/ports/index.ts';
+import { type TableOf, recordValue } from '../../../../core/ports/tables.ts';
 import { decodeMessageRecord } from '../items.ts';
 import { FLOW_ACTOR } from '../plan.ts';
-import { COLD_KEY_TABLE, COLD_RETAINED_TABLE, itemMessageId, type Retained, type RetainedItems } from './retained.ts';
+import { COLD_KEY_TABLE, COLD_RETAINED_TABLE, itemMessageId, type RetainedItems } from './retained.ts';
 import type { Transfer, TransferBatch } from '../partitions/streams.ts';
 import type { ColdEffects } from '../tables.ts';
 
 /** Has one record, the number of records in `COLD_RETAINED_TABLE`. An erasure in a stopped fleet can leave it too high. */
-export const COLD_COUNT_TABLE = 'retained-cold-count';
+export const COLD_COUNT_TABLE: TableOf<'retained-cold-count', number> = 'retained-cold-count';
 export const RECALL_READ = '#recall ';
 export const PARENT_READ = '#parents';
 /** The retained records of this many inputs stay in memory. */
@@ -50,8 +50,8 @@ export class ColdRetained {
     this.#isInUse = isInUse;
   }
 
-  load(count: Json): void {
-    this.#count = count as number;
+  load(count: number): void {
+    this.#count = count;
   }
 
   /** Moves the oldest records to disk, until those of `HOT_INPUTS_MAX` inputs are left. */
@@ -64,7 +64,7 @@ export class ColdRetained {
       if (retained.recalled.has(input) || this.#isInUse(input) || keys.some(isNeeded)) continue;
       this.#absent.delete(input);
       for (const key of keys) {
-        out.put(COLD_RETAINED_TABLE, `${input}/${key}`, retained.get(key) as unknown as Json);
+        out.put(COLD_RETAINED_TABLE, `${input}/${key}`, retained.get(key)!);
         out.put(COLD_KEY_TABLE, key, true);
         if (this.#parents.has(key)) this.#parents.set(key, true);
         retained.put(key, null, out);
@@ -97,7 +97,7 @@ export class ColdRetained {
       const key = coldKey.slice(input.length + 1);
       out.put(COLD_RETAINED_TABLE, coldKey, null);
       out.put(COLD_KEY_TABLE, key, null);
-      this.#retained.put(key, value as unknown as Retained, out);
+      this.#retained.put(key, recordValue(COLD_RETAINED_TABLE, value), out);
     }
     this.#count -= records.length;
     if (records.length > 0) out.put(COLD_COUNT_TABLE, FLOW_ACTOR, this.#count === 0 ? null : this.#count);

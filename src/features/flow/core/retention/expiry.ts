@@ -10,6 +10,7 @@
  */
 import type { Json, Millis } from '../../../../core/kernel/index.ts';
 import type { RecordsInput, StoredRecord } from '../../../../core/ports/index.ts';
+import { recordValue } from '../../../../core/ports/tables.ts';
 import type { ExpiryRequest } from './expiry-request.ts';
 import type { Item } from '../items.ts';
 import { isSystemAgent } from '../plan.ts';
@@ -126,7 +127,7 @@ export class Expiry {
     if (idleMs === undefined || this.#since + idleMs > now) return;
     const inUse = new Set<string>();
     for (const { key, value } of uses)
-      if ((value as Millis) + idleMs > now) inUse.add(key);
+      if (recordValue(STATE_USE_TABLE, value) + idleMs > now) inUse.add(key);
       else out.put(STATE_USE_TABLE, key, null);
     if (states.length === 0) return;
     const withWork = new Set<string>();

@@ -1,7 +1,8 @@
 /** The record of which outputs are stored. A status report reads it without loading the archive. */
+import type { TableOf } from '../../../../core/ports/index.ts';
 
 /** Has a single record, the `OutputRange`. */
-export const RANGE_TABLE = 'output-range';
+export const RANGE_TABLE: TableOf<'output-range', OutputRange> = 'output-range';
 
 /** The numbers of the outputs that are stored. `first` is greater than `last` if there are none. */
 export interface OutputRange {

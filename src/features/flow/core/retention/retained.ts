@@ -3,16 +3,17 @@
  * progress of a dead letter is retained until it is retried or dropped. The progress of a callee (an item that another handler
  * called) is retained for as long as its caller may repeat the call. The step log stays in its own table.
  */
-import type { Id, Json } from '../../../../core/kernel/index.ts';
+import type { Id } from '../../../../core/kernel/index.ts';
+import type { TableOf } from '../../../../core/ports/index.ts';
 import type { ItemRecord } from '../items.ts';
 import type { FlowMessage } from '../handlers/run-payload.ts';
 import type { Ending } from '../handlers/steps.ts';
 import type { Effects } from '../tables.ts';
 
 /** Has a `Retained` record under the key of each such item. */
-export const RETAINED_TABLE = 'retained';
+export const RETAINED_TABLE: TableOf<'retained', Retained> = 'retained';
 /** Has the records that were moved out of memory, under `<correlation>/<item key>`. See `cold-retained.ts`. */
-export const COLD_RETAINED_TABLE = 'retained-cold';
+export const COLD_RETAINED_TABLE: TableOf<'retained-cold', Retained> = 'retained-cold';
 /** Has the item key of each record in `COLD_RETAINED_TABLE`. */
 export const COLD_KEY_TABLE = 'retained-cold-key';
 
@@ -92,8 +93,8 @@ export class RetainedItems {
     return first.map(([input]) => input);
   }
 
-  load(key: string, value: Json): void {
-    this.#add(key, value as unknown as Retained);
+  load(key: string, value: Retained): void {
+    this.#add(key, value);
   }
 
   get(key: string): Retained | undefined {
@@ -125,7 +126,7 @@ export class RetainedItems {
     if (siblings?.delete(key) === true && siblings.size === 0) this.#byInput.delete(input);
     this.#byKey.delete(key);
     if (retained !== null) this.#add(key, retained);
-    out.put(RETAINED_TABLE, key, retained as unknown as Json);
+    out.put(RETAINED_TABLE, key, retained);
   }
 
   #add(key: string, retained: Retained): void {

@@ -13,7 +13,8 @@
  */
 import { memory } from '../../../../core/contracts/index.ts';
 import { type Millis, sha256Hex } from '../../../../core/kernel/index.ts';
-import type { Effects, ActivityOutcome, StoredRecord } from '../../../../core/ports/index.ts';
+import type { ActivityOutcome, StoredRecord } from '../../../../core/ports/index.ts';
+import { type TableOf, type TableEffects, isRecordOf } from '../../../../core/ports/tables.ts';
 import { mayRead, mayWrite, type ScopeSettings } from '../sharing/access.ts';
 import type { MemoryConfig } from '../config.ts';
 import { type ConflictRule, type FoundConflict, selectedSide } from './conflicts.ts';
@@ -32,7 +33,7 @@ import {
 import type { PolicyCheck } from '../sharing/policy-check.ts';
 import type { ScopeRegistry } from '../scopes/scope-registry.ts';
 
-export const CONFLICT_TABLE = 'conflict';
+export const CONFLICT_TABLE: TableOf<'conflict', memory.Conflict> = 'conflict';
 /**
  * The activity that calls the user's handler with a `ConflictToMerge`. It returns a verdict, a `MergedFact`, `{ ask }` to ask a
  * person, or null to leave the conflict open.
@@ -65,15 +66,15 @@ export class ConflictResolver implements MemoryPart {
     return [on(memory.ResolveIntent, (data, incoming) => this.#onResolveRequest(data, incoming))];
   }
 
-  load({ table, key, value }: StoredRecord, now: Millis, out: Effects): void {
-    if (table !== CONFLICT_TABLE) return;
-    const conflict = value as unknown as memory.Conflict;
-    this.#open.set(key, conflict);
+  load(record: StoredRecord, now: Millis, out: TableEffects): void {
+    if (!isRecordOf(CONFLICT_TABLE, record)) return;
+    const conflict = record.value;
+    this.#open.set(record.key, conflict);
     if (!this.#needsDecision(conflict.kind)) return;
     // Set a timer to handle the conflict again. It may have arrived while the memory was open in a CLI command, which has no
     // conflict handler.
     const wait = this.#config.conflicts[conflict.kind] === 'escalate' ? this.#config.askFor : 0;
-    out.timer(`${this.name}/${key}`, Math.max(now, conflict.question?.until ?? now + wait));
+    out.timer(`${this.name}/${record.key}`, Math.max(now, conflict.question?.until ?? now + wait));
   }
 
   conflicts(): Iterable<memory.Conflict> {
@@ -317,7 +318,7 @@ export class ConflictResolver implements MemoryPart {
     this.#electionKeys.delete(id);
   }
 
-  #put(conflict: memory.Conflict, out: Effects): void {
+  #put(conflict: memory.Conflict, out: TableEffects): void {
     this.#open.set(conflict.id, conflict);
     out.put(CONFLICT_TABLE, conflict.id, conflict);
   }

@@ -3,13 +3,14 @@
  * memory's text, because it was copied or merged from it, or cites the memory in its `sources`.
  */
 import type { memory } from '../../../../core/contracts/index.ts';
-import type { Effects, StoredRecord } from '../../../../core/ports/index.ts';
+import type { StoredRecord } from '../../../../core/ports/index.ts';
+import { type TableOf, type TableEffects, isRecordOf } from '../../../../core/ports/tables.ts';
 
 /**
  * Stores the lineage of copies that were withdrawn (deleted but not erased). They no longer have an entry, but their text is
  * still in the log.
  */
-const COPY_TABLE = 'copy';
+const COPY_TABLE: TableOf<'copy', Lineage> = 'copy';
 /** The suffix of the `origin` of a consolidated memory: one that replaces several duplicates, and lists them as its sources. */
 export const CONSOLIDATED = '#consolidated';
 /** When contradicting memories are merged, the result links with this kind to each memory whose text it includes. */
@@ -31,10 +32,10 @@ export class CopyIndex {
   readonly #followers: Map<string, Set<string>> = new Map();
   readonly #withdrawn: Set<string> = new Set();
 
-  load({ table, key, value }: StoredRecord): void {
-    if (table !== COPY_TABLE) return;
-    this.#withdrawn.add(key);
-    this.#add(key, value as Lineage);
+  load(record: StoredRecord): void {
+    if (!isRecordOf(COPY_TABLE, record)) return;
+    this.#withdrawn.add(record.key);
+    this.#add(record.key, record.value);
   }
 
   /** Indexes a memory. Returns the ids of its originals that were not indexed for it before. */
@@ -48,7 +49,7 @@ export class CopyIndex {
   }
 
   /** Stores the lineage of a copy that was withdrawn, so that a later erasure of its original still reaches it. */
-  markWithdrawn(id: string, out: Effects): void {
+  markWithdrawn(id: string, out: TableEffects): void {
     const lineage = this.#lineages.get(id);
     if (lineage === undefined || this.#withdrawn.has(id)) return;
     if (lineage.originals.length === 0) return this.remove(id, out);
@@ -56,7 +57,7 @@ export class CopyIndex {
     out.put(COPY_TABLE, id, lineage);
   }
 
-  remove(id: string, out: Effects): void {
+  remove(id: string, out: TableEffects): void {
     const { originals = [], sources = [] } = this.#lineages.get(id) ?? {};
     for (const each of [...originals, ...sources]) {
       const followers = this.#followers.get(each);

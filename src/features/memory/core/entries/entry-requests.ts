@@ -13,6 +13,7 @@
 import { memory, memoryMetadata } from '../../../../core/contracts/index.ts';
 import { fromBase64, type Millis } from '../../../../core/kernel/index.ts';
 import type { Effects, StoredRecord } from '../../../../core/ports/index.ts';
+import { isRecordOf } from '../../../../core/ports/tables.ts';
 import { cappedAuthority } from '../../../../core/trust/confidence.ts';
 import {
   isInstanceScope,
@@ -128,10 +129,9 @@ export class EntryRequests implements MemoryPart {
   }
 
   load(record: StoredRecord, now: Millis, out: Effects): void {
-    const { table, value } = record;
     this.erasures.load(record, now, out);
-    if (table !== memory.ENGRAM_TABLE) return;
-    const { id, scope, expires } = value as unknown as memory.EngramRecord;
+    if (!isRecordOf(memory.ENGRAM_TABLE, record)) return;
+    const { id, scope, expires } = record.value;
     if (expires !== null) this.#scheduleExpiry(id, scope, Math.max(now, expires), out);
   }
 

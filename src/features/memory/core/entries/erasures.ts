@@ -10,8 +10,9 @@
  * tombstone, which says whether the memory was `erased` or only withdrawn. A withdrawn memory's text is still in the log.
  */
 import { memory } from '../../../../core/contracts/index.ts';
-import type { Json, Millis } from '../../../../core/kernel/index.ts';
-import type { Effects, StoredRecord } from '../../../../core/ports/index.ts';
+import type { Millis } from '../../../../core/kernel/index.ts';
+import type { StoredRecord } from '../../../../core/ports/index.ts';
+import { type TableOf, type TableEffects, isRecordOf } from '../../../../core/ports/tables.ts';
 import type { Envelope } from '../../../../core/protocol/index.ts';
 import { hostMayWrite, mayRead, mayDelete, type Requester, parseRequester } from '../sharing/access.ts';
 import { contentKey } from './entry-derivation.ts';
@@ -24,7 +25,7 @@ import type { ScopeRegistry } from '../scopes/scope-registry.ts';
 import type { WriteResult } from '../log/writer.ts';
 
 /** Pending erasure tasks, keyed by memory id and task kind. */
-const TASK_TABLE = 'doomed';
+const TASK_TABLE: TableOf<'doomed', Requester> = 'doomed';
 /** The `ErasureReport` of each requested erasure, by memory id. It is kept long enough for the caller to read it. */
 export const ERASURE_TABLE = 'erasure';
 const REPORT_TTL_MS: Millis = 3_600_000;
@@ -113,13 +114,13 @@ export class Erasures {
     return this.#tasks.size > 0;
   }
 
-  load(record: StoredRecord, now: Millis, out: Effects): void {
-    const { table, key, value } = record;
+  load(record: StoredRecord, now: Millis, out: TableEffects): void {
+    const { table, key } = record;
     this.#copies.load(record);
     if (table === ERASURE_TABLE) out.timer(REPORT_TIMER + key, now);
-    if (table !== TASK_TABLE) return;
+    if (!isRecordOf(TASK_TABLE, record)) return;
     const [id = '', kind = 'alone'] = key.split(' ');
-    this.#tasks.set(key, { kind: kind as TaskKind, id, job: newJob(value as unknown as Requester) });
+    this.#tasks.set(key, { kind: kind as TaskKind, id, job: newJob(record.value) });
     out.timer(TASK_TIMER + key, now);
   }
 
@@ -304,7 +305,7 @@ export class Erasures {
     const key = `${id} ${kind}`;
     if (this.#tasks.has(key)) return;
     this.#tasks.set(key, { kind, id, job });
-    out.put(TASK_TABLE, key, job.speaker as unknown as Json);
+    out.put(TASK_TABLE, key, job.speaker);
     out.timer(TASK_TIMER + key, now);
   }
 

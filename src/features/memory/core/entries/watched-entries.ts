@@ -31,8 +31,7 @@ export class WatchedEntries {
   /** Like `read`, for a store whose `watched` table may be incomplete. Scans all memories and repairs the table. */
   rebuild(stored: RecordSource, out: Out): readonly memory.EngramRecord[] {
     const entries: memory.EngramRecord[] = [];
-    for (const { value } of eachRecord(stored, memory.ENGRAM_TABLE)) {
-      const entry = value as unknown as memory.EngramRecord;
+    for (const { value: entry } of eachRecord(stored, memory.ENGRAM_TABLE)) {
       this.update(entry, out);
       if (this.#ids.has(entry.id)) entries.push(entry);
     }

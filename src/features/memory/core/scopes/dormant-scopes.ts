@@ -7,7 +7,7 @@ import type { StoredRecord } from '../../../../core/ports/index.ts';
 import { eachRecord, type RecordSource } from '../../../../core/ports/record-source.ts';
 import { compareStamps, type HybridStamp } from '../../../../core/structures/hybrid-clock.ts';
 import { DEFAULT_SCOPE_SETTINGS, isUserScope } from '../sharing/access.ts';
-import { RECORD_VERSION, type ScopeSummary, SUMMARY_TABLE } from './scope-summary.ts';
+import { RECORD_VERSION, SUMMARY_TABLE } from './scope-summary.ts';
 
 export interface StoredScopes {
   /** Names of the user scopes that have the default settings and need no work at startup. */
@@ -29,7 +29,7 @@ export function readScopes(stored: RecordSource): StoredScopes {
   let next = summaries.next().value;
   for (const { key, value } of eachRecord(stored, 'scope')) {
     for (; next !== undefined && next.key < key; next = summaries.next().value) keep(SUMMARY_TABLE, next.key, next.value);
-    const summary = next?.key === key ? (next.value as unknown as ScopeSummary) : null;
+    const summary = next?.key === key ? next.value : null;
     if (summary?.isEager === false && isUserScope(key) && equalJson(value, DEFAULT_SCOPE_SETTINGS)) {
       dormant.push(key);
       if (stamp === null || compareStamps(summary.stamp, stamp) > 0) ({ stamp } = summary);

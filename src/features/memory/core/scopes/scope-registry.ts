@@ -17,6 +17,7 @@ import type { memory } from '../../../../core/contracts/index.ts';
 import { memory as contract } from '../../../../core/contracts/index.ts';
 import { assert, concat, equalJson, hex, type Json, type Millis, utf8 } from '../../../../core/kernel/index.ts';
 import type { Effects, StoredRecord } from '../../../../core/ports/index.ts';
+import { type TableOf, type TableEffects, isRecordOf } from '../../../../core/ports/tables.ts';
 import { eachRecord, type RecordSource } from '../../../../core/ports/record-source.ts';
 import type { Crypto, KeyPair } from '../../../../core/protocol/index.ts';
 import { HybridClock } from '../../../../core/structures/hybrid-clock.ts';
@@ -28,6 +29,7 @@ import {
   mayWriteAs,
   type ScopeSettings,
   baseScopeName,
+  SCOPE_TABLE,
 } from '../sharing/access.ts';
 import { emptySummary, type ScopeSummary, SUMMARY_TABLE, summaryWithLogs } from './scope-summary.ts';
 import { WatchedEntries, WATCHED_TABLE } from '../entries/watched-entries.ts';
@@ -57,7 +59,7 @@ const TAG = /^[\da-f]{16}$/;
 const FUTURE_CHECK_MS: Millis = 1000;
 /** By scope, the recovery mark that says which operations have not been derived into entries yet. */
 export const BACKLOG_MARK_TABLE = 'unshown';
-export const GENERATION_TABLE = 'generation';
+export const GENERATION_TABLE: TableOf<'generation', number> = 'generation';
 /** Tables whose keys start with the scope's hash. Those in `PEER_KEYED_TABLES` are keyed by host and scope name. */
 const HASH_KEYED_TABLES: ReadonlySet<string> = new Set(['log', BACKLOG_MARK_TABLE, GENERATION_TABLE]);
 const PEER_KEYED_TABLES: ReadonlySet<string> = new Set(['peer', 'held']);
@@ -95,7 +97,7 @@ export interface ScopesOptions {
   readonly onLoaded: (name: string, wasDormant: boolean) => void;
 }
 
-type Out = Pick<Effects, 'put'>;
+type Out = Pick<TableEffects, 'put'>;
 
 interface Flushed extends EntryChanges {
   readonly scope: EntryScope;
@@ -166,12 +168,12 @@ export class ScopeRegistry {
   load(records: Iterable<StoredRecord>, stored: RecordSource, cold: StoredScopes | null = null): readonly memory.EngramRecord[] {
     this.#stored = stored;
     const marks = new Map<string, Json>();
-    for (const { table, key, value } of records) {
-      if (table === 'scope') this.#setSettings(key, value as unknown as ScopeSettings);
-      else if (table === BACKLOG_MARK_TABLE) marks.set(key, value);
-      else if (table === GENERATION_TABLE) this.#generations.set(key, value as number);
-      else if (table === SUMMARY_TABLE) this.#summaries.set(key, value as unknown as ScopeSummary);
-      else if (table === WATCHED_TABLE) this.#watched.load(key);
+    for (const record of records) {
+      if (isRecordOf(SCOPE_TABLE, record)) this.#setSettings(record.key, record.value);
+      else if (record.table === BACKLOG_MARK_TABLE) marks.set(record.key, record.value);
+      else if (isRecordOf(GENERATION_TABLE, record)) this.#generations.set(record.key, record.value);
+      else if (isRecordOf(SUMMARY_TABLE, record)) this.#summaries.set(record.key, record.value);
+      else if (record.table === WATCHED_TABLE) this.#watched.load(record.key);
     }
     // Record version 1 had neither summaries nor the list of watched memories.
     const hasAllSummaries = [...this.#settings.keys()].every((name) => this.#summaries.has(name));
@@ -273,7 +275,7 @@ export class ScopeRegistry {
     for (const each of this.withPartitions(name)) this.#load(each);
     const before = this.settings(name);
     this.#setSettings(name, settings);
-    out.put('scope', name, settings as unknown as Json);
+    out.put(SCOPE_TABLE, name, settings);
     const scope = this.#getOrCreate(name);
     this.#summarize(scope, [], out);
     if (before.former.length === 0 && settings.former.length === 0) return;
@@ -309,7 +311,7 @@ export class ScopeRegistry {
     const isNew = !this.#settings.has(name) && !this.#loadedScopes.has(name);
     if (isNew && this.#options.isLazy(name, this.settings(name))) {
       this.#setSettings(name, DEFAULT_SCOPE_SETTINGS);
-      out.put('scope', name, DEFAULT_SCOPE_SETTINGS as unknown as Json);
+      out.put(SCOPE_TABLE, name, DEFAULT_SCOPE_SETTINGS);
       this.#lazy.set(name, new LazyScope(emptySummary(name), this.#stored));
     }
     const lazy = this.#lazyScope(name);
@@ -347,7 +349,7 @@ export class ScopeRegistry {
   }
 
   /** Cleans up after a replaced scope, one record per step: refreshes or deletes its entries, and deletes its stored logs. */
-  *cleanUpReplaced(before: EntryScope, put: Out['put']): Generator<void, void> {
+  *cleanUpReplaced(before: EntryScope, put: Effects['put']): Generator<void, void> {
     const current = this.#getOrCreate(before.name);
     for (const record of before.scope.fold.records()) {
       const id = before.entryId(record);
@@ -500,8 +502,7 @@ export class ScopeRegistry {
    */
   *#storedEntries(scope: EntryScope, isReplaced: boolean): Generator<memory.EngramRecord, void> {
     for (const prefix of isReplaced ? [''] : scope.scope.logs.map(({ tag }) => tag)) {
-      for (const { value } of eachRecord(this.#stored, contract.ENGRAM_TABLE, prefix)) {
-        const entry = value as unknown as memory.EngramRecord;
+      for (const { value: entry } of eachRecord(this.#stored, contract.ENGRAM_TABLE, prefix)) {
         if (entry.scope === scope.name) yield entry;
       }
     }
@@ -536,7 +537,7 @@ export class ScopeRegistry {
   #store({ engrams, gone }: EntryChanges, out: Out): void {
     for (const entry of engrams) {
       this.#scopeByTag.set(entry.id.slice(0, 16), entry.scope);
-      out.put(contract.ENGRAM_TABLE, entry.id, entry as unknown as Json);
+      out.put(contract.ENGRAM_TABLE, entry.id, entry);
       this.#watched.update(entry, out);
     }
     for (const id of gone) {
@@ -562,7 +563,7 @@ export class ScopeRegistry {
   #putSummary(summary: ScopeSummary, out: Out): void {
     if (equalJson(summary, this.#summaries.get(summary.scope) ?? null)) return;
     this.#summaries.set(summary.scope, summary);
-    out.put(SUMMARY_TABLE, summary.scope, summary as unknown as Json);
+    out.put(SUMMARY_TABLE, summary.scope, summary);
   }
 
   /**
@@ -675,7 +676,7 @@ export function scopeRecordFilter(
   const parts = new Set(names.filter((each) => baseScopeName(each) === scope));
   const keys = new Set([...parts].map((name) => hex(scopeHash(memoryScopeTerms(name), primitives).subarray(0, 8))));
   return ({ table, key, value }) => {
-    if (table === 'scope') return parts.has(key);
+    if (table === SCOPE_TABLE) return parts.has(key);
     if (HASH_KEYED_TABLES.has(table)) return keys.has(key.slice(0, 16));
     if (PEER_KEYED_TABLES.has(table)) return parts.has(key.slice(key.indexOf(' ') + 1));
     return parts.has((value as { readonly scope?: string } | null)?.scope ?? '');

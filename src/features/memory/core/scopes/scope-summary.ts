@@ -4,6 +4,7 @@
  */
 import { hex } from '../../../../core/kernel/index.ts';
 import { compareStamps, type HybridStamp } from '../../../../core/structures/hybrid-clock.ts';
+import type { TableOf } from '../../../../core/ports/index.ts';
 import type { Log } from '../log/log.ts';
 
 /**
@@ -11,16 +12,16 @@ import type { Log } from '../log/log.ts';
  * startup) and the compact encoding of entries.
  */
 export const RECORD_VERSION = 2;
-export const SUMMARY_TABLE = 'summary';
+export const SUMMARY_TABLE: TableOf<'summary', ScopeSummary> = 'summary';
 const AUTHORS_MAX = 256; // the most keys that a summary lists in `authors`; a scope with more is always loaded
 
-export interface ScopeSummary {
+export type ScopeSummary = {
   readonly scope: string;
   /** How much of its quota this host's key has used. */
   readonly operations: number;
   readonly bytes: number;
   /** The timestamp of the newest applied operation. */
-  readonly stamp: HybridStamp;
+  readonly stamp: Readonly<HybridStamp>;
   /** For an agent's scope, the public keys that wrote to it. */
   readonly authors: readonly string[];
   /**
@@ -30,7 +31,7 @@ export interface ScopeSummary {
   readonly isEager: boolean;
   /** Not true if an earlier release derived the scope's entries, without `fact-periods.ts` and without their metadata. */
   readonly hasPeriods?: boolean;
-}
+};
 
 export function emptySummary(scope: string): ScopeSummary {
   return { scope, operations: 0, bytes: 0, stamp: { ms: 0, count: 0 }, authors: [], isEager: false, hasPeriods: true };

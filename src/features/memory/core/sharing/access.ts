@@ -16,6 +16,7 @@
 import type { memory } from '../../../../core/contracts/index.ts';
 import { sha256Hex } from '../../../../core/kernel/index.ts';
 import { USER_SCOPE_PREFIX, userHash } from '../../../../core/protocol/user-key.ts';
+import type { TableOf } from '../../../../core/ports/index.ts';
 
 /** A record of the `scope` table: the other hosts that replicate a scope, its members and its placement options. */
 export interface ScopeSettings {
@@ -45,6 +46,8 @@ export interface ScopeSettings {
   /** Whether payloads are encrypted, so that only hosts with the group key can read them. */
   readonly sealed: boolean;
 }
+
+export const SCOPE_TABLE: TableOf<'scope', ScopeSettings> = 'scope';
 
 /** An agent that left a federation or was revoked, with the public key of its host. */
 export interface FormerMember {

@@ -7,14 +7,15 @@
  * plain message has neither.
  */
 import { memory } from '../../../../core/contracts/index.ts';
-import type { Json, Millis } from '../../../../core/kernel/index.ts';
-import type { Effects, StoredRecord } from '../../../../core/ports/index.ts';
+import type { Millis } from '../../../../core/kernel/index.ts';
+import type { StoredRecord } from '../../../../core/ports/index.ts';
+import { type TableOf, type TableEffects, isRecordOf } from '../../../../core/ports/tables.ts';
 import type { Federations } from './federations.ts';
 import { type Data, type MessageHandler, type MessageTurn, errorAnswer, on, type MemoryPart, type Turn } from '../actor-part.ts';
 import type { EntryRequests } from '../entries/entry-requests.ts';
 import { parseRequester } from './access.ts';
 
-export const QUESTION_TABLE = 'question';
+export const QUESTION_TABLE: TableOf<'question', Question> = 'question';
 const TIMEOUT: Millis = 30_000;
 const QUESTION_TTL_MS: Millis = 86_400_000; // how long a finished question is remembered, so that a duplicate answer is recognized
 const QUESTIONS_MAX = 4096;
@@ -51,11 +52,11 @@ export class DirectMessages implements MemoryPart {
     ];
   }
 
-  load({ table, key, value }: StoredRecord, now: Millis, out: Effects): void {
-    if (table !== QUESTION_TABLE) return;
-    const question = value as unknown as Question;
-    this.#questions.set(key, question);
-    out.timer(`${this.name}/${key}`, Math.max(now, question.until + (question.state === 'open' ? 0 : QUESTION_TTL_MS)));
+  load(record: StoredRecord, now: Millis, out: TableEffects): void {
+    if (!isRecordOf(QUESTION_TABLE, record)) return;
+    const question = record.value;
+    this.#questions.set(record.key, question);
+    out.timer(`${this.name}/${record.key}`, Math.max(now, question.until + (question.state === 'open' ? 0 : QUESTION_TTL_MS)));
   }
 
   timer(key: string, { now, out }: Turn): void {
@@ -70,7 +71,7 @@ export class DirectMessages implements MemoryPart {
     this.#notify(question.from, { from: question.to, text: null, question: id, until: null }, out);
   }
 
-  #notify(agent: string, data: memory.Heard, out: Effects): void {
+  #notify(agent: string, data: memory.Heard, out: TableEffects): void {
     out.send({ contract: memory.HeardEvent, data, audience: agent, subject: data.question ?? data.from });
   }
 
@@ -133,9 +134,9 @@ export class DirectMessages implements MemoryPart {
     return this.#entries.learn(recipientTurn, 'agent', { type: 'semantic', text, status: 'reported', origin: from });
   }
 
-  #put(id: string, question: Question, now: Millis, out: Effects): void {
+  #put(id: string, question: Question, now: Millis, out: TableEffects): void {
     this.#questions.set(id, question);
-    out.put(QUESTION_TABLE, id, question as unknown as Json);
+    out.put(QUESTION_TABLE, id, question);
     out.timer(`${this.name}/${id}`, question.state === 'open' ? question.until : now + QUESTION_TTL_MS);
   }
 }

@@ -16,8 +16,9 @@
  * Later ones are ignored, whenever they arrive.
  */
 import { memory } from '../../../../core/contracts/index.ts';
-import { canonicalJson, equalJson, hex, type Json, type Millis } from '../../../../core/kernel/index.ts';
-import type { Effects, ActivityOutcome, StoredRecord } from '../../../../core/ports/index.ts';
+import { canonicalJson, equalJson, hex, type Millis } from '../../../../core/kernel/index.ts';
+import type { ActivityOutcome, StoredRecord } from '../../../../core/ports/index.ts';
+import { type TableOf, type TableEffects, isRecordOf } from '../../../../core/ports/tables.ts';
 import { DEFAULT_SCOPE_SETTINGS, type FormerMember, type ScopeSettings, parseRequester } from './access.ts';
 import type { MemoryConfig } from '../config.ts';
 import type { KeyBoxes } from './group-keys.ts';
@@ -32,9 +33,9 @@ const RULES = 'federation:rules';
 export const DISCOVER_ACTIVITY = 'memory.discover';
 const DISCOVERED_MAX = 16;
 /** By agent, the host that an operator last reported for that agent. */
-const AGENT_HOST_TABLE = 'place';
+const AGENT_HOST_TABLE: TableOf<'place', AgentLocation> = 'place';
 /** By federation, the control entries that are queued to be written. */
-const PENDING_WRITES_TABLE = 'owed';
+const PENDING_WRITES_TABLE: TableOf<'owed', readonly PendingWrite[]> = 'owed';
 /** The prefix of the timers that write queued control entries. */
 const PENDING_WRITES_TIMER = 'federation/owed/';
 const WRITES_PER_TURN = 4; // queued entries written per turn; each takes about 0.1 ms to encrypt, sign and derive
@@ -130,14 +131,14 @@ export class Federations implements MemoryPart {
   /**
    * Restores the state and applies each control scope again, because the host may have crashed between storing and applying it.
    */
-  load({ table, key, value }: StoredRecord, now: Millis, out: Effects): void {
-    if (table === AGENT_HOST_TABLE) this.#locations.set(key, value as unknown as AgentLocation);
-    if (table === PENDING_WRITES_TABLE) {
-      this.#pendingWrites.set(key, value as unknown as readonly PendingWrite[]);
-      out.timer(`${PENDING_WRITES_TIMER}${key}`, now);
+  load(record: StoredRecord, now: Millis, out: TableEffects): void {
+    if (isRecordOf(AGENT_HOST_TABLE, record)) this.#locations.set(record.key, record.value);
+    if (isRecordOf(PENDING_WRITES_TABLE, record)) {
+      this.#pendingWrites.set(record.key, record.value);
+      out.timer(`${PENDING_WRITES_TIMER}${record.key}`, now);
     }
-    if (table !== memory.ENGRAM_TABLE) return;
-    const { scope } = value as unknown as memory.EngramRecord;
+    if (!isRecordOf(memory.ENGRAM_TABLE, record)) return;
+    const { scope } = record.value;
     if (scope.startsWith('control/')) out.timer(`${this.name}/${scope.slice('control/'.length)}`, now);
   }
 
@@ -427,7 +428,7 @@ export class Federations implements MemoryPart {
     if (left.length === 0 && !this.#pendingWrites.has(id)) return;
     if (left.length === 0) this.#pendingWrites.delete(id);
     else this.#pendingWrites.set(id, left);
-    out.put(PENDING_WRITES_TABLE, id, left.length === 0 ? null : (left as unknown as Json));
+    out.put(PENDING_WRITES_TABLE, id, left.length === 0 ? null : left);
     if (left.length > 0) out.timer(`${PENDING_WRITES_TIMER}${id}`, now + 1);
   }
 

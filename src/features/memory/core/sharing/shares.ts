@@ -11,7 +11,8 @@
  */
 import { memory } from '../../../../core/contracts/index.ts';
 import { canonicalJson, type Millis } from '../../../../core/kernel/index.ts';
-import type { Effects, StoredRecord } from '../../../../core/ports/index.ts';
+import type { StoredRecord } from '../../../../core/ports/index.ts';
+import { type TableOf, type TableEffects, isRecordOf } from '../../../../core/ports/tables.ts';
 import type { EntryRequests } from '../entries/entry-requests.ts';
 import type { Federations } from './federations.ts';
 import { type Data, type MessageHandler, type MessageTurn, errorAnswer, on, type MemoryPart, type Turn } from '../actor-part.ts';
@@ -19,9 +20,9 @@ import { redact, sharedForm } from '../entries/redact.ts';
 import type { ScopeRegistry } from '../scopes/scope-registry.ts';
 import { unknownHostMessage } from './direct-messages.ts';
 
-export const SHARE_TABLE = 'share';
+export const SHARE_TABLE: TableOf<'share', Offer> = 'share';
 /** The table of `SentCopy` records, which say to whom each memory was sent, by memory id and share id. */
-const SENT_COPIES_TABLE = 'given';
+const SENT_COPIES_TABLE: TableOf<'given', SentCopy> = 'given';
 /** The prefix of the timers that repeat an erasure notice. */
 const NOTICE_TIMER = 'given ';
 const OFFER_TTL_MS: Millis = 7 * 86_400_000;
@@ -80,11 +81,11 @@ export class Shares implements MemoryPart {
     ];
   }
 
-  load({ table, key, value }: StoredRecord, now: Millis, out: Effects): void {
-    if (table === SENT_COPIES_TABLE) this.#rememberSentCopy(value as unknown as SentCopy, now, out);
-    if (table !== SHARE_TABLE) return;
-    this.#offers.set(key, value as unknown as Offer);
-    out.timer(`${this.name}/${key}`, now + OFFER_TTL_MS);
+  load(record: StoredRecord, now: Millis, out: TableEffects): void {
+    if (isRecordOf(SENT_COPIES_TABLE, record)) this.#rememberSentCopy(record.value, now, out);
+    if (!isRecordOf(SHARE_TABLE, record)) return;
+    this.#offers.set(record.key, record.value);
+    out.timer(`${this.name}/${record.key}`, now + OFFER_TTL_MS);
   }
 
   timer(key: string, turn: Turn): void {
@@ -135,13 +136,13 @@ export class Shares implements MemoryPart {
     return sent;
   }
 
-  #rememberSentCopy(sent: SentCopy, now: Millis, out: Effects): void {
+  #rememberSentCopy(sent: SentCopy, now: Millis, out: TableEffects): void {
     const { id, share, noticeAt } = sent;
     this.#sentCopies.set(id, [...(this.#sentCopies.get(id) ?? []).filter((each) => each.share !== share), sent]);
     if (noticeAt !== undefined) out.timer(`${this.name}/${NOTICE_TIMER}${id} ${share}`, Math.max(now, noticeAt + NOTICE_EVERY));
   }
 
-  #deleteSentCopy({ id, share }: SentCopy, out: Effects): void {
+  #deleteSentCopy({ id, share }: SentCopy, out: TableEffects): void {
     const left = (this.#sentCopies.get(id) ?? []).filter((each) => each.share !== share);
     if (left.length === 0) this.#sentCopies.delete(id);
     else this.#sentCopies.set(id, left);
@@ -232,13 +233,13 @@ export class Shares implements MemoryPart {
     });
   }
 
-  #onConfirmed(by: string, ids: readonly string[], out: Effects): void {
+  #onConfirmed(by: string, ids: readonly string[], out: TableEffects): void {
     for (const sent of ids.flatMap((id) => this.#sentCopies.get(id) ?? [])) {
       if (sent.with === by && sent.noticeAt !== undefined) this.#deleteSentCopy(sent, out);
     }
   }
 
-  #removeFromOffer(key: string, gone: readonly string[], out: Effects): void {
+  #removeFromOffer(key: string, gone: readonly string[], out: TableEffects): void {
     const offer = this.#offers.get(key);
     if (offer === undefined) return;
     const entries = offer.engrams.filter(({ id }) => !gone.includes(id));
@@ -275,7 +276,7 @@ export class Shares implements MemoryPart {
     return last;
   }
 
-  #deleteOffer(key: string, out: Effects): void {
+  #deleteOffer(key: string, out: TableEffects): void {
     this.#offers.delete(key);
     out.put(SHARE_TABLE, key, null);
     out.timer(`${this.name}/${key}`, null);

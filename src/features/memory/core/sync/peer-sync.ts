@@ -7,8 +7,9 @@
  * again.
  */
 import { memory, memorySync } from '../../../../core/contracts/index.ts';
-import { base64, fromBase64, type Json, type Millis } from '../../../../core/kernel/index.ts';
-import type { Effects, StoredRecord } from '../../../../core/ports/index.ts';
+import { base64, fromBase64, type Millis } from '../../../../core/kernel/index.ts';
+import type { StoredRecord } from '../../../../core/ports/index.ts';
+import { type TableOf, type TableEffects, isRecordOf } from '../../../../core/ports/tables.ts';
 import { eligibleHosts, isInstanceScope, mayHold, resolveScopeName } from '../sharing/access.ts';
 import type { EntryScope } from '../entries/entry-scope.ts';
 import { LATE_INTERVALS, type PeerState, syncHealth, syncMetrics } from './sync-health.ts';
@@ -20,7 +21,7 @@ import type { Scope } from '../scopes/scope.ts';
 import type { ScopeRegistry } from '../scopes/scope-registry.ts';
 import { type SessionOutput as SessionHeard, type SyncResult, SyncSession } from './sync-session.ts';
 
-export const PEER_TABLE = 'peer';
+export const PEER_TABLE: TableOf<'peer', PeerState> = 'peer';
 /** The prefix of the timers that continue a session's search for the records in which two replicas differ. */
 const SEARCH = 'sync/search/';
 const SYNC_DELAY_MS: Millis = 50; // the delay after a change, so that a burst of writes is synced together
@@ -103,13 +104,13 @@ export class PeerSync implements MemoryPart {
     ];
   }
 
-  load({ table, key, value }: StoredRecord, now: Millis, out: Effects): void {
-    if (table === PEER_TABLE) {
-      const state = value as unknown as PeerState;
-      this.#peers.set(key, state);
+  load(record: StoredRecord, now: Millis, out: TableEffects): void {
+    if (isRecordOf(PEER_TABLE, record)) {
+      const state = record.value;
+      this.#peers.set(record.key, state);
       if (state.onDemand === true) this.#onDemand.add(state.peer);
       out.timer(HEALTH, now);
-    } else if (table === 'scope') out.timer(`${this.name}/all`, now + SYNC_DELAY_MS); // catch up after a restart
+    } else if (record.table === 'scope') out.timer(`${this.name}/all`, now + SYNC_DELAY_MS); // catch up after a restart
   }
 
   /**
@@ -388,8 +389,7 @@ export class PeerSync implements MemoryPart {
     this.#peers.set(key, state);
     const requested = this.#requested.get(key);
     // Skip the write for a periodic sync that changed nothing.
-    if (requested !== undefined || onDemand || received + sent > 0 || known?.outcome !== outcome)
-      out.put(PEER_TABLE, key, state as unknown as Json);
+    if (requested !== undefined || onDemand || received + sent > 0 || known?.outcome !== outcome) out.put(PEER_TABLE, key, state);
     out.measure('skein_memory_syncs_total', 1);
     out.measure('skein_memory_sync_ms', now - began);
     out.measure('skein_memory_sync_time_ms_total', now - began);

@@ -12,7 +12,8 @@
  */
 import { type Millis, sha256Hex } from '../../../../core/kernel/index.ts';
 import type { Effects, ActivityOutcome, StoredRecord } from '../../../../core/ports/index.ts';
-import { type ScopeSettings, baseScopeName } from '../sharing/access.ts';
+import { isRecordOf } from '../../../../core/ports/tables.ts';
+import { baseScopeName, SCOPE_TABLE } from '../sharing/access.ts';
 import { type MessageHandler, type MemoryPart, coordinationActivity, type Turn } from '../actor-part.ts';
 
 const TERM_INTERVALS = 3; // length of a term in sync intervals; a primary that is down for this long is replaced
@@ -31,8 +32,8 @@ export class PrimaryElection implements MemoryPart {
     this.#termLength = TERM_INTERVALS * interval;
   }
 
-  load({ table, key, value }: StoredRecord, now: Millis, out: Effects): void {
-    if (table === 'scope' && (value as unknown as ScopeSettings).primary) this.watch(key, now, out);
+  load(record: StoredRecord, now: Millis, out: Effects): void {
+    if (isRecordOf(SCOPE_TABLE, record) && record.value.primary) this.watch(record.key, now, out);
   }
 
   /** Starts taking part in the scope's elections. */

@@ -9,11 +9,12 @@
 import { memory } from '../../../../core/contracts/index.ts';
 import { sha256Hex } from '../../../../core/kernel/index.ts';
 import type { StoredRecord } from '../../../../core/ports/index.ts';
+import { type TableOf, isRecordOf } from '../../../../core/ports/tables.ts';
 import { type Contract, defineContract, type Envelope, Type } from '../../../../core/protocol/index.ts';
 import { type MessageHandler, type MessageTurn, errorAnswer, on, type MemoryPart, type Turn } from '../actor-part.ts';
 import type { ScopeRegistry } from '../scopes/scope-registry.ts';
 
-const CLAIM_TABLE = 'claim';
+const CLAIM_TABLE: TableOf<'claim', string> = 'claim';
 
 /** An internal request to run a job, which only the host's own process sends. */
 export const RelayIntent: Contract<{ job: number }> = defineContract(
@@ -51,8 +52,8 @@ export class Relay implements MemoryPart {
     this.#replaced = replaced;
   }
 
-  load({ table, key, value }: StoredRecord): void {
-    if (table === CLAIM_TABLE) this.#claims.set(key, value as string);
+  load(record: StoredRecord): void {
+    if (isRecordOf(CLAIM_TABLE, record)) this.#claims.set(record.key, record.value);
   }
 
   /**

@@ -7,6 +7,7 @@
 import { setImmediate as nextTurn } from 'node:timers/promises';
 import { memory } from '../../../../core/contracts/index.ts';
 import type { RecordSource, RecordWrite, Store } from '../../../../core/ports/index.ts';
+import { recordValue, parseRecordValue } from '../../../../core/ports/tables.ts';
 import { NewerFormatError } from '../../../../runtime/embedded/format-version.ts';
 import { deleteIndexFile, IndexFile } from './index-file.ts';
 import { type Follower, trackPosition } from './store-position.ts';
@@ -119,7 +120,7 @@ export class MemoryIndex implements Follower {
       if (this.#comparedUpTo === null && this.#position === this.#base) return true;
       const changes = new Map<string, memory.EngramRecord | null>();
       for (const [id, value] of this.#buffered)
-        changes.set(id, value === null ? null : (JSON.parse(value) as memory.EngramRecord));
+        changes.set(id, value === null ? null : parseRecordValue(memory.ENGRAM_TABLE, value));
       if (this.#comparedUpTo !== null) this.#comparedUpTo = this.#readPage(this.#file, this.#comparedUpTo, changes);
       this.#file.update(changes, this.#comparedUpTo === null ? this.#position : null);
       this.#buffered.clear();
@@ -136,7 +137,7 @@ export class MemoryIndex implements Follower {
     const page = this.#options.records.scan(memory.ENGRAM_TABLE, { limit: PAGE, ...(after === '' ? {} : { after }) });
     const last = page.length < PAGE ? null : page.at(-1)!.key;
     for (const id of file.idsBetween(after, last)) changes.set(id, null);
-    for (const { key, value } of page) changes.set(key, value as unknown as memory.EngramRecord);
+    for (const { key, value } of page) changes.set(key, recordValue(memory.ENGRAM_TABLE, value));
     return last;
   }
 

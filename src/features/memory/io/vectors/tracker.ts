@@ -10,6 +10,7 @@ import { existsSync } from 'node:fs';
 import { setImmediate } from 'node:timers/promises';
 import { memory } from '../../../../core/contracts/index.ts';
 import type { RecordSource, RecordWrite } from '../../../../core/ports/index.ts';
+import { recordValue } from '../../../../core/ports/tables.ts';
 import type { SegmentKeys } from '../../../../runtime/embedded/index.ts';
 import type { Follower } from '../recall/store-position.ts';
 import { type Chunked, embeddingChunks } from './chunks.ts';
@@ -153,7 +154,7 @@ export class VectorTracker implements Follower {
     const stored = new Set(page.map(({ key }) => key));
     file.transaction(() => {
       for (const id of file.idsBetween(after, last)) if (!stored.has(id)) file.update(id, null);
-      for (const { key, value } of page) file.update(key, embeddingChunks(value as unknown as memory.EngramRecord));
+      for (const { key, value } of page) file.update(key, embeddingChunks(recordValue(memory.ENGRAM_TABLE, value)));
     });
     this.#comparedTo = last;
   }

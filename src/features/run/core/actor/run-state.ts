@@ -4,10 +4,11 @@
  * The `run`, `task` and `probe` records are durable, and the order of the landing queue is rebuilt from them on load. The agents'
  * rate limits and circuit breakers are kept in memory only.
  */
-import type { Json, Millis } from '../../../../core/kernel/index.ts';
+import type { Millis } from '../../../../core/kernel/index.ts';
 import { assert } from '../../../../core/kernel/index.ts';
 import { work } from '../../../../core/contracts/index.ts';
 import type { Context, Effects, StoredRecord } from '../../../../core/ports/index.ts';
+import { type TableOf, type TableEffects, isRecordOf } from '../../../../core/ports/tables.ts';
 import { FailingAgents } from '../../agents/core/failing-agents.ts';
 import { TASKS_MAX } from '../../tasks/core/found-tasks.ts';
 import { agentScopes } from '../../agents/core/halted-agents.ts';
@@ -20,6 +21,10 @@ import { toQueued } from '../task-transitions.ts';
 import { taskRivals } from '../../agents/core/rivals.ts';
 import { agentsFor } from '../../plan/core/routing/task-agents.ts';
 import { standingsField } from '../../history/core/standings.ts';
+
+const RUN_TABLE: TableOf<'run', work.RunRecord> = 'run';
+const TASK_TABLE: TableOf<'task', Task> = 'task';
+const PROBE_TABLE: TableOf<'probe', work.ProbeRecord> = 'probe';
 
 /**
  * The kind of a task's activity. `take` collects the agent's diff, `vet` runs quick checks on it, `assess` gathers its evidence early, and `compose` applies it on top
@@ -43,15 +48,15 @@ export class RunState {
   #probes: Map<string, work.ProbeRecord> = new Map();
   #queue: string[] = [];
   #context: Context | null = null;
-  #effects: Effects | null = null;
+  #effects: TableEffects | null = null;
 
   load(records: Iterable<StoredRecord>): void {
     const tasks: Task[] = [];
     const probes: work.ProbeRecord[] = [];
-    for (const { table, value } of records) {
-      if (table === 'run') this.#run = value as unknown as work.RunRecord;
-      else if (table === 'task') tasks.push(value as unknown as Task);
-      else if (table === 'probe') probes.push(value as unknown as work.ProbeRecord);
+    for (const record of records) {
+      if (isRecordOf(RUN_TABLE, record)) this.#run = record.value;
+      else if (isRecordOf(TASK_TABLE, record)) tasks.push(record.value);
+      else if (isRecordOf(PROBE_TABLE, record)) probes.push(record.value);
     }
 
     this.#probes = new Map(probes.toSorted((a, b) => a.order - b.order).map((probe) => [probe.spec.name, probe]));
@@ -108,24 +113,24 @@ export class RunState {
     return this.#context!.now;
   }
 
-  get effects(): Effects {
+  get effects(): TableEffects {
     return this.#effects!;
   }
 
   putRun(run: work.RunRecord): void {
     this.#run = run;
-    this.effects.put('run', run.spec.run, run as unknown as Json);
+    this.effects.put(RUN_TABLE, run.spec.run, run);
   }
 
   putTask(fullTask: Task): void {
     const task = fitTaskRecord(fullTask);
     this.#tasks.set(task.spec.id, task);
-    this.effects.put('task', task.spec.id, task as unknown as Json);
+    this.effects.put(TASK_TABLE, task.spec.id, task);
   }
 
   putProbe(probe: work.ProbeRecord): void {
     this.#probes.set(probe.spec.name, probe);
-    this.effects.put('probe', probe.spec.name, probe as unknown as Json);
+    this.effects.put(PROBE_TABLE, probe.spec.name, probe);
   }
 
   /**
