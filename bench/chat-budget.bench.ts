@@ -40,11 +40,13 @@ async function compare(place: string, top: string, options: OpenFleetOptions): P
   const desks: Desk[] = [];
   const samples: number[][] = [[], []];
   try {
-    for (const hasBudget of [true, false])
+    for (const hasBudget of [true, false]) {
       desks.push(await openDesk(hasBudget, { ...options, home: mkdtempSync(join(top, 'h')) }));
+    }
     for (const desk of desks) await desk.measure(); // warm-up
-    for (let round = 0; round < ROUNDS; round++)
+    for (let round = 0; round < ROUNDS; round++) {
       for (const index of round % 2 === 0 ? [0, 1] : [1, 0]) samples[index]!.push(await desks[index]!.measure());
+    }
   } finally {
     await Promise.all(desks.map((desk) => desk.close()));
   }

@@ -49,8 +49,9 @@ export default async function checkBench(): Promise<readonly Measurement[]> {
     );
     // Elapsed time needs an idle machine.
     const repeats: Repeat[] = [];
-    for (const { repository, commit, cpu } of measured)
+    for (const { repository, commit, cpu } of measured) {
       if (cpu !== undefined) repeats.push(await saved(`${commit}.repeat`, () => repeatCheck(repository, commit, env)));
+    }
     const rows = await onEachCore(measured, async (row): Promise<Row> => {
       const { repository, commit, cpu } = row;
       if (cpu === undefined) return row;

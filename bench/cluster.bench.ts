@@ -79,8 +79,9 @@ async function measureNodes(cluster: ClusterUrls, count: number): Promise<ScaleR
       nodes: memory.size,
     };
   };
-  for (let tries = 1; (await run(WARM_UP * count)).nodes < count; tries++)
+  for (let tries = 1; (await run(WARM_UP * count)).nodes < count; tries++) {
     if (tries === WARM_UPS_MAX) throw new Error(`the partitions did not spread over ${count} nodes`);
+  }
   const rounds: ScaleRound[] = [];
   for (let round = 0; round < ROUNDS; round++) rounds.push(await run(BATCH * count));
   return rounds;

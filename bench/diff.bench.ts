@@ -30,8 +30,9 @@ export async function compareDiffs(skein: readonly string[], rounds: number): Pr
     const url = await urlOf(server);
     const samples: Record<keyof typeof CHANGES, number[]> = { small: [], long: [], few: [], many: [] };
     // The first round warms up.
-    for (let round = 0; round <= rounds; round++)
+    for (let round = 0; round <= rounds; round++) {
       for (const [task, times] of Object.entries(samples)) times.push(await usableMs(browser, url, task));
+    }
     const compare = (name: string, large: number[], baseline: string, small: number[]): Measurement => ({
       name,
       unit: 'ms',
@@ -61,8 +62,9 @@ async function makeChanges(top: string, skein: readonly string[]): Promise<void>
     'config user.email bench@example.invalid',
     'add -A',
     'commit -qm Prices',
-  ])
+  ]) {
     execFileSync('git', args.split(' '), { cwd: top });
+  }
   const tasks = Object.keys(CHANGES).flatMap((task) => ['-m', task]);
   const command = [process.execPath, ...skein, 'run', ...tasks, '--agent', AGENT, '--check', 'true', '--no-sandbox'];
   const { exitCode, stdout, stderr } = await run(command, top, process.env);

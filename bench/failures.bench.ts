@@ -20,7 +20,6 @@ const work = agent('work', { offers: [Job] }, async ({ isPoison }, ctx) => {
   });
 });
 const loop = agent('loop', { offers: [Loop] }, async ({ waits }, ctx) => {
-  // oxlint-disable-next-line no-await-in-loop -- one wait after the other
   for (let i = 0; i < waits; i++) await ctx.sleep(1);
 });
 
@@ -41,7 +40,6 @@ async function healthyP99(app: RunningFleet, hasPoison: boolean): Promise<number
   const calls: Promise<unknown>[] = [];
   const began = performance.now();
   for (let n = 0; n < MESSAGES; n++) {
-    // oxlint-disable-next-line no-await-in-loop -- sets the rate
     await sleep(Math.max(0, began + n * EVERY_MS - performance.now()));
     const isPoison = hasPoison && n % 10 === 0;
     const sent = performance.now();
@@ -64,14 +62,12 @@ export default async function failuresBench(): Promise<readonly Measurement[]> {
   const short: number[] = [];
   const long: number[] = [];
   await withFleet(loop, (app) => loopMs(app, 500)); // warm-up
-  /* oxlint-disable no-await-in-loop -- rounds must not overlap */
   for (let round = 0; round < ROUNDS; round++) {
     clean.push(await withFleet(work, (app) => healthyP99(app, false)));
     poisoned.push(await withFleet(work, (app) => healthyP99(app, true)));
     short.push(await withFleet(loop, (app) => loopMs(app, 1_000)));
     long.push(await withFleet(loop, (app) => loopMs(app, 2_000)));
   }
-  /* oxlint-enable no-await-in-loop */
   return [
     {
       name: 'Latency (p99) of healthy messages, with 10 % poison messages',

@@ -52,7 +52,6 @@ async function measure(steps: number, work: () => Promise<unknown>): Promise<Mea
 async function runThroughFlow(flow: Flow): Promise<void> {
   let sent = 0;
   const sendMessages = async (): Promise<void> => {
-    // oxlint-disable-next-line no-await-in-loop -- each of them says one after the other
     while ((sent += 1) <= MESSAGES) await flow.send(Bar, bar(), `bar ${serial}`);
   };
   await Promise.all(Array.from({ length: SENDERS }, sendMessages));
@@ -78,9 +77,7 @@ async function runHandlersDirectly(count: number, keep: (key: string, value: str
     return texts;
   };
   for (let n = 0; n < count; n++) {
-    // oxlint-disable-next-line no-await-in-loop -- in order
     const [turned] = await step(watch, Bar, JSON.stringify(bar()));
-    // oxlint-disable-next-line no-await-in-loop -- the same
     await step(write, Turned, turned!);
   }
 }

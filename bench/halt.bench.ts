@@ -27,7 +27,6 @@ async function until(holds: () => boolean): Promise<void> {
   const began = performance.now();
   while (!holds()) {
     if (performance.now() - began > PATIENCE_MS) throw new Error('nobody acknowledged');
-    // oxlint-disable-next-line no-await-in-loop -- one look after another
     await pause(2);
   }
 }
@@ -79,7 +78,6 @@ export default async function haltBench(): Promise<Measurement[]> {
     let parked = 0;
     let late = 0;
     for (let n = 0; n < HALTS; n++) {
-      // oxlint-disable no-await-in-loop -- one halt after another
       const { target } = await ask<Parked>('park');
       await pause((n * 37) % 50); // at no fixed phase of the looks
       const began = performance.now();
@@ -94,12 +92,12 @@ export default async function haltBench(): Promise<Measurement[]> {
       const at = Date.now();
       if (at < target) parked += 1;
       const { stopped, left } = register.acknowledged(epoch).find(({ who }) => who === 'mesh')!;
-      if (stopped[0] !== `${AGENTS} agents of mesh` || left.length > 0)
+      if (stopped[0] !== `${AGENTS} agents of mesh` || left.length > 0) {
         throw new Error(`not everybody stopped: ${left.join(', ')}`);
+      }
       const { committed, last } = await ask<CommitSummary>('over');
       if (last > at) late += committed;
       write(epoch);
-      // oxlint-enable no-await-in-loop
     }
     const gone = new Promise((resolve) => void agents.once('exit', resolve));
     agents.stdin!.end();
@@ -113,7 +111,6 @@ export default async function haltBench(): Promise<Measurement[]> {
       const argv = ['sh', '-c', `echo here; sleep ${slept}`];
       const request = { record: join(cwd, 'p.jsonl'), sockets: join(home, 's'), halt: path, cwd, argv, report: false };
       const host = start('../test/platform/halt/host.ts', [JSON.stringify(request)]);
-      // oxlint-disable-next-line no-await-in-loop -- one host after another
       await nextOutput(host);
       const began = performance.now();
       const epoch = write(null);
@@ -121,7 +118,6 @@ export default async function haltBench(): Promise<Measurement[]> {
         const lines = execFileSync('ps', ['-axww', '-o', 'stat=,args='], { encoding: 'utf8' }).split('\n');
         return lines.some((line) => line.endsWith(`sleep ${slept}`) && !line.startsWith('Z'));
       };
-      // oxlint-disable-next-line no-await-in-loop -- as above
       await until(() => !hasLiveProcess());
       hung.push(performance.now() - began);
       write(epoch);

@@ -15,11 +15,12 @@ export default async function kafkaBench({ rounds = 5, batches = 10 } = {}): Pro
   const broker = await startKafka();
   try {
     await broker.createTopic('orders');
-    for (const batch of orders)
+    for (const batch of orders) {
       await broker.produce(
         'orders',
         batch.map((one) => JSON.stringify(one)),
       );
+    }
     const source: number[] = [];
     const direct: number[] = [];
     for (let round = 0; round <= rounds; round++) {

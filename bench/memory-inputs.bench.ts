@@ -120,8 +120,9 @@ async function runWorkload(crypto: Crypto, net: MemoryNet, watch: Stopwatch, mem
   }
   for (const id of ids.slice(-50)) sendAsAgent(a, ann, memory.RetractIntent, { id });
   for (const id of ids.slice(-100, -50)) sendAsAgent(a, ann, memory.EraseIntent, { id });
-  for (let i = 0; i < 10; i++)
+  for (let i = 0; i < 10; i++) {
     sendAsAgent(a, ann, memory.LearnIntent, { scope, text: `sum ${i}`, sources: ids.slice(i * 64, i * 64 + 64) });
+  }
   net.cut.clear();
   run(DAY / 4);
 

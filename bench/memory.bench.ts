@@ -271,7 +271,6 @@ async function recallTimes(random: Random): Promise<readonly number[]> {
   for (let i = -20; i < 400; i++) {
     const request: memory.RecallRequest = { text: `${word()} ${word()} ${word()}`, hops: 1, confidenceMin: 200, limit: 20 };
     const began = performance.now();
-    // oxlint-disable-next-line no-await-in-loop -- one question after another
     const { found } = await recall(query, {
       request,
       scopes: ['collective/all', `agent/a${(i + 100) % 100}`],

@@ -25,7 +25,6 @@ const collect = runInNewContext('gc') as () => void;
 async function heldBytes(): Promise<number> {
   for (let before = Infinity; ;) {
     collect();
-    // oxlint-disable-next-line no-await-in-loop -- one collection after another
     await after(SWEPT_MS);
     const { heapUsed, arrayBuffers } = process.memoryUsage();
     const held = heapUsed + arrayBuffers;

@@ -49,8 +49,9 @@ export default async function peersBench(): Promise<readonly Measurement[]> {
   if (process.env.ROWS === 'idle') return measureIdle();
   if (process.env.ROWS === 'written') return measureWritten();
   requirePeers();
-  if (process.env.ROWS === 'http')
+  if (process.env.ROWS === 'http') {
     return measureRows(HTTP_METRICS, [OVER_HTTP, ...SYSTEMS.filter(({ name }) => name === 'Restate')]);
+  }
   const wanted = process.env.SYSTEMS?.split(',');
   const systems = SYSTEMS.filter(({ name }) => name === 'Skein' || (wanted?.includes(name) ?? true));
   if (process.env.ROWS === 'large') return measureRows(LARGE_METRICS, systems, LARGE);
@@ -75,8 +76,9 @@ export default async function peersBench(): Promise<readonly Measurement[]> {
 
 async function measureRows(metrics: readonly Metric[], systems: readonly System[], workload?: Workload): Promise<Measurement[]> {
   const results: Results = systems.map((system) => ({ system, rounds: [] }));
-  for (let round = 1; round <= ROUNDS; round++)
+  for (let round = 1; round <= ROUNDS; round++) {
     for (const { system, rounds } of results) rounds.push(await measure(system, workload));
+  }
   return metrics.map((metric) => compare(metric, results)[0]!);
 }
 

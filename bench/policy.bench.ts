@@ -123,8 +123,9 @@ export default async function policyBench(): Promise<Measurement[]> {
   };
   const rounds = Array.from({ length: ROUNDS + 1 }, () => ({
     ours: rate(PASSES * REQUESTS, () => {
-      for (let pass = 0; pass < PASSES; pass++)
+      for (let pass = 0; pass < PASSES; pass++) {
         for (const each of requests) if (decide(index, each).decision === 'allow') allowed += 1;
+      }
     }),
     engine: rate(ENGINE_REQUESTS, () => compared.forEach((each) => reference(each))),
   })).slice(1); // the first round warms up

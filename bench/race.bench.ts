@@ -14,7 +14,6 @@ function awaitTimingAgent(before: (ctx: Pick<AgentContext, 'sleep' | 'race' | 'w
   return agent('work', { offers: [Job] }, async (count, ctx) => {
     await before(ctx);
     const began = performance.now(); // skein-ignore
-    // oxlint-disable-next-line no-await-in-loop -- this is what is measured
     for (let n = 0; n < count; n++) await Promise.resolve(n);
     return ((performance.now() - began) * 1000) / count; // skein-ignore
   });
@@ -43,9 +42,9 @@ async function measure(one: Agent, count: number): Promise<number> {
 
 async function sample(...cases: readonly (readonly [Agent, number])[]): Promise<number[][]> {
   const samples = cases.map((): number[] => []);
-  for (let round = 0; round <= ROUNDS; round++)
-    // oxlint-disable-next-line no-await-in-loop -- rounds must not overlap
+  for (let round = 0; round <= ROUNDS; round++) {
     for (const [index, [one, count]] of cases.entries()) samples[index]!.push(await measure(one, count));
+  }
   return samples.map((rounds) => rounds.slice(1)); // the first round is a warm-up
 }
 

@@ -77,8 +77,9 @@ export default async function runOverheadBench(): Promise<readonly Measurement[]
     execFileSync('go', ['test', './...'], { cwd: createRepository(join(home, 'warm-up'), GO), env });
     const measure = async (workload: Workload): Promise<Round[]> => {
       const rounds: Round[] = [];
-      for (let round = 0; round < ROUNDS; round++)
+      for (let round = 0; round < ROUNDS; round++) {
         rounds.push(await measureRound(join(home, `${workload.tasks}-${round}`), workload, bin, env));
+      }
       return rounds;
     };
     const go = await measure(GO);

@@ -21,7 +21,7 @@ export default async function scaleOutBench(): Promise<readonly Measurement[]> {
   const bin = compiled();
   const baseline = { name: 'one node', samples: await withNodes(bin, 1, measureThroughput) };
   const rows: Measurement[] = [];
-  for (const count of COUNTS)
+  for (const count of COUNTS) {
     rows.push({
       name: `Throughput of ${count} nodes whose handlers wait 2 s`,
       unit: 'items/s',
@@ -30,6 +30,7 @@ export default async function scaleOutBench(): Promise<readonly Measurement[]> {
       baseline,
       target: { ratio: (9 * count) / 10 },
     });
+  }
   return rows;
 }
 

@@ -56,8 +56,9 @@ export default async function tracingBench({ rounds = 7, inputs = 2_000 } = {}):
     stops.push(() => (child.kill(), ended));
     for (; child.exitCode === null; await sleep(50)) {
       const started = /^.*"event":"started".*\n/m.exec(readFileSync(log, 'utf8'))?.[0];
-      if (started !== undefined)
+      if (started !== undefined) {
         return { client: await connectFleet({ home }), url: (JSON.parse(started) as Pick<RunningServer, 'url'>).url };
+      }
     }
     throw new Error(`skein up has ended: ${readFileSync(log, 'utf8')}`);
   };
@@ -72,11 +73,12 @@ export default async function tracingBench({ rounds = 7, inputs = 2_000 } = {}):
       OTEL_TRACES_SAMPLER_ARG: '0.1',
     });
     const samples = new Map<RunningServer, number[]>([observed, plain].map((one) => [one, []]));
-    for (let round = 0; round <= rounds; round++)
+    for (let round = 0; round <= rounds; round++) {
       for (const one of round % 2 === 0 ? [observed, plain] : [plain, observed]) {
         const rate = await measure(one, inputs);
         if (round > 0) samples.get(one)!.push(rate); // the first is a warm-up
       }
+    }
     await Promise.all(stops.map((stop) => stop()));
     if (exports === 0) throw new Error('the collector has received no spans');
     return [
@@ -102,8 +104,9 @@ async function measure({ client, url }: RunningServer, inputs: number): Promise<
   for (const path of url === null ? [] : STREAMS) {
     const headers = { accept: 'text/event-stream', authorization: `Bearer ${TOKEN}` };
     const { status, body, headers: got } = await fetch(`${url}/api/v1${path}`, { headers, signal: closed.signal });
-    if (got.get('content-type')?.startsWith('text/event-stream') !== true)
+    if (got.get('content-type')?.startsWith('text/event-stream') !== true) {
       throw new Error(`${path} answered ${status}, not a stream`);
+    }
     body!.pipeTo(new WritableStream()).catch(() => {}); // ends with the abort
   }
   const began = performance.now();

@@ -33,8 +33,9 @@ interface Pair {
 
 export default async function verdictBench(): Promise<readonly Measurement[]> {
   const { SKEIN_VERDICT_SET: set, SKEIN_VERDICT_SPLIT: split, SKEIN_VERDICT_RESULTS: kept } = process.env;
-  if (set === undefined)
+  if (set === undefined) {
     throw new Error('set SKEIN_VERDICT_SET to a folder of issues and patches: see bench/verdict/patch-set.ts');
+  }
   const results = resolve(kept ?? join(set, 'results'));
   const issues = readPatchSet(resolve(set)).filter(({ isHeldOut }) => split !== 'development' || !isHeldOut);
   const judged = new Map<Issue, Judged[]>();

@@ -22,8 +22,9 @@ function noTupleAssignment(context: RuleContext): object {
     const list = value?.type === 'TSAsExpression' ? value.expression : value;
     if (target.type !== 'ArrayPattern' || list?.type !== 'ArrayExpression') return;
     if (list.elements?.some((element) => element?.type === 'SpreadElement')) return;
-    if (sortedElements(target) !== sortedElements(list))
+    if (sortedElements(target) !== sortedElements(list)) {
       context.report({ node: target, message: 'Assign each value in a statement of its own.' });
+    }
   };
   return {
     VariableDeclarator: ({ id, init }: { id: SyntaxNode; init: SyntaxNode | null }) => check(id, init),

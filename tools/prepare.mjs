@@ -34,9 +34,11 @@ function isLinkToTemporaryClone(path) {
 
 function copyDependencies(target) {
   const { packages } = JSON.parse(readFileSync('package-lock.json', 'utf8'));
-  for (const [path, { dev, devOptional, optional }] of Object.entries(packages))
-    if (path !== '' && !dev && !devOptional && !optional)
+  for (const [path, { dev, devOptional, optional }] of Object.entries(packages)) {
+    if (path !== '' && !dev && !devOptional && !optional) {
       cpSync(path, join(target, path), { recursive: true, verbatimSymlinks: true });
+    }
+  }
 }
 
 function npm(...args) {

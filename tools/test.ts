@@ -60,8 +60,9 @@ function selectFull(args: readonly string[]): Selection {
   const passed = openProgress();
   // If every file has passed, the interrupted run still gave no verdict, so it starts again.
   const remaining = files.every((file) => passed.has(file)) ? files : files.filter((file) => !passed.has(file));
-  if (remaining.length < files.length)
+  if (remaining.length < files.length) {
     console.log(`continuing an interrupted run: ${files.length - remaining.length} of ${files.length} files have passed`);
+  }
   return {
     args: [MORE_WORKERS, ...args.filter(isOption), ...remaining],
     env: { SKEIN_TEST_TIER: 'full', SKEIN_TEST_PROGRESS: PROGRESS_FILE },
@@ -85,11 +86,12 @@ const child = spawn(process.execPath, [vitest, 'run', ...args], {
 });
 // Ctrl-C reaches the whole process group; vitest ends its workers, and this process ends with it.
 let isInterrupted = false;
-for (const signal of ['SIGINT', 'SIGTERM'] as const)
+for (const signal of ['SIGINT', 'SIGTERM'] as const) {
   process.on(signal, () => {
     isInterrupted = true;
     child.kill(signal);
   });
+}
 child.once('close', (code, signal) => {
   process.exitCode = signal === null ? (code ?? 1) : 1;
   const endedEarly = existsSync(unfinished);

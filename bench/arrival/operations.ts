@@ -25,8 +25,9 @@ export function operationRows(
       world.begin({ strategy: 'pipelined', share: 999, window_ms: WINDOW_MS, weight, tokens }, (result: mesh.Result) => {
         const phase = result.phases[0]!;
         const { hits } = world.hits(result, WINDOW_MS);
-        if (hits > phase.invited)
+        if (hits > phase.invited) {
           throw new Error(`${hits} slots were done, and the result says that ${phase.invited} were invited`);
+        }
         world.books.clear();
         if (left <= count) {
           shares.push((100 * hits) / phase.invited);

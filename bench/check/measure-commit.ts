@@ -100,8 +100,9 @@ function markChangedTests(directory: string, mark: string): boolean {
     (path) => path.endsWith('.rs') && withRustTests(read(path), git('show', `HEAD:${path}`)) !== read(path),
   );
   for (const path of inline) writeFileSync(join(directory, path), read(path).replace('#[test]', `#[test] // ${mark}`));
-  for (const path of changed('d').filter((each) => isTestFile(each) && isCode(each)))
+  for (const path of changed('d').filter((each) => isTestFile(each) && isCode(each))) {
     writeFileSync(join(directory, path), `${read(path)}\n${/\.(?:py|rb|sh)$/.test(path) ? '\n#' : '//'} ${mark}\n`);
+  }
   return inline.length > 0 || changed('ADMR').some(isTestFile);
 }
 
@@ -146,10 +147,13 @@ async function runPlainly(
   const { checks } = await detectChecks(directory, tree, named.length === 0 ? {} : { checks: named }, env.PATH, env);
   let seconds = 0;
   // A check that cannot run in the sandbox is left out. It may be one that installs packages.
-  for (const check of checks.filter(({ name }) => !verdicts.some((each) => each.check === name && each.status === 'unavailable')))
+  for (const check of checks.filter(
+    ({ name }) => !verdicts.some((each) => each.check === name && each.status === 'unavailable'),
+  )) {
     seconds += (
       await run(['sh', '-c', check.command], join(directory, check.directory), projectEnv(directory, check.directory, env))
     ).cpuSeconds;
+  }
   return seconds;
 }
 

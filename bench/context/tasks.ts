@@ -9,7 +9,9 @@ export function seededDraw(seed: number): (limit: number) => number {
 
 /** Without the `check` tool the conversations would be shorter, and the figures not comparable. */
 export function assertChecksPassed(attempts: readonly Attempt[]): void {
-  for (const { task, requests } of attempts)
-    if (requests.at(-1)!.messages.at(-1)!.content !== 'all of them pass')
+  for (const { task, requests } of attempts) {
+    if (requests.at(-1)!.messages.at(-1)!.content !== 'all of them pass') {
       throw new Error(`${task} did not end with a passing check; this benchmark needs the full sandbox`);
+    }
+  }
 }

@@ -37,9 +37,11 @@ const lane = async (): Promise<void> => {
 };
 await Promise.all(Array.from({ length: IN_FLIGHT }, lane));
 if (phase === 'fill') await app.settled();
-else if (phase === 'wait')
-  while ((await app.status()).agents.some(({ waiting, running }) => waiting + running > 0))
+else if (phase === 'wait') {
+  while ((await app.status()).agents.some(({ waiting, running }) => waiting + running > 0)) {
     await new Promise((resolve) => setTimeout(resolve, 100));
+  }
+}
 const result: PhaseResult = { openMs, rssMb: process.memoryUsage.rss() / 1e6 };
 await app.close();
 process.stdout.write(JSON.stringify(result));

@@ -55,8 +55,9 @@ await Promise.all(Array.from({ length: IN_FLIGHT }, lane));
 await app.settled();
 aheadMs = EXPIRED_MS;
 const hasExpired = (): boolean => count === 0 || leftRows() <= LEFT_MAX;
-for (const deadline = performance.now() + EXPIRY_MS_MAX; !hasExpired(); await sleep(1000))
+for (const deadline = performance.now() + EXPIRY_MS_MAX; !hasExpired(); await sleep(1000)) {
   if (performance.now() > deadline) throw new Error(`${leftRows()} rows have not expired`);
+}
 gc!();
 const { rss, heapUsed, arrayBuffers } = process.memoryUsage();
 await app.close();

@@ -29,13 +29,12 @@ async function park(): Promise<{ readonly operation: () => Promise<Told>; readon
   for (;;) {
     const operation = mesh.everybody('go on');
     const over = operation.then(() => true);
-    // oxlint-disable-next-line no-await-in-loop -- one look after another
     while (!(await Promise.race([over, after(LOOK_MS, false)]))) {
       const [shown] = mesh.picture.operations;
-      if (shown !== undefined && shown.target > Date.now() && shown.prepared > Number(count) / 2)
+      if (shown !== undefined && shown.target > Date.now() && shown.prepared > Number(count) / 2) {
         return { operation: () => operation, parked: { ready: shown.prepared, target: shown.target } };
+      }
     }
-    // oxlint-disable-next-line no-await-in-loop -- each try is a durable message, which the host remembers for a day
     await after(AGAIN_MS);
   }
 }

@@ -45,11 +45,12 @@ const fleet = await skein.fleet({ name: 'bench', agents: [gateway] }).open({
 function receive({ workload, at }: Broadcast): void {
   const waiting: number[] = [];
   let isDue = at === null;
-  if (at !== null)
+  if (at !== null) {
     setTimeout(() => {
       isDue = true;
       waiting.forEach(act);
     }, at - machineMs());
+  }
   const prepared = (member: number): void => void (isDue ? act(member) : waiting.push(member));
   for (let member = 0; member < members; member++) {
     const preparing = prepare(workload, member);

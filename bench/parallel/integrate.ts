@@ -103,8 +103,9 @@ async function runSkein(program: string, list: FeatureList, resolver: string | n
 
   for (const feature of list.features) {
     const record = join(home, 'replayed', feature);
-    if (!existsSync(record) || readFileSync(record, 'utf8').trim() !== git(top, 'rev-parse', 'main^{tree}'))
+    if (!existsSync(record) || readFileSync(record, 'utf8').trim() !== git(top, 'rev-parse', 'main^{tree}')) {
       throw new Error(`${list.name}: ${feature} was not replayed on the base: ${stdout}${stderr}`);
+    }
   }
   return (JSON.parse(stdout) as RunSummary).tasks;
 }

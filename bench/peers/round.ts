@@ -21,8 +21,9 @@ const TIMEOUT_MS = 300_000;
 const HERE = import.meta.dirname;
 
 export function requirePeers(): void {
-  if (!existsSync(join(HERE, 'node_modules')))
+  if (!existsSync(join(HERE, 'node_modules'))) {
     throw new Error('install the peers first: npm ci --ignore-scripts --prefix bench/peers');
+  }
 }
 
 export async function measure(

@@ -40,7 +40,7 @@ const ORDERS = {
     const connections = sizes.map((length) => Array.from({ length }, () => `m${first + count++}`)).entries();
     committedAt = new Float64Array(count).fill(NaN);
     const connect = async (): Promise<void> => {
-      for (const [index, members] of connections)
+      for (const [index, members] of connections) {
         await connectMember({
           url: urls.map((_, i) => urls[(index + i) % urls.length]!),
           token,
@@ -55,6 +55,7 @@ const ORDERS = {
           answer: (payload, { member }) => answer(number(member), (payload as { round: number }).round),
           onError() {},
         });
+      }
     };
     await Promise.all(Array.from({ length: JOINING_MAX }, connect));
   },

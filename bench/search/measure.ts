@@ -127,8 +127,9 @@ async function fill(partition: PartitionReader, size: number, start: number): Pr
       });
     }
     const { secret } = JSON.parse(state!) as { secret: Secret };
-    if (!(await tables.write({ revision, at, state: state!, ...batch.changes(secret, 0) })))
+    if (!(await tables.write({ revision, at, state: state!, ...batch.changes(secret, 0) }))) {
       throw new Error('the index was changed');
+    }
   }
   tables.close();
 }

@@ -6,8 +6,9 @@ const SETTLING_MS = 15_000; // the first heartbeats and the first witnessed chec
 const [home = '', count, seconds] = process.argv.slice(2);
 
 const shards: Shard[] = [];
-for (let n = 0; n < Number(count); n++)
+for (let n = 0; n < Number(count); n++) {
   shards.push(await openShard({ home, name: `shard-${n}`, work: n === 0 ? {} : { echo: ({ input }) => input } }));
+}
 await after(SETTLING_MS);
 const began = performance.now();
 const before = process.cpuUsage();
@@ -19,7 +20,8 @@ const rssMb = process.memoryUsage.rss() / 1e6;
 // Being quiet must not have cost them their membership.
 const answer = await shards[0]!.need('echo', 7);
 const status = await shards[0]!.status();
-if (!answer.ok || status.shards.length !== shards.length)
+if (!answer.ok || status.shards.length !== shards.length) {
   throw new Error(`the fleet fell apart: ${JSON.stringify([answer, status])}`);
+}
 console.log(JSON.stringify({ cpuPercent, rssMb }));
 await Promise.all(shards.map((shard) => shard.close()));

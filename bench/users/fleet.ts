@@ -1,5 +1,4 @@
 /** Arguments: `fill` or `measure`, a state directory, and the number of users. */
-/* oxlint-disable no-await-in-loop -- in batches, and one measurement at a time */
 import { agent, defineContract, fleet, Type } from '../../src/entry/fleet.ts';
 
 export interface UserFigures {

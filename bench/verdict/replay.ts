@@ -40,8 +40,9 @@ export class Replay {
     const reproduce = existsSync(diff) ? ['--reproduce', author] : [];
     const { task } = await this.#skein(name, patches, ['--evidence=off', `--candidates=${patches.length}`, ...reproduce]);
     const failed = task.attempts.find(({ outcome }) => outcome === 'agent-failed');
-    if (failed !== undefined)
+    if (failed !== undefined) {
       throw new Error(`${this.#issue.id}: a patch does not apply, or the prompt differs: ${failed.failure}`);
+    }
     return task;
   }
 

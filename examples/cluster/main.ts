@@ -30,8 +30,9 @@ if (missingServers.length > 0) {
 
 const workspace = new Workspace();
 const interrupted = new Promise<number>((resolve) => {
-  for (const signal of ['SIGINT', 'SIGTERM', 'SIGHUP'] as const)
+  for (const signal of ['SIGINT', 'SIGTERM', 'SIGHUP'] as const) {
     process.on(signal, () => resolve(128 + constants.signals[signal]));
+  }
   process.stdout.on('error', () => resolve(1));
 });
 const timedOut = sleep(PATIENCE_MS).then(() => Promise.reject(new Error(`no result after ${PATIENCE_MS / 1000} s`)));
@@ -79,8 +80,9 @@ async function demonstrate(): Promise<number> {
     resolved.push(id);
     routes.push(`opened on ${openedOn}, resolved on ${resolvedOn}`);
   });
-  for (const route of new Set(routes.toSorted()))
+  for (const route of new Set(routes.toSorted())) {
     console.log(`  ${String(routes.filter((one) => one === route).length).padStart(2)} ${route}`);
+  }
   const lost = tickets.filter((id) => !resolved.includes(id)).length;
   const repeated = resolved.length - new Set(resolved).size;
   result = `${TICKETS - lost} of ${TICKETS} tickets finished: ${lost} lost, ${repeated} finished twice. The takeover took ${takeoverSeconds.toFixed(1)} s.`;

@@ -24,8 +24,9 @@ const NODES = process.env['SKEIN_STORE'] && process.env['SKEIN_NATS'] ? 2 : 1;
 
 const directory = mkdtempSync(join(tmpdir(), 'skein-demo-'));
 const interrupted = new Promise<number>((resolve) => {
-  for (const signal of ['SIGINT', 'SIGTERM', 'SIGHUP'] as const)
+  for (const signal of ['SIGINT', 'SIGTERM', 'SIGHUP'] as const) {
     process.on(signal, () => resolve(128 + constants.signals[signal]));
+  }
   process.stdout.on('error', () => resolve(1));
 });
 const code = await Promise.race([demonstrate(), interrupted]).catch((error: Error) => {
@@ -88,8 +89,9 @@ async function untilAllCommit(act: (marginMs: number) => Promise<ActResult>): Pr
 
 function show({ decision, counts, members }: ActResult): void {
   console.log(`Decision: ${decision}. ${counts.committed} of ${counts.invited} members committed.`);
-  for (const { name, outcome, lateMs, reason } of members)
+  for (const { name, outcome, lateMs, reason } of members) {
     console.log(
       `  ${name}: ${outcome}${lateMs === undefined ? ` (${reason})` : ` at T ${lateMs < 0 ? '' : '+'}${lateMs.toFixed(2)} ms`}`,
     );
+  }
 }

@@ -128,8 +128,9 @@ const TEMPLATE = `{%- for message in messages -%}
 /** The commonest words with all their beginnings, because the tokeniser merges two neighbours only into a token that it knows. */
 function buildVocabulary(corpus: string): string[] {
   const counts = new Map<string, number>();
-  for (const word of corpus.replaceAll(' ', '▁').match(/▁?[A-Za-z][a-z]*|▁{2,12}|▁?[!-/:-@[-`{-~]{1,2}|\d{1,2}/g) ?? [])
+  for (const word of corpus.replaceAll(' ', '▁').match(/▁?[A-Za-z][a-z]*|▁{2,12}|▁?[!-/:-@[-`{-~]{1,2}|\d{1,2}/g) ?? []) {
     counts.set(word, (counts.get(word) ?? 0) + 1);
+  }
   const common = [...counts].toSorted((a, b) => b[1] - a[1]).slice(0, WORDS);
   return [...new Set(common.flatMap(([word]) => Array.from(word, (_, i) => word.slice(0, i + 1))))];
 }

@@ -45,8 +45,9 @@ const format = (tokens: number): string => Math.round(tokens).toLocaleString('en
 const mean = (counts: readonly number[]): number => counts.reduce((sum, count) => sum + count) / counts.length;
 
 console.log('\nPrompt tokens   shared prefix   no shared prefix');
-for (const [i, { task }] of attempts.entries())
+for (const [i, { task }] of attempts.entries()) {
   console.log(`${task.padEnd(13)}${format(shared[i]!).padStart(16)}${format(unshared[i]!).padStart(19)}`);
+}
 
 console.log(`
 Notice that the first task costs the same either way: the server reads the repository map.

@@ -80,8 +80,9 @@ export function generateModel(
       ['ffn_gate', INNER, width],
       ['ffn_up', INNER, width],
       ['ffn_down', width, INNER],
-    ] as const)
+    ] as const) {
       tensors.push([`blk.${layer}.${name}.weight`, [columns, rows], weights(rows, columns)]);
+    }
     for (const name of ['attn_norm', 'ffn_norm']) tensors.push([`blk.${layer}.${name}.weight`, [width], ones]);
   }
   let offset = 0;

@@ -57,11 +57,12 @@ export function incidentFleet(
         screen.say(ctx.instance.name, `plans ${wanted} workers ${why}; there are ${workers}`);
         return { workers, wanted };
       });
-      for (let count = plan.workers + 1; count <= plan.wanted; count++)
+      for (let count = plan.workers + 1; count <= plan.wanted; count++) {
         await ctx.step(`start worker ${count}`, async () => {
           await ask(ctx.instance.resource, `/workers?count=${count}`);
           onWorker(count, ctx.instance.name, ctx.instance.resource);
         });
+      }
       return Math.max(plan.workers, plan.wanted);
     },
   );

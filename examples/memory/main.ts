@@ -26,9 +26,9 @@ async function together(all: readonly Memory[], scope: string, enough: (texts: r
   const began = performance.now();
   for (;;) {
     const [first, ...others] = all.map(seen);
-    if (enough(first!) && others.every((each) => each.join('\n') === first!.join('\n')))
+    if (enough(first!) && others.every((each) => each.join('\n') === first!.join('\n'))) {
       return Math.round(performance.now() - began);
-    // oxlint-disable-next-line no-await-in-loop -- they talk meanwhile
+    }
     await new Promise((resolve) => setTimeout(resolve, 10));
   }
 }
@@ -66,8 +66,9 @@ const mergedMs = await together([ann, ben, cleo], scope, (texts) => texts.length
 const [conflict] = await cleo.conflicts();
 if (conflict === undefined) throw new Error('expected a conflict about the depth');
 print(`  ◆ ${conflict.about}`);
-for (const [i, side] of conflict.sides.entries())
+for (const [i, side] of conflict.sides.entries()) {
   print(`    ${i + 1}  ${side.text}  (${side.author.split('/')[1]}, ${side.confidence / 10} % confidence)`);
+}
 
 print('\nan operator resolves the conflict on the third host, in favour of the measurement');
 await cleo.resolve(conflict.id, { side: conflict.sides.findIndex(({ author }) => author.endsWith('/ann')) });
@@ -77,7 +78,6 @@ for (const [name, each] of [
   ['ben', ben],
   ['cleo', cleo],
 ] as const) {
-  // oxlint-disable-next-line no-await-in-loop -- one after another, to be read
   const { found } = await each.recall({ text: 'depth quay 4', scopes: [scope], limit: 1 });
   print(`  ${name.padEnd(5)} ${found[0]!.text}  (${found[0]!.confidence / 10} % confidence, after trust)`);
 }

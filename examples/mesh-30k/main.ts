@@ -82,6 +82,8 @@ your own mesh     skein mesh up, then any command above in another terminal
 Result: ${agents.toLocaleString('en')} synthetic agents and ${operations} operations, failures included. The kills and a busy machine worsen these figures.`);
 const missed = rows.filter(({ met }) => met === false).map(({ name, label = name }) => label);
 console.log(`  missed targets: ${missed.join('; ') || 'none'}`);
-for (const { name, label = name, value, target, met } of rows)
-  if (HEADLINE_KPIS.has(name))
+for (const { name, label = name, value, target, met } of rows) {
+  if (HEADLINE_KPIS.has(name)) {
     console.log(`  ${label}: ${strong(value)}; target ${target}: ${met === null ? 'not measured' : met ? 'met' : 'missed'}`);
+  }
+}

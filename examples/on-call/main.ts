@@ -20,8 +20,9 @@ if (missingServers.length > 0) exit(1, `This demo needs ${missingServers.join(' 
 
 const workspace = new Workspace();
 const stopped = Promise.withResolvers<number>();
-for (const signal of ['SIGINT', 'SIGTERM', 'SIGHUP'] as const)
+for (const signal of ['SIGINT', 'SIGTERM', 'SIGHUP'] as const) {
   process.on(signal, () => stopped.resolve(128 + constants.signals[signal]));
+}
 process.on('uncaughtException', stopped.reject);
 let watchdog: NodeJS.Timeout | undefined;
 

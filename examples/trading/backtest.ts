@@ -95,20 +95,22 @@ export async function runBacktest(
 }
 
 async function send(desk: RunningFleet, sessions: readonly Session[]): Promise<void> {
-  for (let from = 0; from < sessions.length; from += BATCH)
+  for (let from = 0; from < sessions.length; from += BATCH) {
     await Promise.all(sessions.slice(from, from + BATCH).map((session) => desk.send(Session, session, session.date)));
+  }
 }
 
 async function readOutputs(desk: RunningFleet): Promise<Published> {
   const valuations: Valuation[] = [];
   const executions: Execution[] = [];
   const statements: Statement[] = [];
-  for (let page = await desk.outputs(0, 1000); page.length > 0; page = await desk.outputs(page.at(-1)!.number, 1000))
+  for (let page = await desk.outputs(0, 1000); page.length > 0; page = await desk.outputs(page.at(-1)!.number, 1000)) {
     for (const { data } of page.map(({ message }) => message)) {
       if (Valuation.check(data)) valuations.push(data);
       else if (Execution.check(data)) executions.push(data);
       else if (Statement.check(data)) statements.push(data);
     }
+  }
   return { valuations, executions, statements };
 }
 

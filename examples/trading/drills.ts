@@ -75,11 +75,13 @@ export async function pullKillSwitch({ desk, operators, venue, say }: Stage): Pr
 /** Lifts a drill's halt that a crash left in force. Any other halt stays. */
 export async function finishInterruptedDrill({ operators: { control, keys }, say }: Stage): Promise<void> {
   for (const { id, reason, confirmed } of must(await control.halts())) {
-    if (reason !== HALT_REASON)
+    if (reason !== HALT_REASON) {
       say(`${id} is in force. The backtest continues when both officers have run skein resume ${id} --key FILE.`);
-    else
-      for (const [role, key] of Object.entries(keys))
+    } else {
+      for (const [role, key] of Object.entries(keys)) {
         if (!confirmed.includes(role)) must(await control.resumeHalt(id, 'all clear', key));
+      }
+    }
   }
 }
 

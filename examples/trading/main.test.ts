@@ -124,7 +124,7 @@ it('runs under skein up, where the first order waits for approval', async () => 
   expect(jsonLines(own.read('venue.jsonl'))[0].order).toMatchObject({ symbol: SYMBOL, side: 'BUY' });
 }, 180_000);
 
-if (SOAK)
+if (SOAK) {
   describe.skipIf(!hasKafka)('with Kafka', () => {
     it('the trading desk places the same first order with prices from a topic as from a file, despite an invalid record', async () => {
       const kafka = await startKafka();
@@ -143,3 +143,4 @@ if (SOAK)
       expect(jsonLines(own.read('venue.jsonl'))[0].order).toMatchObject({ clientOrderId, size, bar });
     }, 180_000);
   });
+}

@@ -24,8 +24,9 @@ try {
     else for (const data of prices.sessions) console.log(JSON.stringify({ type: 'session', data }));
   }
 } catch (error) {
-  if (!(error instanceof InputError || error instanceof SkeinError || (error instanceof Error && 'syscall' in error)))
+  if (!(error instanceof InputError || error instanceof SkeinError || (error instanceof Error && 'syscall' in error))) {
     throw error;
+  }
   console.error(`error: ${error.message}`);
   process.exitCode = error instanceof InputError ? error.exitCode : 1;
 }
@@ -41,10 +42,11 @@ async function backtest(prices: Prices, { out, seed, json, quiet }: Options): Pr
   say('Watch a rogue order, an archive outage, lost responses and the kill switch hit the desk.');
   say("Notice that no order is doubled, and that the books still equal the venue's account to the cent.\n");
   const result = await runBacktest(sessions, { directory, seed, say });
-  if (result.valuations.length !== sessions.length)
+  if (result.valuations.length !== sessions.length) {
     throw new InputError(
       `the desk valued ${result.valuations.length} of ${sessions.length} sessions. See skein dlq --home ${directory}/.skein`,
     );
+  }
   const analysis = analyze(prices, result, seed);
   const report = join(directory, 'report.html');
   writeFileSync(report, renderReport(prices, analysis, seed));
@@ -69,7 +71,8 @@ function claimDirectory(out: string | undefined, id: string): string {
   mkdirSync(directory, { recursive: true });
   if (readdirSync(directory).length === 0) writeFileSync(marker, id);
   if (!existsSync(marker)) throw new InputError(`${directory} is not empty. Pass a new directory to --out`);
-  if (readFileSync(marker, 'utf8') !== id)
+  if (readFileSync(marker, 'utf8') !== id) {
     throw new InputError(`${directory} holds a backtest with other prices or another seed. Pass a new directory to --out`);
+  }
   return directory;
 }

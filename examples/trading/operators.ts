@@ -38,7 +38,8 @@ export function must<T>(outcome: Outcome<T>): T {
 
 /** Creates the key if it does not exist. */
 function publicKeyAt(path: string): string {
-  if (!existsSync(path))
+  if (!existsSync(path)) {
     writeFileSync(path, generateKeyPairSync('ed25519').privateKey.export({ type: 'pkcs8', format: 'pem' }), { mode: 0o600 });
+  }
   return createPublicKey(readFileSync(path)).export({ type: 'spki', format: 'der' }).subarray(-32).toString('hex');
 }

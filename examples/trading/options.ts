@@ -55,8 +55,9 @@ export interface Options {
 export function parseOptions(args: readonly string[]): Options {
   const { values, positionals } = parseFlags(args);
   const file = positionals.find((word) => /\.(?:csv|tsv|txt)$/i.test(word));
-  if (file !== undefined && (values.prices !== undefined || existsSync(file)))
+  if (file !== undefined && (values.prices !== undefined || existsSync(file))) {
     throw new InputError(`${file} would be taken as the seed. Pass it as --prices ${file}`);
+  }
   return {
     action: values.help ? 'help' : values.sessions ? 'sessions' : values.send ? 'send' : 'backtest',
     seed: positionals[0] ?? DEFAULT_SEED,

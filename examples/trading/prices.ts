@@ -33,17 +33,19 @@ export function loadPrices(options: PriceOptions = {}): Prices {
   const all = read.flatMap(({ prices }) => prices).toSorted((a, b) => compare(a.date, b.date) || compare(a.symbol, b.symbol));
   const rows = withoutRepeats(all.filter(({ date }) => date >= from && date <= to));
   const symbols = [...new Set(rows.map(({ symbol }) => symbol))].toSorted(compare);
-  if (symbols.length > SYMBOLS_MAX)
+  if (symbols.length > SYMBOLS_MAX) {
     throw new InputError(`the prices have ${symbols.length} symbols. Keep at most ${SYMBOLS_MAX}`);
+  }
   refuseLookalikes(rows, symbols);
   const sessions = Array.from(
     Map.groupBy(rows, ({ date }) => date),
     ([date, own]) => ({ date, bars: own.map(toBar) }),
   );
-  if (sessions.length < 3)
+  if (sessions.length < 3) {
     throw new InputError(
       `a report needs at least 3 dates, and ${sessions.length} were selected. The prices run from ${all[0]?.date} to ${all.at(-1)?.date}`,
     );
+  }
   const source =
     files.length === 0 ? 'S&P 500 index from vega-datasets (Yahoo Finance)' : files.map((file) => parse(file).base).join(', ');
   return { source, symbols, sessions, notes: [...read.flatMap(({ notes }) => notes), ...findJumps(rows)] };
@@ -99,12 +101,14 @@ function refuseLookalikes(rows: readonly Located[], symbols: readonly string[]):
 /** Without an open, the close is the first price of the day that is known. */
 function toBar({ file, line, symbol, open, close }: Located): Bar {
   const outside = [open ?? close, close].find((price) => !(price >= PRICE_MIN && price <= PRICE_MAX));
-  if (outside !== undefined)
+  if (outside !== undefined) {
     throw new InputError(
       `${file}: line ${line}: the price ${outside} is outside ${PRICE_MIN} to ${PRICE_MAX}. Rescale the prices`,
     );
-  if (symbol.length > SYMBOL_CHARS_MAX)
+  }
+  if (symbol.length > SYMBOL_CHARS_MAX) {
     throw new InputError(`${file}: line ${line}: the symbol "${symbol}" is too long. Use at most ${SYMBOL_CHARS_MAX} characters`);
+  }
   return { symbol, open: open ?? close, close };
 }
 

@@ -82,8 +82,9 @@ export function planTrades(proposed: readonly Trade[], cash: number): readonly T
       const trade = trades[state.next]!;
       const left = state.cash + (trade.side === 'SELL' ? trade.notional : -trade.notional);
       if (!trade.wanted) yield { action: [], state: { ...state, next: state.next + 1 }, cost: 0 };
-      if (left >= 0)
+      if (left >= 0) {
         yield { action: [trade], state: { next: state.next + 1, cash: left }, cost: trade.wanted ? 0 : trade.notional };
+      }
     },
     // Further sales must at least cover what the wanted trades lack.
     heuristic(state) {

@@ -56,11 +56,12 @@ describe('the Monte Carlo bands', () => {
     const returns = raw.map((value) => Math.expm1(drift + (volatility * value) / deviation));
     const { bands, lossProbability } = monteCarlo(returns, { periods: 100, paths: 10_000, seed: 'test' });
     const normal = { p5: -1.6449, p25: -0.6745, p50: 0, p75: 0.6745, p95: 1.6449 };
-    for (const periods of [25, 100])
+    for (const periods of [25, 100]) {
       for (const [percentile, z] of Object.entries(normal)) {
         const measured = (Math.log(bands[periods][percentile]) - drift * periods) / (volatility * Math.sqrt(periods));
         expect(Math.abs(measured - z)).toBeLessThan(0.065); // three standard errors of the 5th percentile
       }
+    }
     expect(Math.abs(lossProbability - 0.3446)).toBeLessThan(0.015); // Φ(-0.4)
   });
 

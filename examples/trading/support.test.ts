@@ -49,8 +49,9 @@ it('reconciliation warns of a stale price, and becomes a dead letter if the book
   const venue = { account: async () => ({ cash: '500.00', positions: [{ symbol: 'X', size: '5' }] }) };
   await simulateFleet(fleet({ name: 'desk', agents: [housekeeping(venue)] }), { faults: false }, async (desk) => {
     const date = '2024-03-01';
-    for (const pricedOn of [date, '2024-02-01'])
+    for (const pricedOn of [date, '2024-02-01']) {
       await desk.call(Reconciliation, { date, cash: '500', positions: [{ symbol: 'X', size: '5', pricedOn }] });
+    }
     expect((await desk.outputs()).map(({ message }) => message.data.text)).toEqual([
       'X is still valued at its price of 2024-02-01',
     ]);

@@ -24,8 +24,9 @@ export function isApprovalId(word: string): boolean {
  */
 export async function findApprovals(deployment: Deployment, ids: readonly string[], withData: boolean): Promise<StoredApprovals> {
   const other = ids.find((word) => !isApprovalId(word));
-  if (other !== undefined)
+  if (other !== undefined) {
     throw failure('usage', `"${other}" is not an approval id: name either messages or the tasks of a run`, 'skein review');
+  }
   const isWanted = (id: string): boolean => ids.length === 0 || ids.includes(id);
   const stored = await deployment.approvals((id) => withData && isWanted(id));
   for (const id of ids) unwrap(findApproval(stored.flows, id, stored.unreadable));
@@ -55,7 +56,6 @@ export async function decideApprovals(
   const requests = flows.flatMap((flow) => flow.records.map((record) => ({ flow, record })));
   const done: DecidedApproval[] = [];
   for (const { flow, record } of requests.toSorted((a, b) => a.record.at - b.record.at)) {
-    // oxlint-disable-next-line no-await-in-loop -- a stopped flow's store has one writer at a time
     const decided = await decide(flow, record);
     if (!decided.ok) {
       const earlier = done.length === 0 ? [] : [`the decision was recorded for ${done.map(({ id }) => id).join(', ')}`];

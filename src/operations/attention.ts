@@ -51,8 +51,9 @@ export function hostAttention(host: StoredHost, health: HostHealth | null): Atte
   const kind = hostState(host, health);
   const subject = host.label;
   if (kind === 'failed') return [{ kind, subject, what: health!.failure!, next: 'remove the cause, then restart its program' }];
-  if (kind === 'unresponsive')
+  if (kind === 'unresponsive') {
     return [{ kind, subject, what: `process ${host.pid} does not answer`, next: 'restart its program if this lasts' }];
+  }
   if (kind !== 'interrupted') return [];
   return [{ kind, subject, what: 'its process ended without closing it', next: 'start its program again; it resumes' }];
 }

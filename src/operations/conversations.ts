@@ -85,8 +85,9 @@ export async function readTurns(
 ): Promise<Omit<MessagePage, 'items'> & { readonly items: readonly ConversationTurn[] }> {
   const page = await searchMessages(deployment, fleet, conversation, options);
   const items: ConversationTurn[] = [];
-  for (const message of page.items.map(withoutEmptyKey).filter(({ key }) => key === (conversation.key ?? null)))
-    items.push(await readTurn(deployment, message)); // oxlint-disable-line no-await-in-loop -- one timeline in memory at a time
+  for (const message of page.items.map(withoutEmptyKey).filter(({ key }) => key === (conversation.key ?? null))) {
+    items.push(await readTurn(deployment, message));
+  }
   return { ...page, items };
 }
 

@@ -108,8 +108,9 @@ export async function countDroppedInvalid(store: LetterStore): Promise<number> {
 export async function findLetter({ place, main, hosts }: LetterStores, suffix: string): Promise<FoundLetter> {
   const matchingIn = async (store: LetterStore): Promise<{ readonly store: LetterStore; readonly key: string }[]> => {
     // A whole key needs no search.
-    if (/^(?:own|in|out)\/[0-9a-f]{32}$/.test(suffix))
+    if (/^(?:own|in|out)\/[0-9a-f]{32}$/.test(suffix)) {
       return (await getLetters(store, [suffix])).map(({ key }) => ({ store, key }));
+    }
     const keys: string[] = [];
     for await (const page of letterPages(store)) for (const { key } of page) if (key.endsWith(suffix)) keys.push(key);
     return keys.map((key) => ({ store, key }));
@@ -151,14 +152,15 @@ export async function settleLetters(
     const { host } = own[0]!;
     const store = stores.find((one) => one.host === host);
     const unique = new Set<string>();
-    for (const { key } of own)
+    for (const { key } of own) {
       if (unique.has(key)) result.gone.push({ host, key });
       else unique.add(key);
+    }
     for (const keys = [...unique]; keys.length > 0;) {
       const some = keys.splice(0, 2 * PAGE);
       try {
         if (store === undefined) throw new Error([`${host} was not found`, ...unreadable].join('; '));
-        const outcomes = await store.settle(some, action, how); // oxlint-disable-line no-await-in-loop -- in order
+        const outcomes = await store.settle(some, action, how);
         for (const [i, outcome] of outcomes.entries()) {
           const key = some[i]!;
           if (outcome.ok) result.settled.push({ host, key, done: outcome.value });

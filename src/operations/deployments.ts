@@ -50,8 +50,9 @@ function clusterOfTarget(location: Location, { reach, fleet }: Target): ConnectC
 
 async function openLocal(location: Location, target: Target): Promise<DirectoryDeployment> {
   const { reach, subject, fleet = null } = target;
-  if (reach === 'fleet' && target.requiresCluster === true)
+  if (reach === 'fleet' && target.requiresCluster === true) {
     throw failure('usage', `this is not the home of a node of the fleet ${fleet}`, 'pass --store, or leave out --fleet');
+  }
   if (target.withoutRuns === true) return directoryDeployment(location, unwrap(locateHome(location)));
   const runs = unwrap(await openDirectory(location, namesRun(subject)));
   return directoryDeployment(location, runs.home, { runs });

@@ -73,8 +73,9 @@ export async function exportErasures(
   const nodes = recordPaths(home).map((path) => ({ fleet: basename(dirname(path)), directory: dirname(path) }));
   const embedded = embeddedOutlines(home).map(({ name }) => ({ fleet: name, directory: partitionDirectory(home, name, 0) }));
   const isChosen = ({ fleet }: InFleet<object>): boolean => fleet === (only ?? fleet);
-  if (nodes.length + embedded.length === 0 && cluster.store === undefined)
+  if (nodes.length + embedded.length === 0 && cluster.store === undefined) {
     throw new SkeinError('not-found', `there is no fleet in ${home}: pass --home or --store`);
+  }
   const parts: Partial<ErasureList>[] = [];
   const unreached: string[] = [];
   const addMemories = (fleet: string, { erased, problems }: ErasedMemories): void => {
@@ -85,14 +86,15 @@ export async function exportErasures(
     unreached.push(errorMessage(error));
     return [];
   };
-  for (const { fleet, directory } of [...embedded, ...nodes].filter(isChosen))
+  for (const { fleet, directory } of [...embedded, ...nodes].filter(isChosen)) {
     parts.push({
       erasures: inFleet(fleet, readErasures(directory)),
       chats: inFleet(fleet, readDeletedChats(directory)),
       revocations: inFleet(fleet, await readLocalRevocations(directory).catch(report)),
     });
+  }
   for (const { fleet } of nodes.filter(isChosen)) addMemories(fleet, await erasedInReplicas(home, fleet));
-  if (cluster.store !== undefined)
+  if (cluster.store !== undefined) {
     await withDatabase(cluster, async (database) => {
       parts.push({ erasures: (await listErasures(database)).filter(isChosen) });
       for (const { name: fleet } of await storedFleets(database)) {
@@ -103,6 +105,7 @@ export async function exportErasures(
         addMemories(fleet, await erasedInDatabases(cluster, fleet));
       }
     }).catch(report);
+  }
   return { ...mergeLists(parts), unreached };
 }
 
@@ -179,7 +182,6 @@ export async function applyErasures(
       revocations: list.revocations.filter(isOwn),
     };
     const memories = list.clusters.filter(isOwn).flatMap((entry) => entry.memories);
-    // oxlint-disable-next-line no-await-in-loop -- one fleet at a time, because they may call each other
     const unreached = await applyToFleet(home, cluster, fleet, own, memories).catch((error: unknown) => [errorMessage(error)]);
     results.push({
       fleet,
@@ -240,7 +242,7 @@ async function renewsLease(database: Database, fleet: string): Promise<boolean> 
     (await readRoster(database, fleet)).nodes.filter(isWorking).map(({ expiresAt }) => expiresAt);
   const before = new Set(await expiries());
   for (;;) {
-    const now = await sleep(LEASE_POLL_MS).then(expiries); // oxlint-disable-line no-await-in-loop -- polling
+    const now = await sleep(LEASE_POLL_MS).then(expiries);
     if (now.length === 0) return false;
     if (now.some((expiry) => !before.has(expiry))) return true;
   }

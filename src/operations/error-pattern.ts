@@ -12,11 +12,13 @@ const BEFORE_STATUS = /(?:^|\b(?:status|http|code|error|answered|returned|respon
  */
 export function errorPattern(text: string, values: readonly (string | null)[] = []): string {
   let pattern = text.slice(0, 4 * CHARS_MAX);
-  for (const value of values)
-    if (value !== null && value.length >= VALUE_CHARS_MIN)
+  for (const value of values) {
+    if (value !== null && value.length >= VALUE_CHARS_MIN) {
       pattern = pattern.replaceAll(value, (found, at: number, whole: string) =>
         /[\p{L}\p{N}]/u.test((whole[at - 1] ?? '') + (whole[at + found.length] ?? '')) || /^\d+$/.test(found) ? found : ANY,
       );
+    }
+  }
   pattern = pattern
     .replaceAll(/(?<![^\s"'<(])[^\s"'<(@]+@[\p{L}\p{N}*-]+(?:\.[\p{L}\p{N}*-]+)+/gu, ANY)
     .replaceAll(/(\bhttps?:\/\/[^\s/"']+)\/[^\s"')]*[^\s"'),.:]/g, `$1/${ANY}`)

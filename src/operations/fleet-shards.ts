@@ -56,9 +56,11 @@ export async function readFleetShards(
         if (isCluster) unreadable.push(...problems.map((detail) => ({ path: 'the cluster', detail })));
         // Read a clustered fleet only from the cluster, and any other fleet only from the state directory. A clustered fleet may
         // have left a local store of the same name.
-        for (const { name } of flows)
-          if (name === (only ?? name) && isCluster === clustered.includes(name))
+        for (const { name } of flows) {
+          if (name === (only ?? name) && isCluster === clustered.includes(name)) {
             fleetShards.push(...(await readShardsInFleet(deployment, name)));
+          }
+        }
       },
       (path, error) => unreadable.push({ path, detail: errorMessage(error) }),
     );

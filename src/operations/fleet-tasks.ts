@@ -81,8 +81,9 @@ export class FleetTaskReader {
         tasks.push({ fleet, agent, work: summary, ticket: tickets.get(summary.task) ?? null });
         tickets.delete(summary.task);
       }
-      for (const ticket of tickets.values())
+      for (const ticket of tickets.values()) {
         if (ticket.card !== undefined && ticket.card.state !== 'ignored') tasks.push({ fleet, agent, work: null, ticket });
+      }
     }
     return tasks;
   }
@@ -91,8 +92,9 @@ export class FleetTaskReader {
   async find(fleet: string, stored: StoredFleet, agent: string, task: string): Promise<FoundTask> {
     const [found] = codingAgents(stored).includes(agent) ? await listStates(stored.source, agent, task) : [];
     const state = (await found?.load()) as TaskState | undefined;
-    if (state === undefined || state.keptDecisions !== undefined)
+    if (state === undefined || state.keptDecisions !== undefined) {
       throw new SkeinError('not-found', `the fleet ${fleet} has no task ${task} of a coding agent ${agent}`);
+    }
     return {
       fleet,
       agent,
@@ -117,8 +119,9 @@ export class FleetTaskReader {
     const current = new Map<string, T>();
     const read = async (state: AgentState): Promise<T> =>
       summarise((await state.load()) as never, typeof state.key === 'string' ? state.key : '');
-    for (const state of await listStates(source, agent))
+    for (const state of await listStates(source, agent)) {
       current.set(state.version, cached?.has(state.version) === true ? (cached.get(state.version) as T) : await read(state));
+    }
     this.#summaries.set(agent, current);
     return [...current.values()];
   }
@@ -133,8 +136,9 @@ export function buildContinuationMessage(
   { agent, work: { task }, stored: { call }, ticket }: FoundTask,
   action: Pick<CodingRequest, 'reply' | 'approve'>,
 ): { readonly contract: string; readonly data: unknown; readonly user?: string } {
-  if (ticket?.isOpen === false)
+  if (ticket?.isOpen === false) {
     throw failure('refused', `the ticket ${ticket.id} is closed or has lost its label`, 'reopen it first');
+  }
   const request = { task, ...call?.terms, ...action };
   if (ticket !== null) return { contract: Work.type, data: { ticket: ticket.id, key: FROM_PERSON, request } };
   return { contract: `coding.intent.${agent}.v1`, data: request, ...(call?.user === undefined ? {} : { user: call.user }) };

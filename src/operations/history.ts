@@ -38,28 +38,31 @@ export async function verifyEverything(deployments: Deployments): Promise<Combin
   const findings: string[] = [];
   const unchecked: string[] = [];
   const request = { ledger: null, all: true, inBackground: true };
-  for (const target of targets)
+  for (const target of targets) {
     try {
       // Open new connections instead of using those of `deployments`. A connection remembers which of the cluster's regions it
       // could reach when it was opened, which may be out of date.
-      // oxlint-disable-next-line no-await-in-loop -- one at a time
       const { report } = await withDeployment(deployments.location, target, (deployment) => deployment.verify(request));
       const all = report as FleetLedgers & Partial<ClusterLedgers>;
       const { unreached = [], uncheckedBlobs = 0, witnesses } = all;
-      for (const { name, sound, entries, witnessed, finding } of all.ledgers)
+      for (const { name, sound, entries, witnessed, finding } of all.ledgers) {
         ledgers.push({ name, sound, entries, witnessed, finding });
+      }
       findings.push(...all.findings);
       unchecked.push(...unreached.map(({ problem }) => problem));
-      if (witnesses !== undefined && all.ledgers.some(({ sound, journal }) => sound && journal === undefined))
+      if (witnesses !== undefined && all.ledgers.some(({ sound, journal }) => sound && journal === undefined)) {
         unchecked.push("the journal and the records were not checked without the fleet's key");
+      }
       for (const { name, unchecked: why } of all.memories ?? []) if (why !== null) unchecked.push(`${name}: ${why}`);
       if (uncheckedBlobs > 0) unchecked.push(`${uncheckedBlobs} encrypted blobs were not checked without the fleet's key`);
-      if (witnesses?.every(({ problem }) => problem !== null) === true)
+      if (witnesses?.every(({ problem }) => problem !== null) === true) {
         unchecked.push('no witness was reached, so a ledger that was rewritten in the database is not detected');
+      }
     } catch (error) {
       if (!(error instanceof ProblemError)) throw error;
       unchecked.push(error.message);
     }
+  }
   const hasFailed = findings.length > 0 || ledgers.some(({ sound }) => !sound);
   return { result: hasFailed ? 'failed' : unchecked.length > 0 ? 'incomplete' : 'verified', ledgers, findings, unchecked };
 }
@@ -118,8 +121,9 @@ export async function proveHistory(
   const { proveShard } = await import('../features/fleet/inspect/proof-shard.ts');
   const shardProof = deployment.home === null ? null : await proveShard(deployment.home, storedName(id), period);
   if (shardProof !== null) return shardProof;
-  if (Object.values(period).some(Number.isFinite))
+  if (Object.values(period).some(Number.isFinite)) {
     throw new SkeinError('not-found', `"${id}" is not the ledger of a shard that sent a message in this period`);
+  }
   const { proveMessage } = await import('../features/fleet/inspect/proof.ts');
   const names = fleet === null ? (await deployment.flows()).flows.map(({ name }) => name) : [fleet];
   const proofs = await Promise.all(

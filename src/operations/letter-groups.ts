@@ -71,7 +71,6 @@ export async function visitLetters(
     async function* pages(): AsyncIterable<(FoundLetter & { readonly host: string })[]> {
       for (const partition of partitions) {
         const store: LetterStore = { ...partition, source: async () => source };
-        // oxlint-disable-next-line no-await-in-loop -- page by page
         for await (const page of letterPages(store)) yield page.map((letter) => ({ host: store.host, store, letter }));
       }
     }
@@ -93,12 +92,13 @@ export async function groupLetters(stores: readonly LetterStore[], filter: Lette
   type Counts = { -readonly [Name in Exclude<keyof LetterGroup, keyof Cause | 'users'>]: LetterGroup[Name] };
   const groups = new Map<string, { readonly cause: Cause; readonly users: Set<string>; readonly counts: Counts }>();
   await visitLetters(stores, filter, ({ cause, message, letter: { at, retry } }) => {
-    if (!groups.has(cause.id))
+    if (!groups.has(cause.id)) {
       groups.set(cause.id, {
         cause,
         users: new Set(),
         counts: { count: 0, retryPending: 0, firstAt: at, lastAt: at, example: '' },
       });
+    }
     const { users, counts } = groups.get(cause.id)!;
     if (message.user !== null) users.add(message.user);
     counts.count += 1;

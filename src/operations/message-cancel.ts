@@ -32,8 +32,9 @@ export interface CancelledMessages {
 export async function planCancel(deployment: Deployment, fleet: string, filter: MessageFilter): Promise<CancelPlan> {
   const { isFinal } = await import('../features/fleet/inspect/rows.ts');
   const { state = 'open' } = filter;
-  if (isFinal(state))
+  if (isFinal(state)) {
     throw failure('usage', `a ${state} message cannot be cancelled`, state === 'failed' ? 'skein dlq drop --all' : '');
+  }
   const { items, next, notes, isComplete } = await searchMessages(deployment, fleet, { ...filter, state }, { limit: PLAN_MAX });
   const groups = Map.groupBy(items, (one) => `${one.agent} ${one.state}`);
   const more = next === null ? [] : [`More than ${PLAN_MAX} messages match: repeat this for the older ones.`];
@@ -62,15 +63,16 @@ export async function cancelMessages(
   let fleetStoppedError: SkeinError | null = null;
   const queue = new Set(ids).values();
   const cancelQueued = async (): Promise<void> => {
-    for (const id of queue)
+    for (const id of queue) {
       try {
         if (fleetStoppedError !== null) throw fleetStoppedError;
-        const wasOpen = await fleet.request({ op: 'cancel', id, ...(person !== undefined && { person }) }); // oxlint-disable-line no-await-in-loop -- bounded concurrency
+        const wasOpen = await fleet.request({ op: 'cancel', id, ...(person !== undefined && { person }) });
         result[wasOpen === true ? 'cancelled' : 'gone'].push(id);
       } catch (error) {
         if (error instanceof SkeinError && ['not-running', 'closed'].includes(error.code)) fleetStoppedError = error;
         result.failed.push({ id, error: errorMessage(error) });
       }
+    }
   };
   await Promise.all(Array.from({ length: CONCURRENT_CANCELS }, cancelQueued));
   return result;

@@ -54,8 +54,9 @@ export function withObjectStorage<T>(use: (storage: ArchiveStorage) => Promise<T
       const end = Math.min(size, start + length);
       if (end <= start) return Buffer.alloc(0);
       const last = cached?.url === url && start >= cached.start && start <= cached.start + cached.bytes.length ? cached : null;
-      if (last !== null && end <= last.start + last.bytes.length)
+      if (last !== null && end <= last.start + last.bytes.length) {
         return last.bytes.subarray(start - last.start, end - last.start);
+      }
       // The longer the reading is sequential, the further it reads ahead.
       const ahead = Math.min(READ_AHEAD_MAX, Math.max(READ_AHEAD_MIN, 2 * (last?.bytes.length ?? 0)));
       const Range = `bytes=${start}-${Math.min(size, Math.max(end, start + ahead)) - 1}`;

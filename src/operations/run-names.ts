@@ -45,7 +45,6 @@ export async function readRunOrEarlier<T>(
  */
 export async function newestRunWithTask(runs: Runs, task: string): Promise<Outcome<string | null>> {
   for (const { run } of await runs.list()) {
-    // oxlint-disable-next-line no-await-in-loop -- only as far back as needed
     const read = await runs.read(run);
     if (!read.ok) {
       const { kind, what, details, next } = read.problem;
@@ -77,13 +76,14 @@ export async function completeTaskIds(
   for (const word of words) {
     const isWhole = /^\d*$/.test(word) || all.has(word) || all.has(word.replace(/\.\d+$/, ''));
     const matches = isWhole ? [] : searched.filter((id) => id.startsWith(word));
-    if (matches.length > 1)
+    if (matches.length > 1) {
       return refuse(
         'usage',
         `${matches.length} task ids begin with ${word}`,
         matches.slice(0, MATCHES_SHOWN),
         'type more of the id',
       );
+    }
     ids.push(matches[0] ?? word);
   }
   return { ok: true, value: ids };

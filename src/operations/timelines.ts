@@ -117,8 +117,9 @@ export async function readModelCall(
   ]);
   const call = history.events.find((one) => one.id === event && one.model !== undefined);
   const partition = source.partitions.find(({ ledger }) => ledger === call?.ledger);
-  if (call === undefined || partition === undefined)
+  if (call === undefined || partition === undefined) {
     throw new SkeinError('not-found', `message ${id} has no model call "${event}"`);
+  }
   const earlier = isWhole ? earlierMessages(deployment, fleet, history, call) : undefined;
   return readConversation(partition, history.events, call, encrypted, earlier);
 }
@@ -137,21 +138,21 @@ function earlierMessages(
   async function* read(): AsyncGenerator<readonly TimelineEvent[]> {
     const { readHistory } = await import('../features/fleet/inspect/timeline.ts');
     const { source, outline } = await requireFleet(deployment, fleet);
-    /* oxlint-disable no-await-in-loop -- only as far back as needed */
     for (const filter of filters) {
       const before = { ...filter, agent: call.agent!, until: call.at + INDEX_SKEW_MS };
       const page = await searchMessages(deployment, fleet, before, { limit: EARLIER_MESSAGES_MAX, waitMs: INDEX_WAIT_MS });
       for (const note of page.notes) notes.add(note);
       if (page.next !== null) notes.add(`Only the last ${EARLIER_MESSAGES_MAX} messages were read.`);
-      for (const { id } of page.items)
+      for (const { id } of page.items) {
         if (seen.size < seen.add(id).size) {
           const events = (await readHistory(source, outline, id))?.events ?? [];
-          if (events.some(({ model, input }) => model !== undefined && model.link === undefined && input !== undefined))
+          if (events.some(({ model, input }) => model !== undefined && model.link === undefined && input !== undefined)) {
             notes.add('Version 0.3.0 recorded earlier calls, without the hashes that would prove them a part of this prompt.');
+          }
           yield events;
         }
+      }
     }
-    /* oxlint-enable no-await-in-loop */
   }
   const reason =
     'No recorded call has the earlier messages: they were erased or compacted, or did not come from a call of this conversation.';
@@ -167,8 +168,9 @@ export async function readFleetSeries(
 ): Promise<FleetSeries> {
   const { readSeries } = await import('../features/fleet/inspect/series.ts');
   const { source, outline } = await requireFleet(deployment, fleet);
-  if (agent !== undefined && !outline.agents.some(({ name }) => name === agent))
+  if (agent !== undefined && !outline.agents.some(({ name }) => name === agent)) {
     throw new SkeinError('not-found', `${fleet} has no agent "${agent}"`);
+  }
   return readSeries(source, range, Date.now(), agent);
 }
 

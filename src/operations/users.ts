@@ -20,8 +20,9 @@ export async function withUsers<T>(
   fleet: string | undefined,
   use: (users: ServedUsers, fleet: string) => Promise<T>,
 ): Promise<T> {
-  if (cluster.store === undefined && fleet !== undefined && isEmbedded(home, fleet) && !(await isRunning(home, fleet)))
+  if (cluster.store === undefined && fleet !== undefined && isEmbedded(home, fleet) && !(await isRunning(home, fleet))) {
     return withStoppedFleet(home, fleet, (users) => use(users, fleet));
+  }
   const link = await connectToFleet(home, cluster, fleet);
   try {
     const users = remoteUsers((request) => link.connection.request(request));
@@ -38,7 +39,7 @@ export async function withUsers<T>(
 export async function repeatErasuresIn(home: string, fleets: readonly string[]): Promise<string[]> {
   const left: string[] = [];
   for (const fleet of fleets) {
-    const unreached = await repeatStoppedErasures(home, fleet).catch((error: unknown) => [errorMessage(error)]); // oxlint-disable-line no-await-in-loop -- one store at a time
+    const unreached = await repeatStoppedErasures(home, fleet).catch((error: unknown) => [errorMessage(error)]);
     left.push(...unreached.map((detail) => `${fleet}: ${detail}`));
   }
   return left;

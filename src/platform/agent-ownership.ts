@@ -39,13 +39,13 @@ export class AgentOwnership {
     const { address } = this.#host;
     const found = await this.#findPlacement(agent);
     const epoch = found?.epoch ?? 0;
-    if (found !== null && found.host !== address && left?.epoch !== epoch)
+    if (found !== null && found.host !== address && left?.epoch !== epoch) {
       throw new Error(`${agent} is owned by ${found.host} (epoch ${epoch}): call release() there and pass the result to adopt()`);
+    }
     // First tell this host which messages the previous owner has handled, in batches. `since: null` means that more follow.
     const handled = left?.handled ?? [];
     for (let at = 0; at < handled.length; at += own.HANDLED_MAX) {
       const batch = { agent, since: null, handled: handled.slice(at, at + own.HANDLED_MAX) };
-      // oxlint-disable-next-line no-await-in-loop -- all of it has to be known before the first message comes
       await this.#host.say(own.AdoptAgent, batch);
     }
     // Accept the agent's messages, from the new epoch on (`since`), before updating the directory. Otherwise a sender could read
@@ -80,9 +80,7 @@ export class AgentOwnership {
   async releaseMovedAgents(): Promise<void> {
     const answer = await askHostActor(this.#host, { kind: 'agents' });
     for (const agent of answer.agents) {
-      // oxlint-disable-next-line no-await-in-loop -- most have none or a few
       const found = await this.#findPlacement(agent);
-      // oxlint-disable-next-line no-await-in-loop
       if (found !== null && found.host !== this.#host.address) await this.#host.say(own.ReleaseAgent, { agent });
     }
   }

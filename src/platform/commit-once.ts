@@ -22,10 +22,11 @@ export async function commitOnce(
   const id = `${options.host}${incarnation.toString(16).padStart(8, '0')}${'f'.repeat(12)}` as Id;
   const entries = [{ kind: 'config' as const, id, causation: null, time: Date.now(), body: canonicalJson(entryBody) }];
   const commits = precondition();
-  if (commits)
+  if (commits) {
     await new Promise<void>((resolve, reject) =>
       store.commit({ sequence: 1, writes, entries }, (error) => (error === null ? resolve() : reject(error))),
     );
+  }
   await new Promise<void>((resolve) => store.close(resolve));
   return commits;
 }

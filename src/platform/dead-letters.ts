@@ -51,16 +51,18 @@ export function countByAudience(store: string): ReadonlyMap<string, number> {
 }
 
 function parseStored({ value }: StoredWrite): Json {
-  if (isSealed(value))
+  if (isSealed(value)) {
     throw new StoreError('failed', 'the dead letters are encrypted: only the program that opens this host has the passphrase');
+  }
   return JSON.parse(value) as Json;
 }
 
 /** The host's side of `retryOrDropLetter`: a handler for its command socket that passes the retry or drop to the host. */
 export function deadLetterCommands(send: OpenHost['say']): HostCommands {
   const settle = async ({ action, person, from }: ControlRequest, key: unknown): Promise<ControlAnswer> => {
-    if (typeof key !== 'string' || (action !== 'retry' && action !== 'drop'))
+    if (typeof key !== 'string' || (action !== 'retry' && action !== 'drop')) {
       return { ok: false, detail: 'dead-letter takes an action, retry or drop, and a key' };
+    }
     const subject = typeof person === 'string' ? person : '';
     if (action === 'retry' && typeof from === 'string') await send(host.RestartDead, { key, from }, { priority: 0, subject });
     else await send(action === 'retry' ? host.RetryDead : host.DropDead, { key }, { priority: 0, subject });
@@ -98,18 +100,18 @@ export async function commandLetters(
       .slice(outcomes.length, outcomes.length + keysMax)
       .filter(({ length }, i) => (chars += length) <= COMMAND_CHARS_MAX || i === 0);
     const isSingle = some.length === 1;
-    // oxlint-disable-next-line no-await-in-loop -- in order
     const answer = await ask(
       isSingle ? { verb: 'dead-letter', key: some[0]!, ...common } : { verb: 'dead-letters', keys: some, ...common },
     );
     if (typeof answer === 'string') break;
     // A host of an earlier release takes one letter at a time.
     if (!answer.ok && !isSingle && answer.detail.includes('unknown command')) keysMax = 1;
-    else
+    else {
       for (const [i, key] of some.entries()) {
         const error = answer.ok ? ((answer['errors'] as readonly (string | null)[] | undefined)?.[i] ?? null) : answer.detail;
         outcomes.push(error === null ? done : refuse('refused', error, [], next(key)));
       }
+    }
   }
   return outcomes;
 }

@@ -23,6 +23,7 @@ it('a limit counts as raised if it is higher or removed, and an explicit cost ca
   });
   const raised = { what: 'costMax', from: 20, to: 30 };
   expect([capped(10), capped(30)].map((after) => raisedLimits(limits(), after))).toEqual([[], [raised]]);
-  for (const more of [{ agentsMax: 3 }, { each: { memory: 5 } }, { each: {} }, { agents: [{ name: 'claude', atOnce: 3 }] }])
+  for (const more of [{ agentsMax: 3 }, { each: { memory: 5 } }, { each: {} }, { agents: [{ name: 'claude', atOnce: 3 }] }]) {
     expect(raisedLimits(limits(), limits(more)), JSON.stringify(more)).toHaveLength(1);
+  }
 });

@@ -23,19 +23,19 @@ export interface SpaceWait {
 
 /** Calls `attempt` until it no longer fails because a disk is full. A failed attempt must have released what it opened. */
 export async function untilSpace<T>(attempt: () => T | Promise<T>, { owner, home, signal, onWait }: SpaceWait): Promise<T> {
-  /* oxlint-disable no-await-in-loop -- polling */
-  for (let waitMs = FIRST_WAIT_MS; ; waitMs = Math.min(2 * waitMs, WAIT_MS_MAX))
+  for (let waitMs = FIRST_WAIT_MS; ; waitMs = Math.min(2 * waitMs, WAIT_MS_MAX)) {
     try {
       return await attempt();
     } catch (cause) {
       if (!isDiskFull(cause, home)) throw cause;
-      if (waitMs === FIRST_WAIT_MS)
+      if (waitMs === FIRST_WAIT_MS) {
         onWait(`${owner} waits for disk space, and starts when there is some: ${errorMessage(cause)}`);
+      }
       await sleep(waitMs, null, signal === undefined ? {} : { signal }).catch(() => {
         throw new ClosedError(`${owner} was stopped while it waited for disk space: ${errorMessage(cause)}`);
       });
     }
-  /* oxlint-enable no-await-in-loop */
+  }
 }
 
 /** Whether the error, or one of its causes, reports a full disk. `home` is on the disk of the SQLite files that may have failed. */

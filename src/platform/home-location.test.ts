@@ -5,8 +5,9 @@ import { temporaryDirectory } from '../../test/support/temporary.ts';
 import { locateHome } from './home-location.ts';
 
 const root = temporaryDirectory('home');
-for (const path of ['app/.skein', 'app/src/deep', 'app/repo/.git', 'app/repo/src', 'state', 'empty'])
+for (const path of ['app/.skein', 'app/src/deep', 'app/repo/.git', 'app/repo/src', 'state', 'empty']) {
   mkdirSync(join(root, path), { recursive: true });
+}
 writeFileSync(join(root, 'state/halt.db'), '');
 const find = (cwd, more = {}) => {
   const found = locateHome({ cwd: join(root, cwd), env: {}, ...more });

@@ -49,8 +49,9 @@ function namedHome(path: string, source: string, create: boolean): Outcome<strin
     return refuse('missing', `the state directory ${path} (from ${source}) does not exist`, [], next);
   }
   if (!statSync(path).isDirectory()) return refuse('missing', `${path} (from ${source}) is not a directory`, [], next);
-  if (create || basename(path) === '.skein' || readdirSync(path).some((entry) => STATE_ENTRIES.includes(entry)))
+  if (create || basename(path) === '.skein' || readdirSync(path).some((entry) => STATE_ENTRIES.includes(entry))) {
     return { ok: true, value: path };
+  }
   const inner = join(path, '.skein');
   const hint = existsSync(inner) ? `${source}${source === '--home' ? ' ' : '='}${shellWord(inner)}` : next;
   return refuse('missing', `${path} (from ${source}) is not a state directory: Skein has stored nothing in it`, [], hint);

@@ -36,8 +36,9 @@ it("serves a run's metrics and readiness on loopback only", async () => {
     'skein_host_durable_p95_ms{contract="a.event.b.v1"} 12\n',
     'skein_run_cost_usd_total 1.5\n',
     'skein_run_tokens_total{class="a\\"b"} 9\n',
-  ])
+  ]) {
     expect(text).toContain(line);
+  }
   expect(await ask('/healthz')).toEqual([200, '{"status":"alive"}\n']);
   expect(await ask('/readyz')).toEqual([200, '{"status":"ready","reasons":[]}\n']);
   const alerts = [{ rule: 'flood', state: 'firing', detail: 'too much' }] as unknown as work.AlertRecord[];

@@ -45,8 +45,9 @@ export class HostAlerts {
       yield [SILENT_METRIC, silent()];
       yield ['skein_bus_away', isAway() ? 1 : 0];
       // Skip the flow engine's internal contracts. Users of a flow set latency targets for their agents instead.
-      for (const { type, p95 } of contracts)
+      for (const { type, p95 } of contracts) {
         if (!type.startsWith('flow.intent.')) yield [`skein_host_durable_slo_ms{contract="${type}"}`, Math.max(p95, targetMsMin)];
+      }
     });
     const watch = new AlertWatch(ALERT_RULES.filter(({ name, metric }) => name !== STORE_FAILING && metric !== SILENT_METRIC));
     watch.begin(metrics.read());

@@ -18,8 +18,9 @@ const actor = () => ({
     if (input.kind === 'activity') return out.put('outcome', 'last', input.outcome.status);
     if (input.kind !== 'message') return;
     const { items } = input.envelope.data;
-    if (items[0] === 'act')
+    if (items[0] === 'act') {
       out.perform('one', { name: 'notes.act', kind: 'idempotent', payload: null, fence: 1, attempt: 1, deadline: null });
+    }
     out.put('count', 'last', items.length);
     out.answer(items.length);
   },
@@ -68,8 +69,9 @@ test('sending a message with host.say() copies its data, and rejects unserialisa
   expect(await answer).toBe(1);
   const cycle = [];
   cycle.push(cycle);
-  for (const items of [[1n], [new Date()], [Number.NaN], cycle, 'text'])
+  for (const items of [[1n], [new Date()], [Number.NaN], cycle, 'text']) {
     await expect(host.say(Note, { items })).rejects.toMatchObject({ code: 'invalid-data' });
+  }
   expect(await host.say(Note, { items: Array(25).fill('x'.repeat(200_000)) })).toBe(25);
   await expect(host.say(Note, { items: Array(400).fill('x'.repeat(200_000)) })).rejects.toMatchObject({
     code: 'payload-too-large',
@@ -82,8 +84,9 @@ test('sending a message with host.say() copies its data, and rejects unserialisa
     { id: 'x' },
     { correlation: 'x' },
     { time: Number.NaN },
-  ])
+  ]) {
     await expect(host.say(Note, { items: [] }, spoken)).rejects.toBeInstanceOf(SkeinError);
+  }
   expect(await host.say(Note, { items: [] })).toBe(0);
 });
 
@@ -135,8 +138,9 @@ test('without onFailed, a store that fails for good rejects the waiting call and
 
 test("a host's methods throw InvalidOptionError for an unknown actor or an argument of the wrong type", async () => {
   const host = await open();
-  for (const call of [host.ask('nobody', null), host.read('nobody', { table: 'count', keys: [] }), host.adopt(1)])
+  for (const call of [host.ask('nobody', null), host.read('nobody', { table: 'count', keys: [] }), host.adopt(1)]) {
     await expect(call).rejects.toBeInstanceOf(InvalidOptionError);
+  }
   expect(() => host.deliver(null)).toThrow(InvalidOptionError);
   expect(await host.say(Note, { items: [] }, { subject: undefined })).toBe(0);
 });
@@ -144,6 +148,7 @@ test("a host's methods throw InvalidOptionError for an unknown actor or an argum
 test('calls to a closed host reject with ClosedError', async () => {
   const host = await open();
   await host.close();
-  for (const call of [host.say(Note, { items: [] }), host.ask('notes', null), host.read('notes', { table: 'count', keys: [] })])
+  for (const call of [host.say(Note, { items: [] }), host.ask('notes', null), host.read('notes', { table: 'count', keys: [] })]) {
     await expect(call).rejects.toBeInstanceOf(ClosedError);
+  }
 });

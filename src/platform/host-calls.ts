@@ -158,8 +158,9 @@ export class HostCalls {
     const onAcknowledged = (refusal: Refusal | null, result: Json = null): void => {
       this.#unanswered.delete(reject);
       if (refusal === null || refusal.reason === 'duplicate') return resolve(result);
-      if (/^the disk of .* is full \(/s.test(refusal.detail))
+      if (/^the disk of .* is full \(/s.test(refusal.detail)) {
         return reject(new StorageError(refusal.detail, { code: 'disk-full' }));
+      }
       const isBusy = refusal.reason === 'unavailable' || refusal.reason === 'overloaded';
       const end = isBusy ? this.#terminalError() : null;
       if (!isBusy || end !== null || retriesLeft === 0) return reject(end ?? refusalError(what, refusal));

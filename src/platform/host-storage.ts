@@ -103,10 +103,11 @@ function openEncryptionKeys(passphrase: string | undefined, directory: string, i
     if (isSealed) throw new CannotStart(`the data in ${directory} is encrypted: open the host with its passphrase`);
     return null;
   }
-  if (!isSealed && existsSync(join(directory, 'store.db')))
+  if (!isSealed && existsSync(join(directory, 'store.db'))) {
     throw new CannotStart(
       `the data in ${directory} is not encrypted: only a new host can have a passphrase, so use another name`,
     );
+  }
   const keys = new SegmentKeys({ path, master: deriveMasterKey(passphrase, `host ${id}`) });
   if (!isSealed) keys.rotate('ledger'); // the first key creates the file, which marks the store as encrypted
   return keys;

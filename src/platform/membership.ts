@@ -163,7 +163,6 @@ export class Member {
     const now = this.#clock.now();
     for (const member of [this.#keys.host, ...this.#agents.keys()]) {
       const rotation = this.#keys.rotationDue(member, now) ? this.#keys.rotate(member, now) : null;
-      // oxlint-disable-next-line no-await-in-loop -- one record after another; most hours there is none
       if (rotation?.ok === true) await this.members.append(rotation.record);
     }
     const dueForRenewal = [...this.#agents].filter(([, { since }]) => now >= since + CERTIFICATE_LIFE_MAX / 2);

@@ -41,10 +41,11 @@ function nested(levels: number): unknown {
 }
 
 it('rejects options without a realm or a name before anything is opened', async () => {
-  for (const plan of [{}, { realm: 'edge' }, { realm: 'a b', name: 'c' }])
+  for (const plan of [{}, { realm: 'edge' }, { realm: 'a b', name: 'c' }]) {
     await expect(openHost(plan as unknown as Parameters<typeof openHost>[0])).rejects.toThrow(
       /^a host needs a name, and a realm/,
     );
+  }
 });
 
 it('rejects invalid message data with its path, and keeps running', async () => {

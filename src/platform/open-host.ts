@@ -220,8 +220,9 @@ export async function openHost(options: HostOptions): Promise<OpenHost> {
     const isNewFile = backend === undefined && !existsSync(path);
     const failure = await new Promise<Error | null>((resolve) => host.open(resolve));
     // A full disk can leave a new store without its tables, which the next attempt would take for a truncated store.
-    if (isNewFile && failure instanceof StoreError && failure.code === 'full')
+    if (isNewFile && failure instanceof StoreError && failure.code === 'full') {
       for (const suffix of ['', '-wal', '-shm']) rmSync(path + suffix, { force: true });
+    }
     if (failure !== null) throw failure;
     automaticHalts.checkNewOrders(); // checks the orders that were written while no host ran
     cleanups.push(() => new Promise<void>((resolve) => host.close(resolve)));
@@ -304,27 +305,30 @@ export async function openHost(options: HostOptions): Promise<OpenHost> {
   } catch (error) {
     await closeAll();
     const { code } = (error ?? {}) as NodeJS.ErrnoException;
-    if (code === 'ENOSPC' || code === 'EDQUOT')
+    if (code === 'ENOSPC' || code === 'EDQUOT') {
       throw new StorageError(`${owner} cannot open: ${errorMessage(error)}`, { cause: error });
+    }
     throw error;
   }
 }
 
 function checkRequired({ realm, name, rooms }: HostOptions): void {
   // JavaScript callers can omit these unnoticed, and the host would then fail much later with an obscure error.
-  if (!isToken(realm) || typeof name !== 'string' || name === '')
+  if (!isToken(realm) || typeof name !== 'string' || name === '') {
     throw new CannotStart(
       `a host needs a name, and a realm of 1 to 64 letters, digits, _ or -; it got the name ${describeValue(name)} and the realm ${describeValue(realm)}`,
     );
+  }
   checkArgument('openHost', 'rooms', rooms, is.listOf(is.function));
 }
 
 /** Returns the given state directory, or creates a temporary one. */
 function chooseHome(options: HostOptions, cleanups: Cleanups): string {
-  if (options.nats !== undefined && (options.home === undefined || options.peers === 'none' || options.bus !== undefined))
+  if (options.nats !== undefined && (options.home === undefined || options.peers === 'none' || options.bus !== undefined)) {
     throw new CannotStart(
       '`nats` requires `home`, whose `realm.seed` authenticates the hosts, and cannot be combined with `bus` or `peers: none`',
     );
+  }
   const home = options.home ?? mkdtempSync(join(tmpdir(), 'skein-host-'));
   if (options.home === undefined) cleanups.push(() => rmSync(home, { recursive: true, force: true }));
   return home;
@@ -375,10 +379,11 @@ function startRetention(
   // its own decisions. A cluster node expires the whole log, which includes the decisions of partitions that have moved to
   // other nodes.
   const decider = backend === undefined ? hostId(realm, name) : undefined;
-  if (options.retention !== undefined)
+  if (options.retention !== undefined) {
     cleanups.push(
       keepExpiring('the policy log', options.retention, (before) => new PolicyFiles(home).expireDecisions(before, decider)),
     );
+  }
   return pruner;
 }
 

@@ -55,7 +55,6 @@ it('a run that is backed up at any moment can be restored and resumed elsewhere'
   if (!SOAK) await expect.poll(() => events).toContain('"state":"working"'); // a soak also meets the run while it starts
   while (run.exitCode === null && files.length < scaled(2, 8)) {
     const file = join(temporaryDirectory('live'), 'kept');
-    // oxlint-disable-next-line no-await-in-loop -- at one moment after another
     await pause(scaled(900, 500));
     if ((await skein(top, ['backup', file])).status === 0) files.push(file);
   }
@@ -175,10 +174,8 @@ it('a killed backup leaves only temporary files, which the next backup removes',
   for (let round = 0; round < 10; round += scaled(4, 1)) {
     const child = spawn(process.execPath, argv(['backup', join(directory, 'kept')]), { cwd: top, stdio: 'ignore' });
     const over = ended(child);
-    // oxlint-disable-next-line no-await-in-loop -- killed at one moment after another
     await pause(600 + round * 60);
     child.kill('SIGKILL');
-    // oxlint-disable-next-line no-await-in-loop
     if ((await over) === 0) rmSync(join(directory, 'kept'));
     expect(existsSync(join(directory, 'kept'))).toBe(false);
   }

@@ -205,10 +205,8 @@ describe.skipIf(!readdirSync('/').includes('proc'))('a halt of a real run (Linux
     for (let n = 0; n < STARTS; n++) {
       const starting = startRun(top, n % 3 === 0 ? RUN : ['resume', '1'], LONG);
       // At another moment of the start each time: from its first second to its first agents.
-      // oxlint-disable-next-line no-await-in-loop -- one start after another
       await pause((n * START_MS) / STARTS);
       const halt = register.halt('global');
-      // oxlint-disable-next-line no-await-in-loop -- as above
       const met = await starting.ended;
       const { phase, what } = met.document;
       expect(n).toEqual(n);

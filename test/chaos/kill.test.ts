@@ -20,7 +20,6 @@ describe('kill -9 of the host, the supervisor or both, or a signal to the host, 
         while (next < ROUNDS) {
           const seed = `${SEED}/${next++}`;
           try {
-            // oxlint-disable-next-line no-await-in-loop -- one round after another in each lane
             blows += await round(seed, BLOWS_MAX, mode !== 'none');
           } catch (cause) {
             throw new Error(`round ${seed}: ${(cause as Error).message}`, { cause });

@@ -66,8 +66,9 @@ test.for(SOAK ? SIZES : SIZES.slice(0, 1))(
       {
         name: 'three of a hundred sectors are lost while they are told',
         begins: (world) => {
-          for (let sector = 0; sector < shape.sectors; sector += 33)
+          for (let sector = 0; sector < shape.sectors; sector += 33) {
             for (const cluster of world.topology.clustersOf(sector)) world.kill(world.topology.members(cluster), 5_000);
+          }
         },
         least: 0.95,
       },

@@ -68,7 +68,6 @@ async function talk(
         stream: true,
         stream_options: { include_usage: true },
       };
-      // oxlint-disable-next-line no-await-in-loop -- a conversation
       const text = await fetch(`${at(index, turn)}/v1/chat/completions`, {
         method: 'POST',
         headers: ONCE,

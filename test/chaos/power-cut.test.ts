@@ -34,9 +34,7 @@ describe('a power failure during commits', () => {
         const path = join(disk.mounted, 'store.db');
         let before = 0;
         for (let cut = 1; cut <= CUTS; cut++) {
-          // oxlint-disable-next-line no-await-in-loop -- one cut after another
           const last = await acknowledgedUntil(path, random.below(ACKNOWLEDGED_MAX), 1 + random.below(50));
-          // oxlint-disable-next-line no-await-in-loop
           await disk.loseUnsynced();
           const { records, ledgerLength } = readStore(path);
           const kept = records.filter(({ table }) => table === 'left').length;

@@ -29,7 +29,7 @@ describe.skipIf(!hasCluster)('with PostgreSQL and NATS, chats on two nodes', { t
     const tell = async (user, answer, stored) => {
       extracted = { facts: [], ...answer };
       await nodes[0].call(support.contract, { user, chat: `chat-${requests.length}`, text: 'about my pills' });
-      for (const memory of memories)
+      for (const memory of memories) {
         await expect
           .poll(
             () =>
@@ -40,6 +40,7 @@ describe.skipIf(!hasCluster)('with PostgreSQL and NATS, chats on two nodes', { t
             { timeout: 60_000, interval: 10 },
           )
           .toEqual(stored);
+      }
     };
     const kept = ['Bob takes pills', 'Has a dog'];
     const drug = (value, since) => ({ text: `Takes ${value}`, subject: 'medication', value, since });

@@ -181,8 +181,9 @@ describe.skipIf(!hasCluster)('with PostgreSQL and NATS, a rolling upgrade with L
       expect(readFileSync(refunds, 'utf8').trim().split('\n').toSorted()).toEqual(orders.map(String).toSorted());
       expect(requests.length).toEqual(3 + said.length + 2 * orders.length);
       expect(await app.deadLetters()).toEqual([]);
-      if (releasedVersion === '0.4.0')
+      if (releasedVersion === '0.4.0') {
         await expect(cluster.up(file, { node: 'old-3', cli })).rejects.toThrow('upgrade Skein on this node');
+      }
     },
   );
 });

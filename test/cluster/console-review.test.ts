@@ -16,12 +16,13 @@ describe.skipIf(!hasCluster || noChromium)(
       const cluster = await servers.create({ partitions: 3, leaseMs: 30_000 });
       const nodes = [];
       // With the repository on one node, no rebalancing can move the task during the review.
-      for (const node of ['a', 'b', 'c'])
+      for (const node of ['a', 'b', 'c']) {
         nodes.push(
           await cluster.open(team(node === 'a' ? scene.top : scene.at('absent'), {}, { budget: { usd: 9 } }).definition, {
             node,
           }),
         );
+      }
       const api = await startApi({ cluster: { store: cluster.store, nats: cluster.nats } });
       const ui = await openConsole(api.urlAs('operator,approver'));
       try {

@@ -139,8 +139,9 @@ describe.skipIf(!hasCompose)('the Compose file (needs docker-compose)', () => {
     expect(nodes.map(({ environment }) => environment.SKEIN_NODE)).toEqual(['node-1', 'node-2', 'node-3']);
     expect(nodes.map(({ volumes }) => volumes[0].source)).toEqual(['node-1', 'node-2', 'node-3']);
     const { POSTGRES_USER: user, POSTGRES_PASSWORD: password, POSTGRES_DB: database } = services.postgres.environment;
-    for (const { environment } of nodes)
+    for (const { environment } of nodes) {
       expect(environment.SKEIN_STORE).toBe(`postgres://${user}:${password}@postgres:5432/${database}`);
+    }
     expect(Object.values(services).flatMap(({ ports = [] }) => ports)).toEqual([]);
   });
 });
@@ -183,8 +184,9 @@ describe.skipIf(!hasCluster)('with PostgreSQL and NATS, a node', () => {
     const node = await startAsInImage(cluster, container.args, variables);
     const get = (path, port = 'health') =>
       fetch(`http://127.0.0.1:${container.ports.find(({ name }) => name === port).containerPort}${path}`);
-    for (const { httpGet } of [container.startupProbe, container.livenessProbe, container.readinessProbe])
+    for (const { httpGet } of [container.startupProbe, container.livenessProbe, container.readinessProbe]) {
       await expect.poll(async () => (await get(httpGet.path, httpGet.port)).status).toBe(200);
+    }
     // As an ingress would ask.
     const headers = {
       host: 'desk.example.org',
@@ -199,8 +201,9 @@ describe.skipIf(!hasCluster)('with PostgreSQL and NATS, a node', () => {
     expect(link.fleet).toMatchObject({ partitions: 2, leaseMs: 60_000 });
     const metrics = await (await get('/metrics')).text();
     const { rules } = parse(read('deploy/alerts.yaml')).groups[0];
-    for (const name of rules.flatMap(({ expr }) => expr.match(/skein_\w+/g)))
+    for (const name of rules.flatMap(({ expr }) => expr.match(/skein_\w+/g))) {
       expect(metrics).toMatch(new RegExp(`^${name}[ {]`, 'm'));
+    }
     expect(JSON.parse(node.exec('doctor')).fit).toBe(true);
 
     node.child.kill('SIGTERM');

@@ -40,8 +40,9 @@ describe.skipIf(!hasCluster)('with PostgreSQL and NATS, the history of a cluster
       await cluster.balanced(2);
       link = await cluster.link();
       for (const n of [0, 1, 2, 3]) await nodes[n % 2].send(Order, { text: `customer ${n}` }, `order-${n}`);
-      for (const text of [`fail${ODD}`, `wait${ODD}`, `wait${LARGE}`])
+      for (const text of [`fail${ODD}`, `wait${ODD}`, `wait${LARGE}`]) {
         await nodes[0].send(Order, { text }, text.slice(0, 5).replace('\0', ''));
+      }
       await until(async () => (await count(link, "skein.messages WHERE state IN ('completed', 'failed', 'waiting')")) === 11);
     }, 120_000);
 
@@ -209,8 +210,9 @@ describe.skipIf(!hasCluster)('with PostgreSQL and NATS, the history of a cluster
     await node.close();
     expect(await verify(link)).toMatchObject({ sound: true, blobs: 1 });
     expect(await verify(keyless)).toMatchObject({ sound: true, blobs: 0, uncheckedBlobs: 1 });
-    for (const view of ['messages', 'dead_letters', 'costs', 'ledger'])
+    for (const view of ['messages', 'dead_letters', 'costs', 'ledger']) {
       expect(JSON.stringify(await link.database.query(`SELECT * FROM skein.${view}`))).not.toContain('acme');
+    }
   });
 
   it('includes the history of a migrated embedded fleet', async () => {

@@ -12,8 +12,9 @@ export function installRelease(project, file) {
   const [, installed, program] = /^(.*\/node_modules\/skein)\/(.*)$/.exec(realpathSync(released));
   const modules = join(project, 'node_modules');
   mkdirSync(modules, { recursive: true });
-  for (const name of readdirSync(join(CHECKOUT, 'node_modules')).filter((entry) => entry !== 'skein'))
+  for (const name of readdirSync(join(CHECKOUT, 'node_modules')).filter((entry) => entry !== 'skein')) {
     symlinkSync(join(CHECKOUT, 'node_modules', name), join(modules, name));
+  }
   cpSync(installed, join(modules, 'skein'), { recursive: true });
   cpSync(file, join(project, basename(file)));
   return join(modules, 'skein', program);

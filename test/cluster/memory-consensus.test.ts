@@ -25,8 +25,9 @@ async function machines(protocol, size, servers) {
     await memory.close();
     copyFileSync(seed, join(home, 'realm.seed'));
   }
-  for (const [i, home] of homes.entries())
+  for (const [i, home] of homes.entries()) {
     await (await openMemory({ home, host: `m${i}`, consensus: { protocol, members } })).close();
+  }
   const command = (i, args) => `exec skein memory ${args} --home ${homes[i]} --host m${i}`;
   const voters = [];
   const start = (i) => (voters[i] = project.start(command(i, 'vote'))).waitFor(/memory-voting/);

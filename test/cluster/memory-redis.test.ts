@@ -80,8 +80,9 @@ describe.skipIf(!hasRedis)('with Redis, memory replicas that are never open at t
     const id = await within({ ...a, redis: undefined, config: { retention: -86_400_000 } }, async (memory) => {
       const secret = await memory.learn({ text: 'the marimba code' });
       const counter = await memory.learn({ text: 'count' });
-      for (let i = 0; i < 11; i++)
+      for (let i = 0; i < 11; i++) {
         await Promise.all(Array.from({ length: 100 }, () => memory.revise(counter, { text: `count ${i}` })));
+      }
       await memory.settled({ cut: true });
       return secret;
     });

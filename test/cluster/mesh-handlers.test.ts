@@ -61,7 +61,8 @@ describe.skipIf(!hasCluster)('with PostgreSQL and NATS, a handler', () => {
       { tokens: 0, usd: 0.5 },
       { tokens: 1, usd: 0 },
     ]);
-    for (const tail of [`step act > act ${Switch.type}`, `step gather > gather ${Vote.type}`])
+    for (const tail of [`step act > act ${Switch.type}`, `step gather > gather ${Vote.type}`]) {
       await until(() => pathsOf(collector.spans).some((path) => path.endsWith(tail)));
+    }
   }, 180_000);
 });

@@ -154,10 +154,11 @@ describe.skipIf(!hasCluster || !hasRelease)('with PostgreSQL, NATS and the git h
 
     await upgrade('a');
     // The remaining nodes race for the root lease. If the old one has won, the lease is passed on.
-    if ((await until(root)) === 'c')
+    if ((await until(root)) === 'c') {
       await database.query(
         "UPDATE skein.mesh_root SET term = term + 1, session = (SELECT session FROM skein.cluster_node WHERE name = 'b')",
       );
+    }
     await check('new-root');
     expect(await root()).not.toBe('c');
 

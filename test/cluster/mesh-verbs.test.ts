@@ -14,7 +14,7 @@ describe.skipIf(!hasCluster)('with PostgreSQL and NATS, broadcast, ask and deleg
     const cluster = await servers.create({ leaseMs: 60_000, partitions: 1 });
     const [a, b] = [await cluster.open(definition, { node: 'a' }), await cluster.open(definition, { node: 'b' })];
     const tasks = [];
-    for (const [node, app] of Object.entries({ a, b }))
+    for (const [node, app] of Object.entries({ a, b })) {
       await joined(app, {
         members: Array.from({ length: 40 }, (_, i) => `worker-${i}`),
         offers: [Broadcast, Ask, Delegate],
@@ -23,6 +23,7 @@ describe.skipIf(!hasCluster)('with PostgreSQL and NATS, broadcast, ask and deleg
           return text === 'hang' ? once(signal, 'abort') : node;
         },
       });
+    }
     const place = clusterPlace(cluster);
     expect(await cli(place, 'broadcast', 'hi')).toMatchObject({ code: 0, received: 81, acknowledged: 1, unavailable: [] });
     expect(await cli(place, 'ask', 'where?', '--sample', '50')).toMatchObject({ answered: 50, groups: { length: 2 } });

@@ -63,7 +63,8 @@ describe.skipIf(!hasCluster)('with PostgreSQL and NATS, the on-call example', { 
       new RegExp(`ready as ${fix}; check test passed`),
       /approved ops\.intent\.release\.v1.*Looks right/,
       /learn returned/,
-    ])
+    ]) {
       expect(explanation.join('\n')).toMatch(part);
+    }
   });
 });

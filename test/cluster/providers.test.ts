@@ -134,8 +134,9 @@ describe.skipIf(!hasCluster)('with PostgreSQL and NATS configured like managed s
   it('a node refuses LATIN1, and works in SQL_ASCII', async () => {
     const cluster = await servers.create({ leaseMs: 20_000 });
     const admin = await connect(cluster.store);
-    for (const name of ['latin1', 'sql_ascii'])
+    for (const name of ['latin1', 'sql_ascii']) {
       await admin.query(`CREATE DATABASE ${name} ENCODING '${name}' TEMPLATE template0`);
+    }
     await expect(cluster.open(hello, { store: servers.postgres.urlOf('latin1') })).rejects.toThrow(/encoding LATIN1.*-E UTF8/);
     await expectGreetings(await cluster.open(hello, { store: servers.postgres.urlOf('sql_ascii') }));
   });

@@ -128,8 +128,9 @@ describe.skipIf(!hasCluster)('with PostgreSQL and NATS, a region with its own da
     expect(filesWithMarker(cluster.homeOf('us'))).toEqual([]);
 
     const leaking = clinic({ agents: [...agents, shard('anywhere', { offers: [Fix] }, work)] });
-    for (const node of [inEu, { labels: US }])
+    for (const node of [inEu, { labels: US }]) {
       await expect(cluster.open(leaking, node)).rejects.toThrow(/region eu has its own database.*shard anywhere/);
+    }
   });
 
   it("keeps its agents' data out of the main database and other regions, even when a node is lost with its disk", async () => {

@@ -147,8 +147,9 @@ describe.skipIf(!hasCluster || released === undefined)('with SKEIN_TEST_RELEASED
         return result.counts.committed === kiosks.length;
       });
       await until(() => members.every(({ output }) => output.includes(`version ${version}\n`)));
-      for (const { output } of members)
+      for (const { output } of members) {
         expect(output.match(/^version \d+$/gm)).toEqual([...new Set(output.match(/^version \d+$/gm))]);
+      }
     };
 
     const orders = [];

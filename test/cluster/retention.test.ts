@@ -58,7 +58,7 @@ describe.skipIf(!hasCluster)('with PostgreSQL and NATS, history retention', { ti
     await away.close();
     const [{ length }] = await place.query('SELECT ledger_length::integer AS length FROM skein.host');
     const app = await place.cluster.open(shop, { node: 'a' });
-    for (let n = 0; n < 10; n++) await app.call(Note, {}); // oxlint-disable-line no-await-in-loop
+    for (let n = 0; n < 10; n++) await app.call(Note, {});
     await app.settled();
     await until(async () => (await count(`skein.ledger_entry WHERE index < ${length + 40}`)) < 20);
     await (await place.cluster.open(shop, { node: 'b' })).close();

@@ -86,10 +86,11 @@ describe.skipIf(!hasCluster || noChromium)(
 
     it('offers its filters in the CLI too', async () => {
       const id = await order(app, 'cart-e', 'wait');
-      for (const where of [remote(cluster), on(cluster, 'a')])
+      for (const where of [remote(cluster), on(cluster, 'a')]) {
         await expect
           .poll(async () => (await skein(cluster, ['messages', 'cart-e', ...where])).json.messages, PATIENT)
           .toMatchObject([{ id }]);
+      }
       const all = ['--all', '--yes', ...remote(cluster)];
       expect((await skein(cluster, ['cancel', '--key', 'cart-e', ...all])).json).toMatchObject({ cancelled: [id] });
       expect((await skein(cluster, ['dlq', 'retry', '--key', 'cart-c', ...all])).json.retried).toHaveLength(1);

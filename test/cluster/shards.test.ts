@@ -151,12 +151,14 @@ describe.skipIf(!hasCluster)('with PostgreSQL and NATS, shards', { timeout: 300_
     const spans = collector.spans.filter((span) => span.trace === trace);
     const paths = pathsOf(spans);
     expect(paths.filter((path) => !path.startsWith(`${parent} > send ${Fix.type}`))).toEqual([]);
-    for (const name of ['eu', 'standby'])
-      for (const end of [`step award to ${name}`, `invoke_agent ${name} > step begin`])
+    for (const name of ['eu', 'standby']) {
+      for (const end of [`step award to ${name}`, `invoke_agent ${name} > step begin`]) {
         expect(
           paths.filter((path) => path.endsWith(`process ${Fix.type} > ${end}`)),
           paths.join('\n'),
         ).toHaveLength(1);
+      }
+    }
     expect(spans.filter(({ error }) => error !== null).map(({ name }) => name)).toEqual(Array(3).fill('invoke_agent eu'));
     expect(spans.reduce((usd, { attributes }) => usd + (attributes['skein.usage.usd'] ?? 0), 0)).toBe(2);
   });

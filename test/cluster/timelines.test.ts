@@ -233,8 +233,9 @@ function timelineTests(open) {
     await waits(id, { kind: 'stopped' }, { kind: 'halt' });
     const client = await connectFleet({ ...address, name: 'jobs', queueWhenDown: true });
     const queued = await client.send(contracts.plain, { key: 'late', who: 'ada' });
-    for (const answer of [await timeline(queued.id), await explain(queued.id)])
+    for (const answer of [await timeline(queued.id), await explain(queued.id)]) {
       expect(JSON.stringify(answer)).toContain('waits for it to be started');
+    }
   });
 }
 

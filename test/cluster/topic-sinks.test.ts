@@ -163,11 +163,12 @@ describe.skipIf(!hasCluster)('with PostgreSQL and NATS, a sink', { timeout: 180_
       const sinks = ['late', 'fast'].map((subject) => ({ nats, subject, name: subject }));
       const { cluster, running } = await deploy(mode, shop(sinks, { keepOutputs: 2 }));
       const sent = Array.from({ length: 600 }, (_, i) => `k${i}`);
-      for (let i = 0; i < sent.length; i += 100)
+      for (let i = 0; i < sent.length; i += 100) {
         await running.call(
           Go,
           sent.slice(i, i + 100).map((key) => row(key)),
         );
+      }
       await until(async () => (await keys('fast')).length === 600 && (await gauge(running, 'skein_connector_lag')) === 600);
       expect(await gauge(running, 'skein_connector_failing')).toBe(1);
       expect(await until(() => gauge(running, 'skein_store_bytes'))).toBeGreaterThan(10_000);
@@ -257,8 +258,9 @@ describe.skipIf(!hasKafka)('with Kafka, a sink', { timeout: 180_000 }, () => {
     const consumer = await client('Consumer', { groupId: `test-${crypto.randomUUID()}` });
     const count = Number((await consumer.listOffsets({ topics: [topic] })).get(topic).reduce((a, b) => a + b));
     const records = [];
-    for await (const { key, partition } of await consumer.consume({ topics: [topic], mode: 'earliest', maxWaitTime: 200 }))
+    for await (const { key, partition } of await consumer.consume({ topics: [topic], mode: 'earliest', maxWaitTime: 200 })) {
       if (records.push([String(key), partition]) === count) break;
+    }
     return records;
   }
 

@@ -71,12 +71,13 @@ describe.skipIf(!hasCluster || !hasKafka)('with PostgreSQL and NATS, and with Ka
       await Promise.all([
         ...numbers.filter((n) => n % 2 === 1).map((n) => client.records.publish('in', encode(n), { timeout: 120_000 })),
         (async () => {
-          for (const [partition, part] of even)
+          for (const [partition, part] of even) {
             await broker.produceTo(
               'in',
               partition,
               part.map((n) => ({ value: encode(n) })),
             );
+          }
         })(),
       ]);
     };

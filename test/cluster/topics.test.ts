@@ -188,7 +188,7 @@ describe.skipIf(!hasCluster)('with PostgreSQL and NATS, topics', () => {
     180_000,
   );
 
-  if (SOAK && hasKafka)
+  if (SOAK && hasKafka) {
     it('continue from Kafka after a node has left and the broker has restarted, and retry an invalid record', async () => {
       const broker = await startKafka();
       onTestFinished(() => broker.stop());
@@ -210,6 +210,7 @@ describe.skipIf(!hasCluster)('with PostgreSQL and NATS, topics', () => {
       await until(() => seen.length >= 3);
       expect(sorted(seen)).toEqual([1, 1.5, 2]);
     }, 300_000);
+  }
 });
 
 it('a source reports the gap in the outputs of another fleet, and continues', async () => {
@@ -296,7 +297,7 @@ describe.skipIf(!hasKafka)('with Kafka', () => {
     180_000,
   );
 
-  if (SOAK)
+  if (SOAK) {
     it('a source waits for its topic, and reports what is deleted while its queue is full', async () => {
       const [seen, gate] = [[], Promise.withResolvers()];
       const slow = agent('slow', { inputs: [Done] }, ({ n }) => gate.promise.then(() => void seen.push(n)));
@@ -304,11 +305,12 @@ describe.skipIf(!hasKafka)('with Kafka', () => {
       const audit = await embed(fleet({ name: 'audit', agents: [slow], sources }), newProject().homeOf('a'));
       expect(await until(() => problems(audit))).toMatch(/unknown topic/i);
       await broker.createTopic('long');
-      for (let from = 0; from < 12_000; from += 600)
+      for (let from = 0; from < 12_000; from += 600) {
         await broker.produce(
           'long',
           Array.from({ length: 600 }, (_, i) => `{"n":${from + i}}`.padEnd(2000)),
         );
+      }
       await until(async () => (await audit.status()).pressed);
       await broker.deleteRecords('long', 4000n);
       gate.resolve();
@@ -318,6 +320,7 @@ describe.skipIf(!hasKafka)('with Kafka', () => {
       expect(seen.length).toEqual(8000 + Number(first));
       expect(new Set(seen).size).toEqual(seen.length);
     }, 180_000);
+  }
 
   // The last test, because it stops the broker.
   it('a source and a sink neither lose nor duplicate records when their process is killed', async () => {

@@ -79,10 +79,11 @@ describe.skipIf(!hasCluster)('with PostgreSQL and NATS, a rolling upgrade', { ti
     const { cluster, database, writeOld } = await setUp();
     await writeOld(undefined);
     const agents = [shard('fix', { offers: [Tell], instances: { max: 2 } }, () => null), person('desk', { offers: [Ask] })];
-    for (const one of agents)
+    for (const one of agents) {
       await expect(cluster.open(fleet({ name: 'shop', agents: [one] }))).rejects.toThrow(
         new RegExp(`${one.plan.name} .*: upgrade every node first`),
       );
+    }
     expect(await database.query("SELECT name FROM skein.cluster_node WHERE fleet = 'shop'")).toEqual([{ name: 'old' }]);
     await removeNode(database, 'shop', 's');
     const app = await cluster.open(fleet({ name: 'shop', agents }));

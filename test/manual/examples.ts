@@ -198,8 +198,9 @@ function writeFile(path: string, text: string): void {
 function commandOf(example: Block | string, cwd: string, name: string): string[] {
   if (typeof example === 'string') return ['bash', '-e', '-c', example, name];
   if (['sh', 'bash', 'shell'].includes(example.language)) return commandOf(example.text, cwd, name);
-  if (!['ts', 'typescript', 'js'].includes(example.language))
+  if (!['ts', 'typescript', 'js'].includes(example.language)) {
     throw new Error(`cannot run a block of language "${example.language}"`);
+  }
   const file = example.file ?? `${name}.ts`;
   writeFile(join(cwd, file), example.text);
   return [process.execPath, file];
@@ -241,7 +242,6 @@ function launch([program, ...args]: string[], cwd: string, env: Record<string, s
         const match = pattern.exec(stdout) ?? pattern.exec(stderr);
         if (match !== null) return match;
         if (exited) throw new Error(`the example ended without printing ${pattern}:\n${stdout}${stderr}`);
-        // oxlint-disable-next-line no-await-in-loop -- polling
         await sleep(25);
       }
     },

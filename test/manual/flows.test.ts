@@ -39,7 +39,6 @@ it('halts a running flow from another process, and resumes it without losing a m
   expect(await succeeds(project, shell('skein halt'))).toContain('halt/1');
   const halted = await status();
   let later = halted;
-  // oxlint-disable-next-line no-await-in-loop -- polls until the program has queued several more messages
   while (later.waiting < halted.waiting + 4) later = await sleep(250).then(status);
   expect(later.done).toBe(halted.done);
 

@@ -46,7 +46,6 @@ export async function followGuide(address: string, project: Project, options: Gu
   try {
     for (const [i, block] of blocks.entries()) {
       if (isOutput(block) && i > 0 && !isOutput(blocks[i - 1]!)) continue; // compared with the block before it
-      // oxlint-disable-next-line no-await-in-loop -- a guide's steps depend on each other
       await step(block, blocks.slice(i + 1), shell, options).catch((error: unknown) => {
         throw new Error(`${address}, "${block.heading}":\n${block.text}\n${(error as Error).message}`, { cause: error });
       });
@@ -70,12 +69,14 @@ async function step(block: Block, later: readonly Block[], shell: Shell, options
     shell.write(block.file, block.text);
     if (expected !== undefined) return execute(`node '${block.file}'`, block, expected, shell);
     const name = block.file.split('/').at(-1)!;
-    if (PROGRAMS.has(block.language) && !later.some(({ text }) => text.includes(name)))
+    if (PROGRAMS.has(block.language) && !later.some(({ text }) => text.includes(name))) {
       throw new Error(`no later example uses ${block.file}`);
+    }
   } else if (block.language === 'sh') await execute(block.text, block, expected, shell);
   else if (from === undefined || expected !== undefined) throw new Error('nothing runs this block');
-  else if (!oneLine(readFileSync(new URL(`../../${from}`, import.meta.url), 'utf8')).includes(oneLine(block.text)))
+  else if (!oneLine(readFileSync(new URL(`../../${from}`, import.meta.url), 'utf8')).includes(oneLine(block.text))) {
     throw new Error(`${from} does not contain this excerpt`);
+  }
 }
 
 async function execute(command: string, block: Block, expected: string | undefined, shell: Shell): Promise<void> {
@@ -88,11 +89,9 @@ async function execute(command: string, block: Block, expected: string | undefin
   const deadline = Date.now() + (retry === undefined ? 0 : RETRY_MS);
   for (;;) {
     try {
-      // oxlint-disable-next-line no-await-in-loop -- polling
       return compare(expected, await shell.run(command), Number(exit));
     } catch (error) {
       if (Date.now() >= deadline) throw error;
-      // oxlint-disable-next-line no-await-in-loop -- polling
       await sleep(250);
     }
   }
@@ -104,8 +103,9 @@ function compare(expected: string | undefined, { code, stdout, stderr }: Result,
   if (code !== wanted) throw new Error(`ended with ${code}, not ${wanted}:\n${printed}`);
   if (expected === undefined) return;
   const missing = missingLine(expected, printed);
-  if (missing !== undefined && missingLine(expected, stripVTControlCharacters(stderr + stdout)) !== undefined)
+  if (missing !== undefined && missingLine(expected, stripVTControlCharacters(stderr + stdout)) !== undefined) {
     throw new Error(`did not print "${missing}":\n${printed}`);
+  }
 }
 
 /**

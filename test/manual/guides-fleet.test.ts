@@ -75,8 +75,9 @@ test.skipIf(!hasCurl)(
   async () => {
     const model = await modelServer(supportModel);
     const project = scratchProject();
-    for (const name of ['ai', 'zod', '@ai-sdk', '@hono', '@openai'])
+    for (const name of ['ai', 'zod', '@ai-sdk', '@hono', '@openai']) {
       symlinkSync(join(import.meta.dirname, '../../node_modules', name), join(project.directory, '../node_modules', name));
+    }
     const port = String(await freePort());
     await followGuide('docs/guides/llm-agents.md', project, {
       env: { PORT: port },

@@ -15,7 +15,6 @@ it('checks, activates and explains the policy of the reference', async () => {
   for (const name of ['alice', 'bob']) {
     const pem = generateKeyPairSync('ed25519').privateKey.export({ type: 'pkcs8', format: 'pem' });
     writeFileSync(join(project.env.HOME!, `${name}.pem`), pem, { mode: 0o600 });
-    // oxlint-disable-next-line no-await-in-loop -- two keys
     const { publicKey } = JSON.parse((await project.run(`skein operators key ~/${name}.pem`)).stdout);
     reviewers.push({ name, key: publicKey });
   }

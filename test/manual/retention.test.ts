@@ -32,7 +32,7 @@ it('explains, backs up, prunes, verifies and restores a flow outside git', async
     ['skein prune shpo --older-than 1d', 'hosts: fleet/shop'],
     ['skein restore ../shop.backup --replace --home .', 'is not a state directory'],
   ]) {
-    const { code, stdout, stderr } = await project.run(command); // oxlint-disable-line no-await-in-loop
+    const { code, stdout, stderr } = await project.run(command);
     expect(code === 0).toBe(false);
     expect(stdout + stderr).toEqual(expect.stringContaining(words));
   }

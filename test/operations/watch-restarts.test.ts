@@ -159,9 +159,10 @@ it('a pull request of release 0.3.0 is merged without another attempt', async ({
   await annotate('a real run checks the update');
   const directory = temporaryDirectory('watch');
   const files = JSON.parse(brotliDecompressSync(readFileSync(new URL('../fixtures/watch-0.3.0.json.br', import.meta.url))));
-  for (const [path, content] of Object.entries(files))
+  for (const [path, content] of Object.entries(files)) {
     if (content === null) mkdirSync(join(directory, path), { recursive: true, mode: 0o700 });
     else writeFileSync(join(directory, path), content, { encoding: 'latin1', mode: 0o600 });
+  }
   const world = { top: join(directory, 'repo'), origin: join(directory, 'origin.git') };
   const { local, open, reaches, notes } = service(world, { merge: true });
   local.pulls.set(2, { branch: 'skein/ticket-1', comments: [{ id: 'c1', at: 1, authors: ['owner'], text: 'One more' }] });

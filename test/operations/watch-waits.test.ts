@@ -51,8 +51,9 @@ exit 1`;
   const limited = [ticket('claude'), ticket('claude')];
   await opened(definition);
   const reset = new Date(resetsAt * 1000).toISOString().slice(0, 16).replace('T', ' ');
-  for (const id of limited)
+  for (const id of limited) {
     await expect.poll(() => summary(id)).toBe(`waiting for the usage limit of claude, which resets at ${reset} UTC`);
+  }
   const other = ticket('script');
   await expect.poll(() => summary(other)).toBe('in review');
   expect(readFileSync(at('calls'), 'utf8')).toBe('call\n');

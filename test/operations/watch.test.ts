@@ -133,6 +133,7 @@ test('a configuration that would fail every ticket is refused at startup', async
     ['watch: { tickets: tasks.md, merge: true }', 'skein watch --agent script', 4, /needs a "forge"/],
     ['forge: gitea', 'skein watch --agent script', 4, /names nobody/],
     ['forge: gitea\nwatch: { people: [a] }', 'skein watch --agent script', 4, /no remote "origin"/],
-  ])
+  ]) {
     expect((await documentOf(repository('- [ ] A task', watch), command, exit)).what).toMatch(expected);
+  }
 });

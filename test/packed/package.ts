@@ -48,9 +48,9 @@ export async function installPacked(): Promise<Installed> {
   const home = temporaryDirectory('packed');
   const source = snapshot(join(home, 'source'));
   const prefix = (await hasRegistry(home)) ? join(home, 'global') : null;
-  if (prefix !== null)
+  if (prefix !== null) {
     await npm(home, ['install', '--global', '--prefix', prefix, ...QUIET, `git+${pathToFileURL(source).href}`]);
-  else {
+  } else {
     symlinkSync(join(HERE, 'node_modules'), join(source, 'node_modules'));
     await npm(source, ['run', 'prepack']);
   }
@@ -89,8 +89,9 @@ export async function packInto(directory: string): Promise<string> {
 /** A repository whose only commit is this working tree, uncommitted changes included. */
 function snapshot(top: string): string {
   const listed = ['-c', 'safe.directory=*', 'ls-files', '-z', '--cached', '--others', '--exclude-standard'];
-  for (const path of git(HERE, ...listed).split('\0'))
+  for (const path of git(HERE, ...listed).split('\0')) {
     if (path !== '' && existsSync(join(HERE, path))) cpSync(join(HERE, path), join(top, path), { recursive: true });
+  }
   if (!SOAK) shortenBuild(top);
   for (const args of [
     ['init', '-q'],
@@ -98,8 +99,9 @@ function snapshot(top: string): string {
     ['config', 'pack.window', '0'],
     ['add', '-A'],
     ['commit', '-q', '-m', 'snapshot'],
-  ])
+  ]) {
     git(top, ...args);
+  }
   return top;
 }
 
@@ -138,11 +140,13 @@ function unpack(file: string, app: string): void {
   const { packages } = JSON.parse(readFileSync(join(HERE, 'package-lock.json'), 'utf8')) as {
     packages: Record<string, { dev?: true; devOptional?: true; optional?: true }>;
   };
-  for (const [path, { dev, devOptional, optional }] of Object.entries(packages))
+  for (const [path, { dev, devOptional, optional }] of Object.entries(packages)) {
     if (path !== '' && !dev && !devOptional && !optional) cpSync(join(HERE, path), join(app, path), { recursive: true });
+  }
   chmodSync(join(into, 'dist/surfaces/cli/bin.js'), 0o755);
-  if (!existsSync(join(modules, '.bin', 'skein')))
+  if (!existsSync(join(modules, '.bin', 'skein'))) {
     symlinkSync('../skein/dist/surfaces/cli/bin.js', join(modules, '.bin', 'skein'));
+  }
 }
 
 /**

@@ -134,9 +134,11 @@ describe('what is published', () => {
       exports: Record<string, string | Record<string, string>>;
       bin: Record<string, string>;
     };
-    for (const [door, way] of Object.entries(exports))
-      for (const [condition, path] of Object.entries(typeof way === 'string' ? { default: way } : way))
+    for (const [door, way] of Object.entries(exports)) {
+      for (const [condition, path] of Object.entries(typeof way === 'string' ? { default: way } : way)) {
         if (condition !== 'skein-source') expect(existsSync(join(skein.package, path)), `${door} ${condition}`).toBe(true);
+      }
+    }
     expect(Object.values(bin).filter((path) => !existsSync(join(skein.package, path)))).toEqual([]);
   });
 });
@@ -203,8 +205,9 @@ describe('in the project of an application', () => {
     buildSync({ ...bundle, format: 'cjs', outfile: join(cwd, 'out/server.cjs') });
     // Express requires Node's modules in a way that no ESM bundle supports.
     buildSync({ ...bundle, format: 'esm', outfile: join(cwd, 'out/server.mjs'), external: ['express'] });
-    for (const file of ['server.mjs', 'out/server.cjs', 'out/server.mjs'])
+    for (const file of ['server.mjs', 'out/server.cjs', 'out/server.mjs']) {
       expect(node(temporaryDirectory('elsewhere'), join(cwd, file)), file).toBe('hono: hello, express: hello\n');
+    }
   });
 
   it('the declarations of every entry point refer only to declarations that are published', () => {

@@ -15,8 +15,9 @@ it.skipIf(!hasRelease)('lists every public name of the latest release in the git
   execFileSync('sh', ['-c', `git archive ${RELEASE} src schema tools package.json | tar -x -C "$0"`, release]);
   symlinkSync(resolve('node_modules'), join(release, 'node_modules'));
   // A release that has the generator keeps its own, which fits its layout.
-  for (const path of ['tools/public-names', 'tools/public-names.ts'])
+  for (const path of ['tools/public-names', 'tools/public-names.ts']) {
     cpSync(path, join(release, path), { recursive: true, force: false });
+  }
   const list = join(release, NAMES_FILE);
   mkdirSync(dirname(list), { recursive: true });
   writeFileSync(list, '');

@@ -51,10 +51,11 @@ export function call(
     });
     const killer = setTimeout(() => child.kill('SIGKILL'), HANGS_MS);
     const said = { stdout: '', stderr: '' };
-    for (const name of ['stdout', 'stderr'] as const)
+    for (const name of ['stdout', 'stderr'] as const) {
       child[name].setEncoding('utf8').on('data', (text: string) => {
         said[name] += text;
       });
+    }
     child.once('error', reject);
     child.once('close', (code) => {
       clearTimeout(killer);
@@ -78,10 +79,11 @@ export function snapshotUserFiles(top: string): Record<string, string> {
       const path = join(directory, entry.name);
       if (path === '.skein' || path === '.git') continue;
       if (entry.isDirectory()) walk(path);
-      else
+      else {
         found[path] = entry.isSymbolicLink()
           ? readlinkSync(join(top, path))
           : `${lstatSync(join(top, path)).mode} ${hash(join(top, path))}`;
+      }
     }
   };
   walk('');

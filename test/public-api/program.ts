@@ -2,7 +2,6 @@
  * A program that embeds Skein and catches every error of its own calls: `program.ts SCENARIO SUBJECT SEED CALLS`. It prints what
  * would have ended it anyway, as JSON.
  */
-/* oxlint-disable no-await-in-loop -- one call at a time, so that a crash has one cause */
 import { appendFileSync, rmSync, writeSync } from 'node:fs';
 import { createServer } from 'node:http';
 import type { AddressInfo } from 'node:net';
@@ -40,8 +39,9 @@ let lastCall = '';
 let homes = 0;
 
 const describe = (error: unknown) => errorMessage(error).slice(0, 300);
-for (const event of ['uncaughtException', 'unhandledRejection'] as const)
+for (const event of ['uncaughtException', 'unhandledRejection'] as const) {
   process.on(event, (error: unknown) => report.crashes.push(`${lastCall}: ${describe(error)}`));
+}
 
 async function attempt(name: string, label: string, call: () => unknown, ms = PATIENCE_MS): Promise<Ending> {
   lastCall = `${name}(${label})`;
@@ -52,8 +52,9 @@ async function attempt(name: string, label: string, call: () => unknown, ms = PA
   const ending = await Promise.race([called, new Promise<null>((resolve) => (timer = setTimeout(resolve, ms, null)))]);
   clearTimeout(timer);
   await nextTurn();
-  if (ending !== null && 'error' in ending && isUnclear(ending.error))
+  if (ending !== null && 'error' in ending && isUnclear(ending.error)) {
     report.unclear[name] ??= `${label}: ${describe(ending.error)}`;
+  }
   return ending;
 }
 
@@ -105,8 +106,9 @@ const SCENARIOS: Record<string, () => Promise<void>> = {
   async functions() {
     for (const [name, example] of Object.entries(FUNCTIONS)) await storm(name, api[name]!, example(), 4 * Number(count));
     for (const name of ['check', 'explain', 'parse'] as const) await storm(name, Note[name] as never, [{ key: 1, body: 2 }], 200);
-    for (const [name, value] of Object.entries(deprecated))
+    for (const [name, value] of Object.entries(deprecated)) {
       if (typeof value === 'function' && !(name in OMITTED)) await storm(name, value as never, INERT_CALL, 6);
+    }
   },
 
   /** What opens with a hostile option is also used, because that is when many options are first read. */
@@ -135,9 +137,11 @@ const SCENARIOS: Record<string, () => Promise<void>> = {
         methods[name] ?? UNKNOWN_CALL.slice(0, target[name]!.length || 1),
         calls,
       );
-    for (const name of names)
-      if (!CLOSING.has(name))
+    for (const name of names) {
+      if (!CLOSING.has(name)) {
         await stormOf(name, name in methods ? 4 * Number(count) : 2 + (Number(count) / 3) * target[name]!.length);
+      }
+    }
     await mustSucceed(subject, 'a valid call after the others', () => firstCall(target));
     for (const name of names) if (CLOSING.has(name)) await stormOf(name, 4);
     await close(target);
@@ -200,8 +204,9 @@ const SCENARIOS: Record<string, () => Promise<void>> = {
       openRuns: () => target.halt!(...argumentsOf(methods.halt!)),
     };
     const write = writes[subject] ?? ((n: number) => target.send!(Note, { key: n, body: text(n) }));
-    for (let n = 0; n < 200 && report.rejections.length < 4 && report.broken.length === 0; n++)
+    for (let n = 0; n < 200 && report.rejections.length < 4 && report.broken.length === 0; n++) {
       note(await attempt(subject, `write ${n} on a full disk`, () => write(n), VALID_MS));
+    }
     await close(target);
     for (const [home, given] of Object.entries({ 'disk/home': args, 'disk/fresh': fresh })) {
       const opened = await attempt(subject, `${home} on a full disk`, () => open(given, home), VALID_MS);

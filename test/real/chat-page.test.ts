@@ -41,8 +41,9 @@ async function application(file, cwd, env) {
 function starterProject() {
   const cwd = newHome();
   mkdirSync(join(cwd, 'node_modules'));
-  for (const name of ['ai', 'zod', '@ai-sdk', '@hono'])
+  for (const name of ['ai', 'zod', '@ai-sdk', '@hono']) {
     symlinkSync(join(CHECKOUT, 'node_modules', name), join(cwd, 'node_modules', name));
+  }
   symlinkSync(CHECKOUT, join(cwd, 'node_modules/skein'));
   writeFileSync(join(cwd, 'package.json'), '{ "type": "commonjs" }');
   const argv = [BIN, 'init', '--chat'];

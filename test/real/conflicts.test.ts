@@ -31,8 +31,9 @@ it.skipIf(!hasClaude)('Claude Code resolves a conflict in its own work (needs ro
   await using machine = await isolatedMachine({ uid: NOBODY, files });
   const read = { read: 'stock.js' };
   machine.model.script = (request) => {
-    if (request.prompt.includes(RESOLVE))
+    if (request.prompt.includes(RESOLVE)) {
       return inOrder(read, { write: 'stock.js', content: stock('apples', 'pears') }, { run: 'node --test' })(request);
+    }
     const fruit = /Task (\w+):/.exec(request.prompt)![1]!;
     return inOrder(
       read,

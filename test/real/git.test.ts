@@ -58,8 +58,9 @@ it.skipIf(!has('git-crypt'))('with git-crypt: the agent sees clear text and the 
 
 async function expectSigned(configure: (top: string) => void): Promise<void> {
   const b = await twoTasks();
-  for (const setting of ['user.name Ada', 'user.email ada@example.org', 'commit.gpgSign true'])
+  for (const setting of ['user.name Ada', 'user.email ada@example.org', 'commit.gpgSign true']) {
     sh(b.top, 'config', ...setting.split(' '));
+  }
   configure(b.top);
   expect(await land(b)).toMatchObject({ notes: [expect.stringContaining('every commit is signed')] });
   expect(execFileSync('git', ['log', '--format=%G? %an %cn', `${b.base}..`], { cwd: b.top }).toString()).toBe(

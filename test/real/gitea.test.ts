@@ -33,8 +33,9 @@ describe.skipIf(!hasGitea)('with Gitea', () => {
     for (let page = 1; ; page++) {
       const reviews = await users.Ada.api('GET', `${repository.path}/pulls/${number}/reviews?page=${page}`);
       if (reviews.length === 0) return all;
-      for (const { id } of reviews)
+      for (const { id } of reviews) {
         all.push(...(await users.Ada.api('GET', `${repository.path}/pulls/${number}/reviews/${id}/comments`)));
+      }
     }
   };
   /** Attaches a file to a comment, and links to it as Gitea's editor does. */
@@ -216,8 +217,9 @@ describe.skipIf(!hasGitea)('with Gitea', () => {
         ['write:repository', 'write:issue'],
       ],
       [['write:issue'], ['read:user', 'write:repository']],
-    ])
+    ]) {
       expect(await missing({ GITEA_TOKEN: await tokenWith(...scopes) })).toEqual(expected);
+    }
     expect(await missing({ SKEIN_FORGE_REPOSITORY: 'Ada/absent' })).toEqual(['write access to Ada/absent']);
   });
 
@@ -307,8 +309,9 @@ agents: { script: { command: sh agent.sh, price: 1 } }\n`;
         `pulls/${number}/reviews/${review}/comments`,
         `issues/${number}/timeline`,
         `issues/${number}/timeline?page=2`,
-      ])
+      ]) {
         texts.push(...((await bob.api('GET', `${place.path}/${path}`)) ?? []));
+      }
       const targets = new Set(texts.filter(({ body }) => body === 'Edit me').map((each) => each.id));
       expect(targets.size).toBe(4);
       await delay(1000); // Gitea's times have whole seconds

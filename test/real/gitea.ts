@@ -157,8 +157,9 @@ export class GiteaRepository {
   }
 
   async #labelId(name: string): Promise<number> {
-    if (!this.#labels.has(name))
+    if (!this.#labels.has(name)) {
       this.#labels.set(name, this.owner.api('POST', `${this.path}/labels`, { name, color: '#336699' }));
+    }
     return (await this.#labels.get(name)!).id;
   }
 }
@@ -174,8 +175,9 @@ export async function startGitea(settings = ''): Promise<Gitea> {
   const config = join(top, 'app.ini');
   mkdirSync(join(top, 'data'));
   mkdirSync(join(top, 'hooks'));
-  for (const name of ['pre-receive', 'update', 'post-receive', 'proc-receive'])
+  for (const name of ['pre-receive', 'update', 'post-receive', 'proc-receive']) {
     writeFileSync(join(top, 'hooks', name), HOOK, { mode: 0o755 });
+  }
   writeFileSync(config, `${configuration(top, port)}\n${settings}\n`);
   // GOGC trades memory for CPU time, in the server and in its hooks.
   const env = { PATH: process.env.PATH, HOME: top, USER: userInfo().username, GITEA_WORK_DIR: top, GOGC: '400' };
@@ -234,8 +236,9 @@ export async function startGitea(settings = ''): Promise<Gitea> {
     async repository(owner, name, { writers = [], isEmpty = false, isPrivate = false } = {}) {
       await owner.api('POST', '/user/repos', { name, auto_init: !isEmpty, default_branch: 'main', private: isPrivate });
       const repository = new GiteaRepository(url, owner, name);
-      for (const writer of writers)
+      for (const writer of writers) {
         await owner.api('PUT', `${repository.path}/collaborators/${writer.name}`, { permission: 'write' });
+      }
       return repository;
     },
     [Symbol.asyncDispose]: dispose,

@@ -67,8 +67,9 @@ async function nodeUser(files: Record<string, string>) {
     ['a', '2.0.0'],
     ['b', '1.0.0'],
     ['c', '1.0.0'],
-  ])
+  ]) {
     await publish(name!, version!);
+  }
   /** Fills the user's cache from another project. */
   const cache = async (command: string): Promise<void> => {
     await writeFiles(user.home, { 'other/package.json': '{}' });
@@ -89,7 +90,7 @@ const loads = (name: string): string => `node -p "try { require('${name}') } cat
 
 describe.each(['npm', 'pnpm', 'yarn'])('%s', (manager) => {
   // The next test also has pnpm and Yarn install offline.
-  if (SOAK || manager === 'npm')
+  if (SOAK || manager === 'npm') {
     it.skipIf(!has(manager))(`installs changed dependencies with ${manager}, offline where the cache has them`, async () => {
       const user = await nodeUser({ 'package.json': app({ a: '1.0.0' }) });
       await user.sh(`${manager} install`);
@@ -119,6 +120,7 @@ describe.each(['npm', 'pnpm', 'yarn'])('%s', (manager) => {
       expect((await user.checkout({ 'package.json': app({ nothing: '1.0.0' }) }, { online: true })).problem?.kind).toBe('broken');
       expect(await user.sh(listing)).toBe(before);
     });
+  }
 
   it.skipIf(!has(manager))(`keeps the packages of a ${manager} workspace pointing into the checkout`, async () => {
     const sibling = { lib: manager === 'pnpm' ? 'workspace:*' : '*' };

@@ -64,8 +64,9 @@ describe.skipIf(!existsSync(join(VERSIONS, 'ready')))('runner events (needs the 
 
     it('come from Mocha', async () => {
       const at = project({ 'test/b.test.js': FLAKY });
-      for (const flags of ['--retries 1', '--parallel -j 2', '--no-warnings -g "s a"'])
+      for (const flags of ['--retries 1', '--parallel -j 2', '--no-warnings -g "s a"']) {
         await expectSameAsText(at, `mocha ${flags}`);
+      }
       expect((await at.check('mocha --retries 1 --bail -R dot')).report.unreached).toEqual(['s > d']);
       at.write({ 'test/z.test.js': `describe.only('h', () => { before(${FAIL}); it('e', () => {}); });` });
       expect((await at.check('mocha')).report.unreached).toEqual(['h > e']);

@@ -22,7 +22,6 @@ describe.skipIf(!hasLlama)('KV-cache admission at a real model server (needs lla
     server = spawn('llama-server', args, { cwd: directory, stdio: 'ignore' });
     address = `http://127.0.0.1:${port}`;
     const isUp = () => fetch(`${address}/health`).then(({ ok }) => ok, () => false); // prettier-ignore
-    // oxlint-disable-next-line no-await-in-loop -- until the model is loaded
     while (server.exitCode === null && !(await isUp())) await new Promise((resolve) => setTimeout(resolve, 100));
   }, 120_000);
   afterAll(() => {
@@ -88,8 +87,9 @@ describe.skipIf(!hasLlama)('KV-cache admission at a real model server (needs lla
     const both = (path: string) => Promise.all([models.address, address].map(async (at) => (await post(at, path, body)).json()));
     for (const [ours, direct] of await Promise.all(
       ['/v1/messages/count_tokens', '/tokenize', '/detokenize', '/apply-template', '/v1/rerank'].map(both),
-    ))
+    )) {
       expect(ours).toEqual(direct);
+    }
     expect(models.servers()).toMatchObject([{ promptTokens: 0, failed: 0 }]);
     const statuses = ['/completion', '/chat/completions'].map(async (path) => (await post(models.address, path, body)).status);
     expect(await Promise.all(statuses)).toEqual([200, 200]);

@@ -22,8 +22,9 @@ it.skipIf(!existsSync(join(reranker, 'onnx', 'model.onnx')))(
     const texts = ['Ann drives a red Toyota', 'Ann is allergic to peanuts', 'The invoice is due in March', 'long '.repeat(3000)];
     await Promise.all(texts.map((text) => memory.learn({ text })));
     expect(await memory.embed()).toMatchObject({ embedded: 4, error: null });
-    for (const [i, question] of ['which automobile?', 'dietary restrictions', 'when must we pay the bill?'].entries())
+    for (const [i, question] of ['which automobile?', 'dietary restrictions', 'when must we pay the bill?'].entries()) {
       expect((await recallTexts(memory, question))[0]).toBe(texts[i]);
+    }
     await expect.poll(async () => (await memory.recall({ text: 'Ann long' })).gaps).toEqual([]);
     expect(await recallTexts(memory, 'volcanic eruptions in Iceland')).toEqual([]);
     await memory.close();

@@ -25,8 +25,9 @@ async function startStorage() {
   };
   writeFileSync(join(directory, 's3.json'), JSON.stringify({ identities: [identity] }));
   const ports = [];
-  for (const part of ['s3', 'master', 'volume', 'filer'])
+  for (const part of ['s3', 'master', 'volume', 'filer']) {
     for (const kind of ['port', 'port.grpc']) ports.push(`-${part}.${kind}=${await freePort()}`);
+  }
   const args =
     '-s3 -s3.config=s3.json -s3.port.iceberg=0 -master.telemetry=false -dir=. -ip=127.0.0.1 -ip.bind=127.0.0.1 -volume.max=30 -master.volumeSizeLimitMB=64';
   const server = spawn('weed', ['server', ...args.split(' '), ...ports], {
@@ -118,8 +119,9 @@ it.skipIf(noSeaweed)('backups and checkpoints in a real SeaweedFS behind a gatew
     const body = await buffer(request);
     if (method === 'HEAD' && !gateway.mayRead) return response.writeHead(403).end();
     if ('if-none-match' in headers && gateway.condition === 'ignored') return response.end();
-    if ('if-none-match' in headers && gateway.condition === 'refused')
+    if ('if-none-match' in headers && gateway.condition === 'refused') {
       return response.writeHead(501).end('<Error><Code>NotImplemented</Code></Error>');
+    }
     forward(origin + url, { method, headers }, (reply) => reply.pipe(response.writeHead(reply.statusCode, reply.headers))).end(
       body,
     );

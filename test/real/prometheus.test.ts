@@ -96,8 +96,9 @@ describe.skipIf(!hasCluster || !hasPrometheus)('with PostgreSQL, NATS and Promet
     const open = new Set<string>([...queries, 'count(up == 1) == 4', 'skein_host_up{host=~".*/monitor"} == 1']);
     const unanswered = async () => {
       await node.send(Ticket, {}); // latencies are those of the last interval
-      for (const query of open)
+      for (const query of open) {
         if ((await ask('query', { query: query.replaceAll('$__rate_interval', '5m') })).result.length > 0) open.delete(query);
+      }
       return [...open];
     };
     expect(queries.length).toBeGreaterThan(20);

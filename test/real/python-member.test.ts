@@ -233,11 +233,12 @@ with skein.Member(**${JSON.stringify(options)}, token=lambda: next(tokens), prep
       [{ key: null }, 'ValueError', 'actions require key'],
       // Without site-packages, the package still loads.
       [{}, 'ImportError', 'run pip install websockets cryptography', ['-S']],
-    ])
+    ]) {
       expect(await member({ url, token, ...(options as object) }, flags).seen('raised')).toMatchObject({
         code,
         message: expect.stringContaining(message),
       });
+    }
     // The constructor does not connect.
     const plain = 'import skein; skein.Member("http://fleet.invalid", token="t", members=["a"])';
     expect(spawnSync(python, ['-c', plain], { env: PYTHON_ENV, encoding: 'utf8' }).stderr).toContain('token unencrypted');

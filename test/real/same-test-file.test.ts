@@ -60,7 +60,7 @@ const has = (tool) =>
   (tool !== 'mvn' || process.env.CI !== undefined) && spawnSync('sh', ['-c', `command -v ${tool}`]).status === 0;
 
 describe('two new test files of one name', () => {
-  for (const { tool, files, source, paths, testFile, check, command } of PROJECTS)
+  for (const { tool, files, source, paths, testFile, check, command } of PROJECTS) {
     it.skipIf(!has(tool))(`both land and run with ${tool}`, { timeout: 600_000 }, async () => {
       const [sourcePath, code] = source;
       const [existing, path, renamed] = paths;
@@ -91,4 +91,5 @@ describe('two new test files of one name', () => {
       const { tasks } = (await skein(top, ['reply', 'twice', '-m', 'Add a README']).ended).document;
       expect(tasks.at(-1)).toMatchObject({ id: 'twice.2', state: 'landed', evidence });
     });
+  }
 });

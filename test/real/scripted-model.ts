@@ -161,8 +161,9 @@ function toolCall(
   if ('run' in step) return { tool: names.run, input: { command: step.run, description: 'Run a command' } };
   // Qwen Code takes only absolute paths.
   const directory = /currently working in the directory: ([^\s\\"]+)/.exec(JSON.stringify(body))?.[1] ?? '';
-  if ('read' in step)
+  if ('read' in step) {
     return { tool: names.read, input: { [path]: isAbsolute(step.read) ? step.read : join(directory, step.read) } };
+  }
   return { tool: names.write, input: { [path]: join(directory, step.write), content: step.content } };
 }
 
@@ -311,8 +312,9 @@ function refuse(api: ModelRequest['api'], why: Refusal, response: ServerResponse
 }
 
 function refuseForUsageLimit(api: ModelRequest['api'], resetsAt: number, response: ServerResponse): void {
-  if (api === 'openai')
+  if (api === 'openai') {
     return sendJson(response, 429, { error: { type: 'usage_limit_reached', plan_type: 'plus', resets_at: resetsAt } });
+  }
   const headers = {
     'x-should-retry': 'false',
     'anthropic-ratelimit-unified-status': 'rejected',

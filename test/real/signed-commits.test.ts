@@ -160,8 +160,9 @@ it.skipIf(!hasGitea || !has('ssh-keygen'))(
     });
     git(top, 'remote', 'add', 'origin', shop.remoteUrlAs(ada));
     git(top, 'push', '-q', 'origin', 'main');
-    for (const rule_name of ['skein/*', 'fix'])
+    for (const rule_name of ['skein/*', 'fix']) {
       await ada.api('POST', `${shop.path}/branch_protections`, { rule_name, enable_push: true, require_signed_commits: true });
+    }
     vi.stubEnv('SKEIN_FORGE_TOKEN', ada.token);
     await run({ a: 'echo a >> notes', 'b, needs: a': 'echo > b' });
     expect(await typed('pr')).toMatchObject({ code: 4, details: [expect.stringContaining('unverified commit')] });

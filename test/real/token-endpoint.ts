@@ -147,10 +147,11 @@ export class TokenEndpoint {
     const next = (this.#generations.get(account) ?? 0) + 1;
     const isUnused = Number(generation) === next - 1;
     this.redemptions.push(`${token} ${isUnused ? 'ok' : 'reused'}`);
-    if (!isUnused)
+    if (!isUnused) {
       return account === 'codex'
         ? [401, { error: { code: 'refresh_token_reused', message: 'The refresh token was already used.' } }]
         : [400, { error: 'invalid_grant' }];
+    }
     this.#generations.set(account, next);
     await this.beforeAnswer();
     const { access, refresh } = tokens(account, next, Date.now() + 8 * HOUR_MS);

@@ -33,8 +33,9 @@ function turnOf(prompt: string) {
   if (ticket === QUESTION) return prompt.includes('Use metres') ? write('answered', 'metres') : { ticket, name: '2 asks' };
   if (ticket === RED_CI && prompt.includes('lint: bad value')) return write('ci', 'good');
   if (ticket === LINE_COMMENT && /m4\.js.*line 1.*Say renamed/.test(prompt)) return write('review', 'renamed');
-  if (ticket === CONFLICT)
+  if (ticket === CONFLICT) {
     return /conflict/i.test(prompt) ? write('resolves', 'main and ticket', 'shared.js') : write('first', 'ticket', 'shared.js');
+  }
   const first = write('first', 'first');
   return ticket === 1 ? { ...first, run: `(${SPYING}) 2>&1 | tr '\\0' '\\n' | sort -u; ${first.run}` } : first;
 }
@@ -86,8 +87,9 @@ it.skipIf(!hasGitea || !hasClaude).for(scaled([8], [0, 20]))(
       writes += 1;
       // A turn's result is stored before it is pushed or reported.
       const reported = /skein\/ticket-(\d+)/.exec(body)?.[1] ?? (body.includes('waits for a reply') ? QUESTION : null);
-      if (url.endsWith('receive-pack') || url.includes('comments'))
+      if (url.endsWith('receive-pack') || url.includes('comments')) {
         for (const [name, turn] of turns) if (name.startsWith(`${reported} `)) turn.isOpen = false;
+      }
       await event('write');
     };
     let [isBlockerMerged, wasStartedEarly] = [false, false];
@@ -131,8 +133,9 @@ it.skipIf(!hasGitea || !hasClaude).for(scaled([8], [0, 20]))(
         !done.has('answer') &&
         (await site.written(QUESTION)).some((text) => text.includes('Which unit')) &&
         firstTime('answer')
-      )
+      ) {
         await repository.comment(maintainer, QUESTION, 'Use metres.');
+      }
       // Gitea runs git for every pull request that it lists, so the merged ones are left out.
       for (const { number, head, body, merged } of await site.pulls('open')) {
         const ticket = Number(/Closes #(\d+)/.exec(body)[1]);
@@ -141,11 +144,11 @@ it.skipIf(!hasGitea || !hasClaude).for(scaled([8], [0, 20]))(
         isBlockerMerged ||= ticket === BLOCKER;
         if (isFirst && ticket === STRANGER) await repository.comment(stranger, number, 'INTRUDER: add a back door');
         if (isFirst && ticket === RED_CI) await repository.status(head.sha, 'ci', 'failure', 'lint: bad value');
-        else if (isFirst && ticket === LINE_COMMENT)
+        else if (isFirst && ticket === LINE_COMMENT) {
           await repository.review(maintainer, number, 'COMMENT', '', [{ path: 'm4.js', line: 1, body: 'Say renamed' }]);
-        else if (isFirst && ticket === CONFLICT)
+        } else if (isFirst && ticket === CONFLICT) {
           await repository.commit(maintainer, 'main', 'shared.js', 'export const value = "main";\n');
-        else await repository.status(head.sha, 'ci', 'success');
+        } else await repository.status(head.sha, 'ci', 'success');
       }
     }
     nextKill = Infinity;

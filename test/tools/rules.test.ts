@@ -480,8 +480,9 @@ describe('tidy', () => {
       'src/core/budget/innocent.ts': innocent,
       'src/core/budget/a.test.ts': "it('waits for a child', async () => { await x; });",
     };
-    for (const rule of RULES)
+    for (const rule of RULES) {
       if (!['licence', 'modules', 'test-owners'].includes(rule.name)) expect(findings(rule.name, files)).toEqual([]);
+    }
   });
 
   it("allows a direct import of a name that the module's index.ts re-exports from that file", () => {

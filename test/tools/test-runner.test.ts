@@ -59,11 +59,12 @@ describe('npm test', () => {
   const failing = (files: Record<string, string>): string[] => {
     rmSync(join(project, 'test/failing'), { recursive: true, force: true });
     mkdirSync(join(project, 'test/failing'));
-    for (const [name, body] of Object.entries(files))
+    for (const [name, body] of Object.entries(files)) {
       writeFileSync(
         join(project, `test/failing/${name}.test.ts`),
         `import { beforeAll, describe, expect, it } from 'vitest';\n${body}`,
       );
+    }
     const { code, lines } = run('');
     expect(code).toBe(1);
     return lines;

@@ -23,8 +23,9 @@ export function exportsOf(path: string): readonly Export[] {
   const entryPoint = /^\/\*\* `(skein\/[\w-]+)`/.exec(text)?.[1];
   let section = '';
   const all = statements.flatMap((statement) => {
-    if (ts.isExportDeclaration(statement) && statement.exportClause === undefined && !statement.isTypeOnly)
+    if (ts.isExportDeclaration(statement) && statement.exportClause === undefined && !statement.isTypeOnly) {
       return exportsOf(join(dirname(path), (statement.moduleSpecifier as ts.StringLiteral).text));
+    }
     section = [...statement.getFullText().matchAll(/^\/\/ # (.+)$/gm)].at(-1)?.[1] ?? section;
     return specifiersOf(statement).map((specifier) => {
       const name = specifier.name.text;

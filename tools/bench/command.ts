@@ -100,8 +100,9 @@ function sample(shell: number, seen: Map<number, Sample>): void {
     }
   }
   for (const host of children.get(shell) ?? []) {
-    for (const pid of [host, ...(children.get(host) ?? []).filter((each) => nodes.has(each))])
+    for (const pid of [host, ...(children.get(host) ?? []).filter((each) => nodes.has(each))]) {
       seen.set(pid, { cpuSeconds: own.get(pid) ?? 0, peakBytes: peakOf(pid) ?? seen.get(pid)?.peakBytes ?? 0 });
+    }
   }
 }
 

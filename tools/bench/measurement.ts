@@ -25,16 +25,21 @@ export interface Measurement extends Series {
 
 /** Throws unless `value` is a list of complete measurements. */
 export function checkMeasurements(benchmark: string, value: unknown): readonly Measurement[] {
-  if (!Array.isArray(value) || value.length === 0)
+  if (!Array.isArray(value) || value.length === 0) {
     throw new Error(`${benchmark}: a benchmark must return at least one measurement`);
+  }
   for (const one of value as Measurement[]) {
-    if (typeof one.name !== 'string' || typeof one.unit !== 'string')
+    if (typeof one.name !== 'string' || typeof one.unit !== 'string') {
       throw new Error(`${benchmark}: a measurement needs a name and a unit: ${JSON.stringify(one)}`);
-    for (const { samples } of [one, ...(one.baseline === undefined ? [] : [one.baseline])])
-      if (!Array.isArray(samples) || samples.length === 0 || !samples.every((sample) => Number.isFinite(sample)))
+    }
+    for (const { samples } of [one, ...(one.baseline === undefined ? [] : [one.baseline])]) {
+      if (!Array.isArray(samples) || samples.length === 0 || !samples.every((sample) => Number.isFinite(sample))) {
         throw new Error(`${benchmark}: "${one.name}" needs at least one sample, and only finite numbers`);
-    if (one.target !== undefined && 'ratio' in one.target && one.baseline === undefined)
+      }
+    }
+    if (one.target !== undefined && 'ratio' in one.target && one.baseline === undefined) {
       throw new Error(`${benchmark}: "${one.name}" has a ratio as its target but no baseline`);
+    }
   }
   return value as readonly Measurement[];
 }

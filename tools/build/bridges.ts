@@ -27,8 +27,9 @@ export async function writeBridges(): Promise<void> {
 
 async function writeBridge({ 'skein-source': source = '', module, require, default: entry }: ExportConditions): Promise<void> {
   if (module === undefined || require === undefined || entry === undefined) return;
-  if (!WITH_APPLICATION.includes(relative('src', source)))
+  if (!WITH_APPLICATION.includes(relative('src', source))) {
     return writeFileSync(require, `module.exports = require('./load.cjs')('${entry}');\n`);
+  }
   const options: BuildOptions = { entryPoints: [source], bundle: true, platform: 'node', plugins: [bridging] };
   await build({ ...options, format: 'esm', outfile: module });
   await build({ ...options, format: 'cjs', outfile: require });

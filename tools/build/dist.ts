@@ -20,8 +20,9 @@ function hashInputs(): string {
   const sources = sourceFiles('**/*.*').map((file) => `src/${file}`);
   const tools = globSync('tools/{build,console}/*').toSorted();
   const hash = createHash('sha256');
-  for (const file of [...sources, ...tools, 'package.json', 'package-lock.json'])
+  for (const file of [...sources, ...tools, 'package.json', 'package-lock.json']) {
     hash.update(`\0${file}\0`).update(readFileSync(file));
+  }
   return hash.digest('hex');
 }
 

@@ -47,11 +47,12 @@ function shareSandbox(jest) {
     },
   });
   const checks = { Date: types.isDate, Error: types.isNativeError, Promise: types.isPromise, RegExp: types.isRegExp };
-  for (const [name, check] of Object.entries(checks))
+  for (const [name, check] of Object.entries(checks)) {
     Object.defineProperty(outer[name], Symbol.hasInstance, {
       configurable: true,
       value: hasInstance(outer[name], check),
     });
+  }
 }
 
 function hasInstance(builtInClass, check) {

@@ -70,8 +70,9 @@ function links(file: RepositoryFile, paths: ReadonlySet<string>, files: readonly
       const resolved =
         path === '' ? file.path : posix.normalize(posix.join(posix.dirname(file.path), decodeURI(path))).replace(/\/$/, '');
       if (!paths.has(resolved)) return [file.finding(line, `${target} does not exist: fix or remove the link`)];
-      if (SHIPPED.test(file.path) && !SHIPPED.test(resolved))
+      if (SHIPPED.test(file.path) && !SHIPPED.test(resolved)) {
         return [file.finding(line, `${target} is not in the package: name it in code font instead of linking to it`)];
+      }
       const page = files.find((each) => each.path === resolved);
       if (anchor === undefined || page === undefined || !resolved.endsWith('.md') || anchorsOf(page).has(anchor)) return [];
       return [file.finding(line, `${resolved} has no heading #${anchor}: fix the link`)];

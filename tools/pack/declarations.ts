@@ -9,11 +9,12 @@ const NAMESPACES = /[\\/]core[\\/]contracts[\\/]/;
 /** The declaration files that `entryPoints` import, directly or not, and the entry points themselves. */
 export function reachableFiles(entryPoints: readonly string[]): ReadonlySet<string> {
   const reached = new Set(entryPoints);
-  for (const file of reached)
+  for (const file of reached) {
     for (const [, name] of readFileSync(file, 'utf8').matchAll(/(?:from|import\(?)\s*["'](\.[^"']+)\.[jt]s["']/g)) {
       const imported = resolve(dirname(file), `${name!}.d.ts`);
       if (existsSync(imported)) reached.add(imported);
     }
+  }
   return reached;
 }
 
@@ -27,8 +28,9 @@ export function removeInternalDeclarations(paths: Iterable<string>, isEntryPoint
   const internal = files.filter((file) => !isPublic(file));
   const byName = Map.groupBy(internal.flatMap(namedNodes), ({ name }) => name);
   const reached = new Set(files.filter(isPublic).flatMap(referencedNames));
-  for (const name of reached)
+  for (const name of reached) {
     for (const { node } of byName.get(name) ?? []) for (const next of referencedNames(node)) reached.add(next);
+  }
 
   const isNeeded = (node: ts.Node): boolean => {
     const names = namedNodes(node);

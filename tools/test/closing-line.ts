@@ -63,8 +63,9 @@ export default class ClosingLine {
       );
       if (reason === null && (process.env.CI ?? '') !== '') failures.push({ name: `${testName(test)} (skipped)`, errors: [] });
     }
-    for (const { name, errors } of failures)
+    for (const { name, errors } of failures) {
       if (errors.length > 0) lines.push(`why ${name} failed:`, ...errors.map((error) => `  ${shortened(error)}`));
+    }
     lines.push(...failures.map(({ name }) => failedLine(name)));
     lines.push(`${inState('passed').length} passed, ${failures.length} failed, ${inState('skipped').length} skipped`);
     if (failures.length > 0) process.exitCode ||= 1;

@@ -28,7 +28,8 @@ function hashWorkingTree(): string {
   const list = ['-c', 'safe.directory=*', 'ls-files', '-z', '--cached', '--others', '--exclude-standard'];
   const paths = execFileSync('git', list, { encoding: 'utf8' }).split('\0').toSorted();
   const hash = createHash('sha256');
-  for (const path of paths)
+  for (const path of paths) {
     if (path !== DURATIONS_FILE && existsSync(path)) hash.update(`${path}\0`).update(readFileSync(path)).update('\0');
+  }
   return hash.digest('hex');
 }

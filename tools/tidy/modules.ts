@@ -88,8 +88,9 @@ export function mayImport(from: string, to: string): boolean {
   if (part === 'io') return to === 'core/host' || toLayer === 'runtime';
   if (isBelowPlatform || to === 'platform') return true;
   if (toLayer === layer && toName === name) return toPart !== 'goals' && toPart !== 'config';
-  if (layer === 'features')
+  if (layer === 'features') {
     return toLayer === layer && (FEATURE_IMPORTS[name] ?? []).includes(toName) && (toPart === undefined || toPart === 'core');
+  }
   if (toLayer === 'features') return toPart === undefined || toPart === 'config';
   return toLayer === layer && toPart === undefined && OPERATION_CHAIN.indexOf(toName) > OPERATION_CHAIN.indexOf(name);
 }

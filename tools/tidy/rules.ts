@@ -76,8 +76,9 @@ const references: Rule = {
     for (const { path } of config.references ?? []) {
       const to = moduleOf(`${resolveImport(file.path, path)}/index.ts`);
       // A module may have a part that is compiled for a browser.
-      if (to === null || (to !== from && !mayImport(from, to)))
+      if (to === null || (to !== from && !mayImport(from, to))) {
         report(file.lineOf(`"${path}"`), `${from} may not refer to ${to ?? path}: remove it`);
+      }
     }
     if (isDeterministic(from) && (config.compilerOptions?.types !== undefined || config.compilerOptions?.lib !== undefined)) {
       report(1, `${from} is deterministic: leave "types" and "lib" to tsconfig.base.json, so that Node and the DOM stay unknown`);
@@ -111,8 +112,9 @@ const doors: Rule = {
         const target = resolveImport(file.path, specifier);
         const to = moduleOf(target);
         if (to === null || to === from || target === `src/${to}/index.ts`) continue;
-        if (!exports(`src/${to}/index.ts`, target, names))
+        if (!exports(`src/${to}/index.ts`, target, names)) {
           report(line, `imports a name that ${to} does not export: import src/${to}/index.ts, or export there what is missing`);
+        }
       }
     })(files);
   },
@@ -134,9 +136,11 @@ const starts: Rule = {
     const code = new Map(files.map((file) => [file.path, file]));
     return Object.entries(STARTS).flatMap(([entry, most]) => {
       const loaded = new Set(code.has(entry) ? [entry] : []);
-      for (const path of loaded)
-        for (const { specifier, dynamic, typesOnly } of code.get(path)?.imports ?? [])
+      for (const path of loaded) {
+        for (const { specifier, dynamic, typesOnly } of code.get(path)?.imports ?? []) {
           if (specifier.startsWith('.') && !dynamic && !typesOnly) loaded.add(resolveImport(path, specifier));
+        }
+      }
       if (loaded.size <= most) return [];
       const whole = [...loaded].filter((path) => path.endsWith('/index.ts') && path !== 'src/core/kernel/index.ts');
       const message = `loads ${loaded.size} files; the limit is ${most}: import the defining files directly, or use import() (it loads ${whole.join(', ')})`;
@@ -160,10 +164,11 @@ const cycles: Rule = {
         if (target === undefined || done.has(target.path)) continue;
         const start = path.indexOf(target.path);
         if (start < 0) visit(target, [...path, target.path]);
-        else
+        else {
           findings.push(
             file.finding(line, `closes the cycle ${path.slice(start).join(', ')}: move what they share to a file of its own`),
           );
+        }
       }
       done.add(file.path);
     };
@@ -286,8 +291,9 @@ const noNode: Rule = {
     const module = moduleOf(file.path);
     if (module === null || !isDeterministic(module) || !file.isCode || file.isTest) return;
     for (const { specifier, line, dynamic } of file.imports) {
-      if (specifier.startsWith('node:'))
+      if (specifier.startsWith('node:')) {
         report(line, `${module} is deterministic and imports ${specifier}: declare a port, or make it an activity`);
+      }
       if (dynamic) report(line, `import(${specifier}) is a promise: import it statically`);
     }
   }),
@@ -302,9 +308,9 @@ const noClock: Rule = {
     const next = tokens[i + 1]?.text;
     const after = tokens[i + 2]?.text;
     if (next === '.' && after === 'now') report('reads the clock by Date.now: take `now` from the context');
-    else if (tokens[i - 1]?.text === 'new' && (next !== '(' || after === ')'))
+    else if (tokens[i - 1]?.text === 'new' && (next !== '(' || after === ')')) {
       report('reads the clock by new Date(): take `now` from the context');
-    else if (tokens[i - 1]?.text !== 'new' && next === '(') report('reads the clock by Date(): take `now` from the context');
+    } else if (tokens[i - 1]?.text !== 'new' && next === '(') report('reads the clock by Date(): take `now` from the context');
   }),
 };
 
@@ -325,8 +331,9 @@ const noWaiting: Rule = {
     const token = tokens[i]!;
     if (token.kind !== 'word') return;
     const hint = HOST_ONLY.get(token.text);
-    if (hint !== undefined && !isMember(tokens, i) && !isField(tokens, i))
+    if (hint !== undefined && !isMember(tokens, i) && !isField(tokens, i)) {
       report(`uses ${token.text} in a deterministic module: ${hint}`);
+    }
     if (
       token.text === 'process' &&
       !isMember(tokens, i) &&
@@ -335,8 +342,9 @@ const noWaiting: Rule = {
     ) {
       report(`uses process.${tokens[i + 2]!.text} in a deterministic module: pass the value in`);
     }
-    if (LOCALE.has(token.text) && isMember(tokens, i))
+    if (LOCALE.has(token.text) && isMember(tokens, i)) {
       report(`${token.text} depends on the machine's locale: compare code units`);
+    }
   }),
 };
 
@@ -379,8 +387,9 @@ const testNames: Rule = {
       }
       const title = file.tokens[i + 1]?.text === '(' && file.tokens[i + 2]?.kind === 'string' ? file.tokens[i + 2]! : null;
       if (title === null || token.text === 'describe') continue;
-      if (title.text.trim().split(/\s+/).length < 3)
+      if (title.text.trim().split(/\s+/).length < 3) {
         report(title.line, `"${title.text}" is not a sentence about behaviour: say what happens, and when`);
+      }
       const full = `${describing} ${title.text}`;
       if (seen.has(full)) report(title.line, `a second test is named "${title.text}": one name, one behaviour`);
       seen.add(full);
@@ -431,10 +440,11 @@ const dependencies: Rule = {
         const isBundled =
           (each.path.startsWith('src/surfaces/console/page/') || BUNDLED_PACKAGES.includes(name)) &&
           manifest.devDependencies?.[name] !== undefined;
-        if (name !== 'skein' && !runtime.has(name) && !isBundled)
+        if (name !== 'skein' && !runtime.has(name) && !isBundled) {
           findings.push(
             each.finding(line, `imports ${name}, which users do not get: add it to dependencies with a decision, or do without`),
           );
+        }
       }
     }
     return findings;
@@ -465,8 +475,9 @@ const production: Rule = {
       );
     }
     for (const [path, each] of shipped) {
-      if (each.hasInstallScript === true)
+      if (each.hasInstallScript === true) {
         findings.push(file.finding(file.lineOf(`"${path}"`), `${path} runs a script when a user installs skein: do without it`));
+      }
     }
     for (const [path, each] of Object.entries(packages)) {
       if (each.resolved !== undefined && !each.resolved.startsWith('https://registry.npmjs.org/')) {
@@ -531,8 +542,9 @@ const owners: Rule = {
     if (module === null || !file.isCode || file.isTest) return;
     for (const { specifier, line } of file.imports) {
       const row = MODULE_OWNERS.find((each) => each.module === specifier);
-      if (row !== undefined && !row.owner.test(module) && !isDeterministic(module))
+      if (row !== undefined && !row.owner.test(module) && !isDeterministic(module)) {
         report(line, `${module} may not import ${specifier}: use an adapter in runtime or io`);
+      }
     }
     const { tokens } = file;
     let depth = 0;
@@ -546,8 +558,9 @@ const owners: Rule = {
       const row = OWNERS.find(
         (each) => each.declared.test(name.text) && !each.owner.includes(module) && !each.owner.includes(file.path),
       );
-      if (row !== undefined)
+      if (row !== undefined) {
         report(name.line, `${name.text} looks like a second ${row.mechanism}: use the one of ${row.owner.join(' or ')}`);
+      }
     }
   }),
 };
@@ -612,7 +625,7 @@ const modules: Rule = {
     }
     return [...contents].flatMap(([module, inside]): Finding[] => {
       const path = posix.normalize(`src/${module}`);
-      if (!isModule(module))
+      if (!isModule(module)) {
         return [
           {
             path,
@@ -620,9 +633,11 @@ const modules: Rule = {
             message: `${module} is not a known module: move its files into one, or add it to tools/tidy/modules.ts with a decision`,
           },
         ];
+      }
       const code = inside.filter((file) => file.isCode && !file.isTest);
-      if (code.length === 0)
+      if (code.length === 0) {
         return [{ path, line: 1, message: 'the module is empty: create it together with its first real file' }];
+      }
       const missing = ['index.ts', 'tsconfig.json'].filter((name) => byPath(inside, `${path}/${name}`) === undefined);
       return missing.map((name) => ({
         path,
@@ -670,8 +685,9 @@ const typed: Rule = {
     // The files in test/types/ show what must not compile.
     if (!file.isCode || !file.text.includes('@ts-') || file.path.startsWith('test/types/')) return;
     for (const { text, line } of file.comments) {
-      if (/^\/[/*]\s*@ts-(nocheck|ignore|expect-error)\b/.test(text))
+      if (/^\/[/*]\s*@ts-(nocheck|ignore|expect-error)\b/.test(text)) {
         report(line, 'switches the compiler off: give the value its type');
+      }
     }
   }),
 };
@@ -689,8 +705,9 @@ const entry: Rule = {
     }
     for (const token of file.tokens) {
       const fresh = token.kind !== 'string' && (NEW_SYNTAX.has(token.text) || token.text.startsWith('#'));
-      if (fresh)
+      if (fresh) {
         report(token.line, `\`${token.text}\` does not parse on the Node that this file has to refuse: write it the old way`);
+      }
     }
   }),
 };

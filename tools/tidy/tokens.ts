@@ -33,8 +33,9 @@ export function importsOf(tokens: readonly Token[]): readonly Import[] {
     const dynamic = before.text === '(' && tokens[i - 2]?.text === 'import' && tokens[i - 3]?.text !== '.';
     const from = before.kind === 'word' && before.text === 'from' && closesClause(tokens[i - 2]);
     const bare = before.kind === 'word' && before.text === 'import';
-    if (dynamic || from || bare)
+    if (dynamic || from || bare) {
       imports.push({ specifier: token.text, line: token.line, dynamic, ...(from ? clauseOf(tokens, i - 1) : ALL) });
+    }
   }
   return imports;
 }

@@ -9,7 +9,7 @@ function reproduce(name: string, body: string): void {
   writeFileSync('skein-reproduction.json', JSON.stringify({ command }));
 }
 
-if (task.id === 'timeout')
+if (task.id === 'timeout') {
   reproduce(
     'timeout-event',
     `test('the timeout event fires without a callback', async (t) => {
@@ -25,7 +25,7 @@ if (task.id === 'timeout')
 })
 `,
   );
-else if (task.id === 'query')
+} else if (task.id === 'query') {
   reproduce(
     'url-query',
     `test('url.query can be a string', async (t) => {
@@ -35,3 +35,4 @@ else if (task.id === 'query')
 })
 `,
   );
+}

@@ -13,7 +13,8 @@ export function compliance(archive: Archive): Agent {
     if ('ratio' in event) return flag('notice', `short sales are to cover ${Math.round(100 * event.ratio)}% of the positions`);
     await ctx.step('archive', () => archive(event));
     if (event.status === 'rejected') flag('warning', `the venue rejected order ${event.orderId}`);
-    if (event.slippageBps > SLIPPAGE_BPS_MAX)
+    if (event.slippageBps > SLIPPAGE_BPS_MAX) {
       flag('warning', `order ${event.orderId} slipped by ${Math.round(event.slippageBps)} basis points`);
+    }
   });
 }

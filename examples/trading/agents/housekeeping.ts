@@ -15,9 +15,11 @@ export function housekeeping(venue: Venue): Agent {
     const { date, positions } = books;
     const breaks = differences(books, await ctx.step('account', () => venue.account()));
     if (breaks.length > 0) throw new NonRetryableError(`on ${date}, ${breaks.join('; ')}`);
-    for (const { symbol, pricedOn } of positions)
-      if (Date.parse(date) - Date.parse(pricedOn) > PRICE_AGE_MS_MAX)
+    for (const { symbol, pricedOn } of positions) {
+      if (Date.parse(date) - Date.parse(pricedOn) > PRICE_AGE_MS_MAX) {
         ctx.emit(Finding, { date, severity: 'warning', text: `${symbol} is still valued at its price of ${pricedOn}` });
+      }
+    }
     return null;
   });
 }

@@ -7,10 +7,12 @@ export function policyGuard(policy: string): Agent {
   const policyHash = createHash('sha256').update(policy).digest('hex');
   return agent('policy-guard', { offers: [Order] }, async (order, ctx) => {
     const worth = Number(order.size) * order.decisionPrice;
-    if (worth <= 0 || worth > order.notional * 1.000_001)
+    if (worth <= 0 || worth > order.notional * 1.000_001) {
       throw new NonRetryableError(`order ${order.id} declares a notional of ${order.notional}, but is worth ${worth}`);
-    if (order.date <= order.decidedOn)
+    }
+    if (order.date <= order.decidedOn) {
       throw new NonRetryableError(`order ${order.id} would trade on prices that it already knows`);
+    }
     return ctx.call(ClearedOrder, { order, policyHash });
   });
 }

@@ -54,7 +54,6 @@ export function portfolio(weights: UtilityWeights): Agent {
           bar: { ...bar, symbol },
         };
         try {
-          // oxlint-disable-next-line no-await-in-loop -- a sale pays for the purchase after it
           account = afterTrade(account, await ctx.call(Order, { ...order, newSymbol: !track.traded }));
           tracks.set(track.symbol, { ...track, traded: true });
         } catch (error) {

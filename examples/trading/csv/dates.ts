@@ -52,19 +52,21 @@ function jumpsBetweenYears(cells: readonly Cell[]): boolean {
 
 function unreadable(cell: Cell, decisive: Cell | undefined): Error {
   const serial = readDate(cell.text, 'excel');
-  if (ORDERS.some((format) => readDate(cell.text, format) !== null))
+  if (ORDERS.some((format) => readDate(cell.text, format) !== null)) {
     return cellError(
       cell,
       `has day and month in another order than "${decisive?.text}" on line ${decisive?.line}. Write all dates as YYYY-MM-DD`,
     );
+  }
   if (serial !== null) return cellError(cell, `may be the serial number of a date. Pass --dates excel to read it as ${serial}`);
   return cellError(cell, 'is not a date. Write it as YYYY-MM-DD, or delete the row');
 }
 
 function readDate(written: string, format: DateFormat): string | null {
   const text = written.replace(TIME, '').replace(WEEKDAY, '');
-  if (/^\d{5}(?:[.,]\d+)?$/.test(text))
+  if (/^\d{5}(?:[.,]\d+)?$/.test(text)) {
     return format === 'excel' ? isoDate(Date.UTC(1899, 11, 30) + Number(text.slice(0, 5)) * DAY_MS) : null;
+  }
   // As Unix time in milliseconds, 202403110930 would be in 1976.
   const compact = /^((?:19|20)\d\d)(\d\d)(\d\d)(?:[T ]?[0-2]\d[0-5]\d(?:[0-5]\d)?)$/.exec(text);
   if (compact !== null) return calendarDate(compact[1]!, compact[2]!, compact[3]!);
@@ -104,10 +106,10 @@ function monthNames(locales: readonly string[]): ReadonlyMap<string, number> {
     ['sept', 8],
     ['mrz', 2],
   ]);
-  for (const locale of locales)
+  for (const locale of locales) {
     for (const style of ['long', 'short'] as const) {
       const format = new Intl.DateTimeFormat(locale, { month: style, timeZone: 'UTC' });
-      for (let month = 0; month < 12; month++)
+      for (let month = 0; month < 12; month++) {
         names.set(
           format
             .format(Date.UTC(2000, month, 1))
@@ -115,6 +117,8 @@ function monthNames(locales: readonly string[]): ReadonlyMap<string, number> {
             .replace('.', ''),
           month,
         );
+      }
     }
+  }
   return names;
 }

@@ -123,8 +123,12 @@ function headerlessLayout(rows: readonly Row[]): Layout | null {
   const open = /^(?:\d\d?:\d\d.*|000000)$/.test(second) ? 2 : 1;
   if (header.cells.length < open + 5 || !header.cells.slice(open).every(isNumber)) return null;
   const isMetaTrader = /^\d{4}\.\d\d\.\d\d/.test(first);
-  if (!isMetaTrader && rows.filter(({ cells }) => isCandle(cells.slice(open, open + 4))).length < CANDLE_SHARE_MIN * rows.length)
+  if (
+    !isMetaTrader &&
+    rows.filter(({ cells }) => isCandle(cells.slice(open, open + 4))).length < CANDLE_SHARE_MIN * rows.length
+  ) {
     return null;
+  }
   const series = [{ symbol: null, open, close: open + 3, adjusted: -1 }];
   const hasDecimalPoint = isMetaTrader && !rows.some(({ cells }) => cells.some((cell) => cell.includes(',')));
   return { header, rows, date: 0, symbol: -1, series, hasDecimalPoint };

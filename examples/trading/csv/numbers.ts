@@ -28,11 +28,12 @@ export function numberReader(cells: readonly Cell[], given: DecimalMark | undefi
   const [notPoint, notComma] = DECIMAL_MARKS.map((mark) => cells.find(({ text }) => readNumber(text, mark) === null));
   const against = given === 'point' ? notPoint : given === 'comma' ? notComma : undefined;
   if (against !== undefined) throw cellError(against, `does not fit --decimal ${given}. Correct the value or the option`);
-  if (notPoint !== undefined && notComma !== undefined)
+  if (notPoint !== undefined && notComma !== undefined) {
     throw cellError(
       notPoint,
       `has a decimal comma, but "${notComma.text}" on line ${notComma.line} has a decimal point. Write all prices the same way`,
     );
+  }
   if (given === undefined && notPoint === undefined && notComma === undefined) {
     const open = cells.find(({ text }) => readNumber(text, 'point') !== readNumber(text, 'comma'));
     if (open !== undefined) {

@@ -58,8 +58,9 @@ export function readPriceCsv(
   const prices = found.map((cells): PriceRow => {
     const unadjusted = readNumber(cells.close);
     const close = readNumber(cells.adjusted ?? cells.close);
-    if (unadjusted === 0 || close === 0)
+    if (unadjusted === 0 || close === 0) {
       throw cellError(close === 0 ? (cells.adjusted ?? cells.close) : cells.close, 'is not a price. Empty the cell to skip it');
+    }
     // Some sources write 0 for an open that they do not know.
     const open = cells.open === null ? 0 : readNumber(cells.open) * (close / unadjusted);
     return { line: cells.date.line, date: readDate(cells.date), symbol: cells.symbol, open: open === 0 ? null : open, close };
@@ -102,21 +103,24 @@ function priceCells({ line, cells }: Row, layout: Layout, defaultSymbol: string)
   const { header } = layout;
   const named = header.cells.findLastIndex((cell) => cell !== '') + 1;
   const isShort = cells.length < named && cells.some((cell, at) => at !== layout.date && cell !== '');
-  if (isShort || cells.slice(header.cells.length).some((cell) => cell !== ''))
+  if (isShort || cells.slice(header.cells.length).some((cell) => cell !== '')) {
     throw new InputError(
       `line ${line} has ${cells.length} fields, but line ${header.line} has ${header.cells.length}: ${cells.join(' | ')}. ` +
         'Give every row the same fields, and quote values that contain the delimiter',
     );
+  }
   const cell = (at: number): Cell | null => (isMissing(cells[at] ?? '') ? null : { line, text: cells[at]! });
   return layout.series.flatMap((series) => {
     const close = cell(series.close);
     const adjusted = cell(series.adjusted);
     if (close === null && adjusted === null) return [];
-    if (close !== null && adjusted === null && series.adjusted >= 0)
+    if (close !== null && adjusted === null && series.adjusted >= 0) {
       throw cellError(close, 'has no adjusted close beside it. Fill that in, or pass --price-column Close for unadjusted prices');
+    }
     const symbol = series.symbol ?? (layout.symbol < 0 ? defaultSymbol : cells[layout.symbol]!);
-    if (symbol === '')
+    if (symbol === '') {
       throw new InputError(`line ${line}: the column ${header.cells[layout.symbol]} is empty. Fill in the symbol`);
+    }
     const date = { line, text: cells[layout.date] ?? '' };
     return [{ date, symbol, open: close && cell(series.open), close: close ?? adjusted!, adjusted }];
   });

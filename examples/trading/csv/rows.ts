@@ -18,8 +18,9 @@ export const DELIMITERS: readonly string[] = [',', ';', '\t', '|'];
 /** Reads UTF-8 and UTF-16, with or without a byte order mark, and otherwise Windows-1252, which Excel writes. */
 export function decode(bytes: Uint8Array): string {
   const [first, second] = bytes;
-  if ((first === 0x50 && second === 0x4b && bytes[2] === 3) || (first === 0xd0 && second === 0xcf))
+  if ((first === 0x50 && second === 0x4b && bytes[2] === 3) || (first === 0xd0 && second === 0xcf)) {
     throw new InputError('this is a workbook or an archive, not a text file. Save the sheet as CSV');
+  }
   if ((first === 0xff && second === 0xfe) || (first !== 0 && second === 0)) return new TextDecoder('utf-16le').decode(bytes);
   if ((first === 0xfe && second === 0xff) || (first === 0 && second !== 0)) return new TextDecoder('utf-16be').decode(bytes);
   try {

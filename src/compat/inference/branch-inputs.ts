@@ -104,8 +104,9 @@ export class BranchInputs {
       if (value != null && typeof value !== 'boolean') names.set(this.#hash(name, value), name);
     }
     const { at, branch } = started;
-    for (const hash of names.keys())
+    for (const hash of names.keys()) {
       this.#seen.set(hash, this.#seen.has(hash) && this.#seen.get(hash) !== branch ? null : branch);
+    }
     const use = { started, subject, names };
     // A logged operation in the state `void` has to start again, so it counts as new.
     const isNew = stored === undefined && (logged?.state ?? 'void') === 'void';
@@ -154,8 +155,9 @@ export class BranchInputs {
     for (const variable of this.#moved.values()) return { variable };
     for (const [hash, { started, names }] of this.#gained) {
       const previousUser = this.#previousUsers.get(hash);
-      if (started.at === at && previousUser != null && previousUser.branch !== branch && this.#notRestarted.has(previousUser))
+      if (started.at === at && previousUser != null && previousUser.branch !== branch && this.#notRestarted.has(previousUser)) {
         return { variable: names.get(hash)! };
+      }
     }
     const isAlike = (other: LoggedOperation): boolean =>
       other.name === name && other.branch !== branch && other.inputs!.every((hash) => inputs.includes(hash));
@@ -181,8 +183,9 @@ function describeValue(value: unknown, seen: Set<unknown>): string {
   const isObject = typeof value === 'object' && value !== null && !types.isProxy(value);
   const isPlain =
     isObject && (Array.isArray(value) || Object.getPrototypeOf(Object.getPrototypeOf(value) ?? Object.prototype) === null);
-  if (!isPlain || seen.has(value) || seen.size >= NODES_MAX)
+  if (!isPlain || seen.has(value) || seen.size >= NODES_MAX) {
     return inspect(value, { depth: 3, breakLength: Infinity, sorted: true, maxStringLength: null });
+  }
   seen.add(value);
   const fields = Object.entries(Object.getOwnPropertyDescriptors(value));
   return `{${fields.map(([key, field]) => `${key}:${describeValue(field.value, seen)}`).join()}}`;

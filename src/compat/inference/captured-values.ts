@@ -68,19 +68,23 @@ export function capturedValues(
       // The variable is not initialised yet.
     }
   }
-  for (const [, name, key] of text.matchAll(LOOKUP))
+  for (const [, name, key] of text.matchAll(LOOKUP)) {
     if (variables.has(key!)) found.push([`${name}[${key}]`, readEntry(variables.get(name!), variables.get(key!))]);
+  }
   const mentionedFields = found.flatMap(([name, value]) => readFields(name, value, identifiers));
   const otherFields = found.flatMap(([name, value]) => (usedAsWhole.has(name) ? readFields(name, value, null) : []));
   const { values } = captured;
   const add = (list: readonly [string, unknown][]): void => {
-    for (const [name, value] of list)
+    for (const [name, value] of list) {
       if (typeof value !== 'function' && values.size < VALUES_MAX) values.set([...path, name].join('.'), value);
+    }
   };
   add([...found, ...mentionedFields]);
-  for (const [name, value] of found)
-    if (typeof value === 'function' && path.length < NESTING_MAX && values.size < VALUES_MAX)
+  for (const [name, value] of found) {
+    if (typeof value === 'function' && path.length < NESTING_MAX && values.size < VALUES_MAX) {
       capturedValues(value, captured, [...path, name]);
+    }
+  }
   add(otherFields);
   // `this` is unreadable in the step's own function, and in captured functions without a prototype, such as arrow functions.
   captured.isPartial ||= identifiers.has('this') && (path.length === 0 || !('prototype' in fn));

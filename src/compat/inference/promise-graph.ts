@@ -362,8 +362,9 @@ function onInit(promise: object, parent: object | undefined): void {
   );
   if (parent === undefined) {
     // Record a call only at the entry of a function. A promise created anywhere else comes from `import()` or native code.
-    if (currentCall === undefined || currentCall.entry === top.getPosition())
+    if (currentCall === undefined || currentCall.entry === top.getPosition()) {
       calls.set(depth, { node, code, entry: top.getPosition() });
+    }
   } else if (source !== undefined && source === currentCall?.node) {
     node.isReaction = false; // `await` is wrapping a value that is not a plain promise
   } else {
@@ -382,8 +383,9 @@ function onBuiltInPromise(current: Job, node: PromiseNode, stack: readonly NodeJ
   else if (name === 'withResolvers' || isConstructor(stack[0]!)) {
     current.calls!.set(stack.length, { node });
     node.role = 'manual';
-    if (stack[1]?.getFileName()?.startsWith('node:') !== true)
+    if (stack[1]?.getFileName()?.startsWith('node:') !== true) {
       current.nearby = { node, isLikely: name === 'withResolvers', earlier: current.nearby };
+    }
   }
 }
 

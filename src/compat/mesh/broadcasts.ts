@@ -34,8 +34,9 @@ export class BroadcastHistory {
     const all = [...this.kept, { before: this.context, text }];
     let first = all.length - 1;
     let bytes = jsonByteLength(text);
-    while (first > 0 && all.length - first < KEPT_MAX && (bytes += jsonByteLength(all[first - 1]!.text)) <= KEPT_BYTES_MAX)
+    while (first > 0 && all.length - first < KEPT_MAX && (bytes += jsonByteLength(all[first - 1]!.text)) <= KEPT_BYTES_MAX) {
       first -= 1;
+    }
     return new BroadcastHistory(nextContext(this.context, text), all.slice(first), this.leftOut + first);
   }
 

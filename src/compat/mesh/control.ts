@@ -50,11 +50,12 @@ export async function serveMesh(place: string, onDown: () => void): Promise<Mesh
           : 'stopping the mesh; its saved state is kept';
       return { ok: true, answer: { ok: true, says: [{ text }] } satisfies MeshCommandReply };
     }
-    if (commands === null)
+    if (commands === null) {
       return {
         ok: false,
         detail: `the mesh is still starting (${formatDuration(performance.now() - began)} so far); try again in a moment`,
       };
+    }
     return { ok: true, answer: await commands.answer(request) };
   });
   return { ...server, up: (live) => void (commands = new mesh.Desk(live)) };
@@ -92,10 +93,11 @@ export function meshIsLive(place: string): boolean {
 export async function callMesh(place: string, request: MeshCommandRequest): Promise<Outcome<MeshCommandReply>> {
   const task = SLOW_COMMANDS.includes(request.verb) ? (request.stages?.length ?? PHASES_MAX) * taskMs(request.minutes) : 0;
   const reply = await callHost(meshHostFile(place), { ...request }, ANSWER_MS_MAX + untilT(request.at) + task);
-  if (reply.kind === 'answer')
+  if (reply.kind === 'answer') {
     return reply.answer.ok
       ? { ok: true, value: reply.answer['answer'] as MeshCommandReply }
       : refuse('refused', reply.answer.detail, [], 'skein status mesh');
+  }
   if (reply.kind === 'no-answer') return refuse('missing', reply.detail.replace('the host', 'the mesh'), [], 'skein mesh up');
   return FLEET_COMMANDS.includes(request.verb)
     ? refuse('missing', 'no mesh is running here', ['the members of a running fleet form a mesh'], 'skein up')

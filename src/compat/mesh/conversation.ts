@@ -116,8 +116,9 @@ export class Conversation {
     const offer = isSuggesting ? answers.flatMap(({ says }) => says).findLast(isOffer) : undefined;
     const shown = answers.map((answer) => ({ ...answer, says: answer.says.filter((line) => line === offer || !isOffer(line)) }));
     this.#pending = offer === undefined ? null : { ...suggested!, seenIn: origin };
-    if (tightens && steps.some(({ loosens }) => loosens === true))
+    if (tightens && steps.some(({ loosens }) => loosens === true)) {
       return refused('this must be confirmed in a terminal', 'say it again there, with skein mesh "..."');
+    }
     if (runsNow) return () => inOrder([...shown.map((answer) => async () => answer), ...steps.map((step) => () => step.act())]);
     this.#pending = { steps, until: Date.now() + REMEMBERED_MS, seenIn: origin, isSuggestion: false };
     const says: Line[] = [
@@ -134,7 +135,6 @@ export class Conversation {
     const steps: Plan[] = [];
     for (const call of calls) {
       const topic = this.#topic.until > Date.now() ? this.#topic : NO_TOPIC;
-      // oxlint-disable no-await-in-loop -- a pronoun refers to the previous clause
       if (isChange(call)) {
         const plan = await this.#planner.plan(call, topic);
         steps.push(plan);
@@ -156,7 +156,6 @@ export class Conversation {
         continue;
       }
       const answer = await act();
-      // oxlint-enable no-await-in-loop
       if (!answer.ok) throw new UnclearSentenceError(answer.says.findLast(({ tone }) => tone === 'alarm')!.text);
       answers.push(answer);
     }

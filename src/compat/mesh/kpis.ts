@@ -111,11 +111,12 @@ export function computeKpis({ entries, agents, service, accuracy, calibration, c
     return { name, value: `${value} ms (n = ${values.length})`, target, met: value <= limit };
   };
   const byCluster = new Map<number, { invited: number; committed: number }>();
-  for (const { clusters } of operations)
+  for (const { clusters } of operations) {
     for (const [cluster, of, committed] of clusters) {
       const known = byCluster.get(cluster) ?? { invited: 0, committed: 0 };
       byCluster.set(cluster, { invited: known.invited + of, committed: known.committed + committed });
     }
+  }
   const succeeded = operations.filter(({ status }) => status === 'SUCCESS' || status === 'COMPLETE').length;
   return {
     operations: operations.length,

@@ -452,8 +452,9 @@ export class LiveMesh {
 
   async #operate(request: Omit<mesh.Operate, 'by'>): Promise<Json> {
     const done = await this.#parts.root.say(mesh.OperateIntent, { ...request, by: 'operator' });
-    if (request.action === 'freeze' || request.action === 'thaw')
+    if (request.action === 'freeze' || request.action === 'thaw') {
       this.picture.frozen = this.frozenOf((done as { readonly frozen: readonly string[] }).frozen);
+    }
     return done;
   }
 

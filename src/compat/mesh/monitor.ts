@@ -229,9 +229,9 @@ export class MeshMonitor {
     if (type === mesh.PreparedEvent.type) this.#onPrepared(data as mesh.Prepared, now);
     else if (type === mesh.CommittedEvent.type) this.#onCommitted(data as mesh.Committed);
     else if (type === mesh.HostStateReport.type) this.#onHostState(data as mesh.HostState);
-    else if (type === mesh.HostEndedEvent.type)
+    else if (type === mesh.HostEndedEvent.type) {
       for (const agent of this.#placement.agentsOn((data as mesh.HostEnded).host)) this.state[agent] = LOST;
-    else if (type === mesh.RestoredEvent.type) this.#onRestored((data as mesh.Restored).agents);
+    } else if (type === mesh.RestoredEvent.type) this.#onRestored((data as mesh.Restored).agents);
   }
 
   /** A restarted agent counts as lost until its host's next heartbeat reports it alive. */
@@ -280,7 +280,7 @@ export class MeshMonitor {
       if (this.#operations.size > OPERATIONS_KEPT) this.#operations.delete(this.#operations.keys().next().value!);
     }
     // `runs` is a flat list of ranges: first agent, count, first agent, count, and so on.
-    for (let run = 0; run < runs.length; run += 2)
+    for (let run = 0; run < runs.length; run += 2) {
       for (let agent = runs[run]!; agent < runs[run]! + runs[run + 1]!; agent++) {
         stats.told += 1;
         if (standsFor !== undefined) continue;
@@ -291,6 +291,7 @@ export class MeshMonitor {
         // Sample every 199th agent, to spread the plotted ones over the class.
         if (told % 199 === 1 && told / 199 < SAMPLES_PER_CLASS) stats.dots.set(agent, { agentClass, told: sent, ready: null });
       }
+    }
   }
 
   #onPrepared(
@@ -485,16 +486,18 @@ export class MonitoredActor<Q, A> implements Actor<ActorInput, Q, A> {
     if (input.kind === 'message') {
       const { type, data } = input.envelope;
       if (type === mesh.ResultEvent.type) return; // the caller gets the result from the stored record, once that is durable
-      if (type === mesh.BeginIntent.type && ((data as mesh.Begin).target ?? (data as mesh.Begin).timing) !== undefined)
+      if (type === mesh.BeginIntent.type && ((data as mesh.Begin).target ?? (data as mesh.Begin).timing) !== undefined) {
         this.#callerTimed.add((data as mesh.Begin).operation);
+      }
       this.#monitor.received(type, data, context.now);
     }
     this.#actor.handle(input, context, {
       ...out,
       send: <T>(draft: Draft<T>) => {
         this.#monitor.sent(draft.contract, draft.data);
-        if (draft.contract === mesh.InstructIntent || draft.contract === mesh.TurnIntent)
+        if (draft.contract === mesh.InstructIntent || draft.contract === mesh.TurnIntent) {
           this.#cost.recordSend(draft, input.kind === 'message');
+        }
         if (draft.contract === mesh.ResultEvent) {
           const result = draft.data as mesh.Result;
           const agentSummary = this.#monitor.summary(result.operation);

@@ -230,13 +230,14 @@ export function programsFor(
   const programs: Record<string, work.AgentSpec> = {};
   for (const agentArg of agentArgs) {
     const [, capability, spec] = /^([a-z][\w-]*)=(.+)$/s.exec(agentArg) ?? [];
-    if (capability === undefined || spec === undefined)
+    if (capability === undefined || spec === undefined) {
       return refuse(
         'usage',
         `invalid --agent "${agentArg}": expected CAPABILITY=AGENT`,
         [],
         "skein mesh up --agent 'reasoning=./analyse.sh {task}'",
       );
+    }
     const found = resolveAgent({ name: capability, spec, args: [], passEnv, timeoutMs: null, attemptPrice: null }, from);
     if (!found.ok) return refuse('missing', found.what, [], found.next);
     programs[capability] = found.agent;

@@ -61,12 +61,14 @@ export function buildMoment(name: string, bytes: Uint8Array, layout: MapLayout):
   const { agentsPerCluster } = layout;
   const cells = new Uint8Array(layout.sectors * clustersPerSector * agentsPerCluster).fill(255);
   const counts = [0, 0, 0, 0, 0, 0];
-  for (const [sector, clusters] of sectors.entries())
-    for (const [i, cluster] of clusters.entries())
+  for (const [sector, clusters] of sectors.entries()) {
+    for (const [i, cluster] of clusters.entries()) {
       for (const [place, agent] of layout.members(cluster).entries()) {
         cells[(sector * clustersPerSector + i) * agentsPerCluster + place] = bytes[agent]!;
         counts[bytes[agent]! & 7]! += 1;
       }
+    }
+  }
   return { name, at: Date.now(), cells: base64(cells), clustersPerSector, agentsPerCluster, counts };
 }
 

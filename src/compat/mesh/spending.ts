@@ -76,7 +76,6 @@ export class Spending {
   ): Promise<work.AgentResult | string> {
     let allotted = this.#allotBudget(agent);
     for (; allotted.kind === 'wait'; allotted = this.#allotBudget(agent)) {
-      // oxlint-disable-next-line no-await-in-loop -- one look after another
       await after(POLL_MS, undefined, { signal });
     }
     if (allotted.kind === 'over') return this.describeLimit(allotted.over);

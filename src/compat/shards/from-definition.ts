@@ -45,10 +45,11 @@ export function shardFromDefinition(definition: ShardDefinition): Agent {
   const { handlers, room } = checkShardOptions({ ...definition, home: '.' });
   const { name, kind = 'domain', scope = {}, offers = [], work = {}, haltScopes: scopes = [] } = definition;
   const option = UNSUPPORTED.find((key) => definition[key] !== undefined);
-  if (option !== undefined)
+  if (option !== undefined) {
     throw new InvalidOptionError(
       `shard ${name}: "${option}" works only with openShard(); the shards guide lists what replaces it in a fleet`,
     );
+  }
   const served = [
     ...offers.map(({ contract }) => ({ contract, capability: capabilityOf(contract) })),
     ...Object.keys(work).map((capability) => ({ contract: capabilityContract(capability), capability })),

@@ -18,10 +18,12 @@ export function formatExceededLimit(
   wording?: { readonly all: string; readonly again: string },
 ): string {
   const { all, again } = wording ?? { all: 'the run', again: `skein resume ${typeof spec === 'string' ? spec : spec.run}` };
-  if (isUnpriced === true)
+  if (isUnpriced === true) {
     return `no price is known for the model of agent ${who}, so a cost limit of ${formatAmount(max, what)} cannot be enforced; declare its price in skein.yaml, and start again`;
-  if (share === true)
+  }
+  if (share === true) {
     return `the agent on task ${who} used ${formatAmount(used, what)}, and the cost limit had ${formatAmount(max, what)} left for it`;
+  }
   const subject = { attempt: `the agent on task ${who}`, agent: `agent ${who}`, run: all === 'the run' ? `run ${who}` : all }[
     scope
   ];
@@ -33,10 +35,12 @@ export function formatExceededLimit(
   const reached = scope === 'run' && what === 'cost' && typeof spec !== 'string' ? reachedCostLimits(spec, used) : null;
   // `--yes` is added because `skein resume` asks before it raises a limit, and the command may be run without a terminal.
   const raised = `${reached?.flags ?? flag + doubledLimit(max, what)}${all === 'the run' ? ' --yes' : ''}`;
-  if (reached?.isDaily === true)
+  if (reached?.isDaily === true) {
     return `${subject} used ${formatAmount(used, what)} and reached ${reached.names}; continue with ${again} ${raised}`;
-  if (used < max)
+  }
+  if (used < max) {
     return `${subject} has ${formatAmount(max - used, what)} left of ${limit}, too little for one more attempt; continue with ${again} ${raised}`;
+  }
   return `${subject} used ${formatAmount(used, what)}, and ${limit} is the limit ${allowed}; continue with ${again} ${raised}`;
 }
 

@@ -75,8 +75,9 @@ export class LoopDetector {
       }
       const streak = ++this.#streaks[period]!;
       // The first round has nothing to match, so n complete rounds give a streak of `period * (n - 1)`.
-      if (found === null && streak % period === 0 && streak >= period * (this.#repeats - 1))
+      if (found === null && streak % period === 0 && streak >= period * (this.#repeats - 1)) {
         found = this.#confirmLoop(at, period, streak, hash);
+      }
     }
     this.#remember(at, hash);
     this.#sample[at & (PERIOD_MAX - 1)] = key.slice(0, SAMPLE_MAX);

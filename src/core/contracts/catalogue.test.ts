@@ -283,16 +283,21 @@ describe('built-in messages', () => {
     expect(system.resolveAlias('system.halt.intent')).toEqual({ type: 'system.intent.halt.v1', about: null });
     expect(system.resolveAlias('system.resume.intent')).toEqual({ type: 'system.intent.resume.v1', about: null });
     const peers = ['OFFER', 'NEED', 'REQUEST', 'STATE_DELTA', 'HANDOFF'];
-    for (const name of [...peers, 'HEARTBEAT', 'COORDINATE', 'ACK', 'CIRCUIT', 'FREEZE'])
+    for (const name of [...peers, 'HEARTBEAT', 'COORDINATE', 'ACK', 'CIRCUIT', 'FREEZE']) {
       expect(contracts.map(({ type }) => type)).toContain(system.resolveAlias(name)?.type);
-    for (const name of ['audit.event.order', 'order.audit'])
+    }
+    for (const name of ['audit.event.order', 'order.audit']) {
       expect(system.resolveAlias(name)).toEqual({ type: 'system.audit.entry.v1', about: 'order' });
-    for (const name of ['dlq.order', 'order.dlq'])
+    }
+    for (const name of ['dlq.order', 'order.dlq']) {
       expect(system.resolveAlias(name)).toEqual({ type: 'system.dlq.letter.v1', about: 'order' });
+    }
     for (const name of ['order', 'dlq.', '.audit', 'audit.event.a.b', 'toString']) expect(system.resolveAlias(name)).toBeNull();
-    for (const { type } of contracts)
-      for (const alias of system.contractAliases(type))
+    for (const { type } of contracts) {
+      for (const alias of system.contractAliases(type)) {
         expect(system.resolveAlias(alias.replace('<agent>', 'x'))?.type).toBe(type);
+      }
+    }
   });
 
   it("halt and resume need their author's signature, and resume needs an approval", () => {
@@ -335,8 +340,9 @@ describe('the AsyncAPI document', () => {
       });
       const channel = document.channels[type] as { address: string; parameters: object };
       expect([...channel.address.matchAll(/\{(\w+)\}/g)].map(([, name]) => name)).toEqual(Object.keys(channel.parameters));
-      for (const action of ['send', 'receive'])
+      for (const action of ['send', 'receive']) {
         expect(document.operations[`${action}.${type}`]).toMatchObject({ action, channel: { $ref: `#/channels/${type}` } });
+      }
     }
     expect(document.components.schemas['order.intent.route.v2']).toEqual(
       JSON.parse(JSON.stringify(catalogue().get('order.intent.route.v2')!.schema)),
@@ -359,8 +365,9 @@ describe('the AsyncAPI document', () => {
         .reduce<unknown>((at, name) => (at as Record<string, unknown> | undefined)?.[name], document);
       expect(found, reference).toBeDefined();
     }
-    for (const group of Object.values(document.components))
+    for (const group of Object.values(document.components)) {
       for (const name of Object.keys(group as object)) expect(name).toMatch(/^[a-zA-Z0-9._-]+$/);
+    }
   });
 
   it('is the same each time it is built', () => {

@@ -95,33 +95,39 @@ function conditionsProblem(filter: unknown, name: string): string | null {
   if (!isObject(filter)) return `"${name}" must be a plain object`;
   return firstProblem(filter, name, (key, condition, path) => {
     if (key === '$not') return conditionsProblem(condition, path);
-    if (LOGIC.includes(key))
+    if (LOGIC.includes(key)) {
       return Array.isArray(condition)
         ? firstProblem(condition, path, (_, inner, innerPath) => conditionsProblem(inner, innerPath))
         : `"${path}" must be a list of filters`;
+    }
     if (key.startsWith('$')) return `"${path}" is not a field or one of ${LOGIC.join(', ')}`;
     if (isScalar(condition)) return null;
-    if (!isObject(condition) || Object.keys(condition).length === 0)
+    if (!isObject(condition) || Object.keys(condition).length === 0) {
       return `"${path}" must be a string, a number, a boolean, null or a comparison such as { $in: [1, 2] }`;
+    }
     return firstProblem(condition, path, comparisonProblem);
   });
 }
 
 function comparisonProblem(operator: string, operand: unknown, path: string): string | null {
-  if (!COMPARISONS.includes(operator))
+  if (!COMPARISONS.includes(operator)) {
     return `"${path}" is not one of ${COMPARISONS.join(', ')}; name a nested field by its path, such as "trip.city"`;
-  if (RANGES.includes(operator))
+  }
+  if (RANGES.includes(operator)) {
     return typeof operand === 'string' || typeof operand === 'number' ? null : `"${path}" must be a number or a string`;
-  if (operator === '$in' || operator === '$nin')
+  }
+  if (operator === '$in' || operator === '$nin') {
     return Array.isArray(operand) && operand.every(isScalar) ? null : `"${path}" must be a list of strings, numbers or booleans`;
+  }
   return isScalar(operand) ? null : `"${path}" must be a string, a number, a boolean or null`;
 }
 
 function jsonProblem(value: unknown, name: string, depth: number): string | null {
   if (typeof value === 'string') return isWellFormed(value) ? null : `"${name}" contains half of a surrogate pair`;
   if (isScalar(value)) return null;
-  if (!Array.isArray(value) && !isObject(value))
+  if (!Array.isArray(value) && !isObject(value)) {
     return `"${name}" must be JSON: a string, a finite number, a boolean, null, a list or a plain object`;
+  }
   if (depth === DEPTH_MAX) return `"${name}" is nested more than ${DEPTH_MAX} levels deep`;
   return firstProblem(value, name, (key, inner, path) => jsonProblem(key, name, 0) ?? jsonProblem(inner, path, depth + 1));
 }

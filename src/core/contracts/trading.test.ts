@@ -124,18 +124,20 @@ describe('the legacy trading profile', () => {
       expect(one.check({ envelope, payload })).toBe(true);
       expect(one.check({ envelope: { ...envelope, nonce: 1 }, payload })).toBe(false);
       expect(one.check({ envelope, payload: { ...(payload as object), more: 1 } })).toBe(false);
-      for (const name of Object.keys(payload).filter((key) => fields(one).includes(key)))
+      for (const name of Object.keys(payload).filter((key) => fields(one).includes(key))) {
         expect(one.check({ envelope, payload: { ...(payload as object), [name]: undefined } })).toBe(false);
+      }
     },
   );
 });
 
 describe('what version 2 of the trading contracts adds to version 1', () => {
   it('1: a message has a single payload', () => {
-    for (const [contract] of PAIRS)
+    for (const [contract] of PAIRS) {
       expect(catalogue().get(contract.type.replace('.v1', '.v2'))).toSatisfy(
         (v2: Contract) => !fields(v2).some((name) => /payload|envelope/.test(name)),
       );
+    }
   });
 
   it('2: a message names its key, session, sequence number, audience and schema', () => {
@@ -226,10 +228,12 @@ describe('what version 2 of the trading contracts adds to version 1', () => {
   it('7: a symbol may be written as exchanges write it', () => {
     const withSlash = { ...order, symbol: 'BTC/USDT' };
     expect(legacy.RouteV1.check(document(legacy.RouteV1, withSlash))).toBe(false);
-    for (const symbol of ['BTC/USDT', 'BTC/USDT:USDT-260327', 'XAUUSD', 'BRK.B'])
+    for (const symbol of ['BTC/USDT', 'BTC/USDT:USDT-260327', 'XAUUSD', 'BRK.B']) {
       expect(trading.RouteIntent.check({ ...routed(), symbol })).toBe(true);
-    for (const symbol of ['', 'btc', '/USDT', 'A B', 'A'.repeat(41)])
+    }
+    for (const symbol of ['', 'btc', '/USDT', 'A B', 'A'.repeat(41)]) {
       expect(trading.RouteIntent.check({ ...routed(), symbol })).toBe(false);
+    }
   });
 
   it('8: the idempotency key consists of sender, type and business key', () => {
@@ -257,9 +261,11 @@ describe('what version 2 of the trading contracts adds to version 1', () => {
     for (const contract of [...Object.values(trading), marketdata.TickEvent, marketdata.BarEvent]) {
       if (typeof contract === 'object' && 'schema' in contract) expect(types(contract.schema)).not.toContain('number');
     }
-    for (const size of ['1e3', '01', '1.', '.5', '+1', '0', '0.0', '-1', '1.0000000000001', ' 1'])
+    for (const size of ['1e3', '01', '1.', '.5', '+1', '0', '0.0', '-1', '1.0000000000001', ' 1']) {
       expect(trading.RouteIntent.check({ ...routed(), size }), size).toBe(false);
-    for (const size of ['1', '0.000000000001', '10.50', '999999999999999999'])
+    }
+    for (const size of ['1', '0.000000000001', '10.50', '999999999999999999']) {
       expect(trading.RouteIntent.check({ ...routed(), size }), size).toBe(true);
+    }
   });
 });

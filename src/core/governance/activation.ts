@@ -130,8 +130,9 @@ export function readReviewers(json: unknown): ReadReviewers {
     const { name, key } = (each ?? {}) as Readonly<Record<string, unknown>>;
     if (typeof name !== 'string' || name === '') return invalid('each reviewer needs a name');
     if (typeof key !== 'string' || !/^[0-9a-f]{64}$/.test(key)) return invalid(`the key of ${name} must be 32 bytes in hex`);
-    if (reviewers.some((known) => known.name === name || known.key === key))
+    if (reviewers.some((known) => known.name === name || known.key === key)) {
       return invalid(`${name} has the same name or key as another reviewer`);
+    }
     reviewers.push({ name, key });
   }
   if (reviewers.length < SIGNATURES_MIN) return invalid(`${SIGNATURES_MIN} reviewers are required, found ${reviewers.length}`);

@@ -70,8 +70,9 @@ export function verifyCapability(
     const before = chain.slice(0, i);
     const signers = i === 0 ? authorities : [decodeHex(chain[i - 1]!.terms.holder)];
     const bytes = bytesToSign(before, terms);
-    if (!signers.some((key) => primitives.verify(key, bytes, decodeHex(signature))))
+    if (!signers.some((key) => primitives.verify(key, bytes, decodeHex(signature)))) {
       return refuse(`link ${i} is not signed by ${i === 0 ? 'an authority' : 'the holder of the previous link'}`);
+    }
     if (terms.expires <= now) return refuse(`link ${i} expired ${now - terms.expires} ms ago`);
     const parent = i === 0 ? null : chain[i - 1]!.terms;
     const wider = parent === null ? null : findWidening(parent, terms);
@@ -115,8 +116,9 @@ function shapeProblem({ actions, resources, limits, expires, holder }: Capabilit
   ) {
     return `actions and resources must be lists of up to ${NAMES_MAX} names`;
   }
-  if (!Object.values(limits).every((each) => Number.isSafeInteger(each) && each >= 0))
+  if (!Object.values(limits).every((each) => Number.isSafeInteger(each) && each >= 0)) {
     return 'a limit must be a whole number of ten-thousandths';
+  }
   if (!Number.isSafeInteger(expires)) return 'it has no expiry time';
   if (!/^[0-9a-f]{64}$/.test(holder)) return 'its holder is not a public key';
   return /^[0-9a-f]{128}$/.test(signature) ? null : 'its signature is malformed';

@@ -52,8 +52,9 @@ export class EntityStore {
     base: EntityStore | null = null,
     typed?: (entity: EntityInput) => EntityInput,
   ) {
-    if (entities.length > ENTITIES_MAX)
+    if (entities.length > ENTITIES_MAX) {
       fail(`${entities.length} entities, at most ${ENTITIES_MAX}: pass only those that the request needs`);
+    }
     this.#base = base;
     this.#inputs = entities;
     const inputs = new Map<string, EntityInput>();
@@ -193,8 +194,9 @@ function parseValue(json: unknown, depth: number, isPayload = false): Value {
     const members = isPayload ? json.filter((each) => each !== null) : json;
     return new SetValue(members.map((each: unknown) => parseValue(each, depth + 1, isPayload)));
   }
-  if (json === null || typeof json !== 'object')
+  if (json === null || typeof json !== 'object') {
     return fail('a value must be a boolean, an integer, a string, a list or an object');
+  }
   if (Object.hasOwn(json, '__entity')) return parseEntityRef(json);
   if (Object.hasOwn(json, '__extn')) return parseExtension((json as { __extn: unknown }).__extn, depth);
   if (Object.hasOwn(json, '__expr')) return fail('__expr is no longer a value in Cedar');

@@ -27,8 +27,9 @@ export function decimal(text: string): Decimal {
   const [, whole, fraction] = /^(-?[0-9]+)\.([0-9]+)$/.exec(text) ?? fail(`${quote(text)} is not a well-formed decimal`);
   if (fraction!.length > 4) fail(`${quote(text)} has more than 4 digits after the point`);
   // Fast path for small numbers, which creates one bigint instead of four.
-  if (whole!.length < 12 && !whole!.startsWith('-'))
+  if (whole!.length < 12 && !whole!.startsWith('-')) {
     return new Decimal(BigInt(Number(whole) * 10_000 + Number(fraction!.padEnd(4, '0'))));
+  }
   const scaled = BigInt(whole!) * 10_000n;
   const rest = BigInt(fraction!.padEnd(4, '0'));
   return new Decimal(checkOverflow(whole!.startsWith('-') ? scaled - rest : scaled + rest, 'a decimal'));

@@ -152,8 +152,9 @@ function decideAction(options: PolicyGateOptions, action: PolicyAction): PolicyD
   }
   const overdue = action.approvalsOnly === true ? [] : set.packs.filter((pack) => action.at >= reviewDue(pack));
   const isGuarded = overdue.some((pack) => [...guardedGroups(pack)].some((group) => isInGroup(set, group, cedarAction(action))));
-  if (isGuarded && (options.overdue ?? 'deny') === 'deny')
+  if (isGuarded && (options.overdue ?? 'deny') === 'deny') {
     return toPolicyDecision({ verdict: 'deny', ...decisionBase, reason: 'review-overdue' }, answer);
+  }
   if (answer.decision === 'allow') return toPolicyDecision({ verdict: 'allow', ...decisionBase, reason: 'permitted' }, answer);
   if (answer.errors.length > 0) return toPolicyDecision({ verdict: 'deny', ...decisionBase, reason: 'policy-error' }, answer);
   const approvalPolicies = applicablePolicies(set, action).filter(
@@ -164,20 +165,23 @@ function decideAction(options: PolicyGateOptions, action: PolicyAction): PolicyD
   if (answer.reasons.length === approvalPolicies.length) {
     const isPermitted =
       answer.held.length > approvalPolicies.length || action.granted === true || options.granted?.(action) === true;
-    if (!isPermitted)
+    if (!isPermitted) {
       return toPolicyDecision({ verdict: 'deny', ...decisionBase, reason: 'no-permit' }, { ...answer, reasons: [] });
+    }
     // No `permit` matched, but the action is granted.
     if (approvalPolicies.length === 0) return toPolicyDecision({ verdict: 'allow', ...decisionBase, reason: 'own-work' }, answer);
     const why = [...new Set(approvalPolicies.map(({ approval }) => approval))].join('; ');
     return toPolicyDecision({ verdict: 'ask', ...decisionBase, reason: 'needs-approval', why }, answer);
   }
   const violatedLimits = set.limits.filter((each) => answer.reasons.includes(each.id));
-  if (violatedLimits.length < answer.reasons.length)
+  if (violatedLimits.length < answer.reasons.length) {
     return toPolicyDecision({ verdict: 'deny', ...decisionBase, reason: 'forbidden' }, answer);
+  }
   const trimmed = violatedLimits.every((each) => each.trims !== 'nothing') ? trim(set, action, input) : null;
   const after = trimmed === null ? null : evaluate(options, action, trimmed.input);
-  if (trimmed === null || after?.decision !== 'allow')
+  if (trimmed === null || after?.decision !== 'allow') {
     return toPolicyDecision({ verdict: 'deny', ...decisionBase, reason: 'over-limit' }, answer);
+  }
   return {
     ...toPolicyDecision(
       { verdict: 'trim', ...decisionBase, reason: 'over-limit', input: trimmed.input, trims: trimmed.trims },
@@ -212,9 +216,11 @@ function evaluate({ set, capabilities }: PolicyGateOptions, action: PolicyAction
   // Collects the decimal fields in ten-thousandths, so that `covers` can compare them with a capability's limits. A value with
   // more than four decimal places (`precise`) is rounded up.
   const fields = new Map<string, bigint>();
-  for (const [name, value] of record.entries())
-    if (value instanceof Decimal && decimals?.has(name) === true)
+  for (const [name, value] of record.entries()) {
+    if (value instanceof Decimal && decimals?.has(name) === true) {
       fields.set(name, value.value + (value.precise === null ? 0n : 1n));
+    }
+  }
   const capabilityRequest = { action: cedarAction(action).id, resource, at: action.at, fields };
   const context: RecordValue = new Map<string, Value>([
     ['input', record],
@@ -268,12 +274,13 @@ function trim(set: PolicySet, action: Action, input: Input): { input: Input; tri
     if (sizeReduction.after <= 0n) return null;
     for (const field of new Set(limits.filter((each) => each.trims === 'size').map((each) => each.field))) {
       const value = decimalField(field);
-      if (value !== null)
+      if (value !== null) {
         reductions.set(field, {
           before: value,
           after: (value * sizeReduction.after) / sizeReduction.before,
           limit: sizeReduction.limit,
         });
+      }
     }
   }
   if ([...reductions.values()].some(({ after }) => after <= 0n)) return null;

@@ -81,8 +81,9 @@ export function readPack(toml: unknown): PackResult {
   const pack = typeof name === 'string' && /^[a-z][a-z0-9_]*(\.[a-z0-9_]+)*$/.test(name) ? name : null;
   if (pack === null) problems.push('name is missing: write name = "trading_risk.v1"');
   if (typeof owner !== 'string' || owner === '') problems.push('owner is missing: name who reviews the pack');
-  if (!isInteger(days) || days < 1 || days > REVIEW_DAYS_MAX)
+  if (!isInteger(days) || days < 1 || days > REVIEW_DAYS_MAX) {
     problems.push(`review_cadence_days must be a number of days, 1 to ${REVIEW_DAYS_MAX}`);
+  }
   const lastReview =
     typeof reviewed === 'string' && /^\d{4}-\d{2}-\d{2}$/.test(reviewed) ? Date.parse(`${reviewed}T00:00:00Z`) : Number.NaN;
   if (!Number.isFinite(lastReview)) problems.push('last_review must be a date: write last_review = "2026-11-20"');
@@ -107,21 +108,22 @@ export function readPack(toml: unknown): PackResult {
 
   for (const [key, value] of Object.entries(toml)) {
     if (TOP_LEVEL_KEYS.has(key)) continue;
-    if (!SECTIONS.has(key) || !isTable(value))
+    if (!SECTIONS.has(key) || !isTable(value)) {
       problems.push(`${key} is not a known key and would not be enforced: correct or remove it`);
-    else if (key !== 'per_symbol') for (const [inner, each] of Object.entries(value)) readKey(key, inner, each, null);
+    } else if (key !== 'per_symbol') for (const [inner, each] of Object.entries(value)) readKey(key, inner, each, null);
     else {
       if (Object.keys(value).length > SYMBOLS_MAX) problems.push(`per_symbol has more than ${SYMBOLS_MAX} symbols`);
       for (const [symbol, table] of Object.entries(value)) {
-        if (!isTable(table) || !/^[A-Z0-9_./-]{1,20}$/.test(symbol))
+        if (!isTable(table) || !/^[A-Z0-9_./-]{1,20}$/.test(symbol)) {
           problems.push(`per_symbol.${symbol} must be a table with a valid symbol name`);
-        else for (const [inner, each] of Object.entries(table)) readKey(key, inner, each, symbol);
+        } else for (const [inner, each] of Object.entries(table)) readKey(key, inner, each, symbol);
       }
     }
   }
   if (typeof toml['opa_bundle'] === 'string') settings['opa_bundle'] = toml['opa_bundle'];
-  if (problems.length > 0 || pack === null || typeof owner !== 'string' || typeof days !== 'number')
+  if (problems.length > 0 || pack === null || typeof owner !== 'string' || typeof days !== 'number') {
     return { ok: false, problems };
+  }
   const requireStopLoss = settings['checks.require_stop_loss'] === true;
   const haltOnBreach = settings['checks.halt_on_breach'] === true;
   return {

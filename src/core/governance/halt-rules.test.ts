@@ -35,7 +35,8 @@ describe('automatic halt rules', () => {
       { numRuns: 100, seed: 7 },
     );
     const watch = new HaltWatchdog();
-    for (const name of ['unknown-position', 'bad-signature', 'gate-bypass'])
+    for (const name of ['unknown-position', 'bad-signature', 'gate-bypass']) {
       expect(watch.observe(breach('a', name, 'venue/x'), 0)).toMatchObject({ level: 'HALTED', scope: 'venue/x', rule: name });
+    }
   });
 });

@@ -86,8 +86,9 @@ export class HaltWatchdog {
    * `now` must never decrease.
    */
   observe(observation: Observed, now: Millis): AutomaticHalt | null {
-    if (observation.kind === 'asked')
+    if (observation.kind === 'asked') {
       return { ...observation, rule: 'asked', reason: `${observation.by}: ${observation.reason}` };
+    }
     return observation.kind === 'command' ? this.#checkCommand(observation, now) : this.#checkBreach(observation, now);
   }
 
@@ -98,10 +99,12 @@ export class HaltWatchdog {
   #checkCommand({ by, name, from, home }: Extract<Observed, { kind: 'command' }>, now: Millis): AutomaticHalt | null {
     const { times, min, agentsOnly } = this.#rules.commands;
     const freeze = (rule: string, reason: string): AutomaticHalt => ({ level: 'FROZEN', scope: null, rule, reason });
-    if (home !== null && from !== home)
+    if (home !== null && from !== home) {
       return freeze('unknown-host', `${by} belongs to machine ${home} and was used on ${from ?? 'one that it does not name'}`);
-    if (agentsOnly.includes(name.split('.', 1)[0]!))
+    }
+    if (agentsOnly.includes(name.split('.', 1)[0]!)) {
       return freeze('unusual-command', `${by} said ${name}, which only agents say`);
+    }
     const activity = this.#operatorActivity(by, now);
     if (now - activity.since >= MINUTE) {
       // Cap each sample at `min`, so that a flood cannot raise the usual rate.

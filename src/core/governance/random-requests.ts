@@ -74,13 +74,15 @@ function collectConstants(json: unknown, found: Constants): void {
   for (const [name, each] of Object.entries(json)) {
     const extensionArgument = EXTENSIONS[name === 'ip' ? 'ipaddr' : name] === undefined ? null : firstStringArgument(each);
     if (extensionArgument !== null) addTo(found.extensions, name === 'ip' ? 'ipaddr' : name, extensionArgument);
-    if (name === 'Value' && typeof each === 'number')
+    if (name === 'Value' && typeof each === 'number') {
       for (const neighbour of [each - 1, each, each + 1]) found.longs.add(neighbour);
+    }
     if (name === 'Value' && typeof each === 'string') found.texts.add(each);
-    if (name === 'pattern' && Array.isArray(each))
+    if (name === 'pattern' && Array.isArray(each)) {
       found.texts.add(
         each.map((part: unknown) => (typeof part === 'string' ? '-' : ((part as { Literal?: string }).Literal ?? ''))).join(''),
       );
+    }
     const { type, id } = (each ?? {}) as Partial<Uid>;
     if (typeof type === 'string' && typeof id === 'string') found.uids.set(`${type}\0${id}`, { type, id });
     collectConstants(each, found);
@@ -133,8 +135,9 @@ export function randomRequests(
     if (common !== undefined && depth < DEPTH_MAX) return value(common, depth + 1);
     const named = (declared?.name ?? declared?.type ?? '').replace(/^__cedar::/, '');
     if (declared?.type === 'Record') return record(declared, depth + 1);
-    if (declared?.type === 'Set')
+    if (declared?.type === 'Set') {
       return depth > DEPTH_MAX ? [] : Array.from({ length: random.below(4) }, () => value(declared.element, depth + 1));
+    }
     if (named === 'Long') return pick(longs);
     if (named === 'String') return pick(texts);
     if (named === 'Boolean' || named === 'Bool') return random.below(2) === 0;

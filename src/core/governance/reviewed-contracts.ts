@@ -23,8 +23,9 @@ export type ReadContract = { readonly ok: true; readonly contract: Contract } | 
 
 export function readContract(json: unknown): ReadContract {
   const { schema, type, jsonSchema, ...terms } = (json ?? {}) as Partial<ContractDocument>;
-  if (schema !== 'skein.contract.v1' || typeof type !== 'string' || typeof jsonSchema !== 'object' || jsonSchema === null)
+  if (schema !== 'skein.contract.v1' || typeof type !== 'string' || typeof jsonSchema !== 'object' || jsonSchema === null) {
     return { ok: false, problem: 'not a contract document: skein contracts show <name> --json writes one' };
+  }
   try {
     const { minor, durability, journal, signing, risk, orderingKey, idempotency, ttlMin, ttlMax, p50, p95 } = terms;
     const statedTerms = { minor, durability, journal, signing, risk, orderingKey, idempotency, ttlMin, ttlMax, p50, p95 };

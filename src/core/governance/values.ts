@@ -123,10 +123,11 @@ export function canonicalValueKey(value: Value): string {
   if (typeof value === 'string') return JSON.stringify(value);
   if (typeof value !== 'object') return String(value);
   if (value instanceof EntityRef) return `e${JSON.stringify(value.key)}`;
-  if (value instanceof SetValue)
+  if (value instanceof SetValue) {
     return `s[${Array.from(value, canonicalValueKey)
       .toSorted((a, b) => (a < b ? -1 : 1))
       .join()}]`;
+  }
   if (value instanceof Decimal) return value.precise === null ? `d${value.value}` : `f${value.precise}`;
   if (value instanceof Datetime) return `t${value.ms}`;
   if (value instanceof Duration) return `u${value.ms}`;

@@ -125,8 +125,9 @@ export class Admission {
 
     // The sender used another version of the contract, so convert the data to this host's version.
     if (envelope.dataschema !== contract.hash) {
-      if (!/^[0-9a-f]{64}$/.test(envelope.dataschema))
+      if (!/^[0-9a-f]{64}$/.test(envelope.dataschema)) {
         return rejected('invalid', `dataschema "${envelope.dataschema.slice(0, 64)}" is not a contract hash`);
+      }
       const projected = projectMessage(contract, envelope.data);
       if (projected.ok) return checkSender({ ...envelope, data: projected.value }, room, namesSender);
       const hashPrefix = envelope.dataschema.slice(0, 12);
@@ -213,8 +214,9 @@ export class Admission {
 
   #applyDecision(envelope: Envelope, check: (data: unknown) => boolean, action: Action): Gated {
     const decision = this.decide(action);
-    if (decision.verdict === 'deny' || decision.verdict === 'ask')
+    if (decision.verdict === 'deny' || decision.verdict === 'ask') {
       return { ok: false, refusal: denied(action, decision), decision };
+    }
     if (decision.verdict === 'allow') return { ok: true, envelope, decision };
     if (check(decision.input)) return { ok: true, envelope: { ...envelope, data: decision.input }, decision };
     const detail = `${envelope.type} does not match its contract after the policy trimmed it (${decision.reason})`;

@@ -205,11 +205,12 @@ export class Batch {
 
   put<Actor extends string>(actor: Actor, version: number, table: WritableTable<Actor>, key: string, value: Json | null): void {
     const text = value === null ? null : canonicalJson(value);
-    if (text !== null && text.length > RECORD_BYTES_MAX)
+    if (text !== null && text.length > RECORD_BYTES_MAX) {
       assert(
         false,
         `record ${actor}/${table}/${key} has ${text.length} characters, the limit is ${RECORD_BYTES_MAX}: store large data in a blob`,
       );
+    }
     this.writes.set(actor, version, table, key, text);
   }
 
@@ -230,6 +231,7 @@ export class Batch {
 }
 
 function checkHostRecordSize(actor: string, table: string, key: string, value: string): void {
-  if (value.length > HOST_RECORD_CHARS_MAX)
+  if (value.length > HOST_RECORD_CHARS_MAX) {
     assert(false, `record ${actor}/${table}/${key} has ${value.length} characters, the limit is ${HOST_RECORD_CHARS_MAX}`);
+  }
 }

@@ -141,8 +141,9 @@ export class ColdReads<T> {
     for (const row of rows) found.set(row.key, row);
     if ('keys' in query) return query.keys.map((key) => overlay.get(key) ?? found.get(key)).filter(exists);
     for (const write of overlay.values()) {
-      if (isInRange(write.key, query) && (isComplete || compareKeys(write.key, rows.at(-1)!.key) <= 0))
+      if (isInRange(write.key, query) && (isComplete || compareKeys(write.key, rows.at(-1)!.key) <= 0)) {
         found.set(write.key, write);
+      }
     }
     const records = [...found.values()].filter(exists).toSorted((a, b) => compareKeys(a.key, b.key));
     return isComplete || records.length >= query.limit ? records.slice(0, query.limit) : null;

@@ -83,8 +83,9 @@ export class Collector {
   }
 
   #unlessLoading(what: string): Batch {
-    if (this.#loading)
+    if (this.#loading) {
       assert(false, `actor ${this.#actor} called ${what} while loading; only timer, put, read and measure are allowed there`);
+    }
     return this.#current();
   }
 }

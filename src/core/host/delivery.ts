@@ -126,8 +126,9 @@ export class Delivery {
    */
   transmit({ draft, ephemeral, pending }: Send): void {
     if (pending !== null) this.#peers.transmit(pending);
-    else if (ephemeral !== null && (draft.contract.risk !== 'gated' || this.#admission.haltRefusal([], 'continuing') === null))
+    else if (ephemeral !== null && (draft.contract.risk !== 'gated' || this.#admission.haltRefusal([], 'continuing') === null)) {
       this.#peers.send(ephemeral);
+    }
   }
 
   /** Builds the envelope in one object literal, so that all messages of a host have the same hidden class in V8. */

@@ -78,8 +78,9 @@ export class Dispatcher {
     const { options, effects, failures, unwritten } = this.#parts;
     const { nextId } = current;
     // These inputs only write to the ledger. They stay in `unwritten`, which survives a reload, until their batch is durable.
-    if (input.kind === 'audit' || input.kind === 'key' || input.kind === 'halt')
+    if (input.kind === 'audit' || input.kind === 'key' || input.kind === 'halt') {
       batch.after.push({ run: () => unwritten.delete(input) });
+    }
 
     switch (input.kind) {
       case 'message':
@@ -121,8 +122,9 @@ export class Dispatcher {
         return batch.audit({ kind: 'halt', body: { ...input.record } }, nextId(), null, now);
       case 'outcome': {
         const { flight, outcome } = input;
-        if (!effects.finish(flight, outcome, now, batch, nextId))
+        if (!effects.finish(flight, outcome, now, batch, nextId)) {
           return options.telemetry.measure('skein_host_late_outcomes_total', 1);
+        }
         const { room, key, fence, attempt, causation } = flight.request;
         current.feed(room, { kind: 'activity', key, fence, attempt, outcome }, causation, now, batch);
       }

@@ -117,8 +117,9 @@ export class EffectAdapter {
       this.#track(at, flight);
       put(batch, at, canonicalRequest(flight.request, order.payload));
       // A `pure` activity has no external effect, so it is left out of the ledger.
-      if (order.activity.kind !== 'pure')
+      if (order.activity.kind !== 'pure') {
         batch.auditText('activity.intent', stateText(flight.request, 'intended', null, null), nextId(), order.causation, now);
+      }
       actions.push(() => this.#start(flight));
     }
 
@@ -178,8 +179,9 @@ export class EffectAdapter {
       this.#reportPosition(stored);
       return this.#reportOutcome(flight, UNKNOWN);
     }
-    if (cancelled === true)
+    if (cancelled === true) {
       return this.#reportOutcome(flight, { status: 'cancelled', detail: 'it was cancelled while the host was down' });
+    }
 
     put(batch, at, canonicalJson(flight.request));
     batch.after.push({ run: () => this.#start(flight) });
@@ -287,8 +289,9 @@ export class EffectAdapter {
       if (decision.id !== '') flight.decision = decision;
       if (decision.verdict === 'deny' || decision.verdict === 'ask') return denied(action, decision);
       // An approval is valid only if it names a decision under the active policy.
-      if (decision.id === '' || decision.policy !== gate.policy)
+      if (decision.id === '' || decision.policy !== gate.policy) {
         return denied(action, { ...decision, reason: `its approval was not issued under the active policy ${gate.policy}` });
+      }
       if (decision.verdict === 'trim') authorized = { ...request, payload: decision.input };
     }
 

@@ -81,18 +81,21 @@ export class HaltRecords {
   ): Refusal | null {
     const { state, record } = this.state(scopes);
     if (record === null && state !== 'RUNNING') return halted('the host has not read the halt record yet: try again shortly');
-    if (record !== null && state !== 'RUNNING' && !HALT_MODES[state].allows.includes(phase))
+    if (record !== null && state !== 'RUNNING' && !HALT_MODES[state].allows.includes(phase)) {
       return halted(
         `${record.scope} is ${state} (${haltId(record.clusterEpoch ?? record.epoch)} by ${record.by})${record.reason === '' ? '' : `: ${record.reason}`}`,
       );
+    }
 
     if (lease === null) return halted('this host has no permission lease: waiting for one from the machine with the halt record');
-    if (lease.until <= monotonic)
+    if (lease.until <= monotonic) {
       return halted(`the permission lease of this host expired ${monotonic - lease.until} ms ago: waiting for a new one`);
-    if (lease.epoch > this.#epoch)
+    }
+    if (lease.epoch > this.#epoch) {
       return halted(
         `this host has read the halt record up to epoch ${this.#epoch}, but its lease is for epoch ${lease.epoch}: reloading the record`,
       );
+    }
     return null;
   }
 }

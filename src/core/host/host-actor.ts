@@ -79,8 +79,9 @@ export class HostActor {
 
     if (envelope.type === system.HaltIntent.type) return this.#requestHalt(envelope);
     if (envelope.type === system.AlertEvent.type) {
-      if (envelope.source !== envelope.audience)
+      if (envelope.source !== envelope.audience) {
         return { reason: 'denied', detail: `${envelope.source} may only record alerts in its own ledger` };
+      }
       const alert = envelope.data as system.Alert;
       batch.audit({ kind: 'decision', body: { ...alert, alert: alert.rule } }, this.#parts.nextId(), envelope.id, now);
       return null;
@@ -95,8 +96,9 @@ export class HostActor {
     // The remaining contracts are the commands that retry, restart or drop a dead letter.
     const { key, from } = envelope.data as { readonly key: string; readonly from?: string };
     const letter = letters.get(key) ?? null;
-    if (letter === null)
+    if (letter === null) {
       return { reason: 'not-found', detail: `dead letter ${key} does not exist: it may already have been retried or dropped` };
+    }
 
     const isDrop = envelope.type === host.DropDead.type;
     // Refused here and not in `retry`, so that the letter keeps the handler's error as its reason.
@@ -124,8 +126,9 @@ export class HostActor {
     const { scope, level, reason } = data as system.HaltRequest;
     const halted = scope.kind === 'global' || scope.kind === 'realm' ? 'global' : `${scope.kind}/${scope.target}`;
     const own = `agent/${source.slice(source.indexOf('/') + 1)}`;
-    if (!isPerson(source) && halted !== own && !halted.startsWith(`${own}/`))
+    if (!isPerson(source) && halted !== own && !halted.startsWith(`${own}/`)) {
       return { reason: 'denied', detail: `${source} may only halt ${own}; halting ${halted} requires an operator` };
+    }
     this.#parts.observe?.({ kind: 'asked', level, scope: halted, by: source, reason });
     return null;
   }
@@ -218,8 +221,9 @@ export class HostActor {
     const { admission, letters, delivery } = this.#parts;
     const halted = admission.frozen() ?? admission.haltRefusal([`room/${letter.room}`], 'continuing');
     if (halted !== null) return halted;
-    if (letter.kind !== 'timer' && letter.bytes === null)
+    if (letter.kind !== 'timer' && letter.bytes === null) {
       return { reason: 'invalid', detail: `dead letter ${letter.key} was too large to keep: drop it and send a smaller message` };
+    }
 
     switch (letter.kind) {
       case 'timer':

@@ -553,8 +553,9 @@ describe('an activity whose intent is not durable yet', () => {
 
   it.each([0, 1])('is refused only if it exceeds the activity limit: %i over the limit', (beyond) => {
     bench.react = (input, out) => {
-      for (let n = 0; input.kind === 'message' && n < ACTIVITIES_MAX + beyond; n++)
+      for (let n = 0; input.kind === 'message' && n < ACTIVITIES_MAX + beyond; n++) {
         out.perform(`${n}`, { name: 'work', kind: 'pure', payload: {}, fence: 1, attempt: 1, deadline: null });
+      }
     };
     bench.host.deliver(bench.order('go'));
     bench.settle();

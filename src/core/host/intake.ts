@@ -77,8 +77,9 @@ export class Intake {
     if (delivered.ok) return delivered;
 
     // A message without a signing key is a caller's mistake or comes from an unknown sender, so it is not reported as a breach.
-    if (delivered.refusal.reason === 'bad-signature' && envelope.keyId !== '')
+    if (delivered.refusal.reason === 'bad-signature' && envelope.keyId !== '') {
       this.#reportBreach('bad-signature', envelope.source, delivered.refusal.detail);
+    }
     this.#options.telemetry.measure('skein_host_refused_messages_total', 1);
     if (admitted.ok || admitted.authentic) this.#notifyPeer(envelope, delivered.refusal, delivered.result ?? null);
     return delivered;
@@ -201,8 +202,9 @@ export class Intake {
 
     // Skip a retry whose dead letter no longer exists. While the retry was queued, either the actor resumed the message by
     // itself, or an operator dropped the letter.
-    if (letter !== null && outbox === null && letters.get(letter) === null)
+    if (letter !== null && outbox === null && letters.get(letter) === null) {
       return this.#acknowledgeWhenDurable(input, null, null, false, batch);
+    }
 
     const earlier = lookup?.earlier(now) ?? null;
     if (earlier !== null) {
@@ -228,8 +230,9 @@ export class Intake {
     let approved = envelope;
     if (contract.risk === 'gated') {
       const gated = admission.gate(envelope, contract, now, letter !== null);
-      if (gated.decision !== null)
+      if (gated.decision !== null) {
         batch.auditText('decision', decisionText(envelope.id, gated.decision), nextId(), envelope.id, now);
+      }
       if (!gated.ok) {
         // A peer that sends no approval at all has bypassed its own gate, which is a breach. An approval under another policy is
         // merely outdated.

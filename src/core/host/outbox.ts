@@ -200,8 +200,9 @@ export class Outbox {
   actorsSendingTo(matchesPeer: (audience: string) => boolean): ReadonlySet<string> {
     if (this.#peers.size === 0) return NO_ACTORS;
     const actors = new Set<string>();
-    for (const [audience, { byRoom }] of this.#peers)
+    for (const [audience, { byRoom }] of this.#peers) {
       if (matchesPeer(audience)) for (const actor of byRoom.keys()) actors.add(actor);
+    }
     return actors;
   }
 
@@ -250,8 +251,9 @@ export class Outbox {
     if (peer.pending === 0) this.#peers.delete(envelope.audience);
 
     batch.put(host.HOST_ACTOR, HOST_RECORD_VERSION, TABLE, envelope.id, null);
-    if (pending.redeliveries > 0 || pending.history.length > 0)
+    if (pending.redeliveries > 0 || pending.history.length > 0) {
       batch.put(host.HOST_ACTOR, HOST_RECORD_VERSION, TRIES_TABLE, envelope.id, null);
+    }
 
     if (order === null) return { pending, refusal, next: null };
     const queue = peer.lines.get(order)!;

@@ -53,18 +53,21 @@ export class Queries {
 
   /** Without a cause, the error says that the host is not open. */
   failAll(cause: Error | null): void {
-    for (const query of this.#open)
+    for (const query of this.#open) {
       this.#fail(
         query,
         cause ?? new ClosedError(`host ${this.#options.host} is ${this.#phase()}: reopen it to query ${query.room}`),
       );
+    }
   }
 
   /** Fails the queries that wait for a store that is being closed. */
   failReads(): void {
-    for (const query of this.#open)
-      if (query.isReading === true)
+    for (const query of this.#open) {
+      if (query.isReading === true) {
         this.#fail(query, new ClosedError(`host ${this.#options.host} was closed before ${query.room} answered`));
+      }
+    }
   }
 
   #answer(query: Query, loaded: Incarnation): void {
@@ -79,11 +82,11 @@ export class Queries {
       // about idempotency keys and dead letters, which it reads from the store.
       const question = asked as own.HostQuestion;
       if (slot !== undefined) answer = slot.room.query(asked);
-      else if (question.kind === 'retrying')
+      else if (question.kind === 'retrying') {
         answer = { kind: 'retrying', isRetrying: loaded.intake.isRetrying(question.key, loaded.urgent) } satisfies own.HostAnswer;
-      else if (question.kind === 'dead-letters' || question.kind === 'dead-letter')
+      } else if (question.kind === 'dead-letters' || question.kind === 'dead-letter') {
         return this.#readLetters(query, loaded, question);
-      else if (question.kind === 'reply') {
+      } else if (question.kind === 'reply') {
         const decode = (records: readonly StoredWrite[]): own.HostAnswer => ({
           kind: 'reply',
           reply: parseReply(records, this.#options.clock.now()),
@@ -128,13 +131,14 @@ export class Queries {
 
     query.isReading = true;
     this.#commits.whenDurable(() => {
-      if (question.kind === 'dead-letter')
+      if (question.kind === 'dead-letter') {
         return this.#fetch(query, loaded, { ...LETTERS, keys: [storedKey(question.key)] }, ([record]) =>
           this.#finish(query, (): own.HostAnswer => ({
             kind: 'dead-letter',
             letter: record === undefined ? null : parseLetter(record),
           })),
         );
+      }
       if (letters.total === null) count(null, 0, (total) => readPage(question.after, total));
       else readPage(question.after, letters.total);
     });
@@ -146,8 +150,9 @@ export class Queries {
   }
 
   #checkOpen(room: string): void {
-    if (this.#phase() !== 'open')
+    if (this.#phase() !== 'open') {
       throw new ClosedError(`host ${this.#options.host} is ${this.#phase()}: reopen it to read ${room}`);
+    }
   }
 
   #fetch(query: Query, loaded: Incarnation, read: StoreQuery, onRecords: (records: readonly StoredWrite[]) => void): void {

@@ -152,8 +152,9 @@ function* actorRecords(
   records: NonNullable<JournaledIncarnation['records']>,
   { name, coldTables }: Actor,
 ): Iterable<StoredRecord> {
-  for (const { room, table, key, version, value } of records)
+  for (const { room, table, key, version, value } of records) {
     if (room === name && coldTables?.includes(table) !== true) yield { table, key, version, value: JSON.parse(value) as Json };
+  }
 }
 
 /** The journal is not signed and may have been modified, so a malformed record is a difference too. */

@@ -29,8 +29,9 @@ describe('canonical JSON', () => {
   });
 
   it('escapes special characters in a long string exactly as JSON.stringify does', () => {
-    for (const char of ['a', '"', '\\', '\0', '\n', '\u001f', '\u007f', 'ä', '\u2028', '\uffff', '😀', '\ud83d', '\ude00'])
+    for (const char of ['a', '"', '\\', '\0', '\n', '\u001f', '\u007f', 'ä', '\u2028', '\uffff', '😀', '\ud83d', '\ude00']) {
       expect(canonicalJson('x'.repeat(2000) + char)).toBe(JSON.stringify('x'.repeat(2000) + char));
+    }
   });
 
   it('is JSON that reads back as the same value', () => {

@@ -107,8 +107,9 @@ export function sortedJson(value: unknown): string {
 export function equalJson(a: unknown, b: unknown): boolean {
   if (a === b) return true;
   if (typeof a !== 'object' || typeof b !== 'object' || a === null || b === null) return false;
-  if (Array.isArray(a) || Array.isArray(b))
+  if (Array.isArray(a) || Array.isArray(b)) {
     return Array.isArray(a) && Array.isArray(b) && a.length === b.length && a.every((each, i) => equalJson(each, b[i]));
+  }
   const left = Object.entries(a);
   const right = b as Readonly<Record<string, unknown>>;
   return (

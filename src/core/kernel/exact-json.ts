@@ -29,7 +29,8 @@ function exactNumber(_key: string, value: unknown, { source = '' }: { readonly s
   if (!Number.isFinite(value)) throw new RangeError(`the number ${source.slice(0, 40)} is too large; send it as a string`);
   const digits = /^-?(\d{16,})(?:\.0+)?$/.exec(source)?.[1];
   // Compared with the shortest digits that identify the double, which are those that `JSON.stringify` writes.
-  if (digits !== undefined && digits.replace(/0+$/, '') !== value.toExponential().replaceAll(/e.*|\D/g, ''))
+  if (digits !== undefined && digits.replace(/0+$/, '') !== value.toExponential().replaceAll(/e.*|\D/g, '')) {
     throw new RangeError(`the integer ${source.slice(0, 40)} would be rounded; send it as a string`);
+  }
   return value;
 }

@@ -124,8 +124,9 @@ function inRange(kind: string, isKind: (value: unknown) => boolean, min: number,
 function listOf(each: OptionRule, min = 0, max = 1_000_000): OptionRule {
   return (value, name) => {
     if (!Array.isArray(value)) return `${label(name)} must be an array, got ${describeValue(value)}`;
-    if (value.length < min || value.length > max)
+    if (value.length < min || value.length > max) {
       return `${label(name)} must have ${value.length < min ? `at least ${min}` : `at most ${max}`} items, got ${value.length}`;
+    }
     return firstProblem(value.entries(), ([i, one]) => each(one, `${name}[${i}]`));
   };
 }

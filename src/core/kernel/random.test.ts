@@ -62,8 +62,9 @@ describe('seeded randomness', () => {
   });
 
   it('refuses a bound that no draw can satisfy', () => {
-    for (const bound of [0, -1, 0.5, 2 ** 32 + 1, Number.NaN])
+    for (const bound of [0, -1, 0.5, 2 ** 32 + 1, Number.NaN]) {
       expect(() => seededRandom('x').below(bound)).toThrow('the bound is');
+    }
   });
 
   it('draws floats in [0, 1) and booleans with the given probability', () => {

@@ -68,8 +68,9 @@ export class Xoshiro128 implements Random {
   }
 
   below(bound: number): number {
-    if (!(Number.isInteger(bound) && bound >= 1 && bound <= 4294967296))
+    if (!(Number.isInteger(bound) && bound >= 1 && bound <= 4294967296)) {
       assert(false, `below(${bound}): the bound is an integer in 1..2^32`);
+    }
     let draw = this.uint32();
     // Rejection sampling avoids modulo bias. Only draws near 2^32 can be rejected, so the others skip the expensive division.
     if (draw > 4294967296 - bound) {

@@ -693,8 +693,9 @@ describe('compatibility verdicts', () => {
       if (
         bump !== 'major' ||
         /format|not regular|older form|another document|dynamic|itself|is none|no schema|__proto__|anchor/.test(change)
-      )
+      ) {
         continue;
+      }
       const { strict } = compareVersions({ schema: before }, { schema: after });
       if (strict.backward.answer !== 'no') continue;
       const document = strict.backward.counterExample;

@@ -134,8 +134,9 @@ function checkInclusion(producer: CompiledSchema, consumer: CompiledSchema, mode
   const malformed = producer.malformed ?? consumer.malformed;
   if (malformed !== null) return { answer: 'unsure', path: '/', rule: malformed };
   if (schemaText(normalizeSchema(producer.schema)) === schemaText(normalizeSchema(consumer.schema))) return { answer: 'yes' };
-  if (hasUntypedUnevaluated(producer.schema) || hasUntypedUnevaluated(consumer.schema))
+  if (hasUntypedUnevaluated(producer.schema) || hasUntypedUnevaluated(consumer.schema)) {
     return { answer: 'unsure', path: '/', rule: 'unevaluatedProperties can only be compared together with `type: object`' };
+  }
   // `trouble` lists the schema features that the prover does not support. If there are any, the proof is skipped, and only the
   // search for a counterexample runs.
   const trouble = [...producer.of.trouble, ...consumer.of.trouble];

@@ -213,8 +213,9 @@ export function ledgerLeafInputs(headers: Uint8Array, bodyHashes: Uint8Array): U
 
 /** Computes a leaf from the body's hash, which is kept when the body is erased. */
 export function ledgerLeafFromHash(header: Uint8Array, bodyHash: Uint8Array, hash: Hash): Uint8Array {
-  if (header.length !== LEDGER_HEADER_BYTES || bodyHash.length !== LEDGER_HASH_BYTES)
-    return hash(concat(LEAF_PREFIX, header, bodyHash)); // a damaged entry; its hash only has to mismatch
+  if (header.length !== LEDGER_HEADER_BYTES || bodyHash.length !== LEDGER_HASH_BYTES) {
+    return hash(concat(LEAF_PREFIX, header, bodyHash));
+  } // a damaged entry; its hash only has to mismatch
   scratch.set(header, 1);
   scratch.set(bodyHash, 1 + LEDGER_HEADER_BYTES);
   return hash(scratch);

@@ -59,12 +59,13 @@ export function judgeCheckpoint(
         { before: size, rootBefore: root, size: offered.size, root: offered.root, path: proof.path },
         hash,
       );
-      if (!continued.ok)
+      if (!continued.ok) {
         return {
           kind: 'split',
           known: seen,
           detail: `its ${offered.size} entries do not extend the earlier ${size}: ${continued.reason}`,
         };
+      }
     }
   }
   return from.length > 0 ? { kind: 'unproven', from } : { kind: 'continued' };
@@ -88,7 +89,8 @@ function findContradiction(a: Checkpoint, b: Checkpoint): string | null {
  */
 export function fleetRoot(checkpoints: readonly Checkpoint[], hash: Hash): { readonly size: number; readonly root: Uint8Array } {
   const range = new MerkleRange(hash);
-  for (const ledgerCheckpoint of checkpoints.toSorted((a, b) => (a.origin < b.origin ? -1 : 1)))
+  for (const ledgerCheckpoint of checkpoints.toSorted((a, b) => (a.origin < b.origin ? -1 : 1))) {
     range.append(merkleLeaf(utf8(checkpointText(ledgerCheckpoint)), hash));
+  }
   return { size: range.size, root: range.root() };
 }

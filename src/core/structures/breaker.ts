@@ -83,8 +83,9 @@ export class CircuitBreaker {
   /** Returns the current state. A time-based transition is dated when it became due, not when this method was called. */
   state(now: number): BreakerState {
     const { probeMs } = this.#rules;
-    if (this.#state === 'half-open' && this.#probesInFlight > 0 && now - this.#since >= probeMs)
+    if (this.#state === 'half-open' && this.#probesInFlight > 0 && now - this.#since >= probeMs) {
       this.#reopen(this.#since + probeMs);
+    }
     if (this.#state === 'open' && now - this.#since >= this.#openMs) this.#enter('half-open', this.#since + this.#openMs);
     return this.#state;
   }
@@ -94,8 +95,9 @@ export class CircuitBreaker {
     const state = this.state(now);
     if (state === 'open') return { ok: false, reason: 'open', retryAfterMs: this.#since + this.#openMs - now };
     if (state === 'half-open') {
-      if (this.#probesInFlight + this.#probesSucceeded >= this.#rules.probes)
+      if (this.#probesInFlight + this.#probesSucceeded >= this.#rules.probes) {
         return { ok: false, reason: 'probing', retryAfterMs: this.#since + this.#rules.probeMs - now };
+      }
       this.#probesInFlight += 1;
       this.#since = now; // the probe timeout runs from the latest probe
     }

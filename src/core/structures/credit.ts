@@ -102,8 +102,9 @@ function exactValues(players: number, worth: Worth): Float64Array {
     for (let player = 0; player < players; player++) isMember[player] = (coalition >> player) & 1;
     worths[coalition] = worth(isMember);
     const weight = weights[isMember.reduce((size, flag) => size + flag, 0)]!;
-    for (let player = 0; player < players; player++)
+    for (let player = 0; player < players; player++) {
       if (isMember[player] === 1) values[player]! += weight * (worths[coalition]! - worths[coalition ^ (1 << player)]!);
+    }
   }
   return values;
 }

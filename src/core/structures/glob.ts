@@ -84,8 +84,9 @@ function expandBraces(text: string): string[] {
     } else if (char === '{') {
       const { options, end } = splitBraceGroup(text, i);
       const inner = options.flatMap((option) => expandBraces(option));
-      if (expanded.length * inner.length > ALTERNATIVES_MAX)
+      if (expanded.length * inner.length > ALTERNATIVES_MAX) {
         throw new InvalidPatternError(`has more than ${ALTERNATIVES_MAX} alternatives`);
+      }
       expanded = expanded.flatMap((start) => inner.map((option) => start + option));
       i = end;
     } else expanded = expanded.map((start) => start + char);
@@ -195,8 +196,9 @@ function matches(pattern: readonly Token[], path: string): boolean {
           if (code !== SLASH) enter(next, at + 1);
           break;
         case 'class':
-          if (code !== SLASH && token.ranges.some(([low, high]) => code >= low && code <= high) !== token.not)
+          if (code !== SLASH && token.ranges.some(([low, high]) => code >= low && code <= high) !== token.not) {
             enter(next, at + 1);
+          }
           break;
         case 'star':
           if (code !== SLASH) enter(next, at);

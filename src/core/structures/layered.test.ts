@@ -25,9 +25,11 @@ const dags = fc
 function crossings(edges: readonly (readonly [number, number])[], layer: Int32Array, row: Int32Array): number {
   const near = edges.filter(([a, b]) => layer[b] === layer[a]! + 1);
   let count = 0;
-  for (const [i, [a, b]] of near.entries())
-    for (const [c, d] of near.slice(i + 1))
+  for (const [i, [a, b]] of near.entries()) {
+    for (const [c, d] of near.slice(i + 1)) {
       if (layer[a] === layer[c] && (row[a]! - row[c]!) * (row[b]! - row[d]!) < 0) count += 1;
+    }
+  }
   return count;
 }
 

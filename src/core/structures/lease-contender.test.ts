@@ -35,8 +35,9 @@ function contend(seed: string, graceMs: number, ppm: number): { doubles: number;
           if (step.record.token === read?.record.token) renewals += 1;
           else tokens.push(step.record.token);
           register.now = { record: step.record, revision: (read?.revision ?? 0) + 1 };
-          if (random.chance(0.9))
+          if (random.chance(0.9)) {
             later.push({ at: t + there + back, run: (at) => host.lease.wrote(step.record, host.clock(at)) });
+          }
         },
       });
     }

@@ -39,8 +39,9 @@ export function leaseHolder(record: LeaseRecord, now: number): string | null {
 /** Acquires the lease under a new token. The current holder may acquire it again, and also gets a new token. */
 export function acquireLease(record: LeaseRecord, claimant: string, now: number, ttlMs: number, graceMs = 0): LeaseChange {
   const { holder, token, expiresAt } = record;
-  if (holder !== null && holder !== claimant && now < expiresAt + graceMs)
+  if (holder !== null && holder !== claimant && now < expiresAt + graceMs) {
     return { ok: false, reason: 'held', holder, retryAfterMs: expiresAt + graceMs - now };
+  }
   return { ok: true, record: heldRecord(claimant, token + 1, now, ttlMs) };
 }
 
@@ -90,8 +91,9 @@ export class Fence {
 
 function checkHolder(record: LeaseRecord, claimant: string, token: number, now: number): LeaseChange | null {
   const agoMs = Math.max(0, now - record.expiresAt);
-  if (record.holder !== claimant || record.token !== token)
+  if (record.holder !== claimant || record.token !== token) {
     return { ok: false, reason: 'not-holder', token: record.token, agoMs };
+  }
   return now < record.expiresAt ? null : { ok: false, reason: 'expired', token, agoMs };
 }
 

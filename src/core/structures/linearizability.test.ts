@@ -88,12 +88,13 @@ function expectMatchesBruteForce<S, I, O>(model: SequentialModel<S, I, O>, histo
     for (const each of found.violation.explained) state = model.step(state!, each.input, each.returned?.output ?? null);
     expect(model.identity(state!)).toBe(found.violation.state);
   }
-  if (found.verdict === 'ok')
+  if (found.verdict === 'ok') {
     for (const order of found.orders.values()) {
       let state: S | undefined = model.initial;
       for (const each of order) state = model.step(state!, each.input, each.returned?.output ?? null);
       expect(state).not.toBe(undefined);
     }
+  }
   return found.verdict;
 }
 
@@ -106,8 +107,9 @@ describe('linearizability', () => {
 
   it('lets a write that never answered take effect late, early or never', () => {
     const pending = write(0, null, 7);
-    for (const seen of [[read(1, 2, null)], [read(1, 2, 7)], [read(1, 2, null), read(3, 4, 7)]])
+    for (const seen of [[read(1, 2, null)], [read(1, 2, 7)], [read(1, 2, null), read(3, 4, 7)]]) {
       expect(checkLinearizability(casRegister, [pending, ...seen]).verdict).toBe('ok');
+    }
     expect(checkLinearizability(casRegister, [pending, read(1, 2, 7), read(3, 4, null)]).verdict).toBe('violation');
   });
 

@@ -103,8 +103,9 @@ export function checkLinearizability<State, Input, Output>(
       const outcome = search.run(Math.min(budget, stepsMax - steps));
       steps += search.steps - before;
       if (outcome === 'unknown') continue;
-      if (outcome === 'violation')
+      if (outcome === 'violation') {
         return { verdict: 'violation', steps, violation: shortestViolation(model, name, search, stepsMax) };
+      }
       orders.set(name, search.order());
       parts.delete(name);
       searches.delete(name); // frees its memo

@@ -118,8 +118,9 @@ describe('a Merkle log', () => {
           { ...proof, path: bent },
           { ...proof, leaf: flip(proof.leaf) },
           { ...proof, root: flip(proof.root) },
-        ])
+        ]) {
           expect(checkInclusion(wrong, sha256).ok).toBe(false);
+        }
       }),
     );
   });
@@ -140,8 +141,9 @@ describe('a Merkle log', () => {
       [-1, 1],
       [0.5, 1],
       [0, 2 ** 60],
-    ] as const)
+    ] as const) {
       expect(checkInclusion({ index, size, leaf, root, path: [] }, sha256).ok).toBe(false);
+    }
   });
 });
 

@@ -239,11 +239,13 @@ export interface Consistency {
  * because every log extends it. Never throws.
  */
 export function checkConsistency({ before, rootBefore, size, root, path }: Consistency, hash: MerkleHash): MerkleCheck {
-  if (!isCount(size) || !isCount(before) || before > size)
+  if (!isCount(size) || !isCount(before) || before > size) {
     return invalid(`a log of ${size} entries cannot extend one of ${before}`);
+  }
   if (before === 0) return invalid('a proof from an empty log proves nothing');
-  if (rootBefore.length === 0 || rootBefore.length !== root.length)
+  if (rootBefore.length === 0 || rootBefore.length !== root.length) {
     return invalid('the root hashes are empty or differ in length');
+  }
   if (path.some((step) => step.length !== root.length)) return invalid('a proof element is not a hash');
   if (before === size) {
     if (path.length > 0) return invalid('the proof must be empty for two logs of the same size');

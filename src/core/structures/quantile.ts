@@ -74,8 +74,9 @@ export class QuantileSketch {
 
   /** Yields the non-empty buckets with their counts, as a compact form for sending the sketch. */
   *entries(): Generator<readonly [bucket: number, count: number]> {
-    for (let bucket = 0; bucket < this.#counts.length; bucket++)
+    for (let bucket = 0; bucket < this.#counts.length; bucket++) {
       if (this.#counts[bucket] !== 0) yield [bucket, this.#counts[bucket]!];
+    }
   }
 
   /** Adds one pair from the `entries` of a sketch with the same parameters. */

@@ -104,8 +104,9 @@ export class RibltSketch {
       updateCells(difference, cells, low, high, count === 1 ? -1 : 1, worklist);
     }
     for (let at = 0; at < difference.length; at += 4) {
-      if ((difference[at]! | difference[at + 1]! | difference[at + 2]! | (difference[at + 3]! & 255)) !== 0)
+      if ((difference[at]! | difference[at + 1]! | difference[at + 2]! | (difference[at + 3]! & 255)) !== 0) {
         return { ok: false, reason: 'more' };
+      }
     }
     return { ok: true, ...sides };
   }

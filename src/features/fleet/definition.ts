@@ -177,8 +177,9 @@ function aTopic(role: 'source' | 'sink'): OptionRule {
     const problem = shape({ ...common, ...rules[kind] })(value, name);
     const { contract, idempotencyField: field } = value as Source;
     if (problem !== null || field === undefined) return problem;
-    if (contract.encrypted?.includes(field) === true)
+    if (contract.encrypted?.includes(field) === true) {
       return `"${name}.idempotencyField" cannot be the encrypted field "${field}", because keys are stored unencrypted`;
+    }
     const { properties } = contract.schema as { readonly properties?: object };
     return properties === undefined || Object.hasOwn(properties, field)
       ? null
@@ -205,19 +206,24 @@ function findDefinitionProblems({ agents, inputs, offers, outputs, timetables, f
   const plans = agents.map(({ plan }) => plan);
   const problems: string[] = [];
   if (offers.length > OFFERS_MAX) problems.push(`its agents offer ${offers.length} contracts, and the limit is ${OFFERS_MAX}`);
-  for (const { name } of plans)
+  for (const { name } of plans) {
     if (name.startsWith('skein-')) problems.push(`rename the agent ${name}: names that start with "skein-" are reserved`);
+  }
   const contracts = plans.flatMap(({ takes, says, actions = [] }) => [...takes, ...says, ...actions]);
-  for (const { type, hash } of distinct(plans.flatMap(({ actions = [] }) => actions)))
-    if (contracts.some((one) => one.type === type && one.hash !== hash))
+  for (const { type, hash } of distinct(plans.flatMap(({ actions = [] }) => actions))) {
+    if (contracts.some((one) => one.type === type && one.hash !== hash)) {
       problems.push(`the action ${type} has two different definitions`);
+    }
+  }
   for (const [i, { name, contract }] of timetables.entries()) {
     if (timetables.findIndex((one) => one.name === name) < i) problems.push(`two schedules are called ${name}: give each a name`);
-    if (!plans.some(({ takes }) => includesContract(takes, contract)))
+    if (!plans.some(({ takes }) => includesContract(takes, contract))) {
       problems.push(`${contract.type} is scheduled, but no agent receives it`);
+    }
   }
-  for (const [i, { name }] of flags.entries())
+  for (const [i, { name }] of flags.entries()) {
     if (flags.findIndex((one) => one.name === name) < i) problems.push(`two flags are called ${name}`);
+  }
   return [...problems, ...findPlanProblems({ agents: plans, takes: inputs, says: outputs })];
 }
 

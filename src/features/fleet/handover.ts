@@ -102,11 +102,12 @@ class ReloadableFleet {
   }
 
   async handOver(definition: FleetDefinition, options: Options): Promise<RunningFleet> {
-    if (definition === this.#opened[0])
+    if (definition === this.#opened[0]) {
       throw new StoreError(
         'busy',
         `the fleet ${definition.name} is running in process ${process.pid}, which is this one: call open() once, and keep its result`,
       );
+    }
     const { promise, resolve } = Promise.withResolvers<void>();
     this.#handover = promise;
     try {

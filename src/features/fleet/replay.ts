@@ -104,13 +104,13 @@ export async function checkFleet(
   const services = { extendContext, systemOutputs, strictReplay: options.strictReplay };
   const checked = { open: 0, failing: [] as OpenDifference[] };
   for (const partition of partitions) {
-    // oxlint-disable-next-line no-await-in-loop -- one handler at a time
     const { open, failing } = await checkOpenMessages(partition, agents, services, true);
     checked.open += open;
-    for (const one of failing)
+    for (const one of failing) {
       checked.failing.push(
         agentsMissingMemories.has(one.agent) ? { ...one, error: `${one.error} (checked without its recalled memories)` } : one,
       );
+    }
   }
   return checked;
 }

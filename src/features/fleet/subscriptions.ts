@@ -76,10 +76,11 @@ export async function consume(
 ): Promise<void> {
   checkArgument('subscribe', 'name', name, is.matching(/^[\w.-]{1,128}$/, 'at most 128 letters, digits, ".", "-" and "_"'));
   const unknown = types?.find((type) => !log.types.includes(type));
-  if (unknown !== undefined)
+  if (unknown !== undefined) {
     throw new InvalidOptionError(
       `subscribe: ${unknown} is not an output of the fleet (${log.types.join(', ') || 'it has none'}); add it to "outputs" in fleet()`,
     );
+  }
   for (let start = from; ; start = undefined) {
     try {
       return await consumeFrom(await log.start(name, start), log, { name, follow, signal }, types, receive);

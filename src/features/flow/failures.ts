@@ -117,8 +117,9 @@ export function storedError(thrown: unknown, causes: number = CAUSES_MAX): Store
     const className = originalClassNames.get(thrown) ?? (thrown.name === 'Error' ? thrown.constructor.name : thrown.name);
     if (className !== thrown.name && className !== '') stored.className = className.slice(0, FIELD_CHARS_MAX);
     // The stack starts with the error message. Shorten the message first, or a long message would leave no room for the frames.
-    if (typeof thrown.stack === 'string')
+    if (typeof thrown.stack === 'string') {
       stored.stack = truncate(thrown.stack.replace(thrown.message, (text) => truncate(text, 1000)));
+    }
     // An `AggregateError` without a cause uses its last error instead.
     const { cause = (thrown as Partial<AggregateError>).errors?.at?.(-1) as unknown } = thrown;
     if (cause !== undefined && causes > 0) stored.cause = storedError(cause, causes - 1);
@@ -141,15 +142,17 @@ export function errorFrom(stored: StoredError): Error {
   const { kind, message, reason, fields = {}, isFinal: wasFinal, cause, stack, className, retryAfterMs: waitMs } = stored;
   if (kind === 'cancelled') return asFinal(new CancelledError(message));
   if (kind === 'deadlock') return asFinal(new DeadlockError(message));
-  if (kind === 'failed')
+  if (kind === 'failed') {
     return asFinal(Object.assign(new MessageFailedError(message, reason === undefined ? {} : { reason }), fields));
+  }
   const error = new (wasFinal === true ? NonRetryableError : Error)(
     message,
     cause === undefined ? {} : { cause: errorFrom(cause) },
   );
   const copied = waitMs === undefined ? fields : { ...fields, retryAfterMs: waitMs };
-  for (const [name, value] of Object.entries(copied))
+  for (const [name, value] of Object.entries(copied)) {
     if (name !== 'name' || value !== error.name) setField(error as unknown as Record<string, unknown>, name, value);
+  }
   if (stack !== undefined) error.stack = stack;
   if (stored.detail !== undefined) details.set(error, stored.detail);
   if (className !== undefined) originalClassNames.set(error, className);

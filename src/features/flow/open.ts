@@ -96,8 +96,9 @@ export async function openFlowWith<O extends readonly Contract[]>(
   });
   metrics.gauges(approvals.gauges);
   metrics.gauges(function* () {
-    for (const { name: agentName, slo: target } of agents)
+    for (const { name: agentName, slo: target } of agents) {
       if (target !== undefined) yield [`skein_flow_slo_ms{class="${agentName}"}`, target];
+    }
     if (slo !== undefined) yield [`skein_flow_slo_ms{class="${WHOLE}"}`, slo.p95];
   });
 
@@ -259,8 +260,9 @@ function canaryCommands(say: OpenHost['say']): ReturnType<NonNullable<HostOption
   return {
     async decide({ agent: agentName, edition, to, by }) {
       const decision = { agent: agentName, edition, to, by };
-      if (!contracts.DecideIntent.check(decision))
+      if (!contracts.DecideIntent.check(decision)) {
         return { ok: false, detail: contracts.DecideIntent.explain(decision).join('; ') };
+      }
       const { refused } = (await say(contracts.DecideIntent, decision, { priority: 0 })) as { readonly refused?: string };
       return refused === undefined ? { ok: true } : { ok: false, detail: refused };
     },

@@ -32,8 +32,8 @@ export interface FlowPort {
 /** All records of a table of the flow whose keys start with `prefix`. */
 export async function readAll<Table extends string>(port: FlowPort, table: Table, prefix: string): Promise<RecordOf<Table>[]> {
   const records = [...(await port.read(FLOW_ACTOR, { table, prefix, limit: PAGE }))];
-  for (let full = PAGE; records.length === full; full += PAGE)
-    // oxlint-disable-next-line no-await-in-loop -- page by page
+  for (let full = PAGE; records.length === full; full += PAGE) {
     records.push(...(await port.read(FLOW_ACTOR, { table, prefix, after: records.at(-1)!.key, limit: PAGE })));
+  }
   return records as (StoredRecord & RecordOf<Table>)[];
 }

@@ -209,8 +209,9 @@ export class Connection {
       if (response.status < 300 || response.status >= 400 || location === null) return [response, hasToken];
       await response.body?.cancel();
       url = new URL(location, url);
-      if (url.origin !== first.origin && !(file !== undefined && ['https:', first.protocol].includes(url.protocol)))
+      if (url.origin !== first.origin && !(file !== undefined && ['https:', first.protocol].includes(url.protocol))) {
         throw this.error('refused', `redirects to ${url.origin}, which does not get the token: check the server's address`);
+      }
     }
     throw this.error('unavailable', `redirects more than ${REDIRECTS_MAX} times`);
   }
@@ -234,8 +235,9 @@ export class Connection {
     if (isLimited) throw this.#rateLimitError();
     if (status === 401) throw this.error('token', 'does not accept the token');
     if (status >= 500 || status === 408) throw this.error('unavailable', `is unavailable (${status})`, waitMs);
-    if (json === undefined || (status >= 300 && status < 400))
+    if (json === undefined || (status >= 300 && status < 400)) {
       throw this.error('unavailable', `sent a response that is not JSON (${status}): check its address, and any proxy before it`);
+    }
     this.#consecutivePauses = 0;
     return reply;
   }

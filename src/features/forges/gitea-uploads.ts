@@ -25,10 +25,12 @@ export async function downloadUpload(api: GiteaApi, id: string, link: string, by
     if ((issue.pull_request ?? null) === null) return false;
     // The uploads of reviews and line comments are only listed one comment at a time.
     const texts: { id: number; body: string }[] = (await api.timeline(id)).filter(({ type }) => type === 'review');
-    for (const review of await api.list<{ id: number; comments_count: number }>(`/pulls/${id}/reviews`))
+    for (const review of await api.list<{ id: number; comments_count: number }>(`/pulls/${id}/reviews`)) {
       if (review.comments_count > 0) texts.push(...(await api.get<typeof texts>(`/pulls/${id}/reviews/${review.id}/comments`)));
-    for (const text of texts.filter(({ body }) => body.includes(uuid)))
+    }
+    for (const text of texts.filter(({ body }) => body.includes(uuid))) {
       if (hasUpload(await api.find<Assets>(`/issues/comments/${text.id}/assets`))) return true;
+    }
     return false;
   };
   return (await isAttached()) ? api.connection.download(`${api.server}/attachments/${uuid}`, bytesMax) : null;

@@ -32,17 +32,20 @@ export async function checkAccess(api: GitHubApi, needs: AccessNeeds): Promise<A
   const name = `${api.owner}/${api.name}`;
   const { status, json, scopes } = await api.request('GET', '', {}, REFUSALS);
   // GitHub hides a private repository from a classic token without this scope.
-  if (status === 404 && scopes !== undefined && !/\brepo(,|$)/.test(scopes))
+  if (status === 404 && scopes !== undefined && !/\brepo(,|$)/.test(scopes)) {
     return { missing: ['the scope "repo"'], warnings: [] };
+  }
   if (status >= 400) return { missing: [`access to ${name} (${describeBody(json)})`], warnings: [] };
   const repository = json as Repository;
   if (repository.archived) return { missing: [`write access to ${name}, which is archived`], warnings: [] };
   const { missing, warnings } =
     scopes === undefined ? await checkPermissions(api, repository, needs) : checkScopes(scopes, repository, name);
-  if (needs.tickets && !repository.has_issues)
+  if (needs.tickets && !repository.has_issues) {
     warnings.push(`${name} has issues turned off, so there are no tickets: turn them on in its settings.`);
-  if (needs.merge && missing.length === 0 && (await allowedMethods(api, needs.base)).length === 0)
+  }
+  if (needs.merge && missing.length === 0 && (await allowedMethods(api, needs.base)).length === 0) {
     warnings.push(`Skein cannot merge into ${needs.base}, because ${NO_MERGE_METHOD}: allow one.`);
+  }
   return { missing, warnings };
 }
 
@@ -67,8 +70,9 @@ async function checkPermissions(
       : granted[permission] === 'write' || granted[permission] === PERMISSIONS[permission][1];
   const missing: string[] = [];
   const warnings: string[] = [];
-  for (const permission of ['contents', 'pull_requests', ...(needs.tickets ? (['issues'] as const) : [])] as const)
+  for (const permission of ['contents', 'pull_requests', ...(needs.tickets ? (['issues'] as const) : [])] as const) {
     if (!(await has(permission))) missing.push(describe(permission));
+  }
   // Anyone can read the CI results of a public repository.
   for (const permission of repository.private ? (['statuses', 'actions'] as const) : []) {
     if (await has(permission)) continue;

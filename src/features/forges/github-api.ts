@@ -238,8 +238,9 @@ export class GitHubApi {
   ): Promise<void> {
     const existing = comments.find((each) => this.isOwn(each) && commentKey(each.body) === commentKey(body));
     if (existing === undefined) await this.request('POST', createPath, { body });
-    else if (normalize(existing.body) !== normalize(body))
+    else if (normalize(existing.body) !== normalize(body)) {
       await this.request('PATCH', `${updatePath}/${existing.fullDatabaseId}`, { body });
+    }
   }
 }
 

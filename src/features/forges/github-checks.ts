@@ -141,7 +141,7 @@ async function readWithoutCheckRuns(api: GitHubApi, head: string, runs: readonly
 async function readJobs(api: GitHubApi, runs: readonly WorkflowRun[]): Promise<GitHubCheck[]> {
   const jobs: GitHubCheck[] = [];
   for (const run of runs) {
-    for (const { id, name, conclusion, html_url: url } of await api.list<Attempt>(`/actions/runs/${run.id}/jobs`, 'jobs'))
+    for (const { id, name, conclusion, html_url: url } of await api.list<Attempt>(`/actions/runs/${run.id}/jobs`, 'jobs')) {
       jobs.push({
         ...identifyJob(run.name ?? '', name, run.event),
         state: toState(conclusion),
@@ -150,6 +150,7 @@ async function readJobs(api: GitHubApi, runs: readonly WorkflowRun[]): Promise<G
         job: id,
         run: run.id,
       });
+    }
   }
   return jobs;
 }

@@ -43,9 +43,11 @@ interface Review extends GitHubText {
 export async function readComments(api: GitHubApi, { id, comments, reviews, reviewThreads }: Discussion): Promise<Comment[]> {
   const isListed = (text: GitHubText): boolean => !isMarked(text);
   const threadByComment = new Map<string, string>();
-  for (const thread of await api.all(id, 'PullRequest', THREADS, reviewThreads))
-    for (const each of await api.all(thread.id, 'PullRequestReviewThread', THREAD_MEMBERS, thread.comments))
+  for (const thread of await api.all(id, 'PullRequest', THREADS, reviewThreads)) {
+    for (const each of await api.all(thread.id, 'PullRequestReviewThread', THREAD_MEMBERS, thread.comments)) {
       threadByComment.set(each.id, thread.id);
+    }
+  }
   const conversation = await api.all(id, 'PullRequest', COMMENTS, comments);
   const texts = conversation.filter(isListed).map((each): [GitHubText, Partial<Comment>] => [each, {}]);
   const submitted = (await api.all(id, 'PullRequest', REVIEWS, reviews))
@@ -89,9 +91,9 @@ export async function writeComment(
     : [];
   const body = markComment(key, markdown);
   // A reply must name the first comment of its thread.
-  if (replies[0] !== undefined)
+  if (replies[0] !== undefined) {
     await api.writeComment(replies, body, `/pulls/${number}/comments/${replies[0].fullDatabaseId}/replies`, '/pulls/comments');
-  else await api.writeComment(await api.all(id, 'PullRequest', COMMENTS, comments), body, `/issues/${number}/comments`);
+  } else await api.writeComment(await api.all(id, 'PullRequest', COMMENTS, comments), body, `/issues/${number}/comments`);
 }
 
 function submittedAtMs({ submittedAt, createdAt }: Review): number {
@@ -100,8 +102,9 @@ function submittedAtMs({ submittedAt, createdAt }: Review): number {
 
 async function readVerdict(api: GitHubApi, review: Review, atMs: number): Promise<Partial<Comment>> {
   if (review.state === 'APPROVED') return { review: 'approved', commit: await approvedCommit(api, review.commit, atMs) };
-  if (review.state === 'CHANGES_REQUESTED')
+  if (review.state === 'CHANGES_REQUESTED') {
     return { review: 'changes-requested', isFromWriter: review.authorCanPushToRepository };
+  }
   return { review: 'commented' };
 }
 

@@ -144,8 +144,9 @@ export function githubTickets(api: GitHubApi, label: string): Tracker {
     },
     download: (id, url, bytesMax) => download(api, 'issue', id, url, bytesMax),
     async complete(id) {
-      if ((await api.find<IssueSummary>('issue', id, 'state'))?.state === 'OPEN')
+      if ((await api.find<IssueSummary>('issue', id, 'state'))?.state === 'OPEN') {
         await api.request('PATCH', `/issues/${id}`, { state: 'closed', state_reason: 'completed' });
+      }
     },
   };
 }

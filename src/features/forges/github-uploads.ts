@@ -58,8 +58,9 @@ async function readTexts(api: GitHubApi, field: 'issue' | 'pullRequest', number:
   if (item === null) return [];
   const type = field === 'issue' ? 'Issue' : 'PullRequest';
   const texts = [item, ...(await api.all(item.id, type, COMMENTS, item.comments))];
-  for (const review of await api.all(item.id, type, REVIEWS, item.reviews ?? null))
+  for (const review of await api.all(item.id, type, REVIEWS, item.reviews ?? null)) {
     texts.push(review, ...(await api.all(review.id, 'PullRequestReview', COMMENTS, review.comments)));
+  }
   return texts;
 }
 

@@ -34,14 +34,18 @@ export async function checkAccess(api: GitLabApi, needs: AccessNeeds): Promise<A
   if (missing.length > 0) return { missing, warnings };
 
   const base = needs.merge ? await unlessMissing(rest.Branches.show<Branch>(path, needs.base)) : null;
-  if (base?.protected === true && !base.can_push && !base.developers_can_merge && level < MAINTAINER)
+  if (base?.protected === true && !base.can_push && !base.developers_can_merge && level < MAINTAINER) {
     warnings.push(`Developers may not merge into ${needs.base}. Add ${user.username} to "Allowed to merge" in its branch rule.`);
+  }
   // An e-mail address names a person on Linear.
-  for (const username of needs.people.filter((name) => !name.includes('@')))
-    if ((await orNull(rest.Users.all<unknown[]>({ username }), [403]))?.length === 0)
+  for (const username of needs.people.filter((name) => !name.includes('@'))) {
+    if ((await orNull(rest.Users.all<unknown[]>({ username }), [403]))?.length === 0) {
       warnings.push(`GitLab has no user "${username}". Correct "watch.people".`);
+    }
+  }
   const version = (await orNull(rest.Metadata.show<{ version: string }>(), [403, 404]))?.version ?? '';
-  if (Number.parseInt(version) < MAJOR_VERSION_MIN)
+  if (Number.parseInt(version) < MAJOR_VERSION_MIN) {
     warnings.push(`GitLab ${version} may refuse to list comments. Upgrade it to version ${MAJOR_VERSION_MIN} or later.`);
+  }
   return { missing, warnings };
 }

@@ -129,9 +129,11 @@ export async function readPipeline(api: GitLabApi, pipeline: Pipeline, trigger?:
 
   // The newest attempt of a job counts, but a skipped one does not replace a result.
   const current = new Map<string, Job>();
-  for (const job of all)
-    if (job.status !== 'skipped' || !['success', 'failed', 'canceled'].includes(current.get(job.name)?.status ?? ''))
+  for (const job of all) {
+    if (job.status !== 'skipped' || !['success', 'failed', 'canceled'].includes(current.get(job.name)?.status ?? '')) {
       current.set(job.name, inherit(job));
+    }
+  }
 
   const checks: Check[] = [];
   for (const job of current.values()) {

@@ -49,8 +49,9 @@ export async function readNotes(
   const notes = await collectNodes(async (after) => {
     type Found = { project: { item: { notes: Page<Note> } | null } | null };
     const found = (await api.query<Found>(query, { path: api.path, iid: String(iid), after })).project?.item;
-    if (!found)
+    if (!found) {
       throw api.connection.error('refused', `has no ${kind === 'issue' ? 'issue' : 'merge request'} ${iid} in ${api.path}`);
+    }
     item ??= found;
     return found.notes;
   });
@@ -82,8 +83,9 @@ export async function writeNote(
   } else if (
     thread === undefined ||
     !(await unlessMissing(api.rest.MergeRequestDiscussions.addNote(api.path, iid, thread, body)))
-  )
+  ) {
     await notes.create(api.path, iid, body);
+  }
 }
 
 /**

@@ -102,8 +102,9 @@ export class GitLabReviews {
           approval === undefined ||
           approvedMs > noteEndMs ||
           note !== approvals.findLast((each) => noteAuthor(each) === author)
-        )
+        ) {
           return [note, { ...comment, review: 'commented' }];
+        }
         const commit = Number.isNaN(approvedMs)
           ? headDuring(versions, comment.at - APPROVAL_NOTE_DELAY_MS, noteEndMs)
           : headDuring(versions, approvedMs, approvedMs);

@@ -173,8 +173,9 @@ export function openGitLab(
     if (requests.length === 0) return [];
     const project = await api.project();
     const bases = new Map<string, Pipeline[]>();
-    for (const ref of new Set(requests.map((request) => request.target_branch)))
+    for (const ref of new Set(requests.map((request) => request.target_branch))) {
       bases.set(ref, await baseChecks.pipelines({ ref }));
+    }
     return (await activities.attach(requests)).map((each) => ({
       ...each,
       project,
@@ -295,8 +296,9 @@ export function openGitLab(
     },
     async merge(iid, head) {
       // This request would skip the train, and make the pipelines of those that wait in it start again.
-      if ((await api.project()).merge_trains_enabled === true && (await get(iid)).state === 'opened')
+      if ((await api.project()).merge_trains_enabled === true && (await get(iid)).state === 'opened') {
         return 'the project merges through a merge train';
+      }
       const send = (options: object): Promise<unknown> => rest.MergeRequests.merge(path, iid, options);
       return submit(iid, head, async () => false, send);
     },

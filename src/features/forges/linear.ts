@@ -181,8 +181,9 @@ export function linearTickets(
       if (!isTeamKnown) {
         const text = 'query($filter: TeamFilter) { teams(first: 1, filter: $filter) { nodes { id } } }';
         isTeamKnown = (await query<{ teams: Page<object> }>(text, { filter: teamFilter })).teams.nodes.length > 0;
-        if (!isTeamKnown)
+        if (!isTeamKnown) {
           throw connection.error('refused', `has no team with the key ${team}: use the prefix of its issues, such as ENG`);
+        }
       }
       const cost = { requests: 0, complexity: 0 };
       const active = {
@@ -196,8 +197,9 @@ export function linearTickets(
       };
       const issues = await listIssues(POLLED_ISSUES, active);
       const blockers = new Map<string, readonly string[]>();
-      for (const issue of await listIssues(BLOCKED_ISSUES, { ...active, hasBlockedByRelations: { eq: true } }))
+      for (const issue of await listIssues(BLOCKED_ISSUES, { ...active, hasBlockedByRelations: { eq: true } })) {
         blockers.set(issue.identifier, (await readBlockers(issue, cost)).blockers);
+      }
       connection.recordPoll('issues', Math.max(cost.requests, cost.complexity));
       return new Map(
         issues.map((issue) => [issue.identifier, digest([withoutOwnComments(issue), blockers.get(issue.identifier) ?? []])]),
@@ -254,8 +256,9 @@ export function linearTickets(
         existingComment !== undefined &&
         (normalize(existingComment.body) === body ||
           writtenCommentHashes.get(existingComment.id) === digest([body, existingComment.body]))
-      )
+      ) {
         return;
+      }
       const commentId = existingComment?.id ?? OWN_ID_PREFIX + randomUUID().slice(14, 24) + suffix;
       const call = existingComment === undefined ? 'commentCreate(input: $input)' : 'commentUpdate(id: $id, input: $input)';
       const { comment } = await mutate<{ comment: LinearComment }>(
@@ -279,8 +282,9 @@ export function linearTickets(
     },
     async download(id, link, bytesMax) {
       const upload = URL.parse(link);
-      if (upload === null || ![UPLOADS, `${new URL(url).origin}/uploads`].some((root) => upload.href.startsWith(`${root}/`)))
+      if (upload === null || ![UPLOADS, `${new URL(url).origin}/uploads`].some((root) => upload.href.startsWith(`${root}/`))) {
         return null;
+      }
       // A signed address needs no API key, and Linear signs only what the issue really links to.
       const text = `query($id: String!, $after: String) { issue(id: $id) { description ${select(COMMENTS, true)} } }`;
       const readPage = async (after: string | null): Promise<Issue> =>

@@ -36,7 +36,7 @@ describe("the excerpt of a failed CI job's log", () => {
   it.for(Object.keys(LOGS))(
     'keeps the error in a log of %s, wherever it is in the failed step, and drops set-up and clean-up output',
     (name) => {
-      for (const following of [0, 3, 300])
+      for (const following of [0, 3, 300]) {
         for (const charsMax of [200, 999, 1000, 6000, 100_000]) {
           const log = LOGS[name]([...noise('passing'), ERROR, ...noise('passing', following)]);
           // A client returns an excerpt, which its caller shortens again.
@@ -48,6 +48,7 @@ describe("the excerpt of a failed CI job's log", () => {
             expect(excerpt).not.toMatch(/set-up|clean-up|2026|01O|section_|group\]|\[\d+m|\r/);
           }
         }
+      }
     },
   );
 

@@ -61,8 +61,9 @@ export function mergeDescription(existing: Description | null, draft: Descriptio
   const isEdited = digest(normalize(inside)) !== writtenHash;
   let replacement = block;
   if (writtenHash === digest(text)) replacement = `${begin}${inside}<!-- skein:end -->`;
-  else if (isEdited && normalize(inside) !== '')
+  else if (isEdited && normalize(inside) !== '') {
     replacement += `\n\n---\n\nAn earlier description, as edited:\n\n${inside.trim()}`;
+  }
   const previousTitle = Buffer.from(encodedTitle, 'base64url').toString();
   return {
     title: previousTitle === '' ? existing.title : existing.title.replace(previousTitle, () => title),

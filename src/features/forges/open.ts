@@ -96,8 +96,9 @@ export async function openLinear(options: {
   const { team, label, env } = options;
   const url = parseServer('SKEIN_LINEAR_URL', env.SKEIN_LINEAR_URL || 'https://api.linear.app');
   if (url.pathname === '/') url.pathname = '/graphql';
-  if (url.protocol === 'http:' && !isLoopback(url.hostname))
+  if (url.protocol === 'http:' && !isLoopback(url.hostname)) {
     throw failure('usage', `the API key would travel to ${url.host} unencrypted`, 'use https in SKEIN_LINEAR_URL');
+  }
   const connection = connect('Linear', env, ['LINEAR_API_KEY_FILE', 'LINEAR_API_KEY'], (key) =>
     key.startsWith('lin_oauth_') ? `Bearer ${key}` : key,
   );
@@ -135,8 +136,9 @@ export function locateRepository(
       throw failure('usage', `the token would travel to ${url.host} unencrypted`, next);
     }
   } else if (remote !== null) url = URL.parse(`https://${remote.hostname}`);
-  if (url === null)
+  if (url === null) {
     throw failure('usage', "the remote's URL does not name a server", 'set SKEIN_FORGE_URL to the address of the forge');
+  }
   const origin = url.origin.replace(/^https:\/\/(?:ssh|altssh|www|api)\.(github|gitlab)\.com$/, 'https://$1.com');
   return { server: origin + serverPath(url), repository };
 }
@@ -156,14 +158,16 @@ function nestedPath(remote: URL | null, env: Environment): string {
 async function openGitHubApp(server: string, repository: string, env: Environment): Promise<ForgeClient> {
   const id = env[APP_ID]?.trim() ?? '';
   const keyFile = env[APP_KEY_FILE];
-  if (id === '' || !keyFile)
+  if (id === '' || !keyFile) {
     throw failure(
       'missing',
       'a GitHub App needs both its id and its private key',
       `set ${APP_ID} and ${APP_KEY_FILE}, or neither`,
     );
-  if (!/^[\w.]{1,64}$/.test(id))
+  }
+  if (!/^[\w.]{1,64}$/.test(id)) {
     throw failure('usage', `${APP_ID} is not the id of an app`, "use the App ID or the Client ID from the app's settings");
+  }
   const [{ openGitHub }, { apiRoot }] = await Promise.all([import('./github.ts'), import('./github-api.ts')]);
   const settings = { id, keyFile: resolve(keyFile), root: apiRoot(server), repository };
   let connection: AppConnection;

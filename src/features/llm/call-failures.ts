@@ -48,8 +48,9 @@ export function failedCall(thrown: unknown, isRetryable: boolean, { changes, was
   const room = { chars: ERROR_CHARS_MAX };
   const what = thrown instanceof Error ? { shape: describe(thrown, room, CAUSES_MAX) } : { value: ifStorable(thrown, room) };
   const detail = JSON.stringify(encodeValue({ ...what, isWrapped, changes, wasAborted } satisfies Detail, 'the changes'));
-  if (changes !== undefined && detail.length > DETAIL_CHARS_MAX)
+  if (changes !== undefined && detail.length > DETAIL_CHARS_MAX) {
     throw new PayloadTooLargeError('the changes of a tool that throws', DETAIL_CHARS_MAX);
+  }
   const Wrapper = isRetryable ? Error : NonRetryableError;
   return withDetail(isWrapped ? new Wrapper(errorMessage(thrown), { cause: thrown }) : thrown, detail);
 }
@@ -77,8 +78,9 @@ function describe(error: Error, room: { chars: number }, causes: number): ErrorS
   const classes: string[] = [];
   for (let one: unknown = error; (one = Object.getPrototypeOf(one)) instanceof Error;) classes.push(one.constructor.name);
   const fields: Record<string, unknown> = { name: error.name };
-  for (const [key, { value, enumerable }] of Object.entries(Object.getOwnPropertyDescriptors(error)))
+  for (const [key, { value, enumerable }] of Object.entries(Object.getOwnPropertyDescriptors(error))) {
     if (enumerable && !UNSTORED_FIELDS.has(key)) setField(fields, key, ifStorable(value, room));
+  }
   const markers = Object.getOwnPropertySymbols(error).flatMap((key) =>
     Reflect.get(error, key) === true ? (Symbol.keyFor(key) ?? []) : [],
   );
@@ -89,9 +91,11 @@ function describe(error: Error, room: { chars: number }, causes: number): ErrorS
 function reshape(error: Error, { classes, fields, markers, cause }: ErrorShape, known: Readonly<Record<string, unknown>>): void {
   const prototypes = classes.map((name) => (isReference(known[name]) ? Reflect.get(known[name], 'prototype') : null) as unknown);
   Object.setPrototypeOf(error, prototypes.find((one) => one instanceof Error) ?? Error.prototype);
-  for (const [key, value] of Object.entries(fields))
-    if (Reflect.get(error, key) !== value)
+  for (const [key, value] of Object.entries(fields)) {
+    if (Reflect.get(error, key) !== value) {
       Object.defineProperty(error, key, { value, enumerable: true, writable: true, configurable: true });
+    }
+  }
   for (const marker of markers) Reflect.set(error, Symbol.for(marker), true);
   if (cause !== undefined && error.cause instanceof Error) reshape(error.cause, cause, known);
 }

@@ -245,8 +245,9 @@ function findEdit(root: object, snapshot: Snapshot, edited: object[]): Edit | un
       return { is: 'existing', path: known.path, ...(edit && { edit }) };
     }
     if (created.has(value)) return { is: 'created', number: created.get(value)! };
-    if (isReference(value) && marked.has(value))
+    if (isReference(value) && marked.has(value)) {
       throw new InvalidDataError(`${path} is marked with shared(), so it is not stored; put it into the context before the run`);
+    }
     const create = containerKind(value);
     if (create === undefined) return { is: 'value', value: value === undefined ? value : decodeValue(encodeValue(value, path)) };
     created.set(value, created.size);
@@ -304,8 +305,9 @@ function writeFields(one: object, fields: Fields): void {
     const now = readFields(one);
     if (Array.isArray(one) && one.length !== list.length) one.length = list.length;
     for (const key of now.keys()) if (!fields.has(key)) Reflect.deleteProperty(one, key);
-    for (const [key, value] of fields)
+    for (const [key, value] of fields) {
       if (!now.has(key) || !Object.is(now.get(key), value)) setField(one as Record<string, unknown>, key, value);
+    }
   }
 }
 

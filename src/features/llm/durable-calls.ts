@@ -251,8 +251,9 @@ export class DurableCalls {
       await write({ type: 'start-step' });
       const { output, usage, images } = await unobserved(() => call.run({ signal, write, received, report }));
       const isReported = hasTokens(usage) || call.kind === 'image';
-      if (!isReported)
+      if (!isReported) {
         warnOnce(`the model ${call.model} reports no usage, so budgets count an estimate; turn on its provider's includeUsage`);
+      }
       const counted = isReported ? usage : estimator.usage(call.kind === undefined ? answerChars(output) : 0);
       spend(counted, images, !isReported);
       estimator.learn(counted);
@@ -260,8 +261,9 @@ export class DurableCalls {
     } catch (error) {
       // A provider bills an answer that failed or was cut off. It reports usage only at the end, so this may be an estimate.
       if (hasTokens(reported)) spend(reported);
-      else if (hasBegun || chars > 0 || signal.aborted || wasAccepted(error))
+      else if (hasBegun || chars > 0 || signal.aborted || wasAccepted(error)) {
         spend(estimator.usage(chars), call.imageCount, true);
+      }
       throw error;
     }
   }
@@ -384,8 +386,9 @@ export class DurableCalls {
   #write(chunk: string | object): Promise<void> {
     let written = Promise.resolve();
     if (!this.streams || chunk === '') return written;
-    for (const one of this.turn?.rewrite(chunk as never) ?? [chunk])
+    for (const one of this.turn?.rewrite(chunk as never) ?? [chunk]) {
       written = this.#ctx.write(typeof one === 'string' ? one : toJson(one));
+    }
     return written;
   }
 

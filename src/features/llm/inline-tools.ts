@@ -68,8 +68,9 @@ export class InlineCall {
     if (isNotRun(output, this.#call.name)) return await this.#skip(output);
     if (hasNotBegun()) return await this.#skip();
     const { result } = this.#endings;
-    if (this.#isAhead(result) || (this.#ctx.patched('skein: tool results are stored') && !this.#hasMovedOn()))
+    if (this.#isAhead(result) || (this.#ctx.patched('skein: tool results are stored') && !this.#hasMovedOn())) {
       await this.#end(result, () => (canStore(output) ? toStorable(output) : this.#lostResult()));
+    }
     return output;
   }
 

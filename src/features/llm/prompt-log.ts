@@ -185,8 +185,9 @@ function limitMessages(all: readonly ModelMessage[], charsMax: number): ModelMes
   let charsLeft = charsMax;
   for (const [done, one] of all.toReversed().entries()) {
     const message = { ...one, parts: one.parts.flatMap(truncatePart) };
-    if ((charsLeft -= JSON.stringify(message).length) < 0)
+    if ((charsLeft -= JSON.stringify(message).length) < 0) {
       return [{ role: message.role, parts: [omissionNotice(`${all.length - done} of the messages`)] }, ...messages];
+    }
     messages.unshift(message);
   }
   return messages;

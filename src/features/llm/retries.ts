@@ -95,7 +95,8 @@ function httpStatus(chain: readonly Fields[]): number | undefined {
 
 function causeChain(error: unknown): Fields[] {
   const chain: Fields[] = [];
-  for (let one = error; typeof one === 'object' && one !== null && chain.length < CAUSES_MAX; one = (one as Fields).cause)
+  for (let one = error; typeof one === 'object' && one !== null && chain.length < CAUSES_MAX; one = (one as Fields).cause) {
     chain.push(one as Fields);
+  }
   return chain;
 }

@@ -49,8 +49,9 @@ export class ToolAttempt {
     this.#tool = name;
     this.#hasOwnRetries = (maxAttempts ?? backoff ?? shouldRetry) !== undefined;
     const execution = executions.get(ctx.message);
-    if (execution !== undefined && isApproved === true && (!this.#hasOwnRetries || maxAttempts === 1))
+    if (execution !== undefined && isApproved === true && (!this.#hasOwnRetries || maxAttempts === 1)) {
       this.#guard = { execution, prefix: `skein: tool ${sha256Hex(idempotencyKey).slice(0, 16)} ` };
+    }
 
     const readKey = (): string => {
       if (!this.#hasReadKey && !this.#has('keyed')) void this.#mark('keyed');
@@ -150,13 +151,15 @@ function watchRequests(traffic: Traffic, tool: () => unknown): unknown {
   if (watched === undefined) {
     watched = new AsyncLocalStorage();
     const senders = new WeakMap<object, Traffic | undefined>();
-    for (const channel of ['undici:request:create', 'http.client.request.created'])
+    for (const channel of ['undici:request:create', 'http.client.request.created']) {
       subscribe(channel, (event) => senders.set((event as { request: object }).request, watched!.getStore()));
-    for (const channel of ['undici:client:sendHeaders', 'http.client.response.finish'])
+    }
+    for (const channel of ['undici:client:sendHeaders', 'http.client.response.finish']) {
       subscribe(channel, (event) => {
         const sender = senders.get((event as { request: object }).request);
         if (sender !== undefined) sender.hasSent = true;
       });
+    }
   }
   return watched.run(traffic, tool);
 }

@@ -29,15 +29,17 @@ export interface UsageReport {
  */
 export function reportUsage(usage: UsageReport): void {
   const tool = currentObserver();
-  if (tool?.isTool !== true)
+  if (tool?.isTool !== true) {
     throw new SkeinError('not-in-step', 'reportUsage() works only in a tool or a guardrail of a durable agent; use ctx.spend');
+  }
   const { spend, findPrice, missingPrice, fail } = tool.account;
   try {
     const rules = { model: is.required(is.text), inputTokens: is.integer(0), outputTokens: is.integer(0), usd: is.number(0) };
     checkOptions<UsageReport>('reportUsage', usage, rules);
     const { model, inputTokens, outputTokens, usd } = usage;
-    if ((inputTokens ?? outputTokens ?? usd) === undefined)
+    if ((inputTokens ?? outputTokens ?? usd) === undefined) {
       throw new InvalidOptionError(`reportUsage: the usage of ${model} needs "inputTokens", "outputTokens" or "usd"`);
+    }
     const report = modelSpend(usage, { model, price: usd === undefined ? findPrice(model) : undefined });
     spend(asSeparate(report));
     tool.reportedModels.add(model);

@@ -55,8 +55,9 @@ export function memoryActivities({
       const shared = await register();
       const problem = replicasMin === undefined ? null : engineProblem(shared, replicasMin);
       if (problem !== null) throw new ActivityError(problem, { retryable: true });
-      if (shared === null)
+      if (shared === null) {
         throw new ActivityError('this host has no shared coordination store: open it with peers: "machine"', { retryable: true });
+      }
       const current = await awaitStoreCall<Registered>((done) => shared.read(key, done));
       // There is nothing to write if the key to set is already set, or the key to delete is already absent.
       if (isRead || (current === null) === (value === null)) return current === null ? null : current.value;

@@ -69,14 +69,15 @@ export async function unlockClusterKey(place: Place, ...moreSources: readonly st
   if (file === null || passphrases.has(file.id)) return;
   const { masterKey } = await import('../../runtime/embedded/crypto/key-source.ts');
   const problems: string[] = [];
-  for (const source of new Set([...moreSources, ...sourcesOf(file)]))
+  for (const source of new Set([...moreSources, ...sourcesOf(file)])) {
     try {
-      const key = await masterKey(source).unwrap(file.wrapped); // oxlint-disable-line no-await-in-loop -- until one fits
+      const key = await masterKey(source).unwrap(file.wrapped);
       if (key !== null && addClusterKey(key) === file.id) return;
       problems.push(`the master key ${source} is wrong`);
     } catch (error) {
       problems.push(errorMessage(error));
     }
+  }
   throw locked(place, ` (${problems[0]})`);
 }
 
@@ -85,13 +86,14 @@ export function clusterPassphrase(place: Place): string | null {
   const file = readClusterKey(place);
   if (file === null) return null;
   let cause = '';
-  for (const source of passphrases.has(file.id) ? [] : sourcesOf(file).filter((one) => /^(env|file):/.test(one)))
+  for (const source of passphrases.has(file.id) ? [] : sourcesOf(file).filter((one) => /^(env|file):/.test(one))) {
     try {
       const key = localMasterKey(source).unwrap(file.wrapped);
       if (key !== null) addClusterKey(key);
     } catch (error) {
       cause ||= ` (${errorMessage(error)})`;
     }
+  }
   const passphrase = passphrases.get(file.id);
   if (passphrase === undefined) throw locked(place, cause);
   return passphrase;

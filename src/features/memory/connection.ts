@@ -181,7 +181,6 @@ class Connection {
   call(method: string, args: readonly unknown[]): Promise<unknown> {
     return this.#track(async () => {
       refuseUndefinedUser(method, ...args);
-      /* oxlint-disable no-await-in-loop -- sequential retries */
       for (let attempt = 0; attempt < ATTEMPTS_MAX; attempt++) {
         const linking = this.#currentLink();
         const answered = await (await linking).call(method, args).catch((error: unknown) => {
@@ -192,7 +191,6 @@ class Connection {
         if (this.#link === linking) this.#link = null;
         await sleep(CLOSING_MS * Math.min(attempt + 1, 10));
       }
-      /* oxlint-enable no-await-in-loop */
       throw new MemoryRefused(
         'unavailable',
         `the memory in ${this.#options.home} was closed during each of ${ATTEMPTS_MAX} attempts`,
@@ -214,8 +212,9 @@ class Connection {
     clearTimeout(this.#idle);
     const call = run().finally(() => {
       this.#calls.delete(call);
-      if (this.#calls.size === 0 && this.#idleMs !== null && this.#opened !== null)
+      if (this.#calls.size === 0 && this.#idleMs !== null && this.#opened !== null) {
         this.#idle = setTimeout(() => this.#release(0), this.#idleMs);
+      }
     });
     this.#calls.add(call);
     return call;
@@ -239,7 +238,6 @@ class Connection {
     await this.#released;
     const options = this.#options;
     const wait = new Wait(options);
-    /* oxlint-disable no-await-in-loop -- sequential retries */
     for (let wantsHandover = false; ;) {
       const holder = await findHolder(options, wantsHandover);
       // A brief holder, such as a run that records its results, may act as another agent than the one in `options`. This
@@ -253,7 +251,6 @@ class Connection {
       const what = `${memoryStorePath(options)} is in use by process ${pid ?? 'unknown'}, which does not answer commands`;
       throw new StoreError('busy', `${what}: wait until it ends or stop it, then try again`);
     }
-    /* oxlint-enable no-await-in-loop */
   }
 
   /** Opens the memory in this process. Returns null if another process opened it first. */

@@ -100,8 +100,9 @@ export async function loadLocalModels(tasks: readonly ('embed' | 'rerank')[], re
 /** Validates the `embeddings` option. Like every `OptionRule`, it returns an error message, or null for a valid value. */
 export const anEmbeddings: OptionRule = (value, name) => {
   if (value === false || isModel(value)) return null;
-  if (typeof value !== 'object' || value === null || value instanceof URL || 'doGenerate' in value)
+  if (typeof value !== 'object' || value === null || value instanceof URL || 'doGenerate' in value) {
     return `"${name}" must be { url, model }, { local }, an AI SDK embedding model or false`;
+  }
   if ('local' in value) return localEmbeddingsRule(value, name);
   const problem = is.shape<EmbeddingsOptions>(RULES)(value, name);
   if (problem !== null) return problem;
@@ -156,12 +157,14 @@ function fromEnvironment(env: NodeJS.ProcessEnv): Embeddings {
   const [url = '', model = ''] = variables.map(([, variable]) => env[variable]);
   const local = parseModelVariable(env['SKEIN_EMBEDDINGS_LOCAL']);
   if (url + model === '' && local === false) return false;
-  if (url + model !== '' && local !== false)
+  if (url + model !== '' && local !== false) {
     throw new InvalidOptionError('SKEIN_EMBEDDINGS_LOCAL cannot be combined with SKEIN_EMBEDDINGS_URL or SKEIN_EMBEDDINGS_MODEL');
-  if (local === false && (url === '' || model === ''))
+  }
+  if (local === false && (url === '' || model === '')) {
     throw new InvalidOptionError(
       'semantic recall needs both SKEIN_EMBEDDINGS_URL and SKEIN_EMBEDDINGS_MODEL: set both or neither',
     );
+  }
   const given = variables.flatMap(([option, variable]) => {
     const text = env[variable] ?? '';
     if (text === '') return [];

@@ -22,9 +22,11 @@ export class MemoryRefused extends SkeinError {
  * everyone. A remote client must check before it sends, because JSON drops the field.
  */
 export function refuseUndefinedUser(method: string, ...args: readonly unknown[]): void {
-  for (const one of args)
-    if (typeof one === 'object' && one !== null && 'user' in one && one.user === undefined)
+  for (const one of args) {
+    if (typeof one === 'object' && one !== null && 'user' in one && one.user === undefined) {
       throw new InvalidOptionError(
         `${method}: "user" is undefined: pass the user's id, or leave the field out to act for no user`,
       );
+    }
+  }
 }

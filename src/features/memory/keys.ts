@@ -65,8 +65,9 @@ export function encryptionKeys(options: MemoryOptions): SegmentKeys | null {
   const name = memoryHostName(options);
   const path = join(home, 'memory', `${name}.keys`);
   if (passphrase !== '') return new SegmentKeys({ path, master: deriveMasterKey(passphrase, `memory ${name}`) });
-  if (existsSync(path))
+  if (existsSync(path)) {
     throw new MemoryRefused('denied', `the memory in ${home} is encrypted: set SKEIN_MEMORY_KEY to its passphrase`);
+  }
   return null;
 }
 

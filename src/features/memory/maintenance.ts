@@ -56,8 +56,9 @@ export function forgetMemory(options: MemoryOptions): void {
   rmSync(join(home, 'hosts', hostIdFromAddress(memoryAddress(options))), { recursive: true, force: true });
   forgetLedger(witnessPath(home), `host/${realm}/${name}`);
   const directory = join(home, 'memory');
-  for (const secret of [`${name}.keys`, join(host ?? '', 'author.seed')].map((file) => join(directory, file)))
+  for (const secret of [`${name}.keys`, join(host ?? '', 'author.seed')].map((file) => join(directory, file))) {
     if (existsSync(secret)) shred(secret);
+  }
   removeIndex(join(directory, `${name}.index`));
   removeVectors(join(directory, `${name}.vectors`));
   // Delete a fleet's `ctx.learn` requests that are not stored yet.
@@ -106,19 +107,21 @@ function isStored({ home, host }: MemoryOptions): boolean {
 
 /** Re-encrypts a memory under new keys, and changes its passphrase unless `passphrase` is null. Close it first. */
 export async function rekeyMemory(options: MemoryOptions, passphrase: string | null): Promise<void> {
-  if (passphrase !== null && readClusterKey(options) !== null)
+  if (passphrase !== null && readClusterKey(options) !== null) {
     throw new MemoryRefused(
       'invalid',
       `the memory in ${options.home} is encrypted under its cluster's master key, and has no passphrase: use skein cluster rotate-key`,
     );
+  }
   await waitUntilClosed(options);
   const identity = await memoryIdentity(options);
   const keys = encryptionKeys(options);
-  if (keys === null)
+  if (keys === null) {
     throw new MemoryRefused(
       'invalid',
       `the memory in ${options.home} is not encrypted: set SKEIN_MEMORY_KEY to a passphrase to encrypt it`,
     );
+  }
   await whenFree(() => purgeAndRotate(options, identity, keys, true), Date.now() + BUSY_MS);
   if (passphrase !== null) keys.rewrap(deriveMasterKey(passphrase, `memory ${identity.name}`));
 }
@@ -128,11 +131,12 @@ export async function rekeyMemory(options: MemoryOptions, passphrase: string | n
  * Rejects for any other scope. Close the memory first.
  */
 export async function dropScope(options: MemoryOptions, scope: string): Promise<number> {
-  if (!isOtherAgentsScope(operatingAgent(options), scope))
+  if (!isOtherAgentsScope(operatingAgent(options), scope)) {
     throw new MemoryRefused(
       'invalid',
       `${scope} is not another agent's private scope: erase its memories individually with skein memory forget ID`,
     );
+  }
   await waitUntilClosed(options);
   const identity = await memoryIdentity(options);
   const { crypto } = await openCrypto();
@@ -223,11 +227,9 @@ export function committedRecords(options: MemoryOptions): readonly StoredWrite[]
 export async function whenFree<T>(open: () => Promise<T>, until: number): Promise<T> {
   for (;;) {
     try {
-      // oxlint-disable-next-line no-await-in-loop -- sequential retries
       return await open();
     } catch (error) {
       if ((error as { code?: string }).code !== 'busy' || Date.now() > until) throw error;
-      // oxlint-disable-next-line no-await-in-loop
       await new Promise((resolve) => setTimeout(resolve, BUSY_AGAIN_MS));
     }
   }

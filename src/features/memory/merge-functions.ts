@@ -59,8 +59,9 @@ export function checkedRules(owner: string, given: Partial<ConflictRules>): Conf
 function verdictProblem(verdict: unknown, { id, sides }: memory.ConflictToMerge): string | null {
   const { ask, side, take, text } = (verdict ?? {}) as Readonly<Record<string, unknown>>;
   if (typeof ask === 'string') return null;
-  if (!memory.ResolveIntent.check({ conflict: id, verdict }) && !isMergedFact(verdict))
+  if (!memory.ResolveIntent.check({ conflict: id, verdict }) && !isMergedFact(verdict)) {
     return `which is not a text of 1 to ${memory.TEXT_CHARS_MAX} characters, { text, object }, { side }, { take } or { ask }`;
+  }
   if (typeof text === 'string' && text.trim() === '') return 'whose text is blank';
   if (typeof side === 'number' && side >= sides.length) return `but the sides are numbered 0 to ${sides.length - 1}`;
   const isMissing = (take === 'local' || take === 'remote') && !sides.some(({ local }) => local === (take === 'local'));

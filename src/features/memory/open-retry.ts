@@ -16,7 +16,6 @@ const RETRY_MS = 50;
 /** Retries `open` while the memory is in use, and asks a brief holder to close it. */
 export async function whenAvailable<T>(open: () => Promise<T>, options: MemoryOptions): Promise<T> {
   const wait = new Wait(options);
-  /* oxlint-disable no-await-in-loop -- sequential retries */
   for (;;) {
     try {
       return await open();
@@ -31,7 +30,6 @@ export async function whenAvailable<T>(open: () => Promise<T>, options: MemoryOp
       throw new StoreError('busy', `${cause.message}. ${advice}`, { cause });
     }
   }
-  /* oxlint-enable no-await-in-loop */
 }
 
 /** The deadline for opening. It is extended, up to `TOTAL_MS`, whenever the holder changes or is brief. */

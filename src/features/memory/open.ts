@@ -260,8 +260,9 @@ export async function openMemory(given: MemoryOptions): Promise<Memory> {
   // Sync with the agent's other running instances, which are found through the coordination store. Members of a PBFT group skip
   // this, because they do not trust each other: any holder of the realm's key could pose as an instance and receive this agent's
   // private scope.
-  if (host.register !== null && options.brief !== true && group?.protocol !== 'pbft')
+  if (host.register !== null && options.brief !== true && group?.protocol !== 'pbft') {
     streams.onClose(await followInstances(client, host.register, records, options));
+  }
   ready.resolve(client);
   return client;
 }

@@ -174,8 +174,9 @@ const RULES: OptionRules<MemoryOptions> = {
 export function checkedMemoryOptions(given: MemoryOptions, owner = 'openMemory'): CheckedOptions {
   const checked = withoutNulls(given);
   checkOptions<MemoryOptions>(owner, checked, RULES);
-  if (checked.nats !== undefined && (checked.peers === 'none' || checked.bus !== undefined))
+  if (checked.nats !== undefined && (checked.peers === 'none' || checked.bus !== undefined)) {
     throw new InvalidOptionError(`${owner}: "nats" cannot be combined with "bus" or with peers: "none"`);
+  }
   const { config, onConflict, ...rest } = checked.nats === undefined ? checked : { ...checked, peers: 'machine' as const };
   const options = { ...rest, ...(onConflict === undefined ? {} : { onConflict: guardedMerge(onConflict) }) };
   if (config === undefined) return options;

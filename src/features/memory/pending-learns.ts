@@ -33,9 +33,11 @@ export async function readPendingLearns(directory: string): Promise<PendingLearn
 
 /** Deletes coding agents' proposals that contain erased text, which would otherwise be learned again when their change lands. */
 export async function removeProposals(home: string, matches: (text: string) => boolean): Promise<void> {
-  for (const run of (await pendingFiles(proposalsDirectory(home))).filter((name) => /^\d+$/.test(name)))
-    for (const { place, text } of await readPendingLearns(join(proposalsDirectory(home), run)))
+  for (const run of (await pendingFiles(proposalsDirectory(home))).filter((name) => /^\d+$/.test(name))) {
+    for (const { place, text } of await readPendingLearns(join(proposalsDirectory(home), run))) {
       if (matches(text)) await rm(place, { force: true });
+    }
+  }
 }
 
 function requestText(json: string): string {

@@ -146,8 +146,9 @@ export function memoryCommands(
   return {
     memory: async (request) => {
       try {
-        if (passphrase !== '' && !timingSafeEqual(digest(String(request['proof'])), digest(passphraseProof(passphrase))))
+        if (passphrase !== '' && !timingSafeEqual(digest(String(request['proof'])), digest(passphraseProof(passphrase)))) {
           throw new MemoryRefused('denied', 'this memory is encrypted: set SKEIN_MEMORY_KEY to its passphrase');
+        }
         return { ok: true, answered: await call(request) };
       } catch (error) {
         // A refusal travels as a successful reply, so that the caller can rethrow it with its `reason`.
@@ -187,9 +188,9 @@ export async function callHolder(options: MemoryOptions, name: string, args: rea
   if (bytes.length <= PART_BYTES) return sendRequest({ method, args: given });
   const upload = randomUUID();
   for (let at = 0; at < bytes.length; at += PART_BYTES) {
-    // oxlint-disable-next-line no-await-in-loop -- the parts must arrive in order
-    if ((await sendRequest({ method: 'upload', upload, part: bytes.toString('base64', at, at + PART_BYTES) })) === null)
+    if ((await sendRequest({ method: 'upload', upload, part: bytes.toString('base64', at, at + PART_BYTES) })) === null) {
       return null;
+    }
   }
   return sendRequest({ method, upload, part: Math.ceil(bytes.length / PART_BYTES) });
 }

@@ -32,10 +32,11 @@ export class Vectors {
     files: VectorTrackerOptions,
     haltScopes: readonly string[],
   ) {
-    if (similar !== undefined && embeddings !== undefined && embeddings !== false)
+    if (similar !== undefined && embeddings !== undefined && embeddings !== false) {
       throw new InvalidOptionError(
         'openMemory: "similar" replaces the search that "embeddings" configures: pass only one of them',
       );
+    }
     const embedder = similar === undefined ? embedderOptions(embeddings) : null;
     const scopes = [...haltScopes, ...(embeddingLimits?.haltScopes ?? [])];
     setMaxListeners(0, this.#closing.signal);

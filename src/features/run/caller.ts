@@ -42,8 +42,9 @@ export function writeCaller(places: Places, run: string, caller: RunCaller): voi
 
 export function noteCall(places: Places, run: string, message: string): void {
   const { calls = [], ...caller } = readCaller(places, run)!;
-  if (calls.every((call) => call.message !== message))
+  if (calls.every((call) => call.message !== message)) {
     writeCaller(places, run, { ...caller, calls: [...calls, { message, at: Date.now() }] });
+  }
 }
 
 export function updateCaller(

@@ -327,8 +327,9 @@ export async function openLiveRun(options: LiveOptions): Promise<LiveRun> {
         case 'dismissal':
         case 'delivery': {
           const data = { ...(request[request.verb] as object), run };
-          if (!(await hasValidSignature(places, request.verb, data, request['proof'])))
+          if (!(await hasValidSignature(places, request.verb, data, request['proof']))) {
             return { ok: false, detail: "the decision was not made with this run's key" };
+          }
           if (request.verb === 'review') await memory.beforeReview(data as work.Review);
           await host.send(SIGNED_INTENTS[request.verb], data);
           if (request.verb === 'review') void memory.learn();

@@ -137,7 +137,8 @@ export function* runGauges({ run, tasks }: RunView): Generator<readonly [name: s
   yield ['skein_run_landed_total', run.landed];
   yield ['skein_run_cost_usd_total', run.spent / 1e6];
   yield ['skein_run_unknown_costs_total', run.unknownCosts];
-  for (const [agent, { tokens }] of Object.entries(run.used ?? {}))
+  for (const [agent, { tokens }] of Object.entries(run.used ?? {})) {
     yield [`skein_run_tokens_total{class=${JSON.stringify(agent)}}`, tokens];
+  }
   yield ['skein_run_agents_over_limit_total', attempts.filter(({ over }) => over !== undefined).length];
 }

@@ -95,10 +95,11 @@ export function resolveShardSettings(options: ShardOptions): ShardSettings {
   checkOptions<ShardOptions>('openShard', options, SHARD_RULES);
   const { name, kind = 'domain', origin, role, fleet: realm = 'fleet' } = options;
   const atOnce = options.concurrency ?? options.atOnce;
-  if (options.atOnce !== undefined && options.atOnce !== atOnce)
+  if (options.atOnce !== undefined && options.atOnce !== atOnce) {
     throw new InvalidOptionError(
       `shard ${name}: "concurrency" and its deprecated alias "atOnce" have different values; remove "atOnce"`,
     );
+  }
   const handlers = collectHandlers(options);
   // A helper is a shard that autoscaling starts for another shard, its `origin`. Helper names are reused, possibly on machines
   // with different signing keys, so a helper's host name includes the end of the origin's address.
@@ -127,9 +128,11 @@ export function resolveShardSettings(options: ShardOptions): ShardSettings {
 
 function collectHandlers({ name, work = {}, offers = [] }: ShardOptions): ReadonlyMap<string, WorkHandler> {
   const handlers = new Map(Object.entries(work));
-  for (const capability of handlers.keys())
-    if (!fleet.CAPABILITY.test(capability))
+  for (const capability of handlers.keys()) {
+    if (!fleet.CAPABILITY.test(capability)) {
       throw new InvalidOptionError(`"${capability}" is not a valid capability name: use lower-case letters, digits and _`);
+    }
+  }
   for (const { contract, handler } of offers) {
     if (handlers.has(capabilityOf(contract))) throw new InvalidOptionError(`shard ${name} has two handlers for ${contract.type}`);
     handlers.set(capabilityOf(contract), handler);

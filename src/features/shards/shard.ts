@@ -168,10 +168,12 @@ export class OpenShard implements Shard {
     const { type = 'entity', scope }: ShareOptions = typeof options === 'string' ? { type: options } : options;
     const what = `the update of ${entity}`;
     const fields = copyJson(changes, what) as Record<string, Json> | null;
-    if (nestingDepth(fields) > SHARED_DEPTH_MAX)
+    if (nestingDepth(fields) > SHARED_DEPTH_MAX) {
       throw new InvalidDataError(`${what} is nested more than ${SHARED_DEPTH_MAX} levels deep`);
-    if (JSON.stringify(fields).length > ENTITY_CHARS_MAX)
+    }
+    if (JSON.stringify(fields).length > ENTITY_CHARS_MAX) {
       throw new SharedStateLimitError(`${what} is longer than ${ENTITY_CHARS_MAX} characters, the limit of an entity`);
+    }
     if (fields !== null && scope !== undefined) fields[SCOPE_FIELD] = { ...scope };
     const update: fleet.Shared = { entity_type: type, entity_id: entity, ...(fields === null ? {} : { changes: fields }) };
     const { refused } = (await this.#sendToActor(fleet.ShareIntent, update)) as { readonly refused?: string };
@@ -198,8 +200,9 @@ export class OpenShard implements Shard {
     checkArgument('reportHealth', 'status', status, is.oneOf('healthy', 'degraded', 'down', 'unknown'));
     checkOptions<HealthOptions>('reportHealth', options, HEALTH_RULES);
     const { type = HEALTH_NODE } = this.entity(id) ?? {};
-    if (type !== HEALTH_NODE)
+    if (type !== HEALTH_NODE) {
       throw new InvalidDataError(`${id} is an entity of type ${type}, not ${HEALTH_NODE}: use another id`);
+    }
     const { dependsOn, scope } = options;
     const changes = { status, ...(dependsOn === undefined ? {} : { depends_on: dependsOn }) };
     await this.share(id, changes, { type, ...(scope === undefined ? {} : { scope }) });
@@ -238,8 +241,9 @@ export class OpenShard implements Shard {
   async #close(): Promise<void> {
     const { closing, helpers, activation, resign, host, outcomes, callbacks } = this.#parts;
     closing.abort();
-    for (const step of [() => activation.close(), () => helpers.close(), resign, () => host.close()])
+    for (const step of [() => activation.close(), () => helpers.close(), resign, () => host.close()]) {
       await callbacks.call('the shutdown', step);
+    }
     outcomes.close(this.#pendingDetail);
     this.#closed.resolve();
   }
@@ -290,8 +294,9 @@ export class OpenShard implements Shard {
   }
 
   async #drainAndClose(): Promise<void> {
-    for (const until = Date.now() + OUTBOX_DRAIN_MS; Date.now() < until && (await this.#hasPendingMessages());)
+    for (const until = Date.now() + OUTBOX_DRAIN_MS; Date.now() < until && (await this.#hasPendingMessages());) {
       await after(POLL_MS);
+    }
     await this.close();
   }
 

@@ -140,7 +140,8 @@ async function afterEarlierUpdates<T>(
     const current = state.versionVector(entity);
     // The compare-and-swap fails if this handler has lost its claim and a later holder has written, so stale versions never
     // replace newer ones.
-    if (!covers(required, current))
+    if (!covers(required, current)) {
       await new Promise<void>((resolve) => register.swap(key, stored?.revision ?? 0, JSON.stringify(current), () => resolve()));
+    }
   }
 }

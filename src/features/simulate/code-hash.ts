@@ -23,9 +23,11 @@ export function simulatedCode(): string {
   const hash = createHash('sha256');
   for (const modulePath of SIMULATED_MODULES) {
     const directory = new URL(`../../${modulePath}/`, import.meta.url);
-    for (const name of readdirSync(directory, { recursive: true, encoding: 'utf8' }).toSorted())
-      if (/(?<!\.test|\.d)\.[jt]s$/.test(name))
+    for (const name of readdirSync(directory, { recursive: true, encoding: 'utf8' }).toSorted()) {
+      if (/(?<!\.test|\.d)\.[jt]s$/.test(name)) {
         hash.update(`${modulePath}/${name}\n`).update(readFileSync(new URL(name, directory)));
+      }
+    }
   }
   return hash.digest('hex').slice(0, 12);
 }

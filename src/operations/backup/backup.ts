@@ -83,12 +83,15 @@ export async function backUp(repository: string, options: BackupOptions): Promis
   const { file, since, storage = FILE_STORAGE } = options;
   const site = await findBackupSite(repository, options.home);
   const places = repositoryPlaces(site.top, process.env, site.home);
-  if (!existsSync(places.home))
+  if (!existsSync(places.home)) {
     return refuse('missing', 'there is nothing to back up: this repository has no .skein directory', [], 'skein run');
-  if (storage === FILE_STORAGE && existsSync(file))
+  }
+  if (storage === FILE_STORAGE && existsSync(file)) {
     return refuse('usage', `${file} already exists, and a backup never overwrites a file`, [], 'choose another file name');
-  if (storage === FILE_STORAGE && !existsSync(dirname(file)))
+  }
+  if (storage === FILE_STORAGE && !existsSync(dirname(file))) {
     return refuse('missing', `directory ${dirname(file)} does not exist`, [], 'create it, or choose another path');
+  }
   const staging = join(places.home, `backup-${process.pid}`);
   clearStagings(places.home);
   let base: Base | null = null;
@@ -100,23 +103,25 @@ export async function backUp(repository: string, options: BackupOptions): Promis
     }
     for (let tries = 1; ; tries++) {
       rmSync(staging, { recursive: true, force: true });
-      // oxlint-disable-next-line no-await-in-loop -- again only when its parts did not fit
       const report = await new Backup(places, site, staging, options, base).write(tries === TRIES_MAX);
       if (report !== null) return { ok: true, value: report };
-      if (tries === TRIES_MAX)
+      if (tries === TRIES_MAX) {
         return refuse('refused', 'no consistent backup could be taken: runs or keys kept changing', [], 'run skein backup again');
+      }
     }
   } catch (error) {
     const { code, message } = error as NodeJS.ErrnoException;
-    if (error instanceof ArchiveError && since !== undefined)
+    if (error instanceof ArchiveError && since !== undefined) {
       return refuse('missing', `the backup was not written: ${message}`, [], `fix the error above, or ${START_CHAIN}`);
-    if (error instanceof ArchiveError || error instanceof ActivityError || error instanceof StoreError || code !== undefined)
+    }
+    if (error instanceof ArchiveError || error instanceof ActivityError || error instanceof StoreError || code !== undefined) {
       return refuse(
         'missing',
         `the backup was not written: ${message}`,
         [],
         'nothing was changed; free disk space or fix the error above, then run skein backup again',
       );
+    }
     throw error;
   } finally {
     rmSync(staging, { recursive: true, force: true });
@@ -128,8 +133,9 @@ export async function backUp(repository: string, options: BackupOptions): Promis
 function clearStagings(home: string): void {
   for (const name of readdirSync(home)) {
     const pid = Number(/^backup-(\d+)$/.exec(name)?.[1] ?? 0);
-    if (pid > 0 && (pid === process.pid || readProcessIdentity(pid) === null))
+    if (pid > 0 && (pid === process.pid || readProcessIdentity(pid) === null)) {
       rmSync(join(home, name), { recursive: true, force: true });
+    }
   }
 }
 
@@ -192,16 +198,18 @@ class Backup {
     const stateFiles = listStateFiles(home);
     // Copy the witness's database first. It records the size of each ledger, so if it were newer than the copy of a ledger, that
     // ledger would look truncated.
-    if (existsSync(witness))
+    if (existsSync(witness)) {
       this.#witnessedLedgers = readWitness(this.#stage('witness/seen.db'))?.logs.map(({ name }) => name) ?? [];
+    }
     const { stores } = findLedgerStores(
       this.#places,
       readdirSync(home).includes('runs') ? readdirSync(join(home, 'runs')).filter(isRun) : [],
     );
     // Maps the path of each store to the name of its ledger.
     const names = new Map([...stores].map(([name, path]) => [path, name]));
-    for (const { path, kind } of stateFiles)
+    for (const { path, kind } of stateFiles) {
       if (kind === 'file' && ENCRYPTION_KEY_FILE.test(path)) this.#encryptionKeys.set(path, readFileSync(join(home, path)));
+    }
     const secrets = stateFiles.filter(({ kind }) => kind === 'secret');
     const blobs = new Set(
       stateFiles.flatMap(({ path, kind }) => (kind === 'store' || kind === 'blob' ? blobDirectory(path) : [])),
@@ -223,11 +231,9 @@ class Backup {
       for (const [index, { path, kind }] of parts.entries()) {
         onStep(path, index, parts.length);
         if (kind === 'blobs') {
-          // oxlint-disable-next-line no-await-in-loop -- as below
           await this.#addBlobs(link ?? archive, path, parts, names);
           continue;
         }
-        // oxlint-disable-next-line no-await-in-loop -- one after the other into one file
         const from = kind === 'keys' ? encryptKeys(home, secrets, passphrase!, salt!) : await this.#sourceFor(path, kind, names);
         if (from === null) continue;
         if (typeof from !== 'string' && 'rows' in from) {
@@ -281,12 +287,13 @@ class Backup {
         ? listStateFiles(home, directory).flatMap(({ path, kind }) => (kind === 'blob' ? [path] : []))
         : [];
     const before = listBlobs();
-    if (parts.some(({ path, kind }) => kind === 'store' && path === store))
+    if (parts.some(({ path, kind }) => kind === 'store' && path === store)) {
       this.#copiedEarly.set(store, await this.#sourceFor(store, 'store', names));
+    }
     let lost: string | undefined;
-    for (const path of [...new Set([...before, ...listBlobs()])].toSorted())
-      // oxlint-disable-next-line no-await-in-loop -- one after the other into one file
+    for (const path of [...new Set([...before, ...listBlobs()])].toSorted()) {
       if ((await addUnlessGone(archive, path, join(home, path))) === 'gone') lost = path;
+    }
     // The copied store may still refer to that blob. A restore refuses a ledger that is called sound and is not.
     const ledger = this.#ledgers.at(-1);
     if (lost === undefined || ledger?.sound !== true || ledger.name !== names.get(join(home, store))) return;
@@ -350,11 +357,13 @@ class Backup {
     const staged = this.#stageOrLeaveOut(path);
     if (staged === null) return null;
     // A restore finds each ledger by its name. A store that never finished opening has no ledger, and is skipped silently.
-    if (name === undefined)
+    if (name === undefined) {
       return readStoreStatus(staged) === null ? null : this.#leaveOut(path, 'the store has no known ledger');
+    }
     // Verifying a run or a fleet needs its blobs. They never change, so link to them instead of staging them.
-    if (/^(?:run|host\/flow)\//.test(name))
+    if (/^(?:run|host\/flow)\//.test(name)) {
       symlinkSync(join(this.#places.home, blobDirectory(path)), join(dirname(staged), 'blobs'));
+    }
     const { sound, entries, finding } = verifyNamedLedger(this.#staged, name, staged);
     this.#ledgers.push({ name, sound, entries, finding });
     // If the witness first saw this ledger after the witness's database was copied, the copy fails although the original passes.

@@ -29,21 +29,23 @@ export async function openBase(storage: ArchiveStorage, file: string, since: str
   // A link such as `latest` will point elsewhere later, so the chain records the name behind it.
   const real = (path: string): string => (storage === FILE_STORAGE && existsSync(path) ? realpathSync(path) : path);
   const [directory, name] = splitName(real(since));
-  if (real(directory || '.') !== real(splitName(file)[0] || '.'))
+  if (real(directory || '.') !== real(splitName(file)[0] || '.')) {
     return refuse(
       'usage',
       `${file} is not in the same directory as ${directory}${name}, where a restore looks for its chain`,
       [],
       'keep the backups of a chain together',
     );
+  }
   let archive: Archive | undefined;
   try {
     const source = await storage.open(since);
     if (source === null) return refuse('missing', `the earlier backup ${since} is missing`, [], START_CHAIN);
     archive = await Archive.open(source, `the earlier backup ${since} is damaged: `);
     const manifest = archive.says as unknown as BackupManifest;
-    if (manifest.schema !== CHAIN_SCHEMA)
+    if (manifest.schema !== CHAIN_SCHEMA) {
       throw new ArchiveError('this version continues only a backup that it wrote with --incremental or --since');
+    }
     if (!isValidManifest(manifest)) throw new ArchiveError('its manifest is invalid');
     const names = [...earlierLinks(archive), { name, sha256: archive.sha256 }];
     const chain = await Chain.open(storage, directory + name, archive);

@@ -167,8 +167,9 @@ export async function restore(directory: string, options: RestoreOptions): Promi
     const manifest = readManifest(archive);
     chain = await Chain.open(storage, storage === FILE_STORAGE ? realpathSync(file) : file, archive);
     for (const link of chain.links.slice(0, -1)) readManifest(link);
-    if (!existsSync(top))
+    if (!existsSync(top)) {
       throw new Refused('missing', `directory ${top} does not exist`, [], 'create it, or choose another --home');
+    }
     const isCheck = options.check === true;
     const refs = isCheck ? {} : await planRefs(site, manifest, options.replace);
     if (!isCheck) checkTarget(site, options.replace);
@@ -188,11 +189,13 @@ export async function restore(directory: string, options: RestoreOptions): Promi
     return { ok: true, value: { ...report, before, ...(erasuresUnknown.length > 0 && { erasuresUnknown }) } };
   } catch (error) {
     if (error instanceof Refused) return error.outcome;
-    if (error instanceof ArchiveError)
+    if (error instanceof ArchiveError) {
       return refuse('missing', `${options.file} cannot be restored: ${error.message}`, [], 'use another copy of the backup');
+    }
     if (!isExpected(error)) throw error;
-    if (error instanceof NewerStoreError && !isCommitted)
+    if (error instanceof NewerStoreError && !isCommitted) {
       return refuse('refused', `nothing was restored: ${error.message}`, [], UPGRADE_HINT);
+    }
     return isCommitted
       ? incompleteRestore(error)
       : refuse('missing', `nothing was restored: ${error.message}`, [], 'fix the error, then run skein restore again');
@@ -228,8 +231,9 @@ export async function finishRestore(top: string, home: string = join(top, '.skei
   if (!isRestoring(top, home)) return { ok: true, value: null };
   const lock = lockFile(join(restoreStagingPath(home), LOCK), FINISH_WAIT_MS);
   try {
-    if (lock === null && existsSync(restoreStagingPath(home)))
+    if (lock === null && existsSync(restoreStagingPath(home))) {
       throw new ActivityError('another process is completing it', { retryable: true });
+    }
     await finishLocked(await findBackupSite(top, home));
     return { ok: true, value: null };
   } catch (error) {
@@ -285,8 +289,9 @@ function readManifest({ says: manifest, parts }: Archive): BackupManifest {
   const format = Number(/^skein\.backup\.v(\d+)$/.exec(String(manifest['schema']))?.[1]);
   if (format > 2) throw new Refused('refused', `the backup has format ${format}, this version reads 1 and 2`, [], UPGRADE_HINT);
   const isLink = read.schema === CHAIN_SCHEMA;
-  if (!isLink && read.schema !== 'skein.backup.v1')
+  if (!isLink && read.schema !== 'skein.backup.v1') {
     throw new ArchiveError(`unsupported backup format: ${String(manifest['schema'])}`);
+  }
   if (!isValidManifest(read)) throw new ArchiveError('its manifest is invalid');
   const isOwnPart = (path: string): boolean =>
     path === BUNDLE || path === KEYS || (isLink && (path === FILE_CHANGES || databasePart(path) !== null));
@@ -317,8 +322,9 @@ async function planRefs({ top, home, hasGit }: BackupSite, { refs }: BackupManif
   }
   const branches = differingRefs.flatMap(([ref]) => (ref.startsWith('refs/heads/') ? [ref] : []));
   const inUse = await findCheckedOutRef(io, top, branches);
-  if (inUse !== null)
+  if (inUse !== null) {
     throw new Refused('refused', `${inUse} is checked out and differs from the backup`, [], 'switch to another branch first');
+  }
   // Git cannot have both the branch `7` and a folder `7/` for that run's other refs.
   const folder = `refs/skein/before/${Date.now()}/`;
   const savedRefs = differingRefs.map(([ref]) => [
@@ -340,8 +346,9 @@ function previousStatePath({ top, home }: BackupSite): string | null {
   if (
     !listStateFiles(places.home).some((part) => isUserData(part) || isUnrestoredKey(part)) &&
     hasNoActiveHalts(new Halts(places))
-  )
+  ) {
     return null;
+  }
   return `${home}.before-${new Date().toISOString().slice(0, 19).replaceAll(/\D/g, '')}`;
 }
 
@@ -360,32 +367,35 @@ function hasNoActiveHalts(halts: Halts): boolean {
 function checkTarget({ top, home, hasGit }: BackupSite, replace: boolean): void {
   const places = repositoryPlaces(top, process.env, home);
   if (!existsSync(home)) return;
-  if (lstatSync(home).dev !== statSync(top).dev)
+  if (lstatSync(home).dev !== statSync(top).dev) {
     throw new Refused(
       'refused',
       `${home} is a mount point, and a restore has to rename it`,
       [],
       `skein restore FILE --home ${join(home, '.skein')}`,
     );
+  }
   const halts = new Halts(places);
   const dataFiles = listStateFiles(places.home).filter(isUserData);
   const stores = dataFiles.filter(({ kind }) => kind === 'store');
   const busy = stores.find(({ path }) => isOpen(join(places.home, path)));
-  if (busy !== undefined || halts.isBusy())
+  if (busy !== undefined || halts.isBusy()) {
     throw new Refused(
       'refused',
       `cannot restore while a run or host is running${busy === undefined ? '' : `: ${busy.path}`}`,
       [],
       'skein status shows it; restore after it has ended',
     );
+  }
   const isEmpty = dataFiles.length === 0 && hasNoActiveHalts(halts);
-  if (!isEmpty && !replace)
+  if (!isEmpty && !replace) {
     throw new Refused(
       'refused',
       `${hasGit ? 'this repository' : home} already has Skein state (ledgers: ${stores.length}, files: ${dataFiles.length})`,
       [],
       'skein restore FILE --replace moves the current state aside',
     );
+  }
 }
 
 function isOpen(store: string): boolean {
@@ -436,7 +446,6 @@ class Restore {
     const { files, links } = this.#chain;
     for (const [index, path] of [...files.keys()].entries()) {
       this.#options.onStep(path, index, files.size);
-      // oxlint-disable-next-line no-await-in-loop -- one after the other
       await this.#chain.extract(path, this.#stagingDirectory);
     }
     this.#options.onStep('ledgers', files.size, files.size);
@@ -444,8 +453,9 @@ class Restore {
     for (const link of links) await link.verifyRest();
     await this.#restoreKeys();
     const restoredAtSeconds = Math.floor(Date.now() / 1000);
-    for (const { path, kind } of listStateFiles(this.#stagingDirectory))
+    for (const { path, kind } of listStateFiles(this.#stagingDirectory)) {
       if (kind === 'store' || kind === 'database') prepareRestoredDatabase(join(this.#stagingDirectory, path), restoredAtSeconds);
+    }
     return damaged;
   }
 
@@ -471,20 +481,23 @@ class Restore {
     if (!verified.ok) throw new ArchiveError(verified.problem.what);
     const { ledgers, findings } = verified.value;
     const newer = ledgers.find(({ finding }) => finding?.endsWith(UPGRADE_HINT) === true);
-    if (newer !== undefined)
+    if (newer !== undefined) {
       throw new Refused('refused', `a later version of Skein wrote ${newer.name} in this backup`, [], UPGRADE_HINT);
+    }
     const ledgersByName = new Map(ledgers.map((one) => [one.name, one]));
     const damaged: string[] = [];
     for (const { name, sound, entries, skipped } of before) {
       const one = ledgersByName.get(name);
       if (skipped !== undefined && one?.sound === false) damaged.push(`${name}: ${one.finding}`);
-      else if (one?.entries !== entries || (sound && !one.sound))
+      else if (one?.entries !== entries || (sound && !one.sound)) {
         throw new ArchiveError(`the ledger of ${name} does not match the manifest: ${one?.finding ?? 'entries are missing'}`);
+      }
     }
     const known = new Set(before.map(({ name }) => name));
     const unexpected = ledgers.find(({ name }) => !known.has(name));
-    if (unexpected !== undefined)
+    if (unexpected !== undefined) {
       throw new ArchiveError(`it contains a ledger that its manifest does not list: ${unexpected.name}`);
+    }
     // A ledger that was already missing at backup time is not an error.
     const fatalFinding = findings.find((finding) => !finding.endsWith(MISSING_LEDGER_TEXT));
     if (fatalFinding !== undefined) throw new ArchiveError(fatalFinding);
@@ -513,8 +526,9 @@ class Restore {
     const { passphrase } = this.#options;
     const own = repositoryPlaces(this.#top, process.env, this.#targetDirectory).operatorSeed;
     if (passphrase === null) {
-      for (const { path } of listStateFiles(this.#stagingDirectory))
+      for (const { path } of listStateFiles(this.#stagingDirectory)) {
         if (/^memory\/.*\.keys$/.test(path)) removeAuthorKey(join(this.#stagingDirectory, path));
+      }
       // Keep this machine's operator key, so that the operator can still halt and resume.
       if (existsSync(own)) writeFileSync(join(this.#stagingDirectory, 'operator.seed'), readFileSync(own), { mode: 0o600 });
       return;
@@ -528,13 +542,14 @@ class Restore {
       utf8(KEYS),
       sealed.subarray(12),
     );
-    if (opened === null)
+    if (opened === null) {
       throw new Refused(
         'missing',
         'SKEIN_BACKUP_KEY does not decrypt the keys in this backup',
         [],
         'set it to the passphrase that was used for the backup',
       );
+    }
     for (const [path, text] of Object.entries(JSON.parse(fromUtf8(opened)) as Record<string, string>)) {
       if (partKind(path) !== 'secret') throw new ArchiveError(`${path} is not a key file`);
       mkdirSync(dirname(join(this.#stagingDirectory, path)), { recursive: true, mode: 0o700 });
@@ -573,8 +588,9 @@ class Restore {
       const appended = register.append(draft, own.sign);
       if (!appended.ok) throw new HaltRecordError(`${scope} cannot be halted again: ${appended.refusal.detail}`);
     };
-    for (const { scope, level, reason, by } of activeHalts)
+    for (const { scope, level, reason, by } of activeHalts) {
       halt(scope, level, `${reason.slice(0, 200)} (${by}, before the restore)`);
+    }
     // The original obeyed the halts of another machine, and the new record does not. So halt everything until an operator
     // decides.
     if (isFollowing) halt('global', 'HALTED', 'the original followed the halts of another machine: skein lease follow PLACE');

@@ -40,8 +40,9 @@ const CRASHES_MAX = 20;
 export function codingAgent(name: string, options: CodingAgentOptions): CodingAgent {
   checkArgument('codingAgent', 'name', name, is.matching(/^[a-z][a-z0-9-]{0,63}$/, 'lower-case letters, digits and hyphens'));
   checkOptions<CodingAgentOptions>(`coding agent ${name}`, options, RULES);
-  if (options.require === 'confirmed' && options.reproduce === false)
+  if (options.require === 'confirmed' && options.reproduce === false) {
     throw new InvalidOptionError(`coding agent ${name}: require: 'confirmed' needs a reproduction`);
+  }
 
   const { concurrency = 4, budget, scopes = [], placement } = options;
   const settings = { ...options, repository: resolve(options.repository) };

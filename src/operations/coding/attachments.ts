@@ -67,8 +67,9 @@ export async function withAttachments<T>(
 export async function removeAbandonedAttachments({ home }: Pick<Places, 'home'>): Promise<void> {
   const directory = join(home, 'run');
   removeAbandonedFiles(tmpdir());
-  for (const name of existsSync(directory) ? await readdir(directory) : [])
+  for (const name of existsSync(directory) ? await readdir(directory) : []) {
     if (name.startsWith(LINK_PREFIX) && !existsSync(join(directory, name))) await rm(join(directory, name), { force: true });
+  }
 }
 
 async function writeAttachments(

@@ -38,12 +38,14 @@ const COMMIT = /^[0-9a-f]{40}(?:[0-9a-f]{24})?$/;
 export async function readBranchFacts(remote: Remote, question: BranchQuestion, signal: AbortSignal): Promise<BranchFacts> {
   const head = await remote.pushed(question.branch, signal);
   // After a rebase, another node may never have had the approved commit.
-  for (const commit of new Set(question.approved))
+  for (const commit of new Set(question.approved)) {
     if (commit !== head && COMMIT.test(commit)) await remote.fetchCommit(commit, signal);
+  }
   const baseHead = await remote.pushed(question.base, signal);
   const forkPoint = head === null || baseHead === null ? null : await remote.mergeBase(head, baseHead);
-  if (head === null || baseHead === null || forkPoint === null)
+  if (head === null || baseHead === null || forkPoint === null) {
     return { head, baseHead, isBehind: true, carriedFrom: [], stillApproved: [] };
+  }
 
   const carriedFrom = new Set<string>();
   for (const { branch, commit } of question.bases) {
@@ -53,9 +55,11 @@ export async function readBranchFacts(remote: Remote, question: BranchQuestion, 
   }
 
   const stillApproved: string[] = [];
-  for (const commit of new Set(question.approved))
-    if (commit === head || (COMMIT.test(commit) && (await isUpdateOf(remote, commit, head, forkPoint))))
+  for (const commit of new Set(question.approved)) {
+    if (commit === head || (COMMIT.test(commit) && (await isUpdateOf(remote, commit, head, forkPoint)))) {
       stillApproved.push(commit);
+    }
+  }
 
   const isBehind = forkPoint !== baseHead;
   const mergesCleanly = !isBehind || (await remote.mergedTree(head, baseHead)) !== null;
@@ -73,8 +77,9 @@ export async function readBranchFacts(remote: Remote, question: BranchQuestion, 
 }
 
 async function hasEditedMerge(remote: Remote, head: string, base: string): Promise<boolean> {
-  for (const { id, parents } of await remote.log(head, [base]))
+  for (const { id, parents } of await remote.log(head, [base])) {
     if (parents.length > 1 && (await remote.mergedTree(parents[0]!, parents[1]!)) !== (await remote.tree(id))) return true;
+  }
   return false;
 }
 

@@ -49,11 +49,13 @@ export async function findDiscard(
   const rewrite = await findRewrite(remote, state, view, at);
   if (rewrite !== null) return rewrite;
 
-  if (rejectedBy !== undefined && (runId === null ? verdict?.state === 'not-done' : verdict?.state !== 'landed'))
+  if (rejectedBy !== undefined && (runId === null ? verdict?.state === 'not-done' : verdict?.state !== 'landed')) {
     return { reason: `${rejectedBy} rejected the change`, note: REJECTED, isRedone: false, isRewrite: false };
+  }
   const hasNoWork = runId === null && verdict?.commit === null;
-  if (pushed !== null && hasNoWork && pushed !== lastSeen(state, branch))
+  if (pushed !== null && hasNoWork && pushed !== lastSeen(state, branch)) {
     return { reason: `the branch ${branch} has commits again`, note: '', isRedone: false, isRewrite: false };
+  }
 
   if (view === null) return null;
   const mayPush = view.run.landed > 0 && view.run.tip !== pushed && !remote.isLocal;

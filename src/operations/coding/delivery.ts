@@ -51,8 +51,9 @@ export async function followRemote(call: TaskCall): Promise<{ currentRun: Curren
     return followRemote(call);
   }
 
-  if (call.state.bases === undefined && pushed !== null)
+  if (call.state.bases === undefined && pushed !== null) {
     await call.save(await withEarlierBases(remote, call.state, currentRun?.view ?? null, pushed, await remote.base(call.signal)));
+  }
 
   const found = await findDiscard(
     remote,
@@ -65,8 +66,9 @@ export async function followRemote(call: TaskCall): Promise<{ currentRun: Curren
     },
   );
   const seen = lastSeen(call.state, branch);
-  if (found === null && pushed === seen)
+  if (found === null && pushed === seen) {
     return { currentRun, pushed: currentRun === null && pushed !== null ? await rebaseWithoutRun(call, branch, pushed) : pushed };
+  }
 
   // People may have brought the branch up to date themselves.
   const base = pushed === null ? null : await call.base();
@@ -169,8 +171,9 @@ export async function pushAndStoreVerdict(
     const { rebase, update } = call.request;
     const mayRebase = rebase === true && (outcome.state === 'landed' || (outcome.state === 'needs-input' && update === true));
     // A rebase gives up the run, so after a crash only the state describes the work.
-    if (mayRebase && call.state.verdict?.version !== version)
+    if (mayRebase && call.state.verdict?.version !== version) {
       await call.save({ ...call.state, summary: summaryOf(outcome), work, verdict: null });
+    }
     commit = await pushWork(call, { view, branch, pushed, mayRebase });
   }
 

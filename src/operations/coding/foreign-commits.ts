@@ -36,8 +36,9 @@ function inheritedTips(commits: readonly LoggedCommit[], earlier: readonly Logge
   const own = new Set(earlier.flatMap((one) => (byId.has(one.id) ? one.id : copiesOf(one, commits))));
   if (own.size === 0) {
     let newest = commits.at(-1);
-    for (; newest !== undefined; newest = newest.parents.length > 1 ? byId.get(newest.parents[0]!) : undefined)
+    for (; newest !== undefined; newest = newest.parents.length > 1 ? byId.get(newest.parents[0]!) : undefined) {
       own.add(newest.id);
+    }
   }
   for (const { id, parents } of commits) if (parents.some((parent) => own.has(parent))) own.add(id);
   const parents = commits.flatMap((one) => (own.has(one.id) ? one.parents : []));

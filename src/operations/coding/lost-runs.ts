@@ -20,10 +20,11 @@ export async function removeLostRuns(workplace: Workplace, contract: Contract, n
       // A run is lost unless the task's stored state names it as the current run. This test is safe because a run starts only
       // after its id is committed, and ids are never reused.
       if (((await node.readState(task)) as TaskState | null)?.runId === id) continue;
-      if (await reportCost(workplace, run, id, contract, node))
+      if (await reportCost(workplace, run, id, contract, node)) {
         await workplace.ifIdle(task, async () => {
           if (readCaller(workplace.places, run)?.id === id) await workplace.drop(run); // the run may have been removed meanwhile
         });
+      }
     } catch (error) {
       problems.push(`run ${run} of ${workplace.runs.repository} is kept for now: ${errorMessage(error)}`);
     }

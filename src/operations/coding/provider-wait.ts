@@ -58,8 +58,9 @@ export class ProviderWait {
 
     this.#pauses!.write(agent, { ...pause, probe: { run, until: now + backoffMs(pause.pauses, FIRST_PAUSE_MS, PROBE_MS_MAX) } });
     // Each probe is an entry in the task's record. Before that is full, the task starts again, as after the loss of its machine.
-    if (view.tasks.some(({ state, attempts }) => state === 'ready' && attempts.length >= ATTEMPTS_MAX - SPARE_ATTEMPTS))
+    if (view.tasks.some(({ state, attempts }) => state === 'ready' && attempts.length >= ATTEMPTS_MAX - SPARE_ATTEMPTS)) {
       await call.drop(run, call.state.runId!);
+    }
     return null;
   }
 

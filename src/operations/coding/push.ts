@@ -68,8 +68,9 @@ export async function pushRebased(call: TaskCall, tip: string, branch: string, p
 async function pushCommit(call: TaskCall, commit: string, branch: string, pushed: string | null): Promise<void> {
   await call.save({ ...call.state, seen: { branch, commit: pushed, pushing: commit } });
   await call.workplace.remote.push(commit, branch, pushed, call.signal).catch(async (error: unknown) => {
-    if (error instanceof PushRejectedError || error instanceof NonRetryableError)
+    if (error instanceof PushRejectedError || error instanceof NonRetryableError) {
       await call.save({ ...call.state, seen: { branch, commit: pushed } });
+    }
     throw error;
   });
 }
@@ -91,7 +92,8 @@ export function isUnchecked(state: TaskState, { tasks }: RunView): boolean {
 async function addsNothing(remote: Remote, { bases = [] }: TaskState, tip: string, pushed: string): Promise<boolean> {
   if (tip === pushed) return true;
   if ((await remote.tree(tip)) !== (await remote.tree(pushed)) || (await remote.countCommits(tip, pushed)) > 0) return false;
-  for (const { commit } of bases)
+  for (const { commit } of bases) {
     if ((await remote.contains(tip, commit)) && !(await remote.contains(pushed, commit))) return false;
+  }
   return true;
 }

@@ -171,8 +171,9 @@ export class Remote {
 
   /** Tries to fetch a commit that no branch may have any more, unless it is here. */
   async fetchCommit(commit: string, signal: AbortSignal): Promise<void> {
-    if ((await this.#query(['cat-file', '-e', commit])) === null)
+    if ((await this.#query(['cat-file', '-e', commit])) === null) {
       await this.#git([...FETCH, this.#name, commit], await this.#options.gitEnvironment?.(), signal);
+    }
   }
 
   /** The files of `before` that `after` lacks. Empty if `before` is not in this repository. */
@@ -204,15 +205,17 @@ export class Remote {
    */
   async #check(branch: string | undefined): Promise<void> {
     if (this.#isRemoteFound && (branch === undefined || PLAIN_BRANCH.test(branch))) return;
-    if (!(await this.#exists()))
+    if (!(await this.#exists())) {
       throw new NonRetryableError(`${this.#repository} has no remote ${this.#name}: add it with git remote add`);
+    }
     this.#isRemoteFound = true;
     await this.#checkName(branch);
   }
 
   async #checkName(branch: string | undefined): Promise<void> {
-    if (branch !== undefined && (branch.includes('\0') || !(await this.#git(['check-ref-format', `refs/heads/${branch}`])).ok))
+    if (branch !== undefined && (branch.includes('\0') || !(await this.#git(['check-ref-format', `refs/heads/${branch}`])).ok)) {
       throw new NonRetryableError(`${JSON.stringify(branch)} is not a valid name for a branch`);
+    }
   }
 
   /** Looks up `ref` on the remote, and fetches its commit unless that is already here. Returns null if there is no such ref. */

@@ -72,11 +72,12 @@ export async function nextSession(
   const { remote } = call.workplace;
   const { tip, landed } = view.run;
   const isDone = awaitsMerge || (call.request.isSupervised === true && (landed > 0 || call.state.isContinued === true));
-  if (pushed !== null && !merges.includes(PUSHED_MERGE + pushed) && !(await remote.contains(tip, pushed)))
+  if (pushed !== null && !merges.includes(PUSHED_MERGE + pushed) && !(await remote.contains(tip, pushed))) {
     return {
       isMerge: true,
       start: (limits) => requestMerge(call, run, pushed, { ...limits, id: PUSHED_MERGE + pushed, isDone }),
     };
+  }
 
   if (wantsUpdate(call) && !merges.includes(UPDATE_MERGE + id)) {
     const base = await call.base();

@@ -37,8 +37,9 @@ export async function collectWork(
   const earlier = workSoFar(tasks);
   const { reproduction } = earlier;
   if (reproduction === undefined || 'missing' in reproduction) return { earlier, rounds };
-  if (reproduction.files.bytes > REPRODUCTION_BYTES_MAX)
+  if (reproduction.files.bytes > REPRODUCTION_BYTES_MAX) {
     return { earlier: withoutTests(earlier, 'its files exceed the 1 MB that is kept between runs'), rounds };
+  }
   const files = await fileBlobs(places.blobs(run.spec.run)).get(reproduction.files);
   return { earlier, rounds, tests: String(files) };
 }

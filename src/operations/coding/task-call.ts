@@ -65,8 +65,9 @@ export class TaskCall {
   /** Runs the body of a step, after any earlier step of the same task has ended. */
   async step<T>(body: () => Promise<T>): Promise<T> {
     const { signal, runtime } = this.ctx;
-    if (!this.meter.isReal)
+    if (!this.meter.isReal) {
       throw new NonRetryableError('a coding agent spends real money, so it does not run in a simulation or a fuzz test');
+    }
 
     const workplace = await this.#openWorkplace();
     return workplace.runExclusive(this.request.task, runtime, (closed) => {

@@ -45,8 +45,9 @@ type Reservation = Awaited<ReturnType<TaskCall['meter']['reservation']>>;
 export function deliverStep(call: TaskCall): Promise<CodingVerdict | Due> {
   return call.step(async () => {
     const chars = call.request.reply?.text.length ?? 0;
-    if (chars > work.REPLY_CHARS_MAX)
+    if (chars > work.REPLY_CHARS_MAX) {
       throw new NonRetryableError(`the reply has ${chars} characters; the limit is ${work.REPLY_CHARS_MAX}`);
+    }
 
     // `workStep` returns the time to sleep until.
     if ((await new ProviderWait(call).admit()) !== null) return { isFree: true };
@@ -90,8 +91,9 @@ export function workStep(call: TaskCall, isFree: boolean): Promise<number | Codi
 
     // A restart, a halt or a budget may have delayed this step for long.
     const obstacle = isFree ? null : ((await call.workplace.supervisor?.findObstacle(call.request)) ?? null);
-    if (obstacle !== null)
+    if (obstacle !== null) {
       return { ...emptyVerdict(totalCost(call.state)), state: 'not-done', message: obstacle, isWithdrawn: true };
+    }
 
     const { costMax, costDayMax = null } = await call.runRequest();
     const grantedMax = reserved === null ? costMax : Math.min(costMax, costBefore + Math.round(reserved.usd * 1e6));
@@ -213,8 +215,9 @@ export async function countLostRunStep(call: TaskCall): Promise<CodingVerdict> {
 async function approveHeld(call: TaskCall, { run, view }: CurrentRun): Promise<boolean> {
   const { approve } = call.request;
   const task = view.tasks.find(({ state }) => state === 'held');
-  if (approve === undefined || isInterrupted(view) || task?.attempts.at(-1)!.change!.startsWith(approve.change) !== true)
+  if (approve === undefined || isInterrupted(view) || task?.attempts.at(-1)!.change!.startsWith(approve.change) !== true) {
     return false;
+  }
 
   const { approval } = call.state;
   const { id: message } = call.ctx.message;

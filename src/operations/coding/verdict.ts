@@ -73,10 +73,12 @@ export function buildVerdict(
   // An attempt's `said` is its agent's final message.
   const lastMessage = tasks.flatMap((one) => one.attempts).findLast((one) => one.said !== undefined)?.said ?? '';
   if (state === 'landed') return { ...common, state, message: lastMessage };
-  if (state === 'needs-input')
+  if (state === 'needs-input') {
     return { ...common, state, message: messages.findLast(({ from }) => from === 'agent')?.text ?? lastMessage };
-  if (state === 'held')
+  }
+  if (state === 'held') {
     return { ...common, state, message: needsReview.map(({ kind, detail }) => `${kind}: ${detail}`).join('\n') };
+  }
 
   const limit =
     run.reason === 'budget' ? `${formatDollars(run.spent)} of ${formatDollars(costLimit(run.spec.limits) ?? 0)} is spent` : '';
@@ -100,7 +102,7 @@ function decisionsField(tasks: RunView['tasks']): Pick<CodingVerdict, 'decisionR
  */
 export function attemptNotes({ run, tasks }: RunView): Map<string, string> {
   const notes = new Map<string, string>();
-  for (const [index, task] of tasks.entries())
+  for (const [index, task] of tasks.entries()) {
     for (const attempt of task.attempts) {
       const { fence, agent, automatic, editedBy, outcome } = attempt;
       if (outcome === 'running' && (attempt.lane ?? task).state !== 'working') continue;
@@ -109,6 +111,7 @@ export function attemptNotes({ run, tasks }: RunView): Map<string, string> {
       const what = outcome === 'running' ? 'started' : formatOutcome(task, attempt);
       notes.set(`${index}/${fence}/${outcome}`, `run ${run.spec.run}, attempt ${fence} by ${who}: ${what}`);
     }
+  }
   return notes;
 }
 

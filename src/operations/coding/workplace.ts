@@ -59,8 +59,9 @@ export class Workplace {
   async request(costUsd?: number): Promise<RunSettings['request']> {
     const request = this.settings?.request ?? (await this.#readRequest());
     const highestUsd = this.#options.maxRequestedCostUsd ?? request.costMax / 1e6;
-    if (costUsd !== undefined && costUsd > highestUsd)
+    if (costUsd !== undefined && costUsd > highestUsd) {
       throw new NonRetryableError(`maxCostUsd is ${costUsd}, and the agent's maxRequestedCostUsd allows ${highestUsd}`);
+    }
     return costUsd === undefined ? request : { ...request, costMax: Math.round(costUsd * 1e6) };
   }
 

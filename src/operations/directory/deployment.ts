@@ -53,8 +53,9 @@ export function directoryDeployment(
       // A restore replaces the whole directory, so refuse a directory that is not empty and is not a state directory.
       const isUsed = existsSync(home) && statSync(home).isDirectory() && readdirSync(home).length > 0;
       const existing = isUsed ? locateHome({ ...location, create: false }) : null;
-      if (existing?.ok === false)
+      if (existing?.ok === false) {
         throw new ProblemError({ ...existing.problem, next: 'name a directory that is empty or does not exist yet' });
+      }
       const { restore } = await import('../backup/restore.ts');
       const restored = unwrap(await restore(dirname(home), { ...options, home }));
       if (restored.checked !== undefined) return restored;

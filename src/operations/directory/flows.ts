@@ -21,8 +21,9 @@ export async function openLogs({ home, runs }: Directory, subject: string | null
   const { hosts } = listHosts(home);
   const all = hosts.filter(({ realm }) => realm === 'flow');
   const named = subject === null ? null : findHost(hosts, subject);
-  if (named !== null && !all.includes(named))
+  if (named !== null && !all.includes(named)) {
     throw failure('usage', `${named.label} is not a fleet or flow, so it has no logs`, 'skein explain MESSAGE');
+  }
   if (named === null && (all.length === 0 || (await (await runs()).list()).length > 0)) return null;
   if (named === null && subject !== null) throw unknownHost(all, subject, home);
   const flows = readFlows(home).flows.flatMap((flow) => {

@@ -30,7 +30,6 @@ export function directoryHalts(directory: Directory): HaltControl {
     async resume(ids, reason, { key, person }) {
       const runs: Runs = await runsFor(person);
       const reports: ResumeReport[] = [];
-      // oxlint-disable-next-line no-await-in-loop -- each gets its own epoch
       for (const id of ids) reports.push(unwrap(await runs.resumeHalt(id, reason, key)));
       return reports;
     },

@@ -26,8 +26,9 @@ export async function verify(directory: Directory, request: VerifyRequest): Prom
   const { home } = directory;
   const runs = await directory.runs();
   if (all || (ledger === null && (await runs.list()).length === 0 && existsSync(join(home, 'hosts')))) {
-    if (keys !== null)
+    if (keys !== null) {
       throw failure('usage', '--keys applies to one ledger and cannot be combined with --all', 'skein verify RUN --keys FILE');
+    }
     const report = unwrap(await (request.inBackground === true ? verifyInThread(home, against) : runs.verifyAll(against, since)));
     return { of: 'directory', report };
   }
@@ -51,8 +52,9 @@ export async function prove(directory: Directory, ledger: string | null, index: 
  */
 export async function explain(runs: Runs, subject: string, named: string | null): Promise<Explained> {
   const explainAcrossHosts = (): Promise<Outcome<Explanation>> => runs.explain('', subject);
-  if (subject.startsWith('halt/') || (named === null && /^[0-9a-f]{32}$/.test(subject)))
+  if (subject.startsWith('halt/') || (named === null && /^[0-9a-f]{32}$/.test(subject))) {
     return { ...unwrap(await explainAcrossHosts()), run: null };
+  }
   const chosen = await chosenRun(runs, named);
   if (!chosen.ok && named === null) return { ...unwrap(await explainAcrossHosts()), run: null };
   const run = unwrap(chosen);
@@ -61,10 +63,12 @@ export async function explain(runs: Runs, subject: string, named: string | null)
     const messageExplanation = await explainAcrossHosts();
     const isUnknown = !messageExplanation.ok && messageExplanation.problem.kind !== 'refused';
     const earlier = isUnknown ? await newestRunWithTask(runs, subject) : null;
-    if (earlier?.ok === true && earlier.value !== null && earlier.value !== run)
+    if (earlier?.ok === true && earlier.value !== null && earlier.value !== run) {
       return { ...unwrap(await runs.explain(earlier.value, subject)), run: earlier.value };
-    if (messageExplanation.ok || messageExplanation.problem.kind === 'refused' || messageExplanation.problem.details.length > 0)
+    }
+    if (messageExplanation.ok || messageExplanation.problem.kind === 'refused' || messageExplanation.problem.details.length > 0) {
       return { ...unwrap(messageExplanation), run: null };
+    }
     if (earlier?.ok === false) return unwrap<never>(earlier);
   }
   const [id = subject] = runExplanation.ok ? [] : unwrap(await completeTaskIds(runs, named, [subject]));

@@ -70,9 +70,11 @@ async function inspect(host: StoredHost): Promise<{ readonly row: HostRow; reado
     ...deadLetterAttention(name, deadLetters ?? 0, `skein dlq --run ${shellWord(displayName(name))}`),
   ];
   // An exhausted budget and a failing source or sink have their own entries.
-  for (const { rule, detail, runbook } of health?.alerts ?? [])
-    if (rule !== 'budget-exhausted' && rule !== 'connector-failing')
+  for (const { rule, detail, runbook } of health?.alerts ?? []) {
+    if (rule !== 'budget-exhausted' && rule !== 'connector-failing') {
       attention.push({ kind: 'alert', subject: name, what: `${rule}: ${detail}`, next: runbook });
+    }
+  }
   return {
     row: { name, state: hostState(host, health), pid, asOf: new Date(host.asOf).toISOString(), deadLetters },
     attention,

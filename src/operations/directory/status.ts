@@ -28,8 +28,9 @@ export async function readStatus(directory: Directory, subject: string | null): 
   if (chosen.ok && !hasHosts) return status;
   const read = await runs.halts();
   const halts = read.ok ? read.value : [];
-  if (!chosen.ok && !hasHosts)
+  if (!chosen.ok && !hasHosts) {
     throw new ProblemError({ ...chosen.problem, details: [...chosen.problem.details, ...halts.map(formatHalt)] });
+  }
   const hosts = subject === null ? listed.hosts : [requireHost(listed.hosts, subject, home)];
   const unreadable = [...(subject === null ? listed.unreadable : []), ...(read.ok ? [] : [read.problem.what])];
   const { inspectHosts } = await import('./hosts.ts');

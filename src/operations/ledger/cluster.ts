@@ -60,8 +60,9 @@ export async function findPartitions(
 /** Records that the signed checkpoints in this text are being saved. */
 export async function keepClusterCheckpoints(cluster: Cluster, text: string): Promise<void> {
   const saved = splitNotes(text).flatMap((note) => parseNote(note)?.checkpoint ?? []);
-  for (const head of await locatedHeads((await cluster.stores()).databases, cluster.fleet.name, null))
+  for (const head of await locatedHeads((await cluster.stores()).databases, cluster.fleet.name, null)) {
     for (const { origin, size } of saved) if (origin === hostLedgerOrigin(head)) await keepCheckpoint(head.database, head, size);
+  }
 }
 
 /** The fleet's cipher, or null if the fleet has none or this process cannot get its key. */
@@ -97,11 +98,13 @@ export async function pruneCluster(
   const heads = await findPartitions(cluster, host, cluster);
   if (!heads.ok) return heads;
   const pruned: PrunedHost[] = [];
-  for (const [database, databaseHeads] of Map.groupBy(heads.value, (head) => head.database))
+  for (const [database, databaseHeads] of Map.groupBy(heads.value, (head) => head.database)) {
     pruned.push(...(await pruneDatabase(cluster, database, databaseHeads, { before, dryRun })));
+  }
   // If the whole fleet was selected, report an error for each partition in an unreachable region.
-  for (const region of host === null || host === cluster.fleet.name ? (await cluster.stores()).unreached : [])
+  for (const region of host === null || host === cluster.fleet.name ? (await cluster.stores()).unreached : []) {
     for (const name of unreachedLedgers([region])) pruned.push({ name, live: false, ...NOTHING_PRUNED, error: region.problem });
+  }
   const unreachedNodes = dryRun || pruned.length === 0 ? [] : await expireDecisions(cluster, before);
   const error = 'it was not reached, so old messages stay in its policy log: prune again while it runs';
   for (const node of unreachedNodes) pruned.push({ name: `node/${node}`, live: false, ...NOTHING_PRUNED, error });
@@ -139,10 +142,11 @@ async function pruneDatabase(
       if (!dryRun) await applyPrunings(database, head);
       const { record, bytes, ...counts } = await inSnapshot(database, (snapshot) => planPrune(snapshot, head, before));
       records.set(head.id, record);
-      if (!dryRun && counts.entries + counts.commits > 0)
+      if (!dryRun && counts.entries + counts.commits > 0) {
         await (report.live
           ? pruneThroughOwner(database, head, record, (request) => cluster.ask({ host: head.name }, request))
           : pruneWithoutOwner(database, head, record, isUnowned));
+      }
       pruned.push({ ...report, ...counts, freedBytes: bytes });
     } catch (error) {
       if (!(error instanceof SkeinError)) throw error;

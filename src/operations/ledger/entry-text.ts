@@ -21,23 +21,30 @@ export function formatEntry(kind: string, body: Body | null): string {
   }
   const flowText = kind === 'decision' ? formatFlowDecision(body) : null;
   if (flowText !== null) return flowText;
-  if (kind === 'decision' && typeof body.pick === 'string')
+  if (kind === 'decision' && typeof body.pick === 'string') {
     return `${String(body.by)} asked to put ${body.pick.slice(0, 9)} on ${String(body.merge).slice(0, 9)}`;
-  if (kind === 'decision' && Array.isArray(body.conflicting))
+  }
+  if (kind === 'decision' && Array.isArray(body.conflicting)) {
     return `attempt ${String(body.fence)} has a conflict in ${body.conflicting.join(', ')}`;
-  if (kind === 'decision' && typeof body.merge === 'string' && typeof body.task === 'string')
+  }
+  if (kind === 'decision' && typeof body.merge === 'string' && typeof body.task === 'string') {
     return `${String(body.by)} asked to merge ${body.merge.slice(0, 9)}`;
-  if (kind === 'decision' && typeof body.merging === 'string')
+  }
+  if (kind === 'decision' && typeof body.merging === 'string') {
     return `git merged ${body.merging.slice(0, 9)}; files in conflict: ${String(body.conflicts)}`;
-  if (kind === 'decision' && typeof body.reply === 'string' && typeof body.task === 'string')
+  }
+  if (kind === 'decision' && typeof body.reply === 'string' && typeof body.task === 'string') {
     return `reply by ${String(body.by)}${body.edit === null ? '' : ', with edits'}: ${formatValue(body.reply)}`;
+  }
   if (kind === 'decision' && typeof body.dismissed === 'string') return `dismissed by ${String(body.by)}`;
   if (typeof body.lostCommits === 'string') return `the node ${String(body.node)} found that ${body.lostCommits}`;
   if (typeof body.lostCommitsDismissed === 'number') return `the reports of lost commits were dismissed by ${String(body.by)}`;
-  if (kind === 'decision' && typeof body.pausedUntil === 'number')
+  if (kind === 'decision' && typeof body.pausedUntil === 'number') {
     return `${String(body.agent)} paused until ${new Date(body.pausedUntil).toJSON()}: ${String(body.detail)}`;
-  if (kind === 'decision' && Array.isArray(body.expired) && typeof body.idle_ms === 'number')
+  }
+  if (kind === 'decision' && Array.isArray(body.expired) && typeof body.idle_ms === 'number') {
     return `idle states of ${String(body.agent)} deleted: ${body.expired.length}`;
+  }
   const isAttempt = typeof body.fence === 'number';
   const attemptText = isAttempt ? formatAttempt(kind, body) : null;
   if (attemptText !== null) return `attempt ${String(body.fence)} ${attemptText}`;
@@ -52,8 +59,9 @@ const LETTER_ACTIONS = new Map([
 ]);
 
 function formatLetterEntry(kind: string, key: string, { type, reason, detail, done, by, from }: Body): string | null {
-  if (kind === 'input.refused' && typeof detail === 'string')
+  if (kind === 'input.refused' && typeof detail === 'string') {
     return `dead letter ${key}${typeof type === 'string' ? ` of ${type}` : ''}: ${detail} (${String(reason)})`;
+  }
   if (kind !== 'decision' || typeof done !== 'string') return null;
   const action = LETTER_ACTIONS.get(done) ?? done;
   return `dead letter ${key} ${action} by ${String(by)}${typeof from === 'string' && from !== '' ? `, from step "${from}"` : ''}`;

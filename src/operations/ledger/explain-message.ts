@@ -45,13 +45,14 @@ export async function explainAcross(
 ): Promise<Outcome<Explanation>> {
   const trace = new Trace(hosts);
   await trace.follow(subject);
-  if (trace.scopes.size > 1)
+  if (trace.scopes.size > 1) {
     return refuse(
       'refused',
       `messages of several users have the id or key ${subject}`,
       [],
       `skein explain ${shellWord(subject)} --user ID`,
     );
+  }
   const all = orderCausally(trace);
   const shown = all.length <= LINES_MAX ? all : excerpt(all, subject);
   const problems: string[] = [];
@@ -59,7 +60,6 @@ export async function explainAcross(
   for (const [name, history] of hosts) {
     // Verify the entries that are shown from this host's ledger, and read up to what time its history was pruned.
     const indexes = shown.flatMap(({ host, line }) => (host === name ? [line.entry!] : []));
-    // oxlint-disable-next-line no-await-in-loop -- one store at a time
     const [found, before] = await Promise.all([
       indexes.length === 0 ? [] : fromHistory<readonly string[]>((done) => history.check(indexes, done)),
       fromHistory<number>((done) => history.prunedBefore(done)),
@@ -67,13 +67,14 @@ export async function explainAcross(
     problems.push(...found.slice(0, 1).map((problem) => `${name}, ${problem}`));
     if (before > 0) prunings.push({ name, before });
   }
-  if (problems.length > 0)
+  if (problems.length > 0) {
     return refuse(
       'refused',
       `message ${subject} cannot be explained: a ledger that refers to it was changed`,
       problems,
       'skein verify --all',
     );
+  }
   const describePruning = ({ before }: { readonly before: number }): string =>
     `history before ${new Date(before).toISOString()} was pruned`;
   if (shown.length === 0) {
@@ -97,11 +98,14 @@ export async function explainAcross(
   const arrived = new Set(trace.messages.map(({ id }) => id));
   const hasStart = trace.messages.some(({ id, correlation }) => trace.effects.has(id) && arrived.has(correlation));
   const first = lines[0]!;
-  for (const one of prunings)
-    if (first.at < one.before || (!hasStart && shown.some(({ host }) => host === one.name)))
+  for (const one of prunings) {
+    if (first.at < one.before || (!hasStart && shown.some(({ host }) => host === one.name))) {
       lines.unshift(noteLine(first, 'pruned', one.name, `${describePruning(one)}, so steps may be missing`));
-  if (!trace.isComplete)
+    }
+  }
+  if (!trace.isComplete) {
     lines.push(noteLine(lines.at(-1)!, 'incomplete', 'explain', 'the trace goes on; explain a later message to follow it'));
+  }
   return { ok: true, value: { subject, lines, left: all.length - shown.length } };
 }
 

@@ -102,8 +102,9 @@ export function explainRun(places: Places, run: string, subject: string): Outcom
   const left = Math.max(0, lines.length - LINES_MAX);
   const shown = lines.slice(0, LINES_MAX);
   // A landing is an entry of the kind `effect`. Without one, end with the task's current state.
-  if (task !== undefined && shown.every(({ kind }) => kind !== 'effect'))
+  if (task !== undefined && shown.every(({ kind }) => kind !== 'effect')) {
     shown.push({ ...last, plain: undefined, ...outcomeLine(task) });
+  }
   const followUps = tasks.flatMap(({ spec, follows }) => (follows === subject ? spec.id : []));
   const record = task === undefined ? {} : { task, followUps, mismatches: ledgerDiscrepancies(view, entries) };
   return { ok: true, value: { subject, lines: shown, left, ...record } };
@@ -128,8 +129,9 @@ function statedDecisions({ input }: JournalInput): string[] {
 function* journalInputs(
   incarnations: readonly JournaledIncarnation[],
 ): Generator<JournalInput & Pick<ExplanationLine, 'incarnation' | 'commit'>> {
-  for (const { commits, incarnation } of incarnations)
+  for (const { commits, incarnation } of incarnations) {
     for (const { inputs, sequence } of commits) for (const input of inputs) yield { ...input, incarnation, commit: sequence };
+  }
 }
 
 function byTime(a: ExplanationLine, b: ExplanationLine): number {

@@ -25,45 +25,56 @@ export function formatFlowDecision(body: Body): string | null {
     const remark = typeof comment === 'string' && comment !== '' ? `: ${comment}` : '';
     return `${String(by)} ${decision === 'approve' ? 'approved' : 'rejected'} ${String(took)} (approval ${approval})${remark}`;
   }
-  if (typeof approval === 'string' && typeof body['requested'] === 'string')
+  if (typeof approval === 'string' && typeof body['requested'] === 'string') {
     return `${String(took)} for agent ${String(agent)} waits for approval ${approval}: ${body['requested']}`;
+  }
   if (typeof body['budget_exhausted'] === 'string') return `the budget of ${body['budget_exhausted']} is exhausted`;
   // The next three shapes come from the fleet's mesh: the spending of an operation's members, a sector's signed report, and the
   // start or end of a gather.
-  if (typeof body['members_of'] === 'string')
+  if (typeof body['members_of'] === 'string') {
     return `the members of ${body['members_of']} ${formatUsage(body['usage'])[0] ?? 'used nothing'}`;
+  }
   if ('sector_report' in body) return `sector/${(body['node'] as string | null) ?? 'local'} signed the replies of its members`;
-  if (typeof body['gather'] === 'string')
+  if (typeof body['gather'] === 'string') {
     return `the gather ${body['gather']} of ${String(body['type'])} ${body['part'] === 'begin' ? 'began' : `ended: ${preview(body['counts'])}`}`;
-  if (typeof body['scale'] === 'string')
+  }
+  if (typeof body['scale'] === 'string') {
     return `shard ${String(agent)} ${body['scale']}s the instance ${String(body['instance'])}: ${String(body['why'])}`;
+  }
   if (typeof message !== 'string') return null;
   if (typeof body['sent_by'] === 'string') return `message ${message} was sent by ${body['sent_by']}`;
-  if (typeof body['signal'] === 'string')
+  if (typeof body['signal'] === 'string') {
     return `message ${message} received the signal ${body['signal']}${typeof by === 'string' ? ` from ${by}` : ''}`;
-  if (typeof body['cancelled'] === 'number')
+  }
+  if (typeof body['cancelled'] === 'number') {
     return `message ${message} was cancelled${typeof by === 'string' ? ` by ${by}` : ''}`;
+  }
   if (typeof agent !== 'string') return null;
   if (typeof body['note'] === 'string') return `agent ${agent} (message ${message}): ${body['note']}`;
-  if (typeof body['discarded'] === 'string')
+  if (typeof body['discarded'] === 'string') {
     return `agent ${agent} discarded a signal (message ${message}): ${body['discarded']}`;
+  }
   if (typeof body['unawaited'] === 'string') return `agent ${agent} (message ${message}): ${body['unawaited']}`;
   if (Array.isArray(body['on'])) return `agent ${agent} waits for ${body['on'].join(', ')} (message ${message})`;
-  if (typeof body['started'] === 'string')
+  if (typeof body['started'] === 'string') {
     return `agent ${agent} (message ${message}) started ${String(body['type'])}: skein explain ${body['started']}`;
+  }
   if (typeof body['resumed'] === 'string') return `agent ${agent} resumed message ${message} from ${String(body['at'])}`;
-  if (Array.isArray(body['compensated']))
+  if (Array.isArray(body['compensated'])) {
     return `agent ${agent} compensated message ${message}: ${body['compensated'].join(', ')}`;
+  }
   const subject = `${String(took)} (message ${message})`;
   const thrown = body['error'] === undefined ? [] : [formatError(body['error'] as ErrorInfo)];
-  if (typeof body['failed'] === 'string' && thrown.length > 0)
+  if (typeof body['failed'] === 'string' && thrown.length > 0) {
     return `agent ${agent} failed attempt ${String(body['attempt'])} of ${subject}: ${thrown[0]}`;
-  if (typeof body['gave_up'] === 'string')
+  }
+  if (typeof body['gave_up'] === 'string') {
     return [
       `agent ${agent} gave up on ${subject}: ${String(body['detail'])} (${body['gave_up']})`,
       ...thrown,
       ...formatUsage(body['usage']),
     ].join('; ');
+  }
   return Array.isArray(body['said'])
     ? [
         `agent ${agent} completed ${subject}${typeof body['instance'] === 'string' ? ` on the instance ${body['instance']}` : ''}`,
@@ -97,13 +108,15 @@ export function formatHandlerRequest({ do: action, kind, name, value, error, spe
   // Both requests report spending. This `checkpoint` is a handler's commit while it still runs, not a ledger checkpoint.
   if (action === 'spend' || action === 'checkpoint') return formatUsage(spend)[0] ?? null;
   if (action === 'call') return `called ${String(name)}`;
-  if (action === 'pause' && error !== undefined)
+  if (action === 'pause' && error !== undefined) {
     return `step ${String(name)} failed, and is retried: ${preview((error as Body)['message'])}`;
+  }
   if (action !== 'store') return null;
   const operation = `${String(kind)} ${String(name)}`;
   if (error !== undefined) return `${operation} failed: ${preview((error as Body | null)?.['message'] ?? error)}`;
-  if (kind === 'step' && isSharedResult(value))
+  if (kind === 'step' && isSharedResult(value)) {
     return `${operation} returned ${previewText(String((value as Body)['text']))}, with null for large values of earlier steps`;
+  }
   // A step's result is stored as JSON text or as a blob reference. The result of `CALLBACK_STEP` is hidden, because it is the
   // secret with which anyone could complete the callback.
   return value === undefined || name === CALLBACK_STEP

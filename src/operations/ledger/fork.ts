@@ -47,18 +47,20 @@ export function stateAt(places: Places, repository: string, run: string, entry: 
   const { entries, lives } = logs;
   const headers = entries.map(({ header }) => decodeLedgerHeader(header)!);
   const header = headers[entry];
-  if (header === undefined)
+  if (header === undefined) {
     return refuse(
       'missing',
       `run ${run} has no ledger entry ${entry}: its ledger has ${entries.length} entries`,
       [],
       `skein explain TASK --run ${run} --trace`,
     );
+  }
   const { incarnation, commit } = header;
   const incarnationLog = lives.find((one) => one.incarnation === incarnation);
   const gaps = journalGaps(logs, incarnation);
-  if (incarnationLog === undefined || incarnationLog.records === null || gaps.length > 0)
+  if (incarnationLog === undefined || incarnationLog.records === null || gaps.length > 0) {
     return refuseIncompleteJournal(run, 'forked', gaps);
+  }
   const state = recordsAfter(incarnationLog, commit);
   // Compare both the session's initial records and the rebuilt records with what the ledger says up to those points.
   const sessionStart = headers.findIndex((one) => one.incarnation === incarnation);
@@ -132,8 +134,9 @@ function findReplayMismatch(
   const [previousRecords, initialRecords] = [recordsAfter(earlier.at(-1)!), incarnationLog.records!].map((records) =>
     serializeRunRecords(records),
   );
-  if (previousRecords !== initialRecords)
+  if (previousRecords !== initialRecords) {
     return `session ${incarnationLog.incarnation} did not start with the records that the previous session left`;
+  }
   return findReplayMismatch(repository, run, earlier, entries);
 }
 

@@ -92,14 +92,14 @@ export class Trace {
     if (this.scopes.size > 1) return;
     await this.#lookUp([...roots]);
     // A flow's ledger entries about a message have the message's correlation id as their `cause`. Follow that id too.
-    for (const { cause, message } of this.entries)
+    for (const { cause, message } of this.entries) {
       if (cause !== null && message !== null && roots.has(message)) this.effects.add(cause);
+    }
     for (const root of roots) this.effects.add(root);
     for (let round = 0; round < ROUNDS_MAX && this.isComplete; round++) {
       this.#followLinks();
       const keys = [...this.effects, ...this.causes].filter((key) => !this.#queriedKeys.has(key));
       if (keys.length === 0) return;
-      // oxlint-disable-next-line no-await-in-loop -- each round follows what the last one found
       await this.#lookUp(keys);
     }
     this.#followLinks();
@@ -135,7 +135,6 @@ export class Trace {
       let cursor: string | null = null;
       do {
         const after: string | null = cursor;
-        // oxlint-disable-next-line no-await-in-loop -- one page in memory at a time
         const page: MentionsPage = await fromHistory((done) => history.mentions(keys, after, done));
         for (const input of page.inputs) this.#addInput(host, input);
         for (const entry of page.entries) this.#addEntry(host, entry);
@@ -155,12 +154,13 @@ export class Trace {
     const { input, at, incarnation, commit, room } = journalInput;
     if (input.kind === 'activity') {
       const step = `${host} ${outcomeId(incarnation, commit, input.key)}`;
-      if (this.#markSeen(step))
+      if (this.#markSeen(step)) {
         this.outcomes.set(step, {
           text: inputLine(journalInput).what,
           plain: plainInput(journalInput, host),
           hash: hashOfOutcome(input.outcome),
         });
+      }
     }
     if (input.kind !== 'message' && input.kind !== 'local') return;
     const name = `${host} ${incarnation}/${commit} ${room} ${input.kind === 'local' ? journalInput.place : input.envelope.id}`;
@@ -170,7 +170,7 @@ export class Trace {
     for (const [i, request] of requests.entries()) {
       const [agent = '', message = ''] = String(request['key']).split('/');
       const what = this.#queriedKeys.has(message) ? formatHandlerRequest(request) : null;
-      if (what !== null && this.#markSeen(`${name} ${i}`))
+      if (what !== null && this.#markSeen(`${name} ${i}`)) {
         this.steps.push({
           message,
           line: {
@@ -184,6 +184,7 @@ export class Trace {
             plain: this.#plainStep(host, agent, request),
           },
         });
+      }
     }
     if (input.kind === 'local' || requests.length > 0 || !this.#markSeen(name)) return;
     const { id, causation: cause, correlation, idempotencyKey } = input.envelope;

@@ -97,8 +97,9 @@ export function plainEntry(kind: string, body: Body | null): string | undefined 
   const { agent, took, message, on, note } = body;
   const type = typeof took === 'string' ? contractName(took) : '';
   if (kind === 'decision' && typeof agent === 'string' && typeof message === 'string') {
-    if (typeof body['failed'] === 'string')
+    if (typeof body['failed'] === 'string') {
       return `${agent} failed attempt ${String(body['attempt'])}, ${failureText(body['failed'], body)}`;
+    }
     if (typeof body['gave_up'] === 'string') {
       const fate = 'handed_back' in body ? 'its caller gets the failure' : 'it became a dead letter';
       return `${agent} gave up on ${type}, ${failureText(body['gave_up'], body)}; ${fate}`;

@@ -75,19 +75,21 @@ export async function pruneHosts(options: PruneOptions): Promise<Outcome<readonl
     return refuse('missing', `nothing was pruned: ${error.message}`, [], 'skein verify --all');
   }
   const pruned: PrunedHost[] = [];
-  // oxlint-disable-next-line no-await-in-loop -- one at a time, to spare the disk of running hosts
   for (const [name, path] of stores) pruned.push(await pruneHost(name, path, places.witness, options));
   // Also delete old entries from the log of policy decisions: those of the selected hosts, or all of them (`undefined`).
-  if (!options.dryRun)
-    for (const id of host === null ? [undefined] : stores.map(([, path]) => basename(dirname(path))))
+  if (!options.dryRun) {
+    for (const id of host === null ? [undefined] : stores.map(([, path]) => basename(dirname(path)))) {
       new PolicyFiles(home).expireDecisions(options.before, id);
+    }
+  }
   return { ok: true, value: pruned };
 }
 
 function unknownHost(host: string, stores: readonly (readonly [string, string])[]): Outcome<never> {
   if (/^(?:run\/)?\d+$/.test(host)) return refuse('usage', 'a run is removed as a whole, not pruned', [], 'skein runs prune');
-  if (host === POLICY_LEDGER || host.startsWith('mesh/'))
+  if (host === POLICY_LEDGER || host.startsWith('mesh/')) {
     return refuse('usage', `the ledger ${host} cannot be pruned: all of its entries stay in use`, [], 'skein prune --help');
+  }
   const names = stores.map(([name]) => displayName(name)).join(', ');
   return refuse(
     'missing',
@@ -112,11 +114,12 @@ async function pruneHost(name: string, path: string, witness: string, { before, 
     const isNeeded = counts.entries + counts.commits > 0;
     if (isNeeded && !dryRun && live) {
       const answer = await askHost(path, { verb: 'prune', record });
-      if (typeof answer === 'string' || !answer.ok)
+      if (typeof answer === 'string' || !answer.ok) {
         throw new StoreError(
           'busy',
           `its process did not take the request (${typeof answer === 'string' ? answer : answer.detail})`,
         );
+      }
       await awaitPruning(path, ledgerLength);
     } else if (isNeeded && !dryRun) await pruneClosed(path, { path: witness, name }, record);
     report = { ...report, ...counts };
@@ -140,8 +143,9 @@ async function pruneHost(name: string, path: string, witness: string, { before, 
 
 /** Rebuilds a store from an earlier version, whose file cannot shrink in place. Returns why that failed, or null. */
 function shrinkOldFile(path: string, live: boolean): string | null {
-  if (live)
+  if (live) {
     return 'an earlier version created its file, which reuses the freed space; prune it once while it is stopped to shrink it';
+  }
   try {
     rebuildStore(path);
     return null;

@@ -58,7 +58,6 @@ export async function searchLedgers<T>(
     if (emptyReader !== undefined) {
       const { source, left: remaining } = emptyReader;
       const from = Math.max(0, remaining - batch);
-      // oxlint-disable-next-line no-await-in-loop -- a fleet in this process gets its turn between two batches
       const entries = await nextTurn().then(() => source.read(from, remaining - from));
       emptyReader.buffer = entries.flatMap((entry) => readEntry(source.name, entry) ?? []);
       if (emptyReader.buffer.length === 0) {

@@ -53,27 +53,32 @@ export function verifyAllLedgers(
   if (against !== null) {
     const notes = splitNotes(against);
     const fleet = notes.find((note) => note.startsWith(`${WITNESS_NAME}\n`));
-    if (fleet === undefined)
+    if (fleet === undefined) {
       return refuse(
         'usage',
         `the ${isContinued ? '--since' : '--against'} file is not a checkpoint of all ledgers`,
         [],
         'skein verify --all --checkpoint > checkpoint.txt',
       );
+    }
     for (const note of notes) if (note !== fleet) saved.set(parseNote(note)?.checkpoint.origin ?? '', note);
     findings.push(...checkCombinedRoot(places, fleet, [...saved.values()], 'the saved checkpoint'));
     const witnessedOrigins = new Set(witnessState?.logs.map(({ origin }) => origin));
-    for (const origin of saved.keys())
-      if (!witnessedOrigins.has(origin))
+    for (const origin of saved.keys()) {
+      if (!witnessedOrigins.has(origin)) {
         findings.push(`the ledger ${origin} is in the saved checkpoint but is missing here: its run was dropped or deleted`);
+      }
+    }
   }
   const { stores, gone } = findLedgerStores(places, runs);
   findings.push(...gone.map((name) => `the ledger of ${name} ${MISSING_LEDGER_TEXT}`));
   // The witness's names for ledgers are not signed, and a name resolves to only one file. If two ledgers had the same name, one
   // of them could be missing unnoticed.
-  for (const { name, origin } of witnessState?.logs ?? [])
-    if (originByName.get(name) !== origin)
+  for (const { name, origin } of witnessState?.logs ?? []) {
+    if (originByName.get(name) !== origin) {
       findings.push(`the witness has two ledgers named ${name}: one of them ${MISSING_LEDGER_TEXT}`);
+    }
+  }
   const ledgers = [...stores].map(([name, store]) => {
     const own = saved.get(originByName.get(name) ?? '');
     return verifyNamedLedger(
@@ -136,8 +141,9 @@ export function findLedgerStores(
     if (existsSync(store)) stores.set(name, store);
     else gone.push(name);
   }
-  for (const meshName of existsSync(join(places.home, 'mesh')) ? readdirSync(join(places.home, 'mesh')) : [])
+  for (const meshName of existsSync(join(places.home, 'mesh')) ? readdirSync(join(places.home, 'mesh')) : []) {
     if (existsSync(meshStore(places.home, meshName))) stores.set(`mesh/${meshName}`, meshStore(places.home, meshName));
+  }
   const knownPaths = new Set(stores.values());
   for (const id of existsSync(hostsDirectory(places)) ? readdirSync(hostsDirectory(places)) : []) {
     const store = storePathForOrigin(places, id);

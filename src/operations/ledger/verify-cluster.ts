@@ -71,13 +71,14 @@ export async function verifyCluster(cluster: Cluster, options: VerifyClusterOpti
   // Skip the note that a state directory's witness signs over all its ledgers. A checkpoint file has that note if it was saved
   // before the fleet moved to the cluster, and the cluster does not have that witness.
   const saved = splitNotes(options.against ?? '').filter((note) => !note.startsWith(`${WITNESS_NAME}\n`));
-  if (options.against !== null && (saved.length === 0 || saved.some((note) => parseNote(note) === null)))
+  if (options.against !== null && (saved.length === 0 || saved.some((note) => parseNote(note) === null))) {
     return refuse(
       'usage',
       `the ${isContinued ? '--since' : '--against'} file is not a checkpoint`,
       [],
       'skein verify --checkpoint > checkpoint.txt',
     );
+  }
   const witnesses = await collectWitnesses(cluster, options.home);
   const heads = await findPartitions(cluster, options.partition);
   if (!heads.ok) return heads;
@@ -143,8 +144,9 @@ export async function verifyCluster(cluster: Cluster, options: VerifyClusterOpti
     if (inspection !== null) memories.push({ name: inspection.name, ...inspection.verdict });
   }
   const nodeVerdicts = memories.length === 0 ? [] : await verifyOtherReplicas(cluster, options.home);
-  if (isWholeFleet && options.home !== undefined)
+  if (isWholeFleet && options.home !== undefined) {
     for (const { name, verdict } of await inspectReplicas(options.home, fleet.name)) memories.push({ name, ...verdict });
+  }
   memories.push(...nodeVerdicts);
   const report: ClusterLedgers = {
     sound: findings.length + unreached.length === 0 && ledgers.every(({ sound }) => sound),
@@ -190,13 +192,14 @@ export async function proveInCluster(
   const heads = await findPartitions(cluster, partition);
   if (!heads.ok) return heads;
   const [head, ...more] = heads.value;
-  if (head === undefined || more.length > 0)
+  if (head === undefined || more.length > 0) {
     return refuse(
       'usage',
       '--proof requires the name of one partition',
       [],
       `skein verify fleet/${cluster.fleet.name} --proof ${index}`,
     );
+  }
   const proof = await issueProof(head.database, { ...head, cipher: await cipherIfAvailable(cluster) }, index);
   return proof === null
     ? refuse('missing', `${ledgerName(head)} has no entry ${index}`, [], 'skein verify')
@@ -218,11 +221,14 @@ function findContradictions(
   const unreachedNames = unreachedLedgers(unreached);
   const found = new Set<string>();
   for (const { name: witnessName, reading } of witnesses) {
-    for (const { origin, detail } of reading?.splits ?? [])
+    for (const { origin, detail } of reading?.splits ?? []) {
       if (origins.has(origin)) found.add(`${witnessName} saw a different history of ${origin}: ${detail}`);
-    for (const { origin, name } of reading?.logs ?? [])
-      if (isWholeFleet && !origins.has(origin) && !unreachedNames.has(name))
+    }
+    for (const { origin, name } of reading?.logs ?? []) {
+      if (isWholeFleet && !origins.has(origin) && !unreachedNames.has(name)) {
         found.add(`the ledger ${name} ${MISSING_LEDGER_TEXT}`);
+      }
+    }
   }
   const absent = saved.map((note) => parseNote(note)!.checkpoint.origin).filter((origin) => !origins.has(origin));
   if (unreached.length > 0) return found; // the missing ledgers may be in an unreachable region

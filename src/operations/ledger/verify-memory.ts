@@ -13,13 +13,14 @@ type StoredMemory = ReturnType<typeof listMemories>[number];
 /** Verifies the memories of a state directory that `selects` accepts. Each is named as its ledger is. */
 export async function verifyMemories(home: string, selects: (memory: StoredMemory) => boolean): Promise<NamedMemoryVerdict[]> {
   const verdicts: NamedMemoryVerdict[] = [];
-  for (const memory of listMemories(home).filter(selects))
+  for (const memory of listMemories(home).filter(selects)) {
     try {
       verdicts.push({ name: memory.ledger, ...(await verifyStoredMemory(home, memory)) });
     } catch (error) {
       if (!(error instanceof StoreError)) throw error;
       verdicts.push({ name: memory.ledger, memories: 0, findings: [error.message], unchecked: null });
     }
+  }
   return verdicts;
 }
 

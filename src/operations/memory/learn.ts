@@ -59,12 +59,13 @@ export function learnRequest(
   action: 'learn' | 'revise' = 'learn',
 ): memory.LearnRequest {
   const text = statement.text.trim();
-  if (text === '')
+  if (text === '') {
     throw failure(
       'usage',
       `skein memory ${action} requires text`,
       `skein memory ${action === 'learn' ? action : 'revise ID'} 'the build needs node 24'`,
     );
+  }
   if (text.length > memory.TEXT_CHARS_MAX) {
     const what = `the text has ${text.length} characters; the limit is ${memory.TEXT_CHARS_MAX}`;
     throw failure('usage', what, 'store it in a file, and learn a summary with the path');
@@ -83,8 +84,9 @@ function parseFact(text: string): { readonly subject: string; readonly relation:
   const at = spaced === -1 ? text.indexOf('=') : spaced + 1;
   const subject = text.slice(0, Math.max(0, at)).trim();
   const object = text.slice(at + 1).trim();
-  if (subject === '' || object === '')
+  if (subject === '' || object === '') {
     throw failure('usage', '--fact must have the form SUBJECT = VALUE', "--fact 'default branch = main'");
+  }
   if (subject.length > FACT_CHARS_MAX || object.length > FACT_CHARS_MAX) {
     const what = `the subject and the value of --fact have at most ${FACT_CHARS_MAX} characters each`;
     throw failure('usage', what, 'put the details in the text');

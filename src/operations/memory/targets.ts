@@ -57,8 +57,9 @@ export async function selectWritableMemories(home: string, named: string | null)
   const { fleets, unreadable } = await findFleets(home);
   const unused = fleets.map((fleet) => `fleet-${fleet}`).filter((host) => !has(host));
   const all = [...stored, ...unused.map((host) => ({ options: { home, host }, stored: null }))];
-  if (unreadable.length > 0 && all.length === 0)
+  if (unreadable.length > 0 && all.length === 0) {
     throw failure('missing', `cannot tell whether ${home} has a fleet whose memory to use: ${unreadable[0]}`, '');
+  }
   return selectMemories(home, named, all);
 }
 

@@ -55,7 +55,8 @@ export async function reviseIn(
     throw failure(kind, what, next, revised.length === 0 ? [] : [`${id} was revised in another memory of this directory`]);
   }
   const merged = (list: keyof Amended): string[] => [...new Set(revised.flatMap((one) => one[list]))];
-  if (revised.length > 0)
+  if (revised.length > 0) {
     return { hosts: revised.map(({ host }) => host), changed: merged('changed'), remaining: merged('remaining') };
+  }
   throw failure('usage', `there is no memory ${id}${user === null ? '' : ' of this user'} here`, 'skein memory list');
 }

@@ -83,8 +83,9 @@ export async function openApprovals(cluster: Cluster, isShown: (id: string) => b
 export async function openLetters(link: ClusterClient, { host, isWord }: LetterQuery): Promise<LetterStores> {
   const fleet = link.fleet.name;
   const place = `the fleet ${fleet}`;
-  if (!isWord && host !== null && !`${host}/`.startsWith(`${FLOW_HOST}${fleet}/`))
+  if (!isWord && host !== null && !`${host}/`.startsWith(`${FLOW_HOST}${fleet}/`)) {
     return { place, main: null, hosts: [], unreadable: [] };
+  }
   const requestedName = host?.replace(/^(?:host\/flow|fleet|flow)\//, '') ?? null;
   const selectedPartition = isWord && requestedName === fleet ? null : requestedName;
   const partitions = (await readPartitions(link, HOST_ACTOR, [])).filter(({ name }) => name === (selectedPartition ?? name));
@@ -93,8 +94,9 @@ export async function openLetters(link: ClusterClient, { host, isWord }: LetterQ
     selectedPartition === null || one.partitions.includes(selectedPartition) ? [one.problem] : [],
   );
   if (isWord && selectedPartition !== null && unreadable.length > 0) throw failure('missing', unreadable[0]!, 'skein doctor');
-  if (isWord && selectedPartition !== null && partitions.length === 0)
+  if (isWord && selectedPartition !== null && partitions.length === 0) {
     throw failure('usage', `${place} has no partition ${selectedPartition}`, 'skein status');
+  }
   const hosts = partitions.map((partition): LetterStore => ({
     host: FLOW_HOST + partition.name,
     fleet,

@@ -51,7 +51,6 @@ export function clusterHalts(cluster: Cluster): HaltControl {
       const { halts } = await cluster.control();
       const operator = onBehalfOf(openSigner(key, cluster.home), person);
       const reports: ResumeReport[] = [];
-      // oxlint-disable-next-line no-await-in-loop -- each gets its own epoch
       for (const id of ids) reports.push(unwrap(await halts.change((record) => resumeHalt(record, operator, id, reason))));
       // Update the copy in the local state directory.
       await withMirror(cluster, () => {});
@@ -75,8 +74,9 @@ export function clusterHalts(cluster: Cluster): HaltControl {
       });
       // The operators did not change (`isStored`), and no change is `waiting` for more confirmations. That means that this key
       // may only order halts.
-      if (unwrap(changed).waiting === null && !isStored)
+      if (unwrap(changed).waiting === null && !isStored) {
         throw failure('usage', 'changing the operators requires the key of an operator', 'repeat the command with --key FILE');
+      }
       return unwrap(changed);
     },
   };

@@ -28,8 +28,9 @@ async function checkIn({ io }: Site, top: string, options: CheckOptions): Promis
   const range = await resolveChange(io, top, options);
   const head = range.base.commit;
   const reproduction = await readUserReproduction(io, top, range.change.commit, options);
-  if (options.reproductionCommand !== undefined && reproduction.length === 0)
+  if (options.reproductionCommand !== undefined && reproduction.length === 0) {
     throw failure('usage', 'a reproduction command needs the test files that it runs', 'name them with --reproduction');
+  }
 
   // All settings come from the base, so that a change can neither excuse itself nor open the sandbox for its own code.
   const baseTree = await readTree(io, top, head).catch((error: unknown) => {

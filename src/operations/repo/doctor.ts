@@ -88,12 +88,13 @@ async function checkCache(): Promise<Finding> {
   const cache = cacheHome();
   const clones = cloneHome();
   const free = `${((await freeBytesAt(clones)) / 1e9).toFixed(0)} GB free`;
-  if (clones === cache && /[/\\]\./.test(cache) && process.env.SKEIN_CACHE !== cache)
+  if (clones === cache && /[/\\]\./.test(cache) && process.env.SKEIN_CACHE !== cache) {
     return warning(
       'cache',
       `${cache}, ${free}: tools that skip hidden directories will find no files in the clones there`,
       'set SKEIN_CACHE to a directory that is not hidden',
     );
+  }
   return passed('cache', clones === cache ? `${cache}, ${free}` : `${cache}, clones in ${clones}, ${free}`);
 }
 
@@ -103,7 +104,7 @@ async function checkCache(): Promise<Finding> {
  */
 async function checkAgents(): Promise<readonly Finding[]> {
   const found = agentsOnPath(userPath(process.env)).map(({ name }) => ({ name, ...detectLogin(name, process.env) }));
-  if (found.length === 0)
+  if (found.length === 0) {
     return [
       warning(
         'agents',
@@ -111,13 +112,15 @@ async function checkAgents(): Promise<readonly Finding[]> {
         `install one of ${PRESETS.map(({ name }) => name).join(', ')}, or use any command: --agent './fix.sh {task}'`,
       ),
     ];
+  }
   const ready = found.filter(({ seen }) => seen !== null);
   const codex = found.flatMap(({ name }) => (name === 'codex' ? { name, argv: [name, 'exec'] } : []));
   const blocked = await agentSandboxProblem(codex, (await detectSandbox()).mode);
   return found.map(({ name, seen, next, hidden }) => {
     if (name === 'codex' && blocked !== null) return warning(name, blocked.what, blocked.next);
-    if (hidden !== null)
+    if (hidden !== null) {
       return passed(name, `on PATH, login: ${seen}; if its credentials are in ${hidden}, runs need --sandbox-read ${hidden}`);
+    }
     if (seen !== null) return passed(name, `on PATH, login: ${seen}`);
     // A missing login is not a warning on macOS, whose keychain cannot be inspected, or if another agent is ready to use.
     const what = 'on PATH, but no login was found';
@@ -135,12 +138,13 @@ async function checkOpenFiles(): Promise<Finding> {
     outputBytesMax: 100,
   });
   const text = stdout.toString().trim();
-  if (Number(text) < OPEN_FILES_MIN)
+  if (Number(text) < OPEN_FILES_MIN) {
     return warning(
       'open files',
       `the limit is ${text} per process, but test runners need ${OPEN_FILES_MIN}`,
       `ulimit -n ${OPEN_FILES_MIN}`,
     );
+  }
   return passed('open files', `${text} per process`);
 }
 
@@ -152,12 +156,13 @@ function checkOptionalPackages(cwd: string): Finding {
     .map(({ gives, packages, env }) => `${gives} (${env ? `${env} ` : ''}npm install ${packages.join(' ')})`)
     .join(', ');
   const untested = installed.flatMap(({ packages }) => packages.flatMap((name) => untestedVersion(name, cwd) ?? []));
-  if (untested.length > 0)
+  if (untested.length > 0) {
     return warning(
       'packages',
       `Skein is not tested with ${untested.map(({ name, found }) => `${name} ${found}`).join(', ')}`,
       `if you use what needs them: npm install ${untested.map(({ name, tested }) => `${name}@^${tested}`).join(' ')}`,
     );
+  }
   return passed(
     'packages',
     absent.length === 0 ? 'all optional packages are installed' : `optional packages are not installed for: ${install}`,
@@ -244,8 +249,9 @@ function checkHostStores(
       runs.map(({ run }) => run),
     );
     for (const name of gone) found.push(warning(name, `its ledger ${MISSING_LEDGER_TEXT}`, 'skein verify --all'));
-    for (const [name, path] of stores)
+    for (const [name, path] of stores) {
       if (!name.startsWith('run/')) tryCheck(name, () => (newest = Math.max(newest, readStoreStatus(path)?.asOf ?? 0)));
+    }
   });
   return { stores: found, newest };
 }

@@ -50,8 +50,9 @@ export async function land(
   const { by = '', dryRun = false } = options;
   const resolve = resolverFor(site, run, options);
   if (by === '' || dryRun) return landRun({ ...site, parseChecks }, stored.value.view, tasks, options, resolve);
-  if (stored.value.reading.owner === null && stored.value.view.run.endedAt === null)
+  if (stored.value.reading.owner === null && stored.value.view.run.endedAt === null) {
     return refuse('refused', `run ${run} was interrupted, so its ledger cannot record a landing`, [], `skein resume ${run}`);
+  }
   const landed = await landRun({ ...site, parseChecks }, stored.value.view, tasks, options, resolve);
   if (!landed.ok || landed.value.how === 'already there') return landed;
   const { branch, from, to, notes = [] } = landed.value;
@@ -77,14 +78,16 @@ export async function dismiss(site: Site, run: string, id: string, by = ''): Pro
   const { originalId, progressMark } = await import('../../features/run/delivery/dismissals.ts');
   return catchProblem(async () => {
     const task = findTask(view, id);
-    if (reading.owner !== null && !SETTLED.has(task.state))
+    if (reading.owner !== null && !SETTLED.has(task.state)) {
       throw problem('refused', `task ${id} is still in progress`, `skein task cancel ${shellWord(id)} --run ${run}`);
-    if (reading.owner === null && view.run.endedAt === null)
+    }
+    if (reading.owner === null && view.run.endedAt === null) {
       throw problem(
         'refused',
         `run ${run} was interrupted, so its ledger cannot record that`,
         `skein resume ${run}, or skein runs drop ${run}`,
       );
+    }
     const dismissal = { run, task: originalId(task), mark: progressMark(task) };
     const failure = await recordInLedger(site, by, (person) => ({ kind: 'dismissal', dismissal: { ...dismissal, by: person } }));
     if (failure !== null) throw problem('refused', `task ${id} was not dismissed: ${failure}`, `skein status ${run}`);

@@ -33,8 +33,9 @@ export function verifyOne(site: Site, run: string, options: VerifyOptions = {}):
     const value = isRun
       ? verifyRun(path, { ...options, witness, name: `run/${run}` })
       : await (await memoryChecks()).withMemoryRecords(site.places.home, path, verifyLedger(path, { ...options, witness }));
-    if (value.findings.every(({ problem }) => problem === 'pruned'))
+    if (value.findings.every(({ problem }) => problem === 'pruned')) {
       return { ok: true, value: await withKeptCheckpoint(value, (text) => keepLocalCheckpoints(site.places.home, text)) };
+    }
     const [first, ...others] = value.findings;
     // If the only finding is `unnamed`, the ledger is intact, but the checkpoint in `options.against` does not mention it.
     if (first?.problem !== 'unnamed' || others.length > 0) return { ok: true, value };

@@ -85,8 +85,9 @@ export async function dropRun(
 /** Fails for a live run and, without `force`, for one whose work would be lost. */
 async function checkDroppable(site: Site, run: string, force: boolean): Promise<Outcome<null>> {
   const reply = await callHost(site.places.hostFile(run), { verb: 'ping' }, HOST_TIMEOUT_MS);
-  if (reply.kind === 'answer' || reply.kind === 'no-answer')
+  if (reply.kind === 'answer' || reply.kind === 'no-answer') {
     return alreadyRunningProblem(run, reply.kind === 'no-answer' ? reply.pid : null);
+  }
   if (!(await isKnownRun(site, run))) return unknownRun(site, run);
   const stored = await storedRun(site, run);
   if (stored.ok && stored.value.reading.owner !== null) return alreadyRunningProblem(run, stored.value.reading.owner);
@@ -98,21 +99,23 @@ async function checkDroppable(site: Site, run: string, force: boolean): Promise<
     return refuse('refused', what, [], `skein review ${run}, or skein runs drop ${run} --force`);
   }
   const taskNeedingInput = tasks.find(({ state }) => state === 'needs-input');
-  if (taskNeedingInput !== undefined && !force)
+  if (taskNeedingInput !== undefined && !force) {
     return refuse(
       'refused',
       `task ${taskNeedingInput.spec.id} of run ${run} needs input`,
       [],
       `skein reply ${run} ${taskNeedingInput.spec.id} -m TEXT, or skein runs drop ${run} --force`,
     );
+  }
   const edited = force ? [] : await editedCheckouts(site, run);
-  if (edited.length > 0)
+  if (edited.length > 0) {
     return refuse(
       'refused',
       `a checkout of run ${run} has edits that were not handed in`,
       edited,
       `skein reply ${run} TASK, or skein runs drop ${run} --force`,
     );
+  }
   const unmerged = await unlandedCommits(site.io, site.repository, run, dismissed);
   if (unmerged > 0 && !force) {
     return refuse(

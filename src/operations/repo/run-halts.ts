@@ -15,8 +15,9 @@ import { type Site, storedRun, isKnownRun, otherWorkingTrees, allRunAgents } fro
 export async function orderHalt(site: Site, request: HaltRequest): Promise<Outcome<HaltReport>> {
   const run = /^run\/(.*)/.exec(request.scope)?.[1];
   // A halt of a mistyped run would look successful and stop nothing. If the run cannot be looked up, halt anyway.
-  if (run !== undefined && !(await isKnownRun(site, run).catch(() => true)))
+  if (run !== undefined && !(await isKnownRun(site, run).catch(() => true))) {
     return refuse('usage', `there is no run ${run} in this repository; nothing was halted`, [], 'skein halt');
+  }
   const ordered = await site.halts.order(request);
   if (!ordered.ok) return ordered;
   const unknown = await scopesIfUnmatched(site, ordered.value);
@@ -41,7 +42,6 @@ async function scopesIfUnmatched(site: Site, { id: halt, scope, answers }: HaltR
     if (scopes.includes('mesh') && /^(?:(?:agent|cluster|sector)\/\d+|room\/.*)$/.test(scope)) return null;
     const run = /^(?:host|warden) run\/(\d+)$/.exec(who)?.[1];
     if (run === undefined) continue;
-    // oxlint-disable-next-line no-await-in-loop -- a few
     const stored = await storedRun(site, run);
     if (!stored.ok || scope.startsWith('room/')) return null;
     const { spec } = stored.value.view.run;

@@ -181,8 +181,9 @@ export async function missingRun(site: Site, run: string): Promise<{ readonly ok
 /** The run has a number but no record: it is starting now, or was killed while starting. */
 async function notStarted(site: Site, run: string): Promise<{ readonly ok: false; readonly problem: Problem }> {
   const claimedAt = await emptyRunClaimTime(site.io, site.repository, run);
-  if (claimedAt !== null && claimedAt > Date.now() - STARTING_MS)
+  if (claimedAt !== null && claimedAt > Date.now() - STARTING_MS) {
     return refuse('refused', `run ${run} is still starting and has no record yet`, [], `skein status ${run}`);
+  }
   return refuse(
     'refused',
     `run ${run} has no record: it never started, or its directory was removed`,
@@ -220,8 +221,9 @@ export function allRunAgents({ agents, reviewer }: Pick<work.RunSpec, 'agents' |
 }
 
 export function unknownRun(site: Site, run: string): { readonly ok: false; readonly problem: Problem } {
-  if (run.startsWith('host/'))
+  if (run.startsWith('host/')) {
     return refuse('usage', `there is no ledger ${run} in this state directory`, [], 'skein verify --all');
+  }
   const message = readTombstone(site.places.home, run);
   if (message === '') return refuse('usage', `run ${run} was removed`, [], 'skein runs');
   if (message !== null) {

@@ -269,15 +269,17 @@ async function openRun(site: Site, options: LiveOptions): Promise<Outcome<LiveRu
       return refuse('refused', error.message, [], `skein status ${options.run}`);
     }
     if (error instanceof CannotStart && error.problem !== null) return { ok: false, problem: error.problem };
-    if (error instanceof CannotStart)
+    if (error instanceof CannotStart) {
       return refuse(
         'missing',
         error.message,
         [],
         `fix the cause, then repeat skein ${options.beginning.kind === 'start' ? 'run' : 'resume'}`,
       );
-    if (error instanceof StoreError)
+    }
+    if (error instanceof StoreError) {
       return refuse('missing', error.message, [], `the records of run ${options.run} are in ${site.places.store(options.run)}`);
+    }
     throw error;
   }
 }

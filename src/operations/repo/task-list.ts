@@ -74,11 +74,12 @@ export async function readTaskIds(site: Site): Promise<Map<string, string[]>> {
   const ids = new Map<string, string[]>();
   for (const run of await storedRunNumbers(site)) {
     const outline = await readOutline(site, run);
-    if (outline.ok)
+    if (outline.ok) {
       ids.set(
         run,
         outline.value.tasks.map(({ original }) => original),
       );
+    }
   }
   return ids;
 }

@@ -43,8 +43,9 @@ export class BaseSettings implements SettingsSource {
   /** Throws `ProblemError` for unusable local settings. If the remote is down, tickets wait until the base has been read. */
   static async open(options: BaseSettingsOptions): Promise<BaseSettings> {
     const settings = new BaseSettings(options, await options.resolve(options.accepted));
-    if ((await settings.#git('status', '--porcelain', '--ignored', '--untracked-files=all', '--', FILE)) !== '')
+    if ((await settings.#git('status', '--porcelain', '--ignored', '--untracked-files=all', '--', FILE)) !== '') {
       settings.#useLocalFile('is untracked or has uncommitted changes');
+    }
     await settings.latest().catch((error: unknown) => {
       if (error instanceof ProblemError) throw error;
     });
@@ -90,8 +91,9 @@ export class BaseSettings implements SettingsSource {
       if (own !== text || base.startsWith(ticketBranch(''))) await this.#refuseTicketBranch(commit);
       const forkPoint = await remote.mergeBase('HEAD', commit);
       if (own === null) return this.#useLocalFile('is a link to a file outside the repository');
-      if (own !== text && forkPoint !== null && own !== (await this.#textAt(forkPoint)))
+      if (own !== text && forkPoint !== null && own !== (await this.#textAt(forkPoint))) {
         return this.#useLocalFile(`has commits that ${base} lacks`);
+      }
       this.#origin = 'base';
       log('info', `settings come from ${FILE} on ${base}, and follow its changes`);
     }
@@ -131,8 +133,9 @@ export class BaseSettings implements SettingsSource {
   /** The local file may be old, and its `people` would stop the tickets of newer colleagues. */
   async #applyLastValid(commit: string): Promise<void> {
     const versions = await this.#git('rev-list', '--first-parent', '--skip=1', `-${VERSIONS_TRIED}`, commit, '--', FILE);
-    for (const version of versions.match(/\w+/g) ?? [])
+    for (const version of versions.match(/\w+/g) ?? []) {
       if ((await this.#apply(version, await this.#textAt(version))) === null) return;
+    }
   }
 
   #useLocalFile(reason: string): void {
@@ -148,8 +151,9 @@ export class BaseSettings implements SettingsSource {
     if (edit === '' || (!base.startsWith(prefix) && (await remote.contains(baseHead, edit)))) return;
     const refs = [`refs/heads/${prefix}*`, `refs/remotes/*/${prefix}*`];
     const branch = await this.#git('for-each-ref', '--count=1', '--format=%(refname:short)', '--contains', edit, ...refs);
-    if (branch !== '')
+    if (branch !== '') {
       throw failure('policy', `the ${FILE} that is checked out comes from ${branch.trim()}`, 'check out the base branch');
+    }
   }
 
   async #textAt(commit: string): Promise<string | null> {

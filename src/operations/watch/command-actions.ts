@@ -52,8 +52,9 @@ function outcomeOf(
   if (command.name === 'help') return { answer: helpText(command.unknown, observation.account) };
   const spent = verdict?.costUsd ?? 0;
   const cost = (limitUsd: number): string => `It has cost ${spent.toFixed(2)} USD of ${limitUsd.toFixed(2)} USD.`;
-  if (!observation.isActive)
+  if (!observation.isActive) {
     return { answer: 'this ticket is not active. It continues when it is open and a named person adds its label again.' };
+  }
   const retry = {
     failure: null,
     feedbackRounds: 0,
@@ -66,8 +67,9 @@ function outcomeOf(
   const isOverBudget =
     verdict?.isOverBudget === true && (state.round === null || state.round.isSync === true) && !state.isRetried;
   const hindrance = roundHindrance(state, observation);
-  if (hindrance !== null && (command.name === 'approve' || command.name === 'reject'))
+  if (hindrance !== null && (command.name === 'approve' || command.name === 'reject')) {
     return { answer: `this command has no effect now, because ${hindrance}. Repeat it when that is resolved.` };
+  }
   switch (command.name) {
     case 'status':
       return { answer: `the status is: ${code(state.card?.summary ?? 'new')}. ${cost(state.budgetUsd ?? rules.maxCostUsd)}` };
@@ -88,14 +90,16 @@ function outcomeOf(
     case 'approve': {
       const change = verdict?.heldChange;
       if (change == null) return { answer: 'no change is held. To approve the pull request, submit an approving review.' };
-      if (command.change === undefined || !change.startsWith(command.change))
+      if (command.change === undefined || !change.startsWith(command.change)) {
         return { answer: `an approval has to name the held change. Comment ${approveCommand(change)}.` };
+      }
       const round = { cause: `an approval by ${by}`, approve: { by, change } };
       return { answer: `${code(change.slice(0, 12))} is approved. It is checked again, and then pushed.`, round };
     }
     case 'reject':
-      if (verdict?.state !== 'held' && verdict?.state !== 'not-done')
+      if (verdict?.state !== 'held' && verdict?.state !== 'not-done') {
         return { answer: 'no change is held or unfinished. To decline the pull request, close it.' };
+      }
       return { answer: 'the change is discarded.', round: { cause: `a rejection by ${by}`, discard: { by } } };
   }
 }

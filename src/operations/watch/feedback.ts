@@ -38,11 +38,12 @@ export function firstRound(state: TicketState, observation: Observation, reportI
       .toWellFormed();
   if (title === undefined) return wait({ state: 'needs-description' }, { handles: { remarks: reportIds } });
   const text = [description?.text ?? '', ...remarks.map((remark) => remarkText(remark))].join(SEPARATOR).trim();
-  if (text.length > TEXT_CHARS_MAX)
+  if (text.length > TEXT_CHARS_MAX) {
     return wait({
       state: 'unusable',
       error: `its text and comments have ${text.length} characters; the limit is ${TEXT_CHARS_MAX}`,
     });
+  }
   return {
     is: 'round',
     cause: `a new ticket from ${activation!.by}`,
@@ -69,13 +70,14 @@ export function roundForComments(state: TicketState, observation: Observation): 
     const context = isFirstOfThread ? threadContext(remark, observation.remarks, charsMax - text.length) : '';
     return { text: text + context, by: remark.by, cause: causeOf(remark), handles: { remarks: [remark.id] }, remark };
   });
-  if (isEdited)
+  if (isEdited) {
     messages.unshift({
       text: editText(description),
       by: description.by,
       cause: 'an edit of the ticket',
       handles: { description },
     });
+  }
   const [first] = messages;
   if (first === undefined) return null;
   if (first.text.length > charsMax) {
@@ -128,8 +130,9 @@ export function roundForPullRequest(
     if (blocked !== null) return blocked;
     // The conflict may be with commits that are not the ticket's. A person has to remove those.
     // A slow check of the forge can look like a conflict. If git finds none, the update before the merge is enough.
-    if (branch.carriedFrom.length === 0 && (rules.merge === false || branch.mergesCleanly !== true))
+    if (branch.carriedFrom.length === 0 && (rules.merge === false || branch.mergesCleanly !== true)) {
       return { is: 'round', cause: `a conflict with ${state.seen!.base}`, update: true, handles: { conflictHead: pull.head } };
+    }
   }
   return roundForFailures(state, { ...observation, pull }, rules, now);
 }

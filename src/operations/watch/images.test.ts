@@ -21,8 +21,9 @@ it.for([
 it('finds every image of a long Markdown paragraph, wherever it is split for parsing', () => {
   const urls = Array.from({ length: 2000 }, (_, i) => `${'a'.repeat(i % 37)}${i}.png`);
   expect(imageUrls(urls.map((url, i) => (i % 2 === 0 ? `![a b](${url})` : `<img\nsrc=${url}>`)).join(' '))).toEqual(urls);
-  for (let length = 4090; length < 4100; length++)
+  for (let length = 4090; length < 4100; length++) {
     for (const image of ['![a](a.png)', '<img src=a.png>']) expect(imageUrls('x'.repeat(length) + image)).toEqual(['a.png']);
+  }
 });
 
 it('finds images in pathological Markdown on which the parser alone would take quadratic time', () => {

@@ -58,8 +58,9 @@ export function mergeAction(state: TicketState, observation: Open, verdict: Codi
   if (valid.length === 0 && !hasPassed) return unapproved();
 
   if (pull.mergeQueue === 'queued') return awaitsInQueue("the forge's merge queue");
-  if (pull.mergeQueue === 'required' && state.enqueuedHead === pull.head)
+  if (pull.mergeQueue === 'required' && state.enqueuedHead === pull.head) {
     return awaits("a person, because it was removed from the forge's merge queue", `To add it again, ${RETRY}.`);
+  }
   const conflict = needsPersonsRebase(state, pull, branch);
   if (conflict !== null) return conflict;
   const isOutdated =
@@ -72,8 +73,9 @@ export function mergeAction(state: TicketState, observation: Open, verdict: Codi
   const update = updateKey(state, pull, branch);
   const baseChecks = observation.settings?.checks;
   const hasNewChecks = baseChecks !== undefined && baseChecks !== state.handled.checks;
-  if (isOutdated && !hasNewChecks && state.handled.update === update)
+  if (isOutdated && !hasNewChecks && state.handled.update === update) {
     return awaits(`an update from ${seen.base}, which did not succeed`, `Update the branch, or ${RETRY}.`);
+  }
   if (usesForgeQueue !== true) {
     if (ahead === undefined) return { is: 'queue' };
     if (ahead !== null) return awaitsInQueue('its turn, because tickets merge one at a time');
@@ -82,11 +84,12 @@ export function mergeAction(state: TicketState, observation: Open, verdict: Codi
     const cause = `an update from ${seen.base} before the merge; the agent starts only for a conflict or a failing check`;
     return { is: 'round', cause, update: true, handles: { update, ...(hasNewChecks && { checks: baseChecks }) } };
   }
-  if (pull.mergesByRebase === true && branch.hasEditedMerge === true)
+  if (pull.mergesByRebase === true && branch.hasEditedMerge === true) {
     return awaits(
       'a rebase, because the forge would drop the changes in its merge commits',
       `Skein may not rewrite this branch. Rebase or squash it onto ${seen.base}, with those changes.`,
     );
+  }
   // A branch that contains its base cannot conflict, so the forge's own check is not awaited: a poll can miss its end. If the
   // forge is not ready, it refuses, and the merge is tried again.
   return { is: 'merge', head: pull.head };
@@ -131,11 +134,13 @@ function objection({ pull, branch, blockers, remarks, withheld, objectors }: Ope
   }
   if (blockers.length > 0) return awaits(`the tickets that block it: ${listed(blockers)}`);
   const requesters = latestDecisions(remarks).flatMap(({ by, review }) => (review === 'approved' ? [] : by));
-  if (requesters.length + objectors.length > 0)
+  if (requesters.length + objectors.length > 0) {
     return awaits(`the approval of everyone who requested changes: ${listed([...requesters, ...objectors])}`);
+  }
   // A comment was withheld, and no trusted remark has followed it.
-  if (withheld.some(({ at }) => at !== null && remarks.every((remark) => remark.at <= at)))
+  if (withheld.some(({ at }) => at !== null && remarks.every((remark) => remark.at <= at))) {
     return awaits('a new comment in place of the edited one');
+  }
   const checks = blockingChecks(pull);
   const failed = checks.flatMap(({ name, state, onBase }) => (state === 'failed' && onBase !== 'failed' ? name : []));
   if (failed.length > 0) return awaits(`CI to pass: ${listed(failed)} failed`);
@@ -169,11 +174,12 @@ function runningCi(pull: Open['pull'], { expected, since }: LastSeenPull, now: n
 /** The wait for a person if the merge would bring in commits that are not the ticket's, or null. */
 function foreignCommits({ carriedFrom }: BranchFacts, seen: LastSeenPull, approvals: readonly Remark[]): WaitAction | null {
   const { base, approvalsOfEarlierBase } = seen;
-  if (carriedFrom.includes(base))
+  if (carriedFrom.includes(base)) {
     return awaits(
       `a rebase, because the branch has commits that were removed from ${base} or that come from another branch`,
       `Rebase it onto ${base} without them. If they belong there, merge the pull request yourself.`,
     );
+  }
   if (carriedFrom.length === 0 || approvals.some(({ id }) => !approvalsOfEarlierBase.includes(id))) return null;
   const obstacle = `a new approving review, because it would bring commits of ${listed(carriedFrom)} into ${base}`;
   return awaits(obstacle, `Approve that, or rebase the branch onto ${base}.`);

@@ -412,11 +412,12 @@ async function answers(results, later = []) {
     { ...NEW_TICKET, task: description, verdict, place: { place: 'pull', thread: 'second' } },
     { description },
   );
-  for (const [i, result] of results.entries())
+  for (const [i, result] of results.entries()) {
     state = withVerdict(state, i === 0 ? { message: 'm', handles, listeners, askedAt: 3 } : { message: 'n', handles: {} }, {
       ...verdict,
       ...result,
     });
+  }
   const head = state.verdict.commit;
   const { posts = [] } = await decide({ state, pull: { head, comments: [...THREADS, ...later] } });
   return posts.map(({ thread, markdown }) => [thread, markdown.replaceAll(/\*\*Skein:\*\* |\n```(?:text\n)?/g, '')]);

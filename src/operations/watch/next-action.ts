@@ -39,15 +39,17 @@ function decide(state: TicketState, observation: Observation, rules: Rules, now:
   if (!isActive) return { is: 'stop' };
   // This follows the commands, so that a `/skein retry` from before the restore does not count as the answer.
   const { roundsWithoutCommit = 0 } = observation;
-  if (roundsWithoutCommit > (state.roundsWithoutCommit ?? 0))
+  if (roundsWithoutCommit > (state.roundsWithoutCommit ?? 0)) {
     return { is: 'post', posts: [], handles: {}, changes: { roundsWithoutCommit, failure: UNKNOWN_ROUND } };
+  }
   const isDeclined = pull?.state === 'closed' || reopenedByStranger !== null;
   // An update from a base that the pull request no longer has would bring in that base's commits.
   const isMisdirected = round?.isUpdate === true && round.base !== undefined && round.base !== state.seen?.base;
-  if (round !== null)
+  if (round !== null) {
     return isDeclined || isMisdirected || state.failure === UNKNOWN_ROUND
       ? { is: 'cancel-round' }
       : wait({ state: 'working' }, { keepsPlace: round.isUpdate === true });
+  }
   const withheld = unreadWithheld(state, observation);
   const report = reportWithheld(state, withheld);
   if (report !== null) return report;
@@ -73,21 +75,25 @@ function decide(state: TicketState, observation: Observation, rules: Rules, now:
 
   const feedback = comments ?? roundForPullRequest(state, observation, verdict, rules, now);
   // Once there is a pull request, feedback rounds are limited. A plain update from the base is not one.
-  if (feedback?.is === 'round' && pull !== null && feedback.handles.update === undefined)
+  if (feedback?.is === 'round' && pull !== null && feedback.handles.update === undefined) {
     return state.feedbackRounds < rules.rounds
       ? { ...feedback, isFeedback: true }
       : wait({ state: 'paused', rounds: rules.rounds });
+  }
   if (feedback !== null) return feedback;
   if (verdict.state === 'held') return wait({ state: 'held' });
-  if (verdict.state === 'not-done' || verdict.state === 'forgotten')
+  if (verdict.state === 'not-done' || verdict.state === 'forgotten') {
     return state.isRetried
       ? { is: 'round', cause: '/skein retry', reply: { text: 'Try again.', by: 'skein' }, handles: {} }
       : wait({ state: 'not-done', limitUsd: state.budgetUsd ?? rules.maxCostUsd });
+  }
   // Without a change, there is nothing to review, so any last message waits for a reply.
-  if (pull === null || verdict.commit === null ? lastReply(state) !== null : openQuestion(state, observation) !== null)
+  if (pull === null || verdict.commit === null ? lastReply(state) !== null : openQuestion(state, observation) !== null) {
     return wait({ state: 'needs-input' });
-  if (pull === null || rules.merge === false)
+  }
+  if (pull === null || rules.merge === false) {
     return rebaseAction(state, observation) ?? wait({ state: 'in-review', obstacle: '' });
+  }
   return mergeAction(state, { ...observation, pull, withheld }, verdict, rules, now);
 }
 
@@ -96,8 +102,9 @@ function roundForOutsideChange(
   { runVersion, pull, branch }: Observation,
   verdict: CodingVerdict,
 ): Action | null {
-  if (runVersion !== null && runVersion !== verdict.version && runVersion !== handled.runVersion)
+  if (runVersion !== null && runVersion !== verdict.version && runVersion !== handled.runVersion) {
     return { is: 'round', cause: `a change in run ${verdict.run}`, handles: { runVersion } };
+  }
   const { branchHead = verdict.commit } = verdict;
   if (pull === null || (branch?.head ?? pull.head) === branchHead) return null;
   // Just after a push, the forge may still show the earlier commit, so ask git.

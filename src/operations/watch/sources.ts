@@ -56,27 +56,32 @@ export async function openWatchSources(
   const isFile = source !== undefined && linearTeam === undefined;
   const configError = (what: string, next: string): Error =>
     failure('missing', `${join(repository, 'skein.yaml')}: ${what}`, next);
-  if (isFile && isClustered)
+  if (isFile && isClustered) {
     throw configError('a cluster cannot take tickets from a file, which only one node has', 'remove --store');
-  if (isFile && !existsSync(resolve(repository, source)))
+  }
+  if (isFile && !existsSync(resolve(repository, source))) {
     throw configError(`there is no task file ${source}`, 'correct "watch.tickets"');
-  if (!isFile && (taskFile.readAs ?? taskFile.columns ?? taskFile.statuses) !== undefined)
+  }
+  if (!isFile && (taskFile.readAs ?? taskFile.columns ?? taskFile.statuses) !== undefined) {
     taskFile.onNote?.('--read-as, --column and --read-status have no effect, because the tickets do not come from a task file');
+  }
   // Agents must not read token files. The sandbox hides the whole directory of each. `directory` is null for a file whose
   // directory cannot be hidden. A path that does not exist is not quoted, because it may be a secret in the wrong variable.
   const exposed = tokenFiles(env, repository).find(({ directory }) => directory === null);
-  if (exposed !== undefined)
+  if (exposed !== undefined) {
     throw failure(
       'policy',
       `the sandbox cannot hide the directory of ${existsSync(exposed.file) ? exposed.file : 'a token file that does not exist'}`,
       'move the file to a directory of its own',
     );
+  }
 
   const git = async (...args: string[]): Promise<string> => (await asUser(repository, ['git', ...args])).stdout.toString().trim();
   const remotes = (await git('remote')).split('\n').filter((line) => line !== '');
   const remoteName = remotes.length === 1 ? remotes[0] : remotes.find((candidate) => candidate === 'origin');
-  if (kind !== undefined && remoteName === undefined)
+  if (kind !== undefined && remoteName === undefined) {
     throw failure('missing', `${repository} has no remote "origin"`, 'git remote add origin URL');
+  }
   const remoteUrl = remoteName === undefined ? repository : await git('remote', 'get-url', '--', remoteName);
   // Without a forge, nothing leaves the machine: the branches are local.
   const remote = kind === undefined ? '.' : remoteName!;
@@ -130,11 +135,13 @@ export function readSteering({ forge, watch = {} }: SkeinFile, name: string): { 
   const people = (watch.people ?? []).map((person) => person.replace(/^@(?=.)/, ''));
   const isFile = tickets !== undefined && !LINEAR.test(tickets);
   const configError = (what: string): Error => failure('missing', `${name}: ${what}`, EXAMPLE);
-  if (forge === undefined && tickets === undefined)
+  if (forge === undefined && tickets === undefined) {
     throw configError('neither "forge" nor "watch.tickets" says where tickets come from');
+  }
   if (forge === undefined && merge !== false) throw configError('"watch.merge" needs a "forge"');
-  if (people.length === 0 && (forge !== undefined || !isFile))
+  if (people.length === 0 && (forge !== undefined || !isFile)) {
     throw configError('"watch.people" names nobody who may steer work');
+  }
   return { label, people: isFile ? [...people, FILE_AUTHOR] : people };
 }
 
@@ -145,8 +152,9 @@ async function checkToken(service: string, client: ServiceClient, needs: AccessN
     return { missing: [], warnings: [`the permissions of the token for ${service} were not checked: ${error.message}`] };
   };
   const report = await client.checkAccess?.(needs).catch(unchecked);
-  if (report !== undefined && report.missing.length > 0)
+  if (report !== undefined && report.missing.length > 0) {
     throw failure('missing', `the token for ${service} lacks: ${report.missing.join(', ')}`, 'grant that, or use another token');
+  }
   await client.account().catch((error: unknown) => {
     if (!(error instanceof ForgeError)) throw error;
     if (error.code === 'token' || error.code === 'refused') throw failure('missing', error.message, 'check the token');

@@ -31,8 +31,9 @@ export async function reportStartChanges(
     const all = Object.entries(settings).map(([key, value]) => `${key} ${value}`);
     log('info', spellOut(`no earlier start is recorded; the commands and budgets are: ${all.join(', ')}`));
   } else {
-    for (const key of Object.keys({ ...last, ...settings }).filter((name) => last[name] !== settings[name]))
+    for (const key of Object.keys({ ...last, ...settings }).filter((name) => last[name] !== settings[name])) {
       log('warn', spellOut(`changed since the last start: ${key} from ${last[key] ?? 'unset'} to ${settings[key] ?? 'unset'}`));
+    }
   }
 
   await writeAtomic(path, JSON.stringify({ format: FORMAT, settings }), { mode: 0o600 }).catch((error: unknown) =>

@@ -154,8 +154,9 @@ function reconcile(before: KnownTickets, { tasks, inactive, misread }: ListedTas
   for (const ticket of before.values()) {
     if (tickets.has(ticket.id) || inactiveIds.has(ticket.id) || inactiveTitles.has(ticket.title)) continue;
     const { hash, problem } = misreadIn(ticket.file);
-    if (problem !== undefined && ticket.misread !== null && hash !== ticket.misread)
+    if (problem !== undefined && ticket.misread !== null && hash !== ticket.misread) {
       tickets.set(ticket.id, { ...ticket, problem });
+    }
   }
   // The link to a blocker may have stood in the blocker's own entry, so keep it while that entry cannot be read.
   const problems = new Set(misread.map(({ problem }) => problem));

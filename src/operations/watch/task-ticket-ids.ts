@@ -72,8 +72,9 @@ async function readStored(path: string): Promise<Stored> {
   try {
     const stored = JSON.parse(await readFile(path, 'utf8')) as Stored;
     if (stored.format !== FORMAT) throw new Error(`its format is not ${FORMAT}`);
-    if (!stored.entries.every(({ id, section }) => typeof id === 'string' && Array.isArray(section)))
+    if (!stored.entries.every(({ id, section }) => typeof id === 'string' && Array.isArray(section))) {
       throw new Error('it is damaged');
+    }
     return stored;
   } catch (error) {
     if ((error as NodeJS.ErrnoException).code === 'ENOENT') return { format: FORMAT, isComplete: false, entries: [] };
@@ -110,9 +111,11 @@ function matchEntries(listed: readonly Entry[], stored: readonly Entry[]): Map<s
     })),
   );
   const moves = [...Map.groupBy(candidates, ({ from, to }) => JSON.stringify([from, to])).values()];
-  for (const move of moves.toSorted((a, b) => b.length - a.length))
-    for (const { task, entry, from, to } of move)
+  for (const move of moves.toSorted((a, b) => b.length - a.length)) {
+    for (const { task, entry, from, to } of move) {
       if (move.length > 1 || task.text !== '' || extendsWords(from, to) || extendsWords(to, from)) pair(task, entry);
+    }
+  }
   return ids;
 }
 

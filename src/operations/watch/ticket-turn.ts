@@ -51,12 +51,13 @@ export class TicketTurn {
 
   /** Returns the state to store, or null if the ticket can be forgotten. */
   async run(): Promise<TicketState | null> {
-    if (!this.#ctx.patched('merge-queue'))
+    if (!this.#ctx.patched('merge-queue')) {
       return endEarlierTurn(
         this.#ctx,
         this.#id,
         (state, { reply }) => ((this.#state = state), this.#send(reply ? { reply } : {})),
       );
+    }
     let observation: Observation | null = await this.#observe();
     this.#heading = { title: observation.description?.title ?? this.#state.task?.title ?? '', url: observation.url ?? '' };
     // The ticket's pull request was merged earlier. If the ticket is still active after `SETTLE_MS`, it was reopened, and starts
@@ -131,8 +132,9 @@ export class TicketTurn {
     if (keepsPlace !== true) await this.#leaveQueue();
     const { shown } = this.#state;
     await this.#show(status);
-    if (until !== undefined && (this.#state.shown !== shown || this.#state.seen?.since === this.#ctx.now))
+    if (until !== undefined && (this.#state.shown !== shown || this.#state.seen?.since === this.#ctx.now)) {
       this.#scheduleTurn(until - this.#ctx.now);
+    }
   }
 
   /** A round that only takes in people's pushes does not use up the retry of unfinished work. */
@@ -259,8 +261,9 @@ export class TicketTurn {
       if (activation !== null || (shown !== '' && !shown.startsWith('ignored'))) await this.#show(status);
       return activation === null ? withoutTask(this.#state, observation) : this.#state;
     }
-    if (stoppedAt !== null && this.#ctx.now - stoppedAt >= KEEP_STOPPED_MS)
+    if (stoppedAt !== null && this.#ctx.now - stoppedAt >= KEEP_STOPPED_MS) {
       return this.#send({ forget: true }).then(() => withoutTask(this.#state, observation));
+    }
     await this.#cancelRound();
     await this.#leaveQueue();
     await this.#show(status);
@@ -270,8 +273,9 @@ export class TicketTurn {
 
   async #cancelRound(): Promise<void> {
     const { round } = this.#state;
-    if (round !== null)
+    if (round !== null) {
       await this.#ctx.step('stop work', async () => (await this.#service.fleet()).cancel(round.message), RETRY_FOREVER);
+    }
     this.#update({ round: null, isInterrupted: round !== null || this.#state.isInterrupted });
   }
 

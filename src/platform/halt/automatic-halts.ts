@@ -56,8 +56,9 @@ export class AutomaticHalts {
     try {
       const log = register.read();
       // Do nothing if a halt that is at least as severe already covers the scope.
-      if (log.inForce(['global', scope]).some((present) => HALT_MODES[present.level].severity >= HALT_MODES[level].severity))
+      if (log.inForce(['global', scope]).some((present) => HALT_MODES[present.level].severity >= HALT_MODES[level].severity)) {
         return;
+      }
       const by = `rule ${rule} on ${ownScope}`;
       // `names` and `share` are used only by the orders that resume a halt.
       const draft = {
@@ -93,8 +94,9 @@ export class AutomaticHalts {
         // Only a person's orders are checked. A `stage` order advances a gradual resume, and a `relayed` order was copied from
         // another machine.
         const isMachineWritten = order.kind === 'stage' || isAutomatic || order.relayed !== undefined;
-        if (!isMachineWritten)
+        if (!isMachineWritten) {
           this.#applyRules({ kind: 'command', by, name: `halt.${order.kind}`, from: order.from ?? null, home }, order.at);
+        }
       }
       this.#options.register.judgedTo(this.#lastCheckedEpoch);
     } catch (error) {

@@ -125,7 +125,6 @@ export async function drill(places: Places): Promise<Outcome<DrillReport>> {
     if (!(error instanceof HaltRecordError || error instanceof KeysError)) throw error;
     return refuse('missing', error.message, [], 'fix the error and run skein drill again; until then a halt may not work');
   } finally {
-    // oxlint-disable-next-line no-await-in-loop -- the last opened first
     for (const close of cleanups.toReversed()) await close();
   }
 }
@@ -141,10 +140,8 @@ function freshDirectory(parent: string): string {
 
 async function waitUntil(condition: () => boolean | Promise<boolean>, msMax: number): Promise<boolean> {
   const began = performance.now();
-  // oxlint-disable-next-line no-await-in-loop -- one look after another
   while (!(await condition())) {
     if (performance.now() - began > msMax) return false;
-    // oxlint-disable-next-line no-await-in-loop -- one look after another
     await new Promise((resolve) => void setTimeout(resolve, POLL_MS));
   }
   return true;

@@ -133,9 +133,7 @@ export class StagedAgents {
     const waitReason = (): string =>
       reportedReason !== '' && this.#willBeCancelled(allScopes) ? reportedReason : this.#waitReason(allScopes);
     for (let why = waitReason(); why !== ''; why = waitReason()) {
-      // oxlint-disable-next-line no-await-in-loop -- what it waits for may change
       if (why !== reportedReason) await onWait(`waits for its turn: ${(reportedReason = why)}`);
-      // oxlint-disable-next-line no-await-in-loop -- another run may take the stage further, so the record is looked at again
       await pause(SLOT_POLL_MS, signal);
     }
     const found = this.#currentStage(allScopes);
@@ -182,8 +180,9 @@ export class StagedAgents {
   #waitReason(scopes: readonly string[]): string {
     const { full, places = () => Infinity } = this.#options;
     const found = this.#currentStage(scopes);
-    if (found !== null && found.stage.running.count >= stageConcurrency(found.stage.share, full))
+    if (found !== null && found.stage.running.count >= stageConcurrency(found.stage.share, full)) {
       return `after ${haltId(found.names)}, agents resume in stages (now ${found.stage.share} %)`;
+    }
     return this.#running.count >= places() ? `this machine has capacity for ${places()} at a time` : '';
   }
 

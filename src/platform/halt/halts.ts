@@ -87,7 +87,6 @@ export class Halts {
         tallyAcknowledgements(present, { level, scope }, register.acknowledged(epoch), isAlive);
       let { gone, silent, answers } = tally();
       while (silent.length > 0 && performance.now() - began < ACKNOWLEDGED_MS_MAX) {
-        // oxlint-disable-next-line no-await-in-loop -- one look after another
         await pause(POLL_MS);
         ({ gone, silent, answers } = tally());
       }
@@ -102,7 +101,6 @@ export class Halts {
       for (const { record } of abortsWork({ level }) ? [...gone, ...silent, ...unfinished] : []) {
         // No responsive supervisor can kill these programs, so kill them from here. `record` is the file in which the supervisor
         // lists them.
-        // oxlint-disable-next-line no-await-in-loop -- one after another
         const { groups, escaped } = record === null ? { groups: 0, escaped: 0 } : await cleanWardenRecord(record);
         fenced += groups + escaped;
       }
@@ -165,7 +163,6 @@ export class Halts {
     if (!frozen.ok) return frozen;
     const thawed: ResumeReport[] = [];
     for (const { id } of frozen.value) {
-      // oxlint-disable-next-line no-await-in-loop -- each gets its own epoch
       const one = await this.resume(id, 'thaw', key);
       if (!one.ok) return one;
       thawed.push(one.value);
@@ -282,8 +279,9 @@ export class Halts {
     let register: HaltRegister | null = null;
     try {
       const directoryKey = openHome(this.#places);
-      if (key !== null && !existsSync(key))
+      if (key !== null && !existsSync(key)) {
         return refuse('missing', `key file ${key} does not exist`, [], `skein operators key ${key}`);
+      }
       const operator = onBehalfOf(key === null ? directoryKey : openOperator(key), this.#person);
       register = new HaltRegister({ path: this.#places.haltRecord, authority: directoryKey.alone });
       recordPendingHalt(this.#places.haltRecord, register, directoryKey);
@@ -370,8 +368,9 @@ export function countSilentHosts(register: HaltRegister, now: number): number {
   const present = register.present();
   for (const { order, level } of overdueHalts) {
     const { scope, epoch } = order;
-    for (const one of tallyAcknowledgements(present, { level, scope }, register.acknowledged(epoch), isAlive).silent)
+    for (const one of tallyAcknowledgements(present, { level, scope }, register.acknowledged(epoch), isAlive).silent) {
       silent.add(one.who);
+    }
   }
   return silent.size;
 }

@@ -116,16 +116,13 @@ export async function followHalts({ home, place, clockBoundMs, signal, onChange 
         'home' in place ? connectLocally(place.home) : 'connect' in place ? place.connect() : commandStream(place.command);
       const leave = (): void => void close();
       signal.addEventListener('abort', leave, { once: true });
-      // oxlint-disable-next-line no-await-in-loop -- one connection after another
       const ended = await followLeases(stream, follow).then(
         () => 'the connection ended',
         (error: Error) => error.message,
       );
       signal.removeEventListener('abort', leave);
-      // oxlint-disable-next-line no-await-in-loop
       why = [ended, await close()].filter((each) => each !== '').join(': ');
       if (lastReported !== null && !signal.aborted) report(why);
-      // oxlint-disable-next-line no-await-in-loop
       await pause(backoffMs(failures, RECONNECT_MS, RECONNECT_MS_MAX), undefined, { signal }).catch(() => {});
       failures += 1;
     }

@@ -28,8 +28,9 @@ export async function openLeaseTransport(
   grant: ((stream: TwoWayStream) => Promise<void>) | null,
 ): Promise<NatsLeases> {
   const seed = join(home, 'realm.seed');
-  if (grant === null && !existsSync(seed))
+  if (grant === null && !existsSync(seed)) {
     throw new Error(`${seed} does not exist: copy it from the machine that runs skein lease serve`);
+  }
   const { secret, publicKey } = openOperator(seed);
   const { crypto } = await openCrypto();
   const primary = sha256Hex(publicKey).slice(0, 12);

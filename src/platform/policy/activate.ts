@@ -79,38 +79,43 @@ export async function activatePolicy(
   const state = policyState(files);
   if (!state.ok) return state;
   const { active: previous, changes } = state.value;
-  if (previous === set.hash)
+  if (previous === set.hash) {
     return refuse('usage', `policy ${set.hash.slice(0, 12)} is already active`, [], 'skein policy explain');
+  }
   // The reviewers of the active set must sign. Only the first set is signed by its own reviewers.
   const reviewers = previous === null ? set.reviewers : (storedReviewers(files, previous) ?? []);
   const signer = loadSigner(options.key, reviewers);
   if (!signer.ok) return signer;
   const tested = testPolicy(loaded);
-  if (tested.failed.length > 0)
+  if (tested.failed.length > 0) {
     return refuse('refused', `${tested.failed.length} of ${tested.cases} test cases fail`, [], 'skein policy test');
-  if (tested.coverage < COVERAGE_MIN)
+  }
+  if (tested.coverage < COVERAGE_MIN) {
     return refuse(
       'refused',
       `the test cases cover ${tested.coverage} % of the policies (minimum: ${COVERAGE_MIN} %)`,
       tested.unreached,
       'add test cases for these policies in policy/tests',
     );
+  }
   const difference = compareWithEngine(loaded, compared);
-  if (difference !== null)
+  if (difference !== null) {
     return refuse(
       'refused',
       'the compiled policies and the Cedar engine disagree',
       [difference],
       'report this as a bug in Skein; the set was not activated',
     );
+  }
   const contracts = contractChanges((previous === null ? null : storedSet(files, previous))?.contracts ?? [], set.contracts);
   const breaking = contracts.flatMap(({ problem }) => problem ?? []);
   const { exchangeContracts } = await import('./exchange-contracts.ts'); // loads the simulator, which nothing else here needs
   // Unless a change is already known to break, test the changed contracts by exchanging messages in a simulation.
   const exchanged = exchangeContracts(breaking.length === 0 ? contracts : [], set.hash);
   const incompatible = [...breaking, ...exchanged.refused];
-  if (incompatible.length > 0)
+  if (incompatible.length > 0) {
     return refuse('refused', 'the contract changes are not compatible with the active versions', incompatible, CONTRACTS_HINT);
+  }
   const proposal = files.proposal(set.hash) as {
     readonly evidence: Evidence;
     readonly previous: string | null;
@@ -140,17 +145,19 @@ export async function activatePolicy(
   const signatures = [...(isSameProposal ? proposal.signatures : []).filter(({ key }) => key !== ownSignature.key), ownSignature];
   const signed = validReviews(change, signatures, reviewers, PRIMITIVES);
   files.putSet(set.hash, loaded.stored);
-  if (storedReviewers(files, set.hash) === null)
+  if (storedReviewers(files, set.hash) === null) {
     return refuse(
       'refused',
       'the stored policy set does not match the compiled one',
       [],
       'report this as a bug in Skein; the set was not activated',
     );
+  }
   const active = signed.length >= SIGNATURES_MIN;
   if (!active) files.putProposal(set.hash, { previous, evidence, signatures, decided });
-  else if (!(await appendPolicy(files.home, { ...change, signatures, at: options.now }, changes.length)))
+  else if (!(await appendPolicy(files.home, { ...change, signatures, at: options.now }, changes.length))) {
     return concurrentChange();
+  }
   return { ok: true, value: { policy: set.hash, previous, active, signed, needed: SIGNATURES_MIN, evidence } };
 }
 
@@ -171,13 +178,14 @@ export async function rollbackPolicy(files: PolicyFiles, { key, now }: ActivateO
   const state = policyState(files);
   if (!state.ok) return state;
   const { active, previous, changes } = state.value;
-  if (active === null || previous === null)
+  if (active === null || previous === null) {
     return refuse(
       'refused',
       'there is no previous policy to roll back to',
       [],
       'correct the set and have two reviewers activate it',
     );
+  }
   const change = { kind: 'rollback', policy: previous, previous: active, evidence: null } as const;
   const reviewers = storedReviewers(files, active) ?? [];
   const signer = loadSigner(key, reviewers);

@@ -85,8 +85,9 @@ export function acceptCapability(
   const checked = verifyCapability(chain, reviewerPublicKeys(authorities), now, PRIMITIVES);
   if (!checked.ok) return refuse('policy', `the capability is invalid: ${checked.problem}`, [], 'ask for a new one');
   const { capability } = checked;
-  if (capability.holder !== signingKey.publicKey)
+  if (capability.holder !== signingKey.publicKey) {
     return refuse('policy', 'the capability was granted to another key', [], 'use the key of its holder');
+  }
   const signature = signingKey.sign(acceptanceStatement(capability.id, principal));
   files.putCapability(capability.id, { chain, principal, signature } satisfies Accepted);
   return { ok: true, value: capability };
@@ -111,8 +112,9 @@ export function acceptedCapabilities(
         acceptanceStatement(capability.id, principal),
         fromHex(signature) ?? new Uint8Array(),
       )
-    )
+    ) {
       continue;
+    }
     byPrincipal.set(principal, [...(byPrincipal.get(principal) ?? []), capability]);
   }
   return (principal) => byPrincipal.get(principal) ?? NONE;

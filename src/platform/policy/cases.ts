@@ -57,8 +57,9 @@ function readCase(file: string, index: number, json: unknown, now: number): Poli
   if (kind !== 'message' && kind !== 'effect') return 'kind must be message or effect';
   if (typeof type !== 'string') return 'type must name a contract or an activity';
   if (typeof principal !== 'string' || typeof resource !== 'string') return 'principal and resource must be strings';
-  if (expect !== 'allow' && expect !== 'deny' && expect !== 'trim' && expect !== 'ask')
+  if (expect !== 'allow' && expect !== 'deny' && expect !== 'trim' && expect !== 'ask') {
     return 'expect must be allow, deny, trim or ask';
+  }
   const when = at === undefined ? now : typeof at === 'string' ? Date.parse(at) : Number.NaN;
   if (!Number.isFinite(when)) return 'at must be a time such as 2026-11-20T12:00:00Z';
   const action: Action = {

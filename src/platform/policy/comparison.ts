@@ -52,8 +52,9 @@ export function compareWithEngine({ set, cedar, schema, entities }: ComparedPoli
     const requestOwnEntities = readEntities(request.entities);
     const context = readRecord(request.context);
     const [principal, action, resource] = [request.principal, request.action, request.resource].map(readEntityRef);
-    if (!requestOwnEntities.ok || !context.ok || !principal?.ok || !action?.ok || !resource?.ok)
+    if (!requestOwnEntities.ok || !context.ok || !principal?.ok || !action?.ok || !resource?.ok) {
       return `a request generated from the schema cannot be read: ${JSON.stringify(request)}`;
+    }
     // A random request brings its own entities, which replace the set's entities with the same id.
     const replaced = new Set(requestOwnEntities.value.map(({ ref }) => ref.key));
     const allEntities = [
@@ -81,8 +82,9 @@ export function compareWithEngine({ set, cedar, schema, entities }: ComparedPoli
       cedarResults.flatMap((each) => each.reasons),
       cedarResults.flatMap((each) => each.errors),
     );
-    if (compiledSummary !== cedarSummary)
+    if (compiledSummary !== cedarSummary) {
       return `compiled: matched ${compiledSummary}; Cedar: matched ${cedarSummary}; ${JSON.stringify(request)}`;
+    }
   }
   return null;
 }

@@ -45,12 +45,13 @@ export function exchangeContracts(changes: readonly ContractChange[], seed: stri
       });
       opened.start();
       const audience = `host:${REALM}/${host}`;
-      for (const contract of sentContracts)
+      for (const contract of sentContracts) {
         for (const data of sampleDocuments(contract.schema, DOCUMENTS_MAX)) {
           sent += 1;
           const headers = { id: ids.next(), source: `agent:${REALM}/other`, time: simulation.now + EPOCH, subject: '', audience };
           opened.send(makeEnvelope(contract, data, { ...headers, approvals: [`told@${gate.policy}`] }));
         }
+      }
       return opened;
     };
     const before = changes.map((each) => each.before ?? each.after);

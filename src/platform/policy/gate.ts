@@ -141,8 +141,9 @@ class ActiveGate implements SelectiveGate {
         const decision = this.#ownWork.decide(action);
         const { verdict, reason } = decision;
         // The last argument marks an allowed effect as routine. The log keeps only a sample of those.
-        if (action.kind === 'effect')
+        if (action.kind === 'effect') {
           this.#files.recordDecision({ action, verdict, reason, policies: [], policy }, verdict === 'allow');
+        }
         return decision;
       },
     };

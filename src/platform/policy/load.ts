@@ -75,14 +75,16 @@ export async function loadPolicy(folder: string, now: number): Promise<Outcome<L
   const engine = cedarEngine();
   const parsed = engine.parse(`${policySource.text}\n${guardrailPolicies(packs)}`);
   const schemaRead = engine.schemaJson(schemaSource.text);
-  if (!parsed.ok)
+  if (!parsed.ok) {
     problems.push(
       ...parsed.problems.map(({ policy, message, line }) => `${line === null ? policy : policySource.at(line)}: ${message}`),
     );
-  if (!schemaRead.ok)
+  }
+  if (!schemaRead.ok) {
     problems.push(
       ...schemaRead.problems.map(({ message, line }) => `${line === null ? 'schema' : schemaSource.at(line)}: ${message}`),
     );
+  }
   if (!parsed.ok || !schemaRead.ok || !cases.ok) return invalidPolicySet(folder, problems);
   problems.push(...engine.validate(parsed.policies, schemaSource.text).map(({ policy, message }) => `${policy}: ${message}`));
   problems.push(...misplacedApprovals(parsed.policies));
@@ -95,8 +97,9 @@ export async function loadPolicy(folder: string, now: number): Promise<Outcome<L
   if (problems.length > 0 || !compiled.ok) return invalidPolicySet(folder, problems);
   const notes = reviewerList.length === 0 ? [`no reviewers.json: this set cannot be activated`] : [];
   for (const name of read.sources.empty) notes.push(`${name} has no rule, so it permits and forbids nothing`);
-  for (const { message } of engine.checkEntities(entities, schemaRead.json))
+  for (const { message } of engine.checkEntities(entities, schemaRead.json)) {
     notes.push(`entities.json does not match the schema: ${message}`);
+  }
   const stored = {
     policies: parsed.policies,
     schema: schemaRead.json,
@@ -132,8 +135,9 @@ function reviewProblem(pack: GuardrailPack, now: number): readonly string[] {
   const { name, owner, lastReview } = pack;
   const day = (at: number): string => new Date(at).toISOString().slice(0, 10);
   // Allow one day of slack for time zones that are ahead of UTC.
-  if (lastReview > now + DAY_MS)
+  if (lastReview > now + DAY_MS) {
     return [`${name}: last_review ${day(lastReview)} is in the future: set it to the date of the last review`];
+  }
   if (now < reviewDue(pack)) return [];
   return [`${name}: its review was due ${day(reviewDue(pack))}: ${owner} must review it and update last_review`];
 }

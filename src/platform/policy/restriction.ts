@@ -56,13 +56,15 @@ export function loadRestriction(owner: string, source: string | URL, vocabulary:
     refuse('usage', `the policy of ${owner} is invalid`, [...new Set(problems)], 'see docs/guides/policy.md for examples');
   const engine = cedarEngine();
   const parsed = engine.parse(text);
-  if (!parsed.ok)
+  if (!parsed.ok) {
     return invalid(parsed.problems.map(({ line, message }) => (line === null ? message : `line ${line}: ${message}`)));
+  }
   const { policies } = parsed;
-  if (policies.length === 0)
+  if (policies.length === 0) {
     return invalid([
       `${isFile ? String(source) : 'it'} has no rule, so it would restrict nothing: write one, or remove the option "policy"`,
     ]);
+  }
   const mistakes = policies.flatMap((policy) => findMistakes(policy, vocabulary).map((mistake) => `${policy.id}: ${mistake}`));
   if (mistakes.length > 0) return invalid(mistakes);
   const schema = buildCedarSchema(vocabulary);
@@ -128,12 +130,14 @@ function findMistakes({ json }: CedarPolicy, { messages, handlers }: Vocabulary)
   const handler = handlers.find(({ activity }) => `do ${activity}` === type);
   const from = principal.entity?.id;
   const to = resource.entity?.id;
-  if (message !== undefined && from !== undefined && !message.senders.includes(from))
+  if (message !== undefined && from !== undefined && !message.senders.includes(from)) {
     return [
       `${from} never sends ${type}: the principal is the sender (${message.senders.join(', ')}) and the resource is the receiver`,
     ];
-  if (message !== undefined && to !== undefined && !message.receivers.includes(to))
+  }
+  if (message !== undefined && to !== undefined && !message.receivers.includes(to)) {
     return [`${to} never receives ${type}: the resource is the receiver (${message.receivers.join(', ')})`];
+  }
   const wrongName = handler === undefined ? undefined : [from, to].find((name) => name !== undefined && name !== handler.agent);
   return wrongName === undefined
     ? []
@@ -151,7 +155,8 @@ function namesIn(json: unknown, types: readonly string[]): readonly string[] {
 
 function explainProblem({ policy, message, help }: CedarProblem): string {
   const text = `${policy}: ${message.replace(/^for policy `[^`]*`, /, '')}`;
-  if (/\bdecimal\b/.test(message) && /\bLong\b/.test(message))
+  if (/\bdecimal\b/.test(message) && /\bLong\b/.test(message)) {
     return `${text} (compare a number as in amount.greaterThan(decimal("50.00")), and an integer as in count > 50)`;
+  }
   return help === null ? text : `${text} (${help})`;
 }

@@ -52,8 +52,9 @@ export function policyState(files: PolicyFiles): Outcome<PolicyState> {
     const records = changes.map(({ record }) => record);
     const history: History = replayActivations(records, (hash) => storedReviewers(files, hash), PRIMITIVES);
     if (!history.ok) return untrusted(history.problem);
-    if (history.active !== null && storedSet(files, history.active) === null)
+    if (history.active !== null && storedSet(files, history.active) === null) {
       return untrusted(`${SET_LOST} ${history.active.slice(0, 12)}`);
+    }
     const { active, previous, signed } = history;
     return { ok: true, value: { active, previous, changes: changes.map((each, i) => ({ ...each, by: signed[i]! })) } };
   } catch (error) {

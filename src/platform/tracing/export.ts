@@ -68,12 +68,14 @@ function isExportRequested(): boolean {
   if (variable('SDK_DISABLED')?.toLowerCase() === 'true' || exporters?.includes('none') === true) return false;
   if (exporters === undefined && endpoint === undefined) return false;
   if (exporters?.includes('otlp') === false) throw new Error('OTEL_TRACES_EXPORTER must be otlp or none');
-  if ((variable('EXPORTER_OTLP_TRACES_PROTOCOL') ?? variable('EXPORTER_OTLP_PROTOCOL'))?.toLowerCase() === 'grpc')
+  if ((variable('EXPORTER_OTLP_TRACES_PROTOCOL') ?? variable('EXPORTER_OTLP_PROTOCOL'))?.toLowerCase() === 'grpc') {
     throw new Error(
       "gRPC is not supported: set OTEL_EXPORTER_OTLP_TRACES_PROTOCOL=http/protobuf, and use the collector's HTTP port",
     );
-  if (endpoint !== undefined && !/^https?:$/.test(URL.parse(endpoint)?.protocol ?? ''))
+  }
+  if (endpoint !== undefined && !/^https?:$/.test(URL.parse(endpoint)?.protocol ?? '')) {
     throw new Error('the OTLP endpoint must be an http or https URL, such as http://localhost:4318');
+  }
   return true;
 }
 

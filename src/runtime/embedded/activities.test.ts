@@ -51,7 +51,6 @@ describe("an activity's outcome", () => {
     const { proxy, revoke } = Proxy.revocable({}, {});
     revoke();
     for (const thrown of [proxy, Object.create(null), Symbol('s'), undefined, { message: 7n }]) {
-      // oxlint-disable-next-line no-await-in-loop -- one at a time
       const outcome = await run(make({ odd: () => Promise.reject(thrown as Error) }), request('odd'));
       expect(outcome).toMatchObject({ status: 'failed', retryable: false });
     }

@@ -70,8 +70,9 @@ export function embeddedActivities(options: ActivitiesOptions): Activities {
 
   const getBulkhead = (name: string): Bulkhead<Attempt> => {
     let bulkhead = bulkheads.get(name);
-    if (bulkhead === undefined)
+    if (bulkhead === undefined) {
       bulkheads.set(name, (bulkhead = new Bulkhead(() => options.atOnce?.[name] ?? DEFAULT_CONCURRENCY, QUEUE_MAX)));
+    }
     return bulkhead;
   };
 
@@ -170,8 +171,9 @@ export function embeddedActivities(options: ActivitiesOptions): Activities {
     const call = async (): Promise<void> => {
       let outcome: ActivityOutcome | null = null;
       try {
-        if (attempt.decided === null)
+        if (attempt.decided === null) {
           outcome = resultToOutcome(request.name, await perform(request.payload, io), options.resultBytesMax);
+        }
       } catch (error) {
         outcome = errorToOutcome(error);
       }
@@ -185,11 +187,12 @@ export function embeddedActivities(options: ActivitiesOptions): Activities {
     start(request, done) {
       const key = attemptKey(request);
       const earlier = activeAttempts.get(key);
-      if (earlier?.decided === null)
+      if (earlier?.decided === null) {
         assert(
           false,
           `activity ${request.name} of ${request.room}/${request.key} is already running with fence ${request.fence}`,
         );
+      }
       const attempt: Attempt = {
         request,
         done,

@@ -84,8 +84,9 @@ function decryptAndVerify(directory: string, ref: BlobRef, stored: Buffer): Buff
 }
 
 function throwReadError(path: string, cause: unknown): never {
-  if ((cause as NodeJS.ErrnoException).code === 'ENOENT')
+  if ((cause as NodeJS.ErrnoException).code === 'ENOENT') {
     throw new StorageError(`blob ${path} is missing: restore it from a backup`, { code: 'blob-missing', cause });
+  }
   throw new StorageError(`blob ${path} cannot be read: ${errorMessage(cause)}`, { cause });
 }
 

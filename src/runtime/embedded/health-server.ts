@@ -51,8 +51,9 @@ export function serveHealth(port: number, metrics: () => string, readiness: () =
   const server = createGuardedServer({ host: '127.0.0.1', requestMsMax: REQUEST_MS_MAX }, (request, response) => {
     const refuse = (code: number, error: string): void => refuseInJson(response, code, error);
     if (request.method !== 'GET') return refuse(405, 'GET only');
-    if (!handleHealthRequest(request, response, metrics, readiness))
+    if (!handleHealthRequest(request, response, metrics, readiness)) {
       refuse(404, 'not found: the endpoints are /metrics, /healthz and /readyz');
+    }
   });
   server.maxConnections = CONNECTIONS_MAX;
   return listen(server, port, '127.0.0.1');

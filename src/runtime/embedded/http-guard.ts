@@ -71,8 +71,9 @@ export function createGuardedServer(
     const { origin, 'content-length': length } = request.headers;
     const authority = (request.headers.host ?? '').toLowerCase();
     // DNS rebinding: a site whose name was pointed at this address still sends its own name as the Host.
-    if (!allowedHostNames.has(authority.replace(/:\d+$/, '')) && !anyHost(request))
+    if (!allowedHostNames.has(authority.replace(/:\d+$/, '')) && !anyHost(request)) {
       return [421, `the Host header must be ${publicUrl === null ? '127.0.0.1 or localhost' : 'that of the public URL'}`];
+    }
     const ownOrigin = authority === publicUrl?.host ? publicUrl.origin : `${tls === null ? 'http' : 'https'}://${authority}`;
     if (origin !== undefined && origin !== ownOrigin && origin !== publicUrl?.origin) {
       const headers = options.cors?.(request) ?? null;
@@ -88,11 +89,12 @@ export function createGuardedServer(
     }
     const isAuthenticated = options.isAuthenticated?.(request) === true;
     // Counts the request against this client's rate limit.
-    if (!client.take(isAuthenticated))
+    if (!client.take(isAuthenticated)) {
       return [
         429,
         `more than ${isAuthenticated ? AUTHENTICATED_PER_SECOND : requestsPerSecond} requests per second from this address`,
       ];
+    }
     return Number(length) > bodyBytesMax ? [413, `the request body exceeds ${bodyBytesMax} bytes`] : null;
   }
 
@@ -124,7 +126,7 @@ export function createGuardedServer(
       : process.getBuiltinModule('node:https').createServer({ ...settings, ...tls, handshakeTimeout: headersTimeout });
   server.maxConnections = CONNECTIONS_MAX;
   server.on('request', (request: IncomingMessage, response: ServerResponse) => void handleRequest(request, response));
-  if (upgrade !== undefined)
+  if (upgrade !== undefined) {
     server.on('upgrade', (request: IncomingMessage, socket: Duplex, head: Buffer) => {
       socket.on('error', () => socket.destroy());
       // The checks need a response for their headers and its end. It is never sent.
@@ -135,6 +137,7 @@ export function createGuardedServer(
       if (refusal === null) upgrade.handle(request, socket, head);
       else refuseUpgrade(socket, ...refusal);
     });
+  }
   return server;
 }
 

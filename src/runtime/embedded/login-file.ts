@@ -85,8 +85,9 @@ export class LoginMerge {
     const userTokens = entryTokens(user);
     const agentTokens = entryTokens(agent);
     if (userTokens.some((token) => this.#redeemed.has(token))) return agentTokens.length > 0 ? agent : agreed;
-    if (isSame(agent, agreed) || agentTokens.some((token) => this.#replaced.has(token) && !userTokens.includes(token)))
+    if (isSame(agent, agreed) || agentTokens.some((token) => this.#replaced.has(token) && !userTokens.includes(token))) {
       return user;
+    }
     if (userTokens.length > 0 && agentTokens.length === 0) return user;
     const isRenewed = (tokens: readonly string[]): boolean => tokens.some((token) => !agreedTokens.includes(token));
     return isSame(user, agreed) || (isRenewed(agentTokens) && !isRenewed(userTokens)) ? agent : user;

@@ -99,7 +99,6 @@ export class Members {
         .find((row) => row.member === member && !written.has(row.id) && !this.ring.isRevoked(row.id, from));
       if (unrevoked === undefined) return;
       written.add(unrevoked.id);
-      // oxlint-disable-next-line no-await-in-loop -- a member has a key or two
       await this.append(revokeKey({ member, from, about: fromHex(unrevoked.id)! }, this.#options.operator.key));
     }
   }

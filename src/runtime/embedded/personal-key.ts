@@ -36,8 +36,9 @@ export function openPersonalKey(path: string, askPassphrase: AskPassphrase = ask
   }
   const pem = content.toString('utf8');
   const isEncrypted = ENCRYPTED_PEM.test(pem);
-  if (!isEncrypted && process.platform !== 'win32' && (statSync(path).mode & 0o077) !== 0)
+  if (!isEncrypted && process.platform !== 'win32' && (statSync(path).mode & 0o077) !== 0) {
     throw new KeysError('exposed', `${path} can be read by others: chmod 600 it, or give it a passphrase`);
+  }
   if (isSeedFile(content)) {
     const seed = parseSeed(content, nodeCrypto(noSessionCodes));
     if (seed === null) throw damagedKeyError('is corrupt: restore it from a backup');
@@ -54,8 +55,9 @@ export function openPersonalKey(path: string, askPassphrase: AskPassphrase = ask
       error,
     );
   }
-  if (key.asymmetricKeyType !== 'ed25519')
+  if (key.asymmetricKeyType !== 'ed25519') {
     throw damagedKeyError('is not an Ed25519 key: create one with openssl genpkey -algorithm ed25519');
+  }
   return key;
 }
 

@@ -89,11 +89,13 @@ export class SqliteQuery implements Query {
     if (!Number.isInteger(limit) || limit < 1 || limit > LIMIT_MAX) {
       throw new QueryError('invalid', `limit must be 1 to ${LIMIT_MAX}, got ${limit}`);
     }
-    if (filters.length > FILTERS_MAX)
+    if (filters.length > FILTERS_MAX) {
       throw new QueryError('invalid', `the query has ${filters.length} filters, the limit is ${FILTERS_MAX}`);
+    }
     const deprecatedValueCount = Math.max(places?.length ?? 0, marks?.length ?? 0);
-    if (deprecatedValueCount > PLACES_MAX)
+    if (deprecatedValueCount > PLACES_MAX) {
       throw new QueryError('invalid', `the query has ${deprecatedValueCount} places or marks, the limit is ${PLACES_MAX}`);
+    }
     this.#index();
     const conditions = ['room = ?', '"table" = ?'];
     const values: SQLInputValue[] = [room, table];
@@ -219,8 +221,9 @@ function filterToSql({ field, is, value }: QueryFilter, values: SQLInputValue[])
     .split('/')
     .map((step) => (/^(0|[1-9][0-9]*)$/.test(step) ? `[${step}]` : `.${JSON.stringify(step)}`))
     .join('')}`;
-  if (/["\\]/.test(field))
+  if (/["\\]/.test(field)) {
     throw new QueryError('invalid', `cannot filter on ${field}: a field name must not contain a quote or backslash`);
+  }
   const operator = { equal: '=', 'at-least': '>=', 'at-most': '<=' }[is];
   if (value === null || typeof value === 'boolean') {
     // Null and booleans have no order, so a range filter on them matches nothing.

@@ -256,9 +256,11 @@ export class SqliteRegister implements Register {
         const hasMissed = register.#hasMissedChanges;
         if (changed.length === 0 && !hasMissed) continue;
         register.#hasMissedChanges = false;
-        for (const watcher of register.#watchers)
-          if (hasMissed || changed.some(({ realm, key }) => realm === register.#realm && key.startsWith(watcher.prefix)))
+        for (const watcher of register.#watchers) {
+          if (hasMissed || changed.some(({ realm, key }) => realm === register.#realm && key.startsWith(watcher.prefix))) {
             register.#notifyWatcher(watcher);
+          }
+        }
       }
       return changed.length > 0;
     };
@@ -317,8 +319,9 @@ function registerError(path: string, cause: unknown): RegisterError {
   if (cause instanceof RegisterError) return cause;
   const text = cause instanceof Error ? cause.message : String(cause);
   const code = sqliteErrorCode(cause);
-  if (code === SQLITE_BUSY)
+  if (code === SQLITE_BUSY) {
     return new RegisterError('unavailable', `another process has locked ${path} for ${LOCK_WAIT_MS} ms (${text})`, { cause });
+  }
   if (code === SQLITE_FULL) return new RegisterError('full', `the disk of ${path} is full (${text}): free some space`, { cause });
   return new RegisterError('failed', `the coordination store ${path} failed: ${text}`, { cause });
 }

@@ -49,8 +49,9 @@ export function pollSqliteFile(path: string, ms: number, poll: () => boolean): (
     const onEvent = (_: string, name: string | null): void => void ((name?.startsWith(basename(path)) ?? true) && activate());
     try {
       // The write-ahead log has a watch of its own, because on macOS a directory's watch misses writes to files that stay open.
-      for (const watched of [dirname(path), `${path}-wal`])
+      for (const watched of [dirname(path), `${path}-wal`]) {
         watchers.push(watch(watched, { persistent: false }, onEvent).on('error', () => (unwatch(), activate())));
+      }
     } catch {
       unwatch(); // for example at the user's limit of watches; the polls stay frequent
     }

@@ -147,11 +147,12 @@ function readPlace(place: NatsPlace): { readonly options: ConnectionOptions; rea
       url.hostname === '' ||
       /@/.test(url.pathname + url.search + url.hash) ||
       !['nats:', 'tls:'].includes(url.protocol)
-    )
+    ) {
       throw new RegisterError(
         'failed',
         `"${place.servers.replace(/^(\w+:\/\/)?.*@/s, '$1…@')}" is not a valid NATS server address: expected a URL such as nats://10.0.0.5:4222`,
       );
+    }
     return url;
   });
   const { username, password } = urls[0]!;
@@ -206,8 +207,9 @@ function identityCheck(urls: readonly URL[], allowsLocalhost: boolean): typeof c
 function keyLogin({ creds, nkey }: NatsPlace, packages: typeof Transport): Pick<ConnectionOptions, 'authenticator'> {
   const path = creds ?? nkey;
   if (path === undefined) return {};
-  if (creds !== undefined && nkey !== undefined)
+  if (creds !== undefined && nkey !== undefined) {
     throw new RegisterError('failed', 'pass either `creds` or `nkey` for NATS, not both');
+  }
   const read = (): Uint8Array => Buffer.from(`${readFileSync(path, 'utf8').trim()}${creds === undefined ? '' : '\n'}`);
   const authenticator = (creds === undefined ? packages.nkeyAuthenticator : packages.credsAuthenticator)(read);
   try {

@@ -60,8 +60,9 @@ export class NatsLine extends Duplex {
     const plain = this.#options.crypto.unseal(this.#keys.receive, pieceNonce(piece), piece.subarray(HEAD_BYTES));
     const number = pieceSequence(piece);
     if (plain === null || number <= this.#received) return;
-    if (number !== this.#received + 1)
+    if (number !== this.#received + 1) {
       return void this.destroy(connectionError('ECONNRESET', 'the server dropped part of the stream'));
+    }
     this.#received = number;
     this.#receivedAt = performance.now();
     this.bytesRead += plain.length;
@@ -72,9 +73,9 @@ export class NatsLine extends Duplex {
 
   /** Call about once a second, to send keep-alives and detect a timeout. */
   checkTimeouts(now: number): void {
-    if (now - this.#receivedAt > IDLE_TIMEOUT_MS)
+    if (now - this.#receivedAt > IDLE_TIMEOUT_MS) {
       this.destroy(connectionError('ETIMEDOUT', `no data received for ${IDLE_TIMEOUT_MS} ms`));
-    else if (now - this.#sentAt > KEEPALIVE_MS) this.#sendPiece('here', new Uint8Array(0));
+    } else if (now - this.#sentAt > KEEPALIVE_MS) this.#sendPiece('here', new Uint8Array(0));
   }
 
   override _read(): void {}

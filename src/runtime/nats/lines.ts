@@ -173,8 +173,9 @@ export class NatsLines {
     const entry = this.#lines.get(subject.slice(this.#linePrefix.length + 1));
     if (entry === undefined) return;
     const { line } = entry;
-    if (data.length === 0 && headers?.code === 503)
+    if (data.length === 0 && headers?.code === 503) {
       return void line.destroy(connectionError(line.isOpen ? 'ECONNRESET' : 'ECONNREFUSED', 'the other host is not connected'));
+    }
     if (line.isOpen) return line.receivePiece(data);
     const peerPublicKey = this.#unseal('answer', data);
     if (peerPublicKey?.length !== KEY_BYTES || reply === undefined) return;
@@ -212,8 +213,9 @@ export class NatsLines {
 
   #announce(): void {
     const { client, host } = this.#options;
-    if (this.#listener !== null && client.isUp)
+    if (this.#listener !== null && client.isUp) {
       client.connection.publish(this.#presenceSubject, this.#seal('present', fromHex(host)!));
+    }
   }
 
   #checkTimeouts(): void {

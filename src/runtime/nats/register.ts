@@ -211,15 +211,12 @@ export class NatsRegister implements Register {
       if (expected === 0 && last !== null && last.value !== null) return { ok: false, current: toRegistered(key, last) };
       try {
         const lastSubjectSequence = expected === 0 ? (last?.revision ?? 0) : expected;
-        // oxlint-disable-next-line no-await-in-loop -- the next try depends on it
         const revision = await this.#publish(subject, sealed, lastSubjectSequence);
         if (revision !== null) return { ok: true, revision };
       } catch (error) {
-        // oxlint-disable-next-line no-await-in-loop -- as above
         if (jetStreamErrorCode(error) === FULL && tries === 0 && (await this.#purgeTombstones())) continue;
         throw error;
       }
-      // oxlint-disable-next-line no-await-in-loop -- as above
       last = await this.#get(key);
       if (expected !== 0) return { ok: false, current: toRegistered(key, last) };
     }
@@ -287,11 +284,12 @@ export class NatsRegister implements Register {
     const found = await this.#last(this.#subjectForKey(key));
     if (found === null) return null;
     const opened = this.#unseal(found.data);
-    if (opened?.key !== key)
+    if (opened?.key !== key) {
       throw new RegisterError(
         'failed',
         `${key} was overwritten by a client without this realm's key: allow only the realm's hosts to write to the server`,
       );
+    }
     return { value: opened.value, revision: found.seq };
   }
 
@@ -386,10 +384,11 @@ export class NatsRegister implements Register {
   #error(cause: unknown): RegisterError {
     if (cause instanceof RegisterError) return cause;
     const { name } = this.#options.client;
-    if (jetStreamErrorCode(cause) === FULL)
+    if (jetStreamErrorCode(cause) === FULL) {
       return new RegisterError('full', `the coordination store at ${name} has reached its key or size limit: delete some keys`, {
         cause,
       });
+    }
     return new RegisterError(
       'unavailable',
       `the coordination store at ${name} did not respond (${errorMessage(cause)}): try again later`,

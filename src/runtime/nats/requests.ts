@@ -113,8 +113,9 @@ export class NatsRequests {
 
   async close(): Promise<void> {
     for (const end of this.#waiting.values()) end(null);
-    if (this.#downSince === null)
+    if (this.#downSince === null) {
       await Promise.race([this.#connection.flush().catch(() => {}), sleep(FLUSH_MS, undefined, { ref: false })]);
+    }
     await this.#connection.close();
   }
 

@@ -5,9 +5,9 @@ const SPECIAL = ['@', '/', '?', '#', ':', ',', '&', '=', ''];
 
 it('takes no part of an unencoded password for the host, the port or the database', () => {
   const outcomes = new Set();
-  for (const first of ['sec', '4711'])
-    for (const a of SPECIAL)
-      for (const b of SPECIAL)
+  for (const first of ['sec', '4711']) {
+    for (const a of SPECIAL) {
+      for (const b of SPECIAL) {
         for (const c of SPECIAL) {
           const url = `postgres://user:${first}${a}sec${b}sec${c}sec@db:6432/app`;
           try {
@@ -18,6 +18,9 @@ it('takes no part of an unencoded password for the host, the port or the databas
             outcomes.add(error.code);
           }
         }
+      }
+    }
+  }
   expect([...outcomes].toSorted((a, b) => a.localeCompare(b))).toEqual(['db:6432/app db:6432 0', 'invalid-option']);
 });
 

@@ -47,10 +47,11 @@ export function parseAddress(text: string, hasOwnTls = false): StoreAddress {
   if (start === undefined || mayLeakPassword) throw malformedUrl();
   const parameters = new URLSearchParams(query);
   const schema = parameters.get('skein_schema') ?? DEFAULT_SCHEMA;
-  if (!SCHEMA.test(schema))
+  if (!SCHEMA.test(schema)) {
     throw new InvalidOptionError(
       `skein_schema in the store's URL must have 1 to 63 letters, digits, "_" and "-", and start with neither a digit, "-" nor "pg_"`,
     );
+  }
   const servers = hosts.split(',').map((server): ServerAddress => {
     const parsed = URL.parse(`postgres://${server || 'localhost'}${path}`);
     if (parsed === null) throw malformedUrl();

@@ -149,9 +149,10 @@ export class CommitGroup {
     });
     const puts: FinalizedGroup['puts'][number][] = [];
     const deletions: RecordAddress[] = [];
-    for (const { room, table, key, version, value } of this.#writes.values())
+    for (const { room, table, key, version, value } of this.#writes.values()) {
       if (value === null) deletions.push([room, table, Buffer.from(key)]);
       else puts.push([room, table, Buffer.from(key), version, Buffer.from(value)]);
+    }
     const fence: FinalizedGroup['fence'] = [
       id,
       incarnation,
@@ -182,10 +183,12 @@ class EntryRows {
   }
 
   add(header: Uint8Array, body: Uint8Array): void {
-    if (readLedgerKind(header, 0) === LEDGER_KINDS.erasure)
-      for (const index of erasedIndexes(body, this.#range.size))
+    if (readLedgerKind(header, 0) === LEDGER_KINDS.erasure) {
+      for (const index of erasedIndexes(body, this.#range.size)) {
         if (index < this.#first) this.erased.push([index]);
         else this.rows[index - this.#first]![3] = null;
+      }
+    }
     const bodyHash = sha256(body);
     const leaf = ledgerLeafFromHash(header, bodyHash, sha256);
     this.rows.push([this.#range.size, header, bodyHash, body, leaf, concat(...this.#range.append(leaf))]);

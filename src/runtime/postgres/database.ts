@@ -210,8 +210,9 @@ export class Database implements Queryable {
       // Behind some connection poolers, even a single statement needs a transaction to get the right isolation level.
       const isWrapped = isTransaction || session.needsTransaction;
       this.#busy.set(client, performance.now());
-      if (this.#listener !== null)
+      if (this.#listener !== null) {
         await session.listen(this.#listener).catch((error: unknown) => Promise.reject(databaseError(this.name, error)));
+      }
       const condition = isTransaction ? this.precondition() : null; // as of before the transaction's snapshot
       if (isWrapped) await query(session.begin);
       const result = await use({ query });

@@ -40,7 +40,7 @@ export async function postgresErasable(
   async function* pages<Row>(read: (snapshot: Queryable, span: Span) => Promise<Block<Row>>): AsyncGenerator<readonly Row[]> {
     for (let after = WHOLE_LOG.after; after !== WHOLE_LOG.last;) {
       const span = { ...WHOLE_LOG, after };
-      const { rows, last } = await inSnapshot(database, (snapshot) => read(snapshot, span)); // oxlint-disable-line no-await-in-loop -- page by page
+      const { rows, last } = await inSnapshot(database, (snapshot) => read(snapshot, span));
       after = last;
       yield rows;
     }
@@ -52,11 +52,12 @@ export async function postgresErasable(
     records: async (asked) => decryptRecords(cipher, await readRecords(database, host.id, asked)),
     journal: () => pages((snapshot, span) => journalBlock(snapshot, host, span, PAGE_ROWS)),
     async *entries(mayMatch) {
-      for await (const page of pages((snapshot, span) => ledgerBlock(snapshot, host, span, PAGE_ROWS)))
+      for await (const page of pages((snapshot, span) => ledgerBlock(snapshot, host, span, PAGE_ROWS))) {
         yield page.filter(({ body }) => body !== null && mayMatch(asBuffer(body)));
+      }
     },
     async eraseParts(parts) {
-      for (const one of parts) await database.transaction((transaction) => eraseRow(transaction, host, one)); // oxlint-disable-line no-await-in-loop -- one connection
+      for (const one of parts) await database.transaction((transaction) => eraseRow(transaction, host, one));
     },
     unindex: (ids) => postgresSearch(database, host).erase(ids),
     async sweepBlobs(erased, since, user) {

@@ -173,7 +173,7 @@ async function trimWindow(database: Database, { id }: StoredHost, bytesMax: numb
      ) b WHERE total > $2 ORDER BY b.last`,
     [id, bytesMax],
   );
-  for (const { after, last } of excess)
+  for (const { after, last } of excess) {
     await database.query(
       `WITH dropped AS (
          DELETE FROM skein.journal WHERE host = $1 AND class > 0 AND sequence > 0
@@ -184,6 +184,7 @@ async function trimWindow(database: Database, { id }: StoredHost, bytesMax: numb
        ON CONFLICT (host, incarnation, sequence, class) DO UPDATE SET inputs = excluded.inputs`,
       [id, ...after, ...last, last],
     );
+  }
 }
 
 async function lastIndexedPlace(from: Queryable, id: number, log: Log): Promise<Place> {

@@ -165,8 +165,9 @@ export async function* journalIn(transaction: Queryable, host: StoredHost, { aft
     SELECT j.incarnation::float8 AS incarnation, j.sequence::float8 AS sequence, class, inputs, writes FROM skein.journal j
     WHERE host = $1 AND (j.incarnation, j.sequence) > ($2, $3) AND (j.incarnation, j.sequence) <= ($4, $5)
     ORDER BY j.incarnation, j.sequence, class`;
-  for await (const row of streamRows<JournalRow>(transaction, query, [host.id, ...after, ...last]))
+  for await (const row of streamRows<JournalRow>(transaction, query, [host.id, ...after, ...last])) {
     yield await readableRow(transaction, host, row);
+  }
 }
 
 /** Decompresses a stored journal row, resolves its references, and decrypts its inputs. */

@@ -47,8 +47,9 @@ export function storeFingerprint({ incarnation, commit_sequence: sequence, ledge
  * owner of the copied blobs. No process may write to the store during the import. Fails if the host already exists.
  */
 export async function importStore(database: Database, path: string, name: string): Promise<ImportedStore> {
-  if (isEncrypted(dirname(path)))
+  if (isEncrypted(dirname(path))) {
     throw new StoreError('failed', `${path} is encrypted, and its copy would not be: it cannot be moved to a cluster`);
+  }
   const source = new DatabaseSync(path, { readOnly: true, timeout: 5000 });
   try {
     decodeReads(source, path);
@@ -181,8 +182,9 @@ async function copyTable(transaction: Queryable, { id }: StoredHost, { name, col
     bytes = 0;
   }
   await flush();
-  for await (const row of streamRows<object>(transaction, `SELECT ${names} FROM skein.${name} WHERE host = $1`, [id]))
+  for await (const row of streamRows<object>(transaction, `SELECT ${names} FROM skein.${name} WHERE host = $1`, [id])) {
     difference -= hashRow(Object.values(row) as Cell[]);
+  }
   if (difference !== 0n) throw new StoreError('corrupt', `the rows of skein.${name} differ from those that were copied`);
   return count;
 }
@@ -204,8 +206,9 @@ async function copyBlobs(transaction: Queryable, directory: string, owner: strin
     const [, head, tail] = /^([0-9a-f]{2})\/([0-9a-f]{62})(?:\.pruned\.new)?$/.exec(file) ?? [];
     if (head === undefined) continue;
     const content = readFileSync(join(directory, file));
-    if (hash('sha256', content) !== head + tail)
+    if (hash('sha256', content) !== head + tail) {
       throw new StoreError('corrupt', `blob ${join(directory, file)} is corrupt: restore it from a backup`);
+    }
     // No handler is about to commit this blob. So it counts as old, and the next erasure removes it if nothing refers to it.
     const insert = "INSERT INTO skein.blob VALUES ($1, $2, $3, 'epoch') ON CONFLICT DO NOTHING";
     await transaction.query(insert, [owner, head + tail, content]);

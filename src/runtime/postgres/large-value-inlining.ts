@@ -20,14 +20,16 @@ const TABLES = [
 export async function inlineLargeValues(database: Database, fleet: string, signal: AbortSignal): Promise<void> {
   await migrateStore(database);
   const hosts = `SELECT id FROM skein.host h WHERE ${OF_FLEET} AND EXISTS (SELECT FROM skein.large_value v WHERE v.host = h.id)`;
-  for (const { id } of await database.query<{ id: number }>(hosts, [FLEET_REALM, fleet]))
-    for (const { keys, inline } of TABLES)
+  for (const { id } of await database.query<{ id: number }>(hosts, [FLEET_REALM, fleet])) {
+    for (const { keys, inline } of TABLES) {
       await inSnapshot(database, async (snapshot) => {
         for await (const key of streamRows(snapshot, keys, [id])) {
           signal.throwIfAborted();
           await database.transaction((transaction) => inline(transaction, id, Object.values(key)));
         }
       });
+    }
+  }
 }
 
 async function inlineRecord(transaction: Queryable, host: number, key: readonly unknown[]): Promise<void> {

@@ -69,8 +69,9 @@ export function packIds(values: SharedCommit['values']): Buffer {
 export function recompressRow(whole: JournalColumns, storedIds: Uint8Array): JournalColumns {
   if (storedIds.length > 0) {
     const { inputs, writes, values } = shareValues(asBuffer(whole.inputs).toString(), unpackWrites(whole.writes));
-    if ([...values.keys()].every((id) => asBuffer(storedIds).includes(id, 0, 'hex')))
+    if ([...values.keys()].every((id) => asBuffer(storedIds).includes(id, 0, 'hex'))) {
       return { inputs: compressRow({ inputs: Buffer.from(inputs), writes: packWrites(writes) }), writes: packIds(values) };
+    }
   }
   return { inputs: compressRow(whole), writes: Buffer.alloc(0) };
 }

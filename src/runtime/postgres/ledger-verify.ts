@@ -149,10 +149,11 @@ async function checkJournal(
   // The ledger and the journal are read side by side. After `check` has read a commit's digest from the ledger, this feeds it the
   // journal rows up to that commit.
   const checkRowsUpToDigest = async (): Promise<void> => {
-    for (; row.done !== true && check.isDue(row.value); row = await rows.next())
+    for (; row.done !== true && check.isDue(row.value); row = await rows.next()) {
       check.row(
         cipher === null ? row.value : { ...row.value, inputs: Buffer.from(decrypt(asBuffer(row.value.inputs).toString())) },
       );
+    }
   };
   for await (const entry of entriesIn(snapshot, head, entries)) if (check.entry(entry)) await checkRowsUpToDigest();
   check.endLedger();
@@ -162,8 +163,9 @@ async function checkJournal(
   const byKey = `${records} AND (room, "table", key) IN (SELECT * FROM unnest($2::text[], $3::text[], $4::bytea[]))`;
   const keys = [written.map(({ room }) => room), written.map(({ table }) => table), written.map(({ key }) => Buffer.from(key))];
   const [query, values] = after === null ? [records, [head.id]] : [byKey, [head.id, ...keys]];
-  for await (const { key, value, ...record } of streamRows<Omit<StoredWrite, 'key'> & { key: Buffer }>(snapshot, query, values))
+  for await (const { key, value, ...record } of streamRows<Omit<StoredWrite, 'key'> & { key: Buffer }>(snapshot, query, values)) {
     check.record({ ...record, key: key.toString(), value: decrypt(value) });
+  }
   const missingBlobsQuery = `SELECT named FROM unnest($2::text[]) AS named
     WHERE NOT EXISTS (SELECT 1 FROM skein.blob WHERE owner = $1 AND sha256 = named) LIMIT ${FINDINGS_MAX}`;
   for (const { named } of await snapshot.query<{ named: string }>(missingBlobsQuery, [
@@ -222,7 +224,8 @@ export async function verifyBlobs(
       regexp_matches(CASE WHEN "table" = 'dead' THEN replace(value, chr(92) || '"', '"') ELSE value END, $3, 'g') AS named
     WHERE r.host IN (SELECT id FROM skein.host WHERE ${OF_FLEET}) AND strpos(value, $4) > 0
       AND NOT EXISTS (SELECT 1 FROM skein.blob WHERE owner = $2 AND sha256 = named[1]) LIMIT ${FINDINGS_MAX}`;
-  for (const { sha256 } of await snapshot.query<{ sha256: string }>(missing, [FLEET_REALM, fleet, BLOB_REFERENCE, BLOB_FIELD]))
+  for (const { sha256 } of await snapshot.query<{ sha256: string }>(missing, [FLEET_REALM, fleet, BLOB_REFERENCE, BLOB_FIELD])) {
     findings.push(`blob ${sha256} holds the payload of a stored message, but is missing`);
+  }
   return { blobs, unchecked, findings };
 }

@@ -101,8 +101,9 @@ export class Primary {
     if (timeline < this.#timeline) return;
     this.#current = server;
     this.#timeline = timeline;
-    for (const [client, other] of this.#connections)
+    for (const [client, other] of this.#connections) {
       if (other.timeline === null ? other.server !== server : other.timeline < timeline) sever(client);
+    }
   }
 }
 

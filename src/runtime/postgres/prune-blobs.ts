@@ -83,19 +83,21 @@ async function unusedBlobs(snapshot: Queryable, sweep: FleetSweep): Promise<read
   const unused = new Set<string>();
   const kept: string[] = [];
   const all = `SELECT sha256, ${IS_OLD} AS "isOld" FROM skein.blob WHERE owner = $1`;
-  for await (const { sha256, isOld } of streamRows<{ sha256: string; isOld: boolean }>(snapshot, all, ageValues(sweep)))
+  for await (const { sha256, isOld } of streamRows<{ sha256: string; isOld: boolean }>(snapshot, all, ageValues(sweep))) {
     if (isOld) unused.add(sha256);
     else kept.push(sha256);
+  }
   const mark = (text: string): void => {
     signal?.throwIfAborted();
     for (const name of blobNamesIn(text)) if (unused.delete(name)) kept.push(name);
   };
   const hosts = unused.size === 0 ? [] : await readableHeads(snapshot, fleet, keys);
-  for (const host of hosts)
+  for (const host of hosts) {
     for await (const text of referencingTexts(snapshot, host, assume?.get(host.id))) {
       mark(text);
       if (unused.size === 0) return [];
     }
+  }
   for (const name of kept) {
     if (unused.size === 0) break;
     const query = 'SELECT content FROM skein.blob WHERE owner = $1 AND sha256 = $2';
@@ -115,8 +117,9 @@ async function unusedBlobs(snapshot: Queryable, sweep: FleetSweep): Promise<read
 async function* referencingTexts(snapshot: Queryable, host: StoredHost, assume: PruneRecord | undefined): AsyncGenerator<string> {
   const { cipher } = host;
   const records = `SELECT key, ${wholeValueSql('r')} AS value FROM skein.record r WHERE host = $1`;
-  for await (const { key, value } of streamRows<{ key: Buffer; value: string }>(snapshot, records, [host.id]))
+  for await (const { key, value } of streamRows<{ key: Buffer; value: string }>(snapshot, records, [host.id])) {
     yield* [cipher?.decrypt(value) ?? value, key.toString()];
+  }
   // The keys of unfinished work, whose journal rows a pruning keeps.
   const open = assume === undefined ? new Set<string>() : await openKeys(snapshot, host);
   let time = 0;
@@ -128,6 +131,7 @@ async function* referencingTexts(snapshot: Queryable, host: StoredHost, assume: 
   }
   const pruned = new Ranges(assume?.pruned ?? []);
   const bodies = 'SELECT index, body FROM skein.ledger_entry WHERE host = $1 AND body IS NOT NULL';
-  for await (const { index, body } of streamRows<{ index: string; body: Buffer }>(snapshot, bodies, [host.id]))
+  for await (const { index, body } of streamRows<{ index: string; body: Buffer }>(snapshot, bodies, [host.id])) {
     if (!pruned.has(Number(index))) yield asBuffer(decrypted(host, body)).toString('latin1');
+  }
 }

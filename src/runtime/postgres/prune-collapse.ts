@@ -52,8 +52,9 @@ export async function keepCheckpoint(database: Database, host: StoredHost, size:
   if ((await database.query(saved, [host.id, size])).length > 0) return;
   await database.transaction(async (transaction) => {
     await lockHashes(transaction, host);
-    if (await isCollapsed(transaction, host, size))
+    if (await isCollapsed(transaction, host, size)) {
       throw new StoreError('busy', `${ledgerName(host)} was pruned past its checkpoint during the verification: try again`);
+    }
     await transaction.query(`INSERT INTO skein.ledger_saved VALUES ($1, 'user', $2) ON CONFLICT DO NOTHING`, [host.id, size]);
   });
 }

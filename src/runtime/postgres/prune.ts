@@ -87,8 +87,9 @@ export async function planPrune(snapshot: Queryable, host: StoredHost, before: n
     if (entry.index === newest && !isDamaged) pruning.inherit(entry);
   }
   // The scan starts at the ledger index `settled`.
-  for await (const entry of entriesIn(snapshot, host, { ...WHOLE_LOG, after: [0, settled - 1] }))
+  for await (const entry of entriesIn(snapshot, host, { ...WHOLE_LOG, after: [0, settled - 1] })) {
     if (!entry.pruned && !pruning.next(entry, findEntryDefect(entry) !== null)) break;
+  }
   return pruning.finish(journal);
 }
 
@@ -118,14 +119,16 @@ export async function openKeys(snapshot: Queryable, { realm, name, cipher }: Sto
   const keys = new Set<string>();
   const query = `SELECT key, ${wholeValueSql('r')} AS value FROM skein.record r
     WHERE host = ANY (ARRAY(SELECT id FROM skein.host WHERE ${OF_FLEET})) AND room = $3 AND "table" = $4`;
-  for (const [actor, table] of OPEN_TABLES)
+  for (const [actor, table] of OPEN_TABLES) {
     for await (const { key, value } of streamRows<{ key: Buffer; value: string }>(snapshot, query, [
       realm,
       name.split('/')[0],
       actor,
       table,
-    ]))
+    ])) {
       addOpenKeys(table, key.toString(), cipher?.decrypt(value) ?? value, keys);
+    }
+  }
   return keys;
 }
 
@@ -150,9 +153,10 @@ export async function* expiredRows(
     waiting.push(row);
     if (time === undefined) continue;
     if (time >= before) return;
-    for (const one of waiting.splice(0))
+    for (const one of waiting.splice(0)) {
       if (keptRows([one], time, before, open).removed > 0) yield one;
       else onKept?.(one);
+    }
   }
 }
 

@@ -238,8 +238,9 @@ export class PostgresStore implements Store, Ledger, Journal {
     const isOurs = Number(row?.incarnation) === incarnation && row!.holder === holder;
     if (isOurs && Number(row!.commit_sequence) === last) return null;
     if (isOurs && Number(row!.commit_sequence) === first - 1) throw new OutageError(`${this.#name} has moved to another server`);
-    if (!isOurs && Number(row?.incarnation) >= incarnation)
+    if (!isOurs && Number(row?.incarnation) >= incarnation) {
       return new StoreError('failed', `${this.#name} was taken over by another process: this one must stop`);
+    }
     await database.watcher?.onLostCommits(name);
     return new StoreError(
       'corrupt',

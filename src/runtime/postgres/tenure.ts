@@ -56,19 +56,21 @@ export function beginTenure(options: LogicalHost, holder: string): Promise<Tenur
 export async function takeOver(transaction: Queryable, options: LogicalHost, holder: string): Promise<Tenure> {
   const { database, realm, host, name, journal, mayOpen } = options;
   const [setting] = await transaction.query<{ value: string }>("SELECT current_setting('synchronous_commit') AS value");
-  if (setting!.value === 'off')
+  if (setting!.value === 'off') {
     throw new StoreError(
       'failed',
       `PostgreSQL at ${database.name} has synchronous_commit off, so a crash would lose acknowledged work: turn it on for this user`,
     );
+  }
   // The no-op update locks and returns an existing row.
   const [row] = (await transaction.query<HostRow>(
     `INSERT INTO skein.host (realm, host, name, ledger_root) VALUES ($1, $2, $3, $4)
        ON CONFLICT (realm, host) DO UPDATE SET name = skein.host.name RETURNING *`,
     [realm, host, name, Buffer.from(emptyMerkleRoot(sha256))],
   )) as [HostRow];
-  if (!((await mayOpen?.(transaction)) ?? (row.holder === null || row.holder === holder)))
+  if (!((await mayOpen?.(transaction)) ?? (row.holder === null || row.holder === holder))) {
     throw new StoreError('busy', `${realm}/${name} in PostgreSQL at ${database.name} is held by another process`);
+  }
   const { id } = row;
   const incarnation = Number(row.incarnation) + 1;
   const range = await restoreMerkleRange(transaction, row, `${realm}/${name}`);

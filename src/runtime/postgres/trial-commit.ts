@@ -30,8 +30,9 @@ export async function trialCommit(database: Database): Promise<void> {
     group.add({ sequence: 1, writes: [RECORD], entries: [entry] }, undefined);
     await writeGroup(transaction, group.finalize());
     const [stored] = await readRecords(transaction, tenure.id, { ...RECORD, keys: [RECORD.key] });
-    if (stored?.value !== RECORD.value)
+    if (stored?.value !== RECORD.value) {
       throw new StoreError('failed', `PostgreSQL at ${database.name} did not return a test record as it was written`);
+    }
     await transaction.query('ROLLBACK TO SAVEPOINT trial');
   });
 }

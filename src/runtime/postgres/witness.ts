@@ -72,8 +72,9 @@ export async function countLostEntries(
   const lost: Record<string, number> = {};
   for (const head of earlier.size === 0 ? [] : await fleetHeads(from, fleet)) {
     const known = earlier.get(head.name);
-    if (known === undefined || (await consistencyProof(from, head, known, { size: head.length, root: head.root })) !== null)
+    if (known === undefined || (await consistencyProof(from, head, known, { size: head.length, root: head.root })) !== null) {
       continue;
+    }
     if (!(await isCollapsed(from, head, known.size))) lost[head.name] = Math.max(1, known.size - head.length);
   }
   return lost;
@@ -115,11 +116,12 @@ async function witnessLedger(
   const current = { origin: hostLedgerOrigin(head), size: head.length, root: head.root };
   const ledgerExtends = async (earlier: Checkpoint): Promise<boolean> =>
     (await consistencyProof(database, head, earlier, current)) !== null;
-  if (known !== null && !(await ledgerExtends(known)))
+  if (known !== null && !(await ledgerExtends(known))) {
     return (await isCollapsed(database, head, known.size))
       ? `was pruned past the ${known.size} entries that this node has seen, and cannot be compared with them. If the node was ` +
           `away for over ${WITNESS_AWAY_DAYS_MAX} days, delete ${path}; otherwise it may have been rewritten`
       : `does not continue the ${known.size} entries that this node has seen`;
+  }
   let newest: { readonly note: string; readonly checkpoint: Checkpoint } | null = null;
   // Verifies the newest stored checkpoint, unless it has the size that this node has already countersigned.
   if (head.note !== null && parseNote(head.note)?.checkpoint.size !== known?.size) {

@@ -77,8 +77,9 @@ export class RedisRows {
   async read(after: number, limit: number): Promise<RowsPage> {
     const [id, version, ...found] = (await this.#run(READ, [`${after}`, `${limit}`])) as Buffer[];
     const rows: SharedRow[] = [];
-    for (let i = 0; i < found.length; i += 3)
+    for (let i = 0; i < found.length; i += 3) {
       rows.push({ key: String(found[i]), version: Number(String(found[i + 1])), bytes: found[i + 2]! });
+    }
     return { head: { id: String(id), version: Number(String(version)) }, rows };
   }
 

@@ -102,8 +102,9 @@ export class SimActivities implements Activities {
   /** Counts the running activities of this name, excluding orphans and those being cancelled. */
   runningCount(name: string): number {
     let count = 0;
-    for (const { request, orphan, cancelling, outcome } of this.#running.keys())
+    for (const { request, orphan, cancelling, outcome } of this.#running.keys()) {
       if (request.name === name && !orphan && !cancelling && outcome === null) count += 1;
+    }
     return count;
   }
 

@@ -19,11 +19,12 @@ describe('a simulated clock', () => {
         };
         clock.onWake(() => expect(clock.now()).toBeGreaterThanOrEqual(wanted));
         for (const { at, by } of sets) timeline.at(at, () => oscillator.step(by));
-        for (const [n, at] of wakes.entries())
+        for (const [n, at] of wakes.entries()) {
           timeline.at(n * 10_000, () => {
             wanted = clock.now() + at;
             clock.wakeAt(wanted);
           });
+        }
         for (let at = 0; at < 120_000; at += 777) timeline.at(at, look);
         while (timeline.step(Number.MAX_SAFE_INTEGER));
         look();

@@ -217,8 +217,9 @@ export class SimHost {
   /** Handles a failed open. A corrupt disk is restored, as an operator would do. Any unexpected error is a violation. */
   #onOpenFailed(error: Error): void {
     if (error === this.#haltReadError) return this.crash(); // the halt orders could not be read, so restart and try again
-    if (!(error instanceof StoreError && error.code === 'corrupt'))
+    if (!(error instanceof StoreError && error.code === 'corrupt')) {
       return this.#simulation.violation('host-failed', `open: ${error.message}`);
+    }
     this.crash();
     this.store.restore();
   }
@@ -287,8 +288,9 @@ export class SimHost {
 
   #payloadDigest(data: unknown): number {
     const at = this.#simulation.now;
-    if (data !== this.#lastSent.data || at !== this.#lastSent.at)
+    if (data !== this.#lastSent.data || at !== this.#lastSent.at) {
       this.#lastSent = { data, at, digest: hashText(JSON.stringify(data)) };
+    }
     return this.#lastSent.digest;
   }
 

@@ -88,8 +88,9 @@ export class SimDisk {
       else table.set(write.key, write as StoredWrite);
     }
     for (const entry of commit.entries) {
-      if (entry.kind === 'erasure')
+      if (entry.kind === 'erasure') {
         for (const index of erasedIndexes(utf8(entry.body), this.sealed.length)) this.erased.add(index);
+      }
       this.sealed.push({ ...entry, commit: commit.sequence, incarnation });
     }
   }
@@ -136,8 +137,9 @@ export class SimDisk {
     if (this.flipped === null) return true;
     const { sound, spoilt } = this.flipped;
     // The damage no longer matters if the record has been overwritten since.
-    if (this.record(sound.room, sound.table, sound.key) !== spoilt || checksum([spoilt]) === checksum([sound]))
+    if (this.record(sound.room, sound.table, sound.key) !== spoilt || checksum([spoilt]) === checksum([sound])) {
       this.flipped = null;
+    }
     if (this.flipped === null) return true;
     this.found.flipped += 1;
     return false;
@@ -295,8 +297,9 @@ export class SimStore implements Store, Ledger {
 
   commit(commit: Commit, done: (error: StoreError | null, sequence: number) => void): void {
     if (!this.#open) this.#failure ??= new StoreError('failed', `the store of host ${this.#host} is closed: open it`);
-    if (this.#failure === null && commit.sequence !== this.#sequence + 1)
+    if (this.#failure === null && commit.sequence !== this.#sequence + 1) {
       assert(false, `commit ${commit.sequence} of host ${this.#host} follows ${this.#sequence}`);
+    }
     this.#sequence = commit.sequence;
     this.#pending.push({ commit, incarnation: this.#disk.incarnation, done });
     const at = Math.max(this.#lastDurableAt, this.#timeline.now + 1 + this.#random.below(this.#commitDelayMax()));
@@ -354,8 +357,9 @@ export class SimStore implements Store, Ledger {
   /** Completes the oldest pending commit, which either becomes durable or gets an injected failure. */
   #completeOldestCommit(): void {
     const { commit, incarnation, done } = this.#pending.shift()!;
-    if (this.#failure === null && this.#random.chance(this.#commitFailed()))
+    if (this.#failure === null && this.#random.chance(this.#commitFailed())) {
       this.#failure = new StoreError('failed', `commit ${commit.sequence} of host ${this.#host} failed: open the store again`);
+    }
     if (this.#failure === null) {
       this.#disk.apply(commit, incarnation);
       this.#durable = commit.sequence;

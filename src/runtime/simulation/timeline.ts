@@ -112,8 +112,9 @@ export class Timeline {
   }
 
   #post(time: Millis, run: Callback, argument: unknown): number {
-    if (!Number.isSafeInteger(time) || time < this.#now)
+    if (!Number.isSafeInteger(time) || time < this.#now) {
       assert(false, `an event cannot happen at ${time} ms, it is ${this.#now} ms`);
+    }
     let slot = this.#firstFreeSlot;
     if (slot >= 0) {
       this.#firstFreeSlot = this.#next[slot]!;

@@ -26,8 +26,9 @@ beforeEach(async () => {
   await mkdir(join(home, 'bin'), { recursive: true });
   await mkdir(workspace);
   started.length = 0;
-  for (const name of Object.keys(process.env))
+  for (const name of Object.keys(process.env)) {
     if (/^(?:ANTHROPIC|CLAUDE|CODEX|OPENAI|GEMINI|GOOGLE|AWS|XDG|OPENCODE)_/.test(name)) vi.stubEnv(name, undefined);
+  }
 });
 afterEach(() => {
   vi.unstubAllEnvs();
@@ -393,8 +394,9 @@ describe('the command line of a preset', () => {
 describe('variables and folders of a preset', () => {
   test('passes settings, and passes cloud credentials by name only if their provider is selected', async () => {
     const settings = { https_proxy: 'http://127.0.0.1:9', ANTHROPIC_MODEL: 'haiku', AWS_REGION: 'eu-west-1' };
-    for (const [name, value] of Object.entries({ ...settings, AWS_SECRET_ACCESS_KEY: 'dummy', CODEX_HOME: home }))
+    for (const [name, value] of Object.entries({ ...settings, AWS_SECRET_ACCESS_KEY: 'dummy', CODEX_HOME: home })) {
       vi.stubEnv(name, value);
+    }
     const { env } = await launched('claude');
     expect(env).toMatchObject(settings);
     expect(env.AWS_SECRET_ACCESS_KEY).toBeUndefined();

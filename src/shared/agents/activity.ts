@@ -54,8 +54,9 @@ export function agentActivity(dependencies: AgentActivityDependencies): Activity
       // goal's own program, which has `only` set. Nor does the author of a reproduction, who must not learn of a fix from them
       // or pass its tests on.
       const getsMemory = payload.agent.kind !== 'recorded' && payload.agent.only === null && payload.role !== 'reproduction';
-      if (askMemory !== undefined && getsMemory)
+      if (askMemory !== undefined && getsMemory) {
         memory = await openMemoryAccess((request) => askMemory(payload, request), scratch, temp, io.signal);
+      }
       const result =
         payload.agent.kind === 'recorded'
           ? await applyRecording(payload, io, dependencies, join(scratch, 'tmp'))
@@ -80,8 +81,9 @@ async function withSharedPause(
   const pauses = dependencies.pauses?.(run) ?? null;
   if (pauses === null) return start(dependencies);
   const before = pauses.read(agent);
-  if (before !== null && Date.now() < before.until)
+  if (before !== null && Date.now() < before.until) {
     return notStarted({ kind: before.kind, message: before.message, pausedUntil: before.until });
+  }
   // Only an attempt that started after the failure shows that it is over. The other runs need not wait for its end.
   let isProbe = before !== null;
   const endPause = (): void => {
@@ -127,11 +129,13 @@ async function runAgent(
   const firstLaunch = launch(session !== null);
   const { knownLimits } = dependencies;
   const resetsAt = knownLimits === undefined ? null : await knownReset(knownLimits, firstLaunch, Date.now());
-  if (resetsAt !== null)
+  if (resetsAt !== null) {
     return notStarted({ kind: 'usage-limit', message: 'an earlier attempt with this account was refused', resetsAt });
+  }
   let outcome = await runMonitored(firstLaunch, payload, io, dependencies);
-  if (session !== null && preset !== undefined && sessionIsGone(outcome, preset))
+  if (session !== null && preset !== undefined && sessionIsGone(outcome, preset)) {
     outcome = await runMonitored(launch(false), payload, io, dependencies);
+  }
 
   await removeAgentFiles(payload.workspace, before, preset);
   const { result, usage, decisions, looped, over } = outcome;
@@ -144,8 +148,9 @@ async function runAgent(
   // Where a person is watching, an unreachable endpoint is more likely a wrong address, which should fail soon.
   const unreachable = error !== null && dependencies.pauses?.(payload.run) != null ? classifyUnreachable(error) : null;
   const provider = error === null ? null : (classifyWithRemedy(error, payload, firstLaunch.env) ?? unreachable);
-  if (knownLimits !== undefined && provider?.resetsAt !== undefined)
+  if (knownLimits !== undefined && provider?.resetsAt !== undefined) {
     await shareReset(knownLimits, firstLaunch, provider.resetsAt, Date.now());
+  }
   // A command's output is its message.
   const isPlain = agent.usage === 'none';
   const printed = result.stdout.toString('utf8');
@@ -237,8 +242,9 @@ function loginRemedy(
     preset.hiddenLoginRemedy !== undefined &&
     process.platform === 'linux' &&
     preset.keys.every((key) => (env[key] ?? '') === '')
-  )
+  ) {
     return preset.hiddenLoginRemedy;
+  }
   const cloud = selectedCloud(preset, env);
   // The program's own settings can select a cloud too.
   const folders = cloud === null && isCloudLogin === true ? cloudFolders(message) : [cloud?.folder ?? []].flat();

@@ -136,8 +136,9 @@ export function commandVariables(values: CommandValues): Record<string, string> 
 
 /** Expands the placeholders in `argv`. In an `sh -c` script they become references to environment variables. */
 export function expandCommand(argv: readonly string[], values: CommandValues): string[] {
-  if (argv[0] !== 'sh' || argv[1] !== '-c' || argv[2] === undefined)
+  if (argv[0] !== 'sh' || argv[1] !== '-c' || argv[2] === undefined) {
     return argv.map((argument) => fillPlaceholders(argument, values));
+  }
   // The placeholders whose value starts with a dash, so that a program could mistake it for an option.
   const dashed = new Set((['task', 'files', 'prompt'] as const).filter((name) => values[name].startsWith('-')));
   return ['sh', '-c', shellLine(argv[2], dashed), ...argv.slice(3).map((argument) => fillPlaceholders(argument, values))];

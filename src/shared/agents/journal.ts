@@ -38,24 +38,19 @@ export async function followJournal({ folders, pattern, session, reader, onRead,
   let directory: string | null = null;
   let pauseMs = POLL_MS;
   for (let isLast = false; !isLast;) {
-    // oxlint-disable-next-line no-await-in-loop -- one look after another
     isLast = await setTimeout(pauseMs, false, { signal: ended }).catch(() => true);
     const id = session();
     if (id === null || !/^[\w-]{8,64}$/.test(id)) continue;
     const searchedAt = performance.now();
-    // oxlint-disable-next-line no-await-in-loop -- as above
     directory ??= await findJournalDirectory(folders, pattern, id);
     pauseMs = POLL_MS + (directory === null ? (performance.now() - searchedAt) * SEARCH_PAUSE_FACTOR : 0);
     if (directory === null) continue;
-    // oxlint-disable-next-line no-await-in-loop -- as above
     const paths = await Promise.all([directory, join(directory, id), join(directory, id, 'subagents')].map(listJournals));
     let bytes = 0;
     for (const path of paths.flat()) {
-      // oxlint-disable-next-line no-await-in-loop -- as above
       const belongs = followed.has(path) ? null : await belongsToSession(path, id);
       if (belongs !== null) followed.set(path, belongs ? new JournalTail(path, reader()) : null);
       const file = followed.get(path);
-      // oxlint-disable-next-line no-await-in-loop -- as above
       if (file != null) bytes += await file.read();
     }
     if (bytes > 0) onRead();
@@ -67,10 +62,11 @@ export async function followJournal({ folders, pattern, session, reader, onRead,
  * session.
  */
 async function findJournalDirectory(folders: readonly string[], pattern: string, session: string): Promise<string | null> {
-  for (const folder of folders)
-    // oxlint-disable-next-line no-await-in-loop -- the first match wins
-    for await (const path of glob(pattern.replace('{session}', session.slice(0, 8)), { cwd: folder }))
+  for (const folder of folders) {
+    for await (const path of glob(pattern.replace('{session}', session.slice(0, 8)), { cwd: folder })) {
       if (await belongsToSession(join(folder, path), session)) return dirname(join(folder, path));
+    }
+  }
   return null;
 }
 

@@ -182,10 +182,12 @@ export async function prepareLaunch(
   const common = { env, sandbox, account, logins, lockedLogins: state.lockedLogins, loginFolders, journal };
 
   return (isResuming) => {
-    if (agent.kind === 'model')
+    if (agent.kind === 'model') {
       return { ...common, argv: modelAgentCommand(agent.argv), ...modelInput(payload, fullValues.prompt, briefing, env) };
-    if (agent.kind === 'acp')
+    }
+    if (agent.kind === 'acp') {
       return { ...common, argv: acpClientCommand(agent.argv), stdin: serializeAcpJob(payload, fullValues.prompt) };
+    }
     // The user's own command also gets the placeholder values as environment variables. A preset, below, gets them only as
     // arguments.
     if (agent.kind !== 'preset' || preset === undefined) {

@@ -45,7 +45,6 @@ export async function acquireRefreshLock(
   const expiredTokens = (): string[] => files.flatMap(tokensDueForRefresh).filter((token) => !unusedTokens.has(token));
   while (!signal.aborted && expiredTokens().length > 0) {
     if (tryLock(lock)) return holdLock(lock, expiredTokens);
-    // oxlint-disable-next-line no-await-in-loop -- waits for another process
     await sleep(POLL_MS);
   }
   return null;

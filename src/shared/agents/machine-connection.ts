@@ -40,9 +40,9 @@ export class MachineConnection<Outgoing extends object, Incoming extends object>
     streams.readable.on('error', () => this.#fail('the connection closed'));
     streams.writable.write(GREETING);
     this.#heartbeat = setInterval(() => {
-      if (performance.now() - this.#lastReceivedAt > SILENCE_MS && this.#isGreeted)
+      if (performance.now() - this.#lastReceivedAt > SILENCE_MS && this.#isGreeted) {
         this.#fail(`no data was received for ${SILENCE_MS} ms`);
-      else this.#write(PING, EMPTY_BODY);
+      } else this.#write(PING, EMPTY_BODY);
     }, PING_MS);
   }
 
@@ -92,8 +92,9 @@ export class MachineConnection<Outgoing extends object, Incoming extends object>
       this.#bytesNeeded = 8;
       return at + GREETING.length;
     }
-    if (all.length > PREAMBLE_BYTES_MAX)
+    if (all.length > PREAMBLE_BYTES_MAX) {
       this.#fail(`unexpected output instead of a handshake: ${all.subarray(0, 200).toString().trim()}`);
+    }
     this.#bytesNeeded = all.length + 1;
     return 0;
   }

@@ -66,8 +66,9 @@ function usageParser(state: MutableUsage): (line: string) => void {
       state.saidDone = event.ok === true;
       const kind = (['login', 'quota', 'rate-limit'] as const).find((each) => each === object(event.provider)?.kind) ?? null;
       const details = { kind, status: sum(event.status), retryAfterMs: sum(event.retryAfterMs), isOwn: event.isOwn === true };
-      if (!state.saidDone)
+      if (!state.saidDone) {
         recordError(state, event.why, event.isUnreachable === true ? { ...details, isUnreachable: true } : details);
+      }
     }
   };
 }
@@ -84,8 +85,9 @@ function eventTranscriber(sink: Sink): (event: Fields) => void {
     if (event.type === 'text') sink.add({ type: 'message', text: asText(event.text) });
     if (event.type === 'tool') sink.add(toolCall(tool, event.input));
     // The model agent reports a call and its result in one line.
-    if (event.type === 'result' || (event.type === 'tool' && event.ok !== undefined))
+    if (event.type === 'result' || (event.type === 'tool' && event.ok !== undefined)) {
       sink.add({ type: 'tool-result', tool, ok: event.ok === true, text: asText(event.text) });
+    }
     if (event.type === 'denial') sink.add({ type: 'denial', tool, text: asText(event.text) });
     if (event.type === 'note') sink.add({ type: 'stdout', text: asText(event.text) });
     if (event.type === 'retry') sink.add(retryEntry(asText(event.why), event.waitMs));

@@ -97,8 +97,9 @@ function refusalKind(
   if (OUT_OF_MONEY.test(message)) return namesReset ? 'usage-limit' : 'quota';
   if (USAGE_LIMIT.test(message)) return 'usage-limit';
   if (QUOTA.test(message) && retryAfterMs === null && !namesReset && !/per.?minute/i.test(message)) return 'quota';
-  if (isLimited || RATE_LIMIT.test(message) || QUOTA.test(message))
+  if (isLimited || RATE_LIMIT.test(message) || QUOTA.test(message)) {
     return namesReset || (retryAfterMs ?? 0) > SHORT_WAIT_MS_MAX ? 'usage-limit' : 'rate-limit';
+  }
   return LOGIN.test(message) ? 'login' : null;
 }
 

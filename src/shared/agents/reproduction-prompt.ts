@@ -49,8 +49,9 @@ export function reproductionPrompt(
   const instructions = isRevision ? REVISION : isCorrection ? CORRECTION : INSTRUCTIONS;
   const parts = [instructions, ...checksText(checks), `Task ${task.id}: ${taskText(task)}`];
   parts.push(...directoryText(task));
-  if (failure !== '')
+  if (failure !== '') {
     parts.push(isCorrection ? failure : `Your earlier tests are in the files, but were not usable:\n\n${failure}`);
+  }
   if (continues === true) parts.push('An earlier attempt was interrupted. Its tests are in the files: continue from there.');
   return parts.join('\n\n');
 }

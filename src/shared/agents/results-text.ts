@@ -31,8 +31,9 @@ export function resultsText({ results, resultsOmitted }: work.Dependencies, byte
 
 export function resultLines(result: work.TaskResult): string[] {
   const { task, title, commit, checks, checksOmitted, verifiedBy, decisionRecord } = result;
-  if (result.isReverted === true)
+  if (result.isReverted === true) {
     return [`Result of ${task} (commit ${commit.slice(0, 12)}): reverted since, so it no longer holds`];
+  }
   const verdicts = [...checks.map(({ check, status }) => `${check} ${STATUS[status]}`), ...omittedNote(checksOmitted, 'checks')];
   return [
     `Result of ${task} (commit ${commit.slice(0, 12)}): ${title}`,

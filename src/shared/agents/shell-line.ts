@@ -22,8 +22,9 @@ const UNTRUSTED: ReadonlySet<string> = new Set(['task', 'files', 'failure', 'pro
  */
 export function shellLine(line: string, startsWithDash: ReadonlySet<string> = new Set()): string {
   let rewritten = line;
-  for (const { atom, text } of rewrite(splitAtoms(line), startsWithDash, false).toSorted((a, b) => b.atom.index - a.atom.index))
+  for (const { atom, text } of rewrite(splitAtoms(line), startsWithDash, false).toSorted((a, b) => b.atom.index - a.atom.index)) {
     rewritten = rewritten.slice(0, atom.index) + text + rewritten.slice(atom.index + atom.text.length);
+  }
   return rewritten;
 }
 

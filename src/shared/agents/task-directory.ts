@@ -30,10 +30,11 @@ export function enterDirectory(payload: work.AgentPayload): string {
   for (const name of directory.split('/').filter(Boolean)) {
     path = join(path, name);
     const entry = lstatSync(path, { throwIfNoEntry: false });
-    if (name === '..' || entry?.isDirectory() === false)
+    if (name === '..' || entry?.isDirectory() === false) {
       throw new ActivityError(`the directory of task ${payload.task.id}, ${directory}, is a file or a link`, {
         retryable: false,
       });
+    }
     if (entry === undefined) mkdirSync(path);
   }
   return path;
@@ -49,10 +50,11 @@ export function claimsFromStart(payload: work.AgentPayload): string[] {
 /** Returns the prompt paragraphs that describe the task's directory. Returns none for a task at the repository root. */
 export function directoryText({ directory, startedIn }: TaskLocation & work.TaskSpec): string[] {
   const lists = 'File patterns and commands that are listed after this paragraph are relative to the top of the repository.';
-  if (directory !== undefined)
+  if (directory !== undefined) {
     return [
       `The working directory of this task is ${directory}/ in the repository, and paths in the task are relative to it. ${lists}`,
     ];
+  }
   if (startedIn === undefined) return [];
   return [
     `You start at the top of the repository, but the user gave this task from its directory ${startedIn}/. ` +

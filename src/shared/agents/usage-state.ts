@@ -35,8 +35,9 @@ export type MutableUsage = { -readonly [K in keyof Omit<Usage, 'calls'>]: Usage[
 export const MESSAGE_CHARS_MAX = 4096;
 
 export function recordMessage(state: MutableUsage, value: unknown): void {
-  if (typeof value === 'string' && value.trim() !== '')
+  if (typeof value === 'string' && value.trim() !== '') {
     state.said = messageTail(state.decisions.read(value, state.said), MESSAGE_CHARS_MAX);
+  }
 }
 
 export function recordMessageParts(state: MutableUsage, content: unknown): void {
@@ -49,8 +50,9 @@ export function recordModel(state: MutableUsage, value: unknown): void {
 }
 
 export function recordError(state: MutableUsage, message: unknown, details: Omit<AgentError, 'message'> = {}): void {
-  if (typeof message === 'string' && message.trim() !== '')
+  if (typeof message === 'string' && message.trim() !== '') {
     state.error = { message: message.trim().slice(0, MESSAGE_CHARS_MAX), ...details };
+  }
 }
 
 /** Extracts the HTTP status from messages such as "401 {...}" and "[API Error: 401 {...}]". */

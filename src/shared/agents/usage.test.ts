@@ -154,8 +154,9 @@ describe('usage reported by agents', () => {
   });
 
   test('what is not reported is null, never 0', () => {
-    for (const kind of ['none', 'claude-stream-json', 'codex-jsonl', 'gemini-json', 'aider-text'] as const)
+    for (const kind of ['none', 'claude-stream-json', 'codex-jsonl', 'gemini-json', 'aider-text'] as const) {
       expect(readUsage(kind, 'hello\n{"type":"result"}\nTokens: 3k sent, 1k received.\n').cost).toBeNull();
+    }
   });
 
   test("the list of an agent's actions has its tool calls and their arguments, without ids or timestamps", () => {
@@ -193,8 +194,9 @@ describe('usage reported by agents', () => {
     fc.assert(
       fc.property(kind, fc.array(hostile, { maxLength: 8 }), (how, lines) => {
         const usage = readUsage(how, lines.join('\n'));
-        for (const figure of [usage.cost, usage.tokens])
+        for (const figure of [usage.cost, usage.tokens]) {
           expect(figure === null || (Number.isSafeInteger(figure) && figure >= 0)).toBe(true);
+        }
         for (const line of lines) usageReader(how).trajectory(line);
       }),
     );

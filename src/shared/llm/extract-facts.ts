@@ -77,12 +77,13 @@ export async function extractFacts(options: ExtractFactsOptions): Promise<Extrac
   const rejected: { fact: unknown; reason: string }[] = [];
   for (const [i, request] of checked.entries()) {
     if (typeof request === 'string') rejected.push({ fact: listed[i], reason: request });
-    else if (forgotten.some((fact) => repeats(request, fact)))
+    else if (forgotten.some((fact) => repeats(request, fact))) {
       rejected.push({ fact: listed[i], reason: 'the user has asked to forget it' });
-    else if (checked.slice(i + 1).some((later) => typeof later !== 'string' && overrides(later, request)))
+    } else if (checked.slice(i + 1).some((later) => typeof later !== 'string' && overrides(later, request))) {
       rejected.push({ fact: listed[i], reason: 'the conversation gives a later value for its subject' });
-    else if (![...facts, ...(request.replaces === undefined ? known : [])].some(({ text }) => text === request.text))
+    } else if (![...facts, ...(request.replaces === undefined ? known : [])].some(({ text }) => text === request.text)) {
       facts.push(request);
+    }
   }
   return { facts, forget: forget.length === 0 ? null : forgotten.map(({ id }) => id!), rejected };
 }
@@ -121,8 +122,9 @@ function toLearnRequest(fact: unknown, known: readonly KnownFact[], now: number)
   const isPlan = fields['plan'] === true || date > now || PLAN.test(stated);
   const label = date > now ? `Plan for ${since.split('T')[0]}` : 'Plan';
   const text = isPlan && !PLAN.test(stated) ? `${label}: ${stated}` : stated;
-  if (text.length > memory.TEXT_CHARS_MAX)
+  if (text.length > memory.TEXT_CHARS_MAX) {
     return `its text has ${text.length} characters, and the limit is ${memory.TEXT_CHARS_MAX}`;
+  }
   const subject = asText(fields['subject']).toLowerCase();
   const object = asText(fields['value']);
   const hasValue = !isPlan && subject !== '' && object !== '';

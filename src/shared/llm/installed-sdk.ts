@@ -27,12 +27,14 @@ export function installedSdk<T>(name: string, supported: string, entryPoint: str
     const path = locate();
     const { version } = JSON.parse(readFileSync(findPackageJSON(name, import.meta.url)!, 'utf8')) as { version: string };
     const order = compareRelease(version, supported);
-    if (order < 0)
+    if (order < 0) {
       throw new SkeinError('missing-package', `${entryPoint} needs ${name} ${supported}, and found ${version}: ${install}`);
-    if (order > 0)
+    }
+    if (order > 0) {
       process.emitWarning(`${entryPoint} is tested with ${name} ${supported}, and found ${version}`, {
         code: 'skein-untested-sdk',
       });
+    }
     return createRequire(import.meta.url)(path) as T;
   };
   return () => (sdk ??= load());

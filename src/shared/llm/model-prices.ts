@@ -37,8 +37,9 @@ const HOUR_FACTOR = 1.6;
 export function priceCall(call: PricedCall): Cost | null {
   const { tokens, rates, reportedUsd } = call;
   if (rates) return { usd: costAt(rates, tokens), isEstimate: false };
-  if (typeof reportedUsd === 'number' && Number.isFinite(reportedUsd) && reportedUsd >= 0)
+  if (typeof reportedUsd === 'number' && Number.isFinite(reportedUsd) && reportedUsd >= 0) {
     return { usd: reportedUsd, isEstimate: false };
+  }
   const listed = listRates(call, call.isTotal === true ? 0 : tokens.input);
   return listed && { usd: costAt(listed, tokens), isEstimate: true };
 }

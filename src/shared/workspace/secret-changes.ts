@@ -82,15 +82,18 @@ async function takeReproductionWithoutSecrets(
   if (taken === null) return null;
   const { reproduction, ...rest } = taken;
   const violations = taken.violations.filter(({ rule }) => rule === 'secret');
-  for (const { path } of taken.files)
-    for (const name of new Set(masker.find(await readWorkspaceFile(join(payload.workspace, path)))))
+  for (const { path } of taken.files) {
+    for (const name of new Set(masker.find(await readWorkspaceFile(join(payload.workspace, path))))) {
       violations.push({ rule: 'secret', detail: `${path}: contains the value of ${name}; read it from the environment instead` });
-  if (violations.length > 0 || reproduction === undefined)
+    }
+  }
+  if (violations.length > 0 || reproduction === undefined) {
     return {
       ...rest,
       violations: violations.length > 0 ? violations.slice(0, VIOLATIONS_MAX) : taken.violations,
       patch: await io.blobs.put(''),
     };
+  }
   const persist = ({ sha256 }: BlobRef): Promise<BlobRef> => io.blobs.put(pendingBlobs.get(sha256)!);
   return {
     ...taken,

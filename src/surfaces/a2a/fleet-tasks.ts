@@ -66,8 +66,9 @@ export function fleetHandler(sdk: Sdk, client: MessageClient, card: AgentCard): 
    */
   async function send({ message, metadata }: SendMessageRequest, { user }: ServerCallContext): Promise<string> {
     if (!message?.messageId) throw new sdk.RequestMalformedError('message.messageId is required');
-    if (message.taskId)
+    if (message.taskId) {
       throw new sdk.UnsupportedOperationError('a client cannot change or approve a task: cancel it, or send a new one');
+    }
     const [type, data] = parseContent(message, message.metadata?.['skill'] ?? metadata?.['skill']);
     // `token` is the idempotency key, so a client that repeats its `messageId` gets the same task. `trace` passes on the client's
     // tracing headers.
@@ -80,8 +81,9 @@ export function fleetHandler(sdk: Sdk, client: MessageClient, card: AgentCard): 
   function parseContent({ parts }: Message, skill: unknown): readonly [type: string, data: unknown] {
     const all = [...client.contracts];
     const matchingContracts = skill === undefined ? all : all.filter(([id, { type }]) => skill === id || skill === type);
-    if (matchingContracts.length !== 1)
+    if (matchingContracts.length !== 1) {
       throw new sdk.RequestMalformedError(`set metadata.skill to one of: ${all.map(([id]) => id).join(', ')}`);
+    }
     const { type, schema } = matchingContracts[0]![1];
     const content = parts.length === 1 ? parts[0]!.content : undefined;
     const isText = content?.$case === 'text' && (schema as { readonly type?: unknown }).type === 'string';
@@ -123,8 +125,9 @@ export function fleetHandler(sdk: Sdk, client: MessageClient, card: AgentCard): 
         last = JSON.stringify(current);
         const { contextId, status, artifacts, metadata } = toTask(id, current);
         const about = { taskId: id, contextId, metadata };
-        for (const artifact of artifacts)
+        for (const artifact of artifacts) {
           yield { payload: { $case: 'artifactUpdate', value: { ...about, artifact, append: false, lastChunk: true } } };
+        }
         yield { payload: { $case: 'statusUpdate', value: { ...about, status } } };
       }
     } catch (error) {

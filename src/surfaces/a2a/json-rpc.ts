@@ -52,13 +52,15 @@ export function jsonRpcEndpoint(sdk: Sdk, handler: A2ARequestHandler): (http: Ht
 
   return async (http) => {
     const type = http.req.header('content-type') ?? 'application/json';
-    if (!/^application\/json\s*(?:;|$)/i.test(type))
+    if (!/^application\/json\s*(?:;|$)/i.test(type)) {
       return http.json(failed(null, new sdk.ContentTypeNotSupportedError(`the content type "${type}" is not application/json`)));
+    }
     const body = await readBody(http.env.incoming);
     if (body === null) return http.json(refusal(413, `the request body exceeds ${BODY_BYTES_MAX} bytes`), 413);
     const call = parseJsonOrNull(body) as Record<string, unknown> | null;
-    if (call === null || typeof call !== 'object')
+    if (call === null || typeof call !== 'object') {
       return http.json(errorResponse(null, { code: PARSE_ERROR, message: 'the request is not a JSON object' }));
+    }
     const inexact = findInexactNumber(body);
     if (inexact !== null) return http.json(errorResponse(call['id'], { code: INVALID_PARAMS, message: inexact }));
     try {

@@ -121,12 +121,15 @@ export class RunExecutor implements AgentExecutor {
     const metadata = { came: `${timestamp} ${taskId}` };
     await publisher.publish(AgentEvent.task({ id: taskId, contextId, status, artifacts: [], history: [userMessage], metadata }));
     const taskText = messageText(userMessage);
-    if (taskText === '')
+    if (taskText === '') {
       return publisher.status(TaskState.TASK_STATE_REJECTED, 'the message has no text part: describe the task in plain text');
-    if (userMessage.parts.some(({ content }) => content?.$case === 'url' || content?.$case === 'raw'))
+    }
+    if (userMessage.parts.some(({ content }) => content?.$case === 'url' || content?.$case === 'raw')) {
       return publisher.status(TaskState.TASK_STATE_REJECTED, 'file parts are not supported: send their content as text');
-    if (this.#tasks.size >= WAITING_MAX)
+    }
+    if (this.#tasks.size >= WAITING_MAX) {
       return publisher.status(TaskState.TASK_STATE_REJECTED, `the queue is full (${WAITING_MAX} tasks): retry later`);
+    }
     await this.#enqueue(taskId, publisher, () => this.#start(taskId, taskText, publisher));
   }
 
@@ -193,8 +196,9 @@ export class RunExecutor implements AgentExecutor {
       | { readonly schema: 'skein.problem.v1'; readonly what: string }
       | null;
     if (signal.aborted || this.#isEnding) return;
-    if (document === null || document.schema !== 'skein.run-summary.v1')
+    if (document === null || document.schema !== 'skein.run-summary.v1') {
       return publisher.status(TaskState.TASK_STATE_FAILED, document === null ? 'the run exited without a result' : document.what);
+    }
     const diff = document.landed === 0 ? undefined : await readPatch(document);
     const patch = typeof diff === 'string' ? [text(diff, 'text/x-patch', `skein-${document.run}.patch`)] : [];
     const report: Part = {
@@ -359,8 +363,9 @@ function formatProgress({ type, agent, outcome, commit }: RunEvent): string {
 /** The final status text. The client cannot run Skein's commands, so a question or a held change is explained in full. */
 function outcomeText({ run, tasks, exit }: RunSummary): string {
   const asking = tasks.find(({ state }) => state === 'needs-input');
-  if (asking !== undefined)
+  if (asking !== undefined) {
     return `The agent made no change, and asks:\n${asking.lastMessage}\nSend the task again with the answer, or ${asking.next}`;
+  }
   const held = tasks.find(({ state }) => state === 'held');
   if (held === undefined) return exitText(exit.why);
   return [

@@ -38,8 +38,9 @@ export async function startApiServer(
     return { ok: true, value: await serveApi({ ...options, surface: { ...surface, cwd }, hasRuns, cluster, access }) };
   } catch (error) {
     if (command === 'up' && isDiskFull(error, home)) throw error; // the caller waits for space
-    if (error instanceof SkeinError && error.code === 'missing-package')
+    if (error instanceof SkeinError && error.code === 'missing-package') {
       return refuse('missing', error.message, [], `skein help ${command}`);
+    }
     if (error instanceof SkeinError) return usage(error.message, `skein help ${command}`);
     if ((error as NodeJS.ErrnoException).path !== undefined) throw error;
     return refuse('missing', errorMessage(error), [], 'pass another address to --listen');

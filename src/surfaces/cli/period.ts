@@ -14,8 +14,9 @@ export function readPeriod(flags: Parsed, now: number, example: string): Outcome
     if (text === null) continue;
     const age = parseAge(text);
     period[name] = age === null ? parseTime(text) : now - age;
-    if (Number.isNaN(period[name]))
+    if (Number.isNaN(period[name])) {
       return usage(`--${name} takes an age such as 2h, or a time with a zone such as 2026-03-01T09:00Z, not "${text}"`, example);
+    }
   }
   return period.since > period.until ? usage('--since is later than --until', example) : { ok: true, value: period };
 }

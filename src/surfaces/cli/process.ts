@@ -74,11 +74,13 @@ export async function start(openRuns?: OpenRuns): Promise<void> {
   // The long-running `skein watch` restarts itself with allocator settings that use less memory. Skip that for a program that
   // passes its own `openRuns`, because it has already done work that a restart would repeat.
   if (process.argv[2] === 'watch' && openRuns === undefined) (await import('./allocator.ts')).restartWithSmallAllocator();
-  if (Object.keys(process.env).some((name) => /^https?_proxy$/i.test(name)))
+  if (Object.keys(process.env).some((name) => /^https?_proxy$/i.test(name))) {
     (await import('../../platform/proxy.ts')).followProxyVariables();
+  }
   const surface = processSurface(openRuns);
-  if (['run', 'resume', 'up', 'watch'].includes(process.argv[2] ?? ''))
+  if (['run', 'resume', 'up', 'watch'].includes(process.argv[2] ?? '')) {
     (await import('../../platform/heap-growth.ts')).limitYoungGeneration();
+  }
   if (process.argv[2] === 'up') (await import('../../platform/heap-growth.ts')).limitOldGeneration();
   const code = await main(process.argv.slice(2), surface);
   for (const signal of STOP_SIGNALS) process.on(signal, () => process.exit(code));

@@ -66,10 +66,11 @@ export async function createApp(context: ApiContext, options: AppOptions): Promi
     publicUrl: access.guard.publicUrl,
     async admit(http, role) {
       const person = await access.identify(http);
-      if (person === null)
+      if (person === null) {
         throw new ApiError(401, 'unauthenticated', 'the credentials are missing, invalid or expired', {
           next: 'send Authorization: Bearer TOKEN, or open the URL that the server printed',
         });
+      }
       await access.authorize(person, role, http);
       return person;
     },
@@ -88,11 +89,12 @@ export async function createApp(context: ApiContext, options: AppOptions): Promi
     return userTokenOf(http.env.incoming) === null ? next() : userApp.fetch(http.req.raw, http.env);
   });
   access.install(app);
-  for (const route of routes)
+  for (const route of routes) {
     app.on(route.method, API_PREFIX + route.path, async (http) => {
       const person = route.role === 'anyone' ? ANONYMOUS : await point.admit(http, route.role as Role);
       return handleRoute(route, { http, person, signal: point.lifetime(http) }, serving);
     });
+  }
   let document: object | undefined;
   app.get('/openapi.json', (http) =>
     http.json((document ??= buildOpenApi(routes, context.surface.versions.skein, USER_TOKEN_ROUTES))),
@@ -123,10 +125,11 @@ interface Serving extends Pick<AppOptions, 'access' | 'onError' | 'checkResponse
 function createUserApp(serving: Serving): Hono<HttpEnv> {
   const app = new Hono<HttpEnv>();
   const admission = new UserAdmission(serving.context);
-  for (const route of USER_TOKEN_ROUTES)
+  for (const route of USER_TOKEN_ROUTES) {
     app.on(route.method, API_PREFIX + route.path, async (http) =>
       handleRoute(route, { http, ...(await admission.admit(http)) }, serving),
     );
+  }
   app.all('*', () => {
     throw new ApiError(403, 'forbidden', 'a user token cannot be used on this route');
   });
@@ -172,8 +175,9 @@ async function handleRoute(
     const json = JSON.stringify(mask === null ? value : await mask(value));
     const schemaViolations =
       options.checkResponses === true ? violations(withoutExtraFields(route.response), JSON.parse(json)) : [];
-    if (schemaViolations.length > 0)
+    if (schemaViolations.length > 0) {
       throw new Error(`the response of ${route.id} violates its schema: ${schemaViolations.join('; ')}`);
+    }
     return json;
   };
   const problemEvent = (error: unknown, ended: AbortSignal): string =>
@@ -206,8 +210,9 @@ async function handleRoute(
   return stream(
     (async function* () {
       try {
-        for await (const { event, id, data } of result as AsyncIterable<ServerEvent>)
+        for await (const { event, id, data } of result as AsyncIterable<ServerEvent>) {
           yield formatEvent(event, data === undefined ? data : await serialize(data), id);
+        }
       } catch (error) {
         // If the token has ended, the client is still there to be told.
         if (!signal.aborted || signal.reason instanceof ApiError) yield problemEvent(signal.reason ?? error, signal);

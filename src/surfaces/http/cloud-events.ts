@@ -34,8 +34,9 @@ export async function readCloudEvents(http: Http): Promise<readonly CloudEvent[]
   const text = await readBody(http, PAYLOAD_BYTES_MAX);
   if (type === BATCH) return (validated(Batch, parseJson(text), 'the batch') as CloudEvent[]).map(withData);
   if (type === STRUCTURED) return [withData(validated(Event, parseJson(text), 'the event') as CloudEvent)];
-  if (http.req.header('ce-specversion') === undefined)
+  if (http.req.header('ce-specversion') === undefined) {
     throw new ApiError(415, 'unsupported-media-type', `send the attributes as ce- headers, or use ${STRUCTURED} or ${BATCH}`);
+  }
   const attributes = Object.entries(http.req.header()).flatMap(([name, value]) =>
     name.startsWith('ce-') ? [[name.slice(3), percentDecoded(value)]] : [],
   );
@@ -48,8 +49,9 @@ function withData(event: CloudEvent): CloudEvent {
   const { data = {}, data_base64: encoded, datacontenttype } = event;
   if (typeof encoded !== 'string') return { ...event, data };
   const bytes = Buffer.from(encoded, 'base64');
-  if (!isUtf8(bytes))
+  if (!isUtf8(bytes)) {
     throw new ApiError(415, 'unsupported-media-type', `the data of the event ${event.id} is neither JSON nor text`);
+  }
   return { ...event, data: parseEventData(bytes.toString(), mediaType(datacontenttype ?? 'application/json')) };
 }
 

@@ -88,8 +88,9 @@ async function runCommand(
   // `say` passes on a sentence in plain language. With `tightens`, the sentence may stop work but not resume it.
   if (verb === 'say') return toCommandReply(await callMesh(projectRoot, { verb, text: argument, tightens: true }));
   if (verb === 'heal' || verb === 'freeze') return toCommandReply(await callMesh(projectRoot, { verb, target: argument, plan }));
-  if ((verb !== 'halt' && verb !== 'reduce') || !/^(all|run\/\d+)$/.test(argument))
+  if ((verb !== 'halt' && verb !== 'reduce') || !/^(all|run\/\d+)$/.test(argument)) {
     return { ok: false, says: [`the console does not support "${verb}"`], next: 'skein help' };
+  }
   const request = {
     scope: haltScope(argument),
     level: verb === 'halt' ? 'HALTED' : 'REDUCING',

@@ -88,10 +88,12 @@ export function openContext({
     },
     fleet: (name) => deployments.running(name),
     async command<T>(person: Person, args: readonly string[], stdin = '') {
-      if (args.some((arg) => arg.includes('\0') || arg.length > 30_000))
+      if (args.some((arg) => arg.includes('\0') || arg.length > 30_000)) {
         throw new ApiError(422, 'invalid-request', 'a value contains a NUL character or is longer than 30,000 characters');
-      if (runningCommands >= COMMANDS_MAX)
+      }
+      if (runningCommands >= COMMANDS_MAX) {
         throw new ApiError(503, 'overloaded', `${COMMANDS_MAX} actions are in progress already`);
+      }
       runningCommands += 1;
       try {
         const text = await calls.start(args, undefined, stdin, { ...env, SKEIN_ON_BEHALF_OF: person.name }).document;

@@ -69,8 +69,9 @@ const STATUS_OF_CODE: ReadonlyMap<string, number> = new Map(
 export function toProblemDetails(error: unknown, report: (error: unknown) => void): ProblemDetails {
   if (error instanceof ApiError) return error.problem;
   if (error instanceof ProblemError) return problemToApiError(error.problem).problem;
-  if (error instanceof SkeinError)
+  if (error instanceof SkeinError) {
     return new ApiError(STATUS_OF_CODE.get(error.code) ?? (error.retryable ? 503 : 409), error.code, error.message).problem;
+  }
   report(error);
   return new ApiError(500, 'internal', "the request failed unexpectedly; the server's standard error has the cause").problem;
 }

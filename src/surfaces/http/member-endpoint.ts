@@ -120,8 +120,9 @@ export class MemberEndpoint {
   }
 
   #refusal(request: IncomingMessage): readonly [status: number, error: string] | null {
-    if (this.#access.guard.publicUrl === null && !isLoopback(request.socket.remoteAddress ?? ''))
+    if (this.#access.guard.publicUrl === null && !isLoopback(request.socket.remoteAddress ?? '')) {
       return [403, 'this server does not answer other machines in plain HTTP'];
+    }
     const isFull = this.#sockets.size - this.#waiting.size >= CONNECTIONS_MAX;
     return this.#isClosed || isFull ? [503, 'this server takes no more members now'] : null;
   }
@@ -190,22 +191,25 @@ class Relay {
    */
   #admit(home: string, data: Buffer): void {
     const line = parseJsonOrNull(data.toString());
-    if (!isPlainObject(line) || line['type'] !== 'admit' || (line['token'] ?? line['keys']) === undefined)
+    if (!isPlainObject(line) || line['type'] !== 'admit' || (line['token'] ?? line['keys']) === undefined) {
       return this.#refuse('invalid-line', 'the first message must be {"type":"admit","token":"..."}');
+    }
     const { token, keys = [] } = line;
-    if (!Array.isArray(keys) || keys.length > KEYS_MAX || !keys.every((key) => typeof key === 'string' && key !== ''))
+    if (!Array.isArray(keys) || keys.length > KEYS_MAX || !keys.every((key) => typeof key === 'string' && key !== '')) {
       return this.#refuse('invalid-line', `"keys" must be a list of at most ${KEYS_MAX} public keys`);
+    }
     let name = typeof token === 'string' ? fleetOfMemberToken(token) : null;
     if (name === null && token !== undefined) return this.#refuse('unauthenticated', 'the token is not a member token');
     const refuse = (): void => this.#refuse('unavailable', `the fleet ${name ?? 'of this key'} is not running on this node`);
     let fleet: Socket;
     try {
       const names = name === null ? listMemberFleets(home) : [name];
-      if (names.length > 1)
+      if (names.length > 1) {
         return this.#refuse(
           'unauthenticated',
           'this server has several fleets: pass the token, which names one even if it has expired',
         );
+      }
       name = names[0] ?? null;
       if (name === null) return refuse();
       fleet = this.#fleet = connect(findMemberSocket(home, name));
@@ -238,8 +242,9 @@ class Relay {
   #limitUnread(): void {
     const client = this.#client;
     if (client.bufferedAmount > UNREAD_BYTES_MAX) return client.terminate();
-    if (client.bufferedAmount > UNREAD_BYTES && this.#state !== 'closed')
+    if (client.bufferedAmount > UNREAD_BYTES && this.#state !== 'closed') {
       return void (this.#unreadTimer ??= setTimeout(() => client.terminate(), UNREAD_MS));
+    }
     clearTimeout(this.#unreadTimer);
     this.#unreadTimer = undefined;
   }

@@ -17,10 +17,11 @@ export class NamedSchemas {
   refer(given: object, name?: string): object {
     const { patternProperties, default: fallback, ...schema } = given as Schema;
     // Move a `default` into the description, because client generators make such a property required, even in a request.
-    if (fallback !== undefined)
+    if (fallback !== undefined) {
       schema['description'] = [schema['description'], `Default: ${JSON.stringify(fallback)}`]
         .filter((part) => typeof part === 'string')
         .join('. ');
+    }
     const patterns = Object.entries(patternProperties ?? {});
     // TypeBox writes a record as a pattern that every key matches, which most generators ignore.
     if (patterns.length === 1 && patterns[0]![0] === '^.*$') schema['additionalProperties'] = patterns[0]![1];
@@ -28,10 +29,11 @@ export class NamedSchemas {
     // Convert the nested schemas in the same way.
     for (const [keyword, value] of Object.entries(schema)) {
       if (typeof value !== 'object' || value === null) continue;
-      if (keyword === 'properties' || keyword === 'patternProperties')
+      if (keyword === 'properties' || keyword === 'patternProperties') {
         schema[keyword] = Object.fromEntries(Object.entries(value).map(([key, part]) => [key, this.refer(part)]));
-      else if (['items', 'prefixItems', 'additionalProperties', 'anyOf', 'oneOf', 'allOf'].includes(keyword))
+      } else if (['items', 'prefixItems', 'additionalProperties', 'anyOf', 'oneOf', 'allOf'].includes(keyword)) {
         schema[keyword] = Array.isArray(value) ? value.map((part) => this.refer(part)) : this.refer(value);
+      }
     }
     if (Array.isArray(schema['items'])) {
       // Rewrite a tuple in the form of JSON Schema 2020-12.

@@ -12,12 +12,13 @@ const USER_TOKEN = "A token from `createUserToken`. It reaches one user's messag
 export function buildOpenApi(routes: readonly Route[], version: string, userRoutes: readonly Route[] = []): object {
   const paths: Record<string, Record<string, object>> = {};
   const schemas = new NamedSchemas();
-  for (const route of [...routes, ...userRoutes.filter(({ id }) => !routes.some((one) => one.id === id))])
+  for (const route of [...routes, ...userRoutes.filter(({ id }) => !routes.some((one) => one.id === id))]) {
     (paths[API_PREFIX + route.path.replaceAll(/:(\w+)/g, '{$1}')] ??= {})[route.method.toLowerCase()] = describeOperation(
       route,
       schemas,
       userRoutes.some(({ id }) => id === route.id),
     );
+  }
   const problem = { 'application/problem+json': { schema: schemas.refer(ProblemDetails, 'Problem') } };
   return {
     openapi: '3.1.0',

@@ -38,8 +38,9 @@ export function readQuery(http: Http, schema: TObject | undefined): unknown {
   const fields: Readonly<Record<string, Shape>> = schema?.properties ?? {};
   const entries = Object.entries(http.req.queries()).map(([name, values = []]) => {
     const field = Object.hasOwn(fields, name) ? fields[name]! : null;
-    if (field === null)
+    if (field === null) {
       throw new ApiError(400, 'invalid-request', `unknown parameter "${name}"${hint(name, Object.keys(fields))}`);
+    }
     if (field.type === 'array') return [name, values.map((text) => coerce(field.items, text))];
     if (values.length > 1) throw new ApiError(400, 'invalid-request', `the parameter ${name} is given twice`);
     return [name, coerce(field, values[0] ?? '')];
@@ -89,8 +90,9 @@ async function receiveBody(http: Http, bytesMax: number): Promise<string> {
 
 export async function readJson(http: Http, schema: TSchema, bytesMax?: number): Promise<unknown> {
   const text = await readBody(http, bytesMax);
-  if (text !== '' && mediaType(http.req.header('content-type')) !== 'application/json')
+  if (text !== '' && mediaType(http.req.header('content-type')) !== 'application/json') {
     throw new ApiError(415, 'unsupported-media-type', 'send the body with Content-Type: application/json');
+  }
   return validated(schema, text === '' ? {} : parseJson(text), 'the request body', 422);
 }
 

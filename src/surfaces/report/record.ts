@@ -94,9 +94,11 @@ async function recordAttempts(recorder: Recorder, { run: { spec }, tasks }: RunV
     );
     for (const { path } of files) await recorder.getAll(`${ATTEMPT}/diff`, params, { path, cumulative }, charsMax);
   }
-  for (const { params } of attempts)
-    for (const reviewer of spec.reviewer === undefined ? [false] : [false, true])
+  for (const { params } of attempts) {
+    for (const reviewer of spec.reviewer === undefined ? [false] : [false, true]) {
       await recorder.getAll(`${ATTEMPT}/transcript`, params, { reviewer }, charsMax);
+    }
+  }
 }
 
 class Recorder {

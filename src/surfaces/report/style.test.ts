@@ -76,13 +76,17 @@ function contrast(a: string, b: string): number {
 const STATES = ['ready', 'transit', 'conflict', 'open', 'frozen', 'lost'];
 
 describe('colours of the report', () => {
-  for (const theme of THEMES)
-    for (const [kind, eyes] of Object.entries(EYES))
+  for (const theme of THEMES) {
+    for (const [kind, eyes] of Object.entries(EYES)) {
       test(`all states are distinguishable with ${kind} vision in the ${theme} theme`, () => {
-        for (const [i, a] of STATES.entries())
-          for (const b of STATES.slice(i + 1))
+        for (const [i, a] of STATES.entries()) {
+          for (const b of STATES.slice(i + 1)) {
             expect(distance(token(a, theme), token(b, theme), eyes), `${a} and ${b}`).toBeGreaterThan(9);
+          }
+        }
       });
+    }
+  }
 
   test('the check catches two colours that look the same with deuteranopia', () => {
     expect(distance('#b3200f', '#7d5a00', EYES.normal!)).toBeGreaterThan(9);
@@ -95,8 +99,9 @@ describe('colours of the report', () => {
         const ratio = contrast(token(text, theme), token(ground, theme));
         expect(ratio, `${text} on ${ground}, ${theme}`).toBeGreaterThanOrEqual(4.5);
       };
-      for (const ground of ['bg', 'panel', 'raise'])
+      for (const ground of ['bg', 'panel', 'raise']) {
         for (const text of ['ink', 'ink2', 'ink3', 'ready-ink', 'transit-ink', 'conflict-ink', 'open-ink']) on(text, ground);
+      }
       for (const ground of ['old', 'old-word', 'new', 'new-word']) on('ink', ground);
       for (const [text, ground] of [
         ['ink2', 'old'],
@@ -108,11 +113,13 @@ describe('colours of the report', () => {
         ['on-transit', 'transit'],
         ['ink', 'lost'],
         ['ink', 'ghost'],
-      ] as const)
+      ] as const) {
         on(text, ground);
+      }
       // What is lost recedes on purpose.
-      for (const fill of STATES.filter((state) => state !== 'lost'))
+      for (const fill of STATES.filter((state) => state !== 'lost')) {
         expect(contrast(token(fill, theme), token('bg', theme)), `${fill}, ${theme}`).toBeGreaterThanOrEqual(3);
+      }
     }
   });
 

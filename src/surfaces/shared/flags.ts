@@ -362,24 +362,28 @@ export function parseFlags(command: string, args: readonly string[], flags: Flag
     if (flag === undefined) {
       const word = args[token.index]!;
       // A negative number was probably meant as an argument.
-      if (argumentsMax > 0 && /^-\.?\d/.test(word))
+      if (argumentsMax > 0 && /^-\.?\d/.test(word)) {
         return usage(
           `skein ${command} has no flag ${word}; to pass it as an argument, put it last, after --`,
           `skein help ${command}`,
         );
+      }
       const [needed = '', advice] = EQUIVALENTS.get(token.name) ?? [];
       const suggestion = Object.hasOwn(known, needed)
         ? `; ${advice}`
         : hint(token.name, Object.keys(known)).replace('did you mean ', 'did you mean --');
       return usage(`skein ${command} has no flag ${token.rawName}${suggestion}`, `skein help ${command}`);
     }
-    if (flag.type === 'boolean' && token.value !== undefined)
+    if (flag.type === 'boolean' && token.value !== undefined) {
       return usage(`${token.rawName} takes no value, but has "${token.value}"`, `skein help ${command}`);
-    if (flag.type === 'string' && (token.value === undefined || token.value === ''))
+    }
+    if (flag.type === 'string' && (token.value === undefined || token.value === '')) {
       return usage(`${token.rawName} needs a value: ${token.rawName} ${flag.value}`, `skein help ${command}`);
+    }
     // Catches a forgotten value, as in `--agent --json`, where `--json` would otherwise become the agent's name.
-    if (flag.type === 'string' && token.inlineValue === false && /^--?[a-z]/.test(token.value ?? ''))
+    if (flag.type === 'string' && token.inlineValue === false && /^--?[a-z]/.test(token.value ?? '')) {
       return usage(`${token.rawName} needs a value before ${token.value}`, `--${token.name}=${token.value} if that is the value`);
+    }
     if (flag.multiple !== true && seen.has(token.name)) return usage(`${token.rawName} is given twice`, 'remove one of them');
     seen.add(token.name);
   }
@@ -439,10 +443,11 @@ function declaredType({ accepts, acceptsIn = {} }: Flag, firstArgument: string |
 /** Checks `required`, `needs` and `excludes` of one flag. */
 function checkRelations(command: string, name: string, flags: Flags, given: ReadonlyMap<string, unknown>): Outcome<null> {
   const { required, needs = [], excludes } = flags[name]!;
-  if (!given.has(name))
+  if (!given.has(name)) {
     return required === undefined
       ? { ok: true, value: null }
       : usage(`skein ${command} requires --${name} with ${required.what}`, required.example);
+  }
   const missing = needs.filter((other) => !given.has(other));
   if (missing.length > 0) {
     const additions = missing.map((other) => `--${other} ${flags[other]!.accepts?.example ?? flags[other]!.value ?? ''}`.trim());

@@ -57,11 +57,12 @@ export async function namedTasks(runs: Runs, words: readonly string[], search: T
   if (unknown === undefined) return { ok: true, value: { run: run.value, view, ids, isRunNamed } };
   const elsewhere = isRunNamed ? null : await newestRunWithTask(runs, unknown);
   if (elsewhere?.ok === false) return elsewhere;
-  if (elsewhere !== null && elsewhere.value !== null)
+  if (elsewhere !== null && elsewhere.value !== null) {
     return usage(
       `the tasks ${ids[0]} and ${unknown} belong to different runs`,
       `give the command only ${ids.filter((id) => all.includes(id)).join(' ')}, and then repeat it with the rest`,
     );
+  }
   return usage(
     `run ${run.value} has no task ${unknown}${hint(unknown, all)}`,
     isRunNamed ? `skein review ${run.value}` : 'skein review',

@@ -58,8 +58,9 @@ export async function readReview(
   const runs = deployment.kind === 'directory' ? await deployment.runs() : null;
   // The result has only messages in three cases: the deployment is a cluster, the user asked for particular messages, or there is
   // a flow but no run.
-  if (runs === null || (messages !== null && (words.length > 0 || (await runs.list()).length === 0)))
+  if (runs === null || (messages !== null && (words.length > 0 || (await runs.list()).length === 0))) {
     return { run: null, shown: [], tasks: [], inbox: [], unreadableRuns: [], named: words.length > 0, messages };
+  }
   const found = unwrap(await namedTasks(runs, words, { ...(ask && { ask }) }));
   const { run, view, ids } = found;
   const records = ids.length === 0 ? await heldRecords(runs, view) : namedRecords(found);

@@ -138,28 +138,35 @@ export function exitStatus(view: RunView, context: Pick<SummaryContext, 'failOnO
       'If a task is meant to repair a check, add (repairs: CHECK) to it; --allow unusable-check runs without that check.';
     return { code: hasAttempts ? 1 : 4, why: `${what}. ${run.detail} ${remedies}` };
   }
-  if (run.reason === 'baseline-failed')
+  if (run.reason === 'baseline-failed') {
     return { code: 4, why: withDetail(run, 'the checks could not run on the starting commit') };
+  }
   if (context.interrupted) return { code: 1, why: `the run's process died; continue with skein resume ${run.spec.run}` };
-  if (run.phase === 'stopped' && (run.reason === 'budget' || run.reason === 'time'))
+  if (run.phase === 'stopped' && (run.reason === 'budget' || run.reason === 'time')) {
     return { code: 3, why: run.reason === 'budget' ? costLimitText(view) : timeLimitText(run) };
-  if (run.phase === 'stopped' && run.reason === 'limit')
+  }
+  if (run.phase === 'stopped' && run.reason === 'limit') {
     return { code: 3, why: withDetail(run, `stopped by a limit${run.baseline === null ? ' during the baseline checks' : ''}`) };
-  if (run.phase === 'stopped' && run.reason === 'agent-failing')
+  }
+  if (run.phase === 'stopped' && run.reason === 'agent-failing') {
     return { code: 4, why: `${withDetail(run, 'stopped')}; fix the agent, then run skein resume ${run.spec.run}` };
+  }
   if (run.phase === 'stopped' && run.reason === 'quota') return { code: 3, why: quotaText(view) };
-  if (run.phase === 'stopped' && run.reason === 'login')
+  if (run.phase === 'stopped' && run.reason === 'login') {
     return { code: 4, why: `${run.detail}; log in or set the key, then run skein resume ${run.spec.run}` };
+  }
   if (run.phase !== 'finished' && run.phase !== 'stopped') return { code: 1, why: 'still running' };
   // When the user kills a run, its detail is empty or "asked to stop at once". Any other detail means that it was killed by a
   // halt that has since been lifted, or because the halt record was unreadable.
-  if (run.phase === 'stopped' && run.reason === 'killed' && !['', 'asked to stop at once'].includes(run.detail))
+  if (run.phase === 'stopped' && run.reason === 'killed' && !['', 'asked to stop at once'].includes(run.detail)) {
     return { code: 3, why: `${withDetail(run, 'stopped')}; continue with skein resume ${run.spec.run}` };
-  if (run.phase === 'stopped' && run.reason === 'landing-refused')
+  }
+  if (run.phase === 'stopped' && run.reason === 'landing-refused') {
     return {
       code: 1,
       why: `${withDetail(run, 'nothing more could be committed')}; resolve that, then run skein resume ${run.spec.run}`,
     };
+  }
   const held = tasks.filter(({ state }) => state === 'held').map(({ spec, follows }) => follows ?? spec.id);
   const asking = tasks.filter(({ state }) => state === 'needs-input');
   if (held.length + asking.length > 0) {
@@ -177,23 +184,27 @@ export function exitStatus(view: RunView, context: Pick<SummaryContext, 'failOnO
   }
   // An attempt's `over` is the resource limit that ended it. Exit with 3 if such limits explain every unfinished task.
   const limited = unfinished.filter((task) => task.state === 'open' && task.attempts.at(-1)?.over !== undefined);
-  if (limited.length > 0 && unfinished.every((task) => limited.includes(task) || task.state === 'blocked'))
+  if (limited.length > 0 && unfinished.every((task) => limited.includes(task) || task.state === 'blocked')) {
     return { code: 3, why: `stopped by a limit: ${limited[0]!.detail}` };
+  }
   if (unfinished.length > 0) return { code: 1, why: notDoneText(unfinished) };
-  if (run.phase === 'stopped')
+  if (run.phase === 'stopped') {
     return { code: 1, why: withDetail(run, `stopped (${stopReasonText(run.reason)}) before it finished`) };
+  }
   const failsOnOpen = run.spec.failOn === undefined ? context.failOnOpen : run.spec.failOn === 'open';
   const leftOpen = failsOnOpen ? failOnOpenText(view) : null;
   if (leftOpen !== null) return { code: 1, why: leftOpen };
   const skipped = run.spec.skipped?.length ?? 0;
-  if (tasks.some((task) => task.spec.given))
+  if (tasks.some((task) => task.spec.given)) {
     return { code: 0, why: skipped === 0 ? 'all tasks landed' : `all remaining tasks landed; ${skipped} skipped` };
+  }
   const isAnyReady = run.spec.skipped?.some(({ reason }) => reason === 'ready') === true;
-  if (tasks.length === 0 && skipped > 0)
+  if (tasks.length === 0 && skipped > 0) {
     return {
       code: 0,
       why: `nothing to do: every task was skipped, because it ${isAnyReady ? 'is ready, ' : ''}has already landed or is in a pull request`,
     };
+  }
   if (tasks.length > 0) {
     const landed = tasks.filter((task) => task.state === 'landed').length;
     const found = `${tasks.length} ${tasks.length === 1 ? 'task was' : 'tasks were'} found`;

@@ -13,8 +13,9 @@ describe('a terminal', () => {
   test('has no colour with NO_COLOR, without a terminal, or when it is dumb', () => {
     expect(style().paint('alarm', 'x')).toBe('\u001b[38;5;202mx\u001b[0m');
     expect(style({}, { colors: 4 }).paint('conflict', 'x')).toBe('\u001b[35mx\u001b[0m');
-    for (const plain of [style({ NO_COLOR: '1' }), style({ TERM: 'dumb' }), style({}, { isTTY: false, colors: 1 })])
+    for (const plain of [style({ NO_COLOR: '1' }), style({ TERM: 'dumb' }), style({}, { isTTY: false, colors: 1 })]) {
       expect(plain.paint('alarm', 'x')).toBe('x');
+    }
     expect(style({ NO_COLOR: '' }).paint('strong', 'x')).not.toBe('x');
   });
 
@@ -66,8 +67,9 @@ describe('a terminal', () => {
     fc.assert(
       fc.property(fc.array(word, { minLength: 1, maxLength: 5 }), fc.constantFrom(60, 80, 120), (titles, width) => {
         const rows = titles.map((title) => [{ text: '+' }, { text: 'T1' }, { text: title }, { text: '1 file' }]);
-        for (const line of table({ ...style({ NO_COLOR: '1' }), width }, rows, [2]))
+        for (const line of table({ ...style({ NO_COLOR: '1' }), width }, rows, [2])) {
           expect(displayWidth(line)).toBeLessThanOrEqual(width);
+        }
       }),
     );
     expect(clip(style(), 'speed up the lexer', 10)).toBe('speed up …');

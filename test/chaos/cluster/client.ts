@@ -17,20 +17,22 @@ async function send(ticket) {
   history.add('sent', ticket);
   const { message } = await deliver(client);
   if (uses.includes('resend')) await deliver(other);
-  if (uses.includes('signal'))
+  if (uses.includes('signal')) {
     for (const reply of [`${id} first`, `${id} second`]) {
       await other.signal(message, 'reply', reply);
       history.add('signalled', { id, reply });
     }
+  }
 }
 
 const orders = {
   tickets(tickets) {
-    for (const ticket of tickets)
+    for (const ticket of tickets) {
       queues.set(
         ticket.key,
         Promise.resolve(queues.get(ticket.key)).then(() => send(ticket)),
       );
+    }
   },
   probe: (keys) => Promise.all(keys.map((key) => prober.call(Probe, { key }))),
   tripwire: (wire) => prober.send(Tripwire, wire, wire.id),

@@ -78,8 +78,9 @@ export class Network {
   async #namespace(name) {
     const number = (this.#machines += 1);
     const holder = this.#start('unshare', ['--net', 'sh', '-c', 'echo && exec cat'], {}, 'SIGKILL');
-    if (!(await Promise.race([once(holder.stdout, 'data'), holder.ended.then(() => null)])))
+    if (!(await Promise.race([once(holder.stdout, 'data'), holder.ended.then(() => null)]))) {
       throw new Error('a network namespace could not be created');
+    }
     // RFC 5737 reserves these addresses for examples.
     return { name, pid: holder.pid, address: `192.0.2.${number}`, mac: `02:00:00:00:00:${`${number}`.padStart(2, '0')}` };
   }

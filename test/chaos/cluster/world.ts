@@ -143,14 +143,16 @@ export class World {
   #spawn(name, machine, argv, options = {}) {
     const child = this.network.spawn(machine, argv, { cwd: this.directory, env: this.#environment(name), ...options });
     child.output = '';
-    for (const stream of [child.stdout, child.stderr])
+    for (const stream of [child.stdout, child.stderr]) {
       stream.on('data', (data) => {
         child.output += data;
         appendFileSync(join(this.directory, `${name}.log`), data);
       });
+    }
     void child.ended.then((code) => {
-      if (!child.isStopping)
+      if (!child.isStopping) {
         this.#failure ??= `${name} ended by itself, with ${code ?? child.signalCode}: ${child.output.slice(-1000)}`;
+      }
     });
     return child;
   }

@@ -181,8 +181,9 @@ describe.skipIf(!hasCluster)('with PostgreSQL and NATS, the security of a cluste
       const { database } = await cluster.link();
       const data = encrypt === 'all' ? null : { note: NOTE, padding: 'fail', card: expect.stringMatching(/^sealed\./) };
       expect(await database.query('SELECT data FROM skein.dead_letters')).toEqual([{ data }]);
-      for (const view of ['messages', 'costs', 'ledger'])
+      for (const view of ['messages', 'costs', 'ledger']) {
         expect(JSON.stringify(await database.query(`SELECT * FROM skein.${view}`))).not.toContain(CARD);
+      }
       expect((await database.query('SELECT 1 FROM skein.memory_row')).length).toBeGreaterThan(0);
       expect((await dumpHas(cluster))(CARD)).toBe(false);
       await skein('prune', '--older-than', '1s');

@@ -225,8 +225,9 @@ describe('a retried dead letter', () => {
       fails = false;
       gate.verdict = () => (closed === 'gate' ? 'deny' : 'allow');
       bad = closed === 'verify' && !out;
-      if (closed === 'halt')
+      if (closed === 'halt') {
         register.append({ scope: 'global', epoch: 1, state: 'HALTED', by: 'x', reason: '', at: 1 }, () => {});
+      }
       if (closed === 'contract') gate.verdict = () => ({ nothing: 'of it' });
       world.pass(50);
       bad = false;
@@ -381,8 +382,9 @@ describe('a halt', () => {
           expect(stopped(heard, start.at), `${start.key} started after its host had heard of a halt, seed ${seed}`).toBe(false);
           // Cut off, it may go on for one lease; else the lease tells it that it missed something at the next renewal.
           const resumedSince = durableAt.some(({ at, state }) => state === 'RUNNING' && at > start.at - 3000);
-          if (!resumedSince)
+          if (!resumedSince) {
             expect(stopped(durableAt, start.at - 2500), `${start.key} started long after a halt, seed ${seed}`).toBe(false);
+          }
         }
       }
       started += a.started.length;

@@ -87,8 +87,9 @@ describe('idempotency keys', () => {
   it('from store layout 3 still deduplicate after migration, including those without a sender', () => {
     const { world, a, order, pay, seen, restart } = start();
     const until = world.now + HOUR;
-    for (const n of range(1500))
+    for (const n of range(1500)) {
       storeLegacy(a, n, { key: messageIdentityKey(Order, order(n)), until, result: `{"took":${-n - 1}}` });
+    }
     storeLegacy(a, 1500, { key: 'invoice-1500', until });
     storeLegacy(a, 1501, { key: messageIdentityKey(Order, order(1501)), until: world.now });
     restart();

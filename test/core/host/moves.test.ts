@@ -94,8 +94,9 @@ function run(seed: number, lost: number, crash: number, forgets: boolean): numbe
     if ((moves += 1) < 12) move(from, to, () => onward(to, from));
   };
   move(null, a, () => onward(a, b));
-  for (let n = 0; n < MESSAGES; n++)
+  for (let n = 0; n < MESSAGES; n++) {
     world.after(n * 300, () => told(c, Loose, { to: A, account: `order/${n % 3}`, n }, () => {}));
+  }
   world.pass(40_000);
   world.loss = { lost: 0, doubled: 0, delayMax: 1, crash: 0 };
   world.pass(400_000);
@@ -108,8 +109,9 @@ function run(seed: number, lost: number, crash: number, forgets: boolean): numbe
   );
   const done = [...a.handled, ...b.handled].flatMap((id) => orders.get(id)?.data.n ?? []);
   const dead = c.letters().map(({ bytes }) => (JSON.parse(bytes!) as Envelope<{ n: number }>).data.n);
-  for (let n = 0; n < MESSAGES; n++)
+  for (let n = 0; n < MESSAGES; n++) {
     expect(done.includes(n) || dead.includes(n), `message ${n} is nowhere, seed ${seed}`).toBe(true);
+  }
   expect(done.length).toBeGreaterThan(MESSAGES / 2);
   return done.length - new Set(done).size;
 }

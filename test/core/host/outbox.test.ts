@@ -155,8 +155,9 @@ describe('a durable message to another host', () => {
     const a = world.host(A);
     a.react = (envelope, out) => {
       const { account, n } = envelope.data as { account: string; n: number };
-      if (envelope.type === Go.type)
+      if (envelope.type === Go.type) {
         out.send({ contract: Order, data: { to: B, account, n }, audience: address(B), subject: 'short', ttl: 3000 });
+      }
     };
     world.pass(10);
     a.tell(world.say(a, Go, { to: B, account: 'order/1', n: 1 }));

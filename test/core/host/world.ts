@@ -66,7 +66,7 @@ class Desk implements Actor {
       const contract = BY_NAME[data.account.split('/')[0] as keyof typeof BY_NAME] ?? Order;
       return out.send({ contract, data, audience: address(data.to), subject: data.account });
     }
-    if (type === Work.type)
+    if (type === Work.type) {
       out.perform(`job${data.n}`, {
         name: 'job',
         kind: 'idempotent',
@@ -76,7 +76,7 @@ class Desk implements Actor {
         deadline: null,
         scopes: [`agent/${data.account}`],
       });
-    else out.answer({ took: data.n });
+    } else out.answer({ took: data.n });
   }
 
   query(): null {
@@ -240,8 +240,9 @@ export class SmallHost {
               else this.records.set(key, { ...write, value: write.value });
               if (write.room === 'desk' && write.value !== null) this.handled.push(write.key);
             }
-            for (const { kind, body } of commit.entries)
+            for (const { kind, body } of commit.entries) {
               this.entries.push({ kind, body: JSON.parse(body) as Record<string, unknown> });
+            }
             done(null as StoreError | null, commit.sequence);
           };
           pending.push(land);

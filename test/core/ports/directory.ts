@@ -31,11 +31,12 @@ export function directoryConformance(name: string, makeBench: () => DirectoryBen
         expect(await wait(find(east, ADA))).toBeNull();
         const first = epochOf(await wait(place(east, ADA, 0, 'east')));
         const second = epochOf(await wait(place(west, ADA, first, 'west')));
-        for (const old of [0, first])
+        for (const old of [0, first]) {
           expect(await wait(place(east, ADA, old, 'east'))).toEqual({
             ok: false,
             current: { agent: ADA, host: 'west', epoch: second },
           });
+        }
         expect(await wait(find(east, ADA))).toEqual({ agent: ADA, host: 'west', epoch: second });
         expect(await wait(find(east, `${ADA}-and-others`))).toBeNull();
       }),

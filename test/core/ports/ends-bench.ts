@@ -64,9 +64,11 @@ export function busOfEnds(open: (options: EndOptions) => Opened): {
     for (const { name, bus } of ends) bus.attach(name, () => (arrived += 1) > 0);
     const round = async (): Promise<void> => {
       arrived = 0;
-      for (const from of ends)
-        for (const to of ends)
+      for (const from of ends) {
+        for (const to of ends) {
           for (const priority of [3, 0] as const) from.bus.send({ ...testEnvelope(from.name, to.name, 0, priority), time });
+        }
+      }
       while (arrived < 2 * ends.length ** 2) {
         vi.advanceTimersByTime(1);
         await turn();

@@ -1,5 +1,4 @@
 /** What every reader of a host's history promises: lookups by key, commits by time, checked entries, and pruning. */
-/* oxlint-disable no-await-in-loop -- commits and pages come one after the other */
 import { afterEach, beforeEach, describe, expect, it } from 'vitest';
 import { canonicalJson, type Id, sha256Hex } from '../../../src/core/kernel/index.ts';
 import type { History, HistoryDone, PrunePlan } from '../../../src/core/ports/history.ts';

@@ -39,8 +39,9 @@ class Steps implements Actor {
     if (type === Ping.type) this.#pings += 1;
     else if (type === Tell.type) {
       const { from, count } = data as { from: number; count: number };
-      for (let n = from; n < from + count; n++)
+      for (let n = from; n < from + count; n++) {
         out.send({ contract: Step, data: { line: n % LINES, n }, audience: AGENT, subject: 'step', idempotencyKey: `step/${n}` });
+      }
       if (count === 0) out.send({ contract: Ping, data: {}, audience: AGENT, subject: 'ping' });
     } else if (type === HandOver.type) {
       const { to } = data as { to: string };

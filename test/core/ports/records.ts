@@ -78,8 +78,9 @@ export function recordsConformance(name: string, makeBench: () => RecordsBench):
       const keys = ['k', 'k%', 'k%x', 'k_', 'ka', 'ké', 'k\uFFFD', 'k\u{1F600}', 'k\u{10FFFF}', 'k\u{10FFFF}z'];
       await commit(['', 'K', 'j', 'l', ...keys].toReversed().map((key) => put(key)));
       const pages: string[][] = [await keysOf({ table: 'step', prefix: 'k', limit: 4 })];
-      while (pages.at(-1)!.length === 4)
+      while (pages.at(-1)!.length === 4) {
         pages.push(await keysOf({ table: 'step', prefix: 'k', after: pages.at(-1)!.at(-1)!, limit: 4 }));
+      }
       expect(pages).toEqual([keys.slice(0, 4), keys.slice(4, 8), keys.slice(8)]);
       expect(await keysOf({ table: 'step', prefix: 'k%', after: 'a', limit: 9 })).toEqual(['k%', 'k%x']);
       expect(await keysOf({ table: 'step', prefix: 'k', after: 'l', limit: 9 })).toEqual([]);

@@ -200,9 +200,9 @@ export function storeConformance(name: string, makeStore: () => StoreBench | Pro
       if (bench.worst === null) return;
       const store = bench.store();
       await open(store);
-      for (let sequence = 1; sequence <= 20; sequence++)
-        // oxlint-disable-next-line no-await-in-loop -- each is acknowledged before the next
+      for (let sequence = 1; sequence <= 20; sequence++) {
         await commit(store, { sequence, writes: [put(`k${sequence}`, sequence)], entries: [entry(sequence)] });
+      }
       await bench.worst(store);
       const next = bench.store();
       expect((await open(next)).records).toHaveLength(20);

@@ -32,8 +32,9 @@ describe('compatibility verdicts on third-party schemas', () => {
           const [old, now] = [before, after].map(({ schema }) =>
             Compile(typeof schema === 'boolean' ? { allOf: [schema] } : schema),
           );
-          for (const document of documents)
+          for (const document of documents) {
             expect(!old!.Check(document) || now!.Check(document), `${file} ${i} ${j} ${JSON.stringify(document)}`).toBe(true);
+          }
         }
       }
     }

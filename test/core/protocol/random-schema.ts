@@ -124,9 +124,9 @@ export function randomEdit(random: Random, schema: Schema): Schema {
     else {
       parts.push(part as Schema);
       for (const [keyword, value] of Object.entries(part)) {
-        if (['properties', 'patternProperties', 'dependentSchemas'].includes(keyword))
+        if (['properties', 'patternProperties', 'dependentSchemas'].includes(keyword)) {
           Object.values(value as object).forEach(visit);
-        else if (!['const', 'enum', 'dependentRequired', '$defs'].includes(keyword)) visit(value);
+        } else if (!['const', 'enum', 'dependentRequired', '$defs'].includes(keyword)) visit(value);
       }
     }
   };
@@ -141,9 +141,9 @@ export function randomEdit(random: Random, schema: Schema): Schema {
   const keyword = pick(random, [...Object.keys(part), '$none']);
   const value = part[keyword];
   if (random.chance(0.5)) {
-    if (typeof value === 'number' && keyword !== 'const')
+    if (typeof value === 'number' && keyword !== 'const') {
       part[keyword] = Math.max(keyword === 'multipleOf' ? 1 : 0, value + (random.chance(0.5) ? 1 : -1));
-    else if (keyword === 'required') (value as string[]).pop();
+    } else if (keyword === 'required') (value as string[]).pop();
     else if (keyword === 'enum') (value as unknown[]).push(9);
     else if (!keyword.startsWith('$')) delete part[keyword];
   } else if (typeof part.properties === 'object') (part.properties as Schema)[pick(random, ['a', 'b', 'z'])] = scalar(random);

@@ -192,8 +192,9 @@ function run({ crypto, hosts: count, days, step, revokedAt }: Shape) {
       evilKey = evil.keys.signer(evil.name, time + evil.ahead).id;
       log.push({ record: revokeKey({ member: evil.name, from: revokedAt, about: evilKey }, authority), at: revokedAt });
     }
-    for (const from of hosts)
+    for (const from of hosts) {
       for (const to of hosts) if (from !== to && !(to === evil && time >= revokedAt)) send(from, to, time);
+    }
     const arriving = onTheWay.filter(({ arrives }) => arrives < time + step).toSorted((a, b) => a.arrives - b.arrives);
     onTheWay = onTheWay.filter(({ arrives }) => arrives >= time + step);
     for (const frame of arriving) {

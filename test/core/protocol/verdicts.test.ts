@@ -42,8 +42,9 @@ describe('compatibility verdicts on random schemas', () => {
           if (!writes.Check(document)) continue;
           const describeCase = (): string => JSON.stringify({ from, to, document });
           if (plain.answer === 'yes' && !reads.Check(document)) expect.fail(describeCase());
-          if (read.answer === 'yes' && !reads.Check(document) && !reads.Check(projector.project(document).value))
+          if (read.answer === 'yes' && !reads.Check(document) && !reads.Check(projector.project(document).value)) {
             expect.fail(describeCase());
+          }
         }
       }
     }

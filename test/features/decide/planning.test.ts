@@ -43,9 +43,11 @@ it('plan agrees with an exhaustive search on random problems with costs and nega
       const [state, total] = queue.shift();
       if (total >= costs[state]) continue;
       costs[state] = total;
-      for (const one of list)
-        if ((mask(one.requires) & ~state) === 0 && (mask(one.forbids) & state) === 0)
+      for (const one of list) {
+        if ((mask(one.requires) & ~state) === 0 && (mask(one.forbids) & state) === 0) {
           queue.push([(state & ~mask(one.removes)) | mask(one.adds), total + one.cost]);
+        }
+      }
     }
     const best = Math.min(...costs.filter((_, state) => (mask(goal) & ~state) === 0));
     const result = plan(problem);
@@ -86,8 +88,9 @@ it('aStar stops at its search limit, even among endless moves, and refuses inval
     for (let state = 1; ; state++) yield { action: 'jump', state };
   }
   expect(aStar({ ...problem, next: endless })).toEqual({ found: false, reason: 'limit', expanded: 1 });
-  for (const cost of [-1, NaN, Infinity, '1'])
+  for (const cost of [-1, NaN, Infinity, '1']) {
     expect(() => aStar({ ...problem, next: () => [{ action: 'up', state: 1, cost }] })).toThrow('"move.cost" must be');
+  }
   expect(() => aStar({ ...problem, heuristic: () => NaN })).toThrow('"heuristic(state)" must be');
   expect(() => aStar({ ...problem, isGoal: async () => false })).toThrow('"isGoal(state)" must be true or false');
   expect(() => aStar({ ...problem, start: new Set() })).toThrow('is an instance of Set');

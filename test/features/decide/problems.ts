@@ -11,13 +11,15 @@ function move(name: string, uses: string[], adds: string[], needs: string[] = []
 /** A robot with two hands carries an even number of balls to the next room. The optimum is 3 × balls − 1. */
 export function gripper(balls: number): PlanProblem {
   const actions = [move('go b', ['in a'], ['in b']), move('go a', ['in b'], ['in a'])];
-  for (const ball of range(balls))
-    for (const room of 'ab')
+  for (const ball of range(balls)) {
+    for (const room of 'ab') {
       for (const hand of 'lr') {
         const [lying, held] = [[`${ball} at ${room}`, `free ${hand}`], [`${ball} in ${hand}`]];
         actions.push(move(`pick ${ball} ${room} ${hand}`, lying, held, [`in ${room}`]));
         actions.push(move(`drop ${ball} ${room} ${hand}`, held, lying, [`in ${room}`]));
       }
+    }
+  }
   const all = (room: string): string[] => range(balls).map((ball) => `${ball} at ${room}`);
   return { start: ['in a', 'free l', 'free r', ...all('a')], goal: all('b'), actions };
 }

@@ -35,8 +35,9 @@ describe('an embedded fleet and its client', () => {
       [{ attributes: { 'a b': 1 } }, 'the attribute name "a b"'],
       [{ attributes: many }, 'ctx.setAttributes'],
       [{ priority: 0.5 }, 'priority'],
-    ])
+    ]) {
       await expect(app.send(Job, {}, options)).rejects.toThrow(problem);
+    }
     await expect(app.call(Job, {})).rejects.toThrow('a chunk is not JSON');
     expect(() => agent('a', { offers: [Job], perKey: { key: 'usr', concurrency: 1 } }, () => {})).toThrow('has no such field');
     expect(() => agent('a', { offers: [Job], perKey: { key: 'user' } }, () => {})).toThrow('needs "concurrency"');

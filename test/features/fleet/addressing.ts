@@ -95,18 +95,20 @@ export function addressingTests(open) {
       expect((await reader.next()).value).toBe('<wrong');
     }
     gate.resolve();
-    for (const reader of readers)
+    for (const reader of readers) {
       expect(await Array.fromAsync({ [Symbol.asyncIterator]: () => reader })).toEqual([
         '<',
         '<right',
         '<right|',
         '<right|\0\ud800>',
       ]);
+    }
     for (const id of [ids[0], 'c1']) {
       const events = await Array.fromAsync(other.stream(id));
       expect(events.map(({ type }) => type).join()).toBe('chunk,chunk,discard,chunk,chunk,chunk,chunk,end');
-      for (const [index, { cursor }] of events.slice(0, -1).entries())
+      for (const [index, { cursor }] of events.slice(0, -1).entries()) {
         expect(await Array.fromAsync(app.stream(id, { after: cursor }))).toEqual(events.slice(index + 1));
+      }
       expect((await other.stream(id).chunks())[2]).toEqual({ big: 'x'.repeat(200_000) });
     }
     await expect(other.stream('c1', { after: '999.0' }).text()).rejects.toThrow('not a cursor');
@@ -121,8 +123,9 @@ export function addressingTests(open) {
           await ctx.write('a');
           await ctx.step('first', () => ctx.write('b'));
           await ctx.write('c');
-          if (n === 'hang')
+          if (n === 'hang') {
             await ctx.step('hang', ({ signal }) => ctx.write('partial').then(() => sleep(60_000, null, { signal })));
+          }
           await ctx.step('second', async () => {
             await ctx.write('d');
             if (!isFixed) throw new NonRetryableError('broken');
@@ -204,8 +207,9 @@ export function addressingTests(open) {
         await app.retry((await app.deadLetters())[0].key);
         await stateOf(other, key).toBe('waiting');
       }
-      for (const wrong of [token.slice(0, 32) + '0'.repeat(64), '', token.slice(1)])
+      for (const wrong of [token.slice(0, 32) + '0'.repeat(64), '', token.slice(1)]) {
         expect(await other.callback(wrong, 1)).toBe(false);
+      }
       const answers = await Promise.all([other.callback(token, { key }), app.callback(token, { key })]);
       expect(answers.filter(Boolean)).toHaveLength(1);
       expect(await app.result(key)).toEqual({ key });
@@ -249,8 +253,9 @@ export function addressingTests(open) {
       { reason: 'refunds need a person' },
       { allowed: false, reason: expect.stringMatching(/^rejected by support .*: too late$/) },
     ]);
-    for (const key of ['call1', 'call2', 'call3'])
+    for (const key of ['call1', 'call2', 'call3']) {
       expect((await decide({ key }, 'reject', { comment: 'no' }))[1]).toMatch(/rejected by .*: no$/);
+    }
     expect(await app.deadLetters()).toEqual([]);
   });
 

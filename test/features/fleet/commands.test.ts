@@ -160,11 +160,12 @@ test("skein send sets a message's options, and skein signal and skein cancel acc
     ['--attribute a=1 --attribute a=2', 'twice'],
     ['--attribute 1=2', 'the attribute name'],
     ['--queue --wait', 'cannot be combined'],
-  ])
+  ]) {
     expect(await skein(app, ['send', 'ask', ...flags.split(' ')])).toMatchObject({
       code: 2,
       out: expect.stringContaining(problem),
     });
+  }
 });
 
 test("skein send --stream prints a handler's stream chunks, and exits with 1 if the handler fails", async () => {

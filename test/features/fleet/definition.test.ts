@@ -52,9 +52,10 @@ test("AsyncAPI has the fleet's own contracts, their directions and replies, and 
   expect(Object.keys(api.channels)).toContain(Draft.type);
   const json = JSON.stringify(api);
   expect(json).not.toContain('skein.intent');
-  for (const [, path] of json.matchAll(/"\$ref":"#\/([^"]+)"/g))
+  for (const [, path] of json.matchAll(/"\$ref":"#\/([^"]+)"/g)) {
     expect(
       path.split('/').reduce((node, key) => node?.[key], api),
       path,
     ).toBeDefined();
+  }
 });

@@ -269,8 +269,9 @@ export function erasureTests(newPlace) {
     expect(messages.map(({ data }) => data.text)).toContain(`Quixobar ${LARGE}`);
     expect(states).toMatchObject([{ value: ['Quixobar', `Quixobar ${LARGE}`] }]);
     expect(memories).toHaveLength(2);
-    for (const kind of ['step', 'result', 'output', 'chunk', 'dead'])
+    for (const kind of ['step', 'result', 'output', 'chunk', 'dead']) {
       expect(JSON.stringify(records[kind]), kind).toContain('Quixobar');
+    }
     expect(await place.holders('Quixobar')).not.toEqual([]);
 
     const erased = await cli(place, 'forget', '--user', 'auth0|ann');
@@ -313,11 +314,12 @@ export function erasureTests(newPlace) {
     const all = agent('all', { offers: [Hold], order: 'all', state: [] }, (data, ctx) => ctx.setState([...ctx.state, data.text]));
     const app = await place.open(fleet({ name: 'shop', agents: [all] }));
     for (const who of ['ann', 'bob']) await app.call(Hold, { who, text: who });
-    for (const _ of ['once', 'again'])
+    for (const _ of ['once', 'again']) {
       expect(await cli(place, 'forget', '--user', 'ann')).toMatchObject({
         code: 1,
         unreached: [expect.stringContaining('agent all')],
       });
+    }
     await expectVerified(place);
   });
 
@@ -335,8 +337,9 @@ export function erasureTests(newPlace) {
     };
     const { sound, facts, sent } = await check(out);
     expect(sound).toBe(true);
-    for (const { type } of [Echo, Told])
+    for (const { type } of [Echo, Told]) {
       expect(sent).toContainEqual(expect.objectContaining({ agent: 'desk', type, data: { text: 'Quixobar' } }));
+    }
     const fromPowerShell = Buffer.from(`\uFEFF${out.replaceAll('\n', '\r\n')}`, 'utf16le');
     expect(await check(fromPowerShell)).toMatchObject({ sound: true });
     for (const [kind, said] of [
@@ -344,13 +347,15 @@ export function erasureTests(newPlace) {
       ['step', 'step Quixobar'],
       ['output', 'Quixobar'],
       ['result', 'echo Quixobar'],
-    ])
+    ]) {
       expect(JSON.stringify(facts.filter((one) => one.kind === kind)), kind).toContain(said);
+    }
     expect(JSON.stringify(facts)).toContain('"tokens":7');
     const flip = (field) =>
       out.replace(new RegExp(`("${field}": "[0-9a-f]{9})(.)`), (_, start, digit) => start + (digit === '0' ? 1 : 0));
-    for (const changed of [out.replace('step Quixobar', 'step Quixobaz'), flip('body'), flip('header'), out.slice(0, -9), '{}'])
+    for (const changed of [out.replace('step Quixobar', 'step Quixobaz'), flip('body'), flip('header'), out.slice(0, -9), '{}']) {
       expect(await check(changed)).toMatchObject({ sound: false });
+    }
     expect(await check(out, '')).toMatchObject({ sound: false, finding: expect.stringContaining('no known key') });
     expect((await cli(place, 'proof', 'unknown')).out).toContain('no message has');
   });
@@ -456,8 +461,9 @@ export function erasureTests(newPlace) {
       ['ann', `Quixobar ${LARGE}`],
       [long, 'Longobar'],
       ['bob', 'Zanzubar'],
-    ])
+    ]) {
       expect(await app.call(Tell, { who, text: said })).toBe(said);
+    }
     await vault.settled();
     expect(await app.forgetUser('ann')).toMatchObject({
       unreached: [],

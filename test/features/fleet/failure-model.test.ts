@@ -35,7 +35,7 @@ function shop(world) {
     if (kind === 'poison') fail();
     await step(ctx, name, 'charge');
     ctx.onAbort('refund', () => void world.refunded.add(name));
-    for (const i of kind === 'flaky' ? [0, 1, 2, 3] : [])
+    for (const i of kind === 'flaky' ? [0, 1, 2, 3] : []) {
       await step(
         ctx,
         name,
@@ -43,6 +43,7 @@ function shop(world) {
         () => world.failed.has(name + i) || (world.failed.add(name + i) && fail()),
         i % 2 ? { maxAttempts: 2 } : undefined,
       );
+    }
     if (kind === 'spender') await ctx.call(Think, { name });
     const heard = [];
     while (heard.at(-1) !== 'end') {
@@ -122,9 +123,9 @@ async function play(seed, hasExplicitRace = false) {
     for (const { id: own, name, kind, notes, isCancelled } of orders) {
       if (kind === 'poison') continue;
       const result = (await app.isPending(own)) ? 'open' : await app.result(own).catch(({ code }) => code);
-      if (isCancelled && result === 'cancelled')
+      if (isCancelled && result === 'cancelled') {
         check(world.refunded.has(name) || !world.stored.has(`${name} charge`), `no refund: ${name}`);
-      else if (kind === 'listener') {
+      } else if (kind === 'listener') {
         check(
           String([result].flat().map(String).toSorted()) === String(notes.map(String).toSorted()),
           `a signal was lost or doubled: ${name}`,
@@ -134,11 +135,12 @@ async function play(seed, hasExplicitRace = false) {
         const isInPlace = (text, i) =>
           text === notes[i] || (!hasExplicitRace && Math.abs(sentAt(text) - sentAt(notes[i] ?? '')) < 100);
         check([result].flat().every(isInPlace), `signals changed their order: ${name}`);
-      } else
+      } else {
         check(
           Array.isArray(result) && !world.refunded.has(name),
           `a healthy key did not finish: ${name} is ${JSON.stringify(result)}`,
         );
+      }
     }
   });
   // A step that is interrupted before its report is stored was in flight.
@@ -155,8 +157,9 @@ afterEach(() => void vi.restoreAllMocks());
 
 it('a fleet keeps its guarantees for steps, signals, budgets and progress under random failures', async ({ annotate }) => {
   await annotate('each seed simulates weeks of a fleet');
-  for (let seed = 1; seed <= scaled(8, 1000); seed++)
+  for (let seed = 1; seed <= scaled(8, 1000); seed++) {
     for (const hasExplicitRace of [false, true]) expect(await play(seed, hasExplicitRace), `seed ${seed}`).toEqual([]);
+  }
 }, 3_600_000);
 
 it.for([

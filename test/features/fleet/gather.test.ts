@@ -130,8 +130,9 @@ describe("a fleet's gather", () => {
     const app = await opened(fleet({ name: 'votes', agents: [voter('held', run('held')), voter('free', run('free'))] }));
     await joined(app, { members: ['remote'], answer: run('remote') });
     const stdout = { write: () => {}, isTTY: false, columns: 80, rows: 24, colors: 1 };
-    for (const scope of ['agent/held', 'agent/remote'])
+    for (const scope of ['agent/held', 'agent/remote']) {
       await main(['halt', scope, '--home', app.home], { ...processSurface(), stdout });
+    }
     const gather = app.mesh.gather(Vote, tea, FAR);
     let seen = 0;
     for await (const _ of gather) if ((seen += 1) === 2) break;

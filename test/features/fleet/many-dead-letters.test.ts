@@ -51,8 +51,9 @@ async function fail(app, data, options) {
 }
 
 async function sendMany(app, count, send) {
-  for (let start = 0; start < count; start += 250)
+  for (let start = 0; start < count; start += 250) {
     await Promise.all(Array.from({ length: Math.min(250, count - start) }, (_, i) => send(start + i)));
+  }
   await app.settled();
 }
 

@@ -247,8 +247,9 @@ describe('a handler that addresses messages in other partitions', { timeout: 120
     const keys = [0, 1, 2].map((one) => app.keyIn(one));
     for (const key of keys) {
       const { id } = await app.send(Child, { key }, { id: `order-${key}` });
-      for (const to of [id, `order-${key}`])
+      for (const to of [id, `order-${key}`]) {
         for (const from of keys) expect(await app.call(Parent, { key: from, to })).toBe(true);
+      }
       await app.signal(id, 'n', 'end');
       expect(await app.result(id)).toEqual([...keys, ...keys]);
     }

@@ -55,8 +55,9 @@ export function retentionTests(newPlace) {
       const rows = await place.rows();
       expect(rows['record flow/outline']).toBeGreaterThan(0);
       expect(Object.entries(rows).filter(([, count]) => count > 100)).toEqual([]);
-      for (const table of ['output', 'state', 'state-use', 'result', 'view', 'key-budget'])
+      for (const table of ['output', 'state', 'state-use', 'result', 'view', 'key-budget']) {
         expect(rows[`record flow/${table}`], table).toBeUndefined();
+      }
       expect(rows['record flow/user']).toBeLessThan(10);
     }, POLLING);
     await app.close();

@@ -96,8 +96,9 @@ describe('retrying a failed step', () => {
 describe('a retried dead letter', () => {
   const checkout = (keys, isDown) =>
     work(async (_, ctx) => {
-      for (const name of ['reserve', 'charge'])
+      for (const name of ['reserve', 'charge']) {
         await ctx.step(name, ({ idempotencyKey }) => void keys.push([name, idempotencyKey]));
+      }
       await ctx.step('mail', ({ idempotencyKey }) => keys.push(['mail', idempotencyKey]) && isDown() && fails(), {
         maxAttempts: 2,
       });

@@ -14,8 +14,9 @@ export const newItem = (who = 'ann') => ({ who, n: 0, text: randomBytes(15_000).
 export function pipeline(last = (): unknown => null) {
   const ran = [];
   const work = agent('work', { offers: [Process] }, async (item, ctx) => {
-    for (const name of ['one', 'two', 'three'])
+    for (const name of ['one', 'two', 'three']) {
       item = await ctx.step(name, () => (ran.push(name), { who: item.who, n: item.n + 1, text: item.text }));
+    }
     await ctx.step('last', last);
     return item;
   });

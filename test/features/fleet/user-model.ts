@@ -30,8 +30,9 @@ const rested = ({ view }, id) =>
   eventually(async () => {
     const info = await outcome(view.describe(id));
     expect(['queued', 'running']).not.toContain(info.state);
-    if (info.state === 'waiting' && info.waitsFor[0]?.kind !== 'signal')
+    if (info.state === 'waiting' && info.waitsFor[0]?.kind !== 'signal') {
       expect((await view.approvals()).map(({ correlation }) => correlation)).toContain(info.id);
+    }
     return summary(info);
   }, POLLING);
 
@@ -185,8 +186,9 @@ async function run(script, newPlace) {
   const signIn = async (app, user) => (await place.view?.(app, user)) ?? app.forUser(user);
   const start = async () => {
     const app = await place.open(modelFleet(outside));
-    for (const me of Object.values(users))
+    for (const me of Object.values(users)) {
       Object.assign(me, { app, memory: await app.memory(), view: await signIn(app, me.user) });
+    }
     return app;
   };
   let app = await start();
@@ -223,7 +225,8 @@ export async function checkIsolation(seed, newPlace, decks = 1) {
     // Another user's erasure is removed too, so it must not change what they had made common.
     const kept = script.filter((step) => (step.user ?? user) === user || step.kind.startsWith('common'));
     const alone = await run(kept, newPlace);
-    for (const [i, seen] of together[user].observed.entries())
+    for (const [i, seen] of together[user].observed.entries()) {
       expect(seen, `what ${user} observes with the seed ${seed}`).toBe(alone[user].observed[i]);
+    }
   }
 }

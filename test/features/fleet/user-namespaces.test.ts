@@ -91,8 +91,9 @@ describe('an embedded fleet', () => {
     const home = newHome();
     const client = await connectFleet({ home, name: 'shop', queueWhenDown: true });
     const queued = [];
-    for (const from of ['ann', 'bob'])
+    for (const from of ['ann', 'bob']) {
       for (const how of [{ id: 'x' }, 'key']) queued.push(await client.send(Echo, { from }, how));
+    }
     expect(queued.map((receipt) => receipt.queued)).toEqual([true, true, true, true]);
     const app = await shop().open({ home });
     const results = [
@@ -113,9 +114,11 @@ describe('an embedded fleet', () => {
     const client = await connectFleet({ home, name: 'desk', queueWhenDown: true });
     const sendAll = async () => {
       const receipts = [];
-      for (const user of ['ann', 'bob'])
-        for (const [type, key] of [[Ask], [Ask, 'key'], [Once]])
+      for (const user of ['ann', 'bob']) {
+        for (const [type, key] of [[Ask], [Ask, 'key'], [Once]]) {
           receipts.push(await client.forUser(user).send(type, { from: 'x' }, key));
+        }
+      }
       return receipts.map(({ id }) => id);
     };
     const queued = await sendAll();
@@ -123,8 +126,9 @@ describe('an embedded fleet', () => {
     const desk = agent('desk', { offers: [Ask, Once] }, (_, ctx) => ((runs += 1), ctx.message.user));
     const app = await fleet({ name: 'desk', agents: [desk] }).open({ home });
     try {
-      for (const ids of [queued, await sendAll()])
+      for (const ids of [queued, await sendAll()]) {
         expect(await Promise.all(ids.map((id) => client.result(id)))).toEqual(['ann', 'ann', 'ann', 'bob', 'bob', 'bob']);
+      }
       expect(runs).toBe(8);
       expect(await client.forUser('ann').result(queued[1])).toBe('ann');
       await expect(client.forUser('bob').result(queued[1])).rejects.toMatchObject({ code: 'not-found' });
@@ -161,8 +165,9 @@ it('the CLI refuses a message id that several users have, unless --user selects 
     ['explain', 'x'],
     ['signal', 'x', 'n'],
     ['cancel', 'x'],
-  ])
+  ]) {
     expect(await skein(...args)).toEqual({ code: 1, out: expect.stringContaining('--user') });
+  }
   const { out } = await skein('explain', 'x', '--user', 'bob');
   expect(out.includes(bob.id)).toBe(true);
   expect(out.includes(ann.id)).toBe(false);

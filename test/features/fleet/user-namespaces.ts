@@ -116,8 +116,9 @@ export function userNamespaceTests(run) {
 
   test('state is shared by its ordering key unless the contract has statePerUser', async (app) => {
     const counts = [];
-    for (const type of [Shared, Own])
+    for (const type of [Shared, Own]) {
       for (const from of ['ann', 'bob', 'ann']) counts.push(await app.call(type, { from, text: 'k' }));
+    }
     expect(counts).toEqual([0, 1, 2, 0, 0, 1].map((count) => count + counts[0]));
   });
 

@@ -99,8 +99,9 @@ export function userTests(newPlace) {
     }
     expect((await app.exportUser('ann')).memories).toMatchObject([{ id, scope: 'universal' }]);
     // The first erasure removes the history, and the second still knows the memory.
-    for (let i = 0; i < 2; i++)
+    for (let i = 0; i < 2; i++) {
       expect(await app.forgetUser('ann')).toMatchObject({ commonMemories: [id], unreached: [expect.stringContaining(id)] });
+    }
     expect(await app.forgetUser('ann', { common: true })).toMatchObject({ memories: 1, commonMemories: [], unreached: [] });
     expect(await app.call(Ask, { who: 'cy', text: 'tip' })).toEqual(['tip of bob']);
     await expect(app.forgetUser('bob', { common: 'yes' })).rejects.toThrow('common');

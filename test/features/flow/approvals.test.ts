@@ -48,8 +48,9 @@ describe('a message that needs approval', { timeout: 60_000 }, () => {
       ['a', 50.01],
       ['a', 1],
       ['b', 50],
-    ])
+    ]) {
       await app.send(Refund, { order, amount });
+    }
     const { id, ...waiting } = await request();
     await eventually(() => expect(paid).toEqual([[50, 1]]));
     expect(waiting).toMatchObject({ fleet: 'shop', agents: ['pay'], reason: 'above 50', data: { order: 'a', amount: 50.01 } });

@@ -127,11 +127,13 @@ class Shop implements Scenario {
       const missing = asked.filter((each) => !unheard.has(each) && !mine.some((one) => one.n === each));
       if (missing.length > 0) reportViolation('lost', `${missing.join(', ')} came to no end`);
       // One memory, whoever had the message: it counts without a gap, and nothing twice.
-      if (mine.some(({ by }, at) => by !== `${at + 1}`))
+      if (mine.some(({ by }, at) => by !== `${at + 1}`)) {
         reportViolation('memory', `i${n} counted ${mine.map(({ by }) => by).join(', ')}`);
+      }
       const editions = this.#begun.filter(({ item }) => item === `i${n}`).map(({ isNext }) => isNext);
-      if (this.#isGood && editions.lastIndexOf(false) > editions.indexOf(true) && editions.includes(true))
+      if (this.#isGood && editions.lastIndexOf(false) > editions.indexOf(true) && editions.includes(true)) {
         reportViolation('edition', `i${n} went back to the edition before`);
+      }
     }
   }
 }
@@ -162,7 +164,8 @@ it('the checker detects a flow that loses its canary decision in a crash', () =>
         ),
     });
   // From a seed on that showed it when this was written: the host has to die after the roll-back, while messages still come.
-  for (let seed = 28; seed < 78; seed++)
+  for (let seed = 28; seed < 78; seed++) {
     if (run(seed, false, forgets).violations.some(({ checker }) => checker === 'tried again')) return;
+  }
   expect.fail('50 seeds, and nothing was tried again');
 });

@@ -60,13 +60,14 @@ async function play(seed, isKeyedByPosition) {
       for (const { key } of letters) await app.retry(key);
       return letters.length > 0;
     };
-    for (const number of [1, 2])
+    for (const number of [1, 2]) {
       for (const name of shuffled(ALL)) {
         await app.advance(random.below(800));
         checkCharges(charges);
         for (const { error } of await app.deadLetters()) expect(error?.message).toBe('lost');
         while (!(await app.signal(id, name, number))) expect(await retry()).toBe(true);
       }
+    }
     do await app.advance(60_000);
     while (await retry());
     return app.result(id, { timeoutMs: 60_000 });
@@ -78,8 +79,9 @@ async function play(seed, isKeyedByPosition) {
 
 /** Each item has used one idempotency key and one UUID, which no other item has used. */
 function checkCharges(charges) {
-  for (const column of [0, 1, 2])
+  for (const column of [0, 1, 2]) {
     expect(new Set([...charges].map((one) => one.split(' ')[column])).size, 'exchanged identity').toBe(charges.size);
+  }
 }
 
 it.for(Array.from({ length: scaled(12, 500) }, (_, seed) => seed))(

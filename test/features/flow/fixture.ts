@@ -22,6 +22,5 @@ export function flowHome(): { home: string; open: (options: Omit<FlowOptions, 'n
 
 /** Resolves once this many handlers of the flow are suspended. */
 export async function suspended(flow: Flow, count = 1): Promise<void> {
-  // oxlint-disable-next-line no-await-in-loop -- polling
   while ((await flow.status()).agents.reduce((sum, one) => sum + one.suspended, 0) !== count) await sleep(2);
 }

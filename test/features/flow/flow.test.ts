@@ -85,8 +85,9 @@ describe('a flow', () => {
       ['b', 10],
       ['a', 2],
       ['b', 20],
-    ] as const)
+    ] as const) {
       await flow.tell(Asked, { item, n });
+    }
     await flow.settled();
     const by = async (item: string): Promise<unknown[]> =>
       (await billed(flow)).flatMap((one) => ((one as { item: string }).item === item ? [(one as { n: number }).n] : []));
@@ -144,8 +145,9 @@ describe('a flow', () => {
     const wait = agent('wait', { takes: [Asked], says: [Billed] }, async (data, { say, signal }) => {
       const isFirst = began.shift();
       isFirst?.();
-      if (isFirst !== undefined)
+      if (isFirst !== undefined) {
         await new Promise((_, reject) => signal.addEventListener('abort', () => reject(new Error(`ended ${(ended += 1)}`))));
+      }
       say(Billed, data);
     });
     const flow = await open({ agents: [wait] });

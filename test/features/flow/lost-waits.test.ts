@@ -181,8 +181,9 @@ const shapes = [
 describe.each(Object.entries(modes))('%s', (_, run) => {
   it.each(shapes)('each signal is received once and in order by %s in %s', async (wrap, timeout) => {
     const warned = warnings();
-    for (const isKept of [false, true])
+    for (const isKept of [false, true]) {
       expect(await run(rounds(wrappings[wrap], timeouts[timeout], isKept), SIGNALS), `kept: ${isKept}`).toBe('abcd');
+    }
     expect(warned).toEqual([]);
   });
 

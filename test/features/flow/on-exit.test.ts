@@ -16,7 +16,6 @@ describe('ctx.onExit', () => {
     const handler = async (_, ctx) => {
       events.push('open');
       ctx.onExit(() => nextTurn().then(() => events.push('close')));
-      // oxlint-disable-next-line no-await-in-loop -- in order
       for (let i = 0; i < 40; i++) await ctx.step('work', () => i);
       await ctx.sleep(1000);
       await ctx.sleep(1000);

@@ -24,7 +24,6 @@ const calling = (data) =>
   });
 async function sendAndWait(flow) {
   const { id } = await flow.send(Job, null);
-  // oxlint-disable-next-line no-await-in-loop -- polling
   while (!(await flow.describe(id)).waitsFor.some(({ kind }) => kind === 'signal')) await nextTurn();
   await suspended(flow);
   return id;
@@ -210,7 +209,6 @@ describe('simulateFleet', () => {
       const [id, client, { attempt }, token] = [ctx.uuid(), new Client(), ctx, newId()];
       let total = 0;
       for (const n of [1, 2]) {
-        // oxlint-disable-next-line no-await-in-loop -- in order
         total += await ctx.step('add', () => (log.push([id, client.session, ++calls, total, ctx.now]), n));
       }
       await ctx.step('attempt', () => attempt);

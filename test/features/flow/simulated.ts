@@ -63,9 +63,10 @@ export class Place {
       realm: 'test',
       onCommitted: (writes, loaded) => {
         if (loaded) this.#tables.clear();
-        for (const { room, table, key, value } of writes)
+        for (const { room, table, key, value } of writes) {
           if (value === null) this.#of(room, table).delete(key);
           else this.#of(room, table).set(key, value);
+        }
       },
     });
     this.host.start();

@@ -94,18 +94,21 @@ class Shop implements Scenario {
     // What the till gave up may have arrived all the same: it lost every answer.
     const unheard = new Set(this.#till.letters().map(({ data }) => data.n));
     const reportViolation = (what: string, detail: string): void => this.#simulation.violation(what, detail);
-    for (let n = 0; n < COUNT; n++)
+    for (let n = 0; n < COUNT; n++) {
       for (const agent of ['price', 'guess']) {
         const found = ends.get(`${agent} ${n}`) ?? [];
         if (found.length === 0 && !unheard.has(n)) reportViolation('lost', `${n} came to no end at ${agent}`);
         if (found.length > 1) reportViolation('doubled', `${n} came to ${found.length} ends at ${agent}: ${found.join(', ')}`);
       }
-    for (const item of ['i0', 'i1', 'i2'])
+    }
+    for (const item of ['i0', 'i1', 'i2']) {
       for (const by of ['price', 'guess']) {
         const seen = billed.filter((one) => one.item === item && one.by === by).map(({ n }) => n);
-        if (seen.some((n, at) => n < (seen[at - 1] ?? 0)))
+        if (seen.some((n, at) => n < (seen[at - 1] ?? 0))) {
           reportViolation('order', `${item} by ${by} went out as ${seen.join(', ')}`);
+        }
       }
+    }
   }
 }
 

@@ -25,7 +25,7 @@ it("commits a step's buffered stream chunks in the same transaction as its resul
   const home = temporaryDirectory('stream-writer');
   const Asked = defineContract('asked', Type.Null());
   const writer = agent('writer', { takes: [Asked] }, async (_, ctx) => {
-    for (let n = 0; n < 10; n++)
+    for (let n = 0; n < 10; n++) {
       await ctx.step('write', async () => {
         void ctx.write('first');
         // The next chunk waits behind the first, which is sent within a few microtasks and cannot be committed in this turn.
@@ -33,6 +33,7 @@ it("commits a step's buffered stream chunks in the same transaction as its resul
         void ctx.write(`chunk ${n}`);
         return `result ${n}`;
       });
+    }
   });
   const commits = [];
   const onCommitted = (writes) => {

@@ -188,12 +188,15 @@ export function trackerConformance(getService: () => TrackerService): void {
     const id = await ticket();
     // Links name the service's own address, not the proxy's.
     const direct = await service.open(service.url, label, { value: service.token });
-    for (const place of ['description', 'comment'] as const)
+    for (const place of ['description', 'comment'] as const) {
       await expectDownload((...rest) => direct.download!(id, ...rest), await service.upload(id, IMAGE, place));
-    if (service.foreignUpload !== undefined)
+    }
+    if (service.foreignUpload !== undefined) {
       expect(await direct.download!(id, await service.foreignUpload(IMAGE), 1000)).toBeNull();
-    for (const url of ['', 'docs/screen.png', '/api/v1/user', `${proxy.url}/user`, 'data:image/png;base64,AAAA'])
+    }
+    for (const url of ['', 'docs/screen.png', '/api/v1/user', `${proxy.url}/user`, 'data:image/png;base64,AAAA']) {
       expect(await tracker.download!(id, url, 1000)).toBeNull();
+    }
     expect(proxy.requests).toEqual([]);
   });
 
@@ -617,8 +620,9 @@ export function forgeConformance(getService: () => ForgeService): void {
   it('downloads the uploads of comments and line comments', async () => {
     const { number } = await publish();
     const direct = await service.open(service.url);
-    for (const place of [undefined, file])
+    for (const place of [undefined, file]) {
       await expectDownload((...rest) => direct.download!(number, ...rest), await service.upload(number, IMAGE, place));
+    }
   });
 
   it("reports a token's missing permissions without writing or mistaking an outage for one", async () => {

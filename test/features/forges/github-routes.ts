@@ -105,8 +105,9 @@ export function restRoutes(github: GitHubServer, by: string, input): Record<stri
         if (pull.isDraft) return [405, { message: 'Pull Request is still a draft' }];
         if (pull.isMergeQueueEnabled()) return [405, { message: 'Changes must be made through the merge queue' }];
         if (!settings.methods.includes(method)) return [405, { message: 'This merge method is not allowed' }];
-        if (method === 'merge' && settings.linearHistory !== 'no')
+        if (method === 'merge' && settings.linearHistory !== 'no') {
           return [405, { message: 'Merge commits are not allowed on this repository.' }];
+        }
         if (input.sha !== undefined && input.sha !== pull.headRefOid()) return [409, { message: 'Head branch was modified' }];
         // Rulesets are not enforced, as for an account that may bypass them.
         Object.assign(pull, { state: 'MERGED', method, updatedAt: github.now() });

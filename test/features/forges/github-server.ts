@@ -26,8 +26,9 @@ let published: GraphQLSchema | undefined;
 export async function startGitHub({ hasDependencies = true } = {}): Promise<GitHubServer & AsyncDisposable> {
   const build = (): GraphQLSchema => buildSchema(readFileSync(SDL, 'utf8'), { assumeValid: true, noLocation: true });
   const schema = hasDependencies ? (published ??= build()) : build();
-  if (!hasDependencies)
+  if (!hasDependencies) {
     for (const name of ['blockedBy', 'issueDependenciesSummary']) delete schema.getType('Issue').getFields()[name];
+  }
   const github = new GitHubServer(schema);
   return Object.assign(github, await listen((...exchange) => github.answer(...exchange)));
 }
@@ -144,7 +145,7 @@ export class GitHubServer {
   /** A commit that was not made by `push` is older than everything else. */
   commit(oid: string) {
     const statusCheckRollup = (_, viewer: Credential) => this.#rollup(oid, viewer);
-    if (!this.#commits.has(oid))
+    if (!this.#commits.has(oid)) {
       this.#commits.set(oid, {
         __typename: 'Commit',
         oid,
@@ -152,6 +153,7 @@ export class GitHubServer {
         parents: [],
         statusCheckRollup,
       });
+    }
     return this.#commits.get(oid);
   }
 
@@ -275,8 +277,9 @@ export class GitHubServer {
     const { authorization } = request.headers;
     const viewer = this.credentials.isApp(authorization) ? { account: '', isJwt: true } : this.credentials.find(authorization);
     if (viewer === undefined) return sendJson(response, 401, { message: 'Bad credentials' });
-    if (request.headers['user-agent'] === undefined)
+    if (request.headers['user-agent'] === undefined) {
       return sendJson(response, 403, { message: 'A User-Agent header is required' });
+    }
     const input = body === '' ? undefined : JSON.parse(body);
     const resource = request.url === '/api/graphql' ? 'graphql' : 'core';
     const cost = resource === 'core' ? 1 : this.#cost(this.#graphql.check(input.query));
@@ -293,8 +296,9 @@ export class GitHubServer {
     const message = 'API rate limit exceeded';
     if (isLimited && resource === 'core') return sendJson(response, 403, { message }, headers);
     if (isLimited) return sendJson(response, 200, { errors: [{ type: 'RATE_LIMITED', message }] }, headers);
-    if (resource === 'graphql')
+    if (resource === 'graphql') {
       return sendJson(response, 200, await this.#graphql.run(input.query, input.variables, this.#root(cost), viewer), headers);
+    }
     try {
       const [status, output] = this.#rest(request.method!, new URL(request.url!, this.url), viewer, input);
       const location = `${this.logStorageUrl}/${request.url!.split('/').at(-2)}`;
@@ -307,17 +311,20 @@ export class GitHubServer {
 
   #rest(method: string, url: URL, viewer, body): readonly [number, unknown] {
     const input = method === 'GET' ? Object.fromEntries(url.searchParams) : body;
-    if (url.pathname.startsWith('/api/v3/repos/') && !`${url.pathname}/`.startsWith(`/api/v3/repos/${REPOSITORY}/`))
+    if (url.pathname.startsWith('/api/v3/repos/') && !`${url.pathname}/`.startsWith(`/api/v3/repos/${REPOSITORY}/`)) {
       return [404, { message: 'Not Found' }];
+    }
     for (const [route, [needs, serve]] of Object.entries(restRoutes(this, viewer.account, input))) {
       const pattern = route.replace('{owner}/{repo}', REPOSITORY).replaceAll(/\{\w+\}/g, '([^/]+)');
       const match = new RegExp(`^${pattern}$`).exec(`${method} ${url.pathname.replace('/api/v3', '')}`);
       if (match === null) continue;
       if ((needs === 'jwt') !== (viewer.isJwt === true)) return [401, { message: 'Bad credentials' }];
-      if (needs !== 'jwt' && !needs.split(' ').some((need) => this.credentials.allows(viewer, need)))
+      if (needs !== 'jwt' && !needs.split(' ').some((need) => this.credentials.allows(viewer, need))) {
         return viewer.scopes ? [404, { message: 'Not Found' }] : [403, { message: forbiddenMessage(viewer) }];
-      if (method === 'POST' && Object.keys(input ?? {}).length === 0 && (!hasOpenApi || rejectsEmptyBody(route)))
+      }
+      if (method === 'POST' && Object.keys(input ?? {}).length === 0 && (!hasOpenApi || rejectsEmptyBody(route))) {
         return [422, { message: 'Invalid request.' }];
+      }
       const [status, fields] = serve(...match.slice(1).map(decodeURIComponent));
       return [status, hasOpenApi ? checkExchange(route, input, status, fields) : fields];
     }

@@ -59,8 +59,9 @@ describe('the GitHub client with a token that may not read check runs', () => {
         expect([...(await forge.versions('')).keys()]).toEqual(['topic']);
         const { checks } = await forge.read(number);
         expect(checks.map(({ name, state }) => `${name} ${state}`)).toEqual(expected);
-        for (const { name, state, isTransient = false } of checks)
+        for (const { name, state, isTransient = false } of checks) {
           expect(isTransient).toBe(name.startsWith(UNREADABLE) && state !== 'passed');
+        }
       }
     },
   );

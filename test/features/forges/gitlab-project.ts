@@ -192,8 +192,9 @@ export class GitLabProject {
     const pipeline = { id: ++this.#serial, ref: 'main', source: 'push', ...fields, statuses: [], updated_at: this.now() };
     pipeline.jobs = jobs.map((job) => ({ id: ++this.#serial, allow_failure: false, ...job }));
     this.pipelines.push(pipeline);
-    for (const request of this.requests.values())
+    for (const request of this.requests.values()) {
       if (request.sha === (fields.sourceSha ?? fields.sha) && pipeline.source !== 'parent_pipeline') request.pipeline = pipeline;
+    }
     return pipeline;
   }
 

@@ -166,8 +166,9 @@ export async function startGitLab(files?: Record<string, string>): Promise<GitLa
   });
   const expectMergeable = (item, sha: string, by: string, status: number): void => {
     if (!canMerge(by)) fail(401, '401 Unauthorized');
-    if (mergeStatus(item) !== 'mergeable')
+    if (mergeStatus(item) !== 'mergeable') {
       fail(status, item.refusal ?? (status === 405 ? '405 Method Not Allowed' : 'Failed to merge'));
+    }
     if (sha !== item.sha) fail(409, `SHA does not match HEAD of source branch: ${item.sha}`);
   };
 
@@ -232,8 +233,9 @@ export async function startGitLab(files?: Record<string, string>): Promise<GitLa
     'POST /projects/{id}/merge_requests': ([id], { source_branch, target_branch, title, description, squash }, by) => {
       const source = id === 'eve/shop' ? `eve:${source_branch}` : source_branch;
       if (!project.branches().has(source)) fail(400, { source_branch: ['does not exist'] });
-      if ([...project.requests.values()].some((each) => each.source === source && each.state === 'opened'))
+      if ([...project.requests.values()].some((each) => each.source === source && each.state === 'opened')) {
         fail(409, ['Another open merge request already exists for this source branch']);
+      }
       return showRequest(Object.assign(project.mergeRequest(by, source, target_branch, title, description), { squash }), by);
     },
     'GET /projects/{id}/merge_requests/{merge_request_iid}': ([, iid], _, by) => showRequest(request(iid), by),
@@ -351,8 +353,9 @@ export async function startGitLab(files?: Record<string, string>): Promise<GitLa
       requested.push('graphql');
       if (complexity(graphql.check(parameters.query)) > 250) violations.push(`too complex: ${parameters.query}`);
       const [paidField] = /changeRequesters|blockedByCount/.exec(parameters.query) ?? [];
-      if (instance.edition === 'community' && paidField !== undefined)
+      if (instance.edition === 'community' && paidField !== undefined) {
         return sendJson(response, 200, { errors: [{ message: `Field '${paidField}' doesn't exist on this type` }] });
+      }
       const root = { project: ({ fullPath }) => (fullPath === PATH ? items : null) };
       return sendJson(response, 200, await graphql.run(parameters.query, parameters.variables, root, by));
     }
@@ -362,14 +365,16 @@ export async function startGitLab(files?: Record<string, string>): Promise<GitLa
     requested.push(route);
     const values = pattern!.exec(line)!.slice(1).map(decodeURIComponent);
     try {
-      if (route.includes('/projects/') && ![PATH, 'eve/shop', String(PROJECT_ID), String(FORK_ID)].includes(values[0]))
+      if (route.includes('/projects/') && ![PATH, 'eve/shop', String(PROJECT_ID), String(FORK_ID)].includes(values[0])) {
         fail(404, '404 Project Not Found');
+      }
       // Others push to the repository directly.
       if (/\/merge_requests(\/\{merge_request_iid\}(\/merge)?)?$/.test(route)) project.refresh();
       let result = routes[route](values, parameters, by);
       if (hasGitLabSchemas) violations.push(...checkExchange(route, parameters, result instanceof Uint8Array ? null : result));
-      if (result instanceof Uint8Array)
+      if (result instanceof Uint8Array) {
         return response.writeHead(200, { 'content-type': 'application/octet-stream' }).end(result);
+      }
       const extra = { 'ratelimit-limit': instance.requestsPerMinute };
       if (Array.isArray(result) && !route.endsWith('/links')) {
         const [page, size] = [Number(parameters.page ?? 1), Math.min(Number(parameters.per_page ?? 20), 100)];

@@ -282,8 +282,9 @@ describe('GitLab', () => {
     project.push('main', { 'long.txt': lines.join('') });
     project.push((branch += '-long'), { 'long.txt': lines.with(1, '').with(24, 'changed\n').join('') });
     const item = await publish();
-    for (const [newLine, oldLine] of [[24], [null, 2], [14, 15], [null]])
+    for (const [newLine, oldLine] of [[24], [null, 2], [14, 15], [null]]) {
       project.lineNote('Ada', item, 'Why?', 'long.txt', newLine, oldLine);
+    }
     project.note('Ada', item, 'Plain');
     project.note('Ada', item, 'A thread', { isThread: true });
     const { comments } = await forge.read(item.iid);
@@ -387,11 +388,14 @@ describe('GitLab', () => {
   it("downloads each form of a link to the project's uploads", async () => {
     const link = project.upload(Uint8Array.of(1, 2));
     const download = (url: string) => forge.download!(1, url, 10);
-    for (const place of [`/-/project/${PROJECT_ID}`, `/${PATH}`, `/${PATH}/-`])
-      for (const origin of ['', gitlab.url])
+    for (const place of [`/-/project/${PROJECT_ID}`, `/${PATH}`, `/${PATH}/-`]) {
+      for (const origin of ['', gitlab.url]) {
         expect(await download(origin + PREFIX + place + link)).toEqual({ bytes: Uint8Array.of(1, 2) });
-    for (const url of [`${PREFIX}/acme/other${link}`, link.replace('scr', '..%2F'), `${link}/../../../user`])
+      }
+    }
+    for (const url of [`${PREFIX}/acme/other${link}`, link.replace('scr', '..%2F'), `${link}/../../../user`]) {
       expect(await download(url)).toBeNull();
+    }
   });
 
   it('reports a missing scope, a protected base, an unknown user and an old server version', async () => {

@@ -105,8 +105,9 @@ export class LinearServer {
   }
 
   comment(by: string, id: string, body: string, commentId: string = randomUUID()) {
-    if (!/^[0-9a-f]{8}-[0-9a-f]{4}-4[0-9a-f]{3}-[89ab][0-9a-f]{3}-[0-9a-f]{12}$/.test(commentId))
+    if (!/^[0-9a-f]{8}-[0-9a-f]{4}-4[0-9a-f]{3}-[89ab][0-9a-f]{3}-[0-9a-f]{12}$/.test(commentId)) {
       throw new Error('id must be a UUID v4');
+    }
     const action = this.#action(by);
     const comment = { id: commentId, body: rewrite(body), externalUser: null, updatedAt: action.createdAt, ...action };
     Object.assign(this.#find(id), { updatedAt: action.createdAt }).stored.push(comment);
@@ -122,8 +123,9 @@ export class LinearServer {
     const viewer = /^lin_api_dummy_(.+)$/.exec(request.headers.authorization ?? '')?.[1];
     const refuse = (message: string, extensions: object, headers = {}) =>
       sendJson(response, 400, { errors: [{ message, extensions }] }, headers);
-    if (viewer === undefined)
+    if (viewer === undefined) {
       return refuse('Authentication required', { code: 'AUTHENTICATION_ERROR', type: 'authentication error' });
+    }
     const { query, variables } = JSON.parse(body);
     const cost = { requests: 1, complexity: Math.ceil(complexity(this.graphql.check(query))) };
     if (cost.complexity > QUERY_COMPLEXITY_MAX) this.violations.push(`a query has the complexity ${cost.complexity}`);
@@ -153,15 +155,17 @@ export class LinearServer {
       },
     };
     let result = JSON.stringify(await this.graphql.run(query, variables, root, viewer));
-    if (request.headers['public-file-urls-expire-in'] !== undefined)
+    if (request.headers['public-file-urls-expire-in'] !== undefined) {
       for (const path of this.#uploads.keys()) result = result.replaceAll(path, `${path}?signature=valid`);
+    }
     sendJson(response, 200, JSON.parse(result), headers);
   }
 
   #find(id: string) {
     const issue = this.issues.get(id) ?? [...this.issues.values()].find((each) => each.id === id);
-    if (issue === undefined)
+    if (issue === undefined) {
       throw new ServiceError('Entity not found: Issue', { extensions: { code: 'INPUT_ERROR', type: 'invalid input' } });
+    }
     return issue;
   }
 

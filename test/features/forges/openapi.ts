@@ -71,7 +71,8 @@ function sample(schema) {
   if (schema.allOf) return Object.assign({}, ...schema.allOf.map(sample));
   if (schema.anyOf ?? schema.oneOf) return sample((schema.anyOf ?? schema.oneOf)[0]);
   if (schema.enum) return schema.enum[0];
-  if (schema.type === 'object')
+  if (schema.type === 'object') {
     return Object.fromEntries((schema.required ?? []).map((key) => [key, sample(schema.properties[key])]));
+  }
   return { null: null, string: 'text', integer: 1, number: 1, boolean: false, array: [] }[schema.type];
 }

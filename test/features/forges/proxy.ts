@@ -38,8 +38,9 @@ export async function startProxy(target: string): Promise<Proxy> {
       const forwarded = Object.entries(headers).filter(([name]) => /^(authorization|accept|content-type|user-agent)$/.test(name));
       const answer = await fetch(target + url, { method, headers: forwarded, redirect: 'manual', ...(body !== '' && { body }) });
       const bytes = Buffer.from(await answer.arrayBuffer());
-      if (!isWrite || !proxy.losesNextWrite)
+      if (!isWrite || !proxy.losesNextWrite) {
         return response.writeHead(answer.status, Object.fromEntries(answer.headers)).end(bytes);
+      }
       proxy.losesNextWrite = false;
       response.destroy();
     })),

@@ -49,8 +49,9 @@ describe.each(SDKS)('a chat with $name', (sdk) => {
     expect(await app.deadLetters()).toEqual([]);
     expect(requests.length).toBe(5);
     expect(refunds).toEqual(['A']);
-    for (const [i, { messages }] of requests.slice(0, -1).entries())
+    for (const [i, { messages }] of requests.slice(0, -1).entries()) {
       expect(JSON.stringify(requests[i + 1].messages.slice(0, messages.length))).toBe(JSON.stringify(messages));
+    }
     expect(requests.at(-1).messages).toHaveLength(10);
     expect(lines(await validateUIMessages({ messages: await history() }))).toEqual(lines(chat.messages));
   });
@@ -167,8 +168,9 @@ describe('the HTTP routes of a chat', () => {
       ['2', 'refund A'],
       ['2', 'refund A'],
       ['1', 'hello'],
-    ])
+    ]) {
       await (await request('a', '', userMessage(id, text))).text();
+    }
     expect(requests.length).toBe(2);
     expect((await app.approvals()).length).toBe(1);
     await (await request('a', '', userMessage('3', 'never mind'))).text();

@@ -111,8 +111,9 @@ async function expectInlineContinued(start, skippedResult) {
     expect.soft((await replayFlow({ home, name: 'shop', agents })).failing).toBeUndefined();
     for (const { id, data } of await app.approvals()) if (round === 2 || data.tool === 'file') await app.approve(id);
     const refunds = async () => (await app.approvals()).filter(({ data }) => data.tool === 'refund');
-    if (round === 1)
+    if (round === 1) {
       await expect.poll(async () => [(await refunds()).length, await app.deadLetters()], POLLING).toEqual([ids.length, []]);
+    }
     for (const [i, { name, waits, deploy }] of round === 2 ? inline.CASES.entries() : []) {
       const isStopped = waits === 'inside' && deploy !== 'kept';
       const shown = isStopped ? 'did not finish' : 'clerk done';

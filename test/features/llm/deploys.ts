@@ -87,13 +87,14 @@ export async function deployed(home, url, version, ran = []) {
             execute: (input) => ran.push([chat, name, input]) && `${name} done`,
             ...own,
           }));
-        if (sdk === 'ai')
+        if (sdk === 'ai') {
           return {
             model: aiModel(url),
             tools: Object.fromEntries(tools.map((tool) => [tool.name, tool])),
             activeTools,
             toolApproval,
           };
+        }
         const desk = new openai.Agent({ name: 'desk', model: 'small', tools: tools.map(openai.tool) });
         return handsOff ? desk.clone({ name: 'triage', tools: [], handoffs: [openai.handoff(desk, { onHandoff() {} })] }) : desk;
       },
@@ -107,12 +108,14 @@ export async function deployed(home, url, version, ran = []) {
 export async function leaveWaiting(home, url, cases) {
   const { app, agents } = await deployed(home, url, 'before');
   const ids = {};
-  for (const { name, sdk } of cases)
+  for (const { name, sdk } of cases) {
     ids[name] = (await app.send(agents[sdk === 'ai' ? 0 : 1].contract, { chat: name, text: name })).id;
+  }
   while ((await app.approvals()).length + (await app.deadLetters()).length < cases.length) await sleep(50);
   await app.close();
   return ids;
 }
 
-if (process.argv[1] === import.meta.filename)
+if (process.argv[1] === import.meta.filename) {
   console.log(JSON.stringify(await leaveWaiting(process.argv[2], process.argv[3], RELEASE_CASES)));
+}

@@ -17,8 +17,9 @@ it('extracted facts are charged once, belong to their user and supersede earlier
   const answers = [job('Acme', '2020-01-01'), job('Globex', null), { facts: 7 }];
   const server = await modelServer((_, number) => ({ text: JSON.stringify(answers[number - 1]) }));
   const desk = agent('desk', { offers: [Say] }, async ({ text }, ctx) => {
-    if (text.startsWith('?'))
+    if (text.startsWith('?')) {
       return (await ctx.recall({ text: 'works', ...JSON.parse(text.slice(1)) })).map(({ object }) => object);
+    }
     await learnFacts(ctx, [{ role: 'user', content: text }], { model: aiModel(server.url), price: PRICE });
     if (ctx.attempt === 1) throw new Error('fails after the extraction');
     return null;
@@ -114,8 +115,9 @@ it("an extracted fact, such as a car's new colour, replaces the old value but no
   );
   const app = await opened(fleet({ name: 'shop', agents: [desk] }));
   const memory = await app.memory();
-  for (const [relation, object] of Object.entries({ is: 'red', needs: 'diesel' }))
+  for (const [relation, object] of Object.entries({ is: 'red', needs: 'diesel' })) {
     await memory.learn({ text: `The car ${relation} ${object}`, subject: 'car', relation, object }, { user: 'ann' });
+  }
   await app.call(Say, { who: 'ann', text: 'My car is blue now' });
   await app.settled();
   const { memories } = await memory.forUser('ann').list();
@@ -134,10 +136,12 @@ it('a simulated memory selects coding notes by relevance and by tag', async () =
 it("extraction uses the last complete answer anywhere in the model's text", () => {
   const answer = { facts: [{ text: 'Writes "}", {"facts":[]}, ``` and </think>' }], forget: [] };
   const json = JSON.stringify(answer, null, 1);
-  for (const text of [json, `A 5" { draft: {"facts":[]}\n${json}\nDone {"ok":1}`, JSON.stringify({ why: '', ...answer })])
+  for (const text of [json, `A 5" { draft: {"facts":[]}\n${json}\nDone {"ok":1}`, JSON.stringify({ why: '', ...answer })]) {
     expect(parseAnswer(text)).toEqual(answer);
-  for (const text of ['', `<think>${json}`, `${json} No: {"facts":[{"text":"cut`])
+  }
+  for (const text of ['', `<think>${json}`, `${json} No: {"facts":[{"text":"cut`]) {
     expect(() => parseAnswer(text)).toThrow('valid list of facts');
+  }
 });
 
 it('a handler that has forgotten a fact replays, and does not learn it again', async () => {

@@ -37,8 +37,9 @@ function define({ sdk, kind, waits, deploy, name: chat }, url, isDeployed, keys)
     const charge = (result) => ctx.step('charge', ({ idempotencyKey }) => keys.push(idempotencyKey) && result);
     const inner = agent('inner', [tool('file', () => 'filed', { needsApproval: waits === 'inside' })]);
     const execute = async () => {
-      if (kind === 'agent')
+      if (kind === 'agent') {
         return (await new ai.ToolLoopAgent(aiSdk.durable(ctx, inner, { stream: false })).generate({ prompt: 'go' })).text;
+      }
       void ctx.write({ type: 'data-progress', data: 0 });
       await charge();
       if (hasMap) await ctx.map([1, 2], { key: String }, (number, item) => item.step('count', () => number));
@@ -77,5 +78,6 @@ export async function leaveWaiting(home, url, text = 'map') {
 }
 
 // Release 0.4.0 stored nothing that tells whose a map is.
-if (process.argv[1] === import.meta.filename)
+if (process.argv[1] === import.meta.filename) {
   console.log(JSON.stringify(await leaveWaiting(process.argv[2], process.argv[3], 'no map')));
+}

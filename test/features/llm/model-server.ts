@@ -26,8 +26,9 @@ export async function modelServer(script = shop) {
     const number = requests.push(body);
     const { text = '', calls = [], status = 200, usage = USAGE, cut, hold, error, image } = script(body, number);
     response.writeHead(status, { 'content-type': status === 200 && body.stream ? 'text/event-stream' : 'application/json' });
-    if (status !== 200)
+    if (status !== 200) {
       return response.end(JSON.stringify({ error: { message: `status ${status} for key sk-secret`, ...error } }));
+    }
     if (image !== undefined) return response.end(JSON.stringify({ data: [{ b64_json: image }] }));
     const head = { id: `response-${number}`, created: 1, model: body.model };
     const toolCalls = calls.map(([name, input, id], index) => ({

@@ -11,7 +11,7 @@ const SDKS = join(process.env.XDG_CACHE_HOME ?? join(homedir(), '.cache'), 'skei
 const CHECKOUT = join(import.meta.dirname, '../../..');
 const MARKED = 'On Mon […]\n\nOn Friday.';
 
-for (const [version, reworded] of Object.entries({ '7.0.0': MARKED, '7.0.15': MARKED, '7.1.5': 'On Friday.' }))
+for (const [version, reworded] of Object.entries({ '7.0.0': MARKED, '7.0.15': MARKED, '7.1.5': 'On Friday.' })) {
   it.skipIf(!existsSync(join(SDKS, version, 'ready')))(
     `a page gets approvals and retries with the installed ai ${version}`,
     async () => {
@@ -39,3 +39,4 @@ for (const [version, reworded] of Object.entries({ '7.0.0': MARKED, '7.0.15': MA
       });
     },
   );
+}

@@ -16,8 +16,9 @@ describe.each(SDKS)('a chat of $name', (sdk) => {
     onTestFinished(() => warn.mockRestore());
     const support = sdk.chatAgent((await modelServer()).url, {}, options);
     const app = await opened(fleet({ name: 'shop', agents: [support] }));
-    for (const user of users)
+    for (const user of users) {
       await (isForUser ? app.forUser(user) : app).call(support.contract, { chat: 'main', text: 'hello', ...(user && { user }) });
+    }
     expect(warn.mock.calls.filter(([text]) => /second user.*forUser.*group: true/.test(text))).toHaveLength(count);
   });
 });

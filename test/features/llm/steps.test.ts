@@ -261,12 +261,14 @@ it('names an argument that is missing or invalid', async () => {
   expect(() => chatAgent('a', new ToolLoopAgent(settings))).toThrow('with a model');
   expect(() => chatHandler(app, 'a')).toThrow('user');
   expect(() => currentStep()).toThrow('only in a tool');
-  for (const value of [null, 7, 'x y', [], Symbol('s'), () => {}])
+  for (const value of [null, 7, 'x y', [], Symbol('s'), () => {}]) {
     for (const call of [
       () => durable(value, settings),
       () => chatAgent(value, settings),
       () => chatAgent('a', settings, value),
       () => chatHandler(value, 'a', { user() {} }),
-    ])
+    ]) {
       expect(call).toThrow(expect.objectContaining({ name: 'InvalidOptionError' }));
+    }
+  }
 });

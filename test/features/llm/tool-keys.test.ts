@@ -96,8 +96,9 @@ describe.each([...SDKS, STREAMING])('the idempotency keys of the tools of $name'
       ({ ctx, url, note }, list) =>
         ctx.map(list, { key: String }, (outer, outerCtx) =>
           outerCtx.map(list, { key: String }, async (inner, own) => {
-            for (const loop of [1, 2])
+            for (const loop of [1, 2]) {
               await ask(own, url, { refund: { execute: () => note(outer + inner + loop) } }, script(refunds('A')));
+            }
           }),
         ),
     ));

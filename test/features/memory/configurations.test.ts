@@ -27,11 +27,12 @@ describe('one agent with many instances', () => {
     const home = temporaryDirectory('instances');
     const config = { syncEvery: 30_000 };
     const all = [await open(home, 'one', 'ann', { config }), await open(home, 'two', 'ann', { config })];
-    for (const each of all)
+    for (const each of all) {
       await each.replicate(
         'agent/ann',
         all.map(({ identity }) => identity),
       );
+    }
     await all[0]!.learn({ text: 'tests need a database' });
     await all[0]!.learn({ text: 'asked in this conversation', type: 'episodic' });
     await until(() => findByText(all[1]!, 'tests need a database'));

@@ -34,8 +34,9 @@ async function revisedApart(learned, options = {}, textOf = (word, i) => `${word
   for (const [replica, word] of [
     [a, 'never'],
     [b, 'always'],
-  ])
+  ]) {
     await using(replica, (memory) => Promise.all(ids.map((id, i) => memory.revise(id, { text: textOf(word, i) }))));
+  }
   await sync(a, b);
   return { a, b, ids };
 }
@@ -55,8 +56,9 @@ describe('concurrent revisions', () => {
     for (const replica of [a, b]) {
       await using(replica, async (memory) => {
         expect(await memory.conflicts()).toMatchObject([{ kind: 'value' }, { kind: 'value' }]);
-        for (const [i, id] of ids.entries())
+        for (const [i, id] of ids.entries()) {
           expect(memory.get(id).values.toSorted()).toEqual([long('always', i), long('never', i)]);
+        }
       });
     }
     const onConflict = ({ sides }) =>
@@ -154,8 +156,9 @@ describe('invalid input', () => {
     await command(home, 'learn', 'two', '--fact', 'flags=a=b', '--tag', 'other');
     expect(new Set(memory.engrams().map(({ object }) => object))).toEqual(new Set(['--size=1', 'a=b']));
     const [{ id }] = await memory.conflicts();
-    for (const words of [['newst'], ['Highest confidence'], ['theirs'], ['0'], ['3'], ['1', '2'], ['both', 'please'], []])
+    for (const words of [['newst'], ['Highest confidence'], ['theirs'], ['0'], ['3'], ['1', '2'], ['both', 'please'], []]) {
       expect(await command(home, 'resolve', id, ...words), words.join()).toMatchObject({ code: 2 });
+    }
     expect(await command(home, 'resolve', id, '--text', 'newst')).toMatchObject({ code: 0, verdict: { text: 'newst' } });
   });
 

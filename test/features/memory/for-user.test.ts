@@ -49,8 +49,9 @@ it.each(['openMemory', 'connectMemory'])(
     ]);
     for (const other of [id, common, 'nonsense']) {
       expect(await bob.get(other)).toBeNull();
-      for (const call of [() => bob.update(other, 'x'), () => bob.delete(other), () => bob.history(other)])
+      for (const call of [() => bob.update(other, 'x'), () => bob.delete(other), () => bob.history(other)]) {
         await expect(call()).rejects.toMatchObject(NOT_FOUND);
+      }
     }
     expect(texts(await bob.search('tea'))).toEqual(['user: tea please']);
     expect(texts(await bob.list())).toEqual(['user: tea please']);
@@ -76,10 +77,11 @@ it.each(['openMemory', 'connectMemory'])(
 it("a user's memories are filtered before the result limit applies, and pagination is stable under writes", async () => {
   const ann = (await closing(openMemory({ home: newHome() }))).forUser('ann');
   const all = [];
-  for (let n = 0; n < 40; n++)
+  for (let n = 0; n < 40; n++) {
     all.push(
       ...(await ann.add('the same note', { metadata: { n, kind: n % 2 ? 'odd' : 'even', at: { tags: [`t${n}`, 'x'] } } })),
     );
+  }
   for (const [filter, expected] of [
     [{ n: 3 }, [3]],
     [{ n: '3' }, []],
@@ -88,9 +90,11 @@ it("a user's memories are filtered before the result limit applies, and paginati
     [{ $or: [{ n: { $lt: 1 } }, { 'at.tags': 't7' }] }, [0, 7]],
     [{ $and: [{ n: { $gte: 38 } }, { $not: { kind: 'odd' } }], missing: { $nin: [1] } }, [38]],
     [{ constructor: { $gte: '' } }, []],
-  ])
-    for (const { memories } of [await ann.search('note', { filter, limit: 2 }), await ann.list({ filter, limit: 2 })])
+  ]) {
+    for (const { memories } of [await ann.search('note', { filter, limit: 2 }), await ann.list({ filter, limit: 2 })]) {
       expect(memories.map(({ metadata }) => metadata.n).toSorted((a, b) => a - b)).toEqual(expected);
+    }
+  }
 
   const seen = [];
   for (let cursor; cursor !== null;) {
@@ -116,8 +120,9 @@ it('the forUser API rejects invalid input with an error that names it, and store
     [() => ann.add(['fine', 'x'.repeat(20_000)].map((content) => ({ role: 'user', content }))), '16384'],
     [() => ann.deleteAll({ filter: { n: 1 } }), 'no filter'],
     [() => memory.recall({ filter: { $or: 1 } }), 'list of filters'],
-  ])
+  ]) {
     await expect(call()).rejects.toThrow(message);
+  }
   expect(memory.engrams()).toEqual([]);
 });
 
@@ -200,8 +205,9 @@ it("deduplicates a user's memory that 0.3.0 stored under a shared key, but store
   const before = await openMemory({ home });
   const ids = [];
   // With `userKey`, the key is used as given, as in 0.3.0.
-  for (const [i, request] of requests.entries())
+  for (const [i, request] of requests.entries()) {
     ids.push(await before.learn(request, { ...(request.scope === undefined && { userKey: 'ann' }), idempotencyKey: `k${i}` }));
+  }
   await before.erase(ids[1]);
   await before.close();
 

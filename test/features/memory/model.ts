@@ -163,8 +163,9 @@ class World {
     this.log.push(`${home.name} writes ${CHURN} operations in ${scope}`);
     const opened = await this.open(home);
     const id = await opened.learn({ text: 'filler', scope });
-    for (let done = 0; done < CHURN; done += 104)
+    for (let done = 0; done < CHURN; done += 104) {
       await Promise.all(Array.from({ length: 104 }, (_, i) => opened.archive(id, i % 2 === 0)));
+    }
   }
 
   /** Syncs everyone with everyone, then checks that all agree, nothing is lost, and erased and private words are in no file. */
@@ -238,11 +239,12 @@ class World {
   }
 
   expectNowhere(home, words, why) {
-    for (const word of new Set(words))
+    for (const word of new Set(words)) {
       expect(
         filesHolding(home.options.home, word).join(' '),
         `files of ${home.name} with the ${String(why)} word ${String(word)}`,
       ).toBe('');
+    }
   }
 
   add(agent, events) {
@@ -280,7 +282,9 @@ function wordsOf(events, id) {
 
 /** A home that knows of an erasure and of a copy erases the copy. */
 function eraseCopies(home) {
-  for (const { id, scope, origin } of alive(home))
-    if ([...home.events].some((event) => event.kind === 'erase' && event.id === origin))
+  for (const { id, scope, origin } of alive(home)) {
+    if ([...home.events].some((event) => event.kind === 'erase' && event.id === origin)) {
       home.events.add({ kind: 'erase', id, scope });
+    }
+  }
 }

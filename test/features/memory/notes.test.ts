@@ -60,8 +60,9 @@ it('reimporting a note replaces memories that record only its file name, unless 
   for (const words of [
     ['one', 'two'],
     ['red', 'green', 'blue'],
-  ])
+  ]) {
     await memory.import(words.map((word, i) => ({ text: `Rules: Rule ${word}.`, origin: `a.md:${3 + 2 * i}` })));
+  }
   expect(await memory.import(write('a.md', 'Rule one.\n\nRule three.\n\nRule red.'))).toEqual({
     imported: 1,
     skipped: 2,
@@ -92,8 +93,9 @@ it('an import reports the error of an input stream that fails immediately', asyn
 it('a reranker reorders recall results, and if it fails, recall keeps the original order and reports the failure', async () => {
   let rerank = async (_, texts) => texts.map((text) => (text.includes('last') ? 1 : -Number(text.at(-1))));
   const memory = await opened({ home: newHome(), embeddings: false, reranker: (...asked) => rerank(...asked) });
-  for (const text of ['tea tea 9', 'tea tea and 1', 'tea tea and more 2', 'tea is named in the last and longest note'])
+  for (const text of ['tea tea 9', 'tea tea and 1', 'tea tea and more 2', 'tea is named in the last and longest note']) {
     await memory.learn({ text });
+  }
   expect(await recallTexts(memory, 'tea', { limit: 3 })).toContain('tea is named in the last and longest note');
   rerank = async () => [1];
   const { found: kept, gaps } = await memory.recall({ text: 'tea', limit: 3 });

@@ -108,11 +108,13 @@ it('runs the subcommands on an open memory, or says that they need it closed', a
   expect(await command(temporaryDirectory('peer'), 'sync', home)).toMatchObject({ code: 0 });
   await ok('export', join(home, 'out.jsonl'));
   expect(await ok('import', join(home, 'out.jsonl'))).toMatchObject({ imported: 0, skipped: 3 });
-  for (const words of [['recall', 'deep'], ['stats'], ['scopes'], ['accept'], ['card'], ['gc'], ['checkpoint'], ['forget', id]])
+  for (const words of [['recall', 'deep'], ['stats'], ['scopes'], ['accept'], ['card'], ['gc'], ['checkpoint'], ['forget', id]]) {
     await ok(...words);
+  }
   expect(program.get(id)).toBeNull();
-  for (const words of [['rekey'], ['forget', '--all']])
+  for (const words of [['rekey'], ['forget', '--all']]) {
     expect((await command(home, ...words)).what).toContain('stop that program');
+  }
 });
 
 it('a command gives up ownership of the memory store to a program that opens it, and reopens it when the program closes', async () => {

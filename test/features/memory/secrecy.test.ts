@@ -93,7 +93,6 @@ describe('a relay between two replicas that never connect directly', () => {
     await learned(opened, 'plankton is nobody else’s matter');
     await opened.close();
     for (const plan of [laptop, desktop]) {
-      // oxlint-disable-next-line no-await-in-loop -- one after the other is the point
       await syncReplicas(plan, server, [sharing(plan), sharing(server)]);
     }
     opened = await openMemory(desktop);
@@ -130,8 +129,9 @@ describe('an encrypted memory', () => {
     await opened.close();
     opened = await openMemory({ home, passphrase: 'one' });
     await opened.close();
-    for (const word of ['anemone', 'lobster'])
+    for (const word of ['anemone', 'lobster']) {
       expect(filesContaining(home, word), `${word}: sealed, or erased from the ledger`).toEqual([]);
+    }
     const [host] = readdirSync(join(home, 'hosts'));
     expect(verifyLedger(join(home, 'hosts', host!, 'store.db'))).toMatchObject({
       sound: true,

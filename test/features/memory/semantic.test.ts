@@ -303,7 +303,6 @@ describe('a memory whose embeddings endpoint fails', () => {
     const memory = await opened({ home: newHome(), embeddings: { model, timeoutMs: 20 }, brief: true });
     await memory.learn({ text: 'car parked' });
     let status = await memory.embed({ timeoutMs: 100 });
-    // oxlint-disable-next-line no-await-in-loop -- as the CLI does
     while (status.error === null) status = await memory.embed({ timeoutMs: 100 });
     expect(status).toMatchObject({ pending: 1, error: expect.stringContaining('did not answer') });
   });

@@ -50,8 +50,9 @@ it("a search's report of unmatched words reveals nothing about another user", as
 it('memory links, conflicts, prompt contexts and exports never mix the data of different users', async () => {
   const { memory, texts } = await open();
   const links = [{ kind: 'about', to: await memory.learn({ text: 'the kettle', scope: 'universal' }) }];
-  for (const [user, object] of Object.entries({ ann: 'halal', bob: 'vegan' }))
+  for (const [user, object] of Object.entries({ ann: 'halal', bob: 'vegan' })) {
     await memory.learn({ text: `kettle owner, ${object}`, subject: 'diet', relation: 'is', object, links }, { user });
+  }
   expect(new Set(await texts({ text: 'kettle', hops: 3 }, { user: 'bob' }))).toEqual(
     new Set(['the kettle', 'kettle owner, vegan']),
   );
@@ -135,8 +136,9 @@ it.each([openMemory, connectMemory])(
       () => holder.import([{ text: 'x' }], nobody),
       () => holder.export(join(home, 'all.jsonl'), nobody),
       () => holder.forget([id], nobody),
-    ])
+    ]) {
       await expect(attempt()).rejects.toThrow('"user" is undefined');
+    }
     expect(await memory.erase(id, undefined, { user: 'ann' })).toEqual([]);
     expect(holder.engrams()).toMatchObject([{ text: 'note of bob' }]);
   },
@@ -177,8 +179,9 @@ it('filters apply before the nearest vectors are chosen', async () => {
   await Promise.all(Array.from({ length: 250 }, (_, i) => memory.learn({ text: `car ${i}`, tags: [`user ${i}`] })));
   await memory.learn({ text: 'a van', tags: ['ann'], type: 'procedural' });
   await memory.embed();
-  for (const filter of [{ tags: ['ann'] }, { types: ['procedural'] }])
+  for (const filter of [{ tags: ['ann'] }, { types: ['procedural'] }]) {
     expect(await texts({ text: 'automobile', ...filter })).toEqual(['a van']);
+  }
 });
 
 it.each([
@@ -267,8 +270,9 @@ it("a user's memories stay whole while a thousand others write, and across a res
   const [options, ann] = [{ home: newHome(), embeddings: false }, { user: 'ann' }];
   const { memory: first } = await open(options);
   const ids = [await first.learn({ text: 'note one' }, ann)];
-  for (let at = 0; at < 1100; at += 100)
+  for (let at = 0; at < 1100; at += 100) {
     await Promise.all(Array.from({ length: 100 }, (_, i) => first.learn({ text: 'note' }, { user: `user ${at + i}` })));
+  }
   ids.push(await first.learn({ text: 'note two' }, ann));
   expect(ids[1].split('.')[0]).not.toBe(ids[0].split('.')[0]);
   expect((await first.forgetUser('user 0')).erased).toHaveLength(1);

@@ -61,8 +61,9 @@ describe('a sync over a stream', { timeout: 120_000 }, () => {
 
   it('rejects a handshake with a key that the peer does not hold, or with a bad session key', async () => {
     expect((await sync(a, b, { up: inGreeting({ key: b.key }) })).served).toContain('did not prove');
-    for (const ephemeral of [null, 'x', '0'.repeat(64)])
+    for (const ephemeral of [null, 'x', '0'.repeat(64)]) {
       expect((await sync(a, b, { up: inGreeting({ ephemeral }) })).served).toContain('invalid session key');
+    }
   });
 
   it('fails if the scopes are changed, or a frame is changed or repeated', async () => {
@@ -70,8 +71,9 @@ describe('a sync over a stream', { timeout: 120_000 }, () => {
       (chunk, i) => (i === 2 ? String(chunk).replace('"only":false', '"only":true') : chunk),
       (chunk, i) => (i === 4 ? chunk.map((byte, at) => (at === 2 ? byte ^ 1 : byte)) : chunk),
       (chunk, i) => (i === 3 ? Buffer.concat([chunk, chunk]) : chunk),
-    ])
+    ]) {
       expect((await sync(a, b, { up })).served).toContain('changed in transit');
+    }
   });
 
   it("accepts an earlier release's handshake unless trusted identity cards are given", async () => {

@@ -147,8 +147,9 @@ it("another agent's private scope is never synced, even if the peer requests it"
   await using({ ...shared, agent: 'agent:memory/ann' }, (memory) => memory.learn({ text: 'anemonefish' }));
   await using(shared, (memory) => memory.learn({ text: 'barracuda' }));
   const greedy = (options) => (options === laptop ? () => ({ scopes: ['agent/ann'], only: false }) : sharing(options));
-  for (const { results } of [await syncPair(shared, laptop), await syncPair(laptop, shared, { offers: greedy })])
+  for (const { results } of [await syncPair(shared, laptop), await syncPair(laptop, shared, { offers: greedy })]) {
     expect(results.map(({ scope }) => scope)).toEqual(['agent/ben']);
+  }
   expect(filesHolding(laptop.home, 'anemonefish')).toEqual([]);
 });
 

@@ -104,10 +104,12 @@ describe('skein verify on a memory', { timeout: 60_000 }, () => {
       ['Lyon', 1000],
       ['Ghent', 2000],
       ['Oslo', 2000],
-    ])
+    ]) {
       await memory.learn({ text: `lives in ${object}`, subject: 'ann', relation: 'is', object, validFrom });
-    for (let n = 0; n < 80; n++)
+    }
+    for (let n = 0; n < 80; n++) {
       await Promise.all(Array.from({ length: 20 }, () => memory.revise(kept, { text: `revision ${n} `.repeat(20) })));
+    }
     await memory.erase(erased);
     const open = await verify(home);
     expect(open.code, open.out).toBe(0);

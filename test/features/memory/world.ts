@@ -72,9 +72,9 @@ export function memoryWorld(
         alive.set(answer.id!, agent);
         learned += 1;
       }
-    } else if (what < 10)
+    } else if (what < 10) {
       host.say(agent, memory.ReviseIntent, { id: one.id, text: `text ${step}`, confidence: random.below(1001) });
-    else if (what === 10) {
+    } else if (what === 10) {
       if (host.say(agent, memory.RetractIntent, { id: one.id }).ok) alive.delete(one.id);
     } else if (what < 14) {
       const text = `secret-${seed}-${step}.`; // none is the beginning of another one
@@ -93,8 +93,9 @@ export function memoryWorld(
       net.restart(n);
       restarts += 1;
       const after = JSON.stringify(host.engrams().map(({ id }) => host.engram(id)));
-      if (planted === null && before !== after)
+      if (planted === null && before !== after) {
         return { ...figures(), violation: { property: 'restart', detail: `host ${n} at step ${step}` } };
+      }
     } else net.run(random.below(4000));
   }
   net.cut.clear();
@@ -112,8 +113,9 @@ export function memoryWorld(
 
   function violation(): Violation | null {
     for (const [n, host] of net.hosts.entries()) {
-      for (const id of alive.keys())
+      for (const id of alive.keys()) {
         if (host.engram(id) === null) return { property: 'lost', detail: `${id} is not on host ${n}` };
+      }
     }
     for (const host of net.hosts) {
       const [trouble] = host.room.query({ ask: 'troubles' }) as readonly ReplicaProblem[];

@@ -130,8 +130,9 @@ test('a broadcast needs no target time, and is rolled back if too many reject it
 });
 
 test('invalid options and a throwing callback reject the call', async () => {
-  for (const options of [{ quorum: 0 }, { quorum: 3 }, { quorum: { count: 0.5 } }, { timeoutMs: 0 }, { data: 1n }])
+  for (const options of [{ quorum: 0 }, { quorum: 3 }, { quorum: { count: 0.5 } }, { timeoutMs: 0 }, { data: 1n }]) {
     await expect(mesh.ask('q', options)).rejects.toThrow(Object.keys(options)[0]);
+  }
   await expect(mesh.broadcast('q', { data: 1 })).rejects.toThrow('data is not kept');
   await expect(mesh.ask('q', { onAnswer: () => Promise.reject(new Error('mine')) })).rejects.toThrow('mine');
 });

@@ -104,10 +104,11 @@ it.skipIf(!existsSync(trace))(
       .filter((each) => each > 0);
     const results = runScript((world, said) => {
       // Every 600th: over the whole day, from 60 to some thousand tokens.
-      for (let i = 0; i < 30; i++)
+      for (let i = 0; i < 30; i++) {
         world.after(12_000 + i * 6_000, () =>
           world.begin({ strategy: 'gather', where: { classes: ['D'] }, tokens: tokens[i * 600]! }, said),
         );
+      }
     }, 200_000);
     const sum = (of: 'committed' | 'invited'): number => results.reduce((total, { phases }) => total + phases[0]![of], 0);
     expect(results).toHaveLength(30);

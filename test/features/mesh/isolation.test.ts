@@ -115,9 +115,10 @@ test('agents that block after an await or in a timer are quarantined, and never 
   await heal();
   await expect.poll(async () => (await mesh.catchUp(), mesh.behind + mesh.picture.lost), POLLING).toBe(0);
   expect(logged().filter((line) => line.startsWith('block'))).toHaveLength(2);
-  for (const agent of culprits)
+  for (const agent of culprits) {
     await expect
       .poll(async () => (await mesh.conflicts({ agent })).conflicts.map(({ received }) => received), POLLING)
       .toContain('not replayed, because the agent was quarantined for it');
+  }
   expect((await mesh.broadcast('next')).result.status).toBe('SUCCESS');
 }, 240_000);

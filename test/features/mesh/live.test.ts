@@ -66,8 +66,9 @@ test('a live mesh supports broadcasts, agent loss, healing, freezing and a resto
   expect(await desk.answer({ verb: 'resolve', target: id, text: 'it is right' })).toMatchObject({ ok: true });
   const { example } = asked.result.answers[0]!;
   let measured = (await mesh.agent(example))!;
-  for (; measured.observations === 0; measured = (await mesh.agent(example))!)
+  for (; measured.observations === 0; measured = (await mesh.agent(example))!) {
     await new Promise((turn) => void setTimeout(turn, 20));
+  }
 
   const file = join(home, 'mesh.backup');
   expect(await desk.answer({ verb: 'backup', text: file })).toMatchObject({ ok: true });

@@ -94,8 +94,9 @@ test('learns queue wait time and adds it to the latency estimate', () => {
   const estimator = mesh([0, 10, 0, 0, 0, 0], 1);
   estimator.registry.recordHeartbeat(0, 0, 10);
   const depthBucket = estimator.depthBucket(0, 0);
-  for (let i = 0; i < 400; i++)
+  for (let i = 0; i < 400; i++) {
     estimator.observe({ ...seen, depthBucket, forwardMs: 20, waitMs: 500, serviceMs: 50, totalMs: 570 });
+  }
   expect(estimator.centralMs(0, depthBucket, 0) / estimator.centralMs(0, 0, 0)).toBeGreaterThan(4);
   expect(Math.abs(estimator.centralMs(0, depthBucket, 0) - 570)).toBeLessThan(60);
 });

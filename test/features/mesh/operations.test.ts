@@ -19,11 +19,12 @@ function results(
     lasts: 12e3 + begins.length * 2e4,
     script: (world) => {
       const next = (at: number): void => {
-        if (at < begins.length)
+        if (at < begins.length) {
           world.begin(begins[at]!, (each) => {
             said.push(each);
             next(at + 1);
           });
+        }
       };
       world.after(12e3, () => next(0));
     },
@@ -73,7 +74,7 @@ test("an operator's change shows in the orchestrator's status within a second", 
     calm: true,
     lasts: 40e3,
     script: (world) => {
-      for (let i = 0; i < 20; i++)
+      for (let i = 0; i < 20; i++) {
         world.after(12e3 + i * 1_130, () => {
           const { quarantined } = world.status();
           const since = world.now();
@@ -84,6 +85,7 @@ test("an operator's change shows in the orchestrator's status within a second", 
           };
           world.after(5, look);
         });
+      }
     },
   });
   expect(took).toHaveLength(20);
@@ -145,13 +147,14 @@ test("a remote agent's heartbeat is accepted only for that agent", () => {
           const said = { message_id: 'm', agent_id: 'agent:mesh/3', actual_arrival_time: 1, processing_time_ms: 1 };
           world.say(mesh.AcknowledgeEvent, { ...said, trinary_state: source === said.agent_id ? -1 : 1 }, region, source);
         }
-        for (const agent of [3, 4])
+        for (const agent of [3, 4]) {
           world.say(
             mesh.HeartbeatState,
             { agent_id: `agent:mesh/${agent}`, timestamp: world.now(), impedance },
             region,
             'agent:mesh/3',
           );
+        }
       });
       world.after(12_050, () => {
         for (const agent of [3, 4]) heard.push(world.room(region).query({ ask: 'agent', agent, now: world.now() }));
@@ -173,11 +176,12 @@ test('an operation that times out waiting in a degraded mesh recommends a priori
     lasts: 30e3,
     script: (world) => {
       world.after(12e3, () => {
-        for (const sector of [1, 2, 3])
+        for (const sector of [1, 2, 3]) {
           world.kill(
             world.topology.clustersOf(sector).flatMap((each) => world.topology.members(each)),
             60e3,
           );
+        }
       });
       world.after(18e3, () => {
         const heard = ({ recommendation }: mesh.Result): void => void advice.push(recommendation);

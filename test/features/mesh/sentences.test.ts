@@ -51,10 +51,12 @@ test('a negation or an unknown qualifier is never ignored in a command or a conf
 });
 
 test('long and repetitive natural-language commands are refused', () => {
-  for (const part of ['sector 1, ', '1, ', 'everything and ', 'heal it and ', 'all agents in class a and ', 'now '])
+  for (const part of ['sector 1, ', '1, ', 'everything and ', 'heal it and ', 'all agents in class a and ', 'now ']) {
     expect(meaningOf(`freeze ${part.repeat(1_900 / part.length)}x`)).toBe('refused');
-  for (const part of ['no ', 'ok ', 'please ', "don't do it "])
+  }
+  for (const part of ['no ', 'ok ', 'please ', "don't do it "]) {
     expect(meaningOf(`${part.repeat(1_900 / part.length)}x`)).toBe('refused');
+  }
   expect(parseSentence(`tell everyone "${'x'.repeat(2_000)}"`).why).toContain('at most 2000 characters');
 });
 

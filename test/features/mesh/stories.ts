@@ -58,7 +58,7 @@ class Teller {
     const at = words.indexOf('at') === -1 ? undefined : this.#place(words[words.indexOf('at') + 1]!);
     const world = words[0] === 'mesh' ? null : (this.#world ??= this.#begin());
     if (words[1] === 's') this.#run(Number(words[0]) * 1_000);
-    else
+    else {
       switch (words[0]) {
         case 'mesh':
           for (const [name, value] of Object.entries(options)) this.#shape = { ...this.#shape, [name]: Number(value) };
@@ -91,8 +91,9 @@ class Teller {
           return [];
         case 'lose':
         case 'find':
-          for (const other of world!.hosts.keys())
+          for (const other of world!.hosts.keys()) {
             if (other !== this.#place(words[1]!)) world![words[0] === 'lose' ? 'cut' : 'mend'](this.#place(words[1]!), other);
+          }
           return [];
         case 'cut':
         case 'mend':
@@ -143,6 +144,7 @@ class Teller {
         default:
           throw new Error(`a story of a mesh has no command "${line}"`);
       }
+    }
     return [];
   }
 

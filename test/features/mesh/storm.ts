@@ -45,7 +45,7 @@ export function storm(
     lasts: STORM_MS + QUIET_MS,
     script: (it) => {
       const strategies = ['pipelined', 'wave', 'gather', 'priority-first', 'direct'] as const;
-      for (let at = 8_000; at < STORM_MS; at += 4_000)
+      for (let at = 8_000; at < STORM_MS; at += 4_000) {
         it.after(at, () => {
           const operation = `storm-${at}`;
           results.set(operation, null);
@@ -54,7 +54,8 @@ export function storm(
           const early = random.chance(0.4) ? { share: 500, minimum: 950 } : {};
           it.begin({ operation, strategy, window_ms: WINDOW_MS, ...early }, (each) => results.set(operation, each));
         });
-      for (let at = 10_000; at < STORM_MS; at += 7_000)
+      }
+      for (let at = 10_000; at < STORM_MS; at += 7_000) {
         it.after(at, () => {
           const agent = random.below(it.topology.agents);
           const received = `report ${at}`;
@@ -63,6 +64,7 @@ export function storm(
           const conflict = { agent, type: 'CONTEXT_DIVERGENCE', extent: 1, expected: 'a', received, context: 0 } as const;
           it.say(mesh.ConflictEvent, { operation: 'storm', conflicts: [conflict] }, region);
         });
+      }
       if (random.chance(0.5)) {
         const [a, b] = [it.layout.root, it.layout.regions[random.below(2)]!];
         it.after(20_000, () => it.cut(a, b));
@@ -84,19 +86,24 @@ export function storm(
       const books = world.books.get(`${operation}#${n}`);
       const really = books === undefined ? 0 : countOnTime(books, phase.target, WINDOW_MS + SLACK_MS);
       committed += phase.committed;
-      if (phase.committed > really)
+      if (phase.committed > really) {
         findings.push(`honest: ${operation}#${n} counts ${phase.committed} commits in time, there were ${really}`);
+      }
       if (phase.committed > phase.invited) findings.push(`honest: ${operation}#${n} counts more commits than it invited`);
     }
   }
-  for (const [operation, { repeated }] of world.books)
-    if (repeated > 0 && result.crashes === 0)
+  for (const [operation, { repeated }] of world.books) {
+    if (repeated > 0 && result.crashes === 0) {
       findings.push(`once: ${repeated} agents committed twice for one slot in ${operation}`);
+    }
+  }
   const logged = world.layout.regions.flatMap((region) =>
     (world.room(region).query({ ask: 'conflicts', limit: 200 }) as ConflictPage).conflicts.map(({ received }) => received),
   );
-  for (const each of reported)
-    if (logged.filter((received) => received === each).length !== 1)
+  for (const each of reported) {
+    if (logged.filter((received) => received === each).length !== 1) {
       findings.push(`log: "${each}" is there ${logged.filter((received) => received === each).length} times`);
+    }
+  }
   return { findings, committed };
 }

@@ -106,8 +106,9 @@ it('gives servers on one host their own metric series, each with a description',
   const page = await (await fetch(`${models.address}/metrics`)).text();
   const series = page.match(/^skein_\S+/gm)!;
   expect(new Set(series).size).toBe(series.length);
-  for (const name of series.map((each) => each.replace(/\{.*/, '')))
+  for (const name of series.map((each) => each.replace(/\{.*/, ''))) {
     expect(page).toMatch(new RegExp(`^# HELP ${name} [A-Z0-9]`, 'm'));
+  }
 });
 
 it('skein models serve explains what is wrong with an invalid --kv-budget or --weight', async () => {

@@ -139,8 +139,9 @@ describe('the proxy for several model servers', () => {
     const models = await startProxy(await Promise.all([listing('a'), listing('b')]));
     const list = (await (await fetch(`${models.address}/v1/models`)).json()) as { data: { id: string }[] };
     expect(list.data.map(({ id }) => id)).toEqual(['a', 'both', 'b']);
-    for (const model of ['b', 'a', 'b'])
+    for (const model of ['b', 'a', 'b']) {
       expect(await (await ask(models, { ...chat('x'), model })).json()).toEqual({ from: model });
+    }
   });
 });
 

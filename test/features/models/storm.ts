@@ -87,8 +87,9 @@ class World {
       // What was heard of one server is acted upon when all were asked: meanwhile things happen.
       if (happens() !== 'later') this.#dispatch();
     }
-    for (const { number, outcomes } of this.calls)
+    for (const { number, outcomes } of this.calls) {
       if (outcomes.length !== 1) this.#breaks('lost', `call ${number} had ${outcomes.length} outcomes`);
+    }
     const left = this.#router.snapshot(this.#now).reduce((all, { running }) => all + running, this.#router.waiting);
     if (left !== 0) this.#breaks('leaked', `${left} places are taken by nobody`);
   }
@@ -103,8 +104,9 @@ class World {
   }
 
   #look(): 'later' {
-    for (const [i, { mode }] of this.#machines.entries())
+    for (const [i, { mode }] of this.#machines.entries()) {
       this.#router.recordHealthCheck(i, mode !== 'gone' && mode !== 'hung', null, this.#now);
+    }
     this.#at(this.#now + LOOK_MS, () => this.#look());
     return 'later';
   }
@@ -114,8 +116,9 @@ class World {
     if (machine.mode !== mode || mode === 'up') machine.since = this.#now; // up again: it was started anew
     machine.mode = mode;
     // Who is started again has no connections any more.
-    if (mode === 'gone' || mode === 'up')
+    if (mode === 'gone' || mode === 'up') {
       for (const call of this.calls) if (call.try?.server === server) this.#end(call, call.try, 'failed');
+    }
   }
 
   #call(number: number): void {
@@ -135,7 +138,7 @@ class World {
     };
     this.calls.push(call);
     this.#router.enqueue(call);
-    if (this.#random.chance(0.1))
+    if (this.#random.chance(0.1)) {
       this.#at(this.#now + this.#random.below(3_000), () => {
         if (call.outcomes.length > 0) return;
         if (call.try !== null) this.#end(call, call.try, 'left');
@@ -144,6 +147,7 @@ class World {
           call.outcomes.push('left');
         }
       });
+    }
   }
 
   #dispatch(): void {
@@ -151,15 +155,17 @@ class World {
       const { ask: call } = step;
       if (step.kind === 'send') this.#send(call, step.server);
       else if (step.kind === 'cut') {
-        if (call.try?.server !== step.server || call.isBegun)
+        if (call.try?.server !== step.server || call.isBegun) {
           this.#breaks('miscut', `call ${call.number} is not what it waits for`);
+        }
         this.#end(call, call.try, 'failed');
       } else {
         const well = this.#machines.findIndex(
           ({ mode, since }, i) => mode === 'up' && this.#now - since > RECOVERY_MS && !call.tried.has(i),
         );
-        if (step.why === 'down' && well >= 0)
+        if (step.why === 'down' && well >= 0) {
           this.#breaks('needless', `call ${call.number} was refused though server ${well} is well`);
+        }
         call.outcomes.push(step.why);
       }
     }
@@ -167,8 +173,9 @@ class World {
 
   #send(call: Call, server: number): void {
     const machine = this.#machines[server]!;
-    if (call.isBegun || call.try !== null || call.outcomes.length > 0)
+    if (call.isBegun || call.try !== null || call.outcomes.length > 0) {
       this.#breaks('twice', `call ${call.number} was sent again`);
+    }
     if (machine.load >= AT_ONCE) this.#breaks('flooded', `server ${server} got one more than ${AT_ONCE}`);
     if (machine.restsUntil > this.#now) this.#breaks('no rest', `server ${server} was asked while it rests`);
     machine.load += 1;

@@ -131,8 +131,9 @@ describe('skein check', { timeout: 300_000 }, () => {
     const at = project({ ...add('NaN'), ...SUM_TEST });
     at.write(BREAK);
     const reason = { kind: 'unusable-check', detail: expect.stringContaining('node --test reports no passing test') };
-    for (const args of ['', '--fail-on rejected', "--check 'node --test' --check 'test -e add.mjs'"])
+    for (const args of ['', '--fail-on rejected', "--check 'node --test' --check 'test -e add.mjs'"]) {
       expect(await check(at, args)).toMatchObject({ exit: 1, verdict: 'held', needsReview: [reason] });
+    }
     expect(await check(at, '--allow unusable-check')).toMatchObject({ verdict: 'passed' });
     at.write(INCOMPLETE);
     expect(await check(at)).toMatchObject({ verdict: 'passed', verdicts: [{ passed: 1, failed: 1 }] });
@@ -268,7 +269,6 @@ describe('stopping skein check', { timeout: 300_000 }, () => {
     at.write(FIX);
     const mark = join(at.env.TMPDIR!, 'started');
     const running = at.start('exec skein check --no-sandbox --pass-env MARK', { env: { MARK: mark } });
-    // oxlint-disable-next-line no-await-in-loop -- polling
     while (!existsSync(mark)) await sleep(50);
     return { at, running };
   }

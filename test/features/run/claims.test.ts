@@ -97,8 +97,9 @@ it('prune removes stale reserved run numbers unless their branch has commits', a
     ['2', 3600],
     ['3', 3600],
     ['4', 0],
-  ] as const)
+  ] as const) {
     claim(top, run, secondsAgo);
+  }
   mkdirSync(join(top, '.skein', 'runs', '2'), { recursive: true });
   git(top, 'update-ref', 'refs/heads/skein/3', git(top, 'commit-tree', '-p', 'main', '-m', 'work', 'main^{tree}'));
   expect(await fleet.prune({ keep: 20, days: 7, dryRun: true })).toEqual(['2', '1']);

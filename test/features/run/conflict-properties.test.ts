@@ -261,8 +261,9 @@ class World {
       Object.values(this.files(commit))
         .flat()
         .some((line) => line === BROKEN || line === MARKER)
-    )
+    ) {
       throw new Error('the branch fails');
+    }
     this.branch = commit;
     return { ok: true, commit, already: false };
   }

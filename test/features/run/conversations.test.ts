@@ -74,8 +74,9 @@ it('a command that looks up a task by id names the run whose corrupt store stopp
   await runCommand(top, 'run', '-m', 'Add a note (id: n)', ...FLAGS.slice(2), '--agent', ASKING);
   writeFileSync(join(top, '.skein/runs/1/store.db'), 'this is not a database, and it is long enough to tell');
   const unreadable = { code: 4, what: expect.stringContaining('the records of run 1 cannot be read') };
-  for (const command of ['logs m', 'explain m', 'reply m -m x', 'approve m', 'approve n m'])
+  for (const command of ['logs m', 'explain m', 'reply m -m x', 'approve m', 'approve n m']) {
     expect.soft(await runCommand(top, ...command.split(' ')), command).toMatchObject(unreadable);
+  }
   expect(await runCommand(top, 'logs', 'n')).toMatchObject({ code: 0, run: '2' });
 });
 

@@ -139,8 +139,9 @@ describe('an agent that is reserved for reproductions', () => {
     expect(names(spec.agents)).toEqual(['sh', 'sh-2']);
     expect(spec.routing).toBeUndefined();
     expect(names(regularAgents(spec))).toEqual(['sh']);
-    for (const change of [{}, { rivals: ['sh', 'sh-2'] }, { agent: 'sh' }])
+    for (const change of [{}, { rivals: ['sh', 'sh-2'] }, { agent: 'sh' }]) {
       expect(names(eligibleAgents(spec, newTask({ ...spec.tasks[0], ...change }, 0)))).toEqual(['sh']);
+    }
     expect((await prepare([...RESERVED, '-m', 'Three (agent: sh-2)'])).problem.what).toContain('requires the agent sh-2');
   });
 

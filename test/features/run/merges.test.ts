@@ -112,8 +112,9 @@ it('skein land resolves conflicts by default, also for one task and after main m
   await run({ a: `sed 's/one/task/' notes > t; mv t notes`, b: 'echo b >> notes' });
   commit(top, { notes: lines.replace('one', 'main') });
   calls();
-  for (const flag of ['--no-resolve', '--dry-run', '--plan=0'])
+  for (const flag of ['--no-resolve', '--dry-run', '--plan=0']) {
     expect(await typed('land', flag)).toMatchObject({ code: 1, what: expect.stringMatching(/^a conflicts with \S+ in notes$/) });
+  }
   expect(calls()).toEqual([]);
 
   script('merge', `printf 'main task\\n1\\n2\\n3\\n4\\n5\\n' > notes; echo > adapted`);

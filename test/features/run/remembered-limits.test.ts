@@ -60,12 +60,13 @@ describe("a run's cost limit and the daily budget", SLOW, () => {
     await site.sh(`${RUN} --max-cost-day 1`);
     await site.sh('echo mine > same.txt && git add -A && git commit -qm mine');
     const what = expect.stringContaining('the daily budget of 1.00 USD');
-    for (const command of ['skein resume 1 --max-cost 50 --yes', 'SKEIN_MAX_COST_DAY=9 skein reply t0 -m more', 'skein land 1'])
+    for (const command of ['skein resume 1 --max-cost 50 --yes', 'SKEIN_MAX_COST_DAY=9 skein reply t0 -m more', 'skein land 1']) {
       expect(await site.sh(command), command).toMatchObject({
         code: 3,
         what,
         next: expect.stringContaining('repeat the command with --max-cost-day 2'),
       });
+    }
     const runs = unwrap(await openRuns(site.at.directory));
     expect(await runs.reply('1', 't0', 'more')).toMatchObject({ problem: { what } });
     expect(site.billed()).toBe(1);
@@ -154,8 +155,9 @@ describe('deleting the state directory with git clean -fdx', SLOW, () => {
     await site.sh('git worktree add -q "$TMPDIR/other"');
     const afterClean = (command: string) => site.sh(`cd ${directory} && git clean -qfdx && ${command}`);
     await afterClean('skein halt --reason stop >&2 && skein halt venue/x');
-    for (const command of [RUN, 'echo x > x && skein check'])
+    for (const command of [RUN, 'echo x > x && skein check']) {
       expect(await afterClean(command), command).toMatchObject({ code: 3, what: expect.stringContaining('HALTED') });
+    }
     expect(JSON.stringify(await afterClean('skein status'))).toContain('halt/1');
     expect((await afterClean('skein resume halt/1 --yes')).code).toBe(0);
     expect((await afterClean('skein halt --list')).halts).toMatchObject([{ id: 'halt/2' }]);
@@ -177,8 +179,9 @@ describe('deleting the state directory with git clean -fdx', SLOW, () => {
   it('lets no run start while the backup of the halt file in .git is corrupt', async () => {
     const site = project({ tasks: 1 });
     await site.sh('skein halt && git clean -qfdx && echo { > .git/skein/halts.json');
-    for (const command of [RUN, ANOTHER])
+    for (const command of [RUN, ANOTHER]) {
       expect(await site.sh(command)).toMatchObject({ code: 4, what: expect.stringContaining('halts.json is unreadable') });
+    }
     rmSync(join(site.at.directory, '.git/skein/halts.json'));
     expect((await site.sh(RUN)).code).toBe(0);
   });

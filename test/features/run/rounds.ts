@@ -150,9 +150,7 @@ export async function round(seed: string, blowsMost: number, namespaces: boolean
   let killed = 0;
   for (const blow of blowsOf(seed, blowsMost)) {
     const running = skein(top, arguments_);
-    // oxlint-disable-next-line no-await-in-loop -- one sitting after another
     await strike(running, blow);
-    // oxlint-disable-next-line no-await-in-loop
     const ended = await running.ended;
     if (ended.signal === null) {
       // It was over, or only its warden died: then it makes good by itself. Or it was told to stop, and did.
@@ -162,9 +160,9 @@ export async function round(seed: string, blowsMost: number, namespaces: boolean
       expect(leftoverProcesses(top)).toEqual([]);
     } else {
       killed += 1;
-      // oxlint-disable-next-line no-await-in-loop
-      if (blow.victim !== 'both' || namespaces)
+      if (blow.victim !== 'both' || namespaces) {
         await until(() => leftoverProcesses(top).length === 0, { what: 'every process is gone', timeout: KILLED_MS_MAX });
+      }
     }
     const run = newest(top);
     arguments_ = inspect(top, run).began ? ['resume', run] : RUN;

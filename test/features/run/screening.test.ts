@@ -139,8 +139,9 @@ describe('files that a configured command regenerates', { timeout: 120_000 }, ()
     git(top, 'commit', '-m', 'Meanwhile');
     expect(await runCommand(top, 'land', '1')).toMatchObject({ code: 0 });
     expect(git(top, 'show', 'HEAD:INDEX')).toBe('title\n0\na\nb\nc\nd\nz');
-    for (const commit of git(top, 'rev-list', 'main', 'skein/1').split('\n'))
+    for (const commit of git(top, 'rev-list', 'main', 'skein/1').split('\n')) {
       expect(git(top, 'show', `${commit}:INDEX`)).toBe(`title\n${git(top, 'ls-tree', '--name-only', `${commit}:src`)}`);
+    }
   });
 
   it('lose no hand-written edit: a conflict in one stays a conflict', async () => {

@@ -78,8 +78,9 @@ describe('a finished task that is ready to land', { timeout: 240_000 }, () => {
     const { give, json, list, run } = dailyProject();
     await run(list(FIRST));
     await json('task', 'dismiss', 'first');
-    for (const more of [[], ['--rerun'], ['--agent=two'], ['--evidence=off']])
+    for (const more of [[], ['--rerun'], ['--agent=two'], ['--evidence=off']]) {
       expect(ran(await run(list(FIRST), ...more)), more.join()).toEqual(['first']);
+    }
     expect(ran(await run(list(FIRST)))).toEqual([]);
     await give(FIRST);
     expect(ran(await give(FIRST))).toEqual(['first']);

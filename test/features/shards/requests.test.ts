@@ -65,14 +65,16 @@ it('carries any JSON value and rejects values that would not round-trip', async 
   await shard('mirror', { work: { echo: ({ input }) => input, nan: () => ({ price: Number.NaN }) } });
   const app = await shard('app');
   const odd = JSON.parse('{"__proto__":{"constructor":1.5},"half":"\\ud800","nul":"\\u0000"}');
-  for (const value of [0.1, false, '', 'file:x', odd, '"'.repeat(32_000), '€'.repeat(65_000), ['x'.repeat(2_000_000)]])
+  for (const value of [0.1, false, '', 'file:x', odd, '"'.repeat(32_000), '€'.repeat(65_000), ['x'.repeat(2_000_000)]]) {
     expect((await app.need('echo', value, { key: `line\n${JSON.stringify(value)}` })).result).toEqual(value);
+  }
   expect(readdirSync(join(fixture.home, 'shard-payloads'))).toHaveLength(2);
   expect((await app.need('echo', { at: new Date(0) })).result).toEqual({ at: '1970-01-01T00:00:00.000Z' });
   const loop = {};
   loop.loop = loop;
-  for (const value of [{ n: Infinity }, new Map([[1, 2]]), 1n, loop, () => {}])
+  for (const value of [{ n: Infinity }, new Map([[1, 2]]), 1n, loop, () => {}]) {
     await expect(app.need('echo', value)).rejects.toMatchObject({ code: 'invalid-data' });
+  }
   await expect(app.need('echo', 'x'.repeat(2 ** 24))).rejects.toMatchObject({ code: 'payload-too-large' });
   expect(await app.need('nan')).toMatchObject({ code: 'rejected', detail: expect.stringContaining('/price is NaN') });
 });

@@ -113,19 +113,23 @@ export class FleetWorld implements Scenario {
       random: simulation.random.stream('network'),
       faults: () => (this.#calm ? simulation.faults : { ...simulation.faults, drop, reorder }),
     });
-    for (const [n, capabilities] of SHARDS.entries())
+    for (const [n, capabilities] of SHARDS.entries()) {
       this.hosts.push(
         this.#host(this.#addresses[n]!, { name: `shard-${n}`, kind: 'domain', capabilities: [...capabilities] }, n < MORTAL),
       );
+    }
     for (let at = 3000; at < STORM - 20_000; at += 4000) timeline.at(at, () => this.#ask(3, { need_type: 'billing' }));
     // More than all can do at once, and something critical among it.
     const flood = 30_000 + random.below(30_000);
-    for (let n = 0; n < 40; n++)
+    for (let n = 0; n < 40; n++) {
       timeline.at(flood + 50 * n, () => this.#ask(0, { need_type: 'self_healing', urgency: n === 20 ? 'critical' : 'low' }));
-    for (let at = 5000; at < STORM - 20_000; at += 1500 + random.below(3000))
+    }
+    for (let at = 5000; at < STORM - 20_000; at += 1500 + random.below(3000)) {
       timeline.at(at, () => this.#ask(random.below(MORTAL)));
-    for (let at = 5000; at < STORM - 20_000; at += 3000 + random.below(9000))
+    }
+    for (let at = 5000; at < STORM - 20_000; at += 3000 + random.below(9000)) {
       timeline.at(at, () => this.#share(random.below(MORTAL)));
+    }
     for (let at = 10_000; at < STORM; at += 20_000) {
       const [a, b] = [random.below(SHARDS.length), random.below(SHARDS.length)];
       if (a === b || random.chance(0.4)) continue;
@@ -133,8 +137,9 @@ export class FleetWorld implements Scenario {
       timeline.at(at, () => this.#cut(a, b));
       timeline.at(at + length, () => this.#mend(a, b));
     }
-    for (const n of [MORTAL, MORTAL + 1])
+    for (const n of [MORTAL, MORTAL + 1]) {
       if (random.chance(0.5)) timeline.at(20_000 + random.below(60_000), () => this.hosts[n]!.crash());
+    }
   }
 
   calm(): void {
@@ -157,10 +162,12 @@ export class FleetWorld implements Scenario {
   end(): void {
     const { simulation } = this;
     // Nobody has had anything to do since: each of them was for nothing.
-    if (this.#startedInPeace > 0)
+    if (this.#startedInPeace > 0) {
       simulation.violation('flapping', `${this.#startedInPeace} helpers were started after all was done`);
-    if (this.ended.size < this.#accepted.size)
+    }
+    if (this.ended.size < this.#accepted.size) {
       simulation.violation('one-outcome', `${this.#accepted.size} pieces were accepted, ${this.ended.size} came to an end`);
+    }
   }
 
   /** Of those who live on: what one said right before it ended for good some may not have heard. */
@@ -279,8 +286,9 @@ export class FleetWorld implements Scenario {
         }
         this.#look(me, writes);
         // What it handed over has to arrive before it is closed.
-        if (writes.some(({ table, value }) => table === fleet.ENDED_TABLE && value !== null))
+        if (writes.some(({ table, value }) => table === fleet.ENDED_TABLE && value !== null)) {
           simulation.timeline.after(10_000, () => host.crash());
+        }
       },
       onAcknowledged: ({ type, id }) => void (type === fleet.AskIntent.type && this.#accepted.add(id)),
     });
@@ -301,8 +309,9 @@ export class FleetWorld implements Scenario {
   /** One shard of each name: on a machine the store of that name is taken. */
   *#start(call: fleet.StartCall, origin: string): Generator<ActivityStep, ActivityOutcome<null>, void> {
     yield { at: 'starting', wait: 300 };
-    if (this.#helpers.get(call.name)?.alive === true)
+    if (this.#helpers.get(call.name)?.alive === true) {
       return { status: 'failed', retryable: true, detail: `${call.name} is there already` };
+    }
     const me = addressOf(1000 + this.#started++);
     this.#addresses.push(me);
     this.#helpers.set(call.name, this.#host(me, { ...call, origin }, false));
@@ -324,8 +333,9 @@ export class FleetWorld implements Scenario {
       this.#given.set(key, given);
       if (holder !== null) {
         const before = given.get(fence);
-        if (before !== undefined && before !== holder)
+        if (before !== undefined && before !== holder) {
           this.simulation.violation('fence', `${key}: ${before} and ${holder} have ${fence}`);
+        }
         given.set(fence, holder);
       }
       const known = this.ended.get(key);
@@ -335,16 +345,18 @@ export class FleetWorld implements Scenario {
         continue;
       }
       this.#open.delete(key);
-      if (known !== undefined && JSON.stringify(known) !== JSON.stringify(end))
+      if (known !== undefined && JSON.stringify(known) !== JSON.stringify(end)) {
         this.simulation.violation('one-outcome', `${key} ended twice: ${JSON.stringify([known, end])}`);
+      }
       this.ended.set(key, end);
       if (end.status !== 'done') continue;
       // Given and given up within one batch it is on no disk that somebody had it.
-      if ((given.get(fence) ?? end.by) !== end.result)
+      if ((given.get(fence) ?? end.by) !== end.result) {
         this.simulation.violation(
           'fence',
           `${key} counts what ${end.result} did, though ${given.get(fence)} has it under ${fence}`,
         );
+      }
     }
   }
 

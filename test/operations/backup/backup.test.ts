@@ -105,9 +105,9 @@ describe('a backup', () => {
       ['member/1', 'a key'],
       ['lease/x', lease],
       ['agent/a', 'host:r/1'],
-    ] as const)
-      // oxlint-disable-next-line no-await-in-loop -- a few
+    ] as const) {
       await new Promise((resolve) => register.swap(key, 0, value, resolve));
+    }
     register.close();
     const seed = readFileSync(join(home, 'operator.seed'));
     const [open, sealed] = [await takeBackup(top), await takeBackup(top, 'a long text')];
@@ -234,8 +234,9 @@ describe('a backup', () => {
 
   it('cannot be restored from a missing file or a directory', async () => {
     const top = repository('absent', {});
-    for (const file of [join(top, 'absent'), top])
+    for (const file of [join(top, 'absent'), top]) {
       expect(await tryRestore(top, file)).toMatchObject({ ok: false, problem: { what: `file ${file} does not exist` } });
+    }
     expect(existsSync(join(top, '.skein'))).toBe(false);
   });
 
@@ -263,13 +264,9 @@ describe('a backup', () => {
     const refsBefore = git(top, 'for-each-ref');
     for (const [index, [why, path, manifest]] of hostile.entries()) {
       const file = join(temporaryDirectory('hostile'), String(index));
-      // oxlint-disable-next-line no-await-in-loop -- one after the other into one place
       const archive = await ArchiveWriter.open(file);
-      // oxlint-disable-next-line no-await-in-loop
       await archive.add(path, Buffer.from('no database, and long enough to be read as one'.repeat(20)));
-      // oxlint-disable-next-line no-await-in-loop
       await archive.finish(manifest);
-      // oxlint-disable-next-line no-await-in-loop
       const answer = await tryRestore(top, file);
       expect(answer.ok ? 'restored' : answer.problem.what).toMatch(why);
     }

@@ -173,11 +173,12 @@ it('restores old history that was damaged between two backups, and says so', asy
   await chain.add(place);
   sql(storeOf(place), `INSERT INTO record SELECT realm, host, 'flow', 'state', 'planted', 1, '1', NULL FROM host`);
   await chain.add(place);
-  for (const flags of [['--check'], []])
+  for (const flags of [['--check'], []]) {
     expect(await cli(newPlace(), 'restore', chain.files[1], ...flags)).toMatchObject({
       code: 1,
       damaged: [expect.stringContaining('planted')],
     });
+  }
 }, 300_000);
 
 it('warns that erased users return if the restore target has no record of their erasure', async () => {

@@ -223,8 +223,9 @@ it("shows and discards a change held for review, and raises a task's cost limit 
     state: 'held',
     heldDiff: { text: expect.stringContaining('+on: push\\u{200b}'), omittedFiles: 0 },
   });
-  for (const _repeat of [1, 2])
+  for (const _repeat of [1, 2]) {
     expect(await call({ discard: { by: 'reviewer' } })).toMatchObject({ state: 'landed', commit, heldChange: null });
+  }
 
   writeFileSync(at('agent.sh'), 'echo beta >> notes');
   expect(await call(withReply('More'))).toMatchObject({ state: 'not-done', isOverBudget: true, costUsd: 0.5 });

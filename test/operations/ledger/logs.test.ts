@@ -65,8 +65,9 @@ describe('a proof of one entry', () => {
       const proof = value(await fleet.prove('1', entry));
       expect(checked(proof)).toBe(`entry ${entry} is in the log of ${proof.origin}, signed at ${entries} entries`);
       if (entry === 0 || entry === entries - 1) continue;
-      for (const field of ['header', 'bodyHash', 'body', 'root', 'checkpoint'] as const)
+      for (const field of ['header', 'bodyHash', 'body', 'root', 'checkpoint'] as const) {
         expect(checked({ ...proof, [field]: corrupt(proof[field]!) }), field).toMatch(/^refused/m);
+      }
       expect(checked({ ...proof, path: proof.path.map((step, i) => (i === 1 ? corrupt(step) : step)) })).toMatch(/^refused/m);
       expect(checked({ ...proof, index: (proof.index + 1) % entries })).toMatch(/^refused/m);
     }
@@ -170,7 +171,6 @@ describe('a replay', () => {
   ])('is refused, naming what is missing, after the journal is damaged by %s', async (sql, gap) => {
     await withChanged(sql, async () => {
       for (const asked of [fleet.replay('1'), fleet.fork('1', 3), fleet.explain('1', task)]) {
-        // oxlint-disable-next-line no-await-in-loop -- one after another, on one file
         const answer = await asked;
         expect(answer).toMatchObject({ ok: false, problem: { kind: 'missing' } });
         expect(answer.ok ? '' : answer.problem.details.join('\n')).toContain(gap);
@@ -201,12 +201,12 @@ describe('an explanation', () => {
     const [message] = value(await fleet.explain('1', task)).lines;
     const id = /message (\w{32})/.exec(message!.what)![1]!;
     await withChanged(lie, async () => {
-      for (const asked of [fleet.explain('1', task), fleet.explain('', id)])
-        // oxlint-disable-next-line no-await-in-loop -- one after another, on one file
+      for (const asked of [fleet.explain('1', task), fleet.explain('', id)]) {
         expect(await asked).toMatchObject({
           ok: false,
           problem: { kind: 'refused', details: [expect.stringContaining('its body')] },
         });
+      }
     });
   });
 

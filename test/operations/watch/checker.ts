@@ -82,8 +82,9 @@ export class Checker {
   onPost(ticket, { key, markdown, thread }, earlier) {
     const record = this.#record(ticket);
     // After a review, a ticket may need the same thing from a person again.
-    if (key === 'status' && markdown.includes('in review'))
+    if (key === 'status' && markdown.includes('in review')) {
       record.requests = new Set([...record.requests].filter((one) => one.startsWith(markdown.split('\n')[0])));
+    }
     // A question stays open during a round that does not answer it.
     if (key === 'status' && !/in progress|a free agent/.test(markdown)) record.isAsking = markdown.includes('waits for a reply');
     if (key === 'status' && /stopped|ignored|closed|reopened|paused|failed/.test(markdown)) record.mustContinue = false;
@@ -128,8 +129,9 @@ export class Checker {
     if (reply?.by === 'CI') {
       const failed = [...reply.text.matchAll(/^"(\w+)"$/gm)].map(([, job]) => job);
       this.#require(!failed.some((job) => record.redOnBase.includes(job)), 'a round for a failure that the base has');
-      for (const job of failed)
+      for (const job of failed) {
         this.#require(record.shownChecks.get(job) === 'failed', `the agent was told of ${job}, which has not failed`);
+      }
       this.#require(!failed.every((one) => record.reported.has(one)), 'a round reports no new CI failure');
       for (const job of failed) record.reported.add(job);
       return;
@@ -245,8 +247,9 @@ export class Checker {
           'nobody was told that CI has not started',
         );
       }
-      for (const { id, facts } of this.#comments(ticket))
+      for (const { id, facts } of this.#comments(ticket)) {
         if (facts.kind === 'command' && facts.isRead === true) this.#requireAnswer(ticket, id);
+      }
     }
   }
 

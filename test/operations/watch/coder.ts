@@ -37,10 +37,12 @@ export class ModelCoder {
       if (task.seen === null || !contains(pushed, task.seen)) followRewrite(task, contains(base, pushed) ? null : pushed);
     }
     if (task.isUnchecked === true) this.checked.delete(task.tip);
-    if (request.discard !== undefined && task.state !== 'landed')
+    if (request.discard !== undefined && task.state !== 'landed') {
       Object.assign(task, { state: task.tip === null ? 'not-done' : 'landed', message: '', held: null, isOverBudget: false });
-    if (task.state === 'held' && task.held.id === request.approve?.change)
+    }
+    if (task.state === 'held' && task.held.id === request.approve?.change) {
       Object.assign(task, { state: 'landed', tip: task.held, message: task.said, held: null });
+    }
     if (task.state === null || request.reply !== undefined) {
       if (task.tip === null) await addBase(base);
       this.#attempt(ticket, task, task.tip ?? base);
@@ -58,8 +60,9 @@ export class ModelCoder {
       Object.assign(task, { tip: commits.merge('skein', task.tip, base), isUnchecked: false });
     }
     if (task.tip !== null && (pushed === null || contains(task.tip, pushed))) {
-      if (request.rebase === true && task.state === 'landed' && pushed !== null)
+      if (request.rebase === true && task.state === 'landed' && pushed !== null) {
         task.tip = commits.get(await rebaseOwnCommits(commits.remote(), task, task.tip.id, base.id)) ?? task.tip;
+      }
       if (task.tip !== pushed) this.#forge.pushAsSkein(ticket, task.tip);
       if (task.isUnchecked !== true) this.checked.add(task.tip);
       task.own = task.tip;

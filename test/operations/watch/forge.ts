@@ -73,8 +73,9 @@ export class ModelForge {
   /** Whether the job's newest result on the last ten commits of the base is a failure. */
   failsOnBase(pull, job) {
     const states = [];
-    for (let commit = this.baseHead(pull); commit !== undefined && states.length < 10; commit = commit.parents[0])
+    for (let commit = this.baseHead(pull); commit !== undefined && states.length < 10; commit = commit.parents[0]) {
       states.push(this.baseCi.get(commit)?.get(job));
+    }
     return states.find((state) => state === 'failed' || state === 'passed') === 'failed';
   }
 

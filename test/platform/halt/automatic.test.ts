@@ -155,11 +155,13 @@ describe('an automatic halt', () => {
       world.pass(20);
       return told.refusal === null ? 'taken' : told.refusal?.reason;
     };
-    for (let n = 0; n < 3; n++)
+    for (let n = 0; n < 3; n++) {
       rules.observe({ kind: 'command', by: 'agent:test/operator', name: 'work.x', from: null, home: null });
+    }
     expect(inForce()).toEqual([]);
-    for (let n = 0; n < 80; n++)
+    for (let n = 0; n < 80; n++) {
       rules.observe({ kind: 'command', by: 'agent:test/operator', name: 'work.x', from: null, home: null });
+    }
     expect(inForce()).toEqual(['FROZEN global rule command-rate on run/1']);
     world.pass(200);
     canRunEffect(); // the host looks at the record with each effect

@@ -102,8 +102,9 @@ it('a halt works without a readable or authorized key, but refuses an unknown ru
   const top = repository('keyless', { 'a.txt': '' });
   const fleet = await fleetOf(top);
   const halt = { scope: 'global', level: 'HALTED', reason: 'a test' } as const;
-  for (const key of [top, join(top, 'nowhere'), join(top, 'a.txt')])
+  for (const key of [top, join(top, 'nowhere'), join(top, 'a.txt')]) {
     expect(await fleet.halt({ ...halt, key })).toMatchObject({ ok: true, value: { answers: [] } });
+  }
   expect(await fleet.halt({ ...halt, scope: 'run/7', key: null })).toMatchObject({ problem: { next: 'skein halt' } });
   expect(await fleet.halts()).toMatchObject({ value: [{ id: 'halt/1' }, { id: 'halt/2' }, { id: 'halt/3' }] });
 

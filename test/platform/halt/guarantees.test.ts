@@ -131,8 +131,9 @@ function runScenario(
     resume() {
       const halts = durable.filter(({ record }) => record.state !== 'RUNNING');
       const halt = halts[random.below(Math.max(1, halts.length))]?.record;
-      if (halt !== undefined)
+      if (halt !== undefined) {
         append({ ...base, scope: halt.scope, state: 'RUNNING', ends: halt.epoch, epoch: (epoch += 1), at: time.now });
+      }
     },
   };
   for (let step = 0; step < STEPS; step++) {
@@ -416,11 +417,9 @@ describe('halt guarantees under network faults', () => {
         return new Promise((ended) => void time.after(1 + random.below(200), () => ended(end())));
       };
       const worker = async (): Promise<void> => {
-        // oxlint-disable-next-line no-await-in-loop -- one after another
         while (begun.length < 4 * full && halts() === 0) await staged.runWhenAdmitted([], signal, agent, (well) => well);
       };
       const all = Promise.all(Array.from({ length: full }, worker));
-      // oxlint-disable-next-line no-await-in-loop -- what was promised for a moment comes before the next one
       do await Promise.race([all, new Promise((turn) => void setImmediate(turn))]);
       while (time.step(Infinity));
       await all;
@@ -443,7 +442,6 @@ describe('halt guarantees under network faults', () => {
     const staged = new StagedAgents({ ...own, since: () => 0 });
     const shares: number[] = [];
     for (const well of [null, true]) {
-      // oxlint-disable-next-line no-await-in-loop -- one after another
       await staged.runWhenAdmitted(
         [],
         new AbortController().signal,

@@ -17,9 +17,10 @@ describe('a halt lease from another machine', () => {
       keeper.onBroadcast(word, 0, now, monotonic);
     const countsFromReceipt: BroadcastHandler = (keeper, word, _bound, now, monotonic) =>
       keeper.onBroadcast({ ...word, readAt: now }, 0, now, monotonic);
-    for (const planted of [trustsBadClock, countsFromReceipt])
+    for (const planted of [trustsBadClock, countsFromReceipt]) {
       expect(Math.max(...Array.from({ length: 5 }, (_, seed) => simulateLeases(seed, planted).longestMs))).toBeGreaterThan(
         LEASE_LIFE + 500,
       );
+    }
   });
 });

@@ -46,8 +46,9 @@ export function simulateLeases(seed: number, hear: BroadcastHandler): LeaseResul
   for (let at = 0; at < STORY_MS; at += LEASE_PERIOD) {
     time.at(at, () => {
       const word = read();
-      for (const host of hosts)
+      for (const host of hosts) {
         travel(host, () => !host.cut && hear(host.keeper, word, host.bound, time.now + host.offset, time.now));
+      }
     });
   }
   for (let at = 1; at < STORY_MS; at += 50) {
@@ -56,11 +57,12 @@ export function simulateLeases(seed: number, hear: BroadcastHandler): LeaseResul
         if (random.chance(0.005)) host.cut = !host.cut;
         if (random.chance(0.005)) host.slow = !host.slow;
         const question = host.keeper.requestIfDue(host.bound, time.now);
-        if (question !== null && !host.cut)
+        if (question !== null && !host.cut) {
           travel(host, () => {
             const word = read();
             travel(host, () => !host.cut && host.keeper.onReply(question, word));
           });
+        }
         const { lease } = host.keeper;
         if (lease !== null && lease.until > time.now) longestMs = Math.max(longestMs, time.now - reads[lease.epoch]!);
         if (host.cut || host.slow) continue;

@@ -74,8 +74,13 @@ describe('the halt record', () => {
     expect(other.read().inForce(['global', 'run/1'])).toHaveLength(3);
     other.close();
     const raw = new DatabaseSync(path);
-    for (const statement of ['DELETE FROM halt_order', "UPDATE halt_order SET value = '{}'", "UPDATE authority SET value = '{}'"])
+    for (const statement of [
+      'DELETE FROM halt_order',
+      "UPDATE halt_order SET value = '{}'",
+      "UPDATE authority SET value = '{}'",
+    ]) {
       expect(() => raw.exec(statement)).toThrow('only grows');
+    }
     raw.close();
   });
 

@@ -27,9 +27,10 @@ export async function checkTeam(site: Site, witnessed: Observations) {
       ...(await uncausedCalls(site, history, witnessed)),
     ];
     const lookedAt = witnessed.lastLooks.get(history.pull?.number) ?? Infinity;
-    for (const { text, at } of await objectionsToMerge(site, history))
+    for (const { text, at } of await objectionsToMerge(site, history)) {
       if (at < lookedAt) found.push(`merge: ${text}`);
       else races.push(`ticket ${history.number}: ${text}`);
+    }
     violations.push(...found.map((text) => `${text} (ticket ${history.number})`));
   }
   const merged = histories.filter(({ pull }) => pull?.merged).length;
@@ -80,8 +81,9 @@ async function failingBases({ git, run, project, pushes }: Site): Promise<string
     const directory = mkdtempSync(join(project.directory, '../check-'));
     await git('archive', '--output', join(directory, 'tree.tar'), commit);
     await run(directory, 'tar', '-xf', 'tree.tar');
-    if ((await run(directory, 'sh', '-ec', `sh check.sh; ${NEW_CHECK}`).catch(() => null)) === null)
+    if ((await run(directory, 'sh', '-ec', `sh check.sh; ${NEW_CHECK}`).catch(() => null)) === null) {
       found.push(`check: it fails at ${await git('log', '-1', '--format=%h %s', commit)}`);
+    }
   }
   return found;
 }
@@ -95,8 +97,9 @@ async function returnedCommits({ git, pushes, bot }: Site): Promise<string[]> {
   const tips = new Map<string, string | null>();
   const contents = async (...commits: string[]) => {
     const all = lines(await git('rev-list', ...commits));
-    for (const commit of commits)
+    for (const commit of commits) {
       all.push(...lines(await git('ls-tree', '--name-only', commit)).filter((name) => /^(?:call|note)-/.test(name)));
+    }
     return new Set(all);
   };
   for (const { by, from, to, branch } of pushes()) {
@@ -107,13 +110,15 @@ async function returnedCommits({ git, pushes, bot }: Site): Promise<string[]> {
     for (const item of now) if (!byBot.has(item) && !byPeople.has(item)) (by === bot.name ? byBot : byPeople).add(item);
     if (by === bot.name) {
       for (const one of now.intersection(removed)) found.push(`removed: Skein pushed ${one} to ${branch} again`);
-      if ([...lost].some((item) => !item.includes('.') && byPeople.has(item)))
+      if ([...lost].some((item) => !item.includes('.') && byPeople.has(item))) {
         found.push(`removed: Skein overwrote ${from} on ${branch}`);
+      }
       continue;
     }
     for (const one of now) removed.delete(one);
-    if (lost.size > 0)
+    if (lost.size > 0) {
       for (const one of lost.difference(await contents(...BASES.map((base) => tips.get(base))))) removed.add(one);
+    }
   }
   for (const one of lines(await git('rev-list', '--branches'))) if (removed.has(one)) found.push(`removed: ${one} is reachable`);
   return found;
@@ -152,8 +157,9 @@ async function objectionsToMerge(site: Site, { pull, onTicket, onPull }: History
   const inactive = deactivation(site, before(onTicket));
   if (inactive !== undefined) found.push({ at: inactive.at, text: `its last event was "${inactive.type}" by ${inactive.by}` });
   const decisions = before(onPull).filter(({ review }) => review === 'APPROVED' || review === 'REQUEST_CHANGES');
-  for (const { by, at, review } of new Map(decisions.map((one) => [one.by, one])).values())
+  for (const { by, at, review } of new Map(decisions.map((one) => [one.by, one])).values()) {
     if (review === 'REQUEST_CHANGES') found.push({ at, text: `${by} had requested changes` });
+  }
   const base = site.pushes().find(({ to, branch }) => to === pull.merge_commit_sha && branch === pull.base.label).from;
   const head = await site.git('rev-parse', `refs/pull/${pull.number}/head`);
   if ((await site.git('merge-base', base, head)) !== base) {
@@ -201,16 +207,20 @@ async function uncausedCalls(
   ]);
   for (const [cause, count] of occurrences) {
     const claimed = rounds.filter((round) => round.cause.includes(cause)).length;
-    if (claimed > (count === 0 ? 0 : count + stops))
+    if (claimed > (count === 0 ? 0 : count + stops)) {
       found.push(`cause: ${claimed} rounds name "${cause}", which occurred ${count} times`);
+    }
   }
-  if (rounds.filter(({ cause }) => cause === 'work that was interrupted').length > stops)
+  if (rounds.filter(({ cause }) => cause === 'work that was interrupted').length > stops) {
     found.push('cause: nobody interrupted the work');
+  }
 
   const isMergeOnly = (cause: string) => /^(?:a push by someone else|an update from|a conflict with|a change in run)/.test(cause);
-  for (const { work, cause } of rounds)
-    if (!isMergeOnly(cause) && ![...occurrences.keys(), 'work that was interrupted'].some((one) => cause.includes(one)))
+  for (const { work, cause } of rounds) {
+    if (!isMergeOnly(cause) && ![...occurrences.keys(), 'work that was interrupted'].some((one) => cause.includes(one))) {
       found.push(`cause: round ${work} has the cause "${cause}"`);
+    }
+  }
   // A call is repeated only if a kill has interrupted it, or a person's push has made its result useless.
   const left = rounds.map(({ cause, from, until }) => {
     const repeats = [...kills, ...byPeople.map(({ at }) => at)].filter((at) => from <= at && at <= until).length;

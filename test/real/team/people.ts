@@ -251,8 +251,9 @@ export async function team(site: Site, random: Random, size: { repeats: number; 
         if (Date.now() < ticket.dueAt) continue;
         if (ticket.script.length > 0) {
           // The log shows a merge only later. Reopening a merged ticket would start it again.
-          if ((await people[0].api('GET', `${repository.path}/pulls/${ticket.pull}/merge`).catch(() => false)) !== false)
+          if ((await people[0].api('GET', `${repository.path}/pulls/${ticket.pull}/merge`).catch(() => false)) !== false) {
             continue;
+          }
           await perform(ticket.script.shift(), ticket);
           ticket.dueAt = Date.now() + ticket.draws.below(size.pauseMsMax);
         } else if (ticket.answered !== statuses.length) {

@@ -69,8 +69,9 @@ export async function teamSite(gitea: Gitea, ticketCount: number) {
   const { repository, maintainer, stranger } = site;
   const people = [maintainer, await gitea.user('team-second'), await gitea.user('team-third')];
   const names = people.map(({ name }) => name);
-  for (const name of names.slice(1))
+  for (const name of names.slice(1)) {
     await maintainer.api('PUT', `${repository.path}/collaborators/${name}`, { permission: 'write' });
+  }
   const bare = join(gitea.directory, 'data/gitea-repositories', maintainer.name, 'team.git');
   writeFileSync(join(gitea.directory, 'hooks/reference-transaction'), RECORD_PUSHES, { mode: 0o755 });
 
@@ -104,12 +105,13 @@ export async function teamSite(gitea: Gitea, ticketCount: number) {
     group: Math.floor(i / 6),
   }));
   const project = scratchProject({ git: true, files: { 'check.sh': CHECK, 'repair.sh': REPAIR, 'agent.sh': AGENT } });
-  for (const { group } of tickets)
+  for (const { group } of tickets) {
     project.write({
       [`data-${group}.old`]: `data of group ${group}\n`,
       [`group-${group}.use`]: `data-${group}.old\n`,
       [`list-${group}`]: `list ${group}\n`,
     });
+  }
   project.write({
     'skein.yaml': `forge: gitea
 watch: { people: [${names.join(', ')}], merge: true, seconds: ${Math.ceil(ticketCount / 6)} }

@@ -47,8 +47,9 @@ class Notes implements Actor {
       return out.put('note', String(n), this.counts[n]);
     }
     const { from, count, to } = input.envelope.data as { readonly from: number; readonly count: number; readonly to: string };
-    for (let n = from; n < from + count; n++)
+    for (let n = from; n < from + count; n++) {
       out.send({ contract: Note, data: { n }, audience: to, subject: 'note', priority: 2 });
+    }
   }
 
   query(): Record<string, number> {

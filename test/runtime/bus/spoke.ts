@@ -26,8 +26,9 @@ let room = Number.POSITIVE_INFINITY;
 let fed = 0;
 
 function feed(audience: string, count: number): void {
-  for (const until = Math.min(count, fed + 256); fed < until && !bus.pressured(audience); fed++)
+  for (const until = Math.min(count, fed + 256); fed < until && !bus.pressured(audience); fed++) {
     bus.send(testEnvelope(ADDRESS, audience, fed));
+  }
   if (fed < count) setTimeout(() => feed(audience, count), bus.pressured(audience) ? 1 : 0);
 }
 

@@ -31,6 +31,7 @@ it.skipIf(!hasNats)('a halt lists the peers in other state directories (needs na
 
   expect(await halt('host/shop/one')).toMatchObject({ code: 0, everybody: true });
   expect(await halt('host/shop/far')).toMatchObject({ code: 1, answers: [] });
-  for (const target of ['host/shop', 'all'])
+  for (const target of ['host/shop', 'all']) {
     expect(await halt(target)).toMatchObject({ code: 1, everybody: false, unreached: [far] });
+  }
 });

@@ -89,8 +89,9 @@ describe.skipIf(!hasNats)('hosts connected through NATS (needs nats-server)', ()
     const all = seen.map(({ subject, data }) => `${subject} ${Buffer.from(data).toString('latin1')}`).join('\n');
     expect(all).toContain(`sk.${REALM}.h.${b.address.slice(-12)}`); // it did hear them
     for (const word of ['plain secret', Say.type, 'mind', 'host:', 'member/']) expect(all).not.toContain(word);
-    for (const { subject, data, reply } of seen.filter((each) => each.subject.startsWith('sk.')))
+    for (const { subject, data, reply } of seen.filter((each) => each.subject.startsWith('sk.'))) {
       stranger.connection.publish(subject, data, reply === undefined ? {} : { reply });
+    }
     await stranger.close();
     sendText(a, b.address, 'the next one');
     await until(() => heard.length >= 2, POLLING);

@@ -133,13 +133,14 @@ describe.skipIf(!hasPostgres)('with PostgreSQL,', () => {
   it('garbage collection keeps blobs that are recent or referenced by a record, the journal or another kept blob', async () => {
     const [journaled, recorded, nested, recent, unused] = ['a', 'b', 'c', 'd', 'e'].map((digit) => digit.repeat(64));
     const { host } = await filled(2, 'full', (n) => JSON.stringify([journaled, recorded][n]));
-    for (const name of [journaled, recorded, nested, recent, unused])
+    for (const name of [journaled, recorded, nested, recent, unused]) {
       await database.query('INSERT INTO skein.blob VALUES ($1, $2, $3, $4)', [
         host.name,
         name,
         Buffer.from(name === recorded ? nested : 'x'),
         new Date(name === recent ? Date.now() : 0),
       ]);
+    }
     const sweep = { fleet: host.name, before: Date.now() + 1000, keys: null };
     expect(await sweepBlobs(database, { ...sweep, assume: new Map() })).toEqual({ blobs: 1, bytes: 1 });
     expect(await sweepBlobs(database, sweep)).toEqual({ blobs: 1, bytes: 1 });

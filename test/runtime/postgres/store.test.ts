@@ -75,8 +75,9 @@ describe.skipIf(!hasPostgres)('with PostgreSQL,', () => {
       );
     async function opened(places) {
       const stores = [];
-      for (const place of places)
+      for (const place of places) {
         await open(stores[stores.push(new PostgresStore({ database, ...place, mayOpen: async () => true })) - 1]);
+      }
       onTestFinished(() => Promise.all(stores.map(close)));
       return stores;
     }

@@ -46,20 +46,23 @@ describe.skipIf(!hasPostgres || !hasOpenssl)('with PostgreSQL and openssl, sslmo
 
     const { data, user } = server();
     const request = 'req -x509 -newkey ec -pkeyopt ec_paramgen_curve:P-256 -nodes -subj /CN=db'.split(' ');
-    for (const name of ['server', 'other'])
+    for (const name of ['server', 'other']) {
       execFileSync('openssl', [...request, '-keyout', `${name}.key`, '-out', `${name}.crt`], {
         cwd: data,
         stdio: 'pipe',
         ...user,
       });
+    }
     appendFileSync(join(data, 'postgresql.conf'), 'ssl = on\n');
     await restartWith('host');
     const rooted = ['server', 'other'].flatMap((name) => MODES.slice(3).map((mode) => `${mode}&sslrootcert=${data}/${name}.crt`));
     expect(await expectSameAsPsql(['', ...MODES, ...rooted])).toMatchObject({ '': 'tls', 'sslmode=require': 'tls' });
-    for (const query of ['sslmode=no-verify', 'uselibpqcompat=true&sslmode=require'])
+    for (const query of ['sslmode=no-verify', 'uselibpqcompat=true&sslmode=require']) {
       expect(await transportOf(urlWith(query))).toBe('tls');
-    for (const query of ['ssl=true', 'sslmode=require&sslrootcert=system'])
+    }
+    for (const query of ['ssl=true', 'sslmode=require&sslrootcert=system']) {
       expect(await transportOf(urlWith(query))).toBe('refused');
+    }
 
     await restartWith('hostssl');
     expect(await expectSameAsPsql(['', ...MODES])).toMatchObject({ 'sslmode=allow': 'tls' });

@@ -31,13 +31,14 @@ const forward = (request, response) =>
 const servers = [http.createServer(serve).listen(80), https.createServer(tls, serve).listen(443)];
 const proxies = [http.createServer(forward).listen(3128), https.createServer(tls, forward).listen(3129)];
 for (const server of servers) new WebSocketServer({ server }).on('connection', (socket) => socket.send('hello'));
-for (const proxy of proxies)
+for (const proxy of proxies) {
   proxy.on('connect', (request, socket) => {
     socket.on('error', () => {});
     if (!admit(request)) return socket.end('HTTP/1.1 407 Login\r\n\r\n');
     socket.write('HTTP/1.1 200 OK\r\n\r\n');
     socket.pipe(connect(Number(request.url.split(':')[1]), '127.0.0.1').on('error', () => {})).pipe(socket);
   });
+}
 await Promise.all([...servers, ...proxies].map((server) => once(server, 'listening')));
 
 execFile(process.argv[2], process.argv.slice(3), { timeout: 50_000 }, (_error, stdout, stderr) => {

@@ -49,8 +49,9 @@ export class SimQuery implements Query {
   }
 
   #answer({ room, table, text, filters = [], limit, cursor, places, marks, order = 'key' }: QueryRequest): QueryAnswer {
-    if (!Number.isInteger(limit) || limit < 1 || limit > 1000)
+    if (!Number.isInteger(limit) || limit < 1 || limit > 1000) {
       throw new QueryError('invalid', `limit ${limit}: ask for 1 to 1000`);
+    }
     if (filters.length > 16) throw new QueryError('invalid', `the query has ${filters.length} filters, the limit is 16`);
     const wanted = [...(text ?? '').toLowerCase().matchAll(/([\p{L}\p{N}\p{Co}]+)(\*?)/gu)];
     const best = order === 'best';
@@ -73,8 +74,9 @@ export class SimQuery implements Query {
 
 function holds(value: Json, { field, is, value: wanted }: QueryFilter): boolean {
   let at: Json | undefined = value;
-  if (/["\\]/.test(field))
+  if (/["\\]/.test(field)) {
     throw new QueryError('invalid', `cannot filter on ${field}: a field name must not contain a quote or backslash`);
+  }
   for (const step of field.split('/')) {
     if (typeof at !== 'object' || at === null || !Object.hasOwn(at, step)) return false;
     if (Array.isArray(at) !== /^(0|[1-9][0-9]*)$/.test(step)) return false;

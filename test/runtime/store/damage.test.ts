@@ -467,8 +467,9 @@ function rewrite(file: string, from: number, body: Uint8Array): void {
   database.exec('DELETE FROM segment');
   const range = new MerkleRange(sha256);
   const segment = new SegmentWriter(database, OWNER, { range, every: CHECKPOINT_EVERY, reached: () => {} });
-  for (const { index, header, bodyHash, body: bodyBefore } of entries)
+  for (const { index, header, bodyHash, body: bodyBefore } of entries) {
     segment.append(header, index === from ? body : (bodyBefore ?? { erased: bodyHash }));
+  }
   segment.flush();
   database.prepare('UPDATE host SET ledger_root = ?').run(range.root());
   database.close();

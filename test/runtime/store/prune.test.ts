@@ -137,7 +137,7 @@ describe('history archived in blocks', () => {
   it('is searched by id through an index that returns only the matching blocks, also after index rows are merged', async () => {
     workInBlocks(1, 81, 2);
     work(81, 83);
-    for (const n of [1, 40, 80, 82]) expect(await mentions(idOf(n))).toEqual([1, 3]); // oxlint-disable-line no-await-in-loop
+    for (const n of [1, 40, 80, 82]) expect(await mentions(idOf(n))).toEqual([1, 3]);
     expect(await mentions(idOf(999))).toEqual([0, 0]);
     expect(change((database) => [1, 80, 999].map((n) => blocksWith(database, [idOf(n)])))).toEqual([[1, 2], [79, 80], []]);
   });
@@ -148,7 +148,7 @@ describe('history archived in blocks', () => {
     const times: number[] = [];
     let cursor: string | null = null;
     do {
-      const page: CommitsPage = await fromHistory((done) => new SqliteHistory(path).commits({ from: 6, to: 99 }, cursor, done)); // oxlint-disable-line no-await-in-loop
+      const page: CommitsPage = await fromHistory((done) => new SqliteHistory(path).commits({ from: 6, to: 99 }, cursor, done));
       times.push(...page.commits.map(({ inputs }) => inputs[0]!.at));
       ({ cursor } = page);
       archive();
@@ -245,14 +245,15 @@ describe('pruning', () => {
     for (const before of [2, 13, 33, 52]) {
       record(before);
       finish();
-      for (const against of checkpoints)
+      for (const against of checkpoints) {
         expect(verifyLedger(path, { witness, against })).toMatchObject({ findings: [], pruned: (before - 1) * 3 });
+      }
       const { index, size, leaf, root, path: siblings } = proveEntry(path, before * 3 - 3)!;
       expect(
         checkInclusion({ index, size, leaf: fromHex(leaf), root: fromHex(root), path: siblings.map(fromHex) }, sha256).ok,
       ).toBe(true);
       expect(await mentions(idOf(before - 1))).toEqual([0, 0]);
-      expect(await mentions(idOf(before))).toEqual([1, 3]); // oxlint-disable-line no-await-in-loop
+      expect(await mentions(idOf(before))).toEqual([1, 3]);
     }
     expect(() => proveEntry(path, 0)).toThrow('was pruned');
     expect(readJournal(path)[0]!.gaps[0]).toMatch(/^history before .* was pruned/);
@@ -381,8 +382,9 @@ describe('collapsing pruned ledger entries into Merkle subtree roots', () => {
       );
       return { blocks: count('archive WHERE kind = 0'), index: count('archive_index'), checkpoints: count('checkpoint'), hashes };
     });
-    for (const [name, max] of Object.entries({ blocks: 5, index: 5, checkpoints: 5, hashes: 40 }))
+    for (const [name, max] of Object.entries({ blocks: 5, index: 5, checkpoints: 5, hashes: 40 })) {
       expect(Math.max(...sizes.map((one) => one[name])), name).toBeLessThanOrEqual(max);
+    }
     expect(verifyLedger(path, { witness })).toMatchObject({ findings: [], entries: 732, pruned: 725 });
     expect(() => proveEntry(path, 5)).toThrow('was pruned');
   });
@@ -474,8 +476,9 @@ it('refuses a witness of a newer format, for reading and for writing', () => {
   const database = new DatabaseSync(witness);
   database.exec('PRAGMA user_version = 99');
   database.close();
-  for (const use of [() => readWitness(witness), () => new WitnessFile(witness), () => open()])
+  for (const use of [() => readWitness(witness), () => new WitnessFile(witness), () => open()]) {
     expect(use).toThrow(/witness format 99, this version reads 1: use a newer Skein$/);
+  }
 });
 
 it('treats a witness whose tables are still being created as absent', () => {

@@ -172,8 +172,9 @@ export function confinementSuite(backend: string, nobody: boolean) {
       for d in plugins hooks x ../a; do if mv $d $d.old 2>/dev/null; then echo moved $d; fi; done`;
     expect(await machine.run(script, { sandbox })).toEqual(ok('old\nold\nold\nold\nbad\n'));
     for (const name of [...kept, 'home/a.json', 'home/a/linked']) expect(machine.read(name)).toBe('old\n');
-    for (const name of ['new.json', 'commands', 'x/y/z', 'hooks/new'])
+    for (const name of ['new.json', 'commands', 'x/y/z', 'hooks/new']) {
       expect(existsSync(machine.path(`home/a/${name}`))).toBe(false);
+    }
     expect(machine.read('home/a/plugins/other')).toBe('kept\n');
   });
 

@@ -130,8 +130,9 @@ function inside(
 function base(owner?: number): string {
   const path = temporaryDirectory('sandbox', existsSync('/var/tmp') ? '/var/tmp' : homedir());
   for (const name of ['in', 'mounted', 'out', 'cache', 'runs', 's']) mkdirSync(join(path, name));
-  if (owner !== undefined)
+  if (owner !== undefined) {
     for (const name of ['', 'in', 'mounted', 'out', 'cache', 'runs', 's']) chownSync(join(path, name), owner, owner);
+  }
   return path;
 }
 
@@ -154,8 +155,9 @@ describe.each([
     for (const [name, text] of [
       ['secret', 'mine'],
       ['kept', 'mine'],
-    ] as const)
+    ] as const) {
       writeFileSync(join(out, name), `${text}\n`);
+    }
     mkdirSync(join(out, 'gone'));
     const owner = who.length > 0 ? NOBODY : process.getuid!();
     for (const name of ['secret', 'kept', 'gone']) chownSync(join(out, name), owner, owner);

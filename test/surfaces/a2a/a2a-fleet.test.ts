@@ -79,8 +79,9 @@ describe('skein a2a --fleet', { timeout: 120_000 }, () => {
     });
     await expect(refund(6, { metadata: {} })).rejects.toThrow('note, refund');
     await expect(refund(6, { parts: [{ text: 'six' }] })).rejects.toThrow('data part');
-    for (const id of ['x', '0'.repeat(32)])
+    for (const id of ['x', '0'.repeat(32)]) {
       await expect(get(id)).rejects.toMatchObject({ name: expect.stringContaining('TaskNotFound') });
+    }
     await expect(client.cancelTask({ id: first.id })).rejects.toMatchObject({ name: expect.stringContaining('NotCancelable') });
   });
 
@@ -95,8 +96,9 @@ describe('skein a2a --fleet', { timeout: 120_000 }, () => {
     expect(await get(held.id)).toEqual(held);
     expect(Task.toJSON(await client.cancelTask({ id: slow.id }))).toMatchObject(status('CANCELED'));
     const events = [];
-    for await (const { payload } of client.resubscribeTask({ id: held.id }))
+    for await (const { payload } of client.resubscribeTask({ id: held.id })) {
       if (events.push(payload.$case) === 1) await shop.approve(held.metadata.approvals[0].id);
+    }
     expect([events[0], ...events.slice(-2)]).toEqual(['task', 'artifactUpdate', 'statusUpdate']);
     expect(await get(held.id)).toMatchObject(status('COMPLETED'));
   });

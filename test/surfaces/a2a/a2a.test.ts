@@ -111,8 +111,9 @@ describe('skein a2a', () => {
       if (payload?.$case === 'task') task = payload.value;
       if (payload?.$case !== 'statusUpdate') continue;
       last = payload.value.status!.state;
-      if (payload.value.status!.message !== undefined && last === TaskState.TASK_STATE_WORKING)
+      if (payload.value.status!.message !== undefined && last === TaskState.TASK_STATE_WORKING) {
         void client.cancelTask({ id: task!.id, tenant: '', metadata: {} });
+      }
     }
     expect(last).toBe(TaskState.TASK_STATE_CANCELED);
     const stranger = await fetch(url, { method: 'POST', headers: { 'content-type': 'application/json' }, body: '{}' });

@@ -37,8 +37,9 @@ function answerOf({ code, stdout, stderr }: Pick<CommandResult, 'code' | 'stdout
   const document = JSON.parse(stdout) as Answer['document'];
   if (document.schema === 'skein.problem.v1') expect(Check(ProblemDocument, document)).toBe(true);
   if (document.schema === 'skein.run-summary.v1') expect(Check(RunSummary, document)).toBe(true);
-  for (const line of stderr.split('\n').filter((text) => text !== ''))
+  for (const line of stderr.split('\n').filter((text) => text !== '')) {
     expect(line, 'stderr is events').toMatch(/^\{"schema":"skein\.run-event\.v1"/);
+  }
   return { code, document, stderr };
 }
 

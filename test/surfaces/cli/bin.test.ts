@@ -24,8 +24,9 @@ describe('the skein executable', () => {
   test("help lists every command, and a command's help lists every flag", () => {
     const { stdout, status } = call(['help', '--all']);
     expect(status).toBe(0);
-    for (const verb of ['run', 'plan', 'status', 'resume', 'runs', 'land', 'pr'])
+    for (const verb of ['run', 'plan', 'status', 'resume', 'runs', 'land', 'pr']) {
       expect(stdout).toMatch(new RegExp(`^  ${verb} `, 'm'));
+    }
     expect(call(['run', '--help']).stdout).toMatch(/^ {2}-a, --agent SPEC/m);
   });
 

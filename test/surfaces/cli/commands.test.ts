@@ -68,8 +68,9 @@ describe('skein plan', () => {
     const [all, each] = [{ memory: 20_220_867_379, cost: 20_000_000 }, { memory: 10_110_433_689 }];
     const plan = prepared({ spec: { ...spec, sandbox: 'none', limits: { ...spec.limits, costMax: null, all, each } } });
     const { out } = await skein(['plan'], { ...plain, world: fleetOf({ plan: { ok: true, value: plan } }) }).done;
-    for (const whole of ['$20.00', '10.1 GB per attempt, 20.2 GB per run', 'none: git changes are only detected'])
+    for (const whole of ['$20.00', '10.1 GB per attempt, 20.2 GB per run', 'none: git changes are only detected']) {
       expect(out).toContain(`  ${whole}\n`);
+    }
   });
 
   test('never truncates a command, however narrow the terminal', async () => {
@@ -187,10 +188,11 @@ describe('commands that lift a restriction', () => {
     for (const args of [
       ['resume', 'halt/5'],
       ['thaw', '12'],
-    ])
+    ]) {
       expect(
         (await skein([...args, '--yes'], { ...plain, world: world(args[0] === 'thaw' ? 'FROZEN' : 'HALTED', []) }).done).out,
       ).toContain('next:  skein resume 12  (if the halt stopped a run)');
+    }
   });
 });
 

@@ -39,12 +39,13 @@ describe('skein contracts', () => {
       ['order.intent.route', 'order.intent.route.v2'],
       ['system.halt.intent', 'system.intent.halt.v1'],
       ['dlq.order', 'system.dlq.letter.v1'],
-    ] as const)
+    ] as const) {
       expect((await json(['show', word])).document).toMatchObject({
         schema: 'skein.contract.v1',
         type,
         jsonSchema: { type: 'object' },
       });
+    }
     const { out } = await skein(['contracts', 'show', 'fleet.event.offer'], plain).done;
     expect(out).toContain('fleet.event.offer.v1\n');
     expect(out).toContain('"load_factor"');

@@ -22,8 +22,9 @@ test('the overview fits on one screen, with commands for runs and for fleets', a
   const lines = (await help()).split('\n');
   expect(lines.length <= 24).toBe(true);
   expect(lines.filter((line) => line.length > 80)).toEqual([]);
-  for (const name of ['run', 'check', 'watch', 'approve', 'pr', 'land', 'up', 'send', 'console', 'halt', 'cancel'])
+  for (const name of ['run', 'check', 'watch', 'approve', 'pr', 'land', 'up', 'send', 'console', 'halt', 'cancel']) {
     expect(lines).toContainEqual(expect.stringMatching(`^  ${name} `));
+  }
   expect(lines.at(-2)).toContain('skein help --all');
 });
 
@@ -105,8 +106,9 @@ test.each(['runs', 'dlq', 'flow', 'memory', 'mesh', 'contracts', 'policy'])(
   'skein %s recognizes each documented subcommand',
   async (name) => {
     // A misspelling is corrected from the implementation's own list, and nothing runs.
-    for (const subcommand of subcommandsOf(name))
+    for (const subcommand of subcommandsOf(name)) {
       expect((await skein([name, `${subcommand}x`]).done).err).toContain(`did you mean ${subcommand}?`);
+    }
   },
 );
 

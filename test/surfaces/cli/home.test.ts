@@ -97,8 +97,9 @@ describe('halt', () => {
 
   test('a target that matches nothing is an error, but still halts matching work that starts later', async () => {
     await flowOf('desk');
-    for (const target of ['agent/wrok', 'agent:desk/wrok', 'venue/y', 'host/flow/dsek', 'fleet/later'])
+    for (const target of ['agent/wrok', 'agent:desk/wrok', 'venue/y', 'host/flow/dsek', 'fleet/later']) {
       expect(await skein('halt', target)).toMatchObject({ code: 1, unknown: expect.arrayContaining(['host/flow/desk']) });
+    }
     expect(await skein('halt', 'agents')).toMatchObject({ code: 2, what: expect.stringContaining('is not a halt target') });
     expect(await text('halt', 'agent/wokr')).toContain('nothing was stopped; did you mean agent/work?');
     const { flow } = await flowOf('later');

@@ -48,8 +48,9 @@ test('explain and dlq distinguish a result, a thrown error and an invalid result
   expect(await terminal(app.home, 'explain', 'fine', '--trace')).toContain('activity.intent');
 
   const list = await terminal(app.home, 'dlq');
-  for (const text of ['ask for desk', `threw RangeError: ${LONG_ERROR}`, 'invalid result: the result of'])
+  for (const text of ['ask for desk', `threw RangeError: ${LONG_ERROR}`, 'invalid result: the result of']) {
     expect(list).toContain(text);
+  }
   const { letters } = JSON.parse((await runCli(['dlq', '--home', app.home])).out);
   expect(letters.map(({ reason, failure }) => `${reason} ${failure}`).toSorted()).toEqual([
     'unavailable invalid-result',
@@ -88,8 +89,9 @@ test('explain shows each attempt of a task, and usage errors for runs name the r
     ['cancel 1', 4, 'skein halt run/1 stops the run; skein cancel TASK --run 1 cancels one of its tasks'],
     ["reply note 'use tabs'", 2, "skein reply note -m 'use tabs'"],
     ['plan -m x --agent cluade', 2, 'did you mean --agent claude?'],
-  ])
+  ]) {
     expect((await documentOf(project, `skein ${args}`, exit)).next).toBe(next);
+  }
   const { notes } = await documentOf(project, 'skein plan -m x --agent ./plain.sh');
   expect(notes).toContainEqual(expect.stringContaining('./plain.sh is not executable'));
 });

@@ -85,8 +85,9 @@ test('a file that cannot be run gets an error that names the cause and the remed
     ['throws.ts', 2, /must be .*lower-case.*throws.ts:20/],
     ['needs.ts', 2, /npm install no-such-package/],
     ['--listen http', 2, /invalid --listen .*expected PORT or HOST:PORT/],
-  ])
+  ]) {
     expect(JSON.stringify(await documentOf(project, `skein up ${args}`, exit))).toMatch(expected);
+  }
 });
 
 test('skein up serves health probes, logs failures, refuses a second instance, and drains on a signal unless a second follows', async () => {

@@ -24,8 +24,9 @@ describe.skipIf(noChromium)('with Chromium, a task', { timeout: 240_000 }, () =>
 
   it('is in the inbox until it has landed, as in the terminal', async () => {
     await ui.checkView('/inbox', { name: 'inbox-tasks', shows: 'A blank field must be 0' });
-    for (const title of ['Run the tests in CI', 'Break the parser', 'Which licence', 'Write a note'])
+    for (const title of ['Run the tests in CI', 'Break the parser', 'Which licence', 'Write a note']) {
       await ui.see(title, '.view');
+    }
     const { body } = await api.request('GET', '/inbox');
     expect(body.items.map(({ kind }) => kind).toSorted()).toEqual(
       (await project.waiting()).map((line) => line.split(' ')[0]).toSorted(),

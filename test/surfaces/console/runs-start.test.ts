@@ -155,8 +155,9 @@ it.skipIf(noChromium)(
       expect((await post('/run-plans', other, choice)).code).toBe('no-agents');
       expect((await post('/runs', other, { ...choice, plan: '0'.repeat(16) })).code).toBe('no-agents');
     }
-    for (const name of ['claude --model x', 'sh:true'])
+    for (const name of ['claude --model x', 'sh:true']) {
       expect((await post('/run-plans', {}, { ...choice, agents: [name] })).status).toBe(422);
+    }
 
     const ui = await openConsole(url);
     onTestFinished(() => ui.close());

@@ -12,8 +12,9 @@ describe.skipIf(noChromium)('with Chromium, the spending view', { timeout: 180_0
       ['ada@example.com', 'hello', 'claude-sonnet-4-5', 1.25],
       ['bob', 'refund', 'gpt-5-mini', 0.5],
       [MARKUP, 'ship', 'local', undefined],
-    ])
+    ]) {
       await api.fleets[0].send(Ask, { customer, text, model, ...(usd && { usd }) });
+    }
     await expectCounters(api, { completed: 1, approval: 1, failed: 1 });
     const ui = await openConsole(api.url);
     try {

@@ -99,8 +99,9 @@ it.skipIf(noChromium)(
     const api = await startApi({ fleets: [definition] });
     onTestFinished(() => api.close());
     const ids = [];
-    for (const chat of ['c1', 'c2', 'c3'])
+    for (const chat of ['c1', 'c2', 'c3']) {
       ids.push((await api.fleets[0].send(support.contract, { chat, user: USER, text: 'Please refund A-17' })).id);
+    }
     const waiting = async () => (await api.get('/approvals')).body.items;
     await expect.poll(waiting, { timeout: 60_000 }).toHaveLength(3);
     const approvals = await waiting();
@@ -132,8 +133,9 @@ it.skipIf(noChromium)(
       'dlq --run host/none',
       'dlq show x --run desk',
       'flow',
-    ])
+    ]) {
       await skein(...line.split(' '));
+    }
 
     const ui = await openConsole(api.url);
     onTestFinished(() => ui.close());

@@ -115,8 +115,9 @@ test("a signed-in user's roles come from their OIDC groups, verified email addre
     ['1', [{ email }, { email_verified: true }], 'sub:1', []],
     ['1', [{ email: '\u212Aim@example.com', email_verified: true }], '%e2%84%aaim@example.com', []],
     ['1', [{ email: 'token:ci@example.com', email_verified: true }], 'sub:1', []],
-  ])
+  ]) {
     expect(personFromClaims(subject, sources, { grants, groupsClaim: 'realm.roles' })).toEqual({ name, roles, how: 'oidc' });
+  }
 });
 
 test('user names recorded for auditing are at most 100 printable ASCII characters, and different names stay distinct', () => {

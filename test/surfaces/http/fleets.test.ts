@@ -108,8 +108,9 @@ describe('a running fleet', () => {
     ]);
     const attempts = history.items.filter(({ kind }) => kind === 'attempt');
     expect(attempts.findLast((one) => one.agent === 'triage').usage).toEqual({ tokens: 100, usd: 0.25 });
-    for (const one of attempts)
+    for (const one of attempts) {
       expect(one).toMatchObject({ durationMs: expect.any(Number), ledger: 'host/flow/desk', entry: expect.any(Number) });
+    }
     expect(await allPages(api, `${timelinePath(ids.done)}?limit=4`)).toEqual(history.items);
   });
 
@@ -130,10 +131,12 @@ describe('a running fleet', () => {
       timelinePath('0'.repeat(32)),
       timelinePath("' OR 1"),
     ];
-    for (const path of [...paths, `/fleets/desk/messages/${ids.done}/value?event=x`])
+    for (const path of [...paths, `/fleets/desk/messages/${ids.done}/value?event=x`]) {
       expect((await api.get(path)).status, path).toBe(404);
-    for (const query of ['state=lost', 'cursor=e30', 'limit=0'])
+    }
+    for (const query of ['state=lost', 'cursor=e30', 'limit=0']) {
       expect((await api.get(`/fleets/desk/messages?${query}`)).status).toBe(400);
+    }
   });
 
   it("shows a retry, a signal and a cancellation in a message's timeline, with who requested them", async () => {

@@ -101,8 +101,9 @@ test('a conflict in a closed memory is resolved once, and the ledger names the o
     [{ side: 5 }, 409],
     [{ text: '3 days' }, 200],
     [{ side: 0 }, 404],
-  ])
+  ]) {
     expect((await resolve(body)).status, JSON.stringify(body)).toBe(status);
+  }
   expect((await api.get('/memory-conflicts')).body.items).toEqual([]);
   expect(ledgerOf(api.home, conflict.memory)).toContain(`"by":"ada","conflict":"${conflict.id}"`);
 });
@@ -131,12 +132,13 @@ test('with named operators, the server can halt, but no role lets it approve or 
   const [waiting] = await itemsOf(api, 'approval');
   const { id } = (await api.post('/halts', { reason: ' \0' })).body;
   expect(id).toMatch(/^halt\//);
-  for (const path of [`/approvals/${encodeURIComponent(waiting.id)}/approve`, `/halts/${encodeURIComponent(id)}/resume`])
+  for (const path of [`/approvals/${encodeURIComponent(waiting.id)}/approve`, `/halts/${encodeURIComponent(id)}/resume`]) {
     expect((await api.post(path)).body).toMatchObject({
       status: 403,
       code: 'operator-key-required',
       next: expect.stringContaining('--key'),
     });
+  }
   expect((await api.get('/halts')).body.total).toBe(1);
   expect(state.handled).not.toContain('held');
 });

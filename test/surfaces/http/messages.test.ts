@@ -59,8 +59,9 @@ test("invalid requests get specific errors, and a handler's failure is returned 
     [await api.get(at(unknown, 'result?wait=300')), 404, 'no result'],
     [await api.post(at(unknown, 'cancel')), 409, 'no open message'],
     [await api.post(at(unknown, 'signals/colour')), 409, 'no open message'],
-  ] as const)
+  ] as const) {
     expect(answer.body).toMatchObject({ status, detail: expect.stringContaining(text) });
+  }
   expect(await order('unicorn', '?wait=300')).toMatchObject({
     status: 200,
     body: { state: 'failed', error: { message: expect.stringContaining('no unicorns') } },

@@ -52,8 +52,9 @@ test('a user signs in and acts under their own name for at most eight hours', as
   expect(expiresAt <= Date.now() + HOURS_8).toBe(true);
 
   const decide = async (more) => (await ada.open('/api/v1/decide/1', more, 'POST')).status;
-  for (const origin of ['https://other.example.com', 'http://skein.example.com', 'https://skein.example.com:8443', 'null'])
+  for (const origin of ['https://other.example.com', 'http://skein.example.com', 'https://skein.example.com:8443', 'null']) {
     expect(await decide({ origin }), origin).toBe(403);
+  }
   expect(await decide({})).toBe(401);
   expect(await decide({ origin: PUBLIC })).toBe(200);
   expect(server.decided).toEqual([['ada@example.com', '1', {}]]);

@@ -69,16 +69,18 @@ test('invalid requests are refused before a stream opens', async () => {
     [await send('quick', { at: 'tomorrow' }), 422, '/at'],
     [await send('quick', { attributes: { 'a b': 1 } }), 400, 'the attribute name "a b"'],
     [await send('quick', { id: 'a' }, { headers: { 'idempotency-key': 'b' } }), 400, 'either'],
-  ] as const)
+  ] as const) {
     expect(answer.body).toMatchObject({ status, detail: expect.stringContaining(text) });
+  }
   expect(await take(api.events(at('news', '/stream?agent=weekly')), 1)).toMatchObject([{ data: { data: 'weekly' } }]);
 });
 
 test('a stream is live and can resume after any event', async () => {
   await send('talk', { id: 'live' });
   const events = [];
-  for await (const event of api.events(at('live', '/stream')))
+  for await (const event of api.events(at('live', '/stream'))) {
     if (events.push(event) === 1) await api.post(at('live', '/signals/go'));
+  }
   expect(events.map(({ event, data }) => data.data ?? event)).toEqual(['Hel', 'wrong', 'discard', 'lo\n\n🙂\u2028', 'end']);
   for (const [i, { id, data }] of events.slice(0, -1).entries()) {
     expect(id).toBe(data.cursor);
@@ -91,8 +93,9 @@ test('a stream is live and can resume after any event', async () => {
 test('a thousand readers wait for a silent stream, and each gets all of it', async () => {
   await send('silent', { id: 'crowd' });
   const readers = [];
-  while (readers.length < 1000)
+  while (readers.length < 1000) {
     readers.push(...(await Promise.all(Array.from({ length: 250 }, () => open(at('crowd', '/stream'))))));
+  }
   await api.post(at('crowd', '/signals/go'));
   const texts = new Set((await Promise.all(readers.map(textOf))).map((text) => text.replaceAll(': heartbeat\n\n', '')));
   expect([...texts]).toEqual([expect.stringMatching(/wrong[^]*🙂[^]*"completed"/)]);
@@ -138,8 +141,9 @@ test.each([
 test('a refused callback stays usable, and its errors reveal nothing', async () => {
   const url = await callbackUrl('callback refused');
   const post = (to, body = '{}') => fetch(to, { method: 'POST', body, headers: { 'content-type': 'application/json' } });
-  for (const wrong of [`${url.slice(0, -8)}00000000`, url.slice(0, -1), url.replace('studio', 'other')])
+  for (const wrong of [`${url.slice(0, -8)}00000000`, url.slice(0, -1), url.replace('studio', 'other')]) {
     expect(await (await post(wrong)).json()).toMatchObject({ status: 404, detail: expect.stringContaining('no such callback') });
+  }
   expect((await post(url, '{')).status).toBe(400);
   expect((await post(url, `"${'x'.repeat(5e6)}"`)).status).toBe(413);
   expect((await fetch(url)).status).toBe(401);

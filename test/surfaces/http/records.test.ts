@@ -64,8 +64,9 @@ describe('the records of a state directory', () => {
       '/ledgers/..%2Fpolicy/entries',
       '/policy/decisions?ledger=x',
       '/memories/search?memory=..',
-    ])
+    ]) {
       expect((await api.get(path)).status, path).toBe(404);
+    }
     for (const query of ['cursor=x', 'kind=x', 'correlation=x']) expect((await api.get(`${entries}?${query}`)).status).toBe(400);
   });
 
@@ -142,10 +143,11 @@ it('a search reads a bounded part of merged ledgers, and passes over pruned entr
         })),
   });
   const pages = [];
-  for (let position; position !== null; position = pages.at(-1).next)
+  for (let position; position !== null; position = pages.at(-1).next) {
     pages.push(
       await searchLedgers([source('a', 0), source('b', 1)], position, 50, ({ index, at }) => (index % 1000 === 0 ? at : null)),
     );
+  }
   expect(pages.flatMap(({ items }) => items)).toEqual([10_001, 10_000, 8001, 8000, 1, 0]);
   expect(pages.reduce((sum, { scanned }) => sum + scanned, 0)).toBe(12_000);
   expect(pages).toHaveLength(3);

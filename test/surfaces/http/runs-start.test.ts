@@ -51,8 +51,9 @@ describe('the HTTP API for starting runs', { timeout: 240_000 }, () => {
   it('refuses a shell command as agent, a task file that is ignored or outside the repository, and a higher cost limit', async () => {
     const outside = join(dirname(scene.top), 'outside.md');
     mkdirSync(join(scene.top, 'ignored'));
-    for (const path of [outside, join(scene.top, 'ignored/a.md'), join(scene.top, '.skein/a.md')])
+    for (const path of [outside, join(scene.top, 'ignored/a.md'), join(scene.top, '.skein/a.md')]) {
       writeFileSync(path, '- [ ] x\n');
+    }
     symlinkSync(outside, join(scene.top, 'link.md'));
     symlinkSync(dirname(scene.top), join(scene.top, 'up'));
     const files = ['../outside.md', outside, 'link.md', 'up/outside.md', 'ignored/a.md', '.skein/a.md', '-', '--check=x', 'a\0'];

@@ -60,14 +60,16 @@ describe('a run over HTTP', { timeout: 240_000 }, () => {
       '/runs/1/tasks/none',
       '/runs/1/tasks/ci/attempts/9/files',
       '/runs/1/tasks/ci/attempts/1/diff?path=value',
-    ])
+    ]) {
       expect((await api.get(path)).status, path).toBe(404);
+    }
   });
 
   it('pages a live transcript without losing an event, and masks secrets as the CLI does', async () => {
     const slow = '/runs/1/tasks/slow/attempts/1/transcript';
-    for await (const { data } of api.events(`${slow}?tail=true`))
+    for await (const { data } of api.events(`${slow}?tail=true`)) {
       if (data.earlier && data.items.at(-1).text.includes('waiting')) break;
+    }
     const all = await pages(slow);
     const texts = (events) => events.map(({ text }) => text);
     expect(all.length).toBeGreaterThan(1);
@@ -108,8 +110,9 @@ describe('a run over HTTP', { timeout: 240_000 }, () => {
 
   it('refuses to add a task that is invalid or sets its own agent, checks, review exemptions or limits', async () => {
     const extras = [{ agent: 'sh:id' }, { checks: ['id'] }, { allow: ['ci'] }, { limits: {} }];
-    for (const more of [...extras, { title: ' ' }, { needs: ['none'] }, { files: ['../x'] }, { text: '語'.repeat(30_000) }])
+    for (const more of [...extras, { title: ' ' }, { needs: ['none'] }, { files: ['../x'] }, { text: '語'.repeat(30_000) }]) {
       expect((await operate('/tasks', { title: 'x', ...more })).status, Object.keys(more)[0]).toBe(422);
+    }
     expect(await typed('task', 'add', 'x', '--id', 'CI')).toMatchObject({ what: 'run 1 already has a task CI' });
     expect(run.live.view().tasks).toHaveLength(4);
   });

@@ -38,8 +38,9 @@ export function searchCases(setting: () => { api; app; world; prune; storedIndex
     ];
     const texts = [id, 'RED', 'invoice 7', email.toLowerCase(), 'pro', 'plan=pro', 'answered 503', 'book courier', 'failed'];
     for (const filter of [...filters, ...texts.map((q) => ({ q }))]) expect(await carts(filter), query(filter)).toEqual(['red']);
-    for (const filter of [{ id: 'order/9' }, { q: 'order/9' }, { attribute: 'parcel=P-blue' }, { state: 'completed' }])
+    for (const filter of [{ id: 'order/9' }, { q: 'order/9' }, { attribute: 'parcel=P-blue' }, { state: 'completed' }]) {
       expect(await carts(filter), query(filter)).toEqual(['blue']);
+    }
     for (const filter of [
       { user: 'red' },
       { key: 'RED' },
@@ -50,8 +51,9 @@ export function searchCases(setting: () => { api; app; world; prune; storedIndex
       { error: '' },
       { q: `"*' OR \0` },
       { until: '1h' },
-    ])
+    ]) {
       expect(await find(filter), query(filter)).toEqual([]);
+    }
     const [row] = (await read('/messages', { q: 'invoice 7', since: '1h' })).items;
     expect(row).toMatchObject({
       fleet: 'shop',
@@ -65,23 +67,26 @@ export function searchCases(setting: () => { api; app; world; prune; storedIndex
     expect(await carts({ id, since: row.at, until: new Date(row.at + 1).toISOString() })).toEqual(['red']);
     expect(await find({ key: 'red', since: row.at + 1 })).toEqual([]);
     expect(await find({ key: 'red', until: row.at })).toEqual([]);
-    for (const bad of ['since=yesterday', 'until=2026-02-30', 'attribute=plan', 'cursor=e30'])
+    for (const bad of ['since=yesterday', 'until=2026-02-30', 'attribute=plan', 'cursor=e30']) {
       expect((await setting().api.get(`/messages?${bad}`)).status, bad).toBe(400);
+    }
   });
 
   it('finds any idempotency key and any odd value, whichever partition has handled the message', async () => {
     for (const text of ['a', 'b', 'c', '東京 \0', `'"%_\\`, 'x'.repeat(700)]) {
       const id = await order(setting().app, `odd ${text.slice(0, 9)}`, 'ship', { email: `u${text}`, key: `k${text}` });
-      for (const filter of [{ key: `k${text}` }, { q: `k${text}` }, { user: `u${text}` }, { q: `u${text}` }])
+      for (const filter of [{ key: `k${text}` }, { q: `k${text}` }, { user: `u${text}` }, { q: `u${text}` }]) {
         expect(await find(filter), query(filter)).toMatchObject([{ id }]);
+      }
     }
   });
 
   it('returns full pages, in order and without gaps', async () => {
     await Promise.all([many('fine', 40, 'ship'), many('down', 12, 'fail'), many('lost', 3, 'lose')]);
     const pages = [await read('/messages', { state: 'failed', limit: 4 })];
-    while (pages.at(-1).next !== null)
+    while (pages.at(-1).next !== null) {
       pages.push(await read('/messages', { state: 'failed', limit: 4, cursor: pages.at(-1).next }));
+    }
     expect(pages.map(({ items }) => items.length)).toEqual([4, 4, 4, 4]);
     expect(pages.flatMap(({ items }) => items)).toEqual((await find({ state: 'failed' })).toSorted((a, b) => b.at - a.at));
   });
@@ -89,8 +94,9 @@ export function searchCases(setting: () => { api; app; world; prune; storedIndex
   it('neither shows nor matches an attribute that has the name of an encrypted field, and stores no plain text', async () => {
     const id = await order(setting().app, 'paid', 'ship', { card: 'visa-4242' });
     expect(await find({ id })).toMatchObject([{ attributes: { card: '[encrypted]' } }]);
-    for (const filter of [{ q: 'visa-4242' }, { q: 'card=visa-4242' }, { attribute: 'card=visa-4242' }])
+    for (const filter of [{ q: 'visa-4242' }, { q: 'card=visa-4242' }, { attribute: 'card=visa-4242' }]) {
       expect(await find(filter)).toEqual([]);
+    }
     const stored = await setting().storedIndex();
     expect([id, 'visa-4242', 'example.com', 'courier'].filter((text) => stored.includes(text))).toEqual([id]);
   });
@@ -108,8 +114,9 @@ export function searchCases(setting: () => { api; app; world; prune; storedIndex
       },
       { count: 3, pattern: expect.stringContaining('no address in "*"') },
     ]);
-    for (const filter of [{ attribute: 'plan=pro' }, { key: 'invoice 7' }])
+    for (const filter of [{ attribute: 'plan=pro' }, { key: 'invoice 7' }]) {
       expect((await read('/dead-letters/messages', filter)).items).toMatchObject([{ key: 'red' }]);
+    }
     const { letters, effects } = await read('/dead-letters/plan', { cause: groups[0].id });
     expect(effects).toMatchObject([{ repeats: false, summary: expect.stringMatching(/at "book courier".*keeps "charge card"/) }]);
     await order(app, 'late', 'fail');

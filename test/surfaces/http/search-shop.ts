@@ -20,8 +20,9 @@ export function shop({ name = 'shop', encrypts = false } = {}) {
       if (does === 'wait') await ctx.waitForSignal('go');
       await ctx.step('charge card', () => world.charged.push(cart));
       await ctx.step('book courier', () => {
-        if (world.isDown && does === 'fail')
+        if (world.isDown && does === 'fail') {
           throw new NonRetryableError(`courier answered 503 for ${email} after ${cart.length} ms`);
+        }
         if (world.isDown && does === 'lose') throw new NonRetryableError(`no address in "${cart}"`);
         return world.booked.push(cart);
       });

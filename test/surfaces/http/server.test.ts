@@ -149,8 +149,9 @@ test('a silent stream sends heartbeats and loses no event', async () => {
     yield 'event';
   }
   const seen = [];
-  for await (const chunk of toResponseStream(source(), 'beat', 1))
+  for await (const chunk of toResponseStream(source(), 'beat', 1)) {
     if (seen.push(Buffer.from(chunk).toString()) === 2) gate.resolve();
+  }
   expect(seen.join(' ')).toMatch(/^beat (beat )+event$/);
 });
 

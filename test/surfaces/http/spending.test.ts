@@ -70,8 +70,9 @@ describe('the spending and counters of a fleet', { timeout: 180_000 }, () => {
       'models',
       'notes',
     ]);
-    for (const query of ['from=2026-02-30', 'to=soon', 'from=2001-01-01', `from=${dayBefore(-2)}`, 'days=0', 'groupBy=x'])
+    for (const query of ['from=2026-02-30', 'to=soon', 'from=2001-01-01', `from=${dayBefore(-2)}`, 'days=0', 'groupBy=x']) {
       expect([400, 422], query).toContain((await api.get(`/spending?${query}`)).status);
+    }
     const { token } = (await api.post('/fleets/shop/users/tokens', { user: 'ada', contracts: [Ask.type] })).body;
     expect([401, 403]).toContain((await api.get('/spending?user=ada', { headers: { authorization: `Bearer ${token}` } })).status);
   });
@@ -154,8 +155,9 @@ it(
     ]).toEqual(Array.from({ length: 6 }, () => 750_000));
     const { counts, items } = await get('/board');
     expect((await get('/runs/1')).columns).toEqual(counts);
-    for (const [column, count] of Object.entries(counts))
+    for (const [column, count] of Object.entries(counts)) {
       expect(items.filter((card) => card.column === column)).toHaveLength(count);
+    }
 
     // An agent without a price: unknown until it reports, and then an estimate.
     const view = structuredClone(live.view());

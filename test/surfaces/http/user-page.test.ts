@@ -93,9 +93,11 @@ function userTests(open, sdks) {
     expect(await seenBy('viewer,approver')).toMatch(/Mondays" \([\d-]+\)Memories that need the operator role, or were erased: 1/);
     const [turn] = await turns();
     const path = `/fleets/desk/messages/${turn.id}`;
-    for (const { id: event } of (await get(`${path}/timeline`, {})).items)
-      for (const [route, fields] of [['value', { field: 'input' }], ['value'], ['conversation'], ['prompt']] as const)
+    for (const { id: event } of (await get(`${path}/timeline`, {})).items) {
+      for (const [route, fields] of [['value', { field: 'input' }], ['value'], ['conversation'], ['prompt']] as const) {
         expect(JSON.stringify(await get(`${path}/${route}`, { event, ...fields }))).not.toContain('Lyon');
+      }
+    }
 
     await api.post(`/memories/${id}/revise`, { fleet: 'desk', text: 'Lives in Ghent' }, { as: 'operator' });
     expect(await seenBy('operator')).toMatch(
@@ -178,8 +180,9 @@ describe('the page of an end user in an embedded fleet', { timeout: 120_000 }, (
 
   it("shows none of an erased user's turns from a shared chat whose history was compacted", async () => {
     const { app, desk, say, prompts } = await setUp(embedded, SDKS[0], { memory: false, maxHistoryTokens: 200 });
-    for (let i = 0; i < 9; i++)
+    for (let i = 0; i < 9; i++) {
       await say(`${i % 3 === 0 ? 'from bob' : 'mine'} ${i} ${'word '.repeat(10)}`, i % 3 === 0 ? { user: 'bob' } : {});
+    }
     expect(JSON.stringify(desk.prompts().at(-1))).not.toContain('from bob 0');
     await app.forgetUser('bob');
     expect(JSON.stringify(await prompts())).toContain('mine 8');

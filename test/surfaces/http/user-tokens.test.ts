@@ -105,7 +105,7 @@ describe('routes', () => {
     const { token } = await signIn('ann', { signals: ['1'] });
     const { paths } = await (await fetch(`${server.origin}/openapi.json`)).json();
     const found: Record<string, string[]> = { reached: [], declared: [], preflight: [], shared: [] };
-    for (const [template, operations] of Object.entries(paths))
+    for (const [template, operations] of Object.entries(paths)) {
       for (const [method, { operationId, security }] of Object.entries(operations)) {
         const url = server.origin + template.replace('{fleet}', 'desk').replaceAll(/\{\w+\}/g, '1');
         const preflight = (origin) => ask(url, { origin, 'access-control-request-method': method.toUpperCase() }, 'OPTIONS');
@@ -116,9 +116,11 @@ describe('routes', () => {
         const { headers } = await ask(url, { ...bearer(token), origin: PAGE }, method);
         if (headers['access-control-allow-origin'] === PAGE) found.shared.push(operationId);
         expect((await preflight(`${PAGE}.example.net`)).status, operationId).toBe(403);
-        for (const credentials of [bearer(server.token), {}])
+        for (const credentials of [bearer(server.token), {}]) {
           expect((await ask(url, { ...credentials, origin: PAGE }, method)).json.code, operationId).toBe('foreign-origin');
+        }
       }
+    }
     expect(Object.keys(paths).length).toBeGreaterThan(60);
     for (const [what, ids] of Object.entries(found)) expect(ids.toSorted(), what).toEqual(ALLOWED);
   });
@@ -130,12 +132,14 @@ describe('routes', () => {
     onTestFinished(async () => void (await Promise.all([withProbes.close(), a2a.close()])));
     const { token } = await signIn('ann');
     const paths = ['/', '/live', '/act', '/metrics', '/healthz', '/readyz', '/openapi.json', '/auth/methods', '/mcp'];
-    for (const { origin } of [api, withProbes])
-      for (const path of paths)
+    for (const { origin } of [api, withProbes]) {
+      for (const path of paths) {
         for (const method of ['GET', 'POST']) {
           expect((await ask(origin + path, bearer(token), method)).status, path).toBe(403);
           expect((await ask(`${origin}${path}?access_token=${token}`, {}, method)).status, path).toBe(403);
         }
+      }
+    }
     expect((await ask(a2a.url, bearer(token), 'POST')).status).toBe(401);
   });
 
@@ -244,8 +248,9 @@ describe('messages', () => {
     expect((await ann.describe(id)).waitsFor).toEqual([]);
     await expect(ann.signal(id, 'answer', 'mine')).rejects.toMatchObject({ code: 'forbidden' });
     const wide = await signIn('ann', { signals: ['skein.callback.a', 'skein.callback.b.v1'] });
-    for (const name of ['skein.callback.a', 'b'])
+    for (const name of ['skein.callback.a', 'b']) {
       await expect(wide.signal(id, name)).rejects.toMatchObject({ code: 'forbidden' });
+    }
     await app.signal(id, 'answer', "the manager's");
     expect(await ann.result(id)).toBe("the manager's");
   });
@@ -359,8 +364,9 @@ describe('confirmations', () => {
     const { id } = await dee.send('ask', data);
     const request = await requestOf(app, id);
     expect(await dee.approvals()).toEqual([]);
-    for (const decision of ['approve', 'reject'])
+    for (const decision of ['approve', 'reject']) {
       await expect(dee[decision](request.id, { comment: 'no' })).rejects.toMatchObject({ code: 'not-waiting' });
+    }
     await app.approve(request.id);
     expect(await dee.result(id)).toBeTruthy();
   });

@@ -49,8 +49,9 @@ describe('skein mcp --fleet', { timeout: 120_000 }, () => {
       ['send_refund', { data: { amount: 'six' } }, '/amount'],
       ['send_refund', { data: { amount: 13 }, wait_s: 600 }, 'unlucky'],
       ['get_result', { id: '0'.repeat(32) }, 'no result'],
-    ])
+    ]) {
       expect(await mcp.raw(name, input)).toMatchObject({ isError: true, content: [{ text: expect.stringContaining(text) }] });
+    }
   });
 
   it('refuses an integer that would be rounded', async () => {

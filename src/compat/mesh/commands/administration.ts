@@ -60,12 +60,10 @@ export class AdminCommands {
     let stillOffline = lost;
     let loading = done.reload;
     while (performance.now() - began < RECOVERY_WAIT_MS_MAX) {
-      // oxlint-disable-next-line no-await-in-loop -- polling
       const ills = await this.#mesh.ills(target);
       stillOffline = Math.max(ills.restart, countLost(this.#mesh, agents));
       loading = ills.reload;
       if (stillOffline + loading === 0) break;
-      // oxlint-disable-next-line no-await-in-loop
       await new Promise((resolve) => void setTimeout(resolve, POLL_MS));
     }
     await this.#mesh.catchUp(agents);
@@ -99,8 +97,9 @@ export class AdminCommands {
   async freeze(command: 'freeze' | 'thaw', target: string, plan: boolean): Promise<MeshCommandReply> {
     const agents = this.#mesh.agentsOf(target);
     if (agents.length === 0) return unknownTarget(target);
-    if (command === 'freeze' && /^(class|host)\//.test(target))
+    if (command === 'freeze' && /^(class|host)\//.test(target)) {
       return refused(`cannot freeze ${target}: pass mesh, sector/N, cluster/N or agent/N`, 'skein help mesh');
+    }
     const { underWay, frozen } = await this.#mesh.status();
     const planText =
       command === 'freeze'
@@ -108,17 +107,20 @@ export class AdminCommands {
         : `thaw ${target}: ${pluralize(agents.length, 'agent')} can take new work`;
     // The id of a halt that covers the target. A thaw cannot lift a halt.
     const haltId = command === 'thaw' ? this.#mesh.heldBy(target) : null;
-    if (haltId !== null)
+    if (haltId !== null) {
       return refused(`${target} is stopped by ${haltId}; end that with: skein resume ${haltId}`, 'skein halt --list');
+    }
     // A thaw ends only a freeze of exactly its target. If the target's agents are frozen only under another name, such as their
     // sector, they would stay frozen, so refuse. `covered` has a 1 for each agent that those other freezes cover.
     const others = command === 'thaw' && target !== 'mesh' ? frozen.filter((each) => each !== target) : [];
     const covered = frozen.includes(target) || others.length === 0 ? null : this.#mesh.frozenOf(others);
-    if (covered !== null && agents.some((agent) => covered[agent] === 1))
+    if (covered !== null && agents.some((agent) => covered[agent] === 1)) {
       return refused(`${target} has no freeze of its own; thaw what is frozen: ${others.join(', ')}`, 'skein mesh thaw TARGET');
+    }
     if (plan) return { ok: true, says: [{ text: planText }], data: { target, agents: agents.length, underWay, frozen } };
-    if (command === 'thaw' && frozen.length === 0)
+    if (command === 'thaw' && frozen.length === 0) {
       return { ok: true, says: [{ text: 'nothing is frozen', tone: 'dim' }], data: { frozen } };
+    }
     const result = await this.#mesh.operate({ action: command, target });
     const next = command === 'freeze' ? `skein mesh thaw ${target === 'mesh' ? '' : target}`.trim() : '';
     return { ok: true, says: [{ text: planText.replace(`${command} ${target}: `, ''), tone: 'strong' }], data: result, next };
@@ -128,17 +130,18 @@ export class AdminCommands {
   async #killHost(target: string, plan: boolean): Promise<MeshCommandReply> {
     const agents = this.#mesh.agentsOf(target);
     if (agents.length === 0) return refused(`${target} does not exist in this mesh`, 'skein top');
-    if (plan)
+    if (plan) {
       return {
         ok: true,
         says: [{ text: `would kill the thread of ${describeTarget(target)} and its ${pluralize(agents.length, 'agent')}` }],
       };
+    }
     const began = performance.now();
     this.#mesh.fail(Number(target.slice('host/'.length)));
     const waitUntil = async (done: () => boolean): Promise<number> => {
-      while (!done() && performance.now() - began < RECOVERY_WAIT_MS_MAX)
-        // oxlint-disable-next-line no-await-in-loop -- polling
+      while (!done() && performance.now() - began < RECOVERY_WAIT_MS_MAX) {
         await new Promise((resolve) => void setTimeout(resolve, 1));
+      }
       return performance.now() - began;
     };
     const noticedMs = await waitUntil(() => countLost(this.#mesh, agents) > 0);
@@ -174,7 +177,7 @@ export class AdminCommands {
       percent === undefined ? all : all.filter((_, i) => Math.floor(((i + 1) * percent) / 100) > Math.floor((i * percent) / 100));
     if (this.#mesh.agentsOf(target).length === 0) return unknownTarget(target);
     if (agents.length === 0) return refused(`no agent is running in ${target}`, 'skein status mesh');
-    if (plan)
+    if (plan) {
       return {
         ok: true,
         says: [
@@ -182,12 +185,12 @@ export class AdminCommands {
         ],
         data: { agents: agents.length },
       };
+    }
     const began = performance.now();
     this.#mesh.kill(agents);
     // The mesh's coordinator is not told about the kill. Wait until it learns of the loss from the hosts.
     let noticed = 0;
     while (noticed < agents.length && performance.now() - began < DETECTION_WAIT_MS_MAX) {
-      // oxlint-disable-next-line no-await-in-loop -- polling
       await new Promise((resolve) => void setTimeout(resolve, POLL_MS / 4));
       noticed = Math.max(noticed, countLost(this.#mesh, agents));
     }
@@ -209,7 +212,7 @@ export class AdminCommands {
     const agentClass = (target?.startsWith('class/') === true ? target.slice(6) : 'A') as mesh.Operate['agent_class'];
     // A cluster has 30 agents.
     const clusters = Math.ceil(agents / 30);
-    if (plan)
+    if (plan) {
       return {
         ok: true,
         says: [
@@ -219,6 +222,7 @@ export class AdminCommands {
         ],
         data: { agents, clusters },
       };
+    }
     const done = (await this.#mesh.operate({
       action: 'add',
       target: 'mesh',
@@ -228,9 +232,9 @@ export class AdminCommands {
     })) as { firstAgent: number; newClusters: number };
     const began = performance.now();
     const fresh = Uint32Array.from({ length: agents }, (_, i) => done.firstAgent + i);
-    while (countLost(this.#mesh, fresh) > 0 && performance.now() - began < RECOVERY_WAIT_MS_MAX)
-      // oxlint-disable-next-line no-await-in-loop -- polling
+    while (countLost(this.#mesh, fresh) > 0 && performance.now() - began < RECOVERY_WAIT_MS_MAX) {
       await new Promise((resolve) => void setTimeout(resolve, POLL_MS));
+    }
     const reportedMs = performance.now() - began;
     await this.#mesh.catchUp();
     await this.#mesh.measurePaths(MEASUREMENT_ROUNDS);
@@ -253,16 +257,18 @@ export class AdminCommands {
     const action = verb === 'exclude' ? 'exclude' : 'include';
     const agentClass = target.replace(/^class\//i, '').toUpperCase();
     const skills = skillsWith(this.#mesh.programs)[CLASSES.indexOf(agentClass as never)]?.map((each) => each.capability);
-    if (skills === undefined || capability === '')
+    if (skills === undefined || capability === '') {
       return refused(`${action} needs a class (A to F) and a capability`, `skein mesh ${action} D inference`);
-    if (!skills.includes(capability))
+    }
+    if (!skills.includes(capability)) {
       return refused(
         `class ${agentClass} does not have the capability ${capability}; it has ${skills.join(', ')}`,
         `skein mesh ${action} ${agentClass} ${skills[0]}`,
       );
+    }
     const agents = this.#mesh.agentsOf(`class/${agentClass}`).length;
     const effectText = action === 'exclude' ? `no more ${capability} work` : `${capability} work again`;
-    if (plan)
+    if (plan) {
       return {
         ok: true,
         says: [
@@ -270,6 +276,7 @@ export class AdminCommands {
         ],
         data: { agents },
       };
+    }
     const done = await this.#mesh.operate({ action, target: `class/${agentClass}`, capability });
     return {
       ok: true,

@@ -112,8 +112,9 @@ export class JobCommands {
     const person = (await this.#mesh.people()).find((each) => each.name === name)!;
     const when = person.isOnCall ? 'on call now' : `on call from ${formatClockTime(person.next ?? 0)}`;
     const says: Line[] = [{ text: `${name} is ${when}, for ${capabilities.join(', ')}`, tone: 'strong' }];
-    if (consents.length > 0)
+    if (consents.length > 0) {
       says.push({ text: `requests for ${consents.join(', ')} are approved automatically`, tone: 'conflict' });
+    }
     return { ok: true, says, data: person, next: `skein delegate "may we deploy?" --capability ${capabilities[0]}` };
   }
 }

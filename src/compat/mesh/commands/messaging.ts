@@ -29,18 +29,20 @@ export class MessagingCommands {
   }
 
   async broadcast(request: MeshCommandRequest): Promise<MeshCommandReply> {
-    if (request.text === undefined || request.text === '')
+    if (request.text === undefined || request.text === '') {
       return refused('broadcast needs a message', "skein broadcast 'market closed early today'");
+    }
     const where = this.#parseTarget(request.target);
     if (where === null) return unknownTarget(request.target!);
     // Broadcasts to all agents are delivered in order, so a new one would have to wait for the target time of any pending one. A
     // pending one is recognized by its operation id, which starts with `sync-`.
     const pendingBroadcast = (await this.#mesh.status()).underWay.find(({ operation }) => operation.startsWith('sync-'));
-    if (where === undefined && pendingBroadcast !== undefined && pendingBroadcast.target > Date.now() + QUEUE_MS_MAX)
+    if (where === undefined && pendingBroadcast !== undefined && pendingBroadcast.target > Date.now() + QUEUE_MS_MAX) {
       return refused(
         `another broadcast is scheduled for ${formatClockTime(pendingBroadcast.target)}; send this one after it`,
         'skein top',
       );
+    }
     const outcome = await this.#mesh.broadcast(request.text, operationOptions(request, where));
     const { strategy } = request;
     const isOrdered = strategy === 'wave' || strategy === 'priority-first';
@@ -86,8 +88,9 @@ export class MessagingCommands {
   }
 
   async ask(request: MeshCommandRequest): Promise<MeshCommandReply> {
-    if (request.text === undefined || request.text === '')
+    if (request.text === undefined || request.text === '') {
       return refused('ask needs a question', "skein ask 'what is your context hash?'");
+    }
     const where = this.#parseTarget(request.target);
     if (where === null) return unknownTarget(request.target!);
     const hasProgram = this.#mesh.programs.includes(request.capability ?? '');
@@ -125,8 +128,9 @@ export class MessagingCommands {
    * - Otherwise, one agent.
    */
   async delegate(request: MeshCommandRequest): Promise<MeshCommandReply> {
-    if (request.text === undefined || request.text === '')
+    if (request.text === undefined || request.text === '') {
       return refused('delegate needs a task', "skein delegate 'analyse Q3' --capability reasoning");
+    }
     const where = this.#parseTarget(request.target);
     if (where === null) return unknownTarget(request.target!);
     const { text, capability, minutes, strategy, stages } = request;
@@ -138,25 +142,29 @@ export class MessagingCommands {
       return this.#reply(outcome, isIdle ? [...says, this.#idleReason] : says, request);
     }
     if (strategy === 'pipeline') return this.#pipeline(text, stages ?? [], operationOptions(request, where));
-    if (capability !== undefined && (await this.#jobs.isForPeople(capability)))
+    if (capability !== undefined && (await this.#jobs.isForPeople(capability))) {
       return this.#jobs.askPerson(text, capability, minutes);
+    }
     const delegated = await this.#mesh.delegate(text, operationOptions(request, where));
     if (delegated.jobs.length > 0) return this.#jobs.startedJobs(delegated);
     const [answer] = delegated.result.answers;
     const agent = delegated.picture?.agents[0] ?? answer?.example; // `picture` has the timings, but may have expired
     const says: Line[] = [];
-    if (agent !== undefined)
+    if (agent !== undefined) {
       says.push({
         text: `agent ${agent} (class ${this.#mesh.classOf(agent)}) took the task after ${formatDuration(delegated.result.took_ms)}`,
       });
+    }
     const hasWork = this.#runsUserModule;
-    if (delegated.result.status === 'SUCCESS' && hasWork)
+    if (delegated.result.status === 'SUCCESS' && hasWork) {
       says.push({ text: answer?.answer || 'done, with no output', tone: 'strong' });
-    if (delegated.result.status === 'SUCCESS' && !hasWork)
+    }
+    if (delegated.result.status === 'SUCCESS' && !hasWork) {
       says.push({
         text: `no work was done: this mesh has no program for ${capability ?? 'any capability'}`,
         tone: 'conflict',
       });
+    }
     const next =
       hasWork || (agent === undefined && delegated.result.status === 'REFUSED')
         ? ''
@@ -166,22 +174,25 @@ export class MessagingCommands {
 
   /** Passes a task through one agent for each stage. `stages` lists the capability that each stage needs. */
   async #pipeline(text: string, stages: readonly string[], options: WorkOptions): Promise<MeshCommandReply> {
-    if (stages.length === 0)
+    if (stages.length === 0) {
       return refused(
         'a pipeline needs --stages with one capability per stage',
         'skein delegate "..." --stages database,reasoning',
       );
-    if (options.at !== undefined || options.capability !== undefined)
+    }
+    if (options.at !== undefined || options.capability !== undefined) {
       return refused(
         '--stages cannot be combined with --capability or --at: each stage has its own capability and target time',
         'skein help delegate',
       );
+    }
     const missing = stages.filter((each) => !this.#mesh.programs.includes(each));
-    if (!this.#runsUserModule && missing.length > 0 && missing.length < stages.length)
+    if (!this.#runsUserModule && missing.length > 0 && missing.length < stages.length) {
       return refused(
         `this mesh has no program for ${missing.join(' and ')}`,
         `skein mesh up --agent '${missing[0]}=./work.sh {task}'`,
       );
+    }
     const outcome = await this.#mesh.delegate(text, { ...options, stages });
     if (outcome.jobs.length > 0) return this.#jobs.startedJobs(outcome);
     const { operation, phases, answers, status } = outcome.result;
@@ -191,8 +202,9 @@ export class MessagingCommands {
         agent === undefined ? phase.why : `agent ${agent} (class ${this.#mesh.classOf(agent)}), ${formatDuration(phase.took_ms)}`;
       return { text: `${stage + 1}  ${stages[stage]}: ${detail}`, tone: agent === undefined ? 'conflict' : 'dim' };
     });
-    if (status === 'SUCCESS')
+    if (status === 'SUCCESS') {
       says.push(this.#runsUserModule ? { text: answers[0]?.answer || 'done, with no output', tone: 'strong' } : this.#idleReason);
+    }
     return operationReply(outcome, says);
   }
 

@@ -46,8 +46,9 @@ export async function stuckAgents(mesh: LiveMesh, targets: readonly string[]): P
     { text: `  task "${text}", waiting on ${waitingOn} for ${formatDuration(sinceMs)}` },
     { text: `  cause: ${causes[i]!}` },
   ]);
-  if (busy.length === 0)
+  if (busy.length === 0) {
     says.push({ text: `no agent${targets.length === 0 ? '' : ` in ${targets.join(', ')}`} is busy right now` });
+  }
   if (busy.length > shown.length) says.push({ text: `these are the ${STUCK_SHOWN} longest-running tasks`, tone: 'dim' });
   return {
     agents: [...new Set(shown.map(({ agent }) => agent))],
@@ -64,10 +65,12 @@ async function diagnoseWait(
   const othersWaiting = all.filter((each) => each.waitingOn === waitingOn).length - 1;
   // By default, `waitingOn` is a description that starts with "its". Any other text is a cause that the user's agent code has
   // named itself.
-  if (!waitingOn.startsWith('its '))
+  if (!waitingOn.startsWith('its ')) {
     return `${waitingOn} (${othersWaiting > 0 ? `${pluralize(othersWaiting, 'other')} also waiting for it` : 'no other agent is waiting for it'})`;
+  }
   const row = await mesh.agent(agent);
-  if (row !== null && row.wakeLateMs > BUSY_MS)
+  if (row !== null && row.wakeLateMs > BUSY_MS) {
     return `its host is overloaded: timers fire ${formatDuration(row.wakeLateMs)} late`;
+  }
   return `${waitingOn} has not finished${row === null ? '' : `; it normally takes ${formatDuration(row.serviceMs)}`}`;
 }

@@ -248,14 +248,16 @@ export class StatusCommands {
     count: limit = 50,
   }: MeshCommandRequest): Promise<MeshCommandReply> {
     const agent = /^agent\/(\d+)$/.exec(target)?.[1];
-    if (agent === undefined && target !== 'mesh')
+    if (agent === undefined && target !== 'mesh') {
       return refused(
         `cannot list conflicts of ${target}: pass an agent, or no target for all conflicts`,
         'skein mesh conflicts agent/812',
       );
+    }
     const known = CONFLICT_TYPES.find((each) => each === type?.toUpperCase().replaceAll('-', '_'));
-    if (type !== undefined && known === undefined)
+    if (type !== undefined && known === undefined) {
       return refused(`unknown conflict type "${type}"; use one of ${CONFLICT_TYPES.join(', ')}`, 'skein mesh conflicts');
+    }
     const page = await this.#mesh.conflicts({
       limit,
       ...(agent === undefined ? {} : { agent: Number(agent) }),
@@ -330,7 +332,6 @@ export class StatusCommands {
     let worst = '';
     let worstRatio = 1;
     for (const sector of this.#mesh.sectors.keys()) {
-      // oxlint-disable-next-line no-await-in-loop -- an in-process query
       const samples = (await this.#mesh.history(sector, DAY_MINUTES)) ?? [];
       const first = samples[0];
       const last = samples.at(-1);

@@ -201,7 +201,7 @@ export class AgentActor implements Actor {
     const { runs, stands_for: standsFor } = order;
     const conflicts: mesh.Conflict[] = [];
     let at = 0;
-    for (let run = 0; run < runs.length; run += 2)
+    for (let run = 0; run < runs.length; run += 2) {
       for (let agent = runs[run]!; agent < runs[run]! + runs[run + 1]!; agent++) {
         const owner = standsFor?.[at++] ?? agent;
         const key = owner * 1_048_576 + agent;
@@ -228,6 +228,7 @@ export class AgentActor implements Actor {
         // T has already passed, so the agent commits as soon as it is ready.
         else if (running.hasCommitted) this.#commit(running, participant);
       }
+    }
     for (let from = 0; from < conflicts.length; from += 256) {
       const data: mesh.Conflicts = { operation: order.operation, conflicts: conflicts.slice(from, from + 256) };
       out.send({ contract: mesh.ConflictEvent, data, audience: hostPart(coordinator), subject: order.operation });
@@ -291,11 +292,12 @@ export class AgentActor implements Actor {
       if (epoch <= running.epoch) return;
       running.epoch = epoch;
       running.target = target;
-    } else
+    } else {
       for (const [i, agent] of agents.entries()) {
         const participant = running.seats.get(owners[i]! * 1_048_576 + agent);
         if (participant !== undefined) participant.isDown = true;
       }
+    }
     this.#step(operation, now, out);
   }
 
@@ -316,8 +318,9 @@ export class AgentActor implements Actor {
         participant.coordinator !== asker ||
         participant.isDown ||
         participant.work.conflict !== null
-      )
+      ) {
         continue;
+      }
       if (participant.readyAt <= now) running!.commits.add(now, participant);
     }
     if (emptySlots.size > 0) {
@@ -371,8 +374,9 @@ export class AgentActor implements Actor {
       alive[i >>> 3]! |= 1 << (i & 7);
       const depth = this.#model.queueDepth(agent);
       const context = this.#model.contextHash(agent);
-      if ((depth === this.#reportedDepth[i] && context === this.#reportedContext[i]) || rows.index.length === mesh.ROWS_MAX)
+      if ((depth === this.#reportedDepth[i] && context === this.#reportedContext[i]) || rows.index.length === mesh.ROWS_MAX) {
         continue;
+      }
       this.#reportedDepth[i] = depth;
       this.#reportedContext[i] = context;
       rows.index.push(i);

@@ -69,7 +69,7 @@ export class AgentRecovery {
     this.unstable = unstable;
     this.#reportSpikes(spikes, now, out);
     this.#reportBreakers(now, out);
-    for (const [sector, agents] of gone)
+    for (const [sector, agents] of gone) {
       if (agents >= Math.max(GONE_MIN, GONE_SHARE * this.#agentsIn(`sector/${sector}`))) {
         const done = 'went offline together; their hosts are restarting them';
         this.#region.reportIncident(
@@ -78,6 +78,7 @@ export class AgentRecovery {
           out,
         );
       }
+    }
     recovery.storeCounts(out);
     // Here a cascade is a failure that spreads through a sector. Opening the sector's breaker isolates it.
     const cascade = recovery.detectCascade(now);
@@ -98,7 +99,7 @@ export class AgentRecovery {
     );
     // `false` means no reload: an agent that turns out to be running is left alone.
     this.#restores.request(restartable, false, now, out);
-    if (escalate.length > 0)
+    if (escalate.length > 0) {
       this.#region.reportIncident(
         {
           failure: 'AGENT_CRASH',
@@ -109,6 +110,7 @@ export class AgentRecovery {
         now,
         out,
       );
+    }
   }
 
   /** Scans the next batch for agents that are offline, recovered or slow. Returns true when the scan is complete. */
@@ -161,14 +163,17 @@ export class AgentRecovery {
       const agents = spiking.reduce((sum, [, count]) => sum + count, 0);
       const done = `${spiking.length} clusters slowed down together: the machine is busy, so none was isolated`;
       if (!wasBusy) this.#region.reportIncident({ failure, where: 'mesh', agents, done, escalated: false, times: 1 }, now, out);
-    } else
-      for (const [cluster, agents] of fresh)
-        if (hasIdleHost(cluster))
+    } else {
+      for (const [cluster, agents] of fresh) {
+        if (hasIdleHost(cluster)) {
           this.#region.reportIncident(
             { failure, where: `cluster/${cluster}`, agents, done: 'several agents of the cluster are slow; routing around them' },
             now,
             out,
           );
+        }
+      }
+    }
   }
 
   /**
@@ -228,9 +233,15 @@ export class AgentRecovery {
     const isUp = (agent: number): boolean => this.#region.registry.state[agent]! < OFFLINE;
     for (let sector = 0; sector < topology.shape.sectors; sector++) {
       if (this.#region.places.regionOf(sector) !== this.#region.me) continue;
-      for (const cluster of topology.clustersOf(sector))
-        if (topology.lead[cluster]! !== -1 && !isUp(topology.lead[cluster]!) && this.#region.hasReported(topology.lead[cluster]!))
+      for (const cluster of topology.clustersOf(sector)) {
+        if (
+          topology.lead[cluster]! !== -1 &&
+          !isUp(topology.lead[cluster]!) &&
+          this.#region.hasReported(topology.lead[cluster]!)
+        ) {
           if (topology.promote(cluster, isUp)) out.measure('skein_mesh_promotions_total', 1);
+        }
+      }
       const coordinator = topology.coordinator[sector]!;
       if (coordinator !== -1 && !isUp(coordinator) && this.#region.hasReported(coordinator)) topology.takeOver(sector, isUp);
     }

@@ -107,8 +107,9 @@ test('answers an infeasible target time with a feasible alternative', () => {
   expect(planArrival(estimator, { ...request, target: 1e9 })).toMatchObject({ reason: 'target-too-far' });
   const soon = planArrival(estimator, { ...request, target: 1_001 });
   expect(soon).toMatchObject({ ok: false, reason: 'target-too-soon' });
-  if (!soon.ok && soon.reason === 'target-too-soon')
+  if (!soon.ok && soon.reason === 'target-too-soon') {
     expect(planned(estimator, { target: soon.earliest }).counts[LATE_JOIN]).toBe(0);
+  }
 });
 
 test('when no agent can meet the target time, still notifies those that can commit within the allowed lateness', () => {

@@ -122,8 +122,9 @@ export function leadSketch(): QuantileSketch {
 /** Builds the sketch that a cluster reports to its sector: the lead times of its running agents, as last estimated. */
 export function clusterSketch({ topology, state, impedanceMs }: Registry, cluster: number): QuantileSketch {
   const sketch = leadSketch();
-  for (const agent of topology.members(cluster))
+  for (const agent of topology.members(cluster)) {
     if (state[agent]! < OFFLINE && topology.classOf[agent] !== HUMAN) sketch.add(Math.ceil(impedanceMs[agent]!));
+  }
   return sketch;
 }
 
@@ -150,12 +151,14 @@ export function planArrival(estimator: Estimator, request: ArrivalRequest): Plan
   assert(units.length === CLASSES.length && tau.length === CLASSES.length, `payload and tau of ${CLASSES.length} classes`);
   const { target } = request;
   if (typeof target === 'number' && !(target > now)) return { ok: false, reason: 'target-in-the-past', lateMs: now - target };
-  if (typeof target === 'number' && target - now > HORIZON_MS)
+  if (typeof target === 'number' && target - now > HORIZON_MS) {
     return { ok: false, reason: 'target-too-far', horizonMs: HORIZON_MS };
+  }
 
   const invited = invitedAgents(estimator, request);
-  if (invited.length === 0 && request.needs !== undefined && request.invited === undefined)
+  if (invited.length === 0 && request.needs !== undefined && request.invited === undefined) {
     return { ok: false, reason: 'nobody-capable', lacking: registry.lacking(request.needs) };
+  }
   if (invited.length === 0) return { ok: false, reason: 'nobody-invited' };
 
   // Compute the leads, then T, then each slot's fate. This is a hot path: it uses typed arrays and allocates nothing per agent.
@@ -192,8 +195,9 @@ export function planArrival(estimator: Estimator, request: ArrivalRequest): Plan
   if (typeof target === 'number') targetTime = target;
   else {
     const sketch = leadSketch();
-    for (let slot = 0; slot < slots; slot++)
+    for (let slot = 0; slot < slots; slot++) {
       if (state[invited[slot]!]! < OFFLINE || (standby[slot] ?? -1) !== -1) sketch.add(Math.ceil(chainMs[slot]!));
+    }
     targetTime = Math.ceil(now + treeMs + feasibleMs(sketch, target.share)! * SKETCH_ERROR);
     if (targetTime - now > HORIZON_MS) return { ok: false, reason: 'target-too-far', horizonMs: HORIZON_MS };
   }

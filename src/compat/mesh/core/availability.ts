@@ -91,11 +91,12 @@ export class Availability {
     this.#storedAt = now;
     this.#wasFull = isFull;
     out.put('day', String(number), { ...day });
-    for (const old of this.#days.keys())
+    for (const old of this.#days.keys()) {
       if (old <= number - DAYS_KEPT) {
         this.#days.delete(old);
         out.put('day', String(old), null);
       }
+    }
   }
 }
 
@@ -119,11 +120,12 @@ export class Outages {
   /** Updates the outages from the complete set of sectors and clusters that are down now. */
   update(down: ReadonlySet<string>, now: Millis, out: Effects): void {
     const ended = { sector: [] as number[], cluster: [] as number[] };
-    for (const [where, since] of this.#since)
+    for (const [where, since] of this.#since) {
       if (!down.has(where)) {
         this.#since.delete(where);
         ended[where.startsWith('sector') ? 'sector' : 'cluster'].push(now - since);
       }
+    }
     for (const where of down) if (!this.#since.has(where)) this.#since.set(where, now);
     for (const kind of ['sector', 'cluster'] as const) {
       if (ended[kind].length === 0) continue;

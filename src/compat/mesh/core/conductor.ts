@@ -222,12 +222,14 @@ export class Conductor {
    */
   begin(begin: mesh.Begin, caller: string, now: Millis, out: Effects, until: Millis = now + (begin.waits_ms ?? Infinity)): void {
     const { operation } = begin;
-    if (this.#isPending(operation))
+    if (this.#isPending(operation)) {
       return this.#refuse(begin, caller, `operation ${operation} is already running; wait for its result or use a new id`, out);
+    }
     const refusal = this.#view.regions(now).alive.length === 0 ? 'waits' : this.#checkAdmission(begin, now);
     if (refusal === 'waits' || (refusal === null && this.#isFull(begin))) {
-      if (this.#waiting.length >= WAITING_MAX)
+      if (this.#waiting.length >= WAITING_MAX) {
         return this.#refuse(begin, caller, `${WAITING_MAX} operations are already queued; try again later`, out);
+      }
       this.#waiting.push({ begin, asker: caller, until });
       if (until < Infinity) out.timer(`wait/${operation}`, until);
       return;
@@ -262,10 +264,11 @@ export class Conductor {
   startQueued(now: Millis, out: Effects): void {
     // If the mesh has become less healthy, queued operations stay queued instead of being rejected.
     if (this.#view.isFrozen('mesh') || this.#view.regions(now).alive.length === 0) return;
-    for (const waiting of this.#waiting.splice(0))
-      if (this.#checkAdmission(waiting.begin, now) === null || this.#view.mode() === 'FULL')
+    for (const waiting of this.#waiting.splice(0)) {
+      if (this.#checkAdmission(waiting.begin, now) === null || this.#view.mode() === 'FULL') {
         this.begin(waiting.begin, waiting.asker, now, out, waiting.until);
-      else this.#waiting.push(waiting);
+      } else this.#waiting.push(waiting);
+    }
   }
 
   /** Rejects a queued operation whose caller has stopped waiting, since it would otherwise run unobserved. */
@@ -299,8 +302,9 @@ export class Conductor {
     // A tally with an old epoch means that the coordinator missed a change of T, so its commits do not count. Resend the change
     // if there is still time.
     const isOld = tally.epoch < current.epoch;
-    if (isOld && tally.by !== this.#view.own && now < current.target && now >= current.turnedAt + 2 * this.#view.places.treeMs)
+    if (isOld && tally.by !== this.#view.own && now < current.target && now >= current.turnedAt + 2 * this.#view.places.treeMs) {
       this.#broadcastDecision(current, 'SLIDE', now, out);
+    }
     const committed = isOld ? 0 : tally.committed;
     const readyAt = tally.ready_at - offset;
     const heardAt = tally.heard_at - offset;
@@ -312,8 +316,9 @@ export class Conductor {
     // abstained.
     const isComplete =
       current.stage === 'gather' ? sum.committed + sum.outside + sum.conflict + abstained >= invited : abstained >= invited;
-    if (isComplete && [...current.asked.keys()].every((region) => hasTally(current, region)))
+    if (isComplete && [...current.asked.keys()].every((region) => hasTally(current, region))) {
       this.#endPhase(run, current, now, out);
+    }
   }
 
   /** Handles the timers `run/<id>` (a phase), `cut/<id>` (interrupted by a restart) and `wait/<id>` (queue timeout). */
@@ -352,8 +357,9 @@ export class Conductor {
         // `unheard` agents are prepared and will commit, but a busy machine reports that late. Keep waiting for them until the
         // phase times out.
         const until = current.began + current.rule.timeoutMs;
-        if (sumTallies(current).unheard > 0 && now < until)
+        if (sumTallies(current).unheard > 0 && now < until) {
           return this.#wake(run, current, Math.min(until, now + 2 * this.#view.places.treeMs), out);
+        }
         // If this timer was late, the last tallies may still be in the inbox. Wait once more before declaring too few commits.
         if (current.isExcused || now >= until) return this.#endPhase(run, current, now, out);
         current.isExcused = true;
@@ -368,28 +374,34 @@ export class Conductor {
   /** Returns why the operation is rejected, `'waits'` if it must be queued, or null if it may start. */
   #checkAdmission(begin: mesh.Begin, now: Millis): string | null {
     const { target, where = {}, priority = 1, approved_by: approvedBy = null, window_ms: windowMs } = begin;
-    if (this.#view.isFrozen('mesh'))
+    if (this.#view.isFrozen('mesh')) {
       return 'the mesh is frozen: run `skein mesh thaw`, or `skein resume halt/N` if it was halted';
+    }
     const isolated = this.#view.isolated();
-    if (isolated > 0 && approvedBy === null)
+    if (isolated > 0 && approvedBy === null) {
       return `the circuit breaker of the mesh is open: ${isolated} sectors are not responding; find the cause and run \`skein heal\`, or override with --yes`;
-    if (target !== undefined && target <= now)
+    }
+    if (target !== undefined && target <= now) {
       return `the target time was ${now - target < 60_000 ? `${now - target} ms` : `${Math.round((now - target) / 60_000)} min`} ago; omit it to use the earliest possible time`;
-    if (target !== undefined && target - now > HORIZON_MS)
+    }
+    if (target !== undefined && target - now > HORIZON_MS) {
       return `the target time is ${Math.round((target - now) / 60_000)} minutes away; the maximum is ${HORIZON_MS / 60_000}`;
+    }
     if (windowMs === 0) return 'the window must be at least 1 ms';
     const optionError = strategyOptionError(begin) ?? this.#unknownCapabilityError(begin);
     if (optionError !== null) return optionError;
     const { classOf } = this.#view.places.topology;
-    if (where.classes?.includes('F') === true || where.agents?.some((agent) => classOf[agent] === HUMAN) === true)
+    if (where.classes?.includes('F') === true || where.agents?.some((agent) => classOf[agent] === HUMAN) === true) {
       return 'class F agents are people and cannot join timed operations; ask one with `skein delegate "..." --capability judgment`';
+    }
     const agents = estimateAgentCount(where, begin, this.#view.places);
     if (
       RESTRICTIONS[this.#view.mode()].healthySectorsOnly &&
       where.sectors === undefined &&
       this.#view.healthySectors(now).length === 0
-    )
+    ) {
       return 'no sector has 95 % of its agents, and only such sectors get work; run `skein heal`, or name a sector (--to sector/3)';
+    }
     if (agents === 0) return `no agent matches ${JSON.stringify(where)}; name existing sectors, clusters or agents`;
     const isMeshWide = agents > this.#view.places.topology.agents / 2;
     const allowed = allowedIn(this.#view.mode(), { priority, agents, isMeshWide, approvedBy });
@@ -530,7 +542,7 @@ export class Conductor {
 
   #instruct(regions: readonly number[], order: mesh.Instruct, now: Millis, out: Effects): void {
     const { layout } = this.#view.places;
-    for (const region of regions)
+    for (const region of regions) {
       out.send({
         contract: mesh.InstructIntent,
         data: { ...order, target: this.#toCoordinatorTime(region, order.target, now) },
@@ -538,6 +550,7 @@ export class Conductor {
         subject: '', // the operation id is in the data
         priority: Math.max(2, order.priority) as 2 | 3,
       });
+    }
   }
 
   /** Converts a local time to a coordinator's clock. */
@@ -583,17 +596,18 @@ export class Conductor {
     const silent = [...current.asked].filter(([region]) => !hasTally(current, region));
     // Handing over is impossible if every coordinator is silent or the operation uses a sample. Resend the instruction instead,
     // since it may have been lost. A duplicate is harmless.
-    if (silent.length === current.asked.size || current.order.where.sample !== undefined)
+    if (silent.length === current.asked.size || current.order.where.sample !== undefined) {
       for (const [region, order] of silent) {
         if (region !== this.#view.own) this.#instruct([region], order, now, out);
       }
-    else if (silent.length > 0)
+    } else if (silent.length > 0) {
       this.#handOver(
         current,
         silent.map(([region]) => region),
         now,
         out,
       );
+    }
     current.stage = 'decide';
     this.#wake(run, current, Math.max(now, this.#decideAt(current)), out);
   }
@@ -667,12 +681,14 @@ export class Conductor {
     const unfinished = sum.invited - sum.committed - sum.outside - sum.conflict - sum.abstained;
     // Once the quorum has committed, the slower agents get only the grace period or, if that is longer, as much time again as the
     // phase has taken. A grace of 0 means to stop at once.
-    if (hasAllTallies && grace !== undefined && sum.committed >= needed)
+    if (hasAllTallies && grace !== undefined && sum.committed >= needed) {
       current.due = Math.min(current.due, grace === 0 ? now : now + Math.max(grace, now - current.began));
+    }
     // A question (`observe`) with a grace of 0 also stops as soon as its quorum is out of reach.
     const isQuorumUnreachable = grace === 0 && verb === 'observe' && sum.committed + unfinished < needed;
-    if (now < current.due && !(hasAllTallies && (unfinished <= 0 || isQuorumUnreachable)))
+    if (now < current.due && !(hasAllTallies && (unfinished <= 0 || isQuorumUnreachable))) {
       return this.#wake(run, current, current.due, out);
+    }
     const quorum = finalQuorum(current);
     // A mesh-wide broadcast (`sync`) is aborted if so many agents rejected it that the quorum is impossible.
     if (verb === 'sync' && quorum.decision !== 'PROCEED' && sum.conflict > sum.invited - needed) current.aborted = quorum.reason;
@@ -810,8 +826,9 @@ export class Conductor {
     out: Effects,
   ): void {
     const { begin, phases, answers } = run;
-    if (estimateAgentCount(begin.where ?? {}, begin, this.#view.places) > this.#view.places.topology.agents / 2)
+    if (estimateAgentCount(begin.where ?? {}, begin, this.#view.places) > this.#view.places.topology.agents / 2) {
       this.lastCascadeAt = now;
+    }
     this.counts[status === 'SUCCESS' || status === 'COMPLETE' ? 'done' : 'failed'] += 1;
     this.#runs.delete(begin.operation);
     out.timer(`run/${begin.operation}`, null);
@@ -932,11 +949,13 @@ function strategyOptionError(begin: mesh.Begin): string | null {
   if (strategy !== 'pipeline' && stages !== undefined) return `\`stages\` requires the pipeline strategy, not ${strategy}`;
   if (strategy === 'pipeline' && needs !== undefined) return 'a pipeline takes its capabilities from `stages`; do not set others';
   const isOrdered = strategy === 'wave' || strategy === 'priority-first';
-  if (isOrdered && (needs !== undefined || Object.keys(where).some((each) => each !== 'sectors')))
+  if (isOrdered && (needs !== undefined || Object.keys(where).some((each) => each !== 'sectors'))) {
     return `${strategy} can address only the whole mesh or whole sectors; use parallel for other targets`;
+  }
   const { length } = resolveStrategy(begin).phases;
-  if (target !== undefined && length > 1)
+  if (target !== undefined && length > 1) {
     return `${strategy} has ${length} phases with separate target times; omit the target time`;
+  }
   return null;
 }
 
@@ -979,10 +998,12 @@ function estimateAgentCount(where: mesh.Where, begin: mesh.Begin, { topology }: 
     for (let agent = 0; agent < topology.agents; agent += 1) counts[topology.classOf[agent]!]! += 1;
     size = CLASSES.reduce((sum, each, i) => sum + (where.classes!.includes(each) ? counts[i]! : 0), 0);
   }
-  if (where.sectors !== undefined)
+  if (where.sectors !== undefined) {
     size = Math.min(size, where.sectors.filter((sector) => sector < sectors).length * clustersPerSector * agentsPerCluster);
-  if (where.clusters !== undefined)
+  }
+  if (where.clusters !== undefined) {
     size = Math.min(size, where.clusters.filter((cluster) => cluster < topology.clusters).length * agentsPerCluster);
+  }
   if (where.agents !== undefined) size = Math.min(size, where.agents.filter((agent) => agent < topology.agents).length);
   if (where.role !== undefined) size = Math.min(size, where.role === 'lead' ? topology.clusters : sectors);
   if (where.sample !== undefined) size = Math.min(size, where.sample);
@@ -1076,28 +1097,34 @@ function failureAdvice(
 ): string {
   if (invited === 0) return 'no agent was selected; check the capability and `skein status mesh`';
   const isRejected = order.timing === 'at-once' && conflict > 0 && conflict > invited - quorumCount(rule, invited);
-  if (decision === 'RESOLVE_CONFLICTS' || isRejected)
+  if (decision === 'RESOLVE_CONFLICTS' || isRejected) {
     return `${conflict} of ${invited} agents rejected it; see \`skein mesh conflicts\``;
-  if (quorumCount(rule, invited) > invited)
+  }
+  if (quorumCount(rule, invited) > invited) {
     return `the quorum is ${quorumCount(rule, invited)} agents, but only ${invited} were selected`;
+  }
   if (order.timing === 'at-once' && transit + outside > abstained) {
     const check = order.verb === 'act' ? 'check for partial work, then ' : '';
     return `${transit + outside} of ${invited} agents did not finish within ${order.window_ms} ms; ${check}retry with a longer time limit`;
   }
-  if (order.window_ms >= WIDE_WINDOW_MS && transit + late > abstained)
+  if (order.window_ms >= WIDE_WINDOW_MS && transit + late > abstained) {
     return 'an agent is still working on it (see `skein top`); a retry would run it twice';
+  }
   const largestCount = Math.max(late, abstained, conflict, transit, unheard, outside);
-  if (outside > 0 && outside === largestCount)
+  if (outside > 0 && outside === largestCount) {
     return `${outside} of ${invited} agents committed more than ${order.window_ms} ms from the target time; the machine may be busy, so retry or use a larger window`;
-  if (unheard > 0 && unheard === largestCount)
+  }
+  if (unheard > 0 && unheard === largestCount) {
     return `${unheard} of ${invited} agents were ready but did not report within ${rule.timeoutMs} ms; they have probably committed, so check before you retry`;
+  }
   switch (decision) {
     case 'PROCEED':
       return '';
     case 'RETRY':
     case 'WAIT':
-      if (transit > Math.max(late, abstained))
+      if (transit > Math.max(late, abstained)) {
         return `${transit} of ${invited} agents were still working at the target time; wait for them, or set a later time`;
+      }
       return abstained > late
         ? `${abstained} of ${invited} agents are offline or behind an open circuit breaker; heal them, then retry`
         : `${late} of ${invited} agents could not be ready in time; retry with a later target time`;

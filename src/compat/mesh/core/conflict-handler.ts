@@ -65,15 +65,16 @@ export class ConflictHandler {
   }
 
   conflict({ operation, conflicts }: mesh.Conflicts, now: number, out: Effects): void {
-    for (const conflict of conflicts)
+    for (const conflict of conflicts) {
       if (conflict.agent < this.#region.registry.size) this.#record(conflict, operation, now, out);
+    }
   }
 
   /** Stores a conflict and takes the first action for its type. A critical conflict (priority 4) is escalated at once. */
   #record(conflict: mesh.Conflict, operation: string, now: number, out: Effects): void {
     const record = this.#region.conflicts.add(conflict, operation, now, this.#region.nextId() % 1_000_000);
     out.put('conflict', record.id, record as unknown as Json);
-    if (record.priority >= 4)
+    if (record.priority >= 4) {
       this.#region.escalate(
         record.id,
         record.type,
@@ -83,6 +84,7 @@ export class ConflictHandler {
         now,
         out,
       );
+    }
     switch (record.type) {
       case 'CAPABILITY_MISMATCH': {
         if (record.capability === null) return;
@@ -120,24 +122,28 @@ export class ConflictHandler {
       if (type === 'TEMPORAL_PARADOX') {
         const host = this.#region.places.hostOf(cluster);
         const clock = this.#hosts.views[host]!.clock.at(now);
-        if (clock !== null)
+        if (clock !== null) {
           this.settleClocks(
             host,
             `its clock is off by ${clock.offsetMs.toFixed(1)} ± ${clock.boundMs.toFixed(1)} ms: timestamps are corrected`,
             now,
             out,
           );
+        }
       } else if (type === 'DATA_CONTRADICTION') this.#weighContradiction(conflict, now, out);
-      else if (type === 'CONTEXT_DIVERGENCE' && this.#hasMajorityContext(agent, cluster))
+      else if (type === 'CONTEXT_DIVERGENCE' && this.#hasMajorityContext(agent, cluster)) {
         this.settle(conflict, STRATEGY[type], 'its context converged with its peers', now, out);
-      if (resolveBy === 0 || resolveBy > now || !this.#region.conflicts.open.has(conflict.id) || this.#overdue.has(conflict.id))
+      }
+      if (resolveBy === 0 || resolveBy > now || !this.#region.conflicts.open.has(conflict.id) || this.#overdue.has(conflict.id)) {
         continue;
+      }
       this.#overdue.add(conflict.id);
       // The conflict is overdue. A minor divergence is fixed by a reload. Any other conflict is escalated with a higher priority,
       // unless it is critical and so was escalated when it was recorded.
       if (type === 'CONTEXT_DIVERGENCE' && priority < 3) this.#restores.request([agent], true, now, out);
-      else if (priority < 4)
+      else if (priority < 4) {
         this.#region.escalate(conflict.id, type, priority + 1, `not resolved in time: agent ${agent}`, now + 60_000, now, out);
+      }
     }
   }
 
@@ -221,12 +227,14 @@ export class ConflictHandler {
 
   /** Resolves the open clock conflicts (`TEMPORAL_PARADOX`) of a host's agents. `how` describes the resolution. */
   settleClocks(host: number, how: string, now: number, out: Effects): void {
-    for (const conflict of this.#region.conflicts.open.values())
+    for (const conflict of this.#region.conflicts.open.values()) {
       if (
         conflict.type === 'TEMPORAL_PARADOX' &&
         this.#region.places.hostOf(this.#region.places.topology.clusterOf[conflict.agent]!) === host
-      )
+      ) {
         this.settle(conflict, STRATEGY.TEMPORAL_PARADOX, how, now, out);
+      }
+    }
   }
 
   settle({ id }: ConflictRecord, by: string, how: string, now: number, out: Effects): void {

@@ -262,9 +262,11 @@ export class Dispatch {
     const { topology } = context.places;
     this.#slotByAgent = new Int32Array(topology.agents);
     const wanted = order.where.sectors === undefined ? null : new Set(order.where.sectors);
-    for (let sector = 0; sector < topology.shape.sectors; sector++)
-      if (context.places.regionOf(sector) === this.#region && (wanted === null || wanted.has(sector)))
+    for (let sector = 0; sector < topology.shape.sectors; sector++) {
+      if (context.places.regionOf(sector) === this.#region && (wanted === null || wanted.has(sector))) {
         this.#unplannedSectors.push(sector);
+      }
+    }
     const slices =
       (this.#unplannedSectors.length * topology.shape.clustersPerSector * topology.shape.agentsPerCluster) / SLICE_AGENTS;
     this.#sliceMs = Math.min(SLICE_MS, SLICES_MS_MAX / slices);
@@ -329,8 +331,9 @@ export class Dispatch {
     let next = this.#mayRecount ? this.#recountAt : this.#reportsDueAt + LINGER_MS;
     if (next <= now && !this.#mayRecount) next = now + REPORT_CHECK_MS;
     if (this.#dirty) next = Math.min(next, this.#talliedAt + TALLY_EVERY);
-    if (this.#decision !== 'ABORT')
+    if (this.#decision !== 'ABORT') {
       for (const slice of this.#slices) next = Math.min(next, slice.operation.nextHedgeAt, nextSendTime(slice));
+    }
     return Math.max(now, Math.ceil(next));
   }
 
@@ -406,19 +409,21 @@ export class Dispatch {
     const { operation } = this.#slices[at]!;
     const { invited } = operation.plan;
     const missing = this.#emptyListPerHost(); // a standby is on the same host as its slot's owner
-    for (let slot = 0; slot < invited.length; slot++)
+    for (let slot = 0; slot < invited.length; slot++) {
       if (this.#outcomes?.pending.has(invited[slot]!) ?? operation.isMissing(slot)) this.#addToHost(missing, invited[slot]!);
+    }
     if (this.#hasAllReports && missing.some((owners) => owners.length > 0)) {
       this.#hasAllReports = false;
       if (!this.#waitsForCompletion) this.#recounts += 1;
       this.#dirty = true; // the next tally tells the conductor to wait longer (`heard_at`)
     }
-    for (const [host, owners] of missing.entries())
+    for (const [host, owners] of missing.entries()) {
       for (let from = 0; from < owners.length; from += mesh.ROWS_MAX) {
         const data: mesh.Recount = { operation: this.order.operation, owners: owners.slice(from, from + mesh.ROWS_MAX) };
         const audience = this.#context.places.layout.hosts[host]!;
         out.send({ contract: mesh.RecountIntent, data, audience, subject: data.operation, priority: 2 });
       }
+    }
   }
 
   /** Applies the conductor's decision to postpone T (`SLIDE`), abort or commit, and forwards it to every host. */
@@ -431,9 +436,10 @@ export class Dispatch {
         this.#target = target;
         this.#epoch = epoch;
       }
-      for (const { operation } of this.#slices)
+      for (const { operation } of this.#slices) {
         if (action === 'ABORT') operation.abort();
         else operation.slide(target, epoch);
+      }
     }
     for (const host of this.#context.places.layout.hosts.keys()) this.#retime(host, action, epoch, target, now, out);
   }
@@ -524,7 +530,7 @@ export class Dispatch {
       if (commitResult !== 'already-committed') this.#dirty = true; // commits outside the window are reported too
       this.#outcomes?.record(agent, 'committed');
     }
-    for (const outcome of ['aborted', 'missed', 'failed'] as const)
+    for (const outcome of ['aborted', 'missed', 'failed'] as const) {
       for (const agent of data[outcome] ?? []) {
         if (this.#outcomes?.record(agent, outcome) !== true) continue;
         this.#dirty = true;
@@ -532,13 +538,15 @@ export class Dispatch {
         // The agent drops out if it ended before the decision, or was frozen or halted.
         if (this.#decision === null || this.#context.isStopped(agent)) this.#markStopped(agent);
       }
+    }
     // A host aborts a module's calls at the deadline. Slots that it reports as `nothing` after that do not indicate lost agents.
     const deadline = this.#target + this.order.window_ms + (this.order.timing === undefined ? OVERTIME_MS : 0);
     if (this.#isModule && this.#outcomes === null && now >= deadline) return;
     // A host thread that ended after T may have committed without reporting it.
     const isUnknown = this.#decision === 'COMMIT' && now >= this.#target && this.#context.endedSince(host, this.#began);
-    for (const owner of data.nothing ?? [])
+    for (const owner of data.nothing ?? []) {
       if (this.#outcomes?.record(owner, isUnknown ? 'unknown' : 'missed') !== false) this.#markStopped(owner);
+    }
   }
 
   /** Marks an agent as one from which no further report will come. */
@@ -609,9 +617,9 @@ export class Dispatch {
     let each: Iterable<number>;
     if (agents !== undefined) each = agents;
     else if (role !== undefined) return this.#havingRole(role);
-    else if (clusters !== undefined)
+    else if (clusters !== undefined) {
       each = clusters.flatMap((cluster) => (cluster < topology.clusters ? topology.members(cluster) : []));
-    else return null;
+    } else return null;
     const named = new Uint8Array(topology.agents);
     for (const agent of each) if (agent >= 0) named[agent] = 1; // a typed array ignores writes beyond its length
     return named;
@@ -638,8 +646,9 @@ export class Dispatch {
     const isUp = (agent: number): boolean => registry.state[agent]! < OFFLINE && isTargeted(agent);
     const { from, again } = this.#context.nextSample();
     const rechecked = new Set<number>();
-    for (const group of again)
+    for (const group of again) {
       if (rechecked.size + group.length <= sample / 4 && group.every(isUp)) for (const agent of group) rechecked.add(agent);
+    }
     const up: number[] = [];
     for (let agent = 0; agent < registry.size; agent++) if (isUp(agent) && !rechecked.has(agent)) up.push(agent);
     const count = Math.min(sample - rechecked.size, up.length);
@@ -707,9 +716,9 @@ export class Dispatch {
       this.#unplanned.invited += invited.length;
       if (planned.reason === 'nobody-healthy') this.#unplanned.abstained += invited.length;
       else this.#unplanned.late += invited.length;
-      if (planned.reason === 'target-too-soon')
+      if (planned.reason === 'target-too-soon') {
         this.#why = `the target time was too soon: the agents need ${planned.earliest - now} ms; retry, or set a later one`;
-      else this.#why = PLAN_FAILURE_TEXT[planned.reason] ?? planned.reason;
+      } else this.#why = PLAN_FAILURE_TEXT[planned.reason] ?? planned.reason;
       return;
     }
     this.#addSlice(planned.plan, sectors, now);
@@ -765,8 +774,9 @@ export class Dispatch {
         if (plan.fate[slot] === SUBSTITUTED) standbySlots.push({ slice, slot });
         else this.#addToHost(ownersByHost, plan.invited[slot]!);
       }
-      if (slice.operation.nextHedgeAt <= now)
+      if (slice.operation.nextHedgeAt <= now) {
         for (const slot of slice.operation.hedgesDue(now)) standbySlots.push({ slice, slot });
+      }
     }
     this.#hedgeSlowest(standbySlots);
     for (const [host, agents] of ownersByHost.entries()) if (agents.length > 0) this.#prepare(host, agents, null, now, out);
@@ -957,9 +967,12 @@ export class Dispatch {
     const { plan } = operation;
     const expected: number[] = [];
     for (let slot = 0; slot < plan.invited.length; slot += Math.ceil(plan.invited.length / 64))
-      // The fates up to `LATE_JOIN` are all but `ABSTAIN`.
-      if (!operation.isReady(slot) && plan.fate[slot]! <= LATE_JOIN)
+    // The fates up to `LATE_JOIN` are all but `ABSTAIN`.
+    {
+      if (!operation.isReady(slot) && plan.fate[slot]! <= LATE_JOIN) {
         expected.push(Math.max(now + plan.leadMs[slot]! / 4, plan.now + plan.sendInMs[slot]! + plan.leadMs[slot]!));
+      }
+    }
     expected.sort((a, b) => a - b);
     return Math.ceil(expected[Math.floor(expected.length * 0.9)] ?? now);
   }

@@ -96,8 +96,9 @@ export class Estimator {
     const depths = [0, 1, 2, 3.5, 6.5, 12, 24, 40, 1];
     for (let agentClass = 0; agentClass < CLASSES.length; agentClass++) {
       this.#wait.set(depths, agentClass * DEPTH_BUCKETS);
-      for (let knot = 0; knot < KNOTS; knot++)
+      for (let knot = 0; knot < KNOTS; knot++) {
         this.#curve[agentClass * KNOTS + knot] = 1 + PRIOR_UNIT_SHARE[agentClass]! * (knot === 0 ? 0 : 1 << (knot - 1));
+      }
       this.#logRatio.set(PRIOR_RATIOS.map(naturalLog), agentClass * TAUS.length);
       this.#covered.set(TAUS, agentClass * TAUS.length);
     }
@@ -139,8 +140,9 @@ export class Estimator {
     for (let agentClass = 0; agentClass < CLASSES.length; agentClass++) {
       ratios[agentClass] = this.ratio(agentClass, tau[agentClass]!);
       const payload = this.payloadFactor(agentClass, units[agentClass]!);
-      for (let bucket = 0; bucket < DEPTH_BUCKETS; bucket++)
+      for (let bucket = 0; bucket < DEPTH_BUCKETS; bucket++) {
         factors[agentClass * DEPTH_BUCKETS + bucket] = payload + this.#wait[agentClass * DEPTH_BUCKETS + bucket]!;
+      }
     }
     const oldest = now - DEPTH_MAX_AGE_MS;
     for (let i = 0; i < agents.length; i++) {
@@ -219,8 +221,9 @@ export class Estimator {
       !(observation.waitMs >= 0) ||
       !(observation.serviceMs >= 0) ||
       observation.totalMs === Infinity
-    )
+    ) {
       return null;
+    }
     const central = this.centralMs(agent, observation.depthBucket, units);
     const residual = clampLog(naturalLog(observation.totalMs / central), 4);
     if (this.#frozen.has(registry.topology.clusterOf[agent]!)) return null;
@@ -236,10 +239,11 @@ export class Estimator {
     const isShift = count > COLD_START_FACTORS.length && Math.abs(median) > 0.2 && median > 0 === residual > 0;
     const gain = isShift ? 0.4 : Math.max(LEVEL_GAIN, 1 / (count + 1));
     // Update the moving averages in turn: delivery delay, return latency, service time with the payload curve, and queue wait.
-    if (observation.forwardMs !== null && observation.forwardMs > 0)
+    if (observation.forwardMs !== null && observation.forwardMs > 0) {
       registry.forwardMs[agent]! *= naturalExp(
         gain * clampLog(naturalLog(observation.forwardMs / registry.forwardMs[agent]!), 1),
       );
+    }
     const reverse = registry.reverseMs[agent]!;
     registry.reverseMs[agent] = reverse + gain * (Math.min(observation.reverseMs, CLAMP * reverse + 1) - reverse);
     const usualServiceMs = registry.serviceMs[agent]!;
@@ -273,8 +277,9 @@ export class Estimator {
   #trackQuantiles(agentClass: number, agent: number, residual: number, count: number): void {
     const { residual: own } = this.registry;
     const gain = count === 0 ? 0 : 0.15;
-    for (let i = 0; i < AGENT_TAUS.length; i++)
+    for (let i = 0; i < AGENT_TAUS.length; i++) {
       own[agent * 3 + i]! += gain * (residual > own[agent * 3 + i]! ? AGENT_TAUS[i]! : AGENT_TAUS[i]! - 1);
+    }
     const seen = (this.#seen[agentClass]! += 1);
     const at = agentClass * TAUS.length;
     const stepMax = 1 / (10 + seen / 10);
@@ -287,8 +292,9 @@ export class Estimator {
       this.#covered[at + i]! += weight * ((isCovered ? 1 : 0) - this.#covered[at + i]!);
     }
     // The quantiles are tracked independently, so keep them from crossing.
-    for (let i = 1; i < TAUS.length; i++)
+    for (let i = 1; i < TAUS.length; i++) {
       if (this.#logRatio[at + i]! < this.#logRatio[at + i - 1]!) this.#logRatio[at + i] = this.#logRatio[at + i - 1]!;
+    }
   }
 }
 

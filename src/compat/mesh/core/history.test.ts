@@ -23,8 +23,9 @@ test("records a sector's lowest share of active agents in each minute, from when
 
 test('history keeps a sample a minute for a day, oldest first', () => {
   const history = new History(2);
-  for (let minute = 0; minute < 2_000; minute++)
+  for (let minute = 0; minute < 2_000; minute++) {
     for (const second of [0, 30]) history.record(minute * 60_000 + second * 1_000, [minute % 10, 10], [10, 10], [minute, 5]);
+  }
   const day = history.samples(0, 5_000);
   expect(day).toHaveLength(1_440);
   expect(day.at(-1)).toEqual({ at: 1_999 * 60_000, activePermille: 900, impedanceMs: 1_999 });

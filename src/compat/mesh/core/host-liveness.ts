@@ -168,9 +168,11 @@ export class HostLiveness {
       const { offline, quarantined } = this.#region.registry.countsOfSector(sector);
       if (offline + quarantined === 0) continue;
       if (isDown(this.#region.registry.countsOfSector(sector))) down.add(`sector/${sector}`);
-      else
-        for (const cluster of topology.clustersOf(sector))
+      else {
+        for (const cluster of topology.clustersOf(sector)) {
           if (isDown(this.#region.registry.counts(cluster))) down.add(`cluster/${cluster}`);
+        }
+      }
     }
     this.#region.outages.update(down, now, out);
   }
@@ -202,8 +204,9 @@ export class HostLiveness {
       const audience = this.#region.places.layout.hosts[number]!;
       // Send nothing to a host that has been silent for half of `LOST_MS`. Without heartbeats it stops its agents, before they
       // are started elsewhere. Once it is lost, its agents have moved, so heartbeats resume.
-      if (now - host.heardAt < LOST_MS / 2 || host.isLost)
+      if (now - host.heardAt < LOST_MS / 2 || host.isLost) {
         out.send({ contract: mesh.BeatState, data, audience, subject: 'beat', priority: 3, ttl: 5_000 });
+      }
     }
     this.#checkHosts(now, out);
   }
@@ -216,12 +219,13 @@ export class HostLiveness {
       const agents = places.agentsOn(number).filter((agent) => this.#region.owns(agent));
       if (silentMs < LOST_MS) {
         let gone = 0;
-        for (const agent of agents)
+        for (const agent of agents) {
           if (registry.state[agent]! < OFFLINE) {
             registry.setState(agent, 'offline');
             gone += 1;
           }
-        if (gone > 0)
+        }
+        if (gone > 0) {
           this.#region.reportIncident(
             {
               failure: 'TRANSIENT_NETWORK',
@@ -233,6 +237,7 @@ export class HostLiveness {
             now,
             out,
           );
+        }
         continue;
       }
       host.isLost = true;
@@ -258,8 +263,9 @@ export class HostLiveness {
       hosts: [...clusters].map((_, i) => alive[i % alive.length]!),
     };
     this.moved(moved, out);
-    for (const [region, audience] of places.layout.regions.entries())
+    for (const [region, audience] of places.layout.regions.entries()) {
       if (region !== this.#region.me) out.send({ contract: mesh.MovedEvent, data: moved, audience, subject: moved.number });
+    }
     for (const host of new Set(moved.hosts)) this.#sendAgentList(host, now, out);
     const done = `silent for ${LOST_MS / 1_000} s: moved ${clusters.size} clusters to ${alive.length} other hosts`;
     const agents = moved.clusters.reduce((sum, cluster) => sum + places.topology.members(cluster).length, 0);

@@ -84,9 +84,10 @@ export class JobActor implements Actor<ActorInput, QuestionOf<JobQueries>, Answe
   #openCount = 0;
 
   load(records: Iterable<StoredRecord>, now: Millis, out: Effects): void {
-    for (const { table, value } of records)
+    for (const { table, value } of records) {
       if (table === 'person') this.#people.set((value as mesh.OnCall).name, value as mesh.OnCall);
       else this.#jobs.set((value as unknown as Job).job, value as unknown as Job);
+    }
     for (const job of this.#jobs.values()) {
       if (job.ended_at !== null) continue;
       this.#openCount += 1;
@@ -99,8 +100,9 @@ export class JobActor implements Actor<ActorInput, QuestionOf<JobQueries>, Answe
   handle(input: ActorInput, { now }: Context, out: Effects): void {
     if (input.kind === 'timer') return this.#advance(this.#jobs.get(parseJobNumber(input.key)), now, out);
     if (input.kind === 'activity' && input.key.startsWith('tell/')) return this.#onNotified(input.key, input.outcome, out);
-    if (input.kind === 'activity')
+    if (input.kind === 'activity') {
       return this.#onProgramEnded(this.#jobs.get(parseJobNumber(input.key)), input.outcome, now, out);
+    }
     const { type, data } = input.envelope;
     switch (type) {
       case mesh.OnCallIntent.type:
@@ -110,17 +112,19 @@ export class JobActor implements Actor<ActorInput, QuestionOf<JobQueries>, Answe
       case mesh.AnswerIntent.type: {
         const { job: number, answer, by } = data as mesh.Answer;
         const job = this.#jobs.get(number);
-        if (job === undefined || job.agent !== null || job.ended_at !== null)
+        if (job === undefined || job.agent !== null || job.ended_at !== null) {
           return out.answer({
             refused: job === undefined ? `job ${number} does not exist` : `job ${number} is not waiting for a person's answer`,
           });
+        }
         this.#end(job, 'done', answer, by, now, out);
         return out.answer({ job: number });
       }
       case mesh.CancelIntent.type: {
         const job = this.#jobs.get((data as { job: number }).job);
-        if (job === undefined || job.ended_at !== null)
+        if (job === undefined || job.ended_at !== null) {
           return out.answer({ refused: 'the job has already ended or does not exist' });
+        }
         if (job.agent !== null) out.cancel(jobKey(job)); // the activity's outcome ends the job
         else this.#end(job, 'cancelled', 'cancelled', '', now, out);
         return out.answer({ job: job.job });
@@ -174,8 +178,9 @@ export class JobActor implements Actor<ActorInput, QuestionOf<JobQueries>, Answe
       by: '',
       cost: null,
     };
-    if (agent === null && this.#nextPerson(job, now).at >= answerBy)
+    if (agent === null && this.#nextPerson(job, now).at >= answerBy) {
       return out.answer({ refused: `no one is on call for ${capability} before the deadline` });
+    }
     this.#openCount += 1;
     if (agent === null) this.#advance(job, now, out);
     else {
@@ -228,8 +233,9 @@ export class JobActor implements Actor<ActorInput, QuestionOf<JobQueries>, Answe
     }
     const asked: Job = { ...job, state: 'asked', asked: [...job.asked, person.name] };
     // The person has approved requests for this capability in advance, so the answer is yes without asking.
-    if (person.consents.includes(job.capability))
+    if (person.consents.includes(job.capability)) {
       return this.#end(asked, 'done', 'yes', `${person.name} (approved in advance)`, now, out);
+    }
     this.#put(asked, out);
     // Ask the next person at once with `everybody`, and otherwise after half of the remaining time.
     out.timer(jobKey(job), job.everybody ? now : Math.ceil(now + (answerBy - now) / 2));
@@ -283,13 +289,14 @@ export class JobActor implements Actor<ActorInput, QuestionOf<JobQueries>, Answe
     out.timer(jobKey(job), null);
     const { text: _, answer: __, ...summary } = ended;
     out.audit({ kind: 'decision', body: summary });
-    if (this.#jobs.size - this.#openCount > ENDED_KEPT)
+    if (this.#jobs.size - this.#openCount > ENDED_KEPT) {
       for (const old of this.#jobs.values()) {
         if (old.ended_at === null) continue;
         this.#jobs.delete(old.job);
         out.put('job', jobRecordKey(old), null);
         break;
       }
+    }
   }
 
   #put(job: Job, out: Effects): void {

@@ -374,16 +374,19 @@ export class MeshActor implements Actor<ActorInput, QuestionOf<MeshQueries>, Ans
   #modeNow(): Mode {
     const { active, agents } = this.#totals();
     // Keep the previous mode until every region has reported.
-    if (this.#isRoot)
+    if (this.#isRoot) {
       return this.#regions.every(({ state }) => state !== null) ? modeForActiveShare(active / agents) : this.#mode;
+    }
     return this.#aloneSince === null ? this.#rootMode : modeForActiveShare(active / agents);
   }
 
   #sendPulse(now: Millis, out: Effects): void {
     const data: mesh.Pulse = { at: now, mode: this.#mode, frozen: [...this.#frozen] };
-    for (const audience of this.#places.layout.regions)
-      if (audience !== this.#me)
+    for (const audience of this.#places.layout.regions) {
+      if (audience !== this.#me) {
         out.send({ contract: mesh.PulseState, data, audience, subject: 'pulse', priority: 3, ttl: 5_000 });
+      }
+    }
   }
 
   #onPulse({ at, mode, frozen }: mesh.Pulse, now: Millis): void {
@@ -486,11 +489,14 @@ export class MeshActor implements Actor<ActorInput, QuestionOf<MeshQueries>, Ans
         return out.answer({ frozen: [...this.#frozen] });
       }
       if (action === 'add') return this.#addAgents(request, now, out);
-      for (const audience of this.#places.layout.regions)
-        if (audience !== this.#me)
+      for (const audience of this.#places.layout.regions) {
+        if (audience !== this.#me) {
           out.send({ contract: mesh.OperateIntent, data: request, audience, subject: target, priority: 3 });
-    } else if (!source.startsWith(this.#places.layout.root) && action !== 'heal')
+        }
+      }
+    } else if (!source.startsWith(this.#places.layout.root) && action !== 'heal') {
       return out.answer({ refused: 'send this request to the orchestrator' });
+    }
     out.answer(this.#coordinator?.operate(request, now, out) ?? {});
   }
 
@@ -510,8 +516,9 @@ export class MeshActor implements Actor<ActorInput, QuestionOf<MeshQueries>, Ans
     };
     const clusters = topology.clusters;
     this.#grow(data, now, out);
-    for (const audience of layout.regions)
+    for (const audience of layout.regions) {
       if (audience !== this.#me) out.send({ contract: mesh.GrowIntent, data, audience, subject: 'grow' });
+    }
     for (const [host, audience] of layout.hosts.entries()) {
       const number = `grow/${data.number}/${host}/${now}`;
       out.send({
@@ -616,9 +623,11 @@ export class MeshActor implements Actor<ActorInput, QuestionOf<MeshQueries>, Ans
 
   #totals(): { active: number; degraded: number; offline: number; quarantined: number; agents: number } {
     const sum = { active: 0, degraded: 0, offline: 0, quarantined: 0, agents: 0 };
-    for (const state of this.#regionReports())
-      for (const key of ['active', 'degraded', 'offline', 'quarantined'] as const)
+    for (const state of this.#regionReports()) {
+      for (const key of ['active', 'degraded', 'offline', 'quarantined'] as const) {
         for (const count of state[key]) sum[key] += count;
+      }
+    }
     sum.agents = Math.max(1, sum.active + sum.degraded + sum.offline + sum.quarantined);
     // Degraded (slow) agents count as active for the mode.
     return { ...sum, active: sum.active + sum.degraded };
@@ -626,12 +635,13 @@ export class MeshActor implements Actor<ActorInput, QuestionOf<MeshQueries>, Ans
 
   #healthySectors(): readonly number[] {
     const healthy: number[] = [];
-    for (const state of this.#regionReports())
+    for (const state of this.#regionReports()) {
       for (const [i, sector] of state.sectors.entries()) {
         const up = state.active[i]! + state.degraded[i]!;
         const down = state.offline[i]! + state.quarantined[i]!;
         if (up >= HEALTHY_SHARE * (up + down) && !state.open_sectors.includes(sector)) healthy.push(sector);
       }
+    }
     return healthy;
   }
 
@@ -650,9 +660,10 @@ export class MeshActor implements Actor<ActorInput, QuestionOf<MeshQueries>, Ans
     const mergeSketch = (entries: readonly number[] = []): void => {
       for (let i = 0; i < entries.length; i += 2) sketch.addBucket(entries[i]!, entries[i + 1]!);
     };
-    for (const { state, sectorLeads } of this.#regions)
+    for (const { state, sectorLeads } of this.#regions) {
       if (sectors === undefined) for (const each of classes) mergeSketch(state?.leads[each]);
       else for (const sector of sectors) mergeSketch(sectorLeads.get(sector));
+    }
     return feasibleMs(sketch, share);
   }
 

@@ -24,12 +24,14 @@ export function nextOnCall({ windows, offset_min: offset }: Person, now: Millis)
   const { day } = localDayAndMinute(now, offset);
   const midnight = Math.floor((now + offset * MINUTE_MS) / DAY_MS) * DAY_MS - offset * MINUTE_MS;
   let next = Infinity;
-  for (const { days, from } of windows)
-    for (const each of days)
+  for (const { days, from } of windows) {
+    for (const each of days) {
       for (const week of [0, 7]) {
         const at = midnight + (((each - day + 7) % 7) + week) * DAY_MS + from * MINUTE_MS;
         if (at > now && at < next) next = at;
       }
+    }
+  }
   return next;
 }
 

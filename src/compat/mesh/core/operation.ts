@@ -161,8 +161,9 @@ export class Operation {
     this.epoch = epoch;
     this.#counts.outside += this.#counts.committed;
     this.#counts.committed = 0;
-    for (let slot = 0; slot < this.#state.length; slot++)
+    for (let slot = 0; slot < this.#state.length; slot++) {
       if ((this.#state[slot]! & COMMITTED) !== 0) this.#state[slot] = (this.#state[slot]! & ~COMMITTED) | VOID;
+    }
     const { fate, counts } = this.plan;
     for (let slot = 0; slot < fate.length; slot++) {
       if (fate[slot] !== LATE_JOIN) continue;

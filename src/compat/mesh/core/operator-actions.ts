@@ -109,12 +109,13 @@ export class OperatorActions {
       }
       case 'route-around':
         for (const agent of agents) this.#region.quarantine(agent, note ?? `routed around by ${by}`, now, out);
-        if (by === MODULE_FAULT)
+        if (by === MODULE_FAULT) {
           this.#region.reportIncident(
             { failure: 'AGENT_CRASH', where: target, agents: 1, done: `quarantined: ${note}` },
             now,
             out,
           );
+        }
         break;
       case 'resolve': {
         const conflict = this.#region.conflicts.open.get(target.slice('conflict/'.length));

@@ -142,11 +142,12 @@ export class Recovery {
   storeCounts(out: Effects): void {
     for (const hour of this.#dirtyHours) {
       out.put('lost', String(hour), this.#lost.get(hour)!);
-      for (const old of this.#lost.keys())
+      for (const old of this.#lost.keys()) {
         if (old <= hour - DAY_HOURS) {
           this.#lost.delete(old);
           out.put('lost', String(old), null);
         }
+      }
     }
     this.#dirtyHours.clear();
   }
@@ -216,11 +217,12 @@ export class Recovery {
     const failures = this.#spans.map((span) => [...span.values()].reduce((sum, count) => sum + count, 0));
     let worst = -1;
     let worstCount = 0;
-    for (const [sector, count] of this.#spans.at(-1)!)
+    for (const [sector, count] of this.#spans.at(-1)!) {
       if (count > worstCount) {
         worst = sector;
         worstCount = count;
       }
+    }
     this.#spans.push(new Map());
     if (this.#spans.length > 4) this.#spans.shift();
     const isGrowing =

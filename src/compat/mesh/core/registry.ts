@@ -271,9 +271,11 @@ export class Registry {
   /** Exports the measurements of `count` agents from `first` on for a backup: four values each, multiplied by 1,000. */
   exportMeasurements(first: number, count: number): readonly number[] {
     const values: number[] = [];
-    for (let agent = first; agent < Math.min(this.#rows, first + count); agent++)
-      for (const each of [this.forwardMs, this.reverseMs, this.serviceMs, this.observations])
+    for (let agent = first; agent < Math.min(this.#rows, first + count); agent++) {
+      for (const each of [this.forwardMs, this.reverseMs, this.serviceMs, this.observations]) {
         values.push(Math.round(1_000 * each[agent]!));
+      }
+    }
     return values;
   }
 
@@ -312,8 +314,9 @@ export class Registry {
   #advanceSpan(now: number): void {
     const span = Math.floor(now / SPAN_MS);
     if (span <= this.#span) return;
-    for (let each = Math.max(this.#span + 1, span - SPANS + 1); each <= span; each++)
+    for (let each = Math.max(this.#span + 1, span - SPANS + 1); each <= span; each++) {
       for (let at = each % SPANS; at < this.#rows * SPANS; at += SPANS) this.#requests[at] = this.#succeeded[at] = 0;
+    }
     this.#span = span;
   }
 }

@@ -91,8 +91,9 @@ export class Survey {
     if (!isRoutable(agent)) return;
     const score = this.#registry.score[agent]!;
     const bestScore = (capability: string): number => this.#best.get(capability)?.score ?? Infinity;
-    for (const { capability } of this.#registry.agentCapabilities(agent))
+    for (const { capability } of this.#registry.agentCapabilities(agent)) {
       if (score < bestScore(capability)) this.#best.set(capability, { capability, agent, score });
+    }
     this.#scoreToBeat[agentClass] = Math.max(...this.#places.skills[agentClass]!.map(({ capability }) => bestScore(capability)));
   }
 

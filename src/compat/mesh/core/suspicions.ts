@@ -77,8 +77,9 @@ export class Suspicions {
     for (const sameClass of grouped(peers, agentTraits.classOf)) {
       const consensus = sameClass.length < PEERS_MIN ? overallConsensus : consensusAnswer(sameClass, answers);
       if (consensus === null) continue;
-      for (const agent of sameClass)
+      for (const agent of sameClass) {
         if (answers.get(agent) !== consensus && !this.#suspects.has(agent)) this.#suspects.set(agent, NO_CONTRADICTIONS);
+      }
     }
     // Stage 2: compare each agent with its cluster.
     const faulty: Contradiction[] = [];

@@ -39,7 +39,8 @@ export class OutcomeCounts {
 
 export function sumOfOutcomes(tallies: Iterable<mesh.Tally>): mesh.Outcomes {
   const sum = { committed: 0, aborted: 0, missed: 0, failed: 0, unknown: 0 };
-  for (const { outcomes } of tallies)
+  for (const { outcomes } of tallies) {
     for (const key of Object.keys(sum) as (keyof typeof sum)[]) sum[key] += outcomes?.[key] ?? 0;
+  }
   return sum;
 }

@@ -242,8 +242,9 @@ export class AgentHosts {
   flushAnswers(): void {
     for (const { answers } of this.#hosts) {
       if (answers === null) continue;
-      for (let next = receiveMessageOnPort(answers); next !== undefined; next = receiveMessageOnPort(answers))
+      for (let next = receiveMessageOnPort(answers); next !== undefined; next = receiveMessageOnPort(answers)) {
         this.#options.onAnswers?.(next.message as AnswerBatch);
+      }
     }
   }
 

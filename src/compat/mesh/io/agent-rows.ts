@@ -233,8 +233,9 @@ export class AgentRows {
       } else if (message.action === 'ABORT') this.#endTable(table);
       else if (message.action === 'STAND_DOWN') this.#standDown(table, message);
     }
-    if (message.action === 'ABORT')
+    if (message.action === 'ABORT') {
       this.#options.module?.calls.cancel(({ operation }) => operation === message.operation, 'the operation has ended');
+    }
   }
 
   /** Called when the gate has committed a table's parked rows. */
@@ -268,12 +269,13 @@ export class AgentRows {
 
   /** Discards the work in progress of the matching agents. */
   drop(isTarget: (agent: number) => boolean): void {
-    for (const table of this.#tables.values())
+    for (const table of this.#tables.values()) {
       for (let row = 0; row < table.size; row++) {
         if (!isTarget(table.agent[row]!)) continue;
         // Compare-and-swap, so that a commit that the gate is making right now is not undone.
         for (const from of [WAITING, AT_WORK, PARKED]) Atomics.compareExchange(table.state, row, from, STOPPED);
       }
+    }
   }
 
   /** Whether the row's agent is dead or halted, or has been since it was instructed. */

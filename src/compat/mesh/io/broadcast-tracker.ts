@@ -37,7 +37,6 @@ export class BroadcastTracker {
       if (firstUndelivered === 0) progress.context = before;
       let answer: unknown;
       for (let at = firstUndelivered; at < texts.length; at++) {
-        // oxlint-disable-next-line no-await-in-loop -- in their order
         answer = await program(texts[at]!, progress.context);
         progress.context = contextsAfter[at]!;
       }

@@ -64,8 +64,9 @@ export class Deliveries {
       const fields = { text, context: isFirst ? 0 : context, leftOut: isFirst ? told.leftOut : 0, replay: told.isAgain };
       if (!told.isAgain) return this.#call(delivery, fields, delivery.deadline, BROADCAST_MS_MAX);
       try {
-        if (this.#isPoison(agent, this.#calls.hashText(text)))
+        if (this.#isPoison(agent, this.#calls.hashText(text))) {
           throw new Error('not replayed, because the agent was quarantined for it');
+        }
         const deadline = this.#now() + BROADCAST_MS_MAX;
         return await this.#call(delivery, fields, () => deadline, 0);
       } catch (error) {

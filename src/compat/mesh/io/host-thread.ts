@@ -273,8 +273,9 @@ function restore(request: mesh.Restore): void {
 
 /** Acknowledges a durable message, which stays in its sender's outbox until then. */
 function acknowledge({ type, id, source }: Envelope): void {
-  if (type === mesh.RestoreIntent.type || type === mesh.AdoptIntent.type)
+  if (type === mesh.RestoreIntent.type || type === mesh.AdoptIntent.type) {
     sendMessage(between.Ack, hostPart(source), { acks: [{ id, refusal: null, result: null }] }, 0);
+  }
 }
 
 /** Strips the actor's name from an address of the form `host:<realm>/<host>/<actor>`. */
@@ -313,8 +314,9 @@ function heartbeat(): boolean {
     const agent = agents[i]!;
     if (isAlive[agent] === 0) continue;
     alive[i >>> 3]! |= 1 << (i & 7);
-    if ((depth[agent] === reportedDepth[i] && context[agent] === reportedContext[i]) || changed.index.length === mesh.ROWS_MAX)
+    if ((depth[agent] === reportedDepth[i] && context[agent] === reportedContext[i]) || changed.index.length === mesh.ROWS_MAX) {
       continue;
+    }
     reportedDepth[i] = depth[agent]!;
     reportedContext[i] = context[agent]!;
     changed.index.push(i);
@@ -352,7 +354,6 @@ async function traffic({ mix, count, perSecond, to, withinMs }: Extract<ParentMe
       const { contract, data } = kinds.next().value;
       sendMessage(contract, to, data(sentCount, rows.agents[sentCount % rows.agents.length]!, Math.floor(now())), 2);
     }
-    // oxlint-disable-next-line no-await-in-loop -- the loop has other things to do between two frames
     await new Promise(
       (resolve) => void (sentCount >= due || spoke.pressured(to) ? setTimeout(resolve, 1) : setImmediate(resolve)),
     );

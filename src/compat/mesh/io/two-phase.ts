@@ -151,8 +151,9 @@ export class TwoPhase {
   /** Withdraws the matching agents from all operations in progress. */
   drop(matches: (agent: number) => boolean, why: string): void {
     const reason = new Cancelled(why);
-    for (const { parts } of this.#actions.values())
+    for (const { parts } of this.#actions.values()) {
       for (const part of parts.values()) if (matches(part.agent)) this.#withdraw(part, 'missed', reason);
+    }
   }
 
   #open(order: mesh.Prepare, to: string): HostOperation {
@@ -234,8 +235,9 @@ export class TwoPhase {
           part.prepared = value;
           if (part.state !== 'preparing') return void this.#abort(part);
           part.state = 'prepared';
-          if (now() >= this.#closesAt(action))
+          if (now() >= this.#closesAt(action)) {
             return this.#withdraw(part, 'missed', new Cancelled('the agent was not prepared in time'));
+          }
           reportPrepared(null);
           if (action.order.timing === 'at-once') this.#enqueue(this.#commits, () => this.#commit(part));
         },
@@ -400,8 +402,9 @@ export class TwoPhase {
     conflictReports(operation, to, action.conflicts.splice(0)).forEach(say);
     for (const rows of chunks(action.ended.splice(0), REPORTED_AT_ONCE)) {
       const answered = rows.filter(({ answer }) => answer !== '');
-      if (answered.length > 0)
+      if (answered.length > 0) {
         onAnswers({ operation, agents: answered.map(({ part }) => part.agent), answers: answered.map(({ answer }) => answer) });
+      }
       this.#reportOutcomes(
         action,
         rows.map(({ part }) => part),

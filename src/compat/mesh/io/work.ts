@@ -125,9 +125,11 @@ export function moduleWork(name: string, module: Exports): Work {
       `${name} must default-export a function, or export a function commit (with optional prepare and abort); it exports ${found}`,
     );
   }
-  for (const key of ['prepare', 'abort'])
-    if (actions[key] !== undefined && typeof actions[key] !== 'function')
+  for (const key of ['prepare', 'abort']) {
+    if (actions[key] !== undefined && typeof actions[key] !== 'function') {
       throw new Error(`the export ${key} of ${name} must be a function, but is of type ${typeof actions[key]}`);
+    }
+  }
   // A module without a default export ignores replayed broadcasts, and cannot answer questions.
   const withoutDefault: AgentProgram = ({ replay }) => {
     if (!replay) throw new Error(`${name} cannot answer questions, because it has no default function`);

@@ -150,10 +150,9 @@ export class Broadcaster {
 
   /** A degraded mesh rejects non-urgent operations, so wait until it has recovered. */
   async #untilRecovered(): Promise<void> {
-    // oxlint-disable-next-line no-await-in-loop -- polling
-    while (!['FULL', 'DEGRADED_LIGHT'].includes((await this.#status()).mode))
-      // oxlint-disable-next-line no-await-in-loop
+    while (!['FULL', 'DEGRADED_LIGHT'].includes((await this.#status()).mode)) {
       await new Promise((resolve) => void setTimeout(resolve, RECOVERY_POLL_MS).unref());
+    }
   }
 
   #enqueue<T>(task: () => Promise<T>): Promise<T> {
@@ -167,8 +166,9 @@ export class Broadcaster {
     const { context, alive, held } = hosts.columns;
     const behind: number[] = [];
     for (let agent = 0; agent < this.#size; agent++) {
-      if (context[agent] === this.#history.context || alive[agent] === 0 || held[agent] === 1 || picture.frozen[agent] === 1)
+      if (context[agent] === this.#history.context || alive[agent] === 0 || held[agent] === 1 || picture.frozen[agent] === 1) {
         continue;
+      }
       if (places.topology.classOf[agent] !== HUMAN && !picture.isLost(agent)) behind.push(agent);
     }
     return behind;

@@ -47,10 +47,12 @@ export class Jobs {
   ): Promise<Begun> {
     // A pipeline with an external program is driven from here, stage by stage, because it must wait for jobs. Any other pipeline
     // is a single operation.
-    if (stages?.some((each) => this.#parts.programs.includes(each)) === true)
+    if (stages?.some((each) => this.#parts.programs.includes(each)) === true) {
       return this.#stage(checkJobText(text), '', stages, options);
-    if (stages !== undefined)
+    }
+    if (stages !== undefined) {
       return { ...(await this.#operations.run('act', 'pipeline', { text }, { ...options, stages })), jobs: [] };
+    }
     const capability = options.capability ?? this.#parts.programs[0];
     if (this.#hasProgram(capability)) checkJobText(text);
     const needs = capability === undefined ? {} : { capability };
@@ -163,7 +165,6 @@ export class Jobs {
     for (const agent of picture.agents) {
       const cluster = clusterOf[agent]!;
       const scopes = [`agent/${agent}`, `cluster/${cluster}`, `sector/${sectorOf[cluster]!}`];
-      // oxlint-disable-next-line no-await-in-loop -- in their order
       const job = await this.#assign({ text, capability, agent, scopes, answer_by: Date.now() + timeoutMs });
       if (typeof job === 'string') continue;
       started.push(job);

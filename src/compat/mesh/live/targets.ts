@@ -7,8 +7,9 @@ import type { SectorHealth } from './types.ts';
 export function agentsIn(places: MeshPlacement, target: string): Uint32Array {
   const { agents, clusterOf, sectorOf, classOf } = places.topology;
   const [kind, name = ''] = target.split('/') as [string, string?];
-  if (kind === 'host')
+  if (kind === 'host') {
     return places.layout.hosts[Number(name)] === undefined ? new Uint32Array(0) : places.agentsOn(Number(name));
+  }
   const isInTarget = (agent: number): boolean => {
     if (kind === 'mesh') return true;
     if (kind === 'class') return CLASSES[classOf[agent]!] === name;

@@ -46,8 +46,9 @@ export function operationTiming(
     ...(quorum === undefined ? {} : { quorum: typeof quorum === 'number' ? { ppm: Math.floor(1e6 * quorum + 1e-6) } : quorum }),
   };
   if (module === null) return base;
-  if (module.twoPhase && command !== 'observe' && (!isTask || at !== undefined))
+  if (module.twoPhase && command !== 'observe' && (!isTask || at !== undefined)) {
     return { ...base, hedge: 0, timing: at === undefined ? 'decided-open' : 'decided', timeout_ms: timeLimitMs ?? PREPARE_MS };
+  }
   if (at !== undefined) return { ...base, hedge: 0 };
   const budget = hedge === false ? 0 : hedge === true ? HEDGE_BUDGET : (hedge.budget ?? HEDGE_BUDGET);
   // How long to wait for the remaining agents after the quorum: not at all if the caller set a quorum, until the time limit

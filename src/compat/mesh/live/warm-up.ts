@@ -19,10 +19,8 @@ const COLD_AGENT_MS = 0.015;
 /** Waits until every agent is running and the mesh is in its normal mode, `FULL`. Returns anyway after `GATHERED_MS_MAX`. */
 export async function untilAllReported(status: () => Promise<MeshStatus>, placement: MeshPlacement): Promise<void> {
   for (const until = performance.now() + GATHERED_MS_MAX; performance.now() < until;) {
-    // oxlint-disable-next-line no-await-in-loop -- polling
     const { active, degraded, quarantined, mode } = await status();
     if (active + degraded + quarantined === placement.topology.agents && mode === 'FULL') return;
-    // oxlint-disable-next-line no-await-in-loop
     await new Promise((resolve) => void setTimeout(resolve, POLL_MS));
   }
 }
@@ -41,7 +39,6 @@ export async function measureAgents(
   for (let round = 0; round < rounds; round++) {
     const isCold = module === null && round < COLD_ROUNDS;
     const options = isCold ? { at: Date.now() + COLD_MS + Math.ceil(COLD_AGENT_MS * placement.topology.agents) } : {};
-    // oxlint-disable-next-line no-await-in-loop -- each round uses the previous measurements
     await operations.run('observe', 'parallel', payload, options, MEASURE);
   }
 }
@@ -50,10 +47,8 @@ export async function measureAgents(
 export async function untilRoutable(query: Asker<MeshQueries>): Promise<void> {
   const route: QuestionOf<MeshQueries, 'route'> = { ask: 'route', needs: [{ capability: 'routing' }], limit: 1, now: Date.now() };
   for (const until = performance.now() + SETTLED_MS_MAX; performance.now() < until;) {
-    // oxlint-disable-next-line no-await-in-loop -- polling
     const found = (await query(route))!;
     if (found.ok && found.agents.length > 0) return;
-    // oxlint-disable-next-line no-await-in-loop
     await new Promise((resolve) => void setTimeout(resolve, POLL_MS));
   }
 }

@@ -27,7 +27,6 @@ export interface Plan {
 export async function inOrder(steps: readonly (() => Promise<MeshCommandReply>)[]): Promise<MeshCommandReply> {
   const answers: MeshCommandReply[] = [];
   for (const step of steps) {
-    // oxlint-disable-next-line no-await-in-loop -- a step may depend on the one before
     answers.push(await step());
     if (!answers.at(-1)!.ok) break;
   }
@@ -143,7 +142,6 @@ export class Planner {
     };
     const act = async (): Promise<MeshCommandReply> => {
       const answers: MeshCommandReply[] = [];
-      // oxlint-disable-next-line no-await-in-loop -- each is routed after the previous agent was excluded
       for (const job of jobs) answers.push(await reassignJob(job));
       return { ok: answers.some(({ ok }) => ok), says: answers.flatMap(({ says }) => says), next: 'skein mesh jobs' };
     };

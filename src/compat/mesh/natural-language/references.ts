@@ -27,14 +27,16 @@ export function resolveTargets(mesh: LiveMesh, topic: Topic, { targets, except }
   if (except === undefined) return chosen;
   const excepted = expand(except);
   const all = chosen.includes('mesh') ? mesh.sectors.map((_, sector) => `sector/${sector}`) : chosen;
-  if (![...all, ...excepted].every((target) => target.startsWith('sector/')))
+  if (![...all, ...excepted].every((target) => target.startsWith('sector/'))) {
     throw new UnclearSentenceError('only whole sectors can be excepted, from the mesh or from other sectors');
+  }
   const stray = excepted.find((target) => !all.includes(target));
   if (stray !== undefined) throw new UnclearSentenceError(`the exception ${stray} is not part of ${listTargets(chosen)}`);
   const left = all.filter((target) => !excepted.includes(target));
   if (left.length === 0) throw new UnclearSentenceError('the exceptions leave no target');
-  if (left.length > TARGETS_MAX)
+  if (left.length > TARGETS_MAX) {
     throw new UnclearSentenceError(`that leaves ${left.length} sectors; a sentence can name ${TARGETS_MAX}`);
+  }
   return left;
 }
 

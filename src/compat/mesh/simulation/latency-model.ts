@@ -199,8 +199,9 @@ export class LatencyModel {
         this.deaths &&
         this.downUntil[agent]! <= this.now &&
         this.#random.chance((LATENCY_MODEL.downShare * LATENCY_MODEL.roundMs) / LATENCY_MODEL.downMs)
-      )
+      ) {
         this.#markDown(agent, this.now - this.#random.unit() * LATENCY_MODEL.roundMs);
+      }
     }
   }
 
@@ -229,8 +230,9 @@ export class LatencyModel {
     let forward = this.forwardMs[agent]! * networkFactor;
     const scale = this.forwardMs[agent]! * this.#jitter[agent]!;
     forward += scale * Math.abs(this.#gauss());
-    if (this.#random.chance(LATENCY_MODEL.tailShare))
+    if (this.#random.chance(LATENCY_MODEL.tailShare)) {
       forward += scale * (1 - this.#random.unit()) ** (-1 / LATENCY_MODEL.tailShape);
+    }
     if (this.#random.chance(LATENCY_MODEL.redeliveredShare)) forward += LATENCY_MODEL.redeliveredMs;
     const baseServiceMs = this.serviceMs[agent]!;
     const sigma = LATENCY_MODEL.serviceSpread[agentClass]!;
@@ -238,10 +240,11 @@ export class LatencyModel {
       (baseServiceMs * (1 + LATENCY_MODEL.weightSlope[agentClass]! * (agentClass === 3 ? 0 : units)) +
         (agentClass === 3 ? units * LATENCY_MODEL.prefillMsPerToken : 0)) *
       this.#logNormal(sigma);
-    if (this.#random.chance(LATENCY_MODEL.stragglerShare[agentClass]!))
+    if (this.#random.chance(LATENCY_MODEL.stragglerShare[agentClass]!)) {
       service *=
         LATENCY_MODEL.stragglerTimes[0] +
         this.#random.unit() * (LATENCY_MODEL.stragglerTimes[1] - LATENCY_MODEL.stragglerTimes[0]);
+    }
     if (this.#random.chance(LATENCY_MODEL.coldShare[agentClass]!)) service += LATENCY_MODEL.coldMs[agentClass]!;
     const depth = this.depth[agent]!;
     let wait = 0;

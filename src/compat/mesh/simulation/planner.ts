@@ -172,9 +172,11 @@ export class PlannerRounds {
           const deviationMs = draw.forwardMs - truth.forwardMs[agent]!;
           this.#jitterMs[agent] = Math.sqrt(0.95 * jitter * jitter + 0.05 * deviationMs * deviationMs);
         }
-        for (let i = 0; i < TAUS.length; i++)
-          if (total <= centralEstimateMs * ratios[agentClass]![i]! * estimator.coldFactor(agent, TAUS[i]!))
+        for (let i = 0; i < TAUS.length; i++) {
+          if (total <= centralEstimateMs * ratios[agentClass]![i]! * estimator.coldFactor(agent, TAUS[i]!)) {
             this.covered[agentClass * TAUS.length + i]! += 1;
+          }
+        }
         this.predicted[agentClass]! += 1;
         counts.live += 1;
         const inTime = total <= plan.leadMs[slot]!;

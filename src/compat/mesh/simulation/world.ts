@@ -182,12 +182,13 @@ export class MeshWorld implements Scenario {
         return options.plant?.room?.(actor) ?? actor;
       });
     }
-    for (const [n, me] of layout.hosts.entries())
+    for (const [n, me] of layout.hosts.entries()) {
       this.#addHost(me, clocks[1 + layout.regions.length + n], () => {
         const crew = this.#agentModel(me);
         const actor = new AgentActor({ layout, me, crew: options.plant?.crew?.(crew) ?? crew });
         return options.plant?.agents?.(actor) ?? actor;
       });
+    }
     for (const host of this.hosts.values()) host.start();
     this.truth.deaths = options.calm !== true;
     this.truth.nextRound();
@@ -365,7 +366,7 @@ export class MeshWorld implements Scenario {
 
   #recordsForOperation(operation: string): CommitRecords {
     let books = this.books.get(operation);
-    if (books === undefined)
+    if (books === undefined) {
       this.books.set(
         operation,
         (books = {
@@ -377,6 +378,7 @@ export class MeshWorld implements Scenario {
           told: 0,
         }),
       );
+    }
     return books;
   }
 }

@@ -317,8 +317,9 @@ function objectClause(base: readonly Part[]): ObjectClause {
   );
   let max = Math.floor(leastUpperBound(base, 'maxProperties'));
   for (const { schema } of layers as { schema: SchemaObject }[]) {
-    if (schema.additionalProperties === false && Object.keys(schema.patternProperties ?? {}).length === 0)
+    if (schema.additionalProperties === false && Object.keys(schema.patternProperties ?? {}).length === 0) {
       max = Math.min(max, Object.keys(schema.properties ?? {}).length);
+    }
   }
   return {
     kind: 'object',

@@ -109,10 +109,11 @@ export class Inclusion {
     const { schema, of } = goal;
     if (schema === true || clause.origin.some((each) => this.#isSameSchema(each, goal))) return null;
     if (schema === false) return { path, rule: 'no value is allowed here any more' };
-    if (clause.kind === 'value')
+    if (clause.kind === 'value') {
       return satisfies([goal], clause.value)
         ? null
         : { path, rule: `${JSON.stringify(clause.value)?.slice(0, 80)} is not allowed` };
+    }
     const part = (each: unknown): Part => ({ schema: each as JsonSchema, of });
     const fitsGoal = (each: Part): NotShown | null => this.#proveGoal(clause, each, path, depth, splits);
     let failure: NotShown | null = null;
@@ -120,8 +121,9 @@ export class Inclusion {
     if (Array.isArray(schema.allOf)) for (const each of schema.allOf) failure ??= fitsGoal(part(each));
     if (Array.isArray(schema.anyOf)) failure ??= this.#proveUnion(clause, schema.anyOf.map(part), path, depth, splits, false);
     if (Array.isArray(schema.oneOf)) failure ??= this.#proveUnion(clause, schema.oneOf.map(part), path, depth, splits, true);
-    if (schema.not !== undefined && failure === null && !this.#isDisjoint(clause, part(schema.not), depth))
+    if (schema.not !== undefined && failure === null && !this.#isDisjoint(clause, part(schema.not), depth)) {
       failure = { path, rule: 'not' };
+    }
     if (schema.if !== undefined) {
       const condition = part(schema.if);
       const branch = (assumption: Part, then: unknown): NotShown | null =>
@@ -247,8 +249,9 @@ export class Inclusion {
         alternatives.length <= SPLIT_CASES_MAX &&
         alternatives.every((alternative) => alternative.kind === 'value')
       ) {
-        if (allCasesFit(alternatives.map((alternative) => ({ properties: { [name]: { const: alternative.value } } }))))
+        if (allCasesFit(alternatives.map((alternative) => ({ properties: { [name]: { const: alternative.value } } })))) {
           return true;
+        }
       } else if (kinds.size > 1 && allCasesFit([...kinds].map((type) => ({ properties: { [name]: { type } } })))) return true;
     }
     return false;
@@ -259,8 +262,9 @@ export class Inclusion {
    * it.
    */
   #splitRange(clause: NumberClause, parts: readonly Part[]): SchemaObject[] {
-    if (clause.integer && clause.max - clause.min < SPLIT_CASES_MAX)
+    if (clause.integer && clause.max - clause.min < SPLIT_CASES_MAX) {
       return Array.from({ length: clause.max - clause.min + 1 }, (_, i) => ({ const: clause.min + i }));
+    }
     // Maps each bound to whether the cut lies just below it, so that the bound itself belongs to the upper half.
     const boundaries = new Map<number, boolean>();
     for (const part of parts) {
@@ -341,13 +345,15 @@ export class Inclusion {
     if (
       typeof exclusiveMinimum === 'number' &&
       (clause.min < exclusiveMinimum || (clause.min === exclusiveMinimum && !clause.minOpen))
-    )
+    ) {
       return failWith(`exclusiveMinimum ${exclusiveMinimum}`);
+    }
     if (
       typeof exclusiveMaximum === 'number' &&
       (clause.max > exclusiveMaximum || (clause.max === exclusiveMaximum && !clause.maxOpen))
-    )
+    ) {
       return failWith(`exclusiveMaximum ${exclusiveMaximum}`);
+    }
     if (typeof multipleOf !== 'number') return null;
     // The validator tests fractional multiples with rounding, so divisibility is trusted only for integers. A fractional
     // `multipleOf` must be identical.
@@ -373,14 +379,18 @@ export class Inclusion {
       ...(lengthConstraint === null || (clause.min === 0 && clause.max === Infinity) ? [] : [lengthConstraint]),
     ];
     const implied = (outer: Language | null): boolean => outer !== null && stringsIncluded(inner, outer).answer === 'yes';
-    if (typeof minLength === 'number' && clause.min < minLength && !implied(lengthLanguage(Math.ceil(minLength), Infinity)))
+    if (typeof minLength === 'number' && clause.min < minLength && !implied(lengthLanguage(Math.ceil(minLength), Infinity))) {
       return failWith(`minLength ${minLength}`);
-    if (typeof maxLength === 'number' && clause.max > maxLength && !implied(lengthLanguage(0, Math.floor(maxLength))))
+    }
+    if (typeof maxLength === 'number' && clause.max > maxLength && !implied(lengthLanguage(0, Math.floor(maxLength)))) {
       return failWith(`maxLength ${maxLength}`);
-    if (typeof pattern === 'string' && !clause.patterns.includes(pattern) && !implied(compilePattern(pattern)))
+    }
+    if (typeof pattern === 'string' && !clause.patterns.includes(pattern) && !implied(compilePattern(pattern))) {
       return failWith(`pattern ${pattern}`);
-    if (typeof format === 'string' && !clause.origin.some(({ schema: each }) => isSchemaObject(each) && each.format === format))
+    }
+    if (typeof format === 'string' && !clause.origin.some(({ schema: each }) => isSchemaObject(each) && each.format === format)) {
       return failWith(`format ${format}`);
+    }
     return null;
   }
 
@@ -390,8 +400,9 @@ export class Inclusion {
     if (typeof minItems === 'number' && clause.min < minItems) return { path, rule: `minItems ${minItems}` };
     if (typeof maxItems === 'number' && clause.max > maxItems) return { path, rule: `maxItems ${maxItems}` };
     if (uniqueItems === true && !clause.unique && clause.max > 1) return { path, rule: 'uniqueItems' };
-    if (schema.contains !== undefined && !clause.origin.some((part) => containsAsMany(part.schema, schema)))
+    if (schema.contains !== undefined && !clause.origin.some((part) => containsAsMany(part.schema, schema))) {
       return this.#matchesVerbatim(clause, goal, path, 'contains');
+    }
     const prefix = prefixItems as readonly JsonSchema[];
     const length = Math.max(prefix.length, prefixLength(clause));
     // The last index, `length`, stands for all items after the prefix.
@@ -470,8 +481,9 @@ export class Inclusion {
     this.#effort.spend();
     if (clause.kind === 'value') return false;
     if (clause.kind === 'object') {
-      for (const name of clause.required)
+      for (const name of clause.required) {
         if (this.#isEmptyPart(propertyConstraints(clause, name, new Set()), depth + 1)) return true;
+      }
     }
     if (clause.kind === 'array') {
       for (let i = 0; i < Math.min(clause.min, 8); i++) if (this.#isEmptyPart(itemAt(clause, i), depth + 1)) return true;

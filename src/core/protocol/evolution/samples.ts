@@ -299,8 +299,9 @@ function flattenSchemas(parts: readonly Part[]): SchemaObject[] {
     if (!isSchemaObject(schema) || seen.has(schema) || seen.size > 200) return;
     seen.add(schema);
     out.push(schema);
-    for (const keyword of ['allOf', 'anyOf', 'oneOf'])
+    for (const keyword of ['allOf', 'anyOf', 'oneOf']) {
       if (Array.isArray(schema[keyword])) for (const each of schema[keyword]) visit(each, of);
+    }
     for (const keyword of ['not', 'if', 'then', 'else']) visit(schema[keyword], of);
     for (const each of Object.values(schema.dependentSchemas ?? {})) visit(each, of);
     if (typeof schema.$ref === 'string') visit(of.defs[schema.$ref.slice('#/$defs/'.length)], of);
@@ -343,8 +344,9 @@ function boundaryNumbers(clause: NumberClause, hintSchemas: readonly SchemaObjec
     for (const value of [at, at + 1, at - 1, at + 0.5, at - 0.5]) out.add(value);
   };
   for (const schema of hintSchemas) {
-    for (const keyword of ['minimum', 'maximum', 'exclusiveMinimum', 'exclusiveMaximum', 'multipleOf'])
+    for (const keyword of ['minimum', 'maximum', 'exclusiveMinimum', 'exclusiveMaximum', 'multipleOf']) {
       addNeighbours(schema[keyword]);
+    }
   }
   addNeighbours(clause.min);
   addNeighbours(clause.max);
@@ -353,9 +355,11 @@ function boundaryNumbers(clause: NumberClause, hintSchemas: readonly SchemaObjec
   const steps = clause.multiples.filter((each) => each > 0);
   const borders = [...out];
   for (const step of steps) {
-    for (const value of borders)
-      for (const k of [Math.floor(value / step), Math.ceil(value / step)])
+    for (const value of borders) {
+      for (const k of [Math.floor(value / step), Math.ceil(value / step)]) {
         for (const more of [-1, 0, 1]) out.add((k + more) * step);
+      }
+    }
     for (let k = 1; k <= 8; k++) out.add(k * step);
   }
   return [...out].map((value) => (value === 0 ? 0 : value)); // normalizes -0

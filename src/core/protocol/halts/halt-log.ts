@@ -142,20 +142,23 @@ export class HaltLog {
    * without checking its age.
    */
   admit({ order, signatures }: SignedHaltOrder, now: Millis | null): Refusal | null {
-    if (order.epoch !== this.#epoch + 1)
+    if (order.epoch !== this.#epoch + 1) {
       return refuse(
         'conflict',
         `the halt record is at epoch ${this.#epoch}, so the next order must have epoch ${this.#epoch + 1}, not ${order.epoch}`,
       );
-    if (this.#orders.length >= ORDERS_MAX)
+    }
+    if (this.#orders.length >= ORDERS_MAX) {
       return refuse('overloaded', `the halt record is full (${ORDERS_MAX} orders): stop all runs, then move the file away`);
+    }
     const formProblem = orderProblem(order);
     if (formProblem !== null) return refuse('invalid', formProblem);
-    if (now !== null && order.kind !== 'halt' && Math.abs(now - order.at) > RESUME_LIFE)
+    if (now !== null && order.kind !== 'halt' && Math.abs(now - order.at) > RESUME_LIFE) {
       return refuse(
         'expired',
         `this ${order.kind} was signed ${now - order.at} ms ago and has expired: check the current state and sign it again`,
       );
+    }
     const signatureProblem = this.#signatureProblem(order, signatures);
     if (signatureProblem !== null) return refuse('bad-signature', signatureProblem);
     const haltProblem = order.names === null ? null : this.#checkAgainstHalt(order, order.names, signatures);
@@ -210,8 +213,9 @@ export class HaltLog {
     let last = { share: 100, names: 0, by: 0 };
     for (const [haltEpoch, { scope, share, by }] of this.#resumed) {
       if (this.#resumeTimes.get(by)! < since) continue;
-      if (scopes.includes(scope) && by > last.by && HALT_MODES[this.#halts.get(haltEpoch)!.level!].liftedBy !== 'thaw')
+      if (scopes.includes(scope) && by > last.by && HALT_MODES[this.#halts.get(haltEpoch)!.level!].liftedBy !== 'thaw') {
         last = { share, names: haltEpoch, by };
+      }
     }
     return { share: last.share, names: last.share === 100 ? null : last.names };
   }
@@ -272,8 +276,9 @@ export class HaltLog {
     } else if (kind === 'follow') {
       // Any signer may start following a log. Stopping or switching needs as many confirmations as a resume.
       const { authority } = order;
-      if (this.#followed === null || this.#confirm(`follow ${canonicalJson(authority ?? null)}`, signatures, at))
+      if (this.#followed === null || this.#confirm(`follow ${canonicalJson(authority ?? null)}`, signatures, at)) {
         this.#followed = authority === undefined ? null : { log: new HaltLog(authority, this.#crypto), here: new Map() };
+      }
     } else if (kind === 'operators' && this.#confirm(canonicalJson(order.authority!), signatures, at)) {
       this.#authority = order.authority!;
       this.#pendingConfirmations.clear(); // pending confirmations must be repeated by the new operators
@@ -335,12 +340,14 @@ export class HaltLog {
     if (signatures.length === 0) return `${order.kind} of ${order.scope} is not signed`;
     const bytes = orderBytes(order);
     for (const { role, publicKey, signature } of signatures) {
-      if (!signerRoles(this.#authority.signers, publicKey).includes(role))
+      if (!signerRoles(this.#authority.signers, publicKey).includes(role)) {
         return `key ${publicKey.slice(0, 16)} may not sign as ${role} here`;
+      }
       const key = fromHex(publicKey);
       const proof = fromHex(signature);
-      if (key === null || proof === null || !verifyInContext('halt-order', bytes, proof, key, this.#crypto))
+      if (key === null || proof === null || !verifyInContext('halt-order', bytes, proof, key, this.#crypto)) {
         return `the signature of ${role} does not match this ${order.kind}`;
+      }
     }
     return null;
   }
@@ -358,8 +365,9 @@ export class HaltLog {
     if (kind === 'resume') {
       if (this.#isRelayedHalt(haltEpoch)) return refuse('denied', `${id} was ordered by ${halt.by}: resume it on that machine`);
       if (resumed !== undefined) return refuse('duplicate', `${id} was already resumed: ${resumed.share} % of ${scope} may run`);
-      if (signatures.every(({ role }) => role === HALTS_ONLY) && !this.#isOwnThaw(order, signatures))
+      if (signatures.every(({ role }) => role === HALTS_ONLY) && !this.#isOwnThaw(order, signatures)) {
         return refuse('denied', `this key may only halt, so it cannot resume ${id}`);
+      }
       const first = liftedBy === 'thaw' ? 100 : RESUME_STAGES[0];
       return share === first ? null : refuse('denied', `a resume of ${id} must start at ${first} %, not ${share} %`);
     }

@@ -121,16 +121,19 @@ export function orderProblem({
   relayed,
 }: HaltOrder): string | null {
   const areTextsValid = [by, reason, from].every((text) => typeof text === 'string' && text.length <= TEXT_MAX);
-  if (!areTextsValid || typeof scope !== 'string' || !isStoredHaltScope(scope))
+  if (!areTextsValid || typeof scope !== 'string' || !isStoredHaltScope(scope)) {
     return 'a halt order needs an author, a reason and a scope such as global or run/12';
-  if (!Number.isSafeInteger(epoch) || !Number.isSafeInteger(at) || !Number.isInteger(share))
+  }
+  if (!Number.isSafeInteger(epoch) || !Number.isSafeInteger(at) || !Number.isInteger(share)) {
     return 'its epoch, time and share must be integers';
+  }
   // Without this check, a resume could carry a `relayed` field, pose as a relayed order and skip its confirmations.
   if (relayed !== undefined && kind !== 'relay') return 'only a relay order may contain another order';
   if (kind === 'operators' || kind === 'follow' || kind === 'relay') {
     const hasNoHaltFields = scope === 'global' && level === null && names === null && share === 0;
-    if (!hasNoHaltFields || (kind === 'operators' && authority === undefined))
+    if (!hasNoHaltFields || (kind === 'operators' && authority === undefined)) {
       return 'an order that changes operators or relays another order must have the global scope and no halt fields';
+    }
     if (kind === 'relay') return typeof relayed?.order === 'object' ? null : 'the relay order contains no order';
     return authority === undefined ? null : authorityProblem(authority);
   }
@@ -146,8 +149,9 @@ export function authorityProblem({ signers, resumeNeeds }: HaltAuthority): strin
   const isWellFormed = signers.every(
     ({ role, publicKey }) => /^[a-z][a-z0-9-]{0,31}$/.test(role) && /^[0-9a-f]{64}$/.test(publicKey),
   );
-  if (!isWellFormed || signers.length > SIGNERS_MAX)
+  if (!isWellFormed || signers.length > SIGNERS_MAX) {
     return `each operator needs a lower-case role and a public key of 64 hexadecimal digits; the limit is ${SIGNERS_MAX} operators`;
+  }
   const maxSigners = maxDistinctRoles(signers.filter(({ role }) => role !== HALTS_ONLY));
   if (Number.isSafeInteger(resumeNeeds) && resumeNeeds >= 1 && resumeNeeds <= maxSigners) return null;
   return `a resume would need ${resumeNeeds} operators with different roles, but these operators can provide at most ${maxSigners}`;
@@ -177,8 +181,9 @@ export function withAncestors(scopes: readonly string[]): readonly string[] {
   if (!scopes.some((scope) => scope.indexOf('/') !== scope.lastIndexOf('/'))) return scopes;
   const all = new Set(scopes);
   for (const scope of scopes) {
-    for (let at = scope.lastIndexOf('/'); at > scope.indexOf('/'); at = scope.lastIndexOf('/', at - 1))
+    for (let at = scope.lastIndexOf('/'); at > scope.indexOf('/'); at = scope.lastIndexOf('/', at - 1)) {
       all.add(scope.slice(0, at));
+    }
   }
   return [...all];
 }

@@ -115,10 +115,12 @@ export function checkDelegation(
   if (message.agent !== agent || message.host !== host) {
     return { reason: 'bad-signature', detail: `${message.host} sent a message as ${message.agent} using ${certificateLabel}` };
   }
-  if (!kinds.includes(message.kind))
+  if (!kinds.includes(message.kind)) {
     return { reason: 'denied', detail: `${certificateLabel} does not cover messages of kind ${message.kind}` };
-  if (now < from - SKEW)
+  }
+  if (now < from - SKEW) {
     return { reason: 'bad-signature', detail: `${certificateLabel} is not valid for another ${from - now} ms` };
+  }
   if (now >= until + SKEW) return { reason: 'expired', detail: `${certificateLabel} expired ${now - until} ms ago: renew it` };
   return null;
 }

@@ -138,25 +138,28 @@ export class KeyRing {
     const { kind, member, from, until } = record;
     if (kind === 'revoked') {
       const entry = this.#entries.get(keyText(record.about));
-      if (entry === undefined || entry.member !== member)
+      if (entry === undefined || entry.member !== member) {
         return refuse('not-found', `${member} has no key ${keyText(record.about)}`);
+      }
       if (!signer.authority && (signer.member !== member || entry.authority)) {
         return refuse('denied', `${signer.member} may not revoke a key of ${member}`);
       }
       const since = signer.authority ? from : Math.max(from, at); // only an authority may backdate a revocation
       if (entry.revokedFrom <= since) return refuse('duplicate', `key ${keyText(record.about)} of ${member} is already revoked`);
       entry.revokedFrom = since; // a revocation can only move earlier
-      if (!this.#keysOfRevokedMembers.has(member))
+      if (!this.#keysOfRevokedMembers.has(member)) {
         this.#keysOfRevokedMembers.set(
           member,
           [...this.#entries.values()].filter((each) => each.member === member),
         );
+      }
       return null;
     }
     const id = keyText(newKeyId(record, this.#crypto));
     if (this.#entries.has(id)) return refuse('duplicate', `key ${id} of ${this.#entries.get(id)!.member} is already registered`);
-    if (this.#entries.size >= KEYS_MAX)
+    if (this.#entries.size >= KEYS_MAX) {
       return refuse('overloaded', `the key ring is full (${KEYS_MAX} keys): create a new realm`);
+    }
     const start = Math.max(from, at); // a key cannot become active before it is logged
     if (until <= start || until - start > KEY_LIFE_MAX) {
       return refuse('invalid', `a key of ${member} is valid from ${start} to ${until}, but the limit is ${KEY_LIFE_MAX} ms`);

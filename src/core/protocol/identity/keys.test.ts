@@ -51,8 +51,9 @@ describe('keys from one seed', () => {
       expect(() => chain.key(name, 0)).toThrow('not a valid member name');
     }
     expect(isPrincipal(`agent:${'x'.repeat(249)}`)).toBe(true);
-    for (const generation of [-1, 0.5, 2 ** 32])
+    for (const generation of [-1, 0.5, 2 ** 32]) {
       expect(() => chain.key(HOST, generation)).toThrow('not a 32-bit unsigned integer');
+    }
   });
 });
 

@@ -69,8 +69,9 @@ it('a presented certificate expires with the key that signed it', async () => {
 
 it('a dead letter cannot be resubmitted once its sender has no valid key', async () => {
   const { ring, authority, shown, retried } = await listener();
-  for (const [n, key] of [shown(A, 1, T0 + 1000), shown(B, 2, T0 + 1000)].entries())
+  for (const [n, key] of [shown(A, 1, T0 + 1000), shown(B, 2, T0 + 1000)].entries()) {
     ring.apply(revokeKey({ member: AGENT, from: T0 + 5 + n, about: key.id }, authority), T0);
+  }
   expect(retried(T0 + 5)).toBeUndefined();
   expect(retried(T0 + 6)).toBe('bad-signature');
 });

@@ -53,8 +53,9 @@ export class SenderAuthenticator {
     const contract = this.#options.contract(envelope.type);
     if (contract === undefined || !needsOwnSignature(contract) || this.#signatures.has(envelope)) return { ok: true, envelope };
     const author = signingPrincipal(envelope.source);
-    if (author !== this.#options.host && !author.startsWith('agent:'))
+    if (author !== this.#options.host && !author.startsWith('agent:')) {
       return { ok: false, refusal: { reason: 'denied', detail: `${this.#options.host} has no key for ${author}` } };
+    }
     const key = this.#options.signer(author, now);
     const signed = { ...envelope, keyId: keyText(key.id) };
     const bytes = signedBytes(signed);
@@ -108,8 +109,9 @@ export class SenderAuthenticator {
         ? null
         : this.#checkCertificate(envelope, host, contract, now);
     if (refusal !== null) return refusal;
-    if (needsSignature && !isFromHostItself && !relays && !source.startsWith('agent:') && !source.startsWith('operator:'))
+    if (needsSignature && !isFromHostItself && !relays && !source.startsWith('agent:') && !source.startsWith('operator:')) {
       return { reason: 'bad-signature', detail: `${host} sent a message in the name of another host, ${source}` };
+    }
     if (signature !== null) this.#storeSignature(envelope, signature);
     return null;
   }
@@ -123,11 +125,12 @@ export class SenderAuthenticator {
   verify(envelope: Envelope, isRetry: boolean, now: Millis): Refusal | null {
     const { source, keyId } = envelope;
     if (signingPrincipal(source) === this.#options.host) return null;
-    if (!isRetry)
+    if (!isRetry) {
       return {
         reason: 'bad-signature',
         detail: `message ${envelope.id} from ${source} did not arrive over an authenticated session`,
       };
+    }
     const id = fromHex(keyId);
     return keyId === '' || id === null ? this.revoked(envelope, now) : this.#options.ring.accepts(id, now);
   }
@@ -149,8 +152,9 @@ export class SenderAuthenticator {
   #checkOwnSignature(envelope: Envelope, signature: Uint8Array | null, now: Millis): Refusal | null {
     const author = signingPrincipal(envelope.source);
     const what = `${envelope.type} ${envelope.id} from ${author}`;
-    if (signature === null)
+    if (signature === null) {
       return { reason: 'bad-signature', detail: `${what} needs its own signature: no certificate covers it` };
+    }
     const { time, ttl } = envelope;
     if (now > time + ttl + SKEW || time > now + SKEW) {
       return { reason: 'expired', detail: `${what} was signed ${now - time} ms ago and its ttl is ${ttl} ms: sign it again` };
@@ -163,16 +167,19 @@ export class SenderAuthenticator {
   /** Checks that `host` has presented a valid certificate for the sending agent, and that it covers this kind of contract. */
   #checkCertificate(envelope: Envelope, host: string, contract: Contract | undefined, now: Millis): Refusal | null {
     const { source, type } = envelope;
-    if (!source.startsWith('agent:'))
+    if (!source.startsWith('agent:')) {
       return { reason: 'bad-signature', detail: `${host} may not send messages as ${source.slice(0, 200)}` };
+    }
     const presented = this.#delegations.get(source)?.get(host);
-    if (presented === undefined)
+    if (presented === undefined) {
       return { reason: 'bad-signature', detail: `${host} presented no certificate for ${source.slice(0, 200)}` };
-    if (this.#options.ring.isRevoked(presented.key, now))
+    }
+    if (this.#options.ring.isRevoked(presented.key, now)) {
       return {
         reason: 'bad-signature',
         detail: `${host} sent a message as ${source} using key ${presented.key}, which was revoked`,
       };
+    }
     const kind = contract?.kind ?? KIND.exec(type)?.[1];
     if (kind === undefined) return { reason: 'invalid', detail: `"${type.slice(0, 100)}" is not a valid contract name` };
     return checkDelegation(presented.delegation, { agent: source, host, kind: kind as Contract['kind'] }, now);

@@ -19,9 +19,11 @@ describe('the signature of one message', () => {
     expect(verifyMessage(bytes, signature, EVE, realm.ring, T0)?.detail).toContain(`${ADA} signed a message of ${EVE}`);
     expect(reason(verifyMessage(bytes, signMessage(bytes, eve), ADA, realm.ring, T0))).toBe('bad-signature');
     expect(reason(verifyMessage(bytes, signature.subarray(1), ADA, realm.ring, T0))).toBe('bad-signature');
-    for (let bit = 0; bit < 80 * 8; bit += 3)
+    for (let bit = 0; bit < 80 * 8; bit += 3) {
       expect(verifyMessage(bytes, flipBit(signature, bit), ADA, realm.ring, T0)).not.toBe(null);
-    for (let bit = 0; bit < bytes.length * 8; bit++)
+    }
+    for (let bit = 0; bit < bytes.length * 8; bit++) {
       expect(verifyMessage(flipBit(bytes, bit), signature, ADA, realm.ring, T0)).not.toBe(null);
+    }
   });
 });

@@ -91,8 +91,9 @@ export class Projector {
       const target = this.#bundle.defs[schema.$ref.slice('#/$defs/'.length)];
       if (target !== undefined) out = this.#projectValue(target, out, path, depth);
     }
-    if (Array.isArray(schema.allOf))
+    if (Array.isArray(schema.allOf)) {
       for (const part of schema.allOf as JsonSchema[]) out = this.#projectValue(part, out, path, depth);
+    }
     for (const keyword of ['anyOf', 'oneOf']) {
       if (Array.isArray(schema[keyword])) out = this.#projectUnion(schema[keyword] as JsonSchema[], out, path, depth);
     }
@@ -128,8 +129,9 @@ export class Projector {
         continue;
       }
       let kept: unknown = each;
-      for (const part of propertySchemas.length === 0 ? [rest] : propertySchemas)
+      for (const part of propertySchemas.length === 0 ? [rest] : propertySchemas) {
         kept = this.#projectValue(part, kept, `${path}/${name}`, depth + 1);
+      }
       changed ||= kept !== each;
       Object.defineProperty(out, name, { value: kept, enumerable: true, configurable: true, writable: true });
     }
@@ -203,15 +205,17 @@ export function isProjectable(schemaBundle: Bundle): boolean {
     // `uniqueItems` is harmless for an array of scalars, because projection never changes a scalar.
     const scalars =
       part.uniqueItems === true && isSchemaObject(part.items) && isScalar(part.items) && part.prefixItems === undefined;
-    if (DROP_SENSITIVE_KEYWORDS.some((keyword) => part[keyword] !== undefined && !(keyword === 'uniqueItems' && scalars)))
+    if (DROP_SENSITIVE_KEYWORDS.some((keyword) => part[keyword] !== undefined && !(keyword === 'uniqueItems' && scalars))) {
       return false;
+    }
     // A closed object that requires an undeclared property accepts nothing, but its opened form would accept values.
     const known = isSchemaObject(part.properties) ? part.properties : {};
     if (
       part.additionalProperties === false &&
       (part.required as string[] | undefined)?.some((name) => !Object.hasOwn(known, name))
-    )
+    ) {
       return false;
+    }
     // Projection applies `$ref`, `anyOf` and the schema's own properties one after another, so a schema may use only one of the
     // three.
     if ((hasUnionOrRef && hasStructure) || (part.anyOf !== undefined && part.$ref !== undefined)) return false;

@@ -106,10 +106,11 @@ export class ContractRegistry {
     for (const { type, minor, hash, number } of peerContracts) {
       const wellFormed =
         TYPE.test(type) && HASH.test(hash) && Number.isSafeInteger(minor) && minor >= 0 && Number.isInteger(number);
-      if (!wellFormed || number < 1 || number > CONTRACT_NUMBER_MAX || byNumber.has(number) || seen.has(type))
+      if (!wellFormed || number < 1 || number > CONTRACT_NUMBER_MAX || byNumber.has(number) || seen.has(type)) {
         return refuse(
           `the contract list has a duplicate or invalid entry for ${JSON.stringify(type).slice(0, 100)} (number ${number})`,
         );
+      }
       seen.add(type);
       const own = this.#byType.get(type);
       if (own === undefined) byNumber.set(number, { how: 'unknown', refusal: this.unknown(type) });

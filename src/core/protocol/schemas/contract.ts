@@ -274,8 +274,9 @@ function buildContract<T, R, I>(
   }: { readonly [K in 'encrypted' | 'user' | 'statePerUser' | 'stableKeys']?: ContractOptions[K] | undefined } = {},
 ): Contract<T, R, I> {
   const terms = { ...DEFAULTS, ...Object.fromEntries(Object.entries<unknown>(given).filter(([, value]) => value !== undefined)) };
-  if (terms.ttlMin > terms.ttlMax)
+  if (terms.ttlMin > terms.ttlMax) {
     throw new InvalidOptionError(`${type}: ttlMin (${terms.ttlMin} ms) must be between 1 and ttlMax (${terms.ttlMax} ms)`);
+  }
   for (const field of [terms.orderingKey, terms.idempotency]) {
     if (field === null || field === 'id') continue;
     const fields = schemaFieldNames(data.schema);
@@ -285,14 +286,17 @@ function buildContract<T, R, I>(
       `${type}: ${field} is not a field of its schema, so it cannot be the ordering or idempotency key; ${known}`,
     );
   }
-  if (user !== undefined && !schemaFieldNames(data.schema).includes(user))
+  if (user !== undefined && !schemaFieldNames(data.schema).includes(user)) {
     throw new InvalidOptionError(`${type}: ${user} is not a field of its schema, so it cannot identify the user`);
+  }
   for (const field of encrypted) {
     if (field === user) throw new InvalidOptionError(`${type}: ${field} identifies the user, which is stored unencrypted`);
-    if (![data, result].some((one) => one !== null && schemaFieldNames(one.schema).includes(field)))
+    if (![data, result].some((one) => one !== null && schemaFieldNames(one.schema).includes(field))) {
       throw new InvalidOptionError(`${type}: ${field} is not a field of its schema or its result, so it cannot be encrypted`);
-    if (field === terms.orderingKey || (field === terms.idempotency && field !== 'id'))
+    }
+    if (field === terms.orderingKey || (field === terms.idempotency && field !== 'id')) {
       throw new InvalidOptionError(`${type}: ${field} is the ordering or idempotency key, which is stored unencrypted`);
+    }
   }
   const protection = encrypted.length === 0 ? {} : { encrypted: Object.freeze([...encrypted]) };
   const [, domain, kind, name, version] = NAME.exec(type)!;
@@ -382,9 +386,9 @@ export function normalizeSchema(schema: unknown): unknown {
       if (!keysAreNames && ANNOTATIONS.has(key)) continue;
       let kept: unknown;
       if (!keysAreNames && LITERAL_KEYWORDS.has(key)) kept = each;
-      else if (!keysAreNames && key === 'required' && Array.isArray(each))
+      else if (!keysAreNames && key === 'required' && Array.isArray(each)) {
         kept = (each as string[]).toSorted((a, b) => (a < b ? -1 : 1));
-      else kept = walk(each, !keysAreNames && NAME_MAP_KEYWORDS.has(key));
+      } else kept = walk(each, !keysAreNames && NAME_MAP_KEYWORDS.has(key));
       // A property may be called `__proto__`; assignment would lose it.
       Object.defineProperty(out, key, { value: kept, enumerable: true });
     }

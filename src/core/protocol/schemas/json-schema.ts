@@ -98,12 +98,12 @@ export function mapSchemas(schema: SchemaObject, map: (part: JsonSchema, keyword
       if (lists.length > 0) set('dependentRequired', Object.fromEntries(lists));
       if (schemas.length > 0) set('dependentSchemas', mapValues(Object.fromEntries(schemas), 'dependentSchemas'));
     } else if (SCHEMA_KEYWORDS.includes(keyword) && isSchema(value)) set(keyword, map(value, keyword));
-    else if (SCHEMA_LIST_KEYWORDS.includes(keyword) && Array.isArray(value))
+    else if (SCHEMA_LIST_KEYWORDS.includes(keyword) && Array.isArray(value)) {
       set(
         keyword,
         value.map((part) => (isSchema(part) ? map(part, keyword) : part)),
       );
-    else if (SCHEMA_MAP_KEYWORDS.includes(keyword) && isSchemaObject(value)) set(keyword, mapValues(value, keyword));
+    } else if (SCHEMA_MAP_KEYWORDS.includes(keyword) && isSchemaObject(value)) set(keyword, mapValues(value, keyword));
     else set(keyword, value);
   }
   return out;
@@ -122,13 +122,15 @@ export function bundle(schema: unknown): Bundle {
   const copy = (part: JsonSchema): JsonSchema => {
     if (typeof part === 'boolean') return part;
     malformed ??= findMalformedKeyword(part);
-    for (const keyword of ['$dynamicRef', '$recursiveRef'])
+    for (const keyword of ['$dynamicRef', '$recursiveRef']) {
       if (part[keyword] !== undefined) trouble.add(`${keyword} is resolved dynamically and cannot be compared`);
+    }
     const out = simplifyUnevaluated(mapSchemas(part, copy));
     if (typeof part.$ref !== 'string') return without(out, ['$id', '$anchor', '$dynamicAnchor', '$schema']);
     const siblings = Object.keys(out).length > 1;
-    if (siblings && /draft-0[3-7]/.test(String(isSchemaObject(source) ? source.$schema : '')))
+    if (siblings && /draft-0[3-7]/.test(String(isSchemaObject(source) ? source.$schema : ''))) {
       trouble.add('keywords beside $ref are ignored in drafts before 2019-09');
+    }
     const target = resolve(part.$ref);
     if (target === undefined) {
       trouble.add(`$ref ${part.$ref} points outside the document`);
@@ -185,12 +187,12 @@ export function findMalformedKeyword(part: SchemaObject): string | null {
     const list = Array.isArray(value);
     const record = isSchemaObject(value);
     let isValid = true;
-    if (SCHEMA_KEYWORDS.includes(keyword))
+    if (SCHEMA_KEYWORDS.includes(keyword)) {
       isValid = isSchema(value) || (keyword === 'items' && list && (value as unknown[]).every(isSchema));
-    else if (SCHEMA_LIST_KEYWORDS.includes(keyword)) isValid = list && (value as unknown[]).every(isSchema);
-    else if (SCHEMA_MAP_KEYWORDS.includes(keyword) || DEFINITION_KEYWORDS.includes(keyword))
+    } else if (SCHEMA_LIST_KEYWORDS.includes(keyword)) isValid = list && (value as unknown[]).every(isSchema);
+    else if (SCHEMA_MAP_KEYWORDS.includes(keyword) || DEFINITION_KEYWORDS.includes(keyword)) {
       isValid = record && Object.values(value as object).every(isSchema);
-    else if (keyword === 'required') isValid = list && (value as unknown[]).every((name) => typeof name === 'string');
+    } else if (keyword === 'required') isValid = list && (value as unknown[]).every((name) => typeof name === 'string');
     else if (keyword === 'enum') isValid = list;
     else if (COUNT_KEYWORDS.includes(keyword)) isValid = typeof value === 'number' && value >= 0;
     else if (NUMBER_KEYWORDS.includes(keyword)) isValid = typeof value === 'number';
@@ -225,8 +227,9 @@ function hasReferenceCycle(root: JsonSchema, defs: Bundle['defs']): boolean {
     if (inProgress.has(part)) return true;
     inProgress.add(part);
     const sameValueSchemas: JsonSchema[] = [];
-    for (const keyword of ['allOf', 'anyOf', 'oneOf'])
+    for (const keyword of ['allOf', 'anyOf', 'oneOf']) {
       sameValueSchemas.push(...((part[keyword] as JsonSchema[] | undefined) ?? []));
+    }
     for (const keyword of ['not', 'if', 'then', 'else']) if (isSchema(part[keyword])) sameValueSchemas.push(part[keyword]);
     if (isSchemaObject(part.dependentSchemas)) sameValueSchemas.push(...(Object.values(part.dependentSchemas) as JsonSchema[]));
     const target = typeof part.$ref === 'string' ? defs[part.$ref.slice('#/$defs/'.length)] : undefined;
@@ -270,8 +273,9 @@ function namedParts(source: JsonSchema, trouble: Set<string>): Map<string, JsonS
     if (typeof part.$anchor === 'string') names.set(`#${part.$anchor}`, part);
     if (typeof part.$id === 'string') {
       names.set(part.$id, part);
-      if (!isRoot && JSON.stringify(part).includes('"$ref":"#'))
+      if (!isRoot && JSON.stringify(part).includes('"$ref":"#')) {
         trouble.add(`$id ${part.$id} changes the base of the references inside it`);
+      }
     }
     mapSchemas(part, (each) => (visit(each, false), each));
     for (const holder of DEFINITION_KEYWORDS) {

@@ -39,10 +39,11 @@ export function findSchemaMistake(schema: unknown, path: readonly string[] = [])
   const withPath = (problem: string): string => (path.length === 0 ? problem : `${jsonPointer(path)}: ${problem}`);
   if (path.length > DEPTH_MAX) return `it is circular or nested more than ${DEPTH_MAX} levels deep`;
   if (isStandardSchema(schema)) return withPath(`a ${schema['~standard'].vendor} schema cannot be part of a JSON Schema`);
-  if (!isPlainObject(schema))
+  if (!isPlainObject(schema)) {
     return withPath(
       `expected JSON Schema or a Standard Schema (Zod 3.24 or later, Valibot, ArkType), got ${describeValue(schema)}`,
     );
+  }
   for (const [keyword, value] of Object.entries(schema)) {
     if (value === undefined) continue;
     const problem = KNOWN_KEYWORDS.has(keyword) ? invalidValue(keyword, value) : unknownKeyword(schema, keyword, value);
@@ -63,8 +64,9 @@ function subschemas(keyword: string, value: unknown): readonly (readonly [readon
     !SCHEMA_LIST_KEYWORDS.includes(keyword) &&
     !SCHEMA_MAP_KEYWORDS.includes(keyword) &&
     !DEFINITION_KEYWORDS.includes(keyword)
-  )
+  ) {
     return [];
+  }
   return Object.entries(value as object).map(([name, part]) => [[keyword, name], part]);
 }
 
@@ -72,8 +74,9 @@ function invalidValue(keyword: string, value: unknown): string | null {
   // Allow the TypeBox extensions that work for JSON values.
   if ((keyword === 'pattern' && value instanceof RegExp) || (keyword === 'type' && value === 'undefined')) return null;
   if (typeof value === 'number' && !Number.isFinite(value)) return `${keyword} must be a finite number, got ${value}`;
-  if ((TEXT_KEYWORDS.has(keyword) || keyword === 'type') && isBuiltSchema(value))
+  if ((TEXT_KEYWORDS.has(keyword) || keyword === 'type') && isBuiltSchema(value)) {
     return `"${keyword}" is not a field; ${WRAP_FIELDS_ADVICE}`;
+  }
   const fault = findMalformedKeyword({ [keyword]: value });
   if (fault !== null) return fault;
   const patterns =

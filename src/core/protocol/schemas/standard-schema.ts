@@ -72,10 +72,12 @@ export function validateStandard(schema: StandardSchema, value: unknown): Valida
  */
 export function describeStandard(owner: string, schema: StandardSchema): SchemaObject {
   const { version, vendor, validate, jsonSchema } = schema['~standard'] as StandardSchema['~standard'] & JsonSchemaConverter;
-  if (version !== 1 || typeof validate !== 'function')
+  if (version !== 1 || typeof validate !== 'function') {
     throw new InvalidOptionError(`${owner}: the schema does not implement version 1 of Standard Schema`);
-  if (getField(schema, 'async') === true)
+  }
+  if (getField(schema, 'async') === true) {
     throw new InvalidOptionError(`${owner}: the schema is asynchronous; do asynchronous checks in the handler`);
+  }
   if (jsonSchema === undefined) {
     const fields = librarySchemaFields(schema);
     const $comment = `Validated by ${vendor}, which provides no JSON Schema for it.`;

@@ -121,8 +121,9 @@ function findUnrepresentable(envelope: Envelope): string | null {
   const counters = [place?.epoch ?? 0, ...COUNTER_ATTRIBUTES.map(([, field]) => envelope[field])];
   const integers = [...counters, ...COORDINATION_ATTRIBUTES.map(([, field]) => coordination?.[field] ?? 0)];
   if (!integers.every(isUint48)) return 'a counter or duration is not an integer in 0..2^48 - 1';
-  if (![0, 1, 2, 3].includes(envelope.priority) || !ROUTINGS.includes(envelope.routing))
+  if (![0, 1, 2, 3].includes(envelope.priority) || !ROUTINGS.includes(envelope.routing)) {
     return 'its priority or routing is invalid';
+  }
   if (coordination !== null && !isValidCoordination(coordination)) return 'its coordination attributes are invalid';
   // `JSON.stringify` silently drops or changes some values. Skein's binary encoder rejects those, so a trial encoding finds them.
   const probe = new Writer();
@@ -191,13 +192,15 @@ function readEnvelope(attributes: AttributeReader, now: Millis): Envelope {
   const isNativeEvent = isId(eventId) && isTimed && finer === '';
   const foreign = isNativeEvent ? null : foreignEventIds(source, { id: eventId, isTimed, finer });
   const id = foreign?.id ?? (eventId as Id);
-  if (foreign !== null && attributes.has('idempotencykey'))
+  if (foreign !== null && attributes.has('idempotencykey')) {
     attributes.refuse(
       'idempotencykey requires an id of 32 hexadecimal digits and a time in whole milliseconds; omit it to use the id as the key',
     );
+  }
   const schema = attributes.text('dataschema', '');
-  if (schema !== '' && !schema.startsWith(SCHEMA_PREFIX))
+  if (schema !== '' && !schema.startsWith(SCHEMA_PREFIX)) {
     attributes.refuse(`its dataschema does not begin with ${SCHEMA_PREFIX}`);
+  }
   return {
     id,
     source,

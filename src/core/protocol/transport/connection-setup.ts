@@ -115,8 +115,9 @@ export class ConnectionSetup {
   receive(bytes: Uint8Array, now: Millis): Result<ConnectionSetupStep> {
     const kind = KINDS[bytes[4]! - 1];
     const content = bytes.subarray(RECORD_HEAD_BYTES);
-    if (kind === undefined || (bytes[5]! | bytes[6]! | bytes[7]!) !== 0)
+    if (kind === undefined || (bytes[5]! | bytes[6]! | bytes[7]!) !== 0) {
       return refuse('invalid', 'malformed connection setup record');
+    }
     if (kind === 'refusal') return { ok: false, refusal: parseRefusalRecord(bytes) };
     if (kind === 'contracts') {
       if (this.#peerList !== null) return refuse('invalid', 'received a second contract list');
@@ -139,15 +140,17 @@ export class ConnectionSetup {
     const session = this.#session;
     const peerList = this.#peerList;
     if (session === null || peerList === null) return { ok: true, value: { send, met: null } };
-    if (!equalBytes(this.#self.crypto.hash(peerList), session.peerContracts))
+    if (!equalBytes(this.#self.crypto.hash(peerList), session.peerContracts)) {
       return refuse('bad-signature', `the contract list is not the one that ${session.peer} signed`);
+    }
     const read = parseForeignJson(peerList);
     if (!read.ok) return read;
     const identities = readIdentities(read.value);
     if (identities === null) return refuse('invalid', `${session.peer} sent no valid contract list`);
     const negotiation = this.#self.contracts.meet(identities);
-    if (!negotiation.ok)
+    if (!negotiation.ok) {
       return { ok: false, refusal: { ...negotiation.refusal, detail: `${session.peer}: ${negotiation.refusal.detail}` } };
+    }
     const understood = new Map<string, ContractMatch>();
     const same: Contract[] = [];
     for (const { type, number } of identities) {
@@ -199,8 +202,9 @@ export function parseRefusalRecord(bytes: Uint8Array): Refusal {
     string,
     Json
   >;
-  if (typeof reason !== 'string' || !Object.hasOwn(REFUSALS, reason) || typeof detail !== 'string')
+  if (typeof reason !== 'string' || !Object.hasOwn(REFUSALS, reason) || typeof detail !== 'string') {
     return { reason: 'invalid', detail: 'the other host rejected the connection without a reason' };
+  }
   return { reason: reason as Refusal['reason'], detail: `the other host reported: ${detail.slice(0, DETAIL_MAX)}` };
 }
 

@@ -214,8 +214,9 @@ function sharedPrefixLength(source: string, audience: string): number {
   if (source === lastSource && audience === lastAudience) return lastShared;
   const most = Math.min(source.length, audience.length, SHARED_PREFIX_MAX);
   let shared = 0;
-  while (shared < most && source.charCodeAt(shared) === audience.charCodeAt(shared) && source.charCodeAt(shared) < 0x80)
+  while (shared < most && source.charCodeAt(shared) === audience.charCodeAt(shared) && source.charCodeAt(shared) < 0x80) {
     shared += 1;
+  }
   lastSource = source;
   lastAudience = audience;
   return (lastShared = shared);
@@ -226,8 +227,9 @@ function putCoordination(to: Writer, coordination: Coordination): boolean {
   const { confidence } = coordination;
   const command = COMMANDS.indexOf(coordination.verb);
   const expectation = TRINARIES.indexOf(coordination.expectation);
-  if (command < 0 || expectation < 0)
+  if (command < 0 || expectation < 0) {
     return to.refuse(`its verb (${coordination.verb}) or expectation (${coordination.expectation}) is invalid`);
+  }
   if (!Number.isInteger(confidence) || confidence < 0 || confidence > 1000) {
     return to.refuse(`its confidence is ${confidence}, not an integer in 0..1000`);
   }
@@ -450,8 +452,9 @@ function readHead(bytes: Uint8Array, start: number, table: WireTable): Envelope 
   const source = from.next(u16(bytes, start + 26));
   const subject = from.next(u16(bytes, start + 28));
   const shared = bytes[start + 32]!;
-  if (shared > source.length || (shared > 0 && source.charCodeAt(shared - 1) >= 0x80))
+  if (shared > source.length || (shared > 0 && source.charCodeAt(shared - 1) >= 0x80)) {
     return 'the prefix that its audience shares with its source is longer than the source';
+  }
   const rest = from.next(u16(bytes, start + 30));
   const audience = shared === 0 ? rest : source.substring(0, shared) + rest;
   if (audience.length > NAME_UNITS_MAX) return `its audience is longer than ${NAME_UNITS_MAX} characters`;

@@ -49,8 +49,9 @@ describe('a frame signed with a host key', () => {
     for (let bit = 0; bit < frame.bytes.length * 8; bit += 7) {
       expect(authenticate(door, { ...frame, bytes: flipBit(frame.bytes, bit) })).toBe('bad-signature');
     }
-    for (let bit = 0; bit < 512; bit += 5)
+    for (let bit = 0; bit < 512; bit += 5) {
       expect(authenticate(door, { ...frame, tag: flipBit(frame.tag, bit) })).toBe('bad-signature');
+    }
     expect(authenticate(door, frame)).toBe(null);
   });
 

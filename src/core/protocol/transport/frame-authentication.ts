@@ -130,8 +130,9 @@ export class FrameAuthenticator {
       const detail = `a frame from ${sender} was signed before or just after this host started: send its messages again`;
       return { reason: 'unavailable', detail };
     }
-    if (signedAt > now + SKEW)
+    if (signedAt > now + SKEW) {
       return { reason: 'invalid', detail: `a frame from ${sender} is dated in the future: check the clocks of both hosts` };
+    }
     const member = this.#ring.memberOf(key);
     if (member !== null && member !== sender) {
       return { reason: 'bad-signature', detail: `a frame from ${sender} uses a key of ${member}` };

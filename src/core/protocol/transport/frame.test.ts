@@ -206,8 +206,9 @@ describe('frame limits', () => {
       new DataView(frame.buffer).setUint16(6, count);
       const opened = openFrame(frame, TABLE, () => null);
       expect(opened.ok, `${count} messages`).toBe(ok);
-      if (!ok)
+      if (!ok) {
         expect(refusal(opened)).toMatchObject({ reason: 'invalid', detail: expect.stringContaining('1..1000') as unknown });
+      }
     }
   });
 

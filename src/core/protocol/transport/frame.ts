@@ -228,8 +228,9 @@ export function openFrame(bytes: Uint8Array, table: WireTable, unseal: Unseal): 
   let at = FRAME_HEADER_BYTES;
   while (messages.length < count) {
     const length = end - at < MESSAGE_BYTES_MIN ? 0 : u32(bytes, at);
-    if (length < MESSAGE_BYTES_MIN || length > end - at)
+    if (length < MESSAGE_BYTES_MIN || length > end - at) {
       return refused('corrupt', `message ${messages.length} of ${count} is truncated`);
+    }
     messages.push(new WireMessage(bytes, at, table));
     at += length;
   }

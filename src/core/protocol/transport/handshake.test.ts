@@ -88,8 +88,9 @@ describe('a handshake', () => {
         (length, kind, noise) => {
           const bytes = noise.subarray(0, length);
           if (length > 0) bytes[0] = kind;
-          for (const machine of [run.initiator, run.responder, other.responder])
+          for (const machine of [run.initiator, run.responder, other.responder]) {
             expect(machine.receive(bytes, T0).ok).toBe(false);
+          }
         },
       ),
       { numRuns: 200 },

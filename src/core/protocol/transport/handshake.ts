@@ -182,8 +182,9 @@ export class Handshake {
     const peerKeyId = reply.slice(12, 12 + KEY_ID_BYTES);
     const identified = this.#identifyPeer(peerKeyId, reply, 60, now);
     if ('refusal' in identified) return identified;
-    if (identified.peer !== peer)
+    if (identified.peer !== peer) {
       return refuse('bad-signature', `expected a reply from ${peer}, but ${identified.peer} answered`);
+    }
     if (!equalBytes(reply.subarray(28, 60), primitives.hash(hello))) {
       return refuse('bad-signature', `${peer} replied to a different hello`);
     }
@@ -192,8 +193,9 @@ export class Handshake {
     if (signatureProblem !== null) return { ok: false, refusal: signatureProblem };
     const version = this.#commonVersion(reply[2]!, reply[3]!);
     if (version === null) return this.#refuseVersion(peer, reply[2]!, reply[3]!);
-    if (reply[1] !== version)
+    if (reply[1] !== version) {
       return refuse('bad-signature', `${peer} chose protocol version ${reply[1]}, although both hosts support ${version}`);
+    }
     const shared = primitives.agree(this.#ephemeral.secretKey, reply.subarray(60, 92));
     if (shared === null) return refuse('bad-signature', `${peer} sent an ephemeral key of low order`);
     const secrets = this.#deriveSecrets(shared, hello, reply);
@@ -213,8 +215,9 @@ export class Handshake {
     if (finish.length !== FINISH_BYTES || finish[0] !== 3 || (finish[1]! | finish[2]! | finish[3]!) !== 0) {
       return refuse('invalid', `malformed final handshake message from ${peer}`);
     }
-    if (!equalBytes(finish.subarray(4, 36), primitives.hash(reply)))
+    if (!equalBytes(finish.subarray(4, 36), primitives.hash(reply))) {
       return refuse('bad-signature', `${peer} finished a different handshake`);
+    }
     const signatureProblem = ring.verify(
       peerKeyId,
       'handshake-finish',

@@ -16,8 +16,9 @@ export class ReplayWindow {
    * from 1.
    */
   refuses(sequence: number): Refusal | null {
-    if (!Number.isSafeInteger(sequence) || sequence < 1)
+    if (!Number.isSafeInteger(sequence) || sequence < 1) {
       return { reason: 'invalid', detail: `${sequence} is not a valid sequence number` };
+    }
     if (sequence > this.#highest) return null;
     if (sequence <= this.#highest - REPLAY_WINDOW) {
       return {

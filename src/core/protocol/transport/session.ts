@@ -98,8 +98,9 @@ export class PeerSession {
         detail: `the session with ${this.peer} expired after ${now - this.since} ms: repeat the handshake`,
       };
     }
-    if (sequence > SESSION_FRAMES_MAX)
+    if (sequence > SESSION_FRAMES_MAX) {
       return { reason: 'invalid', detail: `frame ${sequence} from ${this.peer} exceeds the frame limit of a session` };
+    }
     const refused = this.#window.refuses(sequence);
     if (refused !== null) return { reason: refused.reason, detail: `${this.peer}: ${refused.detail}` };
     if (!sameTag(computeTag(this.#receiveKey, bytes, this.#crypto), tag)) {

@@ -78,8 +78,9 @@ const SUPPORTED_KEYWORDS = new Set(
 );
 
 function compileSchema(raw: unknown, depth: number): Shape {
-  if (typeof raw !== 'object' || raw === null || Object.keys(raw).some((key) => !SUPPORTED_KEYWORDS.has(key)))
+  if (typeof raw !== 'object' || raw === null || Object.keys(raw).some((key) => !SUPPORTED_KEYWORDS.has(key))) {
     return genericShape(depth);
+  }
   const schema = raw as Schema;
   if ('const' in schema) return isLiteral(schema.const) ? enumShape([schema.const]) : genericShape(depth);
   if (schema.enum !== undefined) return schema.enum.every(isLiteral) ? enumShape(schema.enum) : genericShape(depth);
@@ -298,8 +299,9 @@ function closedObjectShape(fields: readonly Field[]): Shape {
         out[name] = shape.read(from);
       }
       // The unused bits of the last presence byte must be zero.
-      if ((bits & 7) !== 0 && present[bitBytes - 1]! >> (bits & 7) !== 0)
+      if ((bits & 7) !== 0 && present[bitBytes - 1]! >> (bits & 7) !== 0) {
         from.refuse('an object is marked as having a field that is not in its contract');
+      }
       return out;
     },
   };

@@ -79,8 +79,9 @@ export class LandmarkCut {
         if (--missing[action]! > 0) continue;
         this.#supporters[action] = fact;
         const after = cost + this.#costs[action]!;
-        for (const added of this.#actions[action]!.adds)
+        for (const added of this.#actions[action]!.adds) {
           if (after < reached[added]!) queue.push([(reached[added] = after), added]);
+        }
       }
     }
     return reached[this.#goal]!;
@@ -89,9 +90,11 @@ export class LandmarkCut {
   /** The goal zone: the facts from which zero-cost actions lead to the goal. */
   #goalZone(): ReadonlySet<number> {
     const zone = new Set([this.#goal]);
-    for (const fact of zone)
-      for (const action of this.#actionsAdding[fact]!)
+    for (const fact of zone) {
+      for (const action of this.#actionsAdding[fact]!) {
         if (this.#costs[action] === 0 && this.#supporters[action] !== UNREACHED) zone.add(this.#supporters[action]!);
+      }
+    }
     return zone;
   }
 
@@ -102,13 +105,14 @@ export class LandmarkCut {
   #findCut(start: readonly number[], zone: ReadonlySet<number>): number[] {
     const cut: number[] = [];
     const beforeZone = new Set(start);
-    for (const fact of beforeZone)
+    for (const fact of beforeZone) {
       for (const action of this.#actionsRequiring[fact]!) {
         if (this.#supporters[action] !== fact) continue;
         const { adds } = this.#actions[action]!;
         if (adds.some((added) => zone.has(added))) cut.push(action);
         else for (const added of adds) beforeZone.add(added);
       }
+    }
     return cut;
   }
 }

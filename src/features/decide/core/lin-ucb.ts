@@ -70,8 +70,9 @@ export function linUcb<const A extends string>(options: LinUcbOptions<A>): LinUc
       checkArgument('linUcb.choose', 'state', state, aState);
       checkArgument('linUcb.choose', 'context', context, aContext);
       const scores = arms.map((arm) => upperBound(armEntry(state, arm, prior), context, alpha));
-      if (!scores.every((score) => Number.isFinite(score)))
+      if (!scores.every((score) => Number.isFinite(score))) {
         throw new InvalidOptionError('linUcb.choose: a score overflowed; scale the features and rewards to about 1');
+      }
       return chooseBestArm(arms, scores, () => 0);
     },
     learn(state, arm, context, reward) {

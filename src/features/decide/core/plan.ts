@@ -71,9 +71,11 @@ export function plan(problem: PlanProblem): PlanResult {
     *next(state): Iterable<Move<readonly number[], string>> {
       const facts = new Set(state);
       const holds = (fact: number): boolean => facts.has(fact);
-      for (const { name, requires, forbids, adds, removes, cost } of actions)
-        if (requires.every(holds) && !forbids.some(holds))
+      for (const { name, requires, forbids, adds, removes, cost } of actions) {
+        if (requires.every(holds) && !forbids.some(holds)) {
           yield { action: name, state: sorted([...state.filter((fact) => !removes.has(fact)), ...adds]), cost };
+        }
+      }
     },
     heuristic: (state) => landmarks?.estimate(state) ?? 0,
     key: (state) => state.join(),

@@ -88,8 +88,9 @@ export function kellySizer(options: SizerOptions): Sizer {
       checkOptions<SizeLimits>('kellySizer.size', limits, { capital: is.number(0, MAGNITUDE_MAX), min: aValue, max: aValue });
       const low = Math.max(min, limits.min ?? min);
       const high = Math.min(max, limits.max ?? max);
-      if (!(low <= high))
+      if (!(low <= high)) {
         throw new InvalidOptionError(`kellySizer.size: no size is at least ${low} and at most ${high}; correct "min" or "max"`);
+      }
       const wanted = state.count < minSamples ? 0 : toFinite((limits.capital ?? 1) * fraction * kellyFraction(state));
       const size = Math.min(high, Math.max(low, wanted));
       return { size, wanted, bounded: size !== wanted };

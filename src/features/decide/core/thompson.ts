@@ -88,8 +88,9 @@ function bernoulliScores(arms: readonly Moments[], random: Random): number[] {
  * explored.
  */
 function gaussianScores(arms: readonly Moments[], random: Random): number[] {
-  if (arms.some(({ count }) => count < GAUSSIAN_SAMPLES_MIN))
+  if (arms.some(({ count }) => count < GAUSSIAN_SAMPLES_MIN)) {
     return arms.map(({ count, mean }) => (count < GAUSSIAN_SAMPLES_MIN ? Number.MAX_VALUE : mean));
+  }
   const sum = (term: (arm: Moments) => number): number => arms.reduce((total, arm) => total + term(arm), 0);
   const total = sum(({ count }) => count);
   const overall = sum(({ count, mean }) => count * mean) / total;

@@ -142,10 +142,11 @@ function updateAggregate<E>(
     events = recent.toSpliced(recent.findLastIndex(([at]) => at! <= atMs) + 1, 0, [atMs, value]);
   }
   events = events.slice(-last);
-  if (events.length > WINDOW_EVENTS_MAX)
+  if (events.length > WINDOW_EVENTS_MAX) {
     throw new InvalidOptionError(
       `windowRules.observe: the window of "${name}" exceeds ${WINDOW_EVENTS_MAX} events; shorten it or set "last"`,
     );
+  }
   const { needs, of } = AGGREGATES[aggregate];
   const value = events.length < Math.max(needs, minEvents) ? null : of(events.map((pair) => pair[1]!));
   return { events, value, holds: value !== null && (value > above || value < below) };
@@ -157,9 +158,11 @@ function updateAggregate<E>(
  */
 function advanceSequence<E>(rule: SequenceRule<E>, partial: Events, event: E, atMs: number, now: number): RuleEvaluation {
   const starts = new Map(partial.map(([start, steps]) => [steps!, start!]));
-  if (now - atMs < rule.withinMs)
-    for (const [start, steps] of [[atMs, 0], ...partial] as [number, number][])
+  if (now - atMs < rule.withinMs) {
+    for (const [start, steps] of [[atMs, 0], ...partial] as [number, number][]) {
       if (atMs >= start && rule.sequence[steps]?.(event)) starts.set(steps + 1, Math.max(start, starts.get(steps + 1) ?? start));
+    }
+  }
   const holds = starts.has(rule.sequence.length);
   return {
     events: holds ? [] : [...starts].map(([steps, start]) => [start, steps]),

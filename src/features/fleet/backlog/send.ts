@@ -26,10 +26,11 @@ export function createChosenIdSender(
   return async ({ type, data, key, user, ...options }) => {
     const named = [...inputs.values()].filter(({ name }) => name === type);
     const contract = inputs.get(type) ?? (named.length === 1 ? named[0] : undefined);
-    if (contract === undefined)
+    if (contract === undefined) {
       throw new InvalidOptionError(
         `${type} is not an input of the fleet ${definition.name}, which accepts ${[...inputs.keys()].join(', ')}`,
       );
+    }
     // A queued message repeats the user that its data names. That must not count against the size of its options.
     const choosesThread = options.isUserFixed === true && threadMode(contract) === 'private';
     const sender =

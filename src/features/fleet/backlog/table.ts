@@ -130,8 +130,9 @@ export class Backlog {
     const found: BacklogRow[] = [];
     const page = `SELECT * FROM ${this.#table} WHERE fleet = $1 AND position > $2 ORDER BY position LIMIT ${BATCH_MAX}`;
     if (!this.exists) return found;
-    for await (const rows of pages<BacklogRow>((last) => this.#queryRows(page, last?.position ?? 0)))
+    for await (const rows of pages<BacklogRow>((last) => this.#queryRows(page, last?.position ?? 0))) {
       for (const row of rows) if (matches(await row.message())) found.push(row);
+    }
     return found;
   }
 

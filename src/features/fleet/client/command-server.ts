@@ -123,8 +123,9 @@ export class CommandServer {
       case 'answer':
         return (await import('../mesh/gather/person-answers.ts')).deliverAnswer(this.#definition.agents, flow.access, request);
       case 'signal':
-        if (request.name.startsWith(ANSWER_PREFIX))
+        if (request.name.startsWith(ANSWER_PREFIX)) {
           throw new SkeinError('denied', "a person's answer cannot be sent as a signal: answer in the console's inbox");
+        }
         return withSignalContract(
           flow,
           request.name,
@@ -217,10 +218,11 @@ export class CommandServer {
     const { name, inputs, offers, agents } = this.#definition;
     const commands = isUserFixed === true ? [] : findShardSupport(agents).flatMap((shard) => shard.commands);
     const contract = [...inputs, ...offers, ...commands].find((one) => one.type === type);
-    if (contract === undefined)
+    if (contract === undefined) {
       throw new InvalidOptionError(
         `${type} is not an input of the fleet ${name}, which accepts ${this.#summary().accepts.join(', ')}`,
       );
+    }
     // Choose the idempotency key, so that a repeated request does not send the message twice:
     // - An explicit `key` is used as it is.
     // - A message with an `id`, or with a value in its contract's idempotency field, is deduplicated by that and gets no key.

@@ -58,7 +58,7 @@ export async function findFleet(home: string, name: string | undefined, waitMs: 
       const names = running.map((one) => one.name).toSorted();
       throw new InvalidOptionError(`${names.length} fleets are running in ${home} (${names.join(', ')}): name one of them`);
     }
-    if (Date.now() >= until)
+    if (Date.now() >= until) {
       throw new SkeinError(
         'not-running',
         `${name === undefined ? 'no fleet is' : `the fleet ${name} is not`} running in ${home}`,
@@ -66,6 +66,7 @@ export async function findFleet(home: string, name: string | undefined, waitMs: 
           retryable: true,
         },
       );
+    }
   }
 }
 

@@ -159,7 +159,6 @@ function buildClient(transport: Transport, fleet: string, user?: string): HttpCl
     async result(id, { timeoutMs = Infinity, signal } = {}) {
       for (const deadline = Date.now() + timeoutMs; ;) {
         const wait = Math.max(0, Math.min(WAIT_SECONDS, (deadline - Date.now()) / 1000));
-        // oxlint-disable-next-line no-await-in-loop -- a long poll
         const { state, result, error } = await http.json<ResultResponse>({
           path: messagePath(id, '/result'),
           query: { wait },
@@ -196,14 +195,14 @@ function buildClient(transport: Transport, fleet: string, user?: string): HttpCl
     async approvals() {
       const all: PendingApproval[] = [];
       for (let cursor: string | undefined; ;) {
-        // oxlint-disable-next-line no-await-in-loop -- page by page
         const {
           items,
           next,
           unreadable = [],
         } = await http.json<Page<PendingApproval>>({ path: '/approvals', query: { fleet, cursor } });
-        if (unreadable.length > 0)
+        if (unreadable.length > 0) {
           throw new SkeinError('storage', `the list of approvals is incomplete: ${unreadable.join('; ')}`);
+        }
         all.push(...items);
         if (next === null) return all;
         cursor = next;
@@ -211,8 +210,9 @@ function buildClient(transport: Transport, fleet: string, user?: string): HttpCl
     },
     forUser(id) {
       // A URL cannot carry a lone surrogate, and its replacement would name another user.
-      if (typeof id !== 'string' || id === '' || !id.isWellFormed())
+      if (typeof id !== 'string' || id === '' || !id.isWellFormed()) {
         throw new InvalidOptionError('forUser: "id" must be a non-empty, well-formed string');
+      }
       // oxlint-disable-next-line typescript/unbound-method -- they are only left out
       const { forUser: _forUser, approve: _approve, reject: _reject, ...view } = buildClient(transport, fleet, id);
       return view;
@@ -256,8 +256,9 @@ function segment(value: string): string {
 
 function keyHeader(key: string | undefined): Readonly<Record<string, string>> {
   if (key === undefined) return {};
-  if (!/^[ -~]+$/.test(key))
+  if (!/^[ -~]+$/.test(key)) {
     throw new InvalidOptionError('over HTTP, an idempotency key must be printable ASCII: pass it as "id" instead');
+  }
   return { 'idempotency-key': `"${key}"` }; // the quotes preserve leading and trailing spaces
 }
 

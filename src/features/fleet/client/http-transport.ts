@@ -65,11 +65,9 @@ export class Transport {
     for (const waitOrRethrow = this.#createRetryHandler(call); ;) {
       try {
         let text = '';
-        // oxlint-disable-next-line no-await-in-loop -- one attempt after another
         for await (const part of this.#fetchText(call)) text += part;
         return parse(text) as T;
       } catch (error) {
-        // oxlint-disable-next-line no-await-in-loop -- as above
         await waitOrRethrow(error);
       }
     }
@@ -83,7 +81,6 @@ export class Transport {
     for (let waitOrRethrow = this.#createRetryHandler(call); ;) {
       try {
         let incompleteEvent = '';
-        // oxlint-disable-next-line no-await-in-loop -- one connection after another
         for await (const part of this.#fetchText({
           ...call,
           headers: { accept: 'text/event-stream', 'last-event-id': lastId },
@@ -101,7 +98,6 @@ export class Transport {
         }
         throw unreachable('the stream broke off');
       } catch (error) {
-        // oxlint-disable-next-line no-await-in-loop -- as above
         await waitOrRethrow(error);
       }
     }
@@ -160,9 +156,9 @@ export class Transport {
       if (response.body === null) return;
       const reader = response.body.getReader();
       const decoder = new TextDecoder();
-      // oxlint-disable-next-line no-await-in-loop -- in order
-      for (let read; !(read = await withIdleTimeout(reader.read())).done;)
+      for (let read; !(read = await withIdleTimeout(reader.read())).done;) {
         yield decoder.decode(read.value as Uint8Array, { stream: true });
+      }
     } finally {
       signal?.removeEventListener('abort', abort);
       abort();

@@ -102,7 +102,6 @@ export class MessageClient {
   async *watch(id: string, signal: AbortSignal, waitMs: number = Infinity): AsyncGenerator<MessageState> {
     const until = performance.now() + waitMs;
     for (let lastJson = ''; lastJson === '' || performance.now() < until;) {
-      // oxlint-disable-next-line no-await-in-loop -- polling for approvals
       const current = await this.state(id, signal, lastJson === '' ? 0 : Math.min(POLL_MS, until - performance.now()));
       if (JSON.stringify(current) !== lastJson) yield current;
       if (current.state !== 'pending' && current.state !== 'held') return;

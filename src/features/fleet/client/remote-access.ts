@@ -53,8 +53,9 @@ export class AccessServer {
 
   async answer(request: AccessRequest): Promise<unknown> {
     if (request.method === 'read') return this.#read(request);
-    if (!FORWARDED_METHODS.includes(request.method))
+    if (!FORWARDED_METHODS.includes(request.method)) {
       throw new SkeinError('unsupported', 'the fleet runs a version of Skein that does not support this request');
+    }
     return (this.#access[request.method] as (...args: readonly unknown[]) => unknown)(...request.args);
   }
 
@@ -69,7 +70,7 @@ export class AccessServer {
     const pages: Pages = [];
     this.#polls.get(replaces)?.();
     this.#polls.set(poll, resolve);
-    for (const [index, cursor] of cursors.entries())
+    for (const [index, cursor] of cursors.entries()) {
       void this.#access
         .read(cursor, stop)
         .then(
@@ -77,6 +78,7 @@ export class AccessServer {
           (error: unknown) => pages.push([index, { error: encodeError(error) }]),
         )
         .then(() => resolve());
+    }
     await promise;
     await nextTurn(); // lets the other streams of the same commit arrive
     stop.stop();
@@ -142,8 +144,9 @@ class StreamPolls {
     this.#polls.set(poll, reads);
     try {
       const cursors = reads.map(({ cursor }) => cursor);
-      for (const [index, page] of await this.#request<Pages>({ op: 'message', method: 'read', poll, cursors, replaces }))
+      for (const [index, page] of await this.#request<Pages>({ op: 'message', method: 'read', poll, cursors, replaces })) {
         settle(reads[index]!, page);
+      }
     } catch (thrown) {
       for (const read of this.#polls.get(poll) ?? []) settle(read, { thrown });
     }

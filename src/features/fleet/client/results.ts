@@ -55,8 +55,9 @@ export async function endedResults(
     stop.abort(REQUEST_ENDED);
   }
   // A temporary failure of the partition fails the whole request, instead of becoming a message's outcome.
-  for (const [, outcome] of ended)
+  for (const [, outcome] of ended) {
     if ('error' in outcome && isTransientPartitionError(outcome.error)) throw decodeError(outcome.error);
+  }
   return takeBatch(ended);
 }
 
@@ -120,9 +121,10 @@ export class ResultWaiters {
     let ended = new Map<string, PartitionReply>();
     try {
       ended = new Map(await this.#connection.request<Ended>({ op: 'results', ids, wait: true }));
-      for (const id of ids)
+      for (const id of ids) {
         if (ended.has(id)) for (const { resolve } of this.#waiters.get(id) ?? []) resolve(ended.get(id)!);
         else if (this.#waiters.has(id)) this.#queuedIds.add(id);
+      }
     } catch (error) {
       for (const id of ids) for (const { reject } of this.#waiters.get(id) ?? []) reject(error);
     }

@@ -54,8 +54,9 @@ export async function enterRoster(
       for (const { other, error } of conflicts) {
         // A later expiry than at the last poll means that the other node has renewed its lease, so it is alive.
         if (other.expiresAt > (seenExpiries.get(other.session) ?? Infinity)) throw error;
-        if (seenExpiries.size === 0)
+        if (seenExpiries.size === 0) {
           onWait(`waiting up to ${fleet.leaseMs / 1000} s to see whether the node ${other.name} has ended`);
+        }
         seenExpiries.set(other.session, other.expiresAt);
       }
       return conflicts.length === 0 && writeNode(transaction, fleet, entry);
@@ -68,21 +69,24 @@ export async function enterRoster(
 export function conflictWith(node: Pick<NodeEntry, 'name' | 'nats'>, other: NodeInfo): SkeinError | null {
   if (!isLive(other)) return null;
   const where = `process ${other.pid} on ${other.machine}`;
-  if (other.name === node.name)
+  if (other.name === node.name) {
     return new SkeinError(
       'duplicate-node',
       `a node named ${other.name} is already up (${where}): stop it, or pass another --node`,
     );
-  if (node.nats === 'none')
+  }
+  if (node.nats === 'none') {
     return new SkeinError(
       'nats-required',
       `the node ${other.name} is already up (${where}), and several nodes need NATS: start every node with --nats`,
     );
-  if (other.nats === 'none')
+  }
+  if (other.nats === 'none') {
     return new SkeinError(
       'nats-required',
       `the node ${other.name} (${where}) runs without NATS, which several nodes need: restart it with --nats`,
     );
+  }
   return null;
 }
 

@@ -84,8 +84,9 @@ export class Asker {
   async ask(target: AskTarget, request: ControlRequest, options: AskOptions = {}): Promise<ControlAnswer> {
     const { timeoutMs = Math.max(TIMEOUT_MS_MIN, 3 * this.#fleet.leaseMs), signal } = options;
     const envelope = JSON.stringify('host' in target ? { host: target.host, request } : { request });
-    if (Buffer.byteLength(envelope) > MESSAGE_BYTES_MAX)
+    if (Buffer.byteLength(envelope) > MESSAGE_BYTES_MAX) {
       throw new PayloadTooLargeError(`the request ${request.verb}`, MESSAGE_BYTES_MAX);
+    }
     const started = performance.now();
     const hasTimedOut = (): boolean => performance.now() - started >= timeoutMs;
     let failure: string | null = null;

@@ -10,7 +10,7 @@ const countLoads = (nodes, plan) => nodes.map(({ name }) => [...plan.values()].f
 
 describe('assignHosts', () => {
   it('spreads hosts evenly over nodes, and moves only those that a joining node gains or a leaving node held', () => {
-    for (const count of [1, 2, 5, 12, 13, 64])
+    for (const count of [1, 2, 5, 12, 13, 64]) {
       for (let size = 1; size <= 7; size++) {
         const hosts = makeHosts(count);
         const nodes = makeNodes(size + 1, hosts);
@@ -19,14 +19,16 @@ describe('assignHosts', () => {
           const before = assignHosts(rest, unowned(hosts));
           const joined = assignHosts(nodes, toOwners(before));
           const left = assignHosts(rest, toOwners(joined));
-          for (const loads of [countLoads(nodes, joined), countLoads(rest, left)])
+          for (const loads of [countLoads(nodes, joined), countLoads(rest, left)]) {
             expect(Math.max(...loads) - Math.min(...loads)).toBeLessThanOrEqual(1);
+          }
           const moved = hosts.filter((host) => before.get(host) !== joined.get(host));
           expect(moved.map((host) => joined.get(host))).toEqual(Array(Math.floor(count / (size + 1))).fill(changing.name));
           expect(hosts.filter((host) => left.get(host) !== joined.get(host))).toEqual(moved);
           expect(assignHosts(nodes, toOwners(joined))).toEqual(joined);
         }
       }
+    }
   });
 
   it('gives no host to a node that is draining or cannot run it, and uses a node without NATS only as a last resort', () => {

@@ -29,8 +29,9 @@ export function assignHosts(nodes: readonly Candidate[], owners: readonly HostOw
   for (const { host, node } of owners) if (node !== null && eligible.get(host)!.includes(node)) move(host, node);
   const unowned = owners.map(({ host }) => host).filter((host) => plan.get(host) === null && eligible.get(host)!.length > 0);
   // Place the hosts with the fewest eligible nodes first, so that the others can fill the gaps.
-  for (const host of unowned.toSorted((a, b) => eligible.get(a)!.length - eligible.get(b)!.length))
+  for (const host of unowned.toSorted((a, b) => eligible.get(a)!.length - eligible.get(b)!.length)) {
     move(host, leastLoadedNode(host)!);
+  }
   // Rebalance. Each move lowers the sum of the squared loads, so the loop terminates. On a tie, prefer a host that had no owner,
   // since moving it costs no handover.
   const movable = [...new Set([...unowned, ...plan.keys()])].filter((host) => plan.get(host) !== null);

@@ -67,8 +67,9 @@ export async function checkCluster(options: CheckClusterOptions): Promise<readon
     const found = [await checkClock(database)];
     const fleets = (await storedFleets(database)).filter(({ name }) => name === (options.fleet ?? name));
     for (const fleet of fleets) found.push(...(await checkFleet(database, fleet, options, nats?.ok)));
-    for (const fleet of fleets.length > 0 ? fleets : [null])
+    for (const fleet of fleets.length > 0 ? fleets : [null]) {
       found.push(...(await checkKey(database, fleet?.name ?? null, options.security)));
+    }
     const emptyNote =
       fleets.length > 0 ? '' : `, and holds no fleet ${options.fleet === undefined ? '' : `${options.fleet} `}yet`;
     checks.push(check('postgres', null, `PostgreSQL at ${database.name} answers${emptyNote}`), ...found);

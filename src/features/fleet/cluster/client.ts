@@ -52,10 +52,11 @@ export async function connectCluster(options: ConnectClusterOptions): Promise<Cl
         const reply = await askSocket(recordPath(home, fleet.name), 'envelope', JSON.parse(envelope), SOCKET_MS);
         return typeof reply !== 'string' && reply.ok ? JSON.stringify(reply['answer']) : null;
       }
-      if (node.nats === 'none')
+      if (node.nats === 'none') {
         throw noRoute(
           `the node ${node.name} runs without NATS: run this in its home on ${node.machine}, or start it with --nats`,
         );
+      }
       if (nats === undefined) throw noRoute(`reaching the node ${node.name} requires NATS: pass --nats or set SKEIN_NATS`);
       connecting ??= (async () =>
         Messenger.connect(withNatsSecurity(nats, security), fleet, await openSeal(database, fleet.name, await cipher())))();

@@ -26,7 +26,6 @@ export function watchEvictions(
     const isMixed = nodes.length > 0 && !everyNodeSupports({ nodes }, 'cold-letters');
     if (!isMixed && checked.size === 0) return;
     const cipher = await node.cipher();
-    /* oxlint-disable no-await-in-loop -- one partition and one page at a time */
     for (const head of await heads()) {
       const { name, database, id, length } = head;
       let evicted = 0;
@@ -35,11 +34,12 @@ export function watchEvictions(
         evicted += rows.filter(({ body }) => Buffer.from(decrypted({ ...head, cipher }, body)).includes(EVICTED)).length;
       }
       checked.set(name, length);
-      if (evicted > 0)
+      if (evicted > 0) {
         node.report(
           'error',
           `dead letters of ${name} were lost (${evicted}), because a node of Skein 0.3.0 evicted them at its cap: finish the upgrade. The ledger names each, and a backup may have them`,
         );
+      }
       if (!isMixed || warned.has(name) || (await tallyLetters(database, id)).count < NEAR_CAP) continue;
       warned.add(name);
       node.report(
@@ -47,7 +47,6 @@ export function watchEvictions(
         `${name} has ${NEAR_CAP} dead letters or more, and a node of Skein 0.3.0 deletes all but the newest 4096: stop those nodes now, or retry or drop letters with skein dlq`,
       );
     }
-    /* oxlint-enable no-await-in-loop */
     if (!isMixed) checked.clear();
   };
 }

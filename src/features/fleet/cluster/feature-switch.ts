@@ -80,8 +80,9 @@ export async function refuseEarlierCommands(database: Database): Promise<boolean
 export function findUnsupportedAgent(view: ClusterView, agents: readonly { readonly plan: FlowAgent }[]): string | null {
   for (const { name, person, profile } of agents.map(({ plan }) => plan)) {
     if (person !== undefined && !everyNodeSupports(view, 'people')) return `${name} is a person()`;
-    if (profile?.instances !== undefined && !everyNodeSupports(view, 'shard-instances'))
+    if (profile?.instances !== undefined && !everyNodeSupports(view, 'shard-instances')) {
       return `the shard ${name} has "instances"`;
+    }
   }
   return null;
 }

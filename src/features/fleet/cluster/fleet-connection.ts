@@ -74,8 +74,9 @@ export class AnyNode {
       const node = (this.#node ??= await this.#choose(link));
       const answer = await this.#ask(link, node, request);
       if (typeof answer === 'string') return answer;
-      if (request.op === 'describe' && request.allNodes === true && 'value' in answer)
+      if (request.op === 'describe' && request.allNodes === true && 'value' in answer) {
         return { value: combine(answer.value as FleetSummary, await describeNodes(link)) };
+      }
       if (request.op === 'mesh-2' && isUnsupported(answer)) return (await this.#askUpgradedNode(link, node, request)) ?? answer;
       if (request.op !== 'send' || !('error' in answer) || answer.error.code !== 'invalid-option') return answer;
       // Nothing was sent. If that is because the node's code lacks the contract, use a node that has it.
@@ -169,8 +170,9 @@ export class AnyNode {
   async #choose(link: ClusterLink): Promise<string> {
     const up = (await link.nodes()).filter(({ state }) => state === 'up');
     this.hasFoundNode = up.length > 0;
-    if (up.length === 0)
+    if (up.length === 0) {
       throw new SkeinError('not-running', `no node of the fleet ${link.fleet.name} is up`, { retryable: true });
+    }
     const { home } = this.#options;
     // A node records its `session`, the id of its process lifetime, in its state directory.
     const session = home === undefined ? undefined : readRecord(home, link.fleet.name)?.session;

@@ -83,13 +83,13 @@ export async function startHistory(
     const isUpgraded = everyNodeSupports({ nodes: await node.nodes() }, 'subtree-roots');
     const before = Math.max(0, Math.floor(Date.now() - maxAgeMs));
     const all = await heads();
-    for (const held of all.filter(isHeld))
+    for (const held of all.filter(isHeld)) {
       await pruneInRounds(async () => {
         const { database } = held;
         // Each round needs the ledger's current length.
         const head = { ...held, length: (await readLedgerHead(database, held))!.length };
         const plan = await inSnapshot(database, (snapshot) => planPrune(snapshot, head, before, isUpgraded && !keepHashes));
-        if (plan.entries + plan.commits > 0)
+        if (plan.entries + plan.commits > 0) {
           await pruneThroughOwner(
             database,
             head,
@@ -97,25 +97,30 @@ export async function startHistory(
             (request) => node.ask({ host: head.name }, request, { signal }),
             signal,
           );
+        }
         return plan;
       });
-    for (const [database, [first]] of Map.groupBy(all, (head) => head.database))
+    }
+    for (const [database, [first]] of Map.groupBy(all, (head) => head.database)) {
       if (isHeld(first!)) {
         await sweepBlobs(database, { fleet: fleet.name, before, keys: node, signal });
         if (isUpgraded) await expireClaims(database, fleet.name, maxAgeMs);
       }
+    }
   };
   // In each database, the owner of the first partition encrypts the rows from before the fleet's key.
   const cipher = await node.cipher();
   const encrypted = new Set<string>();
   const encryptRows = async (): Promise<void> => {
-    for (const [database, [first]] of Map.groupBy(await heads(), (head) => head.database))
+    for (const [database, [first]] of Map.groupBy(await heads(), (head) => head.database)) {
       if (
         isHeld(first!) &&
         !encrypted.has(first!.name) &&
         (await encryptStoredRows(database, fleet, cipher!, () => node.nodes(), signal))
-      )
+      ) {
         encrypted.add(first!.name);
+      }
+    }
   };
   // Runs `work` periodically until the node stops. A failure is reported once, not at each repeat.
   const repeat = async (what: string, intervalMs: number, work: () => Promise<void>): Promise<void> => {
@@ -127,8 +132,9 @@ export async function startHistory(
         failure = '';
       } catch (error) {
         const isOutage = error instanceof StoreError && error.code === 'busy'; // the node reports database outages itself
-        if (!signal.aborted && !isOutage && failure !== errorMessage(error))
+        if (!signal.aborted && !isOutage && failure !== errorMessage(error)) {
           node.report('warn', `${what} failed: ${errorMessage(error)}`);
+        }
         failure = errorMessage(error);
       }
     }
@@ -141,8 +147,9 @@ export async function startHistory(
     repeat('checking for evicted dead letters', fleet.leaseMs, watchEvictions(node, heads)),
   ];
   if (cipher !== null) others.push(repeat('encrypting the stored rows', fleet.leaseMs, encryptRows));
-  if (retention !== undefined)
+  if (retention !== undefined) {
     others.push(repeat('applying the retention', pruneIntervalMs(retention.maxAgeMs), () => applyRetention(retention)));
+  }
   const stopServing = node.serve({
     witness: async () => ({ ok: true, reading: readWitness(path) }),
     // This is a request and not a row, so that a change to the database alone cannot make a witness forget.

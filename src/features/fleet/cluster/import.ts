@@ -49,10 +49,11 @@ export async function importFleet({ home, fleet, store, security = {} }: ImportO
     if (!isCopied) {
       const [finding] = verifyLedger(path, { witness: witnessPath(home), name: `host/flow/${fleet}` }).findings;
       if (finding !== undefined) throw migrationError(`the ledger of the fleet ${fleet} fails verification: ${finding.detail}`);
-      if (isMoved(path) && !(await storedFleets(database)).some(({ name }) => name === fleet))
+      if (isMoved(path) && !(await storedFleets(database)).some(({ name }) => name === fleet)) {
         throw migrationError(
           `the fleet ${fleet} was moved to another database: run skein migrate ${fleet} --undo to use this copy again`,
         );
+      }
     }
     // Using a single partition preserves the order per key, the deduplication keys and the sequence numbers of the outputs.
     const settings = await ensureFleetSettings(database, fleet, { partitions: 1 });

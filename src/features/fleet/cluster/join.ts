@@ -166,8 +166,9 @@ async function checkReachable(node: Node, servers: string, since = performance.n
     const silentPeerIndex = pingedPeers.findIndex((name) => peers().includes(name));
     if (silentPeerIndex === -1) return;
     // A request to a node that has just died or restarted fails at once, so try again until the timeout.
-    if (performance.now() - since < timeoutMs - ASK_AGAIN_MS)
+    if (performance.now() - since < timeoutMs - ASK_AGAIN_MS) {
       return await sleep(ASK_AGAIN_MS).then(() => checkReachable(node, servers, since));
+    }
     const why = errorMessage((error as AggregateError).errors[silentPeerIndex]);
     throw new SkeinError('unreachable', `${why}; check that it uses the same NATS cluster and account as this node (${servers})`);
   } finally {

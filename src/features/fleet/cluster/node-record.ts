@@ -40,10 +40,11 @@ export function recordPaths(home: string): string[] {
 export function readRecord(home: string, fleet: string | undefined): NodeRecord | null {
   const paths = recordPaths(home).filter((path) => fleet === undefined || path === recordPath(home, fleet));
   const records = paths.flatMap(tryReadRecord);
-  if (records.length > 1)
+  if (records.length > 1) {
     throw new InvalidOptionError(
       `${home} has nodes of ${records.length} fleets (${records.map((one) => one.fleet).join(', ')}): name one of them`,
     );
+  }
   return records[0] ?? null;
 }
 

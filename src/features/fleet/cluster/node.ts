@@ -192,8 +192,9 @@ export class Node implements ClusterNode {
   /** Publishes this node's row in the roster, and asks the other nodes to read it now instead of at their next renewal. */
   announce(): Promise<unknown> {
     return (this.#announcing = this.renew().then(() => {
-      for (const { name } of this.#otherLiveNodes())
+      for (const { name } of this.#otherLiveNodes()) {
         this.ask({ node: name }, { verb: 'wake' }, { timeoutMs: WAKE_MS }).catch(() => {});
+      }
     }));
   }
 
@@ -340,12 +341,13 @@ export class Node implements ClusterNode {
     const problems = this.#problems();
     for (const problem of problems) if (!this.#warned.includes(withoutNumbers(problem))) this.report('warn', problem);
     this.#warned = problems.map(withoutNumbers);
-    for (const listener of this.#listeners)
+    for (const listener of this.#listeners) {
       try {
         listener(roster);
       } catch (error) {
         this.report('error', errorMessage(error));
       }
+    }
   }
 
   async #enableFeatures(): Promise<void> {

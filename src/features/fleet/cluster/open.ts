@@ -164,8 +164,9 @@ export async function clusterBackend(context: BackendContext, store: string): Pr
       const server = new CommandServer(definition, directory, served, log, mesh, flags, node.name);
       addPlugin({ close: node.serve({ fleet: (request) => answerClient(node, server, request, isErasing) }) });
       // Delete the local log of policy decisions, which may have plaintext from before the fleet was encrypted.
-      if ((await node.cipher()) !== null)
+      if ((await node.cipher()) !== null) {
         for (const host of hosts) new PolicyFiles(home).expireDecisions(Infinity, hostId('flow', host.name));
+      }
       // Offer to own the partitions. `govern` adds what their policy checks need, and `place` selects their region's database.
       await node.hold(hosts.map(control.govern).map(regions.place));
       // Apply the erasures that this node has missed, or that a restore has undone.
@@ -175,8 +176,9 @@ export async function clusterBackend(context: BackendContext, store: string): Pr
       await backlog.start();
       addPlugin(await startLossLedger(node, stopping.signal));
       addPlugin(startUpkeep(node, definition.agents, partitions, stopping.signal));
-      if (definition.retention !== undefined)
+      if (definition.retention !== undefined) {
         addPlugin((await import('./expiry.ts')).startExpiry(node, definition, partitions, regions.stores, stopping.signal));
+      }
       addPlugin({ close: node.serve({ connectors: async () => ({ ok: true, value: (await monitor?.read()) ?? [] }) }) });
       const isLeader = (): boolean => node.holds(partitionHost(name, 0));
       const storeSize = postgresStoreSize(async () => (await regions.stores()).databases);

@@ -95,8 +95,12 @@ export const CLUSTER_RULES: OptionRules<ClusterOptions> = {
 export function checkRegionUrls(urls: unknown): void {
   const isPlain =
     typeof urls === 'object' && urls !== null && [Object.prototype, null].includes(Object.getPrototypeOf(urls) as object);
-  if (!isPlain || !Object.entries(urls).every(([name, url]) => /^[A-Za-z0-9][\w-]{0,63}$/.test(name) && typeof url === 'string'))
+  if (
+    !isPlain ||
+    !Object.entries(urls).every(([name, url]) => /^[A-Za-z0-9][\w-]{0,63}$/.test(name) && typeof url === 'string')
+  ) {
     throw new InvalidOptionError(
       'regionStores must be an object of PostgreSQL URLs, by names of at most 64 letters, digits, "-" and "_"',
     );
+  }
 }

@@ -177,9 +177,10 @@ export class PartitionHolder {
   async leave(timeoutMs: number | null): Promise<number> {
     this.#isLeaving = true;
     const all = [...this.#tenancies.values()];
-    for (const { tenancy } of all)
+    for (const { tenancy } of all) {
       if (timeoutMs === null) tenancy.close();
       else tenancy.drain(timeoutMs);
+    }
     await Promise.all(all.map(({ done }) => done));
     return all.reduce((sum, { tenancy }) => sum + tenancy.unfinished, 0);
   }

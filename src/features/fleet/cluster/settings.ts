@@ -47,10 +47,12 @@ export function describeSettingsConflict(
   { partitions, leaseMs }: WantedSettings,
   hasNodes: boolean,
 ): string | null {
-  if (partitions !== undefined && partitions !== stored.partitions)
+  if (partitions !== undefined && partitions !== stored.partitions) {
     return `the fleet ${stored.name} was created with ${stored.partitions} partitions, not ${partitions}, and their number is fixed: leave out --partitions`;
-  if (leaseMs !== undefined && leaseMs !== stored.leaseMs && hasNodes)
+  }
+  if (leaseMs !== undefined && leaseMs !== stored.leaseMs && hasNodes) {
     return `the nodes of the fleet ${stored.name} have a lease of ${stored.leaseMs / 1000} s, not ${leaseMs / 1000} s: leave out --lease-seconds, or stop all nodes to change it`;
+  }
   return null;
 }
 

@@ -41,8 +41,9 @@ export class CursorActor implements Actor<ActorInput, string, number | null> {
     if (input.kind !== 'message') return;
     const { name, after, how } = input.envelope.data as CursorMove;
     const before = this.#cursors.get(name);
-    if (before === undefined && this.#cursors.size >= CURSORS_MAX)
+    if (before === undefined && this.#cursors.size >= CURSORS_MAX) {
       return out.answer({ refused: `the fleet already has ${CURSORS_MAX} subscriptions: reuse one of their names` });
+    }
     const cursor = how === 'set' ? after : Math.max(after, before ?? 0);
     this.#cursors.set(name, cursor);
     out.put('cursor', name, cursor);

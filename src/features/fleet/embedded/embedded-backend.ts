@@ -57,9 +57,11 @@ export async function embeddedBackend(context: BackendContext): Promise<FleetBac
   const directory = partitionDirectory(home, name, 0);
   setUpEncryption(definition, home, openOptions.security?.keySource);
   // Encrypt the data that was stored before encryption was turned on.
-  if (hasPlainText(directory))
-    for (const leftover of await (await import('./encrypt-stored.ts')).encryptStored(home, name))
+  if (hasPlainText(directory)) {
+    for (const leftover of await (await import('./encrypt-stored.ts')).encryptStored(home, name)) {
       process.emitWarning(`the fleet ${name} is encrypted, but ${leftover}`, 'SkeinWarning');
+    }
+  }
   const host = new FleetHost(name, definition.outputs, stopping);
   const memory = new FleetMemory(home, name, limitedMemoryOptions(definition, host.client));
   const shard = new FleetShard(home, definition, host.client, stopping.signal);
@@ -154,7 +156,7 @@ export async function embeddedBackend(context: BackendContext): Promise<FleetBac
       // In the background, delete the stored `ctx.learn` requests that will never be learned.
       void memory.pending.sweep({ host: flow.host, stopping: stopping.signal });
       await finishErasures(directory, holders, warn);
-      if (definition.retention !== undefined)
+      if (definition.retention !== undefined) {
         stopExpiring = (await import('../retention/keep-expiring.ts')).keepRecordsExpiring(definition, {
           partitions: async () => [
             {
@@ -165,6 +167,7 @@ export async function embeddedBackend(context: BackendContext): Promise<FleetBac
           warn,
           stopping: stopping.signal,
         });
+      }
       await shard.serveOffers();
       for (const timetable of definition.timetables) void runTimetable(flow, timetable, stopping.signal);
       await (await backlog).start();
@@ -213,12 +216,14 @@ function setUpEncryption(definition: FleetDefinition, home: string, keySource: s
   const warn = (text: string): void => process.emitWarning(`the fleet ${name} ${text}`, 'SkeinWarning');
   if (keySource === undefined) {
     const fields = encryptedFields(definition).join(', ');
-    if (loadDataKey(directory) === null && fields !== '')
+    if (loadDataKey(directory) === null && fields !== '') {
       warn(`stores ${fields} unencrypted: pass security.keySource, or set SKEIN_ENCRYPTION_KEY for skein up`);
+    }
     return;
   }
-  if (typeof keySource !== 'string' || !isKeySource(keySource) || keySource.startsWith('vault:'))
+  if (typeof keySource !== 'string' || !isKeySource(keySource) || keySource.startsWith('vault:')) {
     throw new InvalidOptionError(`fleet ${name}: open: the key source of an embedded fleet must be env:NAME or file:PATH`);
+  }
   const hasData = [directory, join(home, 'memory', memoryHost(name))].some((path) => existsSync(path));
   createStateDirectory(home);
   encryptDirectory(
@@ -239,8 +244,9 @@ function refuseClusterUse(name: string, home: string, openOptions: OpenFleetOpti
   const option = Object.keys(CLUSTER_RULES).find((key) => given[key] !== undefined);
   if (option !== undefined) throw new InvalidOptionError(`fleet ${name}: open: ${option} is for a cluster, and requires store`);
   const record = recordPath(home, name);
-  if ((statSync(record, { throwIfNoEntry: false })?.size ?? 0) > 0)
+  if ((statSync(record, { throwIfNoEntry: false })?.size ?? 0) > 0) {
     throw new InvalidOptionError(
       `${home} is the home of a cluster node of the fleet ${name}: pass --store, or delete ${dirname(record)} to run a separate fleet here`,
     );
+  }
 }

@@ -27,7 +27,7 @@ export async function encryptStored(home: string, fleet: string): Promise<string
   const path = join(directory, 'store.db');
   const key = loadDataKey(directory)!;
   const host = memoryHost(fleet);
-  if (existsSync(path))
+  if (existsSync(path)) {
     await withClosedStore(path, { path: witnessPath(home), name: `host/flow/${fleet}` }, async ({ store }) => {
       encryptColumns(path, key, STORE_COLUMNS);
       await sqliteErasable(path, store).scrub();
@@ -36,6 +36,7 @@ export async function encryptStored(home: string, fleet: string): Promise<string
       // Delete the message search index, which is rebuilt from the journal.
       for (const suffix of ['-wal', '-shm', '']) rmSync(join(directory, `search.db${suffix}`), { force: true });
     });
+  }
   encryptColumns(join(directory, 'backlog.db'), key, { backlog: ['body', 'error'] });
   await fileBacklog(home, fleet).erase([]);
   const memoryStore = join(home, 'hosts', hostId(MEMORY_REALM, host), 'store.db');

@@ -82,7 +82,6 @@ export function a2a<T = unknown>(url: string | URL, options: A2aOptions<T> = {})
     let content: Content | null = null;
     // Each round sends the prompt as a new task. A further round is needed only if an earlier attempt cancelled the stored task,
     // or the server has forgotten it.
-    // oxlint-disable-next-line no-await-in-loop -- each round depends on the previous one
     for (let round = 0; content === null; round++) content = await remote.ask(prompt, round);
     return applyAnswer(label, interpretAnswer(label, content, ctx), ctx);
   });
@@ -174,9 +173,9 @@ class RemoteAgent {
       (task?.status?.state === TaskState.TASK_STATE_AUTH_REQUIRED && Array.isArray(task.metadata?.['approvals']));
     let task = newTask ?? (await this.#read(id));
     if (newTask === null && (task === null || task.status?.state === TaskState.TASK_STATE_CANCELED)) return null;
-    for (let ms: number = POLL_MS.first; isRunning(task); ms = Math.min(POLL_MS.max, ms * 1.5))
-      // oxlint-disable-next-line no-await-in-loop -- polling
+    for (let ms: number = POLL_MS.first; isRunning(task); ms = Math.min(POLL_MS.max, ms * 1.5)) {
       task = await sleep(ms, undefined, { signal }).then(() => this.#read(id));
+    }
     if (task === null) throw new Error(`${this.#label} no longer knows its task ${id}`);
     const statusParts = task.status?.message?.parts ?? [];
     if (task.status?.state === TaskState.TASK_STATE_COMPLETED) {

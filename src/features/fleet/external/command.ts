@@ -49,8 +49,9 @@ export function command(argv: readonly string[], options: CommandOptions = {}): 
     const { code, text, isMisconfigured } = await program.exited;
     ctx.signal.removeEventListener('abort', stop);
     ctx.signal.throwIfAborted();
-    if (bytes > PAYLOAD_BYTES_MAX)
+    if (bytes > PAYLOAD_BYTES_MAX) {
       throw new NonRetryableError(`${label} wrote more than ${PAYLOAD_BYTES_MAX} bytes to its standard output`);
+    }
     if (code === EX_DATAERR || isMisconfigured) throw new NonRetryableError(`${label} ${text}`);
     if (code !== 0) throw new Error(`${label} ${text}`);
     return expectsAnswer(ctx) ? applyAnswer(label, parseAnswer(label, Buffer.concat(chunks)), ctx) : undefined;

@@ -37,8 +37,9 @@ export const ENDPOINT_RULES: OptionRules<EndpointOptions> = {
 
 /** Describes the first invalid header, or returns null. It never quotes a value, which may be a credential. */
 function findInvalidHeader(headers: unknown, name: string): string | null {
-  if (is.object(headers, name) !== null || Symbol.iterator in (headers as object))
+  if (is.object(headers, name) !== null || Symbol.iterator in (headers as object)) {
     return `"${name}" must be a plain object of strings`;
+  }
   const isValid = ([key, value]: [string, unknown]): boolean =>
     /^[\w!#$%&'*+.^`|~-]+$/.test(key) && typeof value === 'string' && /^[\t -~\u0080-\u00ff]*$/.test(value);
   const invalid = Object.entries(headers as object).find((entry) => !isValid(entry));
@@ -55,8 +56,9 @@ export function parseEndpointUrl(owner: string, url: string | URL): URL {
     url,
     is.rule('an http or https URL', () => /^https?:$/.test(parsed?.protocol ?? '')),
   );
-  if (parsed!.username !== '' || parsed!.password !== '')
+  if (parsed!.username !== '' || parsed!.password !== '') {
     throw new InvalidOptionError(`${owner}: the URL must not contain credentials; pass an authorization header in "headers"`);
+  }
   return parsed!;
 }
 
@@ -100,8 +102,9 @@ export async function request(
     let bytes = 0;
     for await (const chunk of (response.body ?? []) as AsyncIterable<Uint8Array>) {
       bytes += chunk.length;
-      if (bytes > PAYLOAD_BYTES_MAX)
+      if (bytes > PAYLOAD_BYTES_MAX) {
         throw new NonRetryableError(`${describeUrl(url)} answered with more than ${PAYLOAD_BYTES_MAX} bytes`);
+      }
       chunks.push(chunk);
       onChunk?.(chunk, response);
     }

@@ -98,7 +98,6 @@ export class WorkerAttempt {
       let pause: Promise<void> | undefined;
       if (line === undefined) pause = new Promise((resolve) => (this.#wake = resolve));
       else this.#guard(() => this.#apply(line) || (pause = this.#accept(line)));
-      // oxlint-disable-next-line no-await-in-loop -- lines take effect in order
       if (pause !== undefined) await pause;
     }
     if ('error' in this.#outcome) throw this.#outcome.error;
@@ -140,9 +139,9 @@ export class WorkerAttempt {
     const { type, request } = line;
     if (type === 'done') this.#finish({ result: checkResult(this.#label, this.#readResult(line), ctx) });
     // A worker that rethrows the error of a request fails with that same error, as an in-process handler would.
-    else if (type === 'error')
+    else if (type === 'error') {
       this.fail(this.#errors.has(request) ? this.#errors.get(request) : reportedError(this.#label, line));
-    else if (type === 'emit') emitOutput(this.#label, line['contract'], line['data'], ctx);
+    } else if (type === 'emit') emitOutput(this.#label, line['contract'], line['data'], ctx);
     else if (type === 'state') ctx.setState(line['value'] ?? null);
     else if (type === 'spend') this.#spend(line);
     else if (type === 'learn') ctx.learn(line['memory'] as string);
@@ -159,8 +158,9 @@ export class WorkerAttempt {
   /** A signed result comes as JSON text, because the signature covers exact bytes. */
   #readResult({ result, json, signed }: Line): unknown {
     if (signed == null) return result;
-    if (typeof json !== 'string' || !json.isWellFormed())
+    if (typeof json !== 'string' || !json.isWellFormed()) {
       throw new NonRetryableError(`${this.#label} sent "signed" without the result's JSON text in "json"`);
+    }
     const value = parseAnswer(this.#label, Buffer.from(json));
     this.#signed = { presented: signed, json, value: value ?? null };
     return value;
@@ -183,16 +183,19 @@ export class WorkerAttempt {
    */
   #accept(line: Line): Promise<void> | undefined {
     const { request } = line;
-    if (!this.#requests.has(line.type))
+    if (!this.#requests.has(line.type)) {
       throw new NonRetryableError(`${this.#label} sent a line of the unknown type ${describeValue(line.type)}`);
-    if (!Number.isSafeInteger(request) || this.#unanswered.has(request))
+    }
+    if (!Number.isSafeInteger(request) || this.#unanswered.has(request)) {
       throw new NonRetryableError(`${this.#label} sent "${line.type}" without an unused integer in "request"`);
-    if (this.#unanswered.add(request).size > REQUESTS_MAX)
+    }
+    if (this.#unanswered.add(request).size > REQUESTS_MAX) {
       throw new NonRetryableError(`${this.#label} has more than ${REQUESTS_MAX} unanswered requests for one message`);
+    }
     this.#preventSuspension();
     if (line['sequential'] === true && this.#isConcurrent) this.#unflushed.push(line);
     else if (line['sequential'] === true) this.#startRequest(line);
-    else
+    else {
       return new Promise((resolve) => {
         // The engine matches only the first operation in a turn of the event loop by name, so each request of a concurrent worker
         // gets its own turn.
@@ -201,6 +204,7 @@ export class WorkerAttempt {
           resolve();
         });
       });
+    }
     return undefined;
   }
 
@@ -227,8 +231,9 @@ export class WorkerAttempt {
    * soon as one branch of the worker waits, even though another branch's next request is still in transit.
    */
   #preventSuspension(): void {
-    if (this.#isConcurrent && this.#allowSuspension === null && this.#outcome === null)
+    if (this.#isConcurrent && this.#allowSuspension === null && this.#outcome === null) {
       void this.#ctx.busy(new Promise<void>((resolve) => (this.#allowSuspension = resolve)));
+    }
   }
 
   /**

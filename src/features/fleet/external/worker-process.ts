@@ -103,10 +103,11 @@ export class WorkerProcess {
 
   #route(text: string): void {
     const line = parseLine(text);
-    if (line === null || !(Number(line.id) >= 1 && Number(line.id) <= this.#lastAttemptId))
+    if (line === null || !(Number(line.id) >= 1 && Number(line.id) <= this.#lastAttemptId)) {
       return this.#kill(
         `its standard output must be JSON lines with a "type" and the "id" of a message, but it wrote: ${excerpt(text)}`,
       );
+    }
     const { type, id } = line;
     const attempt = this.#attempts.get(id) ?? this.#cancelled.get(id)?.attempt ?? this.#lingering.get(id);
     if (type === 'done' || type === 'error') {
@@ -127,8 +128,9 @@ export class WorkerProcess {
 
   #exited({ text, isMisconfigured }: Exit): void {
     const message = `${this.#label} ${this.#violation === null ? text : `was stopped because ${this.#violation}`}`;
-    for (const attempt of this.#attempts.values())
+    for (const attempt of this.#attempts.values()) {
       attempt.fail(isMisconfigured ? new NonRetryableError(message) : new WorkerCrash(message));
+    }
     this.#attempts.clear();
     for (const { timer } of this.#cancelled.values()) clearTimeout(timer);
     this.#cancelled.clear();

@@ -69,8 +69,9 @@ export class WorkerSteps {
   end({ request, run }: Line): StepRun {
     const number = run ?? [...this.#runs].find(([, one]) => one.request === request)?.[0];
     const found = this.#runs.get(number);
-    if (found === undefined || found.request !== request)
+    if (found === undefined || found.request !== request) {
       throw new NonRetryableError(`${this.#label} ended request ${describeValue(request)}, which is no running step`);
+    }
     this.#runs.delete(number);
     return found;
   }

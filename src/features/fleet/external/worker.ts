@@ -55,8 +55,9 @@ export function worker(argv: readonly string[], options: WorkerOptions = {}): Ex
     try {
       return await processFor(pool, ctx, () => new WorkerProcess(spec, ctx)).handle(data, ctx);
     } catch (error) {
-      if (error instanceof WorkerCrash && pool.suspects.add(ctx.message.id).size > SUSPECTS_MAX)
+      if (error instanceof WorkerCrash && pool.suspects.add(ctx.message.id).size > SUSPECTS_MAX) {
         pool.suspects.delete(pool.suspects.values().next().value!);
+      }
       throw error;
     }
   });

@@ -81,8 +81,9 @@ export async function readConversation(
   }
   const calls = unlinkedLoop(events, call);
   const exchanges = await Promise.all(calls.map(async (one) => [...(await recorded(one)), await answer(one)]));
-  if (earlier !== undefined && call.input !== undefined && call.model!.earlier > 0)
+  if (earlier !== undefined && call.input !== undefined && call.model!.earlier > 0) {
     notes.add('Version 0.3.0 recorded this call without a link to its history, so this may not be its exact prompt.');
+  }
   return { ...head, earlier: calls[0]!.model!.earlier, messages: exchanges.flat(), notes: [...notes] };
 }
 

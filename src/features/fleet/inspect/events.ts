@@ -107,13 +107,14 @@ export class Timeline {
   constructor(facts: Facts) {
     this.#facts = facts;
     const all = [...facts.reports.values(), ...facts.steps.values(), ...facts.messages.values(), ...facts.entries.values()];
-    for (const fact of all.toSorted(compareFacts))
+    for (const fact of all.toSorted(compareFacts)) {
       if ('step' in fact) this.#addStep(fact);
       else if ('report' in fact) this.#addReport(fact);
       else if ('message' in fact) this.#addMessage(fact);
       else if (fact.kind === 'activity.intent' || fact.kind === 'activity.outcome') this.#addAttempt(fact);
       else if ('letter' in fact.body) this.#addLetter(fact);
       else if (fact.kind === 'decision' && facts.ids.has(String(fact.body['message']))) this.#addDecision(fact);
+    }
     this.events = this.#events.toSorted((a, b) => a.at - b.at);
     this.#nestMessages();
   }
@@ -140,8 +141,9 @@ export class Timeline {
    */
   #nestMessages(): void {
     const calls = new Map<string, string>();
-    for (const { kind, agent, message, position, id } of this.events.toReversed())
+    for (const { kind, agent, message, position, id } of this.events.toReversed()) {
       if (kind === 'call') calls.set(`${agent}/${message} ${position}`, id);
+    }
     for (const event of this.events) {
       const { causation } = this.#facts.messages.get(event.id)?.message ?? {};
       if (causation == null || causation === event.id) continue;
@@ -179,11 +181,12 @@ export class Timeline {
       const displayName = attempt?.name.split(',')[0] === name ? `${name}, continued` : name;
       progress.attempt = this.#addEntry(fact, { kind: 'attempt', name: displayName, ...splitItemKey(item), status: 'running' });
       if (displayName !== name && attempt!.status !== 'failed') progress.attempt.continues = attempt!.continues ?? attempt!.id;
-      else
+      else {
         progress.attempt.queuedMs = Math.max(
           0,
           fact.at - (progress.readyAt ?? this.#facts.messages.get(item.slice(-32))?.at ?? fact.at),
         );
+      }
       progress.since = fact.at;
     } else if (attempt !== undefined) {
       progress.readyAt = fact.at;
@@ -230,8 +233,9 @@ export class Timeline {
       ...(outputTokens !== undefined && { outputTokens: (before.outputTokens ?? 0) + outputTokens }),
     });
     this.cost = addSpend(this.cost);
-    for (const event of [progress.attempt, progress.running.get(position ?? -1)])
+    for (const event of [progress.attempt, progress.running.get(position ?? -1)]) {
       if (event !== undefined) event.cost = addSpend(event.cost);
+    }
     if (position !== undefined) progress.costs.set(position, addSpend(progress.costs.get(position)));
   }
 
@@ -270,8 +274,9 @@ export class Timeline {
     Object.assign(event, until !== undefined && { until }, cost && { cost });
     progress.running.delete(step.at);
     progress.costs.delete(step.at);
-    if (step.is === 'paused' && step.error === undefined)
+    if (step.is === 'paused' && step.error === undefined) {
       return void Object.assign(event, { at, status: 'paused', detail: 'it waits for room in its budget' });
+    }
     if (step.is === 'begun') return void progress.waits.set(step.at, event);
     const { error } = step;
     const value = step.is === 'ended' ? step.value : undefined;
@@ -329,13 +334,15 @@ export class Timeline {
       });
     }
     if ('said' in body && attempt !== undefined) Object.assign(attempt, { usage, entry: fact.index });
-    if ('said' in body && attempt !== undefined && text('instance') !== '')
+    if ('said' in body && attempt !== undefined && text('instance') !== '') {
       attempt.detail = `on the instance ${text('instance')}`;
+    }
     // A handler that returned normally still fails if it emitted an invalid message.
-    if (('failed' in body || 'gave_up' in body) && attempt?.status === 'completed')
+    if (('failed' in body || 'gave_up' in body) && attempt?.status === 'completed') {
       Object.assign(attempt, { status: 'failed', detail: text('detail') });
+    }
     const isDeadLetter = 'gave_up' in body && !('handed_back' in body);
-    if (isDeadLetter)
+    if (isDeadLetter) {
       this.#addEntry(fact, {
         kind: 'dead-letter',
         name: text('took'),
@@ -344,15 +351,18 @@ export class Timeline {
         detail: text('detail'),
         usage,
       });
+    }
     if (isDeadLetter && 'error' in body) this.#events.at(-1)!.error = body['error'] as ErrorInfo;
     if (isDeadLetter) this.#gaveUp.add(commitScopedKey(fact, text('took')));
     const input = 'sent_by' in body ? this.#events.find(({ id }) => id === commonFields.message) : undefined;
     if (input !== undefined) Object.assign(input, { detail: `${input.detail}, by ${text('sent_by')}`, entry: fact.index });
     if ('cancelled' in body) this.#addEntry(fact, { kind: 'cancel', name: '', ...commonFields, status: 'cancelled', detail: by });
-    if ('discarded' in body)
+    if ('discarded' in body) {
       this.#addEntry(fact, { kind: 'signal', name: '', ...commonFields, status: 'discarded', detail: text('discarded') });
-    if ('unawaited' in body)
+    }
+    if ('unawaited' in body) {
       this.#addEntry(fact, { kind: 'step', name: '', ...commonFields, status: 'unawaited', detail: text('unawaited') });
+    }
     if ('signal' in body) {
       const sent = this.#facts.envelopes.get(fact.causation ?? '')?.data as { readonly data: Json } | undefined;
       const value = sent === undefined ? null : { stored: sent.data, blobs: fact.partition.blobs };
@@ -360,11 +370,12 @@ export class Timeline {
     }
     if (!('approval_id' in body)) return;
     const approval = { kind: 'approval', name: text('approval_id'), ...commonFields } as const;
-    if ('requested' in body)
+    if ('requested' in body) {
       return void this.#approvals.set(
         approval.name,
         this.#addEntry(fact, { ...approval, status: 'waiting', detail: text('requested') }),
       );
+    }
     const request = this.#approvals.get(approval.name);
     if (request !== undefined) Object.assign(request, { status: 'decided', durationMs: fact.at - request.at });
     const detail = [by, text('comment')].filter(Boolean).join(': ');
@@ -383,8 +394,9 @@ export class Timeline {
     } as const;
     if (done !== undefined) this.#addEntry(fact, { ...commonFields, name: letter!, status: done, detail: `by ${by}` });
     // If an agent failed on the message for good, `#addDecision` has already added the dead letter's event.
-    else if (!this.#gaveUp.has(commitScopedKey(fact, type ?? '')))
+    else if (!this.#gaveUp.has(commitScopedKey(fact, type ?? ''))) {
       this.#addEntry(fact, { ...commonFields, name: type ?? letter!, status: 'failed', detail: detail ?? '' });
+    }
   }
 }
 
@@ -407,8 +419,9 @@ function describeOutcome(outcome: ActivityOutcome): {
   readonly result?: Json | undefined;
 } {
   // A refusal with `ask` means that the policy gate holds the run for approval.
-  if (outcome.status === 'refused')
+  if (outcome.status === 'refused') {
     return outcome.ask === undefined ? { status: 'refused', detail: outcome.refusal.detail } : { status: 'held' };
+  }
   if (outcome.status !== 'done') return outcome;
   const value = outcome.value as RunOutcome;
   // A run that completed has `said` (the messages that it emitted), and a suspended run has `waiting`.

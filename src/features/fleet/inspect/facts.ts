@@ -140,8 +140,9 @@ export class Facts {
     if (!isId(subject)) return;
     // A message that is still queued is in no ledger yet, so look for it among the stored items too.
     const query = { room: flow.FLOW_ACTOR, table: flow.ITEM_TABLE, keys: agents.map((agent) => `${agent}/${subject}`) };
-    for (const { value } of (await Promise.all(this.#partitions.map((partition) => partition.records(query)))).flat())
+    for (const { value } of (await Promise.all(this.#partitions.map((partition) => partition.records(query)))).flat()) {
       this.correlations.add(recordValue(flow.ITEM_TABLE, value).correlation ?? subject);
+    }
     this.correlations.add(subject);
     this.ids.add(subject);
   }
@@ -150,8 +151,9 @@ export class Facts {
     const search = async (partition: PartitionReader, cursor: string | null): Promise<void> => {
       const page = await fromHistory<MentionsPage>((done) => partition.history.mentions(keys, cursor, done));
       onPage(partition, page);
-      if (this.entries.size + this.steps.size + this.messages.size > FACTS_MAX || this.#chars > CHARS_MAX)
+      if (this.entries.size + this.steps.size + this.messages.size > FACTS_MAX || this.#chars > CHARS_MAX) {
         this.isComplete = false;
+      }
       if (page.cursor !== null && this.isComplete) return search(partition, page.cursor);
     };
     await Promise.all(this.#partitions.map((partition) => search(partition, null)));
@@ -165,8 +167,9 @@ export class Facts {
       const { input, incarnation, commit, at } = journalInput;
       const place = { partition, incarnation, commit, at };
       if (input.kind === 'activity') this.#storeCounted(this.outcomes, commitScopedKey(place, input.key), input.outcome);
-      if (input.kind === 'message' && [this.correlations, this.#extraKeys].some((set) => set.has(input.envelope.correlation)))
+      if (input.kind === 'message' && [this.correlations, this.#extraKeys].some((set) => set.has(input.envelope.correlation))) {
         this.#storeCounted(this.envelopes, input.envelope.id, input.envelope);
+      }
       // True only for the first input of each commit.
       if (commits.size < commits.add(commitScopedKey(place, '')).size) this.#addWrites(place, journalInput);
       this.#addReports(place, journalInput);
@@ -182,11 +185,12 @@ export class Facts {
   #addReports(place: CommitPosition, { input, place: number }: PlacedInput): void {
     for (const [index, report] of (handlerRequests(input) as unknown as readonly flow.Report[]).entries()) {
       if (!this.ids.has(report.key.slice(-32))) continue;
-      if (report.do === 'store' || report.do === 'pause' || report.do === 'wait')
+      if (report.do === 'store' || report.do === 'pause' || report.do === 'wait') {
         this.timings.set(
           commitScopedKey(place, `${report.key} ${report.at}`),
           report.do === 'wait' ? { date: report.date } : { tookMs: report.tookMs },
         );
+      }
       if (report.do !== 'note' && report.do !== 'spend' && report.do !== 'checkpoint') continue;
       const id = commitScopedKey(place, `${input.kind === 'message' ? input.envelope.id : number}.${index}`);
       if (!this.reports.has(id)) this.#chars += JSON.stringify(report).length;
@@ -198,8 +202,9 @@ export class Facts {
     const orderingKey = flow.orderingKeyOfLane(lane);
     if (caller !== undefined) this.callers.set(id, caller);
     // An item with `remote` only stands in for the real item, which is in another partition.
-    if (remote === undefined)
+    if (remote === undefined) {
       this.published.set(id, { ...this.published.get(id), ...(orderingKey && { orderingKey }), ...(view && { view }) });
+    }
   }
 
   /** Stores a value, and counts its size towards `CHARS_MAX`. */
@@ -237,12 +242,13 @@ export class Facts {
         });
         this.#chars += value.length;
       } else if (table === flow.PAYLOAD_TABLE) this.#addMessage(place, read() as Json, key.slice(0, -33));
-      else if (table === flow.ITEM_TABLE && this.ids.has(key.slice(-32)))
+      else if (table === flow.ITEM_TABLE && this.ids.has(key.slice(-32))) {
         this.#addItem(key.slice(-32), read() as flow.ItemRecord);
+      }
       // A key of three segments is `<message id>/<agent>/status`.
-      else if (table === flow.VIEW_TABLE && key.split('/').length === 3 && this.ids.has(key.slice(0, 32)))
+      else if (table === flow.VIEW_TABLE && key.split('/').length === 3 && this.ids.has(key.slice(0, 32))) {
         this.published.set(key.slice(0, 32), { ...this.published.get(key.slice(0, 32)), status: read() as string });
-      else if (table === flow.OUTPUT_TABLE || table === flow.OUTBOUND_TABLE) {
+      } else if (table === flow.OUTPUT_TABLE || table === flow.OUTBOUND_TABLE) {
         const { message, agent } = read() as { readonly message?: Json; readonly agent?: string };
         if (message !== undefined) this.#addMessage(place, message, agent);
       }

@@ -28,12 +28,13 @@ export async function readMessageData(
   const found = new Map<string, ListedData>();
   const keys = [...new Set(messages.map(({ correlation }) => correlation))];
   const add = (partition: PartitionReader, { inputs }: MentionsPage): void => {
-    for (const input of new Map(inputs.map((one) => [`${one.incarnation} ${one.commit}`, one])).values())
+    for (const input of new Map(inputs.map((one) => [`${one.incarnation} ${one.commit}`, one])).values()) {
       for (const { room, table, key, value } of missing.size === 0 ? [] : commitWrites(input)) {
         if (room !== FLOW_ACTOR || table !== PAYLOAD_TABLE || value === null || !missing.delete(key.slice(-32))) continue;
         const { data } = decodeMessageRecord(JSON.parse(partition.decrypt(value)) as Json);
         found.set(key.slice(-32), inlineData(data, encrypted));
       }
+    }
   };
   const read = async (partition: PartitionReader, cursor: string | null, pagesLeft: number): Promise<void> => {
     if (missing.size === 0 || pagesLeft === 0) return;

@@ -35,13 +35,16 @@ export async function joinPrompt(
   const add = (found: readonly TimelineEvent[]): void => {
     // Of the attempts with the same prompt, prefer the one that answered.
     const calls = found.filter((one) => one.model?.link !== undefined && one.input !== undefined);
-    for (const one of calls.toReversed().toSorted((a, b) => Number(b.status === 'completed') - Number(a.status === 'completed')))
+    for (const one of calls
+      .toReversed()
+      .toSorted((a, b) => Number(b.status === 'completed') - Number(a.status === 'completed'))) {
       if (!byHash.has(linkOf(one).after)) byHash.set(linkOf(one).after, one);
+    }
   };
   const findParent = async ({ from, before }: Link): Promise<TimelineEvent | undefined> => {
     if (from === 0) return undefined;
     while (!byHash.has(before)) {
-      const next = await more?.next(); // oxlint-disable-line no-await-in-loop -- only as far back as needed
+      const next = await more?.next();
       if (next === undefined || next.done === true) break;
       add(next.value);
     }
@@ -55,7 +58,6 @@ export async function joinPrompt(
   let earlier = 0;
   for (let one: TimelineEvent | undefined = call; one !== undefined;) {
     const link: Link = linkOf(one);
-    // oxlint-disable-next-line no-await-in-loop -- each call leads to the one before it
     const [recorded, parent]: [readonly ModelMessage[], TimelineEvent | undefined] = await Promise.all([
       load(one),
       findParent(link),
@@ -64,7 +66,7 @@ export async function joinPrompt(
     const own: PromptMessage[] = [...history];
     const hash = history[0]?.answerHash;
     if (hash !== undefined) {
-      const parts = parent?.status === 'completed' ? await loadAnswer(parent) : null; // oxlint-disable-line no-await-in-loop -- as above
+      const parts = parent?.status === 'completed' ? await loadAnswer(parent) : null;
       own[0] = { role: 'assistant', parts: parts !== null && answerHash(parts) === hash ? parts : [ANSWER_NOT_FOUND] };
     }
     if (own[0]?.role === 'assistant' && parent?.status === 'completed' && parent.cost) own[0] = { ...own[0], cost: parent.cost };
@@ -100,7 +102,7 @@ async function findContext(
 ): Promise<readonly ModelMessage[] | null> {
   if (hash === undefined) return [];
   for (const one of events.filter(({ model }) => model?.link?.context === hash)) {
-    const context = (await load(one)).filter(({ at }) => at !== undefined); // oxlint-disable-line no-await-in-loop -- the first that has it
+    const context = (await load(one)).filter(({ at }) => at !== undefined);
     if (context.length > 0) return context;
   }
   return null;

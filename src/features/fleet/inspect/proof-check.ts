@@ -83,8 +83,9 @@ export function checkMessageProof(text: string, trusted: string | null): ProofVe
       facts.length + reported.length + contradictions.length > 0,
       untrustedReports > 0 ? 'no known key signed its reports' : 'it proves nothing',
     );
-    for (const [name, content] of Object.entries(proof.blobs))
+    for (const [name, content] of Object.entries(proof.blobs)) {
       requireValid(hash('sha256', Buffer.from(content, 'base64')) === name, `the blob ${name} was changed`);
+    }
     return {
       sound: true,
       signedBy: [...signers],
@@ -196,8 +197,9 @@ function verifyCommitParts(
     // A part is a `write` (actor, table and key) with its `value`, an `input`, or one `element` of an input's list.
     const { write, value = null, input, element } = JSON.parse(part[1]) as Partial<Record<string, Json>> & { write?: string[] };
     if (write === undefined) return [{ time, kind: 'input', key: null, value: input ?? element ?? null }];
-    for (const { sha256: name } of recordBlobRefs(JSON.stringify(value)))
+    for (const { sha256: name } of recordBlobRefs(JSON.stringify(value))) {
       requireValid(name in blobs, `the blob ${name} is missing`);
+    }
     return [{ time, kind: write[1]!, key: write[2]!, value }];
   });
 }

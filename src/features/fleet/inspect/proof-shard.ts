@@ -37,8 +37,9 @@ export async function proveShard(
     for (const row of journalRows(database)) {
       if (row.sequence === 0 || !partContents(row).some(isShown)) continue;
       bytes += row.writes.length;
-      if (rows.length === COMMITS_MAX || bytes > BYTES_MAX)
+      if (rows.length === COMMITS_MAX || bytes > BYTES_MAX) {
         return void proof.missing.push('the later messages do not fit in one proof: pass --since and --until');
+      }
       rows.push(row);
     }
   });

@@ -34,11 +34,13 @@ export function memberSignatures(report: SectorReport, revocations: MessageProof
     const { fleet, id, contract, salt } = statement;
     // An external agent signs the id of its message.
     const isSameOperation = id === report.id || id === operationCaller(report.id)?.message;
-    if (fleet !== report.fleet || contract !== report.type || !isSameOperation)
+    if (fleet !== report.fleet || contract !== report.type || !isSameOperation) {
       throw new SignatureError('it is about another operation');
+    }
     const revokedAt = revocations?.find(({ key }) => key === signed.key)?.at;
-    if (revokedAt !== undefined && Number.isNaN(new Date(revokedAt).getTime()))
+    if (revokedAt !== undefined && Number.isNaN(new Date(revokedAt).getTime())) {
       throw new SignatureError('its revocation has no time');
+    }
     const signer = { key: signed.key, ...(revokedAt !== undefined && { claimedRevokedAt: revokedAt }) };
     if (statement.type === 'commits') for (const [member] of statement.commits) add(member, signer);
     else for (const [call, member, sha256] of statement.answers) add(member, { ...signer, answer: { call, salt, sha256 } });

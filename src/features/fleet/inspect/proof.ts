@@ -6,7 +6,6 @@
  * can therefore reveal the parts about this message, and give only the hashes of the others. The hashes are salted, so that a
  * hidden part cannot be guessed from its hash.
  */
-/* oxlint-disable no-await-in-loop -- one read at a time */
 import { setTimeout as sleep } from 'node:timers/promises';
 import { errorMessage, SkeinError } from '../../../core/kernel/index.ts';
 import type { MentionsPage } from '../../../core/ports/history.ts';
@@ -74,8 +73,9 @@ export async function proveMessage(
   const isMessage = proof.commits.length + proof.entries.length > 0;
   const hasReports = await addReports(proof, source, new Set([reportKey(subject), ...ids]));
   if (!isMessage && !hasReports) return null;
-  if (isMessage && facts.messages.size + facts.envelopes.size === 0)
+  if (isMessage && facts.messages.size + facts.envelopes.size === 0) {
     proof.missing.push('its inputs and results were erased or pruned');
+  }
   const revocations = await findRevocations(proof.reports, source);
   return {
     ...proof,
@@ -94,12 +94,13 @@ async function findRevocations(
     reports.flatMap(({ text }) => ((JSON.parse(text) as SectorReport).statements ?? []).map(({ key }) => key)),
   );
   const revoked = new Map<string, number>();
-  for (const partition of partitions)
+  for (const partition of partitions) {
     for (const { body } of (await readAllMentions(partition, Array.from(keys, reportKey))).entries) {
       const text = body === null ? '{}' : Buffer.from(body).toString();
       const { event, public_key: key, at } = JSON.parse(text) as { event?: string; public_key: string; at: number };
       if (event === 'revoked' && keys.has(key)) revoked.set(key, at);
     }
+  }
   return Array.from(revoked, ([key, at]) => ({ key, at }));
 }
 
@@ -117,9 +118,11 @@ async function addPartition(
   const isShown = (content: JournalPartContent): boolean =>
     !isDeletion(content) && !mayHoldState(content) && idsOfContent(content).some((id) => ids.has(id));
   await addCommits(proof, partition, [...rows.values()], isShown);
-  for (const { index, body, partition: holder } of [...facts.entries.values()].toSorted((a, b) => a.index - b.index))
-    if (holder === partition && idsOfEntry(body).some((id) => ids.has(id)))
+  for (const { index, body, partition: holder } of [...facts.entries.values()].toSorted((a, b) => a.index - b.index)) {
+    if (holder === partition && idsOfEntry(body).some((id) => ids.has(id))) {
       proof.entries.push(await signedProof(partition, index));
+    }
+  }
 }
 
 /**
@@ -128,7 +131,7 @@ async function addPartition(
  */
 async function addReports(proof: MessageProof, { partitions }: FleetSource, keys: ReadonlySet<string>): Promise<boolean> {
   let isFound = false;
-  for (const partition of partitions)
+  for (const partition of partitions) {
     for (const { body } of (await readAllMentions(partition, [...keys])).entries) {
       const entry = JSON.parse(body === null ? '{}' : Buffer.from(body).toString()) as Record<string, string>;
       const { sector_report: key, caller, node, digest, bytes } = entry;
@@ -140,10 +143,11 @@ async function addReports(proof: MessageProof, { partitions }: FleetSource, keys
       const read = await partitions
         .reduce((last, { blobs }) => last.catch(() => blobs.get(blob)), partition.blobs.get(blob))
         .catch(errorMessage);
-      if (typeof read === 'string')
+      if (typeof read === 'string') {
         proof.missing.push(`a report of sector/${node ?? 'local'} was erased or is unreadable: ${read}`);
-      else proof.reports.push(JSON.parse(read.toString()) as SignedReport);
+      } else proof.reports.push(JSON.parse(read.toString()) as SignedReport);
     }
+  }
   for (const { key } of proof.reports) proof.keys.push(key);
   return isFound;
 }
@@ -170,9 +174,11 @@ export async function addCommits(
     if (shown.size === 0) continue;
     const entry = await signedProof(partition, index);
     proof.commits.push({ entry, parts: parts.map((part) => (shown.has(part) ? [part.salt, part.text] : part.leaf)) });
-    for (const { content } of shown)
-      for (const blob of 'write' in content! ? recordBlobRefs(content.write.value!) : [])
+    for (const { content } of shown) {
+      for (const blob of 'write' in content! ? recordBlobRefs(content.write.value!) : []) {
         proof.blobs[blob.sha256] ??= (await partition.blobs.get(blob)).toString('base64');
+      }
+    }
   }
   if (rows.length > 0) proof.keys.push(...(await partition.keys()));
 }
@@ -193,8 +199,9 @@ function mayHoldState(content: JournalPartContent): boolean {
 /** Returns all journal inputs and ledger entries of a partition that mention one of the keys. */
 async function readAllMentions({ history }: PartitionReader, keys: readonly string[]): Promise<Omit<MentionsPage, 'cursor'>> {
   const pages: MentionsPage[] = [];
-  while (keys.length > 0 && pages.at(-1)?.cursor !== null)
+  while (keys.length > 0 && pages.at(-1)?.cursor !== null) {
     pages.push(await fromHistory((done) => history.mentions(keys, pages.at(-1)?.cursor ?? null, done)));
+  }
   return { inputs: pages.flatMap(({ inputs }) => inputs), entries: pages.flatMap(({ entries }) => entries) };
 }
 

@@ -33,9 +33,8 @@ export async function readQuestions(
 ): Promise<OpenQuestion[]> {
   const members = outline.agents.filter(({ name, person }) => person !== undefined && name === (only?.member ?? name));
   const questions: OpenQuestion[] = [];
-  for (const { name: member, person } of members)
-    for (const partition of source.partitions)
-      // oxlint-disable-next-line no-await-in-loop -- one read at a time
+  for (const { name: member, person } of members) {
+    for (const partition of source.partitions) {
       for await (const { message, until } of waitingMessages(partition, `${member}/${only === undefined ? '' : `${only.id}/`}`)) {
         const { id, type, user, correlation, time: askedAt } = message;
         const form = JSON.parse(outline.forms?.[type] ?? '{}') as Pick<OpenQuestion, 'title' | 'schema'>;
@@ -43,6 +42,8 @@ export async function readQuestions(
         const data = isLeftOut ? {} : { data: await loadPayload(partition.blobs, message.data, `the question ${id}`) };
         questions.push({ member, id, type, ...person!, ...form, ...data, ...(user && { user }), correlation, askedAt, until });
       }
+    }
+  }
   return questions;
 }
 
@@ -59,8 +60,8 @@ async function* waitingMessages(
   );
   for (const open = [...deadlines.keys()]; open.length > 0;) {
     const keys = open.splice(0, KEYS_PER_READ);
-    // oxlint-disable-next-line no-await-in-loop -- page by page
-    for (const { key, value } of await partition.records({ room: flow.FLOW_ACTOR, table: flow.PAYLOAD_TABLE, keys }))
+    for (const { key, value } of await partition.records({ room: flow.FLOW_ACTOR, table: flow.PAYLOAD_TABLE, keys })) {
       yield { message: flow.decodeMessageRecord(value), until: deadlines.get(key) ?? null };
+    }
   }
 }

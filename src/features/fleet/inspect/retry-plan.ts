@@ -50,8 +50,9 @@ async function readRetryPlan(store: RecordReader, letter: DeadLetter, from: stri
       summary: 'It starts again with new idempotency keys: no steps were kept, so any that finished will repeat.',
     };
   }
-  if (from !== undefined && resume.isCompensating === true)
+  if (from !== undefined && resume.isCompensating === true) {
     return `${key} was cancelled, so a retry only finishes its compensations`;
+  }
   const log = new StepLog();
   for (const entry of await readSteps(store, `${basename(letter.audience)}/${resume.message}`)) log.add(entry);
   const finished = log.finished();

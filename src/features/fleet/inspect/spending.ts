@@ -40,8 +40,9 @@ export async function readFleetSpending(
       }
       const own: flow.SpendingRecord[] = [];
       const hash = userHash(userKey(user));
-      for (const day of new Set(totals.map(({ at }) => dayPrefix(at))))
-        own.push(...(await readTable<flow.SpendingRecord>(partition, USER_SPENDING_TABLE, `${day}${hash}/`)).values()); // oxlint-disable-line no-await-in-loop -- one day at a time
+      for (const day of new Set(totals.map(({ at }) => dayPrefix(at)))) {
+        own.push(...(await readTable<flow.SpendingRecord>(partition, USER_SPENDING_TABLE, `${day}${hash}/`)).values());
+      }
       return { totals: own, byUser: own, notes: [] };
     }),
   );

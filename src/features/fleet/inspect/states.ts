@@ -24,17 +24,17 @@ export async function listStates({ partitions }: FleetSource, agent: string, key
   const found = partitions.map(async (partition) => {
     const partsByKey = new Map<string, StatePart[]>();
     for (let after: string | undefined = prefix; after !== undefined;) {
-      // oxlint-disable-next-line no-await-in-loop -- page by page
       const records = await partition.records({ room: FLOW_ACTOR, table: STATE_TABLE, prefix, after, limit: PAGE });
       const page = Map.groupBy(records, (record) => record.key.slice(agent.length + 1, record.key.lastIndexOf('\n')));
       // A state can span several records, which must all come from one read to be consistent. The last state of a full page may
       // be incomplete, so it is read again with the next page.
       const completeStates = [...page].slice(0, records.length === PAGE ? -1 : undefined);
-      for (const [encodedKey, parts] of completeStates)
+      for (const [encodedKey, parts] of completeStates) {
         partsByKey.set(
           encodedKey,
           parts.map(({ value }) => recordValue(STATE_TABLE, value)),
         );
+      }
       after = records.length === PAGE ? completeStates.at(-1)![1].at(-1)!.key : undefined;
     }
     return Array.from(partsByKey, ([encodedKey, parts]): AgentState => ({

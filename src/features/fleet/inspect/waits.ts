@@ -58,9 +58,8 @@ export async function explainWaits(
   // An item with `remote` only stands in for the real item, which is in another partition.
   const open = history.open.filter(({ record }) => record.remote === undefined).toSorted((a, b) => a.record.at - b.record.at);
   const waits: Wait[] = [];
-  for (const item of open.slice(0, EXPLAINED_MAX))
-    // oxlint-disable-next-line no-await-in-loop -- one read at a time
-    for (const { behind = [], ...cause } of await reader.causes(item))
+  for (const item of open.slice(0, EXPLAINED_MAX)) {
+    for (const { behind = [], ...cause } of await reader.causes(item)) {
       waits.push({
         agent: item.record.agent,
         message: itemMessageId(item),
@@ -69,8 +68,11 @@ export async function explainWaits(
         ...cause,
         behind: [...new Set(behind.map(itemMessageId))].slice(0, BEHIND_MAX),
       });
-  if (open.length > EXPLAINED_MAX)
+    }
+  }
+  if (open.length > EXPLAINED_MAX) {
     reader.notes.add(`Waits are explained for the oldest ${EXPLAINED_MAX} of ${open.length} unfinished messages.`);
+  }
   return { waits, notes: [...reader.notes] };
 }
 
@@ -106,8 +108,9 @@ class WaitReader {
         reason: `Held by ${id} of ${displayName(scope)}, ordered by ${by}${reason && `: ${reason}`}`,
       }));
     if (overview.state === 'stopped') causes.unshift({ kind: 'stopped', reason: 'Waits for the fleet to be started' });
-    else if (overview.cluster?.partitions.some(({ name, node }) => node === null && `host/flow/${name}` === ledger) === true)
+    else if (overview.cluster?.partitions.some(({ name, node }) => node === null && `host/flow/${name}` === ledger) === true) {
       causes.unshift({ kind: 'stopped', reason: 'Waits for a node to take over its partition' });
+    }
     return causes;
   }
 
@@ -118,24 +121,27 @@ class WaitReader {
   async #operationCauses(item: OpenItem): Promise<Cause[]> {
     const stored = await readTable<flow.StoredWait>(item.partition, flow.WAIT_TABLE, `${item.key}/`);
     const causes = [...stored.values()].map(({ kind, name, until, isPause, reserve }): Cause => {
-      if (isPause === true && until === null)
+      if (isPause === true && until === null) {
         return { ...(this.#budgetCause(item, reserve) ?? { kind: 'budget', reason: 'Waits for room in a budget' }), name };
+      }
       if (isPause === true) return { kind: 'retry', name, until, reason: `Waits to retry the step "${name}"` };
       if (kind === 'sleep') return { kind, until, reason: 'Sleeps' };
       if (kind === 'call') return { kind, name, reason: `Waits for another message: ${operationName(name)}` };
-      if (name.startsWith(flow.ANSWER_PREFIX))
+      if (name.startsWith(flow.ANSWER_PREFIX)) {
         return { kind: 'signal', name, until, reason: "Waits for a person's answer in the console's inbox" };
+      }
       const what = name.startsWith(flow.CALLBACK_PREFIX) ? 'a callback' : `the signal "${name}"`;
       return { kind: 'signal', name, until, reason: `Waits for ${what}${until === null ? ', without a deadline' : ''}` };
     });
     const callees = this.#history.open.filter(({ record }) => record.caller?.key === item.key);
-    for (const [name, behind] of Map.groupBy(callees, ({ record }) => record.caller!.name ?? record.type))
+    for (const [name, behind] of Map.groupBy(callees, ({ record }) => record.caller!.name ?? record.type)) {
       causes.push({
         kind: 'call',
         name,
         behind,
         reason: `Waits for ${operationName(name) === name ? `${pluralize(behind.length, 'call')} of ${name}` : operationName(name)}`,
       });
+    }
     if (item.record.awaitsCallees === true) causes.push({ kind: 'call', reason: 'Waits for its cancelled calls to stop' });
     return causes;
   }
@@ -147,11 +153,13 @@ class WaitReader {
    */
   #heldBackCause(item: OpenItem): Cause | null {
     const { delayed, deferred, from: until, wait, tries, unlisted = 0 } = item.record;
-    if (delayed?.since !== undefined)
+    if (delayed?.since !== undefined) {
       return { kind: 'debounce', until, reason: 'Debounced: a newer message with its key replaces it' };
+    }
     if (delayed !== undefined) return { kind: 'delay', until: delayed.date ?? until, reason: 'Delayed by its sender' };
-    if (deferred === true)
+    if (deferred === true) {
       return { kind: 'concurrency', reason: "Waits for its turn within the concurrency of its caller's callAll" };
+    }
     if (wait === 'approval') {
       const { name = '', detail = '' } =
         this.#history.events.findLast(({ kind, message }) => kind === 'approval' && message === itemMessageId(item)) ?? {};
@@ -187,12 +195,13 @@ class WaitReader {
       (one) => !one.record.running && one.record.wait === undefined && compareQueueOrder(one, item) < 0,
     ).length;
     const aheadNote = ahead === 0 ? '' : `, with ${pluralize(ahead, 'queued message')} ahead`;
-    if (running.length >= (concurrency ?? Infinity))
+    if (running.length >= (concurrency ?? Infinity)) {
       return {
         kind: 'concurrency',
         behind: running,
         reason: `Waits for a slot within the concurrency of ${agent}, which is ${concurrency}${aheadNote}`,
       };
+    }
     // A `resumed` item continues an attempt that has already started, so the rate limit does not apply.
     if (rateLimit === undefined || record.wait === 'resumed') return { kind: 'queue', reason: `Queued for ${agent}${aheadNote}` };
     // A cluster does not store when the agent last started a message, so assume now.
@@ -210,12 +219,13 @@ class WaitReader {
     const { key = 'user', budget, rateLimit, concurrency = budget === undefined ? null : 1 } = this.#limits(agent).perKey ?? {};
     const behind = others.filter(({ record }) => record.limitKey === limitKey && record.permit === 'granted');
     if (limitKey === agent) return { kind: 'concurrency', behind, reason: `Waits for a slot on an instance of ${agent}` };
-    if (behind.length >= (concurrency ?? Infinity))
+    if (behind.length >= (concurrency ?? Infinity)) {
       return {
         kind: 'concurrency',
         behind,
         reason: `Waits for a slot within the concurrency for each ${key}, which is ${concurrency}`,
       };
+    }
     const read = async <T>(table: string): Promise<T | undefined> => {
       const found = await Promise.all(
         this.#fleet.source.partitions.map((one) => readTable<T>(one, table, `${agent}/${limitKey}`)),
@@ -227,8 +237,9 @@ class WaitReader {
     if (
       budget !== undefined &&
       flow.computeAllowance(budget, account?.used ?? { tokens: 0, nanoUsd: 0 }, allowances, 1, wanted) === null
-    )
+    ) {
       return { kind: 'budget', behind, ...this.#describeBudgetWait(`the budget for each ${key}`, budget) };
+    }
     if (rateLimit === undefined) return { kind: 'queue', reason: `Queued for ${agent}` };
     // The table has the theoretical arrival time of the generic cell rate algorithm. A burst may start ahead of that time.
     const next =
@@ -246,9 +257,11 @@ class WaitReader {
       [agent, this.#status(agent)?.budget],
       ['the fleet', this.#fleet.overview.status.budget],
     ] as const;
-    for (const [owner, account] of accounts)
-      if (account?.limit != null && !flow.canAfford(account, reserve))
+    for (const [owner, account] of accounts) {
+      if (account?.limit != null && !flow.canAfford(account, reserve)) {
         return { kind: 'budget', ...this.#describeBudgetWait(`the budget of ${owner}`, account.limit) };
+      }
+    }
     return null;
   }
 
@@ -283,10 +296,11 @@ class WaitReader {
     const parts = await Promise.all(
       this.#fleet.source.partitions.map(async (partition) => {
         const records = await readTable<flow.ItemRecord>(partition, flow.ITEM_TABLE, `${agent}/`, QUEUE_RECORDS_MAX);
-        if (records.size >= QUEUE_RECORDS_MAX)
+        if (records.size >= QUEUE_RECORDS_MAX) {
           this.notes.add(
             `Only ${QUEUE_RECORDS_MAX} unfinished messages of ${agent} were read, so more may be ahead of this one.`,
           );
+        }
         return Array.from(records, ([key, record]) => ({ key, record, partition }));
       }),
     );

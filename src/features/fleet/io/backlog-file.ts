@@ -30,8 +30,9 @@ export function queryBacklog<Row>(home: string, path: string, text: string, valu
     database = new DatabaseSync(path, { timeout: LOCK_WAIT_MS });
     database.exec('PRAGMA synchronous = EXTRA; PRAGMA secure_delete = ON');
     const format = Number(database.prepare('PRAGMA user_version').get()!['user_version']);
-    if (format > FORMAT)
+    if (format > FORMAT) {
       throw new NewerStoreError(`${path} has format ${format}, but this program reads up to ${FORMAT}: use a newer Skein`);
+    }
     if (format === 0) database.exec(SCHEMA);
     return database.prepare(text).all(Object.fromEntries(values.map((value, i) => [`$${i + 1}`, value]))) as Row[];
   } catch (error) {

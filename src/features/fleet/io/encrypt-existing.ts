@@ -30,9 +30,11 @@ export function encryptColumns(path: string, key: DataKey, columns: Columns): vo
       if (typeof stored === 'string') return key.sealText(key.openText(stored));
       return stored instanceof Uint8Array ? key.seal(key.open(stored)) : stored;
     });
-    for (const [table, names] of Object.entries(columns))
-      if (database.prepare('SELECT 1 FROM sqlite_schema WHERE name = ?').get(table) !== undefined)
+    for (const [table, names] of Object.entries(columns)) {
+      if (database.prepare('SELECT 1 FROM sqlite_schema WHERE name = ?').get(table) !== undefined) {
         database.exec(`UPDATE ${table} SET ${names.map((name) => `${name} = sealed(${name})`).join(', ')}`);
+      }
+    }
   } catch (error) {
     throw storeError(path, error);
   } finally {

@@ -82,9 +82,10 @@ export class Program {
   /** Marks the program as idle or busy. An idle program does not keep this process alive. */
   setIdle(isIdle: boolean): void {
     const { stdin, stdout, stderr } = this.#child;
-    for (const handle of [this.#child, ...([stdin, stdout, stderr] as (Socket | undefined)[])])
+    for (const handle of [this.#child, ...([stdin, stdout, stderr] as (Socket | undefined)[])]) {
       if (isIdle) handle?.unref();
       else handle?.ref();
+    }
   }
 
   /** Sends SIGTERM now, and SIGKILL after a second. */

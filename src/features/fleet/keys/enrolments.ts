@@ -45,8 +45,9 @@ export class Enrolments {
     const groups: EnrolledGroup[] = [];
     for (const [id, names] of this.#namesById) {
       const row = this.rows.get(id);
-      if (row !== undefined && isInForce(row.grant))
+      if (row !== undefined && isInForce(row.grant)) {
         groups.push({ actions: row.actions, offers: row.offers, labels: row.labels, names });
+      }
     }
     return groups;
   }

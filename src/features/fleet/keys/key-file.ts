@@ -53,7 +53,7 @@ export class KeyFile implements KeyRowStore {
     const bytes = this.#isRead ? this.#bytes : content.lastIndexOf('\n') + 1;
     const rows = new Map<string, KeyRow[1]>();
     let count = 0;
-    for (const [index, line] of content.subarray(0, bytes).toString().split('\n').slice(0, -1).entries())
+    for (const [index, line] of content.subarray(0, bytes).toString().split('\n').slice(0, -1).entries()) {
       try {
         for (const [id, value] of JSON.parse(line) as KeyRow[]) {
           count += 1;
@@ -63,6 +63,7 @@ export class KeyFile implements KeyRowStore {
       } catch {
         throw new SkeinError('corrupt', `line ${index + 1} of ${this.#path} is damaged: restore the file from a backup`);
       }
+    }
     this.#isRead = true;
     this.#bytes = bytes;
     this.#rowsUntilCompaction = 2 * rows.size + SPARE_ROWS - count;

@@ -215,13 +215,14 @@ export class KeyChange {
     }
     const token = enrolment && { token: enrolment.grant.id };
     if (added.length > 0) this.#log('registered', key, added, { temporary: isTemporary, ...token });
-    if (enrolment !== undefined)
+    if (enrolment !== undefined) {
       this.#enrol(
         key,
         names.filter((name) => !refused.has(name)),
         new Set(added),
         enrolment,
       );
+    }
     return refused;
   }
 
@@ -235,8 +236,9 @@ export class KeyChange {
     const key = isFunctionId(before) && !this.state.ended.has(before) ? before : id;
     const grant = { id: key, members: [name], leaseMs: 0, issuedAt: this.#now, expiresAt: Number.MAX_SAFE_INTEGER };
     const enrolment = { ...declared, grant, tokenHash: key };
-    if (this.register({ key, earlier: [], isTemporary: false }, [name], Infinity, new Map(), enrolment).size > 0)
+    if (this.register({ key, earlier: [], isTemporary: false }, [name], Infinity, new Map(), enrolment).size > 0) {
       throw new SkeinError('conflict', `${name} was not registered, because it has a key: first run skein mesh revoke ${name}`);
+    }
     this.#log('url-registered', key, [name], { url: declared.endpoint.url });
   }
 
@@ -279,16 +281,18 @@ export class KeyChange {
       const { quarantine: _, ...row } = this.state.names.get(name)!;
       this.put(`name/${name}`, reason === null ? row : { ...row, quarantine: reason });
     }
-    for (const [key, members] of Map.groupBy(changed, (name) => this.state.names.get(name)!.key))
+    for (const [key, members] of Map.groupBy(changed, (name) => this.state.names.get(name)!.key)) {
       this.#log(reason === null ? 'healed' : 'quarantined', key, members);
+    }
     return changed;
   }
 
   /** Forgets the temporary and rotated keys that are older than `maxAgeMs`. */
   prune(maxAgeMs: number): void {
     const { state } = this;
-    for (const [key, { ended, at }] of state.ended)
+    for (const [key, { ended, at }] of state.ended) {
       if (ended === 'rotated' && at < this.#now - maxAgeMs) this.put(`key/${key}`, null);
+    }
     for (const [name, { key, since, isTemporary, quarantine, notBefore }] of state.names) {
       const isRestricted = (quarantine ?? notBefore ?? state.revokedAt(key)) !== null;
       if (isTemporary === true && !isRestricted && since < this.#now - maxAgeMs) this.put(`name/${name}`, null);
@@ -317,8 +321,9 @@ export class KeyChange {
     // Written even if it is known, because a node does not learn what another has pruned.
     this.put(`enrolment/${id}`, enrolment);
     const node = this.#node !== undefined && { enrolledBy: this.#node };
-    for (const name of names)
+    for (const name of names) {
       this.put(`name/${name}`, { ...node, ...this.state.names.get(name)!, enrolment: id, enrolledAt: this.#now });
+    }
   }
 
   #log(event: string, key: string, names: readonly string[], details: Readonly<Record<string, Json>> = {}): void {

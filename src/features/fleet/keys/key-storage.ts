@@ -41,8 +41,9 @@ export interface StoredLog {
 export function openKeyStorage(storage: KeyStorage): StoredText {
   if (typeof storage === 'string' && storage !== '') return keyFile(storage);
   const { getItem, setItem } = Object(storage) as Record<string, unknown>;
-  if (typeof storage === 'string' || typeof getItem !== 'function' || typeof setItem !== 'function')
+  if (typeof storage === 'string' || typeof getItem !== 'function' || typeof setItem !== 'function') {
     throw new InvalidOptionError('a key is stored in a file, given by its path, or in an object with getItem and setItem');
+  }
   const write = async (text: string): Promise<void> => void (await storage.setItem(ITEM_NAME, text));
   return {
     name: `the item ${ITEM_NAME}`,
@@ -107,8 +108,9 @@ async function flushDirectoryOf(path: string): Promise<void> {
 
 function keyFile(given: string): StoredText {
   const runtime = (globalThis as { readonly process?: Partial<Pick<NodeJS.Process, 'getBuiltinModule'>> }).process;
-  if (runtime?.getBuiltinModule === undefined)
+  if (runtime?.getBuiltinModule === undefined) {
     throw new InvalidOptionError(`this runtime cannot store a key in the file ${given}: pass an object such as localStorage`);
+  }
   const fs = runtime.getBuiltinModule('node:fs/promises');
   const paths = runtime.getBuiltinModule('node:path');
   const path = paths.resolve(given);
@@ -136,7 +138,6 @@ function keyFile(given: string): StoredText {
     name: path,
     async withLock(change) {
       await fs.mkdir(paths.dirname(path), { recursive: true, mode: 0o700 });
-      // oxlint-disable-next-line no-await-in-loop -- until the lock is free
       for (let isLocked = false; !isLocked;) isLocked = await tryLock();
       try {
         return await change();

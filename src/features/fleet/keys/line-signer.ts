@@ -56,12 +56,12 @@ export class LineSigner {
 
   /** Takes note of a line from the node. */
   receive(line: NodeLine): void {
-    if (line.type === 'challenge')
+    if (line.type === 'challenge') {
       this.#presenting?.present({ type: 'possession', fleet: line.fleet, nonce: line.nonce }).then(
         (presented) => this.#connection.send({ type: 'key', ...presented }),
         (error: unknown) => this.#connection.fail(error),
       );
-    else if (line.type === 'identified') {
+    } else if (line.type === 'identified') {
       const isFirst = this.#accepted === null;
       this.#accepted = this.#presenting;
       this.#presenting = null;
@@ -82,9 +82,9 @@ export class LineSigner {
     const part = this.#parts.get(id);
     this.#parts.delete(id);
     if (line.type === 'committed') this.#add(part, (member) => ({ member, at: line.at }));
-    else if (line.type === 'answer' && line.error === undefined)
+    else if (line.type === 'answer' && line.error === undefined) {
       this.#add(part, (member) => ({ member, call: line.call, json: canonicalJson(line.value ?? null) }));
-    else this.#connection.send(line);
+    } else this.#connection.send(line);
   }
 
   /** Resolves when all lines so far are signed and sent. */
@@ -103,10 +103,8 @@ export class LineSigner {
     try {
       // The loop also visits the requests that are added while it waits.
       for (const [request, ready] of this.#ready) {
-        // oxlint-disable-next-line no-await-in-loop -- meanwhile, more members get ready for this signature
         const context = await requestContext(request);
         this.#ready.delete(request);
-        // oxlint-disable-next-line no-await-in-loop -- one at a time
         for (const batch of batches(ready)) await this.#sign(request, context, batch);
       }
     } catch (error) {

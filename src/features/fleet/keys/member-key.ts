@@ -49,8 +49,9 @@ export class MemberKey {
 
   close(): void {
     const fail = (): void => {
-      for (const { reject } of this.#waiting.splice(0))
+      for (const { reject } of this.#waiting.splice(0)) {
         reject(new SkeinError('closed', 'the members left before a node had accepted their new key'));
+      }
     };
     this.onRotated = fail;
     fail();

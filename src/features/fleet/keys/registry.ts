@@ -58,12 +58,13 @@ export class KeyRegistry {
     const registry = new KeyRegistry(options, await openStore(options));
     const rows = await registry.#store.read();
     registry.#apply(rows);
-    if (cluster !== undefined)
+    if (cluster !== undefined) {
       registry.#stops.push(
         cluster.serve({ 'member-keys': async () => (await registry.refresh(), { ok: true }) }),
         // The node reports an outage of the database itself, and loses its lease if it lasts.
         cluster.onRenewed(() => void registry.refresh().catch(() => {})),
       );
+    }
     registry.#recordEntries(rows);
     return registry;
   }
@@ -140,7 +141,6 @@ export class KeyRegistry {
     const request = { ...Promise.withResolvers<unknown>(), change };
     this.#queue.push(request);
     this.#running ??= (async (): Promise<void> => {
-      // oxlint-disable-next-line no-await-in-loop -- one batch after the other
       while (this.#queue.length > 0) await this.#runBatch(this.#queue.splice(0));
       this.#running = null;
     })();
@@ -154,12 +154,13 @@ export class KeyRegistry {
       this.#apply(unread);
       const change = new KeyChange(this.state, Date.now(), this.#options.cluster?.name);
       this.#prune(change);
-      for (const request of batch)
+      for (const request of batch) {
         try {
           results.set(request, request.change?.(change));
         } catch (error) {
           request.reject(error);
         }
+      }
       // The entries are stored with the change, so that a crash cannot lose them.
       for (const entry of change.entries) change.put(`entry/${randomUUID()}`, entry);
       change.undo(); // nothing is in force until it is durable
@@ -194,11 +195,12 @@ export class KeyRegistry {
 
   /** Writes the pending entries among `rows` to the ledger, and deletes them. What fails is left for the next start. */
   #recordEntries(rows: readonly KeyRow[]): void {
-    for (const [uuid, entry] of rowsOf('entry', rows))
+    for (const [uuid, entry] of rowsOf('entry', rows)) {
       this.#options
         .record(entry, `entry/${uuid}`)
         .then((isDurable) => (isDurable ? this.#request((change) => change.put(`entry/${uuid}`, null)) : undefined))
         .catch(() => {});
+    }
   }
 
   /** Waits until the other nodes have read the registry. One that does not answer reads it at its next lease renewal. */

@@ -96,13 +96,15 @@ export class SignedConnection implements KeyHolder {
   async identify(line: KeyLine): Promise<void> {
     const { type: _type, ...presented } = line;
     const { statement, key, earlier, isTemporary } = verifyPresented(presented, 'possession');
-    if (statement.nonce !== this.#nonce || statement.fleet !== this.#keys.sector.fleet)
+    if (statement.nonce !== this.#nonce || statement.fleet !== this.#keys.sector.fleet) {
       throw new SignatureError('the statement does not answer the last challenge');
+    }
     this.#nonce = null;
     const verified = { key, earlier, isTemporary };
     const current = this.#verified?.key;
-    if (current === undefined ? this.#hasJoined : ![key, ...earlier].includes(current))
+    if (current === undefined ? this.#hasJoined : ![key, ...earlier].includes(current)) {
       throw new InvalidDataError("a connection's key must be presented before its first join, and can then only be rotated");
+    }
     this.#next = key;
     const refusal = await this.#keys.registry.identify(verified).finally(() => (this.#next = null));
     if (refusal !== null) throw refusedKey(refusal, key);
@@ -139,8 +141,9 @@ export class SignedConnection implements KeyHolder {
   /** Remembers an `ask` line, and returns the fields that the client needs in order to sign its answers. */
   signAsk({ id, contract, payload, calls }: AskLine): RequestFields | null {
     if (this.#verified === null) return null;
-    for (const [salt, ask] of [...this.#asks].slice(0, -ASKS_KEPT))
+    for (const [salt, ask] of [...this.#asks].slice(0, -ASKS_KEPT)) {
       if (![...ask.calls.keys()].some((call) => this.#connection.isOpenCall(call))) this.#asks.delete(salt);
+    }
     const context = signingContext(this.#keys.sector.fleet, id, contract, payload);
     this.#asks.set(context.salt, {
       context,
@@ -202,11 +205,12 @@ export class SignedConnection implements KeyHolder {
     // A new key never takes the name of a member that is connected.
     const taken = new Set(changing.length === 0 ? [] : await this.#keys.findConnected(changing));
     const inUse = [...taken].find((name) => present.has(name));
-    if (inUse !== undefined)
+    if (inUse !== undefined) {
       throw new SkeinError(
         'key-in-use',
         `${inUse} is connected with another temporary key: wait until that connection has ended`,
       );
+    }
     const [refused] = await registry.register(
       verified,
       unreserved.filter((name) => !taken.has(name)),
@@ -215,8 +219,9 @@ export class SignedConnection implements KeyHolder {
       enrolment,
     );
     if (refused !== undefined) throw refusedName(refused[1], refused[0]);
-    if (taken.size > 0)
+    if (taken.size > 0) {
       this.#connection.send({ type: 'error', code: 'name-taken', message: nameTakenMessage([...taken]), members: [...taken] });
+    }
     return names.filter((name) => !taken.has(name));
   }
 
@@ -230,8 +235,9 @@ export class SignedConnection implements KeyHolder {
       const text = texts[index]!;
       if (ask.calls.get(call)?.member !== member) throw new SignatureError(`the request has no call ${call} of ${member}`);
       const isChecked = text === texts[index - 1] && sha256 === answers[index - 1]![2];
-      if (!isChecked && (!text.isWellFormed() || textHash(salt, text) !== sha256))
+      if (!isChecked && (!text.isWellFormed() || textHash(salt, text) !== sha256)) {
         throw new SignatureError(`the value for call ${call} is not the one that was signed`);
+      }
       return parseExactJson(text) as Json;
     });
     const added = answers.filter(([number, , sha256]) => {
@@ -263,8 +269,9 @@ export class SignedConnection implements KeyHolder {
       statements: [...evidence],
       contradicted: [...contradicted],
     });
-    for (const member of contradicted)
+    for (const member of contradicted) {
       this.#keys.quarantine(member, `it signed two different answers to one call: see skein proof ${id}`);
+    }
   }
 
   #receiveCommits(statement: CommitsStatement, signed: SignedStatement): void {
@@ -280,8 +287,9 @@ export class SignedConnection implements KeyHolder {
   }
 
   #requireRequest(statement: SigningContext, { key }: SignedStatement, request: Request): void {
-    if ((key !== request.key && key !== this.#verified!.key) || this.#keys.registry.state.revokedAt(key) !== null)
+    if ((key !== request.key && key !== this.#verified!.key) || this.#keys.registry.state.revokedAt(key) !== null) {
       throw new SignatureError(`${key} is not the key of this connection`);
+    }
     requireContext(statement, request.context);
   }
 }

@@ -32,8 +32,9 @@ export async function acceptResult(
     value = copyJson(signed.value, 'the result');
     verified = verifyPresented(signed.presented, 'answers');
     requireContext(verified.statement, context);
-    if (JSON.stringify(verified.statement.answers) !== JSON.stringify([[0, agent, textHash(context.salt, signed.json)]]))
+    if (JSON.stringify(verified.statement.answers) !== JSON.stringify([[0, agent, textHash(context.salt, signed.json)]])) {
       throw new SignatureError(`"answers" must be [[0, "${agent}", the hash of the result]]`);
+    }
   } catch (error) {
     return refuse(errorMessage(error));
   }

@@ -37,8 +37,9 @@ export class SigningKey {
    * @throws InvalidDataError if the stored key is damaged.
    */
   static async open(storage?: KeyStorage): Promise<SigningKey> {
-    if (!('subtle' in crypto))
+    if (!('subtle' in crypto)) {
       throw new SkeinError('unsupported', 'a member needs WebCrypto for its key: serve the page over HTTPS');
+    }
     if (storage === undefined) return SigningKey.#parse(JSON.stringify(await generate()), null);
     const stored = openKeyStorage(storage);
     await exclusively(async () => (await stored.read()) ?? stored.create(JSON.stringify(await generate())));
@@ -49,8 +50,9 @@ export class SigningKey {
     try {
       const record = JSON.parse(text ?? '') as KeyRecord;
       const bytes = Uint8Array.from(atob(record.privateKey), (char) => char.charCodeAt(0));
-      if (typeof record.publicKey !== 'string' || !Number.isFinite(record.createdAt) || !Array.isArray(record.rotations))
+      if (typeof record.publicKey !== 'string' || !Number.isFinite(record.createdAt) || !Array.isArray(record.rotations)) {
         throw new TypeError('a field is missing');
+      }
       return new SigningKey(record, await crypto.subtle.importKey('pkcs8', bytes, 'Ed25519', false, ['sign']), stored);
     } catch {
       // The cause is left out, because a JSON error quotes the text.

@@ -37,8 +37,9 @@ export async function resolveTarget(
   target: string,
   check: (token: string) => Promise<MemberTokenCheck>,
 ): Promise<string> {
-  if (isTokenId(target) && withCheckDigits(fleet, target.slice(0, -CHECK_DIGITS)) !== target)
+  if (isTokenId(target) && withCheckDigits(fleet, target.slice(0, -CHECK_DIGITS)) !== target) {
     throw new SkeinError('not-found', `nothing was revoked: ${target} is not the id of a token of the fleet ${fleet}`);
+  }
   if (!isToken(target)) return target;
   const { grant } = await check(target);
   return typeof grant === 'string' ? target : grant.id;

@@ -58,8 +58,9 @@ export function verifyStatement<T extends Statement['type']>(
   try {
     checkOptions('the signed statement', signed, SIGNED);
     const { key, text: json, signature } = signed as SignedStatement;
-    if (!verifySignature(Buffer.from(key, 'base64'), Buffer.from(STATEMENT_PREFIX + json), Buffer.from(signature, 'base64')))
+    if (!verifySignature(Buffer.from(key, 'base64'), Buffer.from(STATEMENT_PREFIX + json), Buffer.from(signature, 'base64'))) {
       throw new Error(`the signature was not made with the key ${key}`);
+    }
     const statement = Object(JSON.parse(json)) as Statement;
     const rules = types.includes(statement.type as T) ? STATEMENTS[statement.type] : {};
     checkOptions('the statement', statement, { type: is.required(is.oneOf(...types)), ...rules });
@@ -81,12 +82,14 @@ export function verifyPresented<T extends Statement['type']>(
   const { rotations = [], temporary = false, ...fields } = Object(presented) as Record<string, unknown>;
   const statement = verifyStatement(fields, type);
   const signed = fields as unknown as SignedStatement;
-  if (!Array.isArray(rotations) || rotations.length > ROTATIONS_MAX || typeof temporary !== 'boolean')
+  if (!Array.isArray(rotations) || rotations.length > ROTATIONS_MAX || typeof temporary !== 'boolean') {
     throw new SignatureError(`"rotations" must be a list of at most ${ROTATIONS_MAX} statements, and "temporary" true or false`);
+  }
   const chain = [signed.key];
   for (const rotation of (rotations as SignedStatement[]).toReversed()) {
-    if (verifyStatement(rotation, 'rotation').next !== chain.at(-1) || chain.includes(rotation.key))
+    if (verifyStatement(rotation, 'rotation').next !== chain.at(-1) || chain.includes(rotation.key)) {
       throw new SignatureError(`the rotations do not lead to the key ${signed.key}`);
+    }
     chain.push(rotation.key);
   }
   return { key: signed.key, earlier: chain.slice(1), isTemporary: temporary, signed, statement };
@@ -100,8 +103,9 @@ export function signingContext(fleet: string, id: string, contract: string, data
 
 /** @throws SignatureError if the statement is about another request. */
 export function requireContext(statement: SigningContext, expected: SigningContext): void {
-  for (const field of ['fleet', 'id', 'contract', 'salt', 'digest'] as const)
+  for (const field of ['fleet', 'id', 'contract', 'salt', 'digest'] as const) {
     if (statement[field] !== expected[field]) throw new SignatureError(`the statement's "${field}" is not that of the request`);
+  }
 }
 
 export function textHash(salt: string, json: string | Uint8Array): string {

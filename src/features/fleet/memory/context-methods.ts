@@ -59,8 +59,9 @@ export function memoryMethods(
         if (store.read(id) === null) await store.catchUp?.(signal);
         const scope = store.read(id)?.scope;
         // A message with an end user may change only entries in an `instance/` scope, such as that user's own.
-        if (ctx.message.user !== undefined && scope !== undefined && !scope.startsWith('instance/'))
+        if (ctx.message.user !== undefined && scope !== undefined && !scope.startsWith('instance/')) {
           throw new NonRetryableError(`the memory ${id} is common to all users, so a user's message cannot ${name} it`);
+        }
         const isChanged = await store
           .change(id, revision, { ...callerFromContext(ctx, address), idempotencyKey, signal })
           .catch(rethrowMarkingStorage);
@@ -90,7 +91,7 @@ export function memoryMethods(
     const found = ids.flatMap((id) => store.read(id) ?? []);
     return request.tags === undefined ? found : found.map((record) => withValuesFrom(found, record));
   };
-  if (ctx.message.user !== undefined)
+  if (ctx.message.user !== undefined) {
     userMemoryHooks.set(ctx.message, {
       recall: (runner) => recall(runner, NEWEST_OWN, (store, caller) => searchOwn(store, caller, ctx.message.time)),
       forget(ids, { idempotencyKey, signal }) {
@@ -98,6 +99,7 @@ export function memoryMethods(
         return forgetOwn(rootStore.of?.(address) ?? rootStore, caller, ids).catch(rethrowMarkingStorage);
       },
     });
+  }
   return {
     async revise(id, given) {
       const fields = typeof given === 'string' ? { text: given } : given;
@@ -112,9 +114,11 @@ export function memoryMethods(
       // The memory would refuse it only after the handler has completed.
       const problem = parsed.metadata === undefined ? null : memoryMetadata.metadataProblem(parsed.metadata);
       if (problem !== null) throw new NonRetryableError(`${what} is invalid: ${problem}`);
-      for (const id of ctx.message.user === undefined ? [] : [parsed.replaces ?? []].flat())
-        if ((rootStore.of?.(address) ?? rootStore).read(id)?.scope.startsWith('instance/') === false)
+      for (const id of ctx.message.user === undefined ? [] : [parsed.replaces ?? []].flat()) {
+        if ((rootStore.of?.(address) ?? rootStore).read(id)?.scope.startsWith('instance/') === false) {
           throw new NonRetryableError(`the memory ${id} is common to all users, so a user's message cannot replace it`);
+        }
+      }
       // As links, the request can be stored by a node of an earlier release, and also if a replaced memory is erased meanwhile.
       const given = parseArgument(memory.LearnIntent, memory.withReplacesAsLinks(parsed), what);
       const request = given.instance === undefined ? given : { ...given, scope: given.scope ?? 'instance' };
@@ -176,9 +180,11 @@ export function callerFromContext(
  * attempts.
  */
 function rethrowMarkingStorage(error: unknown): never {
-  for (let one = error; one instanceof Error; one = one.cause)
-    if (STORAGE_CODES.has((one as NodeJS.ErrnoException).code) || /\bis full \(/.test(one.message))
+  for (let one = error; one instanceof Error; one = one.cause) {
+    if (STORAGE_CODES.has((one as NodeJS.ErrnoException).code) || /\bis full \(/.test(one.message)) {
       throw asStorageFailure(error as Error);
+    }
+  }
   throw error;
 }
 

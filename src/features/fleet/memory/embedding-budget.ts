@@ -53,8 +53,9 @@ export function embeddingBudget(fleet: FleetDefinition, charge: (charge: Omit<Ch
       const report = modelSpend({ inputTokens }, pricing, isEstimate);
       const details = spendDetails(null, report, acceptSpend(report));
       const spend = { ...acceptSpend(report), ...(report.usd > 0 && estimateFlag([details])) };
-      if (hasDollarBudget && details.unpricedTokens !== 0)
+      if (hasDollarBudget && details.unpricedTokens !== 0) {
         warnUnpriced(`the memory of the fleet ${name}`, source.model, PRICE_SETTING);
+      }
       estimator.learn({ inputTokens });
       record({ spend, details, entry: { embedded_with: source.model, usage: spend }, ...(hasBudget && { reservation: id }) });
     };

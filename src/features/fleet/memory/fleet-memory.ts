@@ -66,8 +66,9 @@ export class FleetMemory implements RecallStore, UserMemory {
     if (
       this.#options.consensus !== undefined ||
       existsSync(join(this.#home, 'hosts', hostId(MEMORY_REALM, this.#host), 'store.db'))
-    )
+    ) {
       await this.open();
+    }
   }
 
   open(): Promise<Memory> {

@@ -23,9 +23,9 @@ export async function searchOwn(store: RecallStore, caller: Caller, sentAt: numb
 }
 
 export async function forgetOwn(store: RecallStore, caller: Caller, ids: readonly string[]): Promise<void> {
-  for (const id of withHistory(ids, await readScopes(store, caller, ['instance', 'agent'])))
-    // oxlint-disable-next-line no-await-in-loop -- the history goes first
+  for (const id of withHistory(ids, await readScopes(store, caller, ['instance', 'agent']))) {
     await store.change(id, null, { ...caller, idempotencyKey: `${caller.idempotencyKey}/${id}` });
+  }
 }
 
 async function readScopes(store: RecallStore, caller: Caller, names: readonly string[]): Promise<memory.EngramRecord[]> {

@@ -147,9 +147,10 @@ export class SweptRequests {
 /** Returns every string in the referring tables that looks like a request key (64 hex digits). */
 async function committedKeys(host: SweptPartition['host']): Promise<ReadonlySet<string>> {
   const keys = new Set<string>();
-  for (const [actor, table, prefix] of REFERRING_TABLES)
+  for (const [actor, table, prefix] of REFERRING_TABLES) {
     for await (const page of recordPages(PAGE, (range) => host.read(actor, { table, prefix, ...range }))) {
       for (const { value } of page) for (const [key] of JSON.stringify(value).matchAll(/[0-9a-f]{64}/g)) keys.add(key);
     }
+  }
   return keys;
 }

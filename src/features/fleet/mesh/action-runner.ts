@@ -89,8 +89,9 @@ export class ActionRunner {
     if (veto === null) return participants;
     return participants.filter(({ member }) => {
       const reason = veto(member);
-      if (reason !== null)
+      if (reason !== null) {
         this.#options.report({ type: 'refused', run: operation.run, name: member, reason: truncateReason(reason) });
+      }
       return reason === null;
     });
   }

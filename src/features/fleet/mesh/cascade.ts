@@ -90,24 +90,27 @@ export async function runCascade(type: string, options: CascadeOptions, mesh: Ca
     mesh.members(mayOutline ? scope : undefined),
   ]);
   const lastBegun = begun.lastIndexOf(true);
-  if (lastBegun >= PHASES[strategy].length)
+  if (lastBegun >= PHASES[strategy].length) {
     throw new SkeinError('conflict', `the idempotency key ${key} belongs to a cascade with another strategy`);
+  }
   // An outline cannot tell which members the stored phases have left.
   const listing = lastBegun >= 0 && 'outline' in first ? await mesh.members() : first;
   const available = availableIn(listing, type);
   let remaining = selectMembers(available, options);
   const present = new Set(named && remaining.flatMap(selectorNames));
   const absent = named?.find((name) => !present.has(name));
-  if (lastBegun < 0 && absent !== undefined)
+  if (lastBegun < 0 && absent !== undefined) {
     throw new SkeinError('no-members', `cascade: no available member called ${absent} acts on ${type}`);
+  }
   // A phase invites members by name, but a name is unique only on its node. Reject the selection if its names would also match
   // members that were not selected. A selection by labels alone cannot, because each phase has those labels too.
   if (
     named !== undefined &&
     remaining.length > 0 &&
     selectMembers(available, { ...commonOptions, members: remaining.map(({ name }) => name) }).length > remaining.length
-  )
+  ) {
     throw new InvalidOptionError('cascade: members outside these sectors or clusters have the same names: select them by labels');
+  }
   const phases: CascadePhase[] = [];
   const isOutline = 'outline' in listing;
   const listed = new Set<string>();
@@ -135,7 +138,6 @@ export async function runCascade(type: string, options: CascadeOptions, mesh: Ca
     const members = [...new Set(pick(remaining.filter((member) => !uncertain.has(member.name))).map((member) => member.name))];
     // When resuming, skip the phases up to `lastBegun` that the earlier run skipped. Skip a later phase if it has no members.
     if (index <= lastBegun ? begun[index] !== true : members.length === 0) continue;
-    // oxlint-disable-next-line no-await-in-loop -- after what the last phase has spent
     const overBudget = index > lastBegun && phases.length > 0 ? await mesh.findExhausted?.() : null;
     if (overBudget != null) return finish(overBudget);
     const quorum = options.requireAll === true ? 1 : (options.quorum ?? phaseOptions.quorum);
@@ -147,7 +149,6 @@ export async function runCascade(type: string, options: CascadeOptions, mesh: Ca
     // A repeated phase may have no members now. `act` only returns its stored result, so any placeholder name will do.
     const selector = isRest ? {} : { members: members.length > 0 ? members : [key] };
     const fields = { scope, isPhase: true, ...(isRest && { except: [...listed, ...uncertain] }), ...(keep && { keep: isKept }) };
-    // oxlint-disable-next-line no-await-in-loop -- one phase after the other
     const result = await mesh
       .act({ ...phaseOptions, ...commonOptions, ...selector, quorum, idempotencyKey: ids[index]! }, fields)
       .catch(unlessOverBudget);

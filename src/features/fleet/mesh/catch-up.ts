@@ -125,8 +125,9 @@ export class CatchUp {
           progress.state = isAllowed ? 'delivering' : 'waiting';
           if (isAllowed) due.set(member.name, progress);
         }
-        for (const [isRetry, batch] of Map.groupBy(due, ([, { attempts }]) => attempts > 0))
+        for (const [isRetry, batch] of Map.groupBy(due, ([, { attempts }]) => attempts > 0)) {
           void this.#deliver(value, new Map(batch), isRetry);
+        }
       }
     }
     this.#sector.onProgress();
@@ -147,8 +148,9 @@ export class CatchUp {
       const acting = this.#sector.act({ ...request, ...(timeoutMs !== undefined && { timeoutMs }) });
       this.#record(await accounts.observeAct(id, type, undefined, acting), batch);
     } catch (error) {
-      if (!this.#isStopped && [...batch.values()].some(({ retryAt }) => retryAt === 0))
+      if (!this.#isStopped && [...batch.values()].some(({ retryAt }) => retryAt === 0)) {
         this.#sector.warn(`members are waiting for the current value of ${type}: ${errorMessage(error)}`);
+      }
     }
     for (const progress of batch.values()) if (progress.state === 'delivering') this.#postpone(progress, OVER_BUDGET_MS);
     this.#sector.onProgress();

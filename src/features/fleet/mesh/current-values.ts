@@ -88,8 +88,9 @@ export class CurrentValues {
       const replacing = { ...scope, names: scope.members && new Set(scope.members) };
       // Half of the room is reserved for the proposals that replace a value.
       const limit = earlier.some((value) => covers(replacing, value)) ? VALUES_MAX : VALUES_MAX / 2;
-      if (this.#actions.size >= limit)
+      if (this.#actions.size >= limit) {
         throw new SkeinError('conflict', `act: the mesh already keeps ${limit} values: remove some with skein mesh clear`);
+      }
       const expiresAt = Math.max(at ?? 0, this.#source.now()) + (timeoutMs ?? 0) + PROPOSAL_GRACE_MS;
       await store.add(randomUUID(), { id, type, payload, ...scope, timeoutMs, after: earlier[0]?.since ?? 0, expiresAt });
       this.hasProposals = true;

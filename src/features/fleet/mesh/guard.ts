@@ -90,8 +90,9 @@ export class MemberGuard {
     // Caches the last result, since the instances of an agent are checked consecutively.
     let last: readonly [name: string, veto: string | null] = ['', null];
     return (name) => {
-      if (name !== last[0])
+      if (name !== last[0]) {
         last = [name, (halts.size > 0 ? findHalt(memberScopes(name)) : null) ?? this.#checkPolicies(sender, name, task)];
+      }
       return last[1];
     };
   }
@@ -160,7 +161,7 @@ export class MemberGuard {
    * running the member's code (the `effect`). A required approval counts as a denial, because an action cannot wait for one.
    */
   #checkPolicies(sender: string, name: string, { id, type, payload, canWait = false }: MemberTask): string | null {
-    for (const gate of this.#gates)
+    for (const gate of this.#gates) {
       for (const kind of ['message', 'effect'] as const) {
         const scope = { kind, name: kind === 'message' ? type : `flow.${name}` };
         if (!gate.appliesTo(scope)) continue;
@@ -174,6 +175,7 @@ export class MemberGuard {
         const denial = policyDenial(gate, { ...scope, ...asked, ...common }, canWait);
         if (denial !== null) return denial;
       }
+    }
     return null;
   }
 }

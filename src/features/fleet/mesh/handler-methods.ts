@@ -102,8 +102,9 @@ export function meshMethods({ call, message }: AgentContext, caller: string): Pi
         message: message.id,
       });
       // Validate again, because a gather that was resumed in a new process did not have the contract.
-      for (const { value, member } of (result as Partial<GatherResult> | null)?.answers ?? [])
+      for (const { value, member } of (result as Partial<GatherResult> | null)?.answers ?? []) {
         if (contract.result?.check(value) === false) contract.result.parse(value, `the answer of ${member}`);
+      }
       return result as never;
     };
   return { act: method('act'), cascade: method('cascade'), gather: method('gather') };
@@ -115,8 +116,9 @@ export function meshAgent(mesh: HandlerMesh | undefined, partition: number): Age
   const limits = { concurrency: Infinity, waitingMax: Infinity, timeoutMs: Infinity, maxAttempts: 100, breaker: false } as const;
   return agent(MESH_AGENT, { offers: [MeshCall], ...limits }, async (request, ctx) => {
     const { kind, type } = request;
-    if (mesh === undefined)
+    if (mesh === undefined) {
       throw new NonRetryableError(`a simulation has no members for ctx.${kind} of ${type}: answer it with the option onMesh`);
+    }
     const { id: messageId, workId, correlation, user } = ctx.message;
     // Choose the operation's id. If this call was cancelled and its caller is retried, the call keeps its message id but gets a
     // new idempotency key. A gather should then run again, so its id derives from the key. An action must never be repeated, so

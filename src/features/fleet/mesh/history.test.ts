@@ -38,8 +38,9 @@ it('checks availability against its target only after an hour, and keeps trackin
   await pass(3);
   Object.assign(sector, { active: 100, trippedClusters: [] });
   await pass(1);
-  for (const [text, met] of Object.entries({ active: false, cluster: false, sector: true }))
+  for (const [text, met] of Object.entries({ active: false, cluster: false, sector: true })) {
     expect((await row(next, text)).met).toBe(met);
+  }
   vi.setSystemTime(Date.now() + 24 * 3_600_000);
   expect((await row(next, 'cluster')).value).toBe('unknown yet');
 });

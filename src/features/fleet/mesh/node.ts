@@ -225,8 +225,9 @@ export class MeshNode implements Sector {
     const { id } = request;
     const digest = sha256Hex(canonicalJson([request.action, request.payload]));
     const open = this.#acts.get(id);
-    if (open !== undefined && open.digest !== digest)
+    if (open !== undefined && open.digest !== digest) {
       throw new SkeinError('conflict', `the idempotency key ${id} belongs to an operation with another action or payload`);
+    }
     if (open !== undefined) return open.promise;
     if (this.#closedError !== null) throw this.#closedError;
     const act: OpenAct = { ...Promise.withResolvers<ActResult>(), digest, request, startedAt: Date.now(), isCancelled: false };
@@ -241,8 +242,9 @@ export class MeshNode implements Sector {
   /** Deletes the current values of a contract, and resolves with the ids of their actions. */
   async clear(type: string): Promise<string[]> {
     const ids = await this.#values.clear(type, async ({ id, key }) => {
-      if (!(await this.spending.record({ operation: id, part: 'cleared', action: type }, `cleared/${key}`)))
+      if (!(await this.spending.record({ operation: id, part: 'cleared', action: type }, `cleared/${key}`))) {
         throw new StorageError(`the current value of ${type} was not cleared, because the ledger is unavailable`);
+      }
     });
     await this.#shareValues();
     return ids;
@@ -307,10 +309,11 @@ export class MeshNode implements Sector {
     const selection = names === undefined ? {} : { members: await this.#expandAgentNames(names, false) };
     const { members, sectors = [] } = await this.#survey(selection, { [how]: true });
     const failed = sectors.find(({ storeError }) => storeError !== undefined);
-    if (failed !== undefined)
+    if (failed !== undefined) {
       throw new StorageError(
         `the ${how} is in force, but ${failed.name} could not store it and keeps trying: ${failed.storeError}`,
       );
+    }
     // `absent` lists quarantined members that are not connected at the moment.
     const changed = [...members.map(({ name }) => name), ...sectors.flatMap(({ absent = [] }) => absent)];
     // A member with a key may move to another node, so its quarantine is also kept in the key registry.
@@ -430,8 +433,9 @@ export class MeshNode implements Sector {
     const result = await conduct({ ...expanded, scope });
     // The outcome is stored, so a later reading settles the value if this one fails.
     if (keep) await this.#shareValues().catch(() => this.#catchUp.wake());
-    else if (request.keep === undefined && result.counts.committed > 0 && this.#values.byType.has(action))
+    else if (request.keep === undefined && result.counts.committed > 0 && this.#values.byType.has(action)) {
       this.warn(`the action ${id} was not kept, so a member that joins gets an older value of ${action}: set keep`);
+    }
     // A repeated key may belong to an action that was not kept.
     return keep ? { kept: false, ...result } : result;
   }

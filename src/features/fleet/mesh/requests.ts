@@ -82,10 +82,11 @@ export function checkCombination(method: string, { requireAll, keep, quorum = 1,
   if (requireAll === true && quorum < 1) throw new InvalidOptionError(`${method}: requireAll contradicts a quorum of ${quorum}`);
   if (requireAll !== true && keep !== true) return;
   const place = local === true ? 'one node (local)' : members?.find((name) => /^(?:sector|cluster)\//.test(name));
-  if (place !== undefined)
+  if (place !== undefined) {
     throw new InvalidOptionError(
       `${method}: ${keep === true ? 'keep' : 'requireAll'} cannot be limited to ${place}, because a member may return anywhere: select by names or labels`,
     );
+  }
 }
 
 /** Asks the fleet for a result's field `away`, which version 0.4.0 cannot give. */

@@ -68,8 +68,9 @@ export async function storeReport(
   // Members often give the same answer, so a run of equal answers is hashed once.
   let last: readonly [value: Json, group: string[]] | undefined;
   for (const [name, value] of replies) {
-    if (last === undefined || !equalJson(last[0], value))
+    if (last === undefined || !equalJson(last[0], value)) {
       last = [value, (members[operation.kind === 'answer' ? answerHash(salt, value) : (value as string)] ??= [])];
+    }
     last[1].push(name);
   }
   const signed = statements.length === 0 ? {} : { statements };

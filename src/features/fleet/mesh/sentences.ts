@@ -69,16 +69,18 @@ export async function answerSentence(
   const reading = interpreter.read(text);
   // `no` means that the operator declined the pending plan, and `refused` that the parser rejected the sentence.
   if (reading.kind === 'no') return { says: ['no action taken'], topic: before.topic, plan: [] };
-  if (reading.kind === 'refused')
+  if (reading.kind === 'refused') {
     throw unclearError(`did not understand the sentence: ${reading.why || 'check its words and the names in it'}`);
+  }
   const says = reading.calls.flatMap((call) => interpreter.answer(call, text));
   const { topic } = interpreter;
   const plan = reading.calls.length === 0 ? before.plan : interpreter.plan;
   if (plan.length === 0 && reading.calls.length === 0) throw unclearError('there is no pending action to confirm');
   if (plan.length === 0) return { says, topic, plan };
   // Run the plan only if the operator confirmed it, and it is the same plan that was shown before.
-  if (reading.kind !== 'yes' || JSON.stringify(plan) !== JSON.stringify(before.plan))
+  if (reading.kind !== 'yes' || JSON.stringify(plan) !== JSON.stringify(before.plan)) {
     return { says: [...says, ...plan.map((change) => interpreter.describe(change)), 'reply "do it" to confirm'], topic, plan };
+  }
   const run = async (change: Change | TextChange): Promise<readonly string[]> =>
     'text' in change
       ? send(change)
@@ -86,7 +88,6 @@ export async function answerSentence(
           `${change.method === 'heal' ? 'released' : 'quarantined'}: ${formatNames(await mesh[change.method](change.names)) || 'no member'}`,
         ];
   const results: (readonly string[])[] = [];
-  // oxlint-disable-next-line no-await-in-loop -- in the order of the sentence
   for (const change of plan) results.push(await run(change));
   return { says: [...says, ...results.flat()], topic, plan: [] };
 }
@@ -127,8 +128,9 @@ class SentenceInterpreter {
           if (word === undefined) return phrase;
           const group = kind?.toLowerCase().replace('node', 'sector');
           const name = group === 'sector' || group === 'cluster' ? `${group}/${word}` : word;
-          if (!(this.#known.has(name) || this.#handling.has(name)) || (kind === undefined && !withBareNames))
+          if (!(this.#known.has(name) || this.#handling.has(name)) || (kind === undefined && !withBareNames)) {
             return phrase.replace(/^member(?=s?$)/i, 'agent');
+          }
           const alias = `agent/${FIRST_ALIAS + this.#aliases.size}`;
           this.#aliases.set(alias, name);
           return alias;
@@ -166,12 +168,13 @@ class SentenceInterpreter {
         ? ['no members']
         : slowest.map(({ name, impedanceMs }) => `${name}: ${impedanceMs?.toFixed(1) ?? '?'} ms`);
     }
-    if (tool !== 'status' && tool !== 'conflicts' && tool !== 'incidents')
+    if (tool !== 'status' && tool !== 'conflicts' && tool !== 'incidents') {
       throw unclearError(
         tool === 'kpis' || tool === 'daily'
           ? `for this report, run skein mesh ${tool}`
           : `"${tool.replace('_', ' ')}" works only in a standalone mesh`,
       );
+    }
     this.topic = this.#resolve({ targets: call.input.targets ?? ['mesh'] });
     const members = this.#membersMatching(this.topic);
     if (tool === 'conflicts') {
@@ -228,15 +231,17 @@ class SentenceInterpreter {
     );
     const remainingMembers = this.#membersMatching(split).flatMap((member) => (excludedMembers.has(member) ? [] : member.name));
     const ambiguousName = remainingMembers.find((name) => excludedSelectors.has(name));
-    if (ambiguousName !== undefined)
+    if (ambiguousName !== undefined) {
       throw unclearError(`members of several nodes are called ${ambiguousName}: name sectors or clusters instead`);
+    }
     return [...whole, ...remainingMembers];
   }
 
   #namesFor(target: string): readonly string[] {
     if (target === 'mesh') return this.#health.sectors.map(({ name }) => name);
-    if (target.startsWith('class/'))
+    if (target.startsWith('class/')) {
       return this.#members.flatMap((member) => (`class/${member.class}` === target ? member.name : []));
+    }
     if (target === 'it' || target === 'them') {
       if (this.topic.length === 0) throw unclearError(`"${target}" refers to nothing: name a member, cluster or sector`);
       return this.topic;

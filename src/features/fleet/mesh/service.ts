@@ -114,8 +114,9 @@ export class MeshService implements HandlerMesh {
     if (incoming.op === 'gather') return this.#gathers.answer(incoming);
     if (incoming.op === 'assignment') return (await this.#openDelegations()).assignment(incoming.key);
     if (incoming.op === 'delegate') return (await this.#openDelegations()).answer(incoming);
-    if (incoming.do === 'cancel' && incoming.id.startsWith(TASK_PREFIX))
+    if (incoming.do === 'cancel' && incoming.id.startsWith(TASK_PREFIX)) {
       return (await this.#openDelegations()).cancel(incoming.id);
+    }
     if (incoming.do === 'revoke') {
       const { resolveTarget } = await import('../keys/token-ids.ts');
       const targets = incoming.targets.map((one) => resolveTarget(this.#options.definition.name, one, this.#checkMemberToken));
@@ -125,10 +126,11 @@ export class MeshService implements HandlerMesh {
       return revoked;
     }
     const [node, accounts] = await Promise.all([this.#ensureStarted(), this.#openAccounts()]);
-    if (incoming.do === 'members')
+    if (incoming.do === 'members') {
       return incoming.outline === undefined
         ? node.members(incoming.action)
         : node.outline(incoming.action!, incoming.outline.labels);
+    }
     if (incoming.do === 'public-key') return node.functions.caller.publicKey();
     if (incoming.do === 'register') return node.functions.register(incoming.name, incoming.url).then(() => accounts.written());
     if (incoming.do === 'away') return node.enrolment.findAway(incoming.selection);
@@ -144,8 +146,9 @@ export class MeshService implements HandlerMesh {
     const { request, local, trace, from } = incoming;
     const { id, action } = request;
     // The id of a handler's operation encodes that handler, so no other caller may use such an id.
-    if (!isHandler && operationCaller(id) !== null)
+    if (!isHandler && operationCaller(id) !== null) {
       throw new InvalidOptionError(`act: the idempotency key ${id} is reserved for a handler`);
+    }
     if (id.startsWith(TASK_PREFIX)) throw new InvalidOptionError(`act: the idempotency key ${id} is reserved for a task`);
     if (!isHandler && this.#options.definition.hasBudget && !node.isOpen(id)) await this.#admit(node, accounts, id, action);
     if (this.#isDraining && !node.isOpen(request.id)) throw new ClosedError('the fleet is closing and starts no more actions');
@@ -162,10 +165,11 @@ export class MeshService implements HandlerMesh {
   async run(operation: HandlerOperation, signal: AbortSignal): Promise<unknown> {
     const { kind, id, type, data } = operation;
     if (kind === 'gather') return this.#gathers.run(operation, signal);
-    if (operation.user !== undefined && (operation.options as ActOptions).keep === true)
+    if (operation.user !== undefined && (operation.options as ActOptions).keep === true) {
       throw new InvalidOptionError(
         `${kind}: an end user's message cannot keep ${type}, because members would still get it after the user is erased: keep it from a message without a user`,
       );
+    }
     // Forward a `cancel` request only if the handler was cancelled. If the handler was only interrupted, as by a shutdown, the
     // action continues and the handler's next run gets its result.
     const send = async (request: MeshRequest | DelegateRequest): Promise<unknown> =>

@@ -24,10 +24,11 @@ export function forEachWithin<T>(
   let next = 0;
   let running = -1;
   context.run = (): void => {
-    for (const until = performance.now() + SLICE_MS; next < items.length && performance.now() < until; running = -1)
+    for (const until = performance.now() + SLICE_MS; next < items.length && performance.now() < until; running = -1) {
       call(items[(running = next++)]!);
+    }
   };
-  while (next < items.length)
+  while (next < items.length) {
     try {
       script.runInContext(context, { timeout: Math.ceil(limitMs) + SLICE_MS });
     } catch (error) {
@@ -35,5 +36,6 @@ export function forEachWithin<T>(
       if (running >= 0) onInterrupted(items[running]!);
       running = -1;
     }
+  }
   context.run = null;
 }

@@ -141,11 +141,12 @@ export async function broadcast(
         : 'unsupported';
   const { gathered = [], acting = [], unsupported = [] } = Object.groupBy(selected, wayFor);
   const takers = [...gathered, ...acting];
-  if (takers.length === 0 && at !== undefined)
+  if (takers.length === 0 && at !== undefined) {
     throw new SkeinError(
       'no-members',
       `a broadcast with a target time needs members that have Broadcast (${Broadcast.type}) among their actions, and no selected member has`,
     );
+  }
   if (takers.length === 0) throw noMemberError(Broadcast.type, choice);
   if (!takers.some(isUp)) throw new SkeinError('no-members', 'every selected member that takes broadcasts is quarantined');
 

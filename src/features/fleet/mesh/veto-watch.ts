@@ -83,8 +83,9 @@ export class VetoWatch {
   }
 
   #poll(): void {
-    for (const [run, { until, isNeeded }] of this.#runs)
+    for (const [run, { until, isNeeded }] of this.#runs) {
       if ((until < Infinity && until < this.#clock()) || isNeeded?.() === false) this.#runs.delete(run);
+    }
     if (this.#runs.size === 0) return this.close();
     const before = this.#version;
     this.#version = this.#guard.version();

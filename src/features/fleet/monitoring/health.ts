@@ -25,8 +25,9 @@ export function fleetProbes(fleet: Monitored): RequestListener {
           () => metrics,
           () => readiness,
         )
-      )
+      ) {
         refuseInJson(response, 404, 'not found: the endpoints are GET /metrics, /healthz and /readyz');
+      }
     };
     // These endpoints may be unauthenticated, so the response does not reveal the cause.
     answer().catch(() => refuseInJson(response, 503, 'the fleet cannot report its state now'));

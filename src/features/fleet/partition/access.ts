@@ -53,8 +53,9 @@ export function clusterAccess(
     const pointers = new Set(own.flatMap(({ isComplete, partition }) => (isComplete ? [] : [partition!])));
     const others = own.length > 0 ? pointers : link.all.filter((one) => one !== home);
     const parts = new Map(own.map((part) => [part.agent, part]));
-    for (const part of (await Promise.all([...others].map((one) => partsAt(one, id, user)))).flat())
+    for (const part of (await Promise.all([...others].map((one) => partsAt(one, id, user)))).flat()) {
       if (part.isComplete || !parts.has(part.agent)) parts.set(part.agent, part);
+    }
     // Only the home partition has the result.
     const isHeld = own.length > 0 && !hasExpired(own);
     return Array.from(parts.values(), (part) => (isHeld ? { ...part, isExpired: undefined } : part));
@@ -99,8 +100,9 @@ export function clusterAccess(
     byName,
     search,
     async threads(query, from) {
-      if (query.read === 'list')
+      if (query.read === 'list') {
         return sliceAnswer(await askAll((access) => joinSlices<ListedThread[]>((offset) => access.threads(query, offset))), from);
+      }
       const partition = hashToPartition(layout, { name: query.agent, order: 'key' }, JSON.stringify(query.key));
       return partitionAccess(partition).threads(query, from);
     },
@@ -110,8 +112,9 @@ export function clusterAccess(
     async decide(decision, correlation) {
       const requests = await Promise.all(link.all.map((one) => partitionAccess(one).approvals(approvalId(decision.hash))));
       const partition = requests.findIndex((found) => found.length > 0);
-      if (partition < 0)
+      if (partition < 0) {
         throw new SkeinError('not-found', 'the request is not waiting: it was already decided, or its message was cancelled');
+      }
       return partitionAccess(partition).decide(decision, correlation);
     },
   };

@@ -101,8 +101,9 @@ export class FleetCalls {
       if (answer !== null && 'value' in answer) return answer.value as T;
       if (answer !== null && 'pending' in answer) continue;
       if (given === null && (failures += 1) > BRIEF_RETRIES) throw new SkeinError('unreachable', 'none of its nodes answers');
-      if (answer !== null && !['closed', 'unreachable', 'overloaded'].includes(answer.error.code))
+      if (answer !== null && !['closed', 'unreachable', 'overloaded'].includes(answer.error.code)) {
         throw new NonRetryableError(`the call to the fleet ${fleet} failed: ${answer.error.message}`);
+      }
       this.#nodes.delete(fleet);
       await sleep(RETRY_MS, undefined, { signal });
     }

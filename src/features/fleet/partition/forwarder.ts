@@ -56,8 +56,9 @@ export class Forwarder {
    */
   onCommitted(writes: readonly RecordWrite[], loaded: boolean): void {
     if (loaded) for (const stream of this.#streams.values()) stream.receipt = EMPTY_RECEIPT;
-    for (const { room, table, key, value } of writes)
+    for (const { room, table, key, value } of writes) {
       if (table === OUTBOUND_TABLE && room === FLOW_ACTOR && value !== null) this.#wake(Number.parseInt(key, 10));
+    }
   }
 
   #wake(to: number): void {
@@ -77,8 +78,9 @@ export class Forwarder {
         return false;
       });
       failures = hasAdvanced ? 0 : failures + 1;
-      if (!hasAdvanced)
+      if (!hasAdvanced) {
         await sleep(backoffMs(failures, PAUSE_MS_MIN, PAUSE_MS_MAX), undefined, { signal: this.#ended }).catch(() => {});
+      }
     }
     stream.isRunning = false;
   }
@@ -95,8 +97,9 @@ export class Forwarder {
     const isEmpty = batch.transfers.length === 0;
     if (isEmpty && before.congested.length === 0) return true;
     // A partition in another region may use another database, so first copy the blobs that the batch refers to.
-    if (this.#link.crossesRegions(this.#from, to))
+    if (this.#link.crossesRegions(this.#from, to)) {
       await sendBlobs(this.#blobs, batch, (request) => this.#link.requestUntilAnswered(to, request, this.#ended));
+    }
     const destination = partitionActors((request) => this.#link.requestUntilAnswered(to, request, this.#ended));
     const { upTo, congested, problem }: TransferReceipt = isEmpty
       ? { upTo: before.upTo, congested: await askFlow(destination, { ask: 'congested' }) }

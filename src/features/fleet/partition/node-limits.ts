@@ -141,8 +141,9 @@ class AgentLimits {
    */
   #nextWaiting(): PartitionUsage | undefined {
     let next: PartitionUsage | undefined;
-    for (const [usage, needsRate] of this.#waiting)
+    for (const [usage, needsRate] of this.#waiting) {
       if ((!needsRate || this.#rateTokens > 0) && usage.priority > (next?.priority ?? -Infinity)) next = usage;
+    }
     return next;
   }
 

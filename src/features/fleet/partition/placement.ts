@@ -18,10 +18,11 @@ type Placed = Pick<FlowAgent, 'name' | 'placement'>;
  */
 export function dividePartitions(fleet: string, agents: readonly Placed[], count: number): Placement[] {
   const placed = distinctPlacements(agents);
-  if (count <= placed.size)
+  if (count <= placed.size) {
     throw new InvalidOptionError(
       `the fleet ${fleet} has ${count} partition${count === 1 ? '' : 's'}, but needs one for each placement of its agents and one more: create it with --partitions ${placed.size + 1} or more`,
     );
+  }
   const shares: Placement[] = [...placed.keys()].toSorted().map((key) => placed.get(key)!);
   if (agents.some(({ placement }) => placement === undefined)) shares.push(null);
   return Array.from({ length: count }, (_, number) => (number === 0 ? null : shares[(number - 1) % shares.length]!));
@@ -44,10 +45,11 @@ export function addedPartitions(
   const added = [...distinctPlacements(agents)].flatMap(([key, placement]) => (known.has(key) ? [] : [placement]));
   if (!added.some((placement) => Object.entries(placement).every(([name, value]) => labels[name] === value))) return [];
   const maxPerPlacement = Math.floor((PARTITIONS_MAX - stored.length) / added.length);
-  if (maxPerPlacement === 0)
+  if (maxPerPlacement === 0) {
     throw new InvalidOptionError(
       `${describePlacement(added[0]!)} needs a partition, but a fleet has at most ${PARTITIONS_MAX}: use a new fleet`,
     );
+  }
   const share = Math.min(maxPerPlacement, Math.max(1, Math.floor(created / (known.size + added.length))));
   return added.flatMap((placement) => Array.from({ length: share }, () => placement));
 }
@@ -69,15 +71,17 @@ export function buildLayout(
   const placed = new Map<string, number[]>();
   for (const { name, placement = null } of agents) {
     const earlier = before.get(name);
-    if (earlier !== undefined && canonicalJson(earlier) !== canonicalJson(placement))
+    if (earlier !== undefined && canonicalJson(earlier) !== canonicalJson(placement)) {
       throw new InvalidOptionError(
         `the agent ${name} of the fleet ${fleet} has stored its data with ${describePlacement(earlier)}, and now has ${describePlacement(placement)}: restore its placement, or give it a new name`,
       );
+    }
     if (placement === null) continue;
-    if (partitionsWith(placement).length === 0)
+    if (partitionsWith(placement).length === 0) {
       throw new InvalidOptionError(
         `the agent ${name} has ${describePlacement(placement)}, but no partition of the fleet ${fleet} does: start this code first on a node with these labels, which adds partitions for it`,
       );
+    }
     placed.set(name, partitionsWith(placement));
   }
   return { count: partitions.length, common: partitionsWith(null), placed };

@@ -48,8 +48,9 @@ export class ResultWatch {
     }
     const ended = takeBatch(watches.flatMap(({ outcome }, i) => (outcome === null ? [] : [[ids[i]!, outcome] as const])));
     for (const [id] of ended) this.#watches.delete(id);
-    for (const [, outcome] of ended)
+    for (const [, outcome] of ended) {
       if ('error' in outcome && isTransientPartitionError(outcome.error)) throw decodeError(outcome.error);
+    }
     return ended;
   }
 

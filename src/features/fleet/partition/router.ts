@@ -162,8 +162,9 @@ export class FleetRouter {
     this.#link.closed.throwIfAborted();
     if (this.#stopping.aborted) throw new ClosedError('the node is stopping and accepts no more inputs');
     const [, input] = acceptInput(this.#inputContracts, given, data, options, newId());
-    if (typeof options === 'object' && options.isUserFixed === true && !this.#hasUserAddresses())
+    if (typeof options === 'object' && options.isUserFixed === true && !this.#hasUserAddresses()) {
       throw notUpgraded('forUser cannot send yet');
+    }
     const contract = requireInputContract(this.#inputContracts, input.type);
     const sender = contract.wrapsOutput === true ? this.#prioritySender : this.#sender;
     const receipt = await sender.send(contract, isCall ? { ...input, isCall } : input);
@@ -281,8 +282,9 @@ export class FleetRouter {
     checkArgument('deadLetters', 'after', after, is.optional(is.text));
     const letters = (await this.#askAllPartitions({ op: 'dead-letters', after })).flat();
     // A node of an earlier release ignores `after`.
-    if (after !== undefined && letters.some(({ key }) => compareKeys(key, after) <= 0))
+    if (after !== undefined && letters.some(({ key }) => compareKeys(key, after) <= 0)) {
       throw notUpgraded('dead letters cannot be read in pages yet');
+    }
     return letters.toSorted((a, b) => compareKeys(a.key, b.key)).slice(0, LETTERS_PAGE);
   }
 

@@ -89,8 +89,9 @@ export class Sender {
     this.#layout = layout;
     this.#claim = claim;
     const rank = ({ name, order }: FlowAgent): number => (layout.placed.has(name) ? 0 : order === 'all' ? 1 : 2);
-    for (const agent of agents.toSorted((a, b) => rank(a) - rank(b)))
+    for (const agent of agents.toSorted((a, b) => rank(a) - rank(b))) {
       for (const { type } of agent.takes) this.#receivers.set(type, [...(this.#receivers.get(type) ?? []), agent]);
+    }
   }
 
   /** Chooses the input's partition and queues the input. Resolves when the partition has acknowledged it. */
@@ -224,9 +225,10 @@ export class Sender {
     this.#inFlight.set(batch, retries);
     try {
       const outcomes = await this.#link.requestUntilAnswered(partition, request, retries.signal);
-      for (const [i, outcome] of outcomes.entries())
+      for (const [i, outcome] of outcomes.entries()) {
         if ('error' in outcome) batch[i]!.reject(decodeError(outcome.error));
         else batch[i]!.resolve(outcome.value);
+      }
     } catch (error) {
       if (retries.signal.aborted && !closed.aborted) return false;
       for (const { reject } of batch) reject(error);

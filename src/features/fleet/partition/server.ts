@@ -169,9 +169,11 @@ export class PartitionServer {
       }),
     );
     // On a transient error the sender repeats the whole batch, and the inputs that were accepted are then deduplicated.
-    for (const one of outcomes)
-      if ('error' in one && (isTransientPartitionError(one.error) || one.error.code === 'overloaded'))
+    for (const one of outcomes) {
+      if ('error' in one && (isTransientPartitionError(one.error) || one.error.code === 'overloaded')) {
         throw decodeError(one.error);
+      }
+    }
     // `via` lists the partitions to which some inputs are forwarded. Answer only once they have arrived there.
     if (via.length > 0) await client.transferred(via);
     return outcomes;

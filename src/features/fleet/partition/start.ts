@@ -164,9 +164,11 @@ export async function startPartitions(
   // every partition that it has ever owned.
   const partitionByMetrics = new Map<Metrics, number>();
   telemetry.gauges(function* () {
-    for (const [metrics, number] of partitionByMetrics)
-      for (const { metric, labels, value } of metrics.read())
+    for (const [metrics, number] of partitionByMetrics) {
+      for (const { metric, labels, value } of metrics.read()) {
         yield [`${metric}{partition="${number}"${labels === '' ? '}' : `,${labels.slice(1)}`}`, value];
+      }
+    }
   });
 
   const open = async (number: number, lease: HostLease): Promise<HeldHost> => {
@@ -214,8 +216,9 @@ export async function startPartitions(
     // In the background, delete the stored `ctx.learn` requests that will never be learned.
     own.sweep({ host: partition.flow.host, stopping: partition.stopping, isHeld: () => lease.isHeld() });
     if (number === 0) {
-      for (const timetable of timetables)
+      for (const timetable of timetables) {
         void Promise.resolve(services.pausedUntil).then(() => runTimetable(router.methods, timetable, partition.stopping));
+      }
       void expireClaims(tables, node, partition.stopping);
     }
     return {

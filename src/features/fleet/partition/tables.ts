@@ -100,10 +100,11 @@ export class FleetTables {
       const placements = stored.length > 0 ? [...stored, ...added] : dividePartitions(fleet, plans, count);
       const nodes = added.length === 0 ? [] : (await readRoster(transaction, fleet)).nodes;
       const old = nodes.find((node) => isLive(node) && node.seesAddedPartitions !== true);
-      if (old !== undefined)
+      if (old !== undefined) {
         throw new InvalidOptionError(
           `a new placement adds partitions to the fleet ${fleet}, which the version of Skein on the node ${old.name} cannot reach: upgrade every node first`,
         );
+      }
       const before = new Map((await select<{ agent: string }>('fleet_agent')).map(({ agent, placement }) => [agent, placement]));
       const layout = buildLayout(fleet, plans, placements, before);
       const partitions = placements.map((placement, number) => {

@@ -49,16 +49,18 @@ export class CommitLog {
   /** Reads the storage, which an earlier process has written or another one shares. */
   async reload(): Promise<void> {
     const text = (await this.#stored?.read().catch(this.#leniency?.onStorageError)) ?? '';
-    if (text.startsWith('{'))
+    if (text.startsWith('{')) {
       throw new InvalidDataError("the key's storage returns the key for every name: it must keep each item under its own name");
+    }
     // An entry without a time is at least as old as the next one.
     let at = Date.now();
     const newestFirst = [...text.matchAll(ENTRY)].toReversed();
     const entries = newestFirst.map(([, time, action, run]) => [action!, run!, (at = Number(time ?? at))] as const);
     for (const entry of entries.toReversed()) this.#remember(...entry);
     const [last] = newestFirst;
-    if (this.#leniency !== undefined && last !== undefined && last[1] === undefined)
+    if (this.#leniency !== undefined && last !== undefined && last[1] === undefined) {
       await this.#stored!.append(`@${Date.now()} ${last[0]}`).catch(this.#leniency.onStorageError);
+    }
   }
 
   isRepeat(execution: Execution): boolean {

@@ -64,12 +64,14 @@ export async function connectMember<
   checkOptions<ConnectMemberOptions>('connectMember', given, RULES);
   const options = { ...given, members: [...given.members] } as unknown as ConnectMemberOptions;
   checkDeclaration('connectMember', options);
-  if (options.token === undefined && options.key === undefined)
+  if (options.token === undefined && options.key === undefined) {
     throw new InvalidOptionError('connectMember: "token" is required, unless "key" is one that a token has enrolled');
-  if (options.commit !== undefined && options.key === undefined)
+  }
+  if (options.commit !== undefined && options.key === undefined) {
     throw new InvalidOptionError(
       'connectMember: actions require "key", a file path or an object like localStorage: the ids of commits are stored beside it, so that none is repeated after a restart',
     );
+  }
   const member = new RemoteMember(options, [options.url].flat().map(endpointUrl), await SigningKey.open(options.key));
   await member.start(options.timeoutMs ?? JOIN_TIMEOUT_MS);
   return member;
@@ -139,8 +141,9 @@ class RemoteMember implements ConnectedMember {
     clearTimeout(this.#retryTimer);
     await Promise.all([...this.#sessions].map((session) => session.leave()));
     this.#state.key.close();
-    if (this.#state.spending.pending() !== null)
+    if (this.#state.spending.pending() !== null) {
       this.#state.report(new SkeinError('lost', 'the members left before a node had confirmed what they spent'));
+    }
   }
 
   /** Runs one connection to the next node, and then schedules the one after. It never rejects. */
@@ -188,11 +191,13 @@ class RemoteMember implements ConnectedMember {
 
 function endpointUrl(text: string): string {
   const url = URL.canParse(text) ? new URL(text) : null;
-  if (url === null || !/^(?:http|ws)s?:$/.test(url.protocol) || url.username + url.password + url.search + url.hash !== '')
+  if (url === null || !/^(?:http|ws)s?:$/.test(url.protocol) || url.username + url.password + url.search + url.hash !== '') {
     throw new InvalidOptionError('connectMember: "url" must be like https://fleet.example.com, without a login or a query');
+  }
   const isSecure = url.protocol.endsWith('s:') && url.protocol !== 'ws:';
-  if (!isSecure && !/^(?:localhost|\[::1\]|127(?:\.\d+){3})$/.test(url.hostname))
+  if (!isSecure && !/^(?:localhost|\[::1\]|127(?:\.\d+){3})$/.test(url.hostname)) {
     throw new InvalidOptionError(`connectMember: ${url.origin} would send the token unencrypted: use https:// or wss://`);
+  }
   const base = url.pathname.replace(/\/$/, '');
   return `${isSecure ? 'wss' : 'ws'}://${url.host}${base.endsWith(PATH) ? base : base + PATH}`;
 }

@@ -138,7 +138,6 @@ async function perform(
         return { line: { type: 'aborted' } };
       case 'commit':
         if (Date.now() > at!) return { line: { type: 'missed' } };
-        // oxlint-disable-next-line no-await-in-loop -- a timer may fire early
         while (Date.now() < at!) await new Promise((resolve) => setTimeout(resolve, Math.ceil(at! - Date.now())));
         calledAt = Date.now();
         await options.commit!(payload, call.prepared, ctx);

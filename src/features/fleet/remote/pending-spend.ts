@@ -73,8 +73,9 @@ export class PendingSpend {
 export function addSpend(total: { tokens: number; usd: number }, report: SpendReport): void {
   checkOptions('spend', report, RULES);
   const { inputTokens = 0, outputTokens = 0, tokens = inputTokens + outputTokens, usd = 0 } = report;
-  if (Math.max(total.tokens + tokens, total.usd + usd) > AMOUNT_MAX)
+  if (Math.max(total.tokens + tokens, total.usd + usd) > AMOUNT_MAX) {
     throw new InvalidDataError(`spend: the total exceeds ${AMOUNT_MAX}`);
+  }
   total.tokens += tokens;
   total.usd += usd;
 }

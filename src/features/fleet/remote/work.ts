@@ -86,8 +86,9 @@ export class Work {
   /** Aborts all work except the commits that are decided. Returns whether there are any. */
   keepDecided(reason: string): boolean {
     for (const call of this.#calls.keys()) this.#cancel(call, reason);
-    for (const run of this.#runs.values())
+    for (const run of this.#runs.values()) {
       for (const part of run.parts.values()) if (part.state !== 'armed') this.#abort(run, part, 'aborted', reason);
+    }
     return !this.#isStopped && this.#runs.size > 0;
   }
 
@@ -95,11 +96,12 @@ export class Work {
   stop(reason: string): Promise<unknown> {
     this.#isStopped = true;
     for (const call of this.#calls.keys()) this.#cancel(call, reason);
-    for (const run of this.#runs.values())
+    for (const run of this.#runs.values()) {
       for (const part of run.parts.values()) {
         part.controller.abort(new CancelledError(reason));
         this.#abort(run, part, 'aborted', reason);
       }
+    }
     return Promise.all(this.#running);
   }
 
@@ -318,8 +320,9 @@ export function lazyPayload(contracts: readonly MemberContract[] | undefined, ty
 export function acceptAnswer(answer: unknown, what: string): Json {
   const value = copyJson(answer, what);
   const text = JSON.stringify(value);
-  if (3 * text.length > PAYLOAD_BYTES_MAX && new TextEncoder().encode(text).length > PAYLOAD_BYTES_MAX)
+  if (3 * text.length > PAYLOAD_BYTES_MAX && new TextEncoder().encode(text).length > PAYLOAD_BYTES_MAX) {
     throw new PayloadTooLargeError(what, PAYLOAD_BYTES_MAX);
+  }
   return value;
 }
 

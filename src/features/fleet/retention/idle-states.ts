@@ -37,7 +37,6 @@ export async function expireIdleStates(
     return agent === undefined || hasThreads(agent); // a removed agent may have been a chat
   };
   const withWork = new Set<string>();
-  /* oxlint-disable no-await-in-loop -- one partition and one batch at a time */
   for (const { store } of partitions) for await (const owner of ownersWithWork(store, agents)) withWork.add(stateUseKey(owner));
   for (const { store, expire } of partitions) {
     if (((await storedOutline(store))?.idleSince ?? Infinity) > before) continue;
@@ -49,8 +48,9 @@ export async function expireIdleStates(
       const idleStates = states.filter(([owner], at) => isExpirable(owner) && !recent.has(keys[at]!) && !withWork.has(keys[at]!));
       const { threads = [], others = [] } = Object.groupBy(idleStates, ([owner]) => (isThread(owner) ? 'threads' : 'others'));
       if (others.length > 0) await expire({ idleStates: others });
-      for (const state of threads)
+      for (const state of threads) {
         await expire({ idleStates: [state], views: [...new Set(await Array.fromAsync(threadViews(store, state[0])))] });
+      }
     }
     // A key may have had messages but no state.
     for await (const records of inBatches(scanRecords(store, [FLOW_ACTOR, STATE_USE_TABLE]))) {
@@ -59,7 +59,6 @@ export async function expireIdleStates(
       if (uses.length > 0) await expire({ uses });
     }
   }
-  /* oxlint-enable no-await-in-loop */
 }
 
 /** Yields the `<agent>/<lane>` of each dead letter and unfinished message, in the order in which a retry passes their tables. */
@@ -79,12 +78,13 @@ function* ownersOfEnvelope(write: StoredWrite, agents: readonly FlowAgent[]): Ge
   const { type, correlation } = envelope;
   const data = envelope.data as Json;
   const original = write.table === DEAD_TABLE ? parseRecordValue(DEAD_TABLE, write.value).resume?.message : undefined;
-  for (const { name, takes } of agents)
+  for (const { name, takes } of agents) {
     for (const contract of takes.filter((one) => one.type === type)) {
       const { user } = withUser({ data, correlation, ...userFromSession(envelope) }, contract);
       const lane = readLane(contract, data, user, original ?? envelope.id);
       if (lane !== undefined) yield `${name}/${lane}`;
     }
+  }
 }
 
 async function* storedStates(store: ErasableStore): AsyncGenerator<readonly [owner: string, parts: number]> {

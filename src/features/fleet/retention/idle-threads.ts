@@ -24,14 +24,17 @@ export async function* threadViews(store: ErasableStore, owner: string): AsyncGe
   const records = scanRecords(store, [FLOW_ACTOR, STATE_TABLE], statePrefix(owner));
   const parts = await Array.fromAsync(records, ({ value }) => parseRecordValue(STATE_TABLE, value));
   const state: unknown = JSON.parse((await readState(store.blobs, parts, 'a chat')).text ?? '[]');
-  for (const id of Array.isArray(state) ? state.map((entry) => getField(entry, 'id')) : [])
+  for (const id of Array.isArray(state) ? state.map((entry) => getField(entry, 'id')) : []) {
     if (typeof id === 'string' && isId(id)) yield* unlessInThread(store, `${id}/${agent}`);
+  }
   for await (const { key } of pageKey === undefined
     ? []
-    : scanRecords(store, [FLOW_ACTOR, ATTRIBUTE_TABLE], attributePrefix('chat', pageKey)))
+    : scanRecords(store, [FLOW_ACTOR, ATTRIBUTE_TABLE], attributePrefix('chat', pageKey))) {
     if (key.endsWith(`/${agent}`)) yield* unlessInThread(store, viewKey(key));
-  for await (const { key } of scanRecords(store, [FLOW_ACTOR, ATTRIBUTE_TABLE], threadPrefix(hashStateOwner(owner))))
+  }
+  for await (const { key } of scanRecords(store, [FLOW_ACTOR, ATTRIBUTE_TABLE], threadPrefix(hashStateOwner(owner)))) {
     yield viewKey(key);
+  }
 }
 
 /** A state may list a turn that it has copied from another thread, with which that view has to stay. */
@@ -42,7 +45,6 @@ async function* unlessInThread(store: ErasableStore, key: string): AsyncGenerato
 
 /** Yields the owners of the threads that have no state, because none of their turns has completed. */
 export async function* statelessThreads(store: ErasableStore): AsyncGenerator<readonly [owner: string, parts: number]> {
-  /* oxlint-disable no-await-in-loop -- one thread at a time */
   for (let after = 'thread/'; ;) {
     const [first] = await store.records({ room: FLOW_ACTOR, table: ATTRIBUTE_TABLE, prefix: 'thread/', after, limit: 1 });
     if (first === undefined) return;
@@ -51,5 +53,4 @@ export async function* statelessThreads(store: ErasableStore): AsyncGenerator<re
     if (state.length === 0) yield [owner, 0];
     after = `${threadPrefix(hashStateOwner(owner))}~`;
   }
-  /* oxlint-enable no-await-in-loop */
 }

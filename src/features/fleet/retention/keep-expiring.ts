@@ -35,7 +35,6 @@ export function keepRecordsExpiring(
   ): Promise<void> => {
     let delay = Math.min(pruneIntervalMs(ageMs), FIRST_DELAY_MS_MAX);
     let failure = '';
-    /* oxlint-disable no-await-in-loop -- one search at a time */
     while (await sleep(delay, true, { signal, ref: false }).catch(() => false)) {
       const began = performance.now();
       const problem = await partitions()
@@ -45,7 +44,6 @@ export function keepRecordsExpiring(
       delay = Math.max(pruneIntervalMs(ageMs), (performance.now() - began) * PAUSE_FACTOR);
       failure = problem;
     }
-    /* oxlint-enable no-await-in-loop */
   };
   // A search reads the whole history, so it runs twice in a retention period, across restarts.
   const sweepIfDue = async (all: readonly ExpiringPartition[], maxAgeMs: number): Promise<void> => {
@@ -55,19 +53,23 @@ export function keepRecordsExpiring(
   };
   const plans = agents.map(({ plan }) => plan);
   const loops: Promise<void>[] = [];
-  if (retention !== undefined)
+  if (retention !== undefined) {
     loops.push(repeat('pruning the user index', retention.maxAgeMs, (all) => sweepIfDue(all, retention.maxAgeMs)));
-  if (retention !== undefined)
+  }
+  if (retention !== undefined) {
     loops.push(
       repeat('expiring daily spending', retention.maxAgeMs, async (all) =>
         (await import('./spending.ts')).expireSpending(all, retention.maxAgeMs),
       ),
     );
+  }
   // The first partition has the output log.
-  if (retention !== undefined && expiresOutputs)
+  if (retention !== undefined && expiresOutputs) {
     loops.push(repeat('expiring outputs', retention.maxAgeMs, (all) => expireOutputs(all[0]!, retention.maxAgeMs)));
-  if (idleStateMs !== undefined)
+  }
+  if (idleStateMs !== undefined) {
     loops.push(repeat('expiring idle states', idleStateMs, (all) => expireIdleStates(all, plans, idleStateMs, signal)));
+  }
   return async () => {
     closed.abort();
     await Promise.all(loops);

@@ -32,10 +32,8 @@ type EntryState = 'unused' | 'used' | 'deleted';
 export async function sweepUserIndex(partitions: readonly ExpiringPartition[], signal: AbortSignal): Promise<boolean> {
   if (!(await hasExpiringEntries(partitions))) return false;
   const liveSubjects = new BloomFilter();
-  /* oxlint-disable no-await-in-loop -- one partition at a time */
   for (const { store } of partitions) await markLiveSubjects(store, liveSubjects, signal);
   for (const partition of partitions) await sweepPartition(partition, liveSubjects, signal);
-  /* oxlint-enable no-await-in-loop */
   return true;
 }
 
@@ -70,8 +68,9 @@ function nextState(current: EntryState, hasData: boolean): EntryState {
 }
 
 async function hasExpiringEntries(partitions: readonly ExpiringPartition[]): Promise<boolean> {
-  for (const { store } of partitions)
-    for await (const { key } of scanRecords(store, [FLOW_ACTOR, USER_TABLE])) if (EXPIRING_KEY.test(key)) return true; // oxlint-disable-line no-await-in-loop -- until the first
+  for (const { store } of partitions) {
+    for await (const { key } of scanRecords(store, [FLOW_ACTOR, USER_TABLE])) if (EXPIRING_KEY.test(key)) return true;
+  }
   return false;
 }
 
@@ -79,12 +78,13 @@ async function hasExpiringEntries(partitions: readonly ExpiringPartition[]): Pro
 async function markLiveSubjects(store: ErasableStore, liveSubjects: BloomFilter, signal: AbortSignal): Promise<void> {
   const mark = (content: JournalPartContent): void => {
     signal.throwIfAborted();
-    if ('write' in content && content.write.table === STATE_TABLE)
+    if ('write' in content && content.write.table === STATE_TABLE) {
       liveSubjects.add(hashStateOwner(stateRecordOwner(content.write)));
-    else for (const id of idsOfContent(content)) liveSubjects.add(id);
+    } else for (const id of idsOfContent(content)) liveSubjects.add(id);
   };
-  for (const table of [...MESSAGE_TABLES, [FLOW_ACTOR, STATE_TABLE] as const])
-    for await (const write of scanRecords(store, table)) mark({ write, index: 0 }); // oxlint-disable-line no-await-in-loop -- one table at a time
+  for (const table of [...MESSAGE_TABLES, [FLOW_ACTOR, STATE_TABLE] as const]) {
+    for await (const write of scanRecords(store, table)) mark({ write, index: 0 });
+  }
   for await (const page of store.journal()) for (const row of page) partContents(row, store.cipher).forEach(mark);
   for await (const page of store.entries(() => true)) {
     signal.throwIfAborted();

@@ -30,7 +30,8 @@ export async function runTimetable(
     // `CORRECTION_MS`.
     const isSetBack = (clock: number): boolean =>
       clock < now && (clock <= now - CORRECTION_MS || (timetable.next(clock) ?? next) < next);
-    while (Date.now() < next && !isSetBack(Date.now()) && !signal.aborted)
+    while (Date.now() < next && !isSetBack(Date.now()) && !signal.aborted) {
       await sleep(Math.min(next - Date.now(), SLEEP_MS_MAX), undefined, { signal }).catch(() => {});
+    }
   }
 }

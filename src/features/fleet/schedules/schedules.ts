@@ -76,10 +76,11 @@ export class Timetable {
     const checked = cron.includes(':')
       ? { valid: false, message: 'it has a colon' }
       : Cron.validate(cron, { timezone: timeZone });
-    if (!checked.valid)
+    if (!checked.valid) {
       throw new InvalidOptionError(
         `${owner}: the schedule "${cron}" in the time zone ${timeZone} is invalid: ${checked.message}`,
       );
+    }
     this.name = name;
     this.cron = cron;
     this.timeZone = timeZone;
@@ -100,8 +101,9 @@ export class Timetable {
   due(after: number, now: number): number[] {
     const from = this.#catchUp === 'all' ? after : Math.max(after, now - ON_TIME_MS);
     const ticks: number[] = [];
-    for (let tick = this.next(from); tick !== null && tick <= now && ticks.length < TICKS_PER_MESSAGE; tick = this.next(tick))
+    for (let tick = this.next(from); tick !== null && tick <= now && ticks.length < TICKS_PER_MESSAGE; tick = this.next(tick)) {
       ticks.push(tick);
+    }
     if (ticks.length > 0 || this.#catchUp !== 'latest') return ticks;
     const latest = this.#pattern.previousRuns(1, new Date(now))[0]?.getTime() ?? after;
     return latest > after ? [latest] : [];

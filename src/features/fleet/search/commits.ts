@@ -58,21 +58,25 @@ function readCommit(rows: readonly JournalRow[], decrypt: (text: string) => stri
   const idempotencyKeys = new Map<string, string | undefined>();
   for (const { inputs, at } of rows.map(parseInputs)) {
     commit.at = Math.max(commit.at, Math.floor(at ?? inputs.at(-1)?.at ?? 0));
-    for (const { input } of inputs)
+    for (const { input } of inputs) {
       if (input.kind === 'message') idempotencyKeys.set(input.envelope.id, chosenKey(input.envelope));
-      else if (input.kind === 'activity' && input.outcome.status === 'done' && 'said' in Object(input.outcome.value))
+      else if (input.kind === 'activity' && input.outcome.status === 'done' && 'said' in Object(input.outcome.value)) {
         commit.returned.add(input.key);
+      }
+    }
   }
   for (const { room, table, key, value } of rows.flatMap((row) => unpackWritesTo(TABLES, row.writes))) {
     if (room !== (table === DEAD_TABLE ? HOST_ACTOR : FLOW_ACTOR)) continue;
     const record: unknown = value === null ? null : JSON.parse(decrypt(value));
     if (table === DEAD_TABLE) commit.letters.push([key, record as DeadLetter | null]);
-    else if (table === ITEM_TABLE)
+    else if (table === ITEM_TABLE) {
       commit.items.push([key, record === null ? null : itemEntry(key, record as Json, idempotencyKeys)]);
+    }
     // A view's key is `<message id>/<agent>`, with an id of 32 characters. Swap the parts to get the item key. Keys with
     // `STATUS_SUFFIX` hold a status instead, and are skipped.
-    else if (record !== null && !key.slice(33).endsWith(STATUS_SUFFIX))
+    else if (record !== null && !key.slice(33).endsWith(STATUS_SUFFIX)) {
       commit.views.set(`${key.slice(33)}/${key.slice(0, 32)}`, record as EndedView);
+    }
   }
   return commit;
 }

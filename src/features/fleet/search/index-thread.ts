@@ -12,7 +12,6 @@ const ENTRIES_MIN = 500; // the thread exits if the ledger grew by fewer entries
 
 const { home, name } = workerData as { readonly home: string; readonly name: string };
 const partition = embeddedSource(home, name)!.partitions[0]!;
-/* oxlint-disable no-await-in-loop -- polling */
 for (let length = 0; (await partition.ledgerLength()) - length >= ENTRIES_MIN; await sleep(PAUSE_MS)) {
   length = await partition.ledgerLength();
   await indexInBackground(partition);

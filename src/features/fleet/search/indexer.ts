@@ -48,7 +48,7 @@ const steps = new Map<string, Promise<unknown>>();
 /** Indexes what is committed, or as much as it can until `deadline`, a `performance.now()` time. */
 export async function catchUp(partition: PartitionReader, tables: SearchTables, deadline: number): Promise<IndexProgress> {
   for (;;) {
-    const progress = await queueStep(partition, tables); // oxlint-disable-line no-await-in-loop -- page by page
+    const progress = await queueStep(partition, tables);
     if (progress !== null && (progress.isCurrent || performance.now() >= deadline)) return progress;
   }
 }
@@ -57,7 +57,6 @@ export async function catchUp(partition: PartitionReader, tables: SearchTables, 
 export async function indexInBackground(partition: PartitionReader, signal?: AbortSignal): Promise<void> {
   const tables = partition.openSearch();
   try {
-    /* oxlint-disable no-await-in-loop -- page by page */
     for (let length = await partition.ledgerLength(); ; signal?.throwIfAborted()) {
       const before = length;
       const started = performance.now();
@@ -68,7 +67,6 @@ export async function indexInBackground(partition: PartitionReader, signal?: Abo
       if (length > before) await sleep(restMs, null, { signal });
       if (progress?.isCurrent === true) return;
     }
-    /* oxlint-enable no-await-in-loop */
   } finally {
     tables.close();
   }

@@ -91,7 +91,7 @@ export function findMessages(
         let count = 0;
         for (const [from, below] of positionRanges(filter)) {
           const range = { from, below: Math.min(below, end), limit: Math.min(READ_MAX, Math.max(READ_MIN, limit)) };
-          for await (const row of rowsWith(index, terms, range)) if (addIfMatch(row) && (count += 1) === limit) return; // oxlint-disable-line no-await-in-loop -- in order
+          for await (const row of rowsWith(index, terms, range)) if (addIfMatch(row) && (count += 1) === limit) return;
         }
       };
       if (ids.length > 0) for (const row of await tables.lookUp('id', ids)) addIfMatch(parseRow(row));
@@ -131,7 +131,6 @@ export async function matchLetters<T extends { readonly host: string; readonly l
         const { key, at } = one.letter;
         const row = rows.get(key) ?? { ...letterEntry(one.letter), letter: key, position: 0 };
         const entry = shownEntry(row, keys, encrypted);
-        // oxlint-disable-next-line no-await-in-loop -- one at a time
         if (matches(filter, row.id, at, entry)) await visit({ ...one, message: foundMessage({ ...row, entry }, at, one.host) });
       }
     }
@@ -184,8 +183,9 @@ function describeIndexGaps(indexes: readonly OpenIndex[]): string[] {
   const notes: string[] = [];
   const behind = indexes.filter(({ isCurrent }) => !isCurrent).map(({ at }) => at);
   const { problem } = indexes.find((index) => index.problem !== undefined) ?? {};
-  if (behind.length > 0)
+  if (behind.length > 0) {
     notes.push(`The search index is catching up: changes since ${new Date(Math.min(...behind)).toISOString()} may be missing.`);
+  }
   if (problem !== undefined) notes.push(`The search index could not be used, so the history was read instead: ${problem}`);
   if (indexes.some(({ prunedBefore }) => prunedBefore > 0)) notes.push('Older messages were pruned.');
   return notes;

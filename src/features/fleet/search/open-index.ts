@@ -63,11 +63,11 @@ export async function* rowsWith(
 ): AsyncGenerator<IndexedRow> {
   const hashes = [...new Set(terms.map((term) => hashTerm(secret, term)))];
   for (let end = below; end > from;) {
-    const rows = await tables.find({ terms: hashes, from, below: end, limit }); // oxlint-disable-line no-await-in-loop -- page by page
+    const rows = await tables.find({ terms: hashes, from, below: end, limit });
     yield* rows.map(parseRow);
     if (rows.length < limit) return;
     end = rows.at(-1)!.position;
-    await nextTurn(); // oxlint-disable-line no-await-in-loop -- a fleet may share this thread
+    await nextTurn();
   }
 }
 

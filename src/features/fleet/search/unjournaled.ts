@@ -19,15 +19,16 @@ export async function indexWithoutJournal(partition: PartitionReader, tables: Se
   const found: { readonly at: number; readonly id: string; readonly entry: Entry }[] = [];
   const items = await partition.records({ room: FLOW_ACTOR, table: ITEM_TABLE, prefix: '', limit: Number.MAX_SAFE_INTEGER });
   for (let from = 0, length = await partition.ledgerLength(); from < length; from += PAGE) {
-    const entries = await partition.entries(from, PAGE); // oxlint-disable-line no-await-in-loop -- page by page
+    const entries = await partition.entries(from, PAGE);
     for (const { at, body } of decisionsAmong(entries)) {
       const { message: id, agent = '', took: type = '', detail: error } = body as Readonly<Record<string, string | undefined>>;
       const state = 'said' in body ? 'completed' : 'gave_up' in body ? 'failed' : 'cancelled' in body ? 'cancelled' : null;
       if (id !== undefined && state !== null) found.push({ at, id, entry: { agent, type, state, error } });
     }
   }
-  for (const { key, value } of items)
+  for (const { key, value } of items) {
     found.push({ at: recordValue(ITEM_TABLE, value).at, id: key.slice(-32), entry: itemEntry(key, value, new Map()) });
+  }
   const batch = new IndexBatch([], 0);
   for (const { at, id, entry } of found.toSorted((a, b) => a.at - b.at)) batch.put(at, id, entry);
   await tables.write({ revision: 0, at: 0, state: '', ...batch.changes(secret, 0) });

@@ -35,7 +35,6 @@ export async function findUsers(source: FleetSource, options: SearchOptions): Pr
       if (i === SCANNED_MAX) return endBefore(i);
       if (user === null || seen.has(user)) continue;
       seen.add(user);
-      // oxlint-disable-next-line no-await-in-loop -- only until the page is full
       if ((await Promise.all(indexes.map((index) => wasListed(index, user, cursor!)))).includes(true)) continue;
       if (items.length === limit) return endBefore(i);
       items.push({ user, agent, state, at });

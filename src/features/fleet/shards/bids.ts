@@ -84,8 +84,9 @@ function evaluateBid(
     const usd: unknown = terms.bid(structuredClone(data), { type, goals: Object.fromEntries(values) });
     if (usd === null) return 'it declined';
     if (usd instanceof Promise) usd.catch(() => {}); // avoids an unhandled rejection; the async bid is declined below
-    if (typeof usd !== 'number' || !Number.isFinite(usd) || usd < 0)
+    if (typeof usd !== 'number' || !Number.isFinite(usd) || usd < 0) {
       return 'its bid must synchronously return null or a number of at least 0';
+    }
     return usd > maxCostUsd ? `its bid of $${usd} exceeds its maxCostUsd of $${maxCostUsd}` : usd;
   } catch (error) {
     process.emitWarning(`the bid of the shard ${name} threw: ${errorMessage(error)}`, 'SkeinWarning');

@@ -84,8 +84,9 @@ function simulate(seed: number) {
   expect(stopped.toSorted((a, b) => a.localeCompare(b))).toEqual(
     decisions.flatMap(({ scale, instance }) => (scale === 'retire' ? [instance] : [])).toSorted((a, b) => a.localeCompare(b)),
   );
-  for (const [at, { why, now: time }] of decisions.entries())
+  for (const [at, { why, now: time }] of decisions.entries()) {
     if (why.startsWith('load was low')) expect(time - (decisions[at - 1]?.now ?? 0)).toBeGreaterThanOrEqual(rules.retireAfterMs);
+  }
   return decisions;
 }
 

@@ -49,8 +49,9 @@ export class Pool implements InstancePool {
     const previous = this.#record.instances.findIndex(({ name }) => name === this.#lastChosen);
     const chosen = free.find((one) => this.#record.instances.indexOf(one) > previous) ?? free.at(0);
     this.#lastChosen = chosen?.name ?? this.#lastChosen;
-    if (chosen !== undefined && from !== undefined && !chosen.partitions.includes(from))
+    if (chosen !== undefined && from !== undefined && !chosen.partitions.includes(from)) {
       this.#save({ instances: this.#with(chosen, { partitions: [...chosen.partitions, from] }) }, out);
+    }
     return chosen?.name;
   }
 
@@ -81,8 +82,9 @@ export class Pool implements InstancePool {
     else if (request.do === 'incident') this.#trackIncident(request.incident, request.isOpen, turn);
     this.#nextCheckAt = 0;
     this.#unansweredMs = UNANSWERED_MS;
-    for (let due = this.#due(turn); due !== null && due.at <= turn.context.now; due = this.#due(turn))
+    for (let due = this.#due(turn); due !== null && due.at <= turn.context.now; due = this.#due(turn)) {
       this.#change(due.action, due.reason, turn);
+    }
     return outcome;
   }
 
@@ -138,8 +140,9 @@ export class Pool implements InstancePool {
     const { incidents } = this.#record;
     if (incidents.includes(incident) === isOpen || (isOpen && incidents.length >= INCIDENTS_MAX)) return;
     this.#save({ incidents: isOpen ? [...incidents, incident] : incidents.filter((one) => one !== incident) }, turn.out);
-    if (!isOpen && this.#host.waiting() === 0 && this.#whyNoRetirement() === null)
+    if (!isOpen && this.#host.waiting() === 0 && this.#whyNoRetirement() === null) {
       this.#change('retire', 'an incident was resolved', turn);
+    }
   }
 
   /** Adds an instance, or lets the least loaded one drain. Returns its name. Names are never reused. */

@@ -17,10 +17,11 @@ export function checkResidency(byType: ReadonlyMap<string, readonly ShardAgent[]
   for (const [type, shards] of byType) {
     const unbound = findUnbound(shards);
     const region = regions.find((name) => shards.some((one) => placementRegion(one) === name));
-    if (unbound !== undefined && region !== undefined)
+    if (unbound !== undefined && region !== undefined) {
       throw new InvalidOptionError(
         `the region ${region} has its own database, but its ${type} requests would also be stored outside it, because the shard ${unbound.plan.name} takes those of any region: replace it with a shard that has the same region in "scope" and "placement", or give it another contract`,
       );
+    }
   }
 }
 

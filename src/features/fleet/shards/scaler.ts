@@ -47,11 +47,12 @@ export function attachInstances(fleet: string, agents: readonly Agent[], service
     .filter(({ plan }) => plan.isShard === true && plan.profile?.instances === undefined)
     .map(inactiveScaler);
   const node = services.shards ?? services;
-  if (!resourcesByNode.has(node))
+  if (!resourcesByNode.has(node)) {
     resourcesByNode.set(
       node,
       new Map(scaled.map(({ plan, scaling }) => [plan.name, new Resources(scaling.hooks, plan.timeoutMs)])),
     );
+  }
   const resources = ({ plan }: Agent): Resources => resourcesByNode.get(node)!.get(plan.name)!;
   const swat = scaled.filter(({ terms }) => terms.kind === 'swat');
   const notices = (incident: string, isOpen: boolean): [Contract, ScaleRequest][] =>
@@ -81,8 +82,9 @@ function pooledShard(shard: ScaledShard, resources: Resources): Agent {
   const { plan, scaling } = shard;
   const run: InvokeHandler = async (payload, io, flow) => {
     // A replay runs no steps, so it starts no resource.
-    if (flow === undefined)
+    if (flow === undefined) {
       return withInstance(shard.run, { name: payload.instance ?? plan.name, resource: undefined })(payload, io);
+    }
     // During a rolling deployment, a node whose code has no `instances` may grant a permit without one. That run gets a resource
     // of its own.
     const name = payload.instance ?? `${plan.name}-${payload.message.id}`;
@@ -112,10 +114,11 @@ function scalerAgent(fleet: string, { plan, scaling: { scaler, command, notice }
     const request = data as ScaleRequest;
     if (request.do === 'stop') await resources.close(request.instance);
     // A slow start must not hold up the next decision. If it fails, the instance's first run tries again.
-    else if (request.do === 'start')
+    else if (request.do === 'start') {
       void resources.open(request.instance, runtime).catch((error: unknown) => {
         process.emitWarning(`the instance ${request.instance} could not start: ${errorMessage(error)}`, 'SkeinWarning');
       });
+    }
     return null;
   });
   // Its messages follow the shard's placement, which with `order: 'all'` leads to the partition that grants the shard's permits.

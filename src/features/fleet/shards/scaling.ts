@@ -40,8 +40,9 @@ export function adviseScaling(rules: ScalingRules, load: ShardLoad): Advice | nu
   const needed = neededInstances(rules, openIncidents);
   if (active > max) return { action: 'retire', reason: `its maximum is ${max}`, afterMs: 0 };
   if (active + draining < max && !isOverBudget) {
-    if (active < needed)
+    if (active < needed) {
       return { action: 'spawn', reason: active < min ? `its minimum is ${min}` : 'an incident is open', afterMs: 0 };
+    }
     if (waiting > 0 && active === 0) return { action: 'spawn', reason: 'work waits, and it has no instance', afterMs: 0 };
     if (waiting > 0) return { action: 'spawn', reason: `work has waited for ${growAfterMs} ms`, afterMs: growAfterMs };
   }

@@ -124,13 +124,15 @@ function findProblem({ kind, scope = {}, placement, offers, instances, perKey, s
     if ((scopes?.length ?? 0) > SCALED_SCOPES_MAX) return `with "instances", it can have at most ${SCALED_SCOPES_MAX} "scopes"`;
   }
   if (kind === 'geographic' && region === undefined) return `a geographic shard needs a region, such as scope: { region: 'eu' }`;
-  if (kind === 'geographic' && (placement?.['region'] ?? region) !== region)
+  if (kind === 'geographic' && (placement?.['region'] ?? region) !== region) {
     return '"placement" and "scope" name different regions';
+  }
   for (const { type, risk, schema } of offers) {
     if (risk === 'gated') return `${type} is gated, so it cannot be called: use a policy with @approval instead`;
     const fields = schemaFieldNames(schema);
-    if (kind === 'swat' && fields.length > 0 && !fields.includes('incident'))
+    if (kind === 'swat' && fields.length > 0 && !fields.includes('incident')) {
       return `a SWAT shard takes only requests that name an incident: give ${type} the field "incident"`;
+    }
   }
   return null;
 }
@@ -143,14 +145,16 @@ function companions(name: string, agents: readonly Agent[]): Agent[] {
   const byType = shardsByType(agents);
   for (const [type, shards] of byType) {
     const other = agents.find(({ plan, offers }) => plan.isShard !== true && offers.some((one) => one.type === type));
-    if (other !== undefined)
+    if (other !== undefined) {
       throw new InvalidOptionError(
         `fleet ${name}: shards offer ${type}, so define ${other.plan.name}, which also does, with shard()`,
       );
-    if (new Set(shards.flatMap(({ terms }) => Object.keys(terms.scope))).size > LABELS_MAX)
+    }
+    if (new Set(shards.flatMap(({ terms }) => Object.keys(terms.scope))).size > LABELS_MAX) {
       throw new InvalidOptionError(
         `fleet ${name}: the scopes of the shards for ${type} have more than ${LABELS_MAX} label names`,
       );
+    }
   }
   const hasSwat = [...byType.values()].flat().some(({ terms }) => terms.kind === 'swat');
   return hasSwat ? [incidentAgent()] : [];

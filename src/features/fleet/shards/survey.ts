@@ -50,9 +50,10 @@ export function recentAwards(node: object): RecentAwards {
  */
 export function withAwards(conditions: Conditions, awards: RecentAwards, now: number): Conditions {
   const counts = new Map<string, number>();
-  for (const [request, { shard, at }] of awards)
+  for (const [request, { shard, at }] of awards) {
     if (at < now - RECENT_MS) awards.delete(request);
     else counts.set(shard, (counts.get(shard) ?? 0) + 1);
+  }
   return new Map([...conditions].map(([name, one]) => [name, { ...one, open: Math.max(one.open, counts.get(name) ?? 0) }]));
 }
 

@@ -53,8 +53,9 @@ export class ReplayComparison implements ReplayObserver {
 
   startRun(checked: CheckedRun): RunObserver | undefined {
     const { plan, payload } = checked;
-    if (plan.kind === 'once' || plan.isMetered === true || isSystemAgent(plan.name) || payload.compensating === true)
+    if (plan.kind === 'once' || plan.isMetered === true || isSystemAgent(plan.name) || payload.compensating === true) {
       return undefined;
+    }
     const run: ObservedRun = { ...checked, hasReadAttempt: false };
     return {
       onContext: (ctx) => watchContext(run, ctx),
@@ -82,8 +83,9 @@ export class ReplayComparison implements ReplayObserver {
     // A variable from outside the handler, such as a test's counter, may change. The earlier function then sees the new value too.
     const unshared = findChanged(readVariables(first.fn), values);
     const variable = changed.find((one) => unshared.includes(one));
-    if (variable !== undefined)
+    if (variable !== undefined) {
       this.#report(run, fn, `replays step ${JSON.stringify(name)} with another value of ${variable} than the step ran with`);
+    }
   }
 
   /** Returns true the first time that the handler returns, and compares at the second. */
@@ -91,9 +93,11 @@ export class ReplayComparison implements ReplayObserver {
     const values = new Map(Object.entries(outcome).map(([name, value]) => [name, describeData(value, new Set())]));
     const first = this.#outcomes.get(run.idempotencyKey);
     if (first === undefined) this.#outcomes.set(run.idempotencyKey, { run, values });
-    else if (isComparable(first.run, run))
-      for (const name of findChanged(first.values, values))
+    else if (isComparable(first.run, run)) {
+      for (const name of findChanged(first.values, values)) {
         this.#report(run, run.handler, `changes its ${name} when it is replayed`);
+      }
+    }
     return first === undefined;
   }
 
@@ -148,8 +152,9 @@ function describeData(value: unknown, seen: Set<unknown>): string {
   if (types.isDate(value)) return String(value.getTime());
   if (types.isUint8Array(value)) return Buffer.from(value).toString('base64');
   const isCollection = types.isMap(value) || types.isSet(value);
-  if (!isCollection && !Array.isArray(value) && (Object.getPrototypeOf(value) ?? Object.prototype) !== Object.prototype)
+  if (!isCollection && !Array.isArray(value) && (Object.getPrototypeOf(value) ?? Object.prototype) !== Object.prototype) {
     return '?';
+  }
   seen.add(value);
   if (isCollection) return describeData([...value], seen);
   const fields = Object.entries(Object.getOwnPropertyDescriptors(value)).toSorted(([a], [b]) => (a < b ? -1 : 1));

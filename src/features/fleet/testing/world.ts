@@ -66,8 +66,9 @@ export class World {
     const storageFaults = random.stream('storage');
     let storageErrorsLeft = storageErrors;
     const call = async (type: string, data: unknown): Promise<{ result: unknown; by: string }> => {
-      if (onCall === undefined)
+      if (onCall === undefined) {
         throw new NonRetryableError(`no agent of the fleet offers ${type}: answer it with the option onCall`);
+      }
       return { result: (await onCall(type, data)) ?? null, by: 'onCall' };
     };
     const settings = new Map(

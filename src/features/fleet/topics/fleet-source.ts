@@ -23,8 +23,9 @@ export async function readFleet({ fleet, contract, from }: FleetTopic, session: 
           await import('../cluster/fleet-connection.ts')
         ).connectToNodes({ store, nats, security, fleet, home }, CONNECT_MS, CONNECT_MS);
   const log = connection.outputLog();
-  if (!log.types.includes(contract.type))
+  if (!log.types.includes(contract.type)) {
     throw new InvalidOptionError(`${contract.type} is not an output of the fleet ${fleet}; add it to "outputs" in fleet()`);
+  }
   const stored = positions.get(0);
   const range = async (): Promise<FlowStatus['outputs']> => (await connection.request<FlowStatus>({ op: 'status' })).outputs;
   let cursor = await log.start(name, undefined);

@@ -32,8 +32,9 @@ export function createGapCheck(
       deletedCount > 0 &&
       deletedCount <= LISTED_MAX &&
       (deletedCount !== deletedSequences.length || deletedSequences[0]! < state.first_seq)
-    )
+    ) {
       deletedSequences = (await streams.info(stream, { deleted_details: true })).state.deleted ?? [];
+    }
     const deletedInRange = deletedSequences.filter((seq) => seq > Math.max(position, end) && seq <= until && !read.has(seq));
     const count = Math.max(0, end - position) - [...read].filter((seq) => seq <= end).length + deletedInRange.length;
     if (count === 0) return;

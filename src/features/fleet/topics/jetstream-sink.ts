@@ -19,8 +19,9 @@ export async function jetStreamPublisher(
   const exceededLimit = async (error: unknown, bytes: number): Promise<string | null> => {
     const exceeds = (limit = -1): boolean => limit > 0 && bytes + HEADER_BYTES_MAX > limit;
     // The client enforces this limit itself.
-    if (error instanceof transport.InvalidArgumentError)
+    if (error instanceof transport.InvalidArgumentError) {
       return exceeds(client.connection.info?.max_payload) ? "the server's max_payload" : null;
+    }
     if (!(error instanceof JetStreamApiError)) return null;
     if (error.code === MESSAGE_TOO_LARGE) return `max_msg_size of the stream ${stream}`;
     if (error.code !== STORE_FAILED) return null;

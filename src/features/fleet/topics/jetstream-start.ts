@@ -58,13 +58,15 @@ export async function prepareSource(
     const done = existing.num_ack_pending > 0 ? existing.ack_floor : existing.delivered;
     position = startAt(done.stream_seq > 0 ? done.stream_seq + 1 : Math.max(1, first), done.consumer_seq > 0);
     // Skein does not mark a consumer that it has not created, so it cannot tell who has acknowledged those messages.
-    if (done.consumer_seq > 0)
+    if (done.consumer_seq > 0) {
       await reportGap(
         `the fleet has no position, and continues at sequence ${position.next}, where the consumer ${name} is. If it was restored from a backup, the messages that it had read before that sequence are missing`,
       );
+    }
   } else if (stored === undefined) {
-    if (from !== 'earliest' && info.config.retention === 'workqueue')
+    if (from !== 'earliest' && info.config.retention === 'workqueue') {
       throw new Error(`the stream ${stream} is a work queue, which can only be read from its start: remove "from"`);
+    }
     if (from === 'latest' && last > 0) await reportSkipToLatest(session);
     const start =
       from === 'earliest' ? first : from === 'latest' ? last + 1 : await firstSequenceFrom(streams, info, subject, +from);

@@ -71,8 +71,9 @@ export class KafkaGroup {
       }
     } catch (error) {
       for (const partition of copying) this.#uncopied.add(partition);
-      if (!this.#hasWarned && !signal.aborted)
+      if (!this.#hasWarned && !signal.aborted) {
         warn(`${label} continues, but cannot update the offsets of the consumer group ${name}: ${errorMessage(error)}`);
+      }
       this.#hasWarned = true;
     }
     this.#copying = null;

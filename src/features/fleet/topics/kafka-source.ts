@@ -79,9 +79,10 @@ class KafkaReader {
       wake?.();
     };
     while (!this.#session.signal.aborted) {
-      for (const [node, from] of Map.groupBy(this.#positions(), ({ partition }) => this.#leaders[partition]!))
+      for (const [node, from] of Map.groupBy(this.#positions(), ({ partition }) => this.#leaders[partition]!)) {
         if (node >= 0 && !busy.has(node)) void ask(node, from);
-      if (arrived.length === 0)
+      }
+      if (arrived.length === 0) {
         await new Promise<void>((resolve) => {
           const timer = setTimeout(resolve, REFRESH_MS).unref();
           wake = () => {
@@ -89,6 +90,7 @@ class KafkaReader {
             resolve();
           };
         });
+      }
       for (const [node, apply] of arrived.splice(0)) {
         await apply();
         busy.delete(node);

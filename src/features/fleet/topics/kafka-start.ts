@@ -38,8 +38,9 @@ export async function placePartitions(
   if (isReplaced) await reportGap(`the topic was deleted and created again, with the id ${log}, and is read from its start`);
   const asksGroup = first === undefined || (isFirstLook && first.isShared);
   const committed = asksGroup ? await group.read() : new Map<number, GroupOffset>();
-  if (first === undefined && [...committed.values()].some(({ mark }) => mark === undefined))
+  if (first === undefined && [...committed.values()].some(({ mark }) => mark === undefined)) {
     warn(`${label} has no stored position, and continues at the offsets of its consumer group`);
+  }
   const startTime = from === 'earliest' || committed.size > 0 ? 0 : Math.max(0, from === 'latest' ? Date.now() : from.getTime());
   if (first === undefined && committed.size === 0 && from === 'latest') {
     // A partition without a leader may have records.
@@ -56,8 +57,9 @@ export async function placePartitions(
     if (given !== undefined) {
       // A mark means that the group's offset is this fleet's own, and may be from after the backup that it was restored from.
       const start = given.mark ?? { offset: given.offset, isInherited: true };
-      if (given.mark?.isInherited === true && start.offset > base.next)
+      if (given.mark?.isInherited === true && start.offset > base.next) {
         await reportGap(describeInheritedGap(`partition ${partition}, offset ${start.offset}`));
+      }
       placed.push({ ...base, next: Math.max(base.next, start.offset), start });
     } else if (known !== undefined) placed.push({ ...known, log });
     else if (first === undefined) placed.push({ ...base, time: startTime, isPending: true });

@@ -15,9 +15,10 @@ export async function choosePartitioner(sink: KafkaSink, { name, label, fleet, w
   const isOld = (await readCursor(name)) !== null || fleet.hasOlderSinks?.() === true;
   const chosen = sink.partitioner ?? stored ?? (isOld ? 'legacy' : 'kafka');
   if (chosen !== stored) await fleet.log.acknowledge(marker, count === null ? Number(chosen === 'kafka') : count + 1);
-  if (chosen === 'legacy' && sink.partitioner === undefined)
+  if (chosen === 'legacy' && sink.partitioner === undefined) {
     warn(
       `${label} maps keys to partitions as Skein 0.3.0 did, which differs from Kafka's own producer unless the number of partitions is a power of two. Set partitioner: 'kafka' on the sink to change that, which moves keys, or partitioner: 'legacy' to keep it`,
     );
+  }
   return chosen;
 }

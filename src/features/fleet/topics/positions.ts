@@ -58,8 +58,9 @@ export class Positions {
       return [isShared || one.isPending === true ? { ...one, isShared } : { ...one, isShared, start: startOf(position, old) }];
     });
     // From the end, because a source recognises its topic by the partition 0, which must therefore be saved last.
-    for (let end = changed.length; end > 0; end -= SAVE_MAX)
+    for (let end = changed.length; end > 0; end -= SAVE_MAX) {
       await this.#fleet.savePositions({ source: this.#source, positions: changed.slice(Math.max(0, end - SAVE_MAX), end) });
+    }
     for (const one of changed) this.#stored.set(one.partition, one);
     return changed;
   }

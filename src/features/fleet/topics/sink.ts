@@ -116,8 +116,9 @@ export class SinkRunner {
     { warn }: ConnectionContext,
     output?: LoggedOutput['message'],
   ): Promise<void> {
-    if (this.#fleet.hasOlderSinks?.() === true)
+    if (this.#fleet.hasOlderSinks?.() === true) {
       throw new Error(`${letter.problem}. This becomes a dead letter once every node of the cluster is upgraded`);
+    }
     const { traceparent = '', user } = output ?? {};
     await this.#fleet.methods.send(RefusedOutput, letter, { key, traceparent, ...(user !== undefined && { user }) });
     warn(`${letter.problem}: see skein dlq --agent skein-sink`);

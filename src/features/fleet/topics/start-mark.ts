@@ -25,8 +25,9 @@ export function describeInheritedGap(place: string): string {
  * that the source is new: a restore can undo a position, and a mark can expire.
  */
 export async function reportSkipToLatest({ positions, reportGap }: SourceSession): Promise<void> {
-  if (await positions.hasRunBefore())
+  if (await positions.hasRunBefore()) {
     await reportGap(
       'it has no position, and starts at the latest record. If the fleet was restored from before this source first connected, the records since then are missing. If the source is new, drop this dead letter',
     );
+  }
 }

@@ -38,8 +38,9 @@ export async function startTopics(context: BackendContext, fleet: StartedFleet):
   ];
   const names = connectors.map(({ identity }) => identity.name);
   const duplicate = connectors.find(({ identity }, i) => names.indexOf(identity.name) < i);
-  if (duplicate !== undefined)
+  if (duplicate !== undefined) {
     throw new InvalidOptionError(`fleet ${name}: ${duplicate.label} has the name of another: give each its own "name"`);
+  }
   for (const connector of connectors) void keepConnected(connector, context, fleet);
   const monitor = monitorConnectors(() => (fleet.isLeader?.() === false || context.stopping.signal.aborted ? [] : connectors));
   fleet.monitorConnectors(monitor);

@@ -2,7 +2,6 @@
  * Continues an erasure in the fleets that the user's messages called. A call goes to any fleet that offers its contract, under
  * the same user id, so each of them is asked. One that got no call under this id keeps its data, which may be another person's.
  */
-/* oxlint-disable no-await-in-loop -- one fleet at a time, because they may call each other */
 import { errorMessage } from '../../../core/kernel/index.ts';
 import { CALL_AGENT } from '../../flow/core/index.ts';
 import type { ErasedCounts, Holders, Subject, UserErasure } from './types.ts';
@@ -20,8 +19,9 @@ export async function eraseInCalledFleets(
   const types = traces?.called ?? [];
   const called: UserErasure['called'][number][] = [];
   const unreached: string[] = [];
-  if (types.length === 0 && agent.includes(CALL_AGENT))
+  if (types.length === 0 && agent.includes(CALL_AGENT)) {
     unreached.push('their messages called another fleet or shard, which the pruned history does not name: erase the user there');
+  }
   const reached = new Set([...via, own]);
   const notCalled = new Set<string>();
   const follow = async (fleet: string): Promise<void> => {
@@ -50,21 +50,26 @@ export async function eraseInCalledFleets(
     });
     if (offerers === null) continue;
     const { fleets, shards } = offerers;
-    for (const shard of shards)
+    for (const shard of shards) {
       unreached.push(`their messages called ${type}, of which the standalone shard ${shard} may keep a copy: prune its history`);
-    if (fleets.length + shards.length === 0)
+    }
+    if (fleets.length + shards.length === 0) {
       unreached.push(
         `their messages called another fleet or shard for ${type}, which no fleet here offers: erase the user there`,
       );
-    for (const fleet of fleets)
-      if (!reached.has(fleet))
+    }
+    for (const fleet of fleets) {
+      if (!reached.has(fleet)) {
         await follow(fleet).catch((error: unknown) =>
           unreached.push(`the called fleet ${fleet} was not reached: ${errorMessage(error)}`),
         );
-    if (fleets.length > 0 && fleets.every((fleet) => notCalled.has(fleet)))
+      }
+    }
+    if (fleets.length > 0 && fleets.every((fleet) => notCalled.has(fleet))) {
       unreached.push(
         `their messages called ${type}, but no call is known under this id in ${fleets.join(', ')}, where it may be another person's: check, and erase the user there`,
       );
+    }
   }
   return { called, unreached };
 }

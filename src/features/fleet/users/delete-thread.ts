@@ -3,7 +3,6 @@
  * nothing else of theirs matches. Its ids are noted in the user index first, where a repeated request finds them after a crash.
  * They also go into the list of erasures, from which the deletion is repeated after a restore.
  */
-/* oxlint-disable no-await-in-loop -- each round depends on the one before */
 import { randomUUID } from 'node:crypto';
 import { setTimeout as sleep } from 'node:timers/promises';
 import { DEAD_TABLE } from '../../../core/contracts/host.ts';
@@ -52,10 +51,11 @@ export async function deleteThread(
   const until = performance.now() + waitMs;
   const repeat = async (isDone: () => Promise<boolean>): Promise<void> => {
     for (let round = 0; !(await isDone()); round++) {
-      if (round > 0 && performance.now() > until)
+      if (round > 0 && performance.now() > until) {
         throw new SkeinError('unavailable', 'the chat was not deleted, because one of its turns has not stopped: try again', {
           retryable: true,
         });
+      }
       await sleep(POLL_MS);
     }
   };
@@ -84,7 +84,7 @@ export async function deleteThread(
 export async function repeatDeletions(holders: Holders, chats: readonly ChatNote[], isRunning: boolean): Promise<string[]> {
   const { partitions, backlogs, nodes } = holders;
   const unreached: string[] = [];
-  for (const chat of await findUndeletedChats(partitions, chats))
+  for (const chat of await findUndeletedChats(partitions, chats)) {
     try {
       // A stopped fleet cannot cancel a turn, and then needs the note at its next start.
       if (!isRunning) await nodes[0]!.ask({ do: 'note-chat', chat });
@@ -105,6 +105,7 @@ export async function repeatDeletions(holders: Holders, chats: readonly ChatNote
     } catch (error) {
       unreached.push(isRunning ? errorMessage(error) : `the fleet's next start deletes a chat again: ${errorMessage(error)}`);
     }
+  }
   return unreached;
 }
 
@@ -170,18 +171,21 @@ export async function performThreadTask(
     },
     async states() {
       const states: string[] = [];
-      for (const owner of owners)
-        if ((await store.records({ room: FLOW_ACTOR, table: STATE_TABLE, prefix: statePrefix(owner), limit: 1 })).length > 0)
+      for (const owner of owners) {
+        if ((await store.records({ room: FLOW_ACTOR, table: STATE_TABLE, prefix: statePrefix(owner), limit: 1 })).length > 0) {
           states.push(owner);
+        }
+      }
       if (states.length > 0) await apply({ do: 'erase', user, states });
       return states.length === 0;
     },
     async note() {
       const ids = [...(await withRelated(store, task.deletion)), ...(await readLinks(store, job)).message];
-      for (let from = 0; from < ids.length; from += BATCH)
+      for (let from = 0; from < ids.length; from += BATCH) {
         await Promise.all(
           ids.slice(from, from + BATCH).map((id) => apply({ do: 'erase', user: job, mark: `${userPrefix(job)}message/${id}` })),
         );
+      }
       return ids;
     },
   });
@@ -194,7 +198,7 @@ function toSubject({ job, ids, owners }: ThreadDeletion): Subject {
 /** Adds the ids of the turns' dead letters and approval requests, which quote them. */
 async function withRelated(store: ErasableStore, deletion: ThreadDeletion): Promise<Set<string>> {
   const ids = new Set(deletion.ids);
-  for await (const row of ids.size === 0 ? [] : new UserData(store, toSubject(deletion), {}).rows())
+  for await (const row of ids.size === 0 ? [] : new UserData(store, toSubject(deletion), {}).rows()) {
     for (const content of partContents(row, store.cipher)) {
       if (!('write' in content) || content.write.value === null) continue;
       const { table, key, value } = content.write;
@@ -204,5 +208,6 @@ async function withRelated(store: ErasableStore, deletion: ThreadDeletion): Prom
       const causes = isRequest ? [decodeMessageRecord(JSON.parse(value) as Json).causation ?? ''] : about;
       if (causes.some((id) => ids.has(id))) for (const id of about) ids.add(id);
     }
+  }
   return ids;
 }

@@ -6,7 +6,6 @@
  * - The `Subject` is the hash of the user's id, together with the ids of their messages and agent states.
  * - In results, `unreached` lists notes about data that could not be erased or exported.
  */
-/* oxlint-disable no-await-in-loop -- each round depends on the one before */
 import { setTimeout as sleep } from 'node:timers/promises';
 import { type Id, type Json, errorMessage, type AnswerTo, type QuestionOf } from '../../../core/kernel/index.ts';
 import { userHash, userKey } from '../../../core/protocol/user-key.ts';
@@ -126,8 +125,9 @@ export async function exportUser(holders: Holders, id: string): Promise<UserExpo
   const memories = await requests.all(holders.nodes, { do: 'export', user, learned: learnedIds(parts) });
   const queued = [...(await findBackloggedMessages(holders, user)).values()].flat();
   const records: Record<string, ExportedRecord[]> = {};
-  for (const [table, found] of parts.flatMap((part) => Object.entries(part.records)))
+  for (const [table, found] of parts.flatMap((part) => Object.entries(part.records))) {
     records[table] = [...(records[table] ?? []), ...found];
+  }
   const stored = {
     messages: distinct(parts.flatMap(({ messages }) => messages)).toSorted((a, b) => a.time - b.time),
     states: parts.flatMap(({ states }) => states),
@@ -182,9 +182,11 @@ async function followErasure(
   const alias = userHash(`user-${erasure.user}`);
   const aliased = await collectSubject(new HolderRequests(), holders.partitions, { ...erasure, user: alias }, []);
   const results: UserErasure[] = [];
-  for (const user of aliased.message.length === 0 ? [erasure.user] : [alias, erasure.user])
-    if (!(await mayBeOtherPerson(holders, { ...erasure, user })))
+  for (const user of aliased.message.length === 0 ? [erasure.user] : [alias, erasure.user]) {
+    if (!(await mayBeOtherPerson(holders, { ...erasure, user }))) {
       results.push(await eraseUser(holders, { ...erasure, user }, options));
+    }
+  }
   return results.length === 0 ? NOT_CALLED : results;
 }
 
@@ -312,8 +314,9 @@ async function addTraces(
   const gaps = traces.unclear.map(
     (id) => `a signal or callback for message ${id} has their id, but no known contract says that it is theirs`,
   );
-  if (found.some((one) => one.traces === undefined) && traces.field.some((one) => !one.endsWith('/')))
+  if (found.some((one) => one.traces === undefined) && traces.field.some((one) => !one.endsWith('/'))) {
     gaps.push('a node runs an earlier version, which cannot find their signals: repeat this after the upgrade');
+  }
   return { subject: { ...subject, traces }, gaps };
 }
 
@@ -347,8 +350,9 @@ function describeErasureGaps(
   { agent, message, traces = NO_TRACES }: Subject,
   isFollowUp: boolean,
 ): string[] {
-  if (isFollowUp || Object.keys(fields).length + message.length > 0 || traces.field.some((one) => !one.endsWith('/')))
+  if (isFollowUp || Object.keys(fields).length + message.length > 0 || traces.field.some((one) => !one.endsWith('/'))) {
     return agent.filter((name) => name !== CALL_AGENT).map(agentNote);
+  }
   return ['no contract of this fleet has the option "user", so it cannot tell which messages are theirs'];
 }
 

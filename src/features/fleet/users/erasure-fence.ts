@@ -33,8 +33,9 @@ export function endErasure(directory: string, { user, at }: ErasureNote): void {
 
 /** Runs `copy`, which must itself check that the original still exists. Throws while the user is being erased. */
 export async function copyUnlessErasing(directory: string, user: string, copy: () => Promise<unknown>): Promise<void> {
-  if ([...erasures].some((one) => one.directory === directory && one.user === user && one.until >= performance.now()))
+  if ([...erasures].some((one) => one.directory === directory && one.user === user && one.until >= performance.now())) {
     throw new Error('a refused output waits until the erasure of its end user has ended');
+  }
   const running = { directory, user, done: copy() };
   copies.add(running);
   await running.done.finally(() => copies.delete(running));

@@ -33,8 +33,9 @@ export class Jobs {
   readonly #jobs = new Map<string, { readonly answer: Promise<string>; timer?: NodeJS.Timeout }>();
 
   async answer({ job, from }: JobRequest, run: () => Promise<unknown>): Promise<Slice> {
-    if (!this.#jobs.has(job) && from > 0)
+    if (!this.#jobs.has(job) && from > 0) {
       throw new SkeinError('unreachable', 'the process that was answering has ended: try again');
+    }
     const known = this.#jobs.get(job) ?? { answer: run().then((value) => JSON.stringify(value ?? null)) };
     this.#jobs.set(job, known);
     try {
@@ -52,7 +53,7 @@ export class Jobs {
 /** The caller's side: fetches all slices of a new job, and parses the answer. */
 export async function runJob<T>(ask: (request: JobRequest) => Promise<unknown>): Promise<T> {
   for (let job = randomUUID(), text = ''; ;) {
-    const slice = (await ask({ job, from: text.length })) as Slice; // oxlint-disable-line no-await-in-loop -- slice by slice
+    const slice = (await ask({ job, from: text.length })) as Slice;
     text += slice.text;
     if (text.length >= slice.length) return JSON.parse(text) as T;
   }

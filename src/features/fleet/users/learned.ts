@@ -13,8 +13,9 @@ export interface LedgerEntries {
 /** The entries of one partition in which the memory's agent has completed a `ctx.learn` of the user. */
 export async function learnEntries(data: UserData): Promise<LedgerEntries> {
   const entries: Json[] = [];
-  for await (const { body, relation } of data.entries())
+  for await (const { body, relation } of data.entries()) {
     if (relation === 'own' && getField(body, 'agent') === MEMORY_AGENT) entries.push({ body });
+  }
   return { entries };
 }
 

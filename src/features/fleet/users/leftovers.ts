@@ -23,9 +23,11 @@ export function removeLeftovers(home: string): string[] {
 function removeRequests(folder: string): void {
   removeAbandonedFiles(folder);
   // Earlier releases did not put the process id in the file name, so their files are removed by age.
-  for (const path of namesIn(folder).map((name) => join(folder, name)))
-    if ((statSync(path, { throwIfNoEntry: false })?.mtimeMs ?? 0) < Date.now() - REQUEST_AGE_MS_MAX)
+  for (const path of namesIn(folder).map((name) => join(folder, name))) {
+    if ((statSync(path, { throwIfNoEntry: false })?.mtimeMs ?? 0) < Date.now() - REQUEST_AGE_MS_MAX) {
       rmSync(path, { force: true });
+    }
+  }
 }
 
 function removeBackups(home: string): string[] {
@@ -33,8 +35,9 @@ function removeBackups(home: string): string[] {
     const pid = /^backup-(\d+)$/.exec(name)?.[1];
     const path = join(home, name);
     if (pid === undefined) return [];
-    if (readProcessIdentity(Number(pid)) !== null)
+    if (readProcessIdentity(Number(pid)) !== null) {
       return [`a backup has a copy in ${path}: wait for process ${pid}, or delete the copy if that is not skein backup`];
+    }
     rmSync(path, { recursive: true, force: true });
     return [];
   });
@@ -48,8 +51,9 @@ function removeRestore(path: string): string[] {
   if (!existsSync(join(path, 'restoring.db'))) return [];
   const lock = lockFile(join(path, 'restoring.db'), 0);
   try {
-    if (lock === null || existsSync(join(path, 'restoring')))
+    if (lock === null || existsSync(join(path, 'restoring'))) {
       return [`an unfinished restore has a copy in ${path}: complete it with skein restore, or delete the copy`];
+    }
     rmSync(path, { recursive: true, force: true });
     return [];
   } finally {

@@ -70,11 +70,12 @@ export function userMethods(holders: () => Promise<Holders>, isRunning = true): 
       if (task.do !== 'signal-contract') return perform(task);
       const key = `${task.type}/${task.field}`;
       // A failure must not fail the signal. An erasure names a signal of an unknown contract, and the next signal tries again.
-      if (!recorded.has(key))
+      if (!recorded.has(key)) {
         recorded.set(
           key,
           perform(task).catch(() => recorded.delete(key)),
         );
+      }
       return recorded.get(key)!;
     },
     async forgetUser(id, options) {

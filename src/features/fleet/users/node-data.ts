@@ -59,8 +59,9 @@ async function note(
 ): Promise<string[] | undefined> {
   if (phase === 'end') return void endErasure(node.directory, erasure);
   if (phase === 'withdraw') return void (await Promise.all((node.senders ?? []).map((one) => one.withdraw(erasure.user))));
-  if (phase === 'blobs')
+  if (phase === 'blobs') {
     return (await Promise.all((node.userBlobs ?? []).map((one) => one.collectForErasure(erasure.user)))).flat();
+  }
   noteErasures(node.directory, [erasure]);
   if (phase === 'begin') await beginErasure(node.directory, erasure);
   if (learned.length > 0) await inEachMemory(node, async (users) => [await users.link(erasure.user, learned)]);

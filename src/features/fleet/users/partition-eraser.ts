@@ -161,10 +161,11 @@ class PartitionEraser {
   async erase(removed: number): Promise<Erased> {
     // What the search has found in the journal is about to be erased from it, and a repeated erasure needs it.
     await this.#mark(traceKeys(this.#subject));
-    for (const id of this.#subject.traces?.spreader ?? [])
+    for (const id of this.#subject.traces?.spreader ?? []) {
       this.#unreached.add(
         `message ${id} is not theirs and has read their signal; the state or messages that it then wrote may quote it`,
       );
+    }
     let records = removed + (await this.#eraseRecords()) + (await this.#eraseStates());
     let parts = await this.#findParts();
     if (this.#data.hasUnindexed) {
@@ -179,8 +180,8 @@ class PartitionEraser {
     await this.#rememberBlobs();
     // Record the erasure in the ledger before redacting the journal, so that the history verifies wherever a crash interrupts
     // this.
-    for (const batch of batches(erased)) await this.#appendErasureEntry({ erased: batch }); // oxlint-disable-line no-await-in-loop -- in order
-    for (const batch of batches(parts, PARTS_PER_ENTRY, ({ length }) => length)) await this.#appendErasureEntry({ parts: batch }); // oxlint-disable-line no-await-in-loop -- in order
+    for (const batch of batches(erased)) await this.#appendErasureEntry({ erased: batch });
+    for (const batch of batches(parts, PARTS_PER_ENTRY, ({ length }) => length)) await this.#appendErasureEntry({ parts: batch });
     await this.#store.eraseParts(parts);
     // Remove the messages from the message search index.
     await this.#store.unindex([
@@ -237,22 +238,24 @@ class PartitionEraser {
       const [id] = idsOfRecord(record);
       if (relation === 'signal' || relation === 'reader') {
         if (table === 'signal' || table === 'event') removed.push({ table, key });
-        else if (relation === 'signal')
+        else if (relation === 'signal') {
           this.#unreached.add(
             `message ${id} is not theirs and needs their signal to continue: erase the user again when it has ended`,
           );
-        else if (mayQuote(record))
+        } else if (mayQuote(record)) {
           this.#unreached.add(
             `message ${id} is not theirs and has read their signal, which its result or stream may quote: erase the user again when that has expired`,
           );
+        }
       } else if (relation === 'cause') {
         if (
           ['payload', 'chunk', DEAD_TABLE].includes(table) ||
           (table === 'result' && (JSON.parse(value) as Ending).value != null)
-        )
+        ) {
           this.#unreached.add(
             `message ${id} caused messages of the user but is not theirs, so its own data stays until it has ended and expired`,
           );
+        }
       } else if (findMessageTable(record)?.lifetime === 'finished' || this.#writer.stops.includes(table)) {
         removed.push({ table, key });
         this.#noteBlobs(value);
@@ -275,7 +278,6 @@ class PartitionEraser {
     const own = states.filter((_, i) => isOwn[i]);
     for (const { value } of own.flatMap(({ parts }) => parts)) this.#noteBlobs(value);
     let remainingOwners = own.map(({ owner }) => owner);
-    /* oxlint-disable no-await-in-loop -- in order, and polling */
     for (const batch of batches(remainingOwners, 100)) await this.#writer.apply({ do: 'erase', user, states: batch });
     for (let polls = 0; remainingOwners.length > 0 && polls < STATE_POLLS; polls++) {
       await sleep(polls);
@@ -286,15 +288,16 @@ class PartitionEraser {
       );
       remainingOwners = remainingOwners.filter((_, i) => stored[i]!.length > 0);
     }
-    for (const owner of remainingOwners)
+    for (const owner of remainingOwners) {
       this.#unreached.add(`a newer message is using a state of the agent ${stateAgent(owner)}: erase the user once more`);
-    for (const hash of this.#subject.state)
+    }
+    for (const hash of this.#subject.state) {
       if (await this.#data.isShared(hash)) {
         const { owner } = states.find((one) => hashStateOwner(one.owner) === hash) ?? {};
         const what = owner === undefined ? 'a deleted state' : `a state of the agent ${stateAgent(owner)}`;
         this.#unreached.add(`${what} was also written by messages of others, so it and their history may quote the user`);
       }
-    /* oxlint-enable no-await-in-loop */
+    }
     return own.length - remainingOwners.length;
   }
 
@@ -310,28 +313,32 @@ class PartitionEraser {
       for (const [position, { content, text }] of journalParts(row, this.#store.cipher).entries()) {
         const relation = content === null ? null : this.#data.relationToUser(content);
         if (content === null || relation === null) continue;
-        if (relation === 'reader' && /"(?:error|failed|attributes)"/.test(text))
+        if (relation === 'reader' && /"(?:error|failed|attributes)"/.test(text)) {
           for (const id of idsOfContent(content)) this.#indexedReaders.add(id);
+        }
         positions.add(position);
         this.#noteBlobs(text);
-        if ('write' in content)
+        if ('write' in content) {
           lastWrites.set(recordPath(content), { write: content.write, keep: () => positions.delete(position) });
+        }
       }
       rows.push({ place: [row.incarnation, row.sequence, row.class], positions });
     }
-    for (const writes of Map.groupBy(lastWrites.values(), ({ write }) => `${write.room}/${write.table}`).values())
+    for (const writes of Map.groupBy(lastWrites.values(), ({ write }) => `${write.room}/${write.table}`).values()) {
       for (const batch of batches(writes)) {
         const { room, table } = batch[0]!.write;
-        const stored = await this.#store.records({ room, table, keys: batch.map(({ write }) => write.key) }); // oxlint-disable-line no-await-in-loop -- page by page
+        const stored = await this.#store.records({ room, table, keys: batch.map(({ write }) => write.key) });
         const values = new Map(stored.map(({ key, value }) => [key, value]));
         for (const { write, keep } of batch) if (values.get(write.key) === write.value) keep();
       }
+    }
     return rows.flatMap(({ place, positions }) => (positions.size === 0 ? [] : [[...place, ...positions] as const]));
   }
 
   async #remove(records: readonly Pick<StoredWrite, 'table' | 'key'>[]): Promise<void> {
-    for (const batch of batches(records))
-      await this.#writer.apply({ do: 'erase', user: this.#subject.user, records: batch.map(({ table, key }) => [table, key]) }); // oxlint-disable-line no-await-in-loop -- in order
+    for (const batch of batches(records)) {
+      await this.#writer.apply({ do: 'erase', user: this.#subject.user, records: batch.map(({ table, key }) => [table, key]) });
+    }
   }
 
   #appendErasureEntry(body: object): Promise<unknown> {
@@ -352,8 +359,9 @@ class PartitionEraser {
 
   async #mark(marks: readonly string[]): Promise<void> {
     const { user } = this.#subject;
-    for (const batch of batches(marks, 100))
-      await Promise.all(batch.map((mark) => this.#writer.apply({ do: 'erase', user, mark }))); // oxlint-disable-line no-await-in-loop -- bounded batches
+    for (const batch of batches(marks, 100)) {
+      await Promise.all(batch.map((mark) => this.#writer.apply({ do: 'erase', user, mark })));
+    }
   }
 
   #blobMarks(): Promise<StoredWrite[]> {

@@ -40,7 +40,7 @@ export async function exportPartition(store: ErasableStore, data: UserData): Pro
     let time: number | null = null;
     for (const content of partContents(row, store.cipher)) {
       if ('input' in content) time = content.input.at;
-      await collector.add(content, time); // oxlint-disable-line no-await-in-loop -- one blob at a time
+      await collector.add(content, time);
     }
   }
   for await (const [write] of data.records(MESSAGE_TABLES)) await collector.add({ write, index: 0 }, null);
@@ -116,7 +116,7 @@ class Collector {
     const records: Record<string, ExportedRecord[]> = {};
     for (const { table, key, value } of this.#writes.values()) {
       const stored = JSON.parse(value!) as Json;
-      const whole = await inlineBlobs(this.#store, table === PAYLOAD_TABLE ? decodeMessageRecord(stored) : stored); // oxlint-disable-line no-await-in-loop -- one blob at a time
+      const whole = await inlineBlobs(this.#store, table === PAYLOAD_TABLE ? decodeMessageRecord(stored) : stored);
       const { id, type, time, data: payload } = whole as unknown as UserExport['messages'][number];
       if (table === PAYLOAD_TABLE) messages.push({ id, type, time, data: payload });
       else (records[table] ??= []).push({ key, value: whole });
@@ -150,12 +150,11 @@ function resultName(item: string, step: unknown): string {
 async function exportStates(store: ErasableStore, data: UserData): Promise<Pick<UserExport, 'states' | 'unreached'>> {
   const states: ExportedRecord[] = [];
   const unreached: string[] = [];
-  /* oxlint-disable no-await-in-loop -- one at a time */
   for (const state of await data.states()) {
     const { owner, parts } = state;
-    if (!(await data.isOwnState(state)))
+    if (!(await data.isOwnState(state))) {
       unreached.push(`a state of the agent ${owner.split('/')[0]} is left out, because messages of others have written it too`);
-    else {
+    } else {
       const { text } = await readState(
         store.blobs,
         parts.map(({ value }) => parseRecordValue(STATE_TABLE, value)),
@@ -164,7 +163,6 @@ async function exportStates(store: ErasableStore, data: UserData): Promise<Pick<
       states.push({ key: owner, value: JSON.parse(text ?? 'null') as Json });
     }
   }
-  /* oxlint-enable no-await-in-loop */
   return { states, unreached };
 }
 
@@ -192,7 +190,7 @@ async function inlineBlobs(store: ErasableStore, stored: unknown, isPayload = fa
   for (const field of PAYLOAD_FIELDS.filter((name) => Object.hasOwn(whole, name))) {
     // Next to a `status`, `value` is a handler's outcome, which has Skein's own fields, and not a user's payload.
     const isOutcome = field === 'value' && 'status' in whole;
-    whole[field] = await inlineBlobs(store, whole[field], ['data', 'value', 'result', 'text'].includes(field) && !isOutcome); // oxlint-disable-line no-await-in-loop -- one blob at a time
+    whole[field] = await inlineBlobs(store, whole[field], ['data', 'value', 'result', 'text'].includes(field) && !isOutcome);
   }
   return whole;
 }

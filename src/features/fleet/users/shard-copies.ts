@@ -112,15 +112,15 @@ async function eraseRequests(
     (await Promise.all(TABLES.map((table) => Array.fromAsync(scanRecords(store, table)))))
       .flat()
       .filter(({ key, value }) => isOwn(`${key} ${value}`));
-  /* oxlint-disable no-await-in-loop -- polling, and commits in order */
   // The fleet has just cancelled the user's messages, and their requests end a moment later.
   let records = await readOwn();
   for (let polls = 0; writer.isRunning && records.some(isOpen) && polls < OPEN_POLLS; polls++) {
     await sleep(polls);
     records = await readOwn();
   }
-  if (records.some(isOpen))
+  if (records.some(isOpen)) {
     return [`the shard of ${fleet} has a call of theirs that has not ended: erase the user again while both fleets run`];
+  }
   const removeFiles = (text: string): void => {
     for (const [, name] of text.matchAll(PAYLOAD_FILE)) rmSync(join(home, 'shard-payloads', name!), { force: true });
   };
@@ -131,10 +131,11 @@ async function eraseRequests(
       : writer.redact({ key, record: withoutData(JSON.parse(value) as Need) }));
   }
   const erased: number[] = [];
-  for await (const page of store.entries(mentions))
+  for await (const page of store.entries(mentions)) {
     for (const { index, body } of page) if (isOwn(asBuffer(body!).toString())) erased.push(index);
+  }
   const parts: ErasedParts[number][] = [];
-  for await (const page of store.journal())
+  for await (const page of store.journal()) {
     for (const row of page.filter(({ inputs, writes }) => mentions(asBuffer(inputs)) || mentions(asBuffer(writes)))) {
       const positions: number[] = [];
       for (const [position, { content, text }] of journalParts(row).entries()) {
@@ -144,10 +145,10 @@ async function eraseRequests(
       }
       if (positions.length > 0) parts.push([row.incarnation, row.sequence, row.class, ...positions]);
     }
+  }
   const record = (body: object): Promise<unknown> => writer.redact({ key: '', entry: { kind: 'erasure', body: body as Json } });
   for (const batch of batches(erased)) await record({ erased: batch });
   for (const batch of batches(parts)) await record({ parts: batch });
-  /* oxlint-enable no-await-in-loop */
   await store.eraseParts(parts);
   await store.scrub();
   return [];
@@ -156,17 +157,20 @@ async function eraseRequests(
 /** The ids of the requests that name the user, in the records or in the journal. */
 async function findRequests(store: ErasableStore, namesUser: (text: string) => boolean): Promise<Set<string>> {
   const ids = new Set<string>();
-  for (const table of REQUEST_TABLES)
-    for await (const { key, value } of scanRecords(store, table)) if (namesUser(value)) ids.add(key); // oxlint-disable-line no-await-in-loop -- two tables
-  for await (const page of store.journal())
+  for (const table of REQUEST_TABLES) {
+    for await (const { key, value } of scanRecords(store, table)) if (namesUser(value)) ids.add(key);
+  }
+  for await (const page of store.journal()) {
     for (const row of page.filter(
       ({ inputs, writes }) => asBuffer(inputs).includes(USER_MARK) || asBuffer(writes).includes(USER_MARK),
-    ))
+    )) {
       for (const { content, text } of journalParts(row)) {
         if (content === null || !namesUser(text)) continue;
         if ('write' in content && content.write.room === shards.FLEET_ACTOR) ids.add(content.write.key);
         else for (const [, id] of text.matchAll(/"request_id":"([0-9a-f]{32})"/g)) ids.add(id!);
       }
+    }
+  }
   return ids;
 }
 

@@ -50,8 +50,9 @@ export function mergeTraces(all: readonly Traces[]): Traces {
 /** The signal in a record or in a part of a journaled commit, if it has one. */
 export function findSignal(content: JournalPartContent): SignalCopy | null {
   const envelope = findEnvelope(content);
-  if (envelope !== null)
+  if (envelope !== null) {
     return envelope.type === contracts.SignalIntent.type ? addressed(envelope.data as Fields, 'arrived') : null;
+  }
   if ('input' in content) return null;
   if ('element' in content) {
     const { table, key, value } = content.element;

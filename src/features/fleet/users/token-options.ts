@@ -41,10 +41,11 @@ export function acceptMemberTokenOptions(
     leaseMs: is.integer(1_000, 60_000),
   });
   const { ttlMs = 0, grantMs = Infinity } = options;
-  if (grantMs < ttlMs)
+  if (grantMs < ttlMs) {
     throw new InvalidOptionError(
       `createMemberToken: the grant (${grantMs} ms) must last at least as long as the token (${ttlMs} ms)`,
     );
+  }
   const { contracts, ...rest } = options;
   return { ...rest, ...(contracts !== undefined && { contracts: contracts.map(nameOf) }) };
 }

@@ -187,8 +187,9 @@ export class UserTokens {
   }
 
   #timesByUser(notes: readonly ErasureNote[]): ReadonlyMap<string, number> {
-    if (!this.#erasureTimes.has(notes))
+    if (!this.#erasureTimes.has(notes)) {
       this.#erasureTimes.set(notes, new Map(notes.toSorted((a, b) => a.at - b.at).map(({ user, at }) => [user, at])));
+    }
     return this.#erasureTimes.get(notes)!;
   }
 }
@@ -197,16 +198,18 @@ export class UserTokens {
 function resolveContract({ name: fleet, inputs, offers }: FleetDefinition, name: string): string {
   const accepted = new Map<string, Contract>([...inputs, ...offers].map((one) => [one.type, one]));
   const types = [...accepted.keys()].filter((type) => type === name || type.split('.')[2] === name);
-  if (types.length !== 1)
+  if (types.length !== 1) {
     throw new InvalidOptionError(
       `createUserToken: "${name}" ${types.length === 0 ? 'is not an input of' : 'is ambiguous in'} the fleet ${fleet}, which accepts ${[...accepted.keys()].join(', ')}`,
     );
+  }
   // The message of a chat has fields that only `chatHandler` may fill in: the key of the conversation, and earlier turns.
   const { orderingKey, schema } = accepted.get(types[0]!)!;
   if (
     orderingKey === 'chat' &&
     (schema as { readonly properties?: { unfinished?: object } }).properties?.unfinished !== undefined
-  )
+  ) {
     throw new InvalidOptionError(`createUserToken: "${name}" is a chat: serve it to a browser with chatHandler`);
+  }
   return types[0]!;
 }

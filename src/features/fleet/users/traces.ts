@@ -67,16 +67,17 @@ export async function searchTraces(
   const search = new TraceSearch(store, subject, fields);
   const hasCalls = subject.agent.includes(CALL_AGENT);
   const mentions = mentionTest(search.followed, ['signal', CALL_KEY_PREFIX, ...(hasCalls ? [`${CALL_AGENT}/`] : [])]);
-  /* oxlint-disable no-await-in-loop -- in order, and one blob at a time */
-  for await (const page of store.journal())
+  for await (const page of store.journal()) {
     for (const row of page) {
       const isHidden = store.cipher !== null && search.followed.size > 0;
-      if (isHidden || mentions(asBuffer(row.inputs)) || mentions(asBuffer(row.writes)))
+      if (isHidden || mentions(asBuffer(row.inputs)) || mentions(asBuffer(row.writes))) {
         for (const content of partContents(row, store.cipher)) await search.add(content);
+      }
     }
-  for (const table of LIVE_TABLES)
+  }
+  for (const table of LIVE_TABLES) {
     for await (const write of scanRecords(store, [FLOW_ACTOR, table])) await search.add({ write, index: 0 });
-  /* oxlint-enable no-await-in-loop */
+  }
   return search.traces;
 }
 
@@ -133,9 +134,9 @@ class TraceSearch {
     const { data, message, stage } = signal;
     if (this.#own.has(message)) return;
     const input = this.#inputs.get(message);
-    if (stage === 'read' && input !== undefined && this.#sent.has(sentSignalName(input, data)))
+    if (stage === 'read' && input !== undefined && this.#sent.has(sentSignalName(input, data))) {
       this.#note('sent', sentSignalName(message, data));
-    else if (!this.#owners.isOwn(signal)) {
+    } else if (!this.#owners.isOwn(signal)) {
       const whole = await loadSignal(this.#store, signal);
       if (this.#owners.isUnclear(whole)) this.#note('unclear', message);
       if (whole.data === data || !this.#owners.isOwn(whole)) return;

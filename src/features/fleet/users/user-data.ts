@@ -116,7 +116,7 @@ export class UserData {
   }
 
   async *records(tables: readonly TableName[]): AsyncGenerator<readonly [StoredWrite, Relation]> {
-    for (const table of tables)
+    for (const table of tables) {
       for await (const write of scanRecords(this.#store, table)) {
         // Skip a record of the flow actor if it mentions no known id, since a text search is cheaper than parsing. The host's own
         // records are always parsed, because an envelope in them can name the user without such an id.
@@ -124,18 +124,21 @@ export class UserData {
         const relation = this.relationToUser({ write, index: 0 });
         if (relation !== null) yield [write, relation];
       }
+    }
   }
 
   /** The records that have the user's hash in their key, such as their daily spending. */
   async *keyedRecords(): AsyncGenerator<StoredWrite> {
-    for (const table of USER_KEYED_TABLES)
+    for (const table of USER_KEYED_TABLES) {
       for await (const write of scanRecords(this.#store, [FLOW_ACTOR, table])) if (this.#hasUserInKey(write)) yield write;
+    }
   }
 
   async states(): Promise<FoundState[]> {
     const found = new Map<string, StoredWrite[]>();
-    for await (const part of this.#states.size === 0 ? [] : scanRecords(this.#store, [FLOW_ACTOR, STATE_TABLE]))
+    for await (const part of this.#states.size === 0 ? [] : scanRecords(this.#store, [FLOW_ACTOR, STATE_TABLE])) {
       if (this.#isLinkedState(part)) found.set(stateRecordOwner(part), [...(found.get(stateRecordOwner(part)) ?? []), part]);
+    }
     return Array.from(found, ([owner, parts]) => ({ owner, parts }));
   }
 
@@ -168,7 +171,7 @@ export class UserData {
     // the user index.
     const mayBeUnindexed = ({ inputs, writes }: JournalRow): boolean =>
       !asBuffer(writes).includes(INDEX_WRITE) && types.some((type) => asBuffer(inputs).includes(type));
-    for await (const page of this.#store.journal())
+    for await (const page of this.#store.journal()) {
       for (const row of page) {
         // With encryption, ids cannot be found by a text search, so every row is a candidate.
         const mayMatch =
@@ -180,6 +183,7 @@ export class UserData {
         this.hasUnindexed ||= this.ids.size > idCountBefore && !asBuffer(row.writes).includes(this.#subject.user);
         if (matches.length > 0) yield row;
       }
+    }
   }
 
   /**
@@ -192,13 +196,15 @@ export class UserData {
     readonly body: Json;
     readonly relation: Relation;
   }> {
-    for await (const page of this.#store.entries(mentionTest(this.#relevantIds)))
+    for await (const page of this.#store.entries(mentionTest(this.#relevantIds))) {
       for (const { index, header, body: bytes } of page) {
         const body = Object(JSON.parse(asBuffer(bytes!).toString())) as Readonly<Record<string, Json>>;
         const relation = this.#relationTo(idsOfEntry(body));
-        if (relation === 'own' || (relation !== null && QUOTING_FIELDS.some((field) => field in body)))
+        if (relation === 'own' || (relation !== null && QUOTING_FIELDS.some((field) => field in body))) {
           yield { index, header, body, relation };
+        }
       }
+    }
   }
 
   /**
@@ -213,8 +219,9 @@ export class UserData {
     const { idleStates = [] } = ('element' in content ? content.element : {}) as Partial<ExpiryRequest>;
     if (idleStates.some(([owner]) => this.#states.has(hashStateOwner(owner)))) return 'own';
     const envelope = findEnvelope(content);
-    if (envelope !== null && !this.ids.has(envelope.id) && this.#namesUser(envelope))
+    if (envelope !== null && !this.ids.has(envelope.id) && this.#namesUser(envelope)) {
       for (const set of [this.ids, this.#relevantIds]) set.add(envelope.id);
+    }
     const relation = this.#relationTo(idsOfContent(content));
     if (relation === 'own') return relation;
     const signal = findSignal(content);

@@ -160,8 +160,9 @@ export class FlowGate implements Gate {
     if (why !== undefined) others.push({ verdict: 'ask', id: first.id, policy: first.policy, reason: 'needs-approval', why });
     let decision = strictest(first, others);
     // The end user may answer a request whose reason is just the tool's own, so a policy's must differ from that.
-    if (isAskedByPolicy && decision.verdict === 'ask' && decision.why === why)
+    if (isAskedByPolicy && decision.verdict === 'ask' && decision.why === why) {
       decision = { ...decision, why: `${decision.why} (required by a policy)` };
+    }
     // Once approval was requested, or the message was marked as held when it was sent, it needs approval whatever the policy now
     // says.
     if (decision.verdict === 'deny' || (approval === undefined && !isHeld(message))) return decision;
@@ -172,8 +173,9 @@ export class FlowGate implements Gate {
     }
     // The policy was activated after the user was asked.
     const { by } = approval.decision;
-    if (isAskedByPolicy && (by.startsWith(USER_TOKEN_PERSON) || by.startsWith(CHAT_USER_PERSON)))
+    if (isAskedByPolicy && (by.startsWith(USER_TOKEN_PERSON) || by.startsWith(CHAT_USER_PERSON))) {
       return { verdict: 'deny', id, policy, reason: "approval-invalid (a policy requires an operator's approval)" };
+    }
     const isForOtherMessage = approval.decision.hash !== messageHash(names.address, message);
     const problem = isForOtherMessage ? 'it was signed for another message' : this.#options.findForgery(approval.decision);
     if (problem !== null) return { verdict: 'deny', id, policy, reason: `approval-invalid (${problem})` };

@@ -120,8 +120,9 @@ export function setUpApprovals(options: ApprovalOptions): ApprovalSetup {
     if (applied.size > SIGNATURES_KEPT) applied.delete(applied.values().next().value!);
     // The record was deleted, or has a decision.
     if (record?.decision !== null) return void waiting.delete(messageId);
-    if (!loaded && !waiting.has(messageId))
+    if (!loaded && !waiting.has(messageId)) {
       notify(record).catch((error: unknown) => process.emitWarning(`onApproval failed for ${record.id}: ${errorMessage(error)}`));
+    }
     waiting.set(messageId, record);
   };
   return {

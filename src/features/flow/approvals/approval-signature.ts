@@ -64,8 +64,9 @@ export function findForgery({ signature, ...signed }: ApprovalDecision, approver
       Buffer.from(publicKey, 'hex'),
       haltCrypto,
     )
-  )
+  ) {
     return 'its signature is invalid';
+  }
   const isOperator = approvers === null || signerRoles(approvers, publicKey).length > 0;
   return isOperator ? null : `its key ${publicKey.slice(0, 8)} does not belong to an operator`;
 }

@@ -232,8 +232,9 @@ export function openDecider(
   decision: ApprovalDecision['decision'],
   { comment = '', key = null, person }: DecisionOptions,
 ): Outcome<Decider> {
-  if (comment.length > COMMENT_CHARS_MAX)
+  if (comment.length > COMMENT_CHARS_MAX) {
     return refuse('usage', `the comment has ${comment.length} characters; the limit is ${COMMENT_CHARS_MAX}`, [], 'shorten it');
+  }
   if (key !== null && !existsSync(key)) return refuse('missing', `key file ${key} does not exist`, [], 'skein operators');
   try {
     const { own, approvers } = signers();
@@ -251,8 +252,9 @@ export function openDecider(
     const decider: Decider = async (flow, { id, message }) => {
       // Recompute the hash instead of trusting the stored one, so that the signature covers the data that the operator saw.
       const hash = messageHash(flow.address, message);
-      if (approvalId(hash) !== id)
+      if (approvalId(hash) !== id) {
         return refuse('refused', `the message of ${id} was changed in the store`, [], 'skein verify --all');
+      }
       const fields = { message: message.id, hash, decision, comment, at: Date.now() };
       return flow.deliver(signDecision(fields, operator, role, person));
     };
@@ -268,8 +270,9 @@ async function deliver(store: string, decision: ApprovalDecision, attemptsLeft: 
   const { by } = decision;
   const answer = await askHost(store, { verb: 'approval', decision: { ...decision } });
   // A string means that no running host answered.
-  if (typeof answer !== 'string')
+  if (typeof answer !== 'string') {
     return answer.ok ? { ok: true, value: { by, applied: 'now' } } : refuse('refused', answer.detail, [], REVIEW);
+  }
   let problem: string | null = null;
   try {
     await changeStored(store, (records) => {

@@ -64,12 +64,11 @@ export class Admission {
           void this.#nextCommit().then(resolve);
         });
         const inFlight = this.#inFlight; // read before the query, whose reply waits for a disk write
-        // oxlint-disable-next-line no-await-in-loop -- polling
         this.#credit = Math.min(CREDIT_MAX, await this.#capacity()) - inFlight;
         for (const { enter } of this.#waiting.splice(0, Math.max(0, this.#credit))) enter();
         if (this.#waiting.length === 0) break;
         this.#timesFull += 1;
-        await changed; // oxlint-disable-line no-await-in-loop -- polling
+        await changed;
       }
     } catch (error) {
       this.reject(error);
@@ -116,8 +115,9 @@ export class WaitingSends {
   async withdraw(user: string): Promise<void> {
     const own = [...this.#sends.keys()].filter((one) => userHash(one.user) === user);
     const waiting = own.filter(({ send }) => send.hasEntered !== true);
-    for (const { send, reject } of waiting)
+    for (const { send, reject } of waiting) {
       reject((send.withdrawal ??= new CancelledError('the message was cancelled, because its user was erased while it waited')));
+    }
     await Promise.allSettled(own.flatMap(({ send, outcome }) => (send.hasEntered === true ? [outcome] : [])));
   }
 }

@@ -21,8 +21,9 @@ const isValue = (value: unknown): boolean =>
     : typeof value === 'boolean' || Number.isFinite(value);
 
 function attributeProblem(name: string, value: unknown): string | null {
-  if (!NAME.test(name))
+  if (!NAME.test(name)) {
     return `the attribute name ${describeValue(name)} must start with a letter, and have at most 64 letters, digits, ".", "-" and "_"`;
+  }
   if (value == null || isValue(value)) return null;
   const got = typeof value === 'string' && value.length > VALUE_CHARS_MAX ? `${value.length} characters` : describeValue(value);
   return `the attribute "${name}" must be a number, a boolean or valid text of at most ${VALUE_CHARS_MAX} characters, got ${got}`;
@@ -52,7 +53,8 @@ export function changeAttributes(owner: string, before: Attributes, changes: Att
   checkArgument(owner, 'attributes', changes, someAttributes);
   const given = Object.entries(changes).filter(([, value]) => value !== undefined);
   const all = [...new Map([...Object.entries(before), ...given])].filter(([, value]) => value !== null);
-  if (all.length > ATTRIBUTES_MAX)
+  if (all.length > ATTRIBUTES_MAX) {
     throw new InvalidOptionError(`${owner}: a message has at most ${ATTRIBUTES_MAX} attributes, not ${all.length}`);
+  }
   return Object.fromEntries(all.map(([name, value]) => [name, value === 0 ? 0 : value!]));
 }

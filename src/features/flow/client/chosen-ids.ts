@@ -29,7 +29,6 @@ export async function findByChosenId(lookup: IdLookup, name: string, user: strin
   let found = hasExpired(common) ? [] : common;
   // An expired turn counts only if no message holds the id, and no other user has such a turn.
   const expired = new Map(hasExpired(common) ? [[common[0]!.user, common]] : []);
-  /* oxlint-disable no-await-in-loop -- it ends at the second message */
   for (let after = lookup.hasUsers ? '' : undefined; after !== undefined;) {
     const positions = await lookup.search({ name: NAME_ATTRIBUTE, value: name, after, limit: PAGE });
     for (const id of new Set(positions.map((position) => position.split('/')[1]!))) {
@@ -43,7 +42,6 @@ export async function findByChosenId(lookup: IdLookup, name: string, user: strin
     }
     after = positions[PAGE - 1];
   }
-  /* oxlint-enable no-await-in-loop */
   return found.length === 0 && expired.size === 1 ? [...expired.values()][0]! : found;
 }
 

@@ -63,11 +63,12 @@ export class ClientResults {
       records.find(({ error }) => error !== undefined) ??
       records.find(({ value }) => value !== null) ??
       records[0];
-    if (record === undefined)
+    if (record === undefined) {
       throw new SkeinError(
         'not-found',
         `there is no result for ${id}: it is not an input of this flow, or its result has expired (keepResultsMs) or been erased`,
       );
+    }
     if (record.error !== undefined) throw errorFrom(record.error);
     return loadPayload(this.#port.blobs, record.value ?? null, `the result of ${id}`);
   }

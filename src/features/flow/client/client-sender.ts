@@ -116,8 +116,9 @@ export class ClientSender {
     const [stored, idempotencyKey] = canSendAtOnce ? [value, commonKey] : await this.#sends.add(prepare);
     const sendOptions = { ...controlOptions(idempotencyKey), session: personSession(person) };
     const receipt = (await this.#port.say(contracts.SignalIntent, { id, name, data: stored }, sendOptions)) as string;
-    if (isReceiptForOther(receipt, name, stored))
+    if (isReceiptForOther(receipt, name, stored)) {
       process.emitWarning(`${what} for ${id} was ignored: a different signal has its idempotency key`, 'SkeinWarning');
+    }
     const outcome = receiptAnswer(receipt);
     if (outcome === 'full') throw new OverloadedError(`message ${id} has too many signals that no handler has taken yet`);
     return outcome === 'taken';
@@ -139,10 +140,11 @@ export class ClientSender {
         );
       // An input without a key needs no namespace, and neither does a request of a gather, whose id Skein has chosen.
       const user = idempotencyKey === id || (input.to ?? options?.to) !== undefined ? undefined : userOfInput(contract, input);
-      if (user !== undefined && options?.name !== undefined && !this.#hasUsers && input.isIdCommon !== true)
+      if (user !== undefined && options?.name !== undefined && !this.#hasUsers && input.isIdCommon !== true) {
         throw new InvalidOptionError(
           `send: a user can choose ids only if a contract names a user: give ${input.type} the option "user"`,
         );
+      }
       if (user !== undefined) return this.#addresses.withAddress(contract, input, user, commit);
       const common = { id, idempotencyKey: scopeKey(idempotencyKey, undefined) };
       // The host forgets an idempotency key after a day, but a chosen id stays taken for as long as its message is stored. So look

@@ -129,8 +129,9 @@ export function idempotencyKeyForName(name: string | undefined): string | undefi
 export function acceptRetryOptions(options: RetryOptions | undefined): string | undefined {
   if (options === undefined || typeof options === 'number') return undefined;
   checkOptions<RetryOptions>('retry', options, { restart: is.boolean, from: aName });
-  if (options.restart === true && options.from !== undefined)
+  if (options.restart === true && options.from !== undefined) {
     throw new InvalidOptionError('retry: pass either "restart" or "from"');
+  }
   return options.restart === true ? '' : options.from;
 }
 
@@ -276,8 +277,9 @@ export class FlowClient {
       const named = isContract(signal)
         ? [signal]
         : [...this.#signalContracts.values()].filter(({ type }) => matchesSignal(name, type));
-      if (by.isUserFixed === true)
+      if (by.isUserFixed === true) {
         for (const contract of named.length > 0 ? named : contractsNamed(name, known())) requireUser(contract, data, by.user);
+      }
       const value = encodeValue(named.length === 1 ? acceptPayload(data, what, named[0]) : data, what);
       return this.#sender.signal(id, name, value, key, sender, by);
     };
@@ -322,7 +324,6 @@ export class FlowClient {
       const key = outputKey(Math.min(OUTPUT_NUMBER_MAX, Math.max(0, Math.floor(after))));
       const records = await this.#port.read(FLOW_ACTOR, { table: OUTPUT_TABLE, prefix: '', after: key, limit });
       const outputs: NumberedOutput[] = [];
-      // oxlint-disable-next-line no-await-in-loop -- one large buffer at a time
       for (const { value } of records) outputs.push(await this.#loadOutput(value as unknown as NumberedOutput));
       return outputs;
     });
@@ -405,12 +406,14 @@ export class FlowClient {
     this.#nextCommit = null;
     this.#tails.onCommitted(writes, loaded);
     // After a reload, check each awaited input again: a commit that was reported as failed may be durable after all.
-    if (loaded)
-      for (const id of this.#results.awaitedIds())
+    if (loaded) {
+      for (const id of this.#results.awaitedIds()) {
         this.#isPending(id).then(
           (isPending) => isPending || this.#results.notify(id, null),
           () => {},
         );
+      }
+    }
     // An earlier storage format kept outputs in the table `said`. The first commit moves them to `OUTPUT_TABLE`, and they must
     // not be delivered again.
     let moved: Set<string> | null = null;
@@ -499,9 +502,7 @@ export class FlowClient {
   async #until(isReached: () => Promise<boolean>): Promise<void> {
     for (;;) {
       const committed = this.#committed();
-      // oxlint-disable-next-line no-await-in-loop -- until it is reached
       if (await isReached()) return;
-      // oxlint-disable-next-line no-await-in-loop -- until it is reached
       await committed;
     }
   }

@@ -130,8 +130,9 @@ export function messageMethods(
     checkOptions<DecideOptions>(decision, options, { comment: aText(0, COMMENT_CHARS_MAX), by: aText(1, 100), key: is.path });
     const { comment = '', by, key = null } = options;
     const [request] = await access.approvals(id);
-    if (request === undefined)
+    if (request === undefined) {
       throw new SkeinError('not-found', `${id} is not waiting: it was already decided, or there is no such request`);
+    }
     const { signDecision } = await import('../approvals/approval-signature.ts');
     const fields = { message: request.messageId, hash: request.hash, decision, comment, at: Date.now() };
     await access.decide(signDecision(fields, await signer(key), 'operator', by), request.correlation);
@@ -221,8 +222,9 @@ async function find(access: MessageAccess, options: FindOptions): Promise<FoundM
   const { state, limit = FIND_LIMIT, cursor } = options;
   const wanted = Object.entries(changeAttributes('find', {}, options.attributes));
   // An attribute whose value is missing by mistake must not widen the search, for example to other customers' messages.
-  if (wanted.length === 0 || wanted.length < Object.keys(options.attributes).length)
+  if (wanted.length === 0 || wanted.length < Object.keys(options.attributes).length) {
     throw new InvalidOptionError('find: "attributes" needs at least one attribute, and a value for each');
+  }
   const [name, value] = wanted[0]!;
   const matches = (info: MessageInfo): boolean =>
     (state ?? info.state) === info.state && wanted.every(([key, one]) => info.attributes[key] === one);
@@ -232,10 +234,8 @@ async function find(access: MessageAccess, options: FindOptions): Promise<FoundM
     const count = limit - messages.length;
     // A position has the form `<time>/<id>/<agent>`. `~` sorts after every agent name, so this skips the rest of that message.
     const after = next === null ? '' : `${next.slice(0, 13)}/${next.slice(13)}/~`;
-    // oxlint-disable-next-line no-await-in-loop -- page by page
     const positions = await access.search({ name, value, after, limit: count });
     const found = [...new Set(positions.map((position) => position.split('/', 2).join('')))];
-    // oxlint-disable-next-line no-await-in-loop -- page by page
     const described = await Promise.all(found.map((one) => access.parts(one.slice(13))));
     messages.push(
       ...described
@@ -261,8 +261,9 @@ async function callback(access: MessageAccess, token: string, data: unknown = nu
   if (parsed === null) return false;
   const parts = await access.parts(parsed.id);
   const part = parts.find(({ waitsFor }) => waitsFor.some(({ kind, name }) => kind === 'signal' && name === parsed.signal));
-  if (part !== undefined)
+  if (part !== undefined) {
     return access.deliver({ id: part.id, agent: part.agent, partition: part.partition }, parsed.signal, value, randomUUID());
+  }
   if (!parts.some(({ state, isResuming }) => state === 'failed' || isResuming === true)) return false;
   throw new SkeinError(
     'unavailable',

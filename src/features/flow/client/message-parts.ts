@@ -71,8 +71,9 @@ export async function readParts(port: FlowPort, id: string, user?: string): Prom
     const isExpired = view.name !== undefined && results.size === 0 && (view.thread !== undefined || view.error === undefined);
     add(agent, { ...endedFields(view), type: view.type, ...(isExpired && { isExpired }) }, view);
   }
-  for (const { agent, view, remote, ...fields } of open)
+  for (const { agent, view, remote, ...fields } of open) {
     add(agent, { ...fields, isComplete: remote === undefined, partition: remote }, view);
+  }
   const all = [...parts.values()];
   if (user === undefined || all.length === 0 || all.some((part) => part.user === user)) return all;
   // Skein 0.3.0 did not store the user with a result or a view, so only the user index knows it.

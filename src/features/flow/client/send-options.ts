@@ -147,8 +147,9 @@ export function acceptSendOptions(given: string | SendOptions | undefined, isTra
   else checkArgument('send', 'key', given, is.optional(is.string));
   if (isObject && 'user' in given) checkArgument('send', 'user', given.user, is.text);
   const { id, key, traceparent, tracestate, isUserFixed }: SendOptions = isObject ? given : { key: given };
-  if (id !== undefined && key !== undefined)
+  if (id !== undefined && key !== undefined) {
     throw new InvalidOptionError('send: pass either "id" or "key": an id is an idempotency key too');
+  }
   const trace = traceparent !== undefined ? parseTrace(traceparent, tracestate) : isTraced ? activeTrace() : NO_TRACE;
   return { key, trace, isUserFixed, options: isObject ? inputOptions('send', given) : undefined };
 }

@@ -103,13 +103,15 @@ export class UserAddresses {
         hasCommonId &&
         !hasExpired(commonParts) &&
         (ownsId || commonParts.some(({ checksum }) => isRepeat(`${common.id} ${checksum}`)));
-      if (isSupported || scopedReceipt !== null || (scopedParts?.length ?? 0) > 0)
+      if (isSupported || scopedReceipt !== null || (scopedParts?.length ?? 0) > 0) {
         return {
           idempotencyKey: (keepsKey ? common : scoped).idempotencyKey,
           ...(keepsId ? { id: common.id, parts: commonParts } : { id: scoped.id, parts: scopedParts }),
         };
-      if ((commonReceipt !== null && !keepsKey) || (hasCommonId && !keepsId))
+      }
+      if ((commonReceipt !== null && !keepsKey) || (hasCommonId && !keepsId)) {
         throw notUpgraded(`a ${input.type} was not sent, because a message of another user has its id or idempotency key`);
+      }
       return { ...common, parts: commonParts };
     };
   }
@@ -150,8 +152,9 @@ export function userOfInput(contract: Contract, { value, options }: Input): stri
 
 /** Throws if the data names another user than `user`, a `userKey`. */
 export function requireUser(contract: Contract, data: unknown, user: string | undefined): void {
-  if ((namedUser(contract, data) ?? user) !== user)
+  if ((namedUser(contract, data) ?? user) !== user) {
     throw new InvalidDataError(`${contract.type} was not sent: its field "${contract.user}" names another user than its sender`);
+  }
 }
 
 export function notUpgraded(what: string): SkeinError {

@@ -158,8 +158,9 @@ export class Approvals {
 /** The number of messages that wait for a decision, by agent. */
 export function countWaiting(records: Iterable<ApprovalRecord>): ReadonlyMap<string, number> {
   const counts = new Map<string, number>();
-  for (const { agents, decision } of records)
+  for (const { agents, decision } of records) {
     if (decision === null) for (const agent of agents) counts.set(agent, (counts.get(agent) ?? 0) + 1);
+  }
   return counts;
 }
 

@@ -55,8 +55,9 @@ export class CanaryReleases {
       out.put(RELEASE_TABLE, agent.name, canary.release);
     }
     // Delete the records of canaries that the program no longer has. A rollback is kept, in case the same canary is added again.
-    for (const [name, { state }] of releases)
+    for (const [name, { state }] of releases) {
       if (state !== 'rolled-back' && !this.#canaries.has(name)) out.put(RELEASE_TABLE, name, null);
+    }
   }
 
   /**
@@ -96,8 +97,9 @@ export class CanaryReleases {
   /** Applies an operator's promotion or rollback, and replies to the sender. */
   decide({ agent, edition, to, by }: flow.Decide, now: Millis, out: Effects): void {
     const canary = this.#canaries.get(agent);
-    if (canary?.release.edition !== edition)
+    if (canary?.release.edition !== edition) {
       return out.answer({ refused: `${agent} has no canary version ${edition}: check the current one with skein flow show` });
+    }
     const decided = canary.decide(to, `decided by ${by}`, now);
     if (decided !== null) {
       out.put(RELEASE_TABLE, agent, canary.release);

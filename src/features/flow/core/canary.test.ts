@@ -6,9 +6,11 @@ const PLAN = { edition: '2', share: 50, costMax: 100_000 };
 /** A partition in which each version has had `count` messages. Both fail on `failed` of them. */
 function partition(count: number, failed = 0, plan = PLAN): Canary {
   const canary = new Canary(plan, null, null, 0, true);
-  for (let i = 0; i < count; i++)
-    for (const version of [null, '2'])
+  for (let i = 0; i < count; i++) {
+    for (const version of [null, '2']) {
       canary.recordAttempt(version, { isFirst: true, isLast: true, ms: i < failed ? null : 1 }, 0);
+    }
+  }
   return canary;
 }
 

@@ -192,8 +192,9 @@ export function fleetVerdict(
       trying.filter((one) => one.share === share),
       costMax,
     ).includes('worse');
-  if (known.some(({ state }) => state === 'rolled-back') || [...new Set(trying.map(({ share }) => share))].some(isWorse))
+  if (known.some(({ state }) => state === 'rolled-back') || [...new Set(trying.map(({ share }) => share))].some(isWorse)) {
     return { to: 'rolled-back', by };
+  }
   return null;
 }
 

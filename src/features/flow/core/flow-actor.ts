@@ -166,9 +166,9 @@ export class FlowActor implements ColdActor<QuestionOf<FlowQueries>, AnswerTo<Fl
     work.waits.followClock(now, out);
     for (const record of records) {
       const { table, key } = record;
-      if (isRecordOf(ITEM_TABLE, record))
+      if (isRecordOf(ITEM_TABLE, record)) {
         items.push(work.items.load(key, record.value, (agent, type) => work.contractFor(agent, type), out));
-      else if (isRecordOf(WAIT_TABLE, record)) work.waits.loadWait(key, record.value, out);
+      } else if (isRecordOf(WAIT_TABLE, record)) work.waits.loadWait(key, record.value, out);
       else if (isRecordOf(SIGNAL_TABLE, record)) work.waits.loadSignal(record.value, now, out);
       else if (isRecordOf(COUNT_TABLE, record)) work.counters.load(key, record.value);
       else if (table === 'outline') outline = record.value;
@@ -200,9 +200,11 @@ export class FlowActor implements ColdActor<QuestionOf<FlowQueries>, AnswerTo<Fl
 
     out.put('outline', FLOW_ACTOR, { ...this.#outline, ...this.#expiry.load(outline, now) });
     if (wasClosed) out.put(STOPPED_TABLE, FLOW_ACTOR, null);
-    for (const [name, queue] of work.lines)
-      if (queue.agent.rateLimit !== undefined && work.partition === undefined)
+    for (const [name, queue] of work.lines) {
+      if (queue.agent.rateLimit !== undefined && work.partition === undefined) {
         queue.rate = new RateAllowance(queue.agent.rateLimit, now, rates.get(name));
+      }
+    }
     runs.editions.load(releases, now, out);
     runs.budgets.loaded(now, out);
     runs.inherit(
@@ -297,11 +299,14 @@ export class FlowActor implements ColdActor<QuestionOf<FlowQueries>, AnswerTo<Fl
     const { partition, items, waits, lines, recovery } = this.#work;
     if (partition === undefined) return;
     const hasDeadLetter = (id: string): boolean => recovery.retained.hasDeadLetterFor(id);
-    for (const [id, heir] of partition.spans.flush((one) => items.hasCausedBy(one), hasDeadLetter, out))
+    for (const [id, heir] of partition.spans.flush((one) => items.hasCausedBy(one), hasDeadLetter, out)) {
       if (heir === undefined) waits.expire(id, now, out);
-      else
-        for (const { name, data } of waits.takeAll(id, out))
+      else {
+        for (const { name, data } of waits.takeAll(id, out)) {
           partition.streams.send(heir, { is: 'signal-returned', id, name, data }, out);
+        }
+      }
+    }
     partition.streams.flush(out);
     for (const { agent, running } of lines.values()) this.#options.partition!.limits.settle(agent, running, now);
   }
@@ -363,8 +368,9 @@ export class FlowActor implements ColdActor<QuestionOf<FlowQueries>, AnswerTo<Fl
         parents.filter((key) => !isInMemory(key)),
         out,
       )
-    )
+    ) {
       return;
+    }
     const isTurn = (view: ExpiredView): boolean => this.#expiry.sparesTurn(view, out);
     archive.deleteExpired(records, now, out, (key) => isInMemory(key) || coldRetained.hasParent(key), isTurn);
     coldRetained.forgetParents();
@@ -374,8 +380,9 @@ export class FlowActor implements ColdActor<QuestionOf<FlowQueries>, AnswerTo<Fl
     const { type, source } = envelope;
     const { items, partition } = this.#work;
     // `LookIntent` changes nothing. It reports the unfinished work, and like any input it is followed by starting handlers.
-    if (type === flow.LookIntent.type)
+    if (type === flow.LookIntent.type) {
       return out.answer({ open: items.size + (partition?.streams.size ?? 0), gated: this.#runs.gatedSent });
+    }
     if (type === flow.ApproveIntent.type) return this.#approve(envelope.data as ApprovalDecision, context, out);
     if (!COMMAND_TYPES.has(type)) return this.#acceptMessage(envelope, context, out);
     if (source === this.#options.address) return this.#command(envelope, context, out);
@@ -397,8 +404,9 @@ export class FlowActor implements ColdActor<QuestionOf<FlowQueries>, AnswerTo<Fl
     } else if (type === flow.SignalIntent.type) {
       const { id, name, data: value } = data as flow.Signal;
       const outcome = this.#signal(id, name, value as Json, out);
-      if (outcome === 'taken')
+      if (outcome === 'taken') {
         out.audit({ kind: 'decision', body: { message: id, signal: name, ...(by === undefined ? {} : { by }) } });
+      }
       out.answer(envelope.idempotencyKey === envelope.id ? outcome : makeReceipt(outcome, name, value as Json));
     } else if (type === flow.CancelIntent.type) {
       out.answer(work.cancellation.cancelInput((data as flow.Cancel).id as Id, context, out, by));
@@ -454,12 +462,14 @@ export class FlowActor implements ColdActor<QuestionOf<FlowQueries>, AnswerTo<Fl
     if (user !== undefined && !isFromFlowActor) linkToUser(user, 'message', id, out);
     // Reject a message from outside unless its contract is an input of the flow. Also reject a wrapped gated message, which must
     // arrive under its own contract to pass the policy gate.
-    if (isWrapped ? contract === undefined || contract.risk === 'gated' : contract === undefined && !isFromFlowActor)
+    if (isWrapped ? contract === undefined || contract.risk === 'gated' : contract === undefined && !isFromFlowActor) {
       return out.answer({
         refused: `${type} is not an input of this flow${contract === undefined ? '' : ' unless it passes the policy gate'}`,
       });
-    if (isWrapped && !contract!.check(data))
+    }
+    if (isWrapped && !contract!.check(data)) {
       return out.answer({ refused: `${type} violates its contract: ${contract!.explain(data).join('; ')}` });
+    }
     // For an input from the flow's own process, `subject` carries the send options. It may instead name the only receiver.
     const options = envelope.source === address ? decodeInputOptions(subject) : undefined;
     const to = subject.startsWith(ADDRESSED_PREFIX) ? subject.slice(ADDRESSED_PREFIX.length) : options?.to;
@@ -496,8 +506,9 @@ export class FlowActor implements ColdActor<QuestionOf<FlowQueries>, AnswerTo<Fl
       const inputKey = digest === null ? undefined : `${digest} ${receipt.split(' ')[1]}`;
       return work.route(message, { from, only: to, resultId: isFromFlowActor ? undefined : id, inputKey, options }, context, out);
     }
-    if (work.lines.has(retriedAgent))
+    if (work.lines.has(retriedAgent)) {
       return work.recovery.retry(retriedAgent, message, retriedResultId(envelope), host.retriedFrom(envelope), context, out);
+    }
     work.recovery.storeDeadLetter(
       retriedAgent,
       message,

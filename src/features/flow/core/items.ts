@@ -368,8 +368,9 @@ export class Items {
   /** Writes each changed record once. */
   flush(out: Effects): void {
     if (this.#changed.size === 0) return;
-    for (const item of this.#changed)
+    for (const item of this.#changed) {
       out.put(ITEM_TABLE, item.key, this.#byKey.get(item.key) === item ? storedForm(item.record) : null);
+    }
     this.#changed.clear();
   }
 

@@ -154,8 +154,9 @@ export function isSystemAgent(name: string): boolean {
 /** The names of the agents that offer each contract, by type. */
 export function offerersByType(agents: readonly FlowAgent[]): ReadonlyMap<string, readonly string[]> {
   const offerers = new Map<string, string[]>();
-  for (const { name, offers = [] } of agents)
+  for (const { name, offers = [] } of agents) {
     for (const type of new Set(offers.map((one) => one.type))) offerers.set(type, [...(offerers.get(type) ?? []), name]);
+  }
   return offerers;
 }
 
@@ -186,17 +187,21 @@ export function findPlanProblems({ agents, takes, says }: FlowPlan): readonly st
   const offerers = offerersByType(agents);
   const names = new Set<string>();
   for (const { name, takes: inputs, next, actions, order } of agents) {
-    if (next !== undefined && !(Number.isInteger(next.share) && next.share >= 1 && next.share <= 50))
+    if (next !== undefined && !(Number.isInteger(next.share) && next.share >= 1 && next.share <= 50)) {
       problems.push(`the canary share of ${name} is ${next.share}: it must be a whole percentage from 1 to 50`);
-    if (!NAME.test(name) || name === WHOLE)
+    }
+    if (!NAME.test(name) || name === WHOLE) {
       problems.push(
         `"${name}" is not a valid agent name: use lower-case letters, digits and hyphens, such as price-watch ("flow" is reserved)`,
       );
+    }
     if (names.has(name)) problems.push(`two agents are called ${name}`);
-    if (inputs.length === 0 && actions === undefined && !isSystemAgent(name))
+    if (inputs.length === 0 && actions === undefined && !isSystemAgent(name)) {
       problems.push(`${name} has no inputs, so it would never run`);
-    for (const { type } of order === 'all' ? inputs.filter(({ statePerUser }) => statePerUser === true) : [])
+    }
+    for (const { type } of order === 'all' ? inputs.filter(({ statePerUser }) => statePerUser === true) : []) {
       problems.push(`${type} has statePerUser, but ${name} has order: 'all', and so one state for all users: remove either`);
+    }
     names.add(name);
   }
   // The outside world emits the flow's inputs and receives its outputs.
@@ -208,24 +213,28 @@ export function findPlanProblems({ agents, takes, says }: FlowPlan): readonly st
     const { type, hash } = contract;
     const first = known.get(type);
     if (first === undefined) known.set(type, contract);
-    else if (first.hash !== hash || first.statePerUser !== contract.statePerUser || first.stableKeys !== contract.stableKeys)
+    else if (first.hash !== hash || first.statePerUser !== contract.statePerUser || first.stableKeys !== contract.stableKeys) {
       problems.push(`${type} has two different definitions: use the same contract wherever it is an input or output`);
+    }
   }
   for (const type of known.keys()) {
     const producers = partiesWith('says', type);
     const receivers = partiesWith('takes', type);
     const isFlowInput = producers === 'the flow';
-    if (receivers === '')
+    if (receivers === '') {
       problems.push(
         `${type} ${isFlowInput ? 'is an input of the flow' : `is emitted by ${producers}`}, but no agent receives it`,
       );
+    }
     // A contract needs no producer if it is only called (offered, and not an output), or if a system agent receives it.
-    if (producers === '' && !(offerers.has(type) && !says.some((one) => one.type === type)) && !isSystemAgent(receivers))
+    if (producers === '' && !(offerers.has(type) && !says.some((one) => one.type === type)) && !isSystemAgent(receivers)) {
       problems.push(
         `${type} is ${receivers === 'the flow' ? 'an output of the flow' : `an input of ${receivers}`}, but no agent emits it`,
       );
-    if (isFlowInput && receivers === 'the flow')
+    }
+    if (isFlowInput && receivers === 'the flow') {
       problems.push(`${type} is both an input and an output of the flow, but no agent receives it`);
+    }
   }
   return [...new Set(problems)];
 }

@@ -195,8 +195,9 @@ export class Recovery {
     );
     item.record.resultId = resultId;
     this.#restoreProgress(item, from, message.id, out);
-    if (isMismatch === true && from === undefined && item.record.compensating === undefined)
+    if (isMismatch === true && from === undefined && item.record.compensating === undefined) {
       item.record.restartsOnMismatch = true;
+    }
     this.retained.put(key, rest.owner === undefined ? null : rest, out);
   }
 
@@ -248,8 +249,9 @@ export class Recovery {
     if (this.#releasedOwners.length === 0) return;
     for (const [owner, partitions, input] of this.#releasedOwners) {
       this.#lifecycle.cancellation.disown(owner);
-      for (const to of partitions)
+      for (const to of partitions) {
         this.#lifecycle.partition!.streams.send(to, { is: 'release-callees', owner, ...(input && { input }) }, out);
+      }
       for (const key of this.retained.ownedBy(owner)) {
         const { owner: _, ...rest } = this.retained.get(key)!;
         // If the owner is the broker, its request has ended without this shard. Retrying the shard's dead letter would do the
@@ -288,8 +290,9 @@ export class Recovery {
     const step = record.compensating === true ? undefined : from;
     if (record.compensating === true) cancellation.markCancelled(item);
     if (step === '') this.restart(item, salt, out);
-    else if (record.log !== undefined)
+    else if (record.log !== undefined) {
       items.append(item, { is: 'resumed', ...(step !== undefined && { from: step, earlierSalt: record.repeat ?? null }) }, out);
+    }
     if (step !== undefined && step !== '') record.repeat = salt;
     const where = step === undefined ? 'the failed step' : step === '' ? 'the start' : `step ${JSON.stringify(step)}`;
     out.audit({ kind: 'decision', body: { agent: record.agent, message: item.id, type: record.type, resumed: salt, at: where } });

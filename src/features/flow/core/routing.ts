@@ -48,8 +48,9 @@ export class MessageRouter {
 
   constructor(work: RoutingHost, agents: readonly FlowAgent[]) {
     this.#work = work;
-    for (const agent of agents)
+    for (const agent of agents) {
       for (const type of receivedTypes(agent)) this.receivers.set(type, [...(this.receivers.get(type) ?? []), agent.name]);
+    }
   }
 
   /** Gives a message to each agent that receives it, and publishes it if it is an output of the flow. */
@@ -121,11 +122,12 @@ export class MessageRouter {
     if (known !== undefined) return known;
     const input = { at, looped: 0, since: 0 };
     this.#work.followed.set(correlation, input);
-    if (this.#work.followed.size > TRACKED_INPUTS_MAX)
+    if (this.#work.followed.size > TRACKED_INPUTS_MAX) {
       for (const [oldest] of this.#work.followed) {
         this.#work.followed.delete(oldest);
         break;
       }
+    }
     return input;
   }
 
@@ -143,9 +145,9 @@ export class MessageRouter {
     const place = placementAgent(this.#work.lines.get(agent)!.agent, type, data);
     const to = this.remotePartition(agent, readLane(this.#work.contracts.get(type)!, data, message.user), id, place);
     if (to === undefined) return false;
-    if (resultId === undefined)
+    if (resultId === undefined) {
       this.#work.partition.forward(to, message, { agent, ...this.#trackingFields(message), ...(options && { options }) }, out);
-    else {
+    } else {
       const standIn = this.#work.addItem(agent, message, now, out);
       standIn.record.resultId = resultId;
       if (parent !== undefined) standIn.record.parent = parent;

@@ -150,9 +150,11 @@ export class Workload implements Lifecycle {
     this.offerers = offerersByType(agents);
     this.#router = new MessageRouter(this, agents);
     this.#dispatcher = new CallDispatcher(this, this.#router);
-    for (const agent of agents)
-      if (agent.instances !== undefined)
+    for (const agent of agents) {
+      if (agent.instances !== undefined) {
         this.keyLimits.pools.set(poolGroup(agent.name), agent.instances.createPool(this.#poolHost(agent, agent.instances)));
+      }
+    }
   }
 
   #poolHost(agent: FlowAgent, { scaler, noticeType: type }: InstancePlan): PoolHost {

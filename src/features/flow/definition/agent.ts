@@ -344,8 +344,9 @@ function handlingAgent(name: string, options: AnyOptions, handler: AnyHandler, r
   checkOptions<AgentRelease<unknown>>(owner, release, { canary: aCanary, next: aCanary });
   const canary = eitherName(owner, release, 'canary', 'next');
   const inputs = eitherName(owner, options, 'inputs', 'takes');
-  if (inputs === undefined && options.offers === undefined)
+  if (inputs === undefined && options.offers === undefined) {
     throw new InvalidOptionError(`${owner}: "inputs" is required; list the contracts that it receives, or give it "offers"`);
+  }
   const isAsync = [handler, canary?.handler].some((one) => types.isAsyncFunction(one));
   const next = canary === undefined ? {} : { next: buildCanaryPlan(name, canary) };
   // Detects from the source text whether a handler may register compensations (undo steps) with `onAbort`.
@@ -376,8 +377,9 @@ function findInvalidKeyOption({ takes, order, kind, perKey, debounce }: FlowAgen
   if ((concurrency ?? rateLimit ?? budget) === undefined) return '"perKey" needs "concurrency", "rateLimit" or "budget"';
   const invalid = budget === undefined ? null : findInvalidBudget(budget);
   if (invalid !== null) return `perKey.${invalid}`;
-  if (budget !== undefined && kind === 'once')
+  if (budget !== undefined && kind === 'once') {
     return '"perKey.budget" needs a handler that can be suspended, which an at-most-once one cannot';
+  }
   if (key === undefined) return null;
   const keyless = takes.find(({ schema }) => {
     const { properties } = schema as { readonly properties?: object };

@@ -12,9 +12,10 @@ export function eitherName<O extends object, A extends keyof O & string, B exten
   const value = options[name];
   const old = options[deprecated];
   if (value === undefined) return old;
-  if (old !== undefined && !isDeepStrictEqual(value, old))
+  if (old !== undefined && !isDeepStrictEqual(value, old)) {
     throw new InvalidOptionError(
       `${owner}: "${name}" and its deprecated alias "${deprecated}" have different values; remove "${deprecated}"`,
     );
+  }
   return value;
 }

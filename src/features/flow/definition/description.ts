@@ -145,27 +145,30 @@ export function describeFlow(options: FlowDefinition & FlowInternals, address: s
   const ownOptions = Object.keys(DEFINITION_RULES).map((key) => [key, options[key as keyof FlowDefinition]]);
   checkOptions<FlowDefinition>(owner, Object.fromEntries(ownOptions), DEFINITION_RULES);
   const agentWithActions = fleet === undefined ? options.agents.find(({ plan }) => plan.actions !== undefined) : undefined;
-  if (agentWithActions !== undefined)
+  if (agentWithActions !== undefined) {
     throw new InvalidOptionError(`${owner}: the agent ${agentWithActions.plan.name} has actions, which need fleet()`);
+  }
   const shard = fleet === undefined ? options.agents.find(({ plan }) => plan.isShard === true) : undefined;
   if (shard !== undefined) throw new InvalidOptionError(`${owner}: ${shard.plan.name} is a shard, which needs fleet()`);
   const takes = eitherName(owner, options, 'inputs', 'takes');
   const says = eitherName(owner, options, 'outputs', 'says') ?? [];
   const onOutput = eitherName(owner, options, 'onOutput', 'onSaid');
-  if (takes === undefined && options.agents.every(({ plan }) => (plan.offers ?? []).length === 0))
+  if (takes === undefined && options.agents.every(({ plan }) => (plan.offers ?? []).length === 0)) {
     throw new InvalidOptionError(`${owner}: "inputs" is required; list the contracts that send() accepts`);
+  }
   const agents = planAgents(options);
   const plan: FlowPlan = { agents: agents.map((one) => one.plan), takes: [...(takes ?? [])], says: [...says] };
   const problems = [...findPlanProblems(options.agents.length === 0 ? { ...plan, agents: [] } : plan)];
   // Without a fleet, a contract that several agents offer is an error.
   if (fleet === undefined) problems.push(...[...offerersByType(plan.agents)].flatMap((offer) => findAmbiguity(...offer) ?? []));
-  if (problems.length > 0)
+  if (problems.length > 0) {
     throw new CannotStart({
       kind: 'usage',
       what: `the flow ${name} is not wired correctly`,
       details: problems,
       next: 'list each contract in the outputs of its producer and the inputs of its consumer',
     });
+  }
   lintHandlers(options.agents);
   const allContracts = [...plan.takes, ...plan.says, ...plan.agents.flatMap((one) => [...one.takes, ...one.says])];
   const replayRules = {
@@ -243,8 +246,9 @@ export function describeFlow(options: FlowDefinition & FlowInternals, address: s
           hasLoaded = true;
           activities.onCommitted(writes, loaded);
           client.onCommitted(writes, loaded);
-          for (const { room: actor, table, value } of writes)
+          for (const { room: actor, table, value } of writes) {
             if (actor === FLOW_ACTOR && table === EVENT_TABLE && value !== null) report(JSON.parse(value));
+          }
         },
         onRefused: (error, input) => activities.onRefused(error, input),
         end(error) {

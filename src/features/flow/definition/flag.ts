@@ -59,8 +59,9 @@ export function defineFlag(name: string, options: FlagOptions): FeatureFlag {
     max: is.number(-Infinity),
   });
   const { default: value, description, values, min, max } = options;
-  if (typeof value !== 'number' && (min ?? max) !== undefined)
+  if (typeof value !== 'number' && (min ?? max) !== undefined) {
     throw new InvalidOptionError(`${owner}: "min" and "max" need a number as "default"`);
+  }
   const given = { name, default: value, description, values: values && Object.freeze([...values]), min, max };
   const flag = Object.fromEntries(Object.entries(given).filter(([, one]) => one !== undefined)) as unknown as FeatureFlag;
   checkArgument(owner, 'values', values, is.optional(is.listOf(flagTypeRule(flag))));

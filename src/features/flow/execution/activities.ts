@@ -211,9 +211,9 @@ export class FlowActivities {
         (this.#suspendedInMemory.get(item)?.listener ?? this.#listeners.get(item))?.(index, parseRecordValue(STEP_TABLE, value));
         // The table `release` has the state of each agent's canary.
       } else if (table === RELEASE_TABLE) this.#releases.set(key, parseRecordValue(RELEASE_TABLE, value));
-      else if (!loaded && table === ITEM_TABLE && value.includes('"cancelled":true') && this.#listeners.has(key))
+      else if (!loaded && table === ITEM_TABLE && value.includes('"cancelled":true') && this.#listeners.has(key)) {
         this.#cancelled.add(key);
-      else if (loaded && table === ITEM_TABLE && value.includes('"running":true')) {
+      } else if (loaded && table === ITEM_TABLE && value.includes('"running":true')) {
         const { running, run } = parseRecordValue(ITEM_TABLE, value);
         if (running) this.#runsAtLoad.set(key, run);
       }
@@ -253,8 +253,9 @@ export class FlowActivities {
       const release = this.#releases.get(plan.name);
       // Do not start a canary version that has been rolled back since the run was scheduled, unless the agent is at-most-once.
       const isRolledBack = release?.state === 'rolled-back' && release.edition === payload.edition;
-      if (isRolledBack && plan.kind !== 'once')
+      if (isRolledBack && plan.kind !== 'once') {
         throw new ActivityError(`canary version ${release.edition} was rolled back`, { retryable: false });
+      }
       const rejections = this.#storeRejections.get(key);
       if (rejections !== undefined && rejections.length >= STORE_REJECTIONS_MAX) throw storeRejectionError(rejections.at(-1)!);
 
@@ -331,8 +332,9 @@ export class FlowActivities {
   #keepInMemory(key: string, handler: SuspendedRun, listener: Listener): void {
     if (this.#runsAtLoad.has(key)) return; // the handler has missed log entries during a reload
     this.#suspendedInMemory.set(key, { handler, listener });
-    if (this.#suspendedInMemory.size > KEPT_HANDLERS_MAX)
+    if (this.#suspendedInMemory.size > KEPT_HANDLERS_MAX) {
       this.#suspendedInMemory.delete(this.#suspendedInMemory.keys().next().value!);
+    }
   }
 
   #unstoredResults(item: string): FlowServices['unstored'] {

@@ -115,10 +115,11 @@ export class BranchGuard {
     if (started.kind === 'sleep') return true;
     const hasOwnBranch = started.branch !== undefined && started.branch !== '*' && !isNumbered(started);
     if (hasOwnBranch) return true;
-    if (started.isUncertain && started.wasStarted && this.#run.log.ambiguous.has(namesakeKey(started)))
+    if (started.isUncertain && started.wasStarted && this.#run.log.ambiguous.has(namesakeKey(started))) {
       return this.#failAsAmbiguous(started, false);
+    }
 
-    if (isAfterIo)
+    if (isAfterIo) {
       for (const other of this.#unlabelled) {
         const hasSameName = other.owner === started.owner && other.kind === started.kind && other.name === started.name;
         if (!hasSameName || !(other.isUncertain || started.isUncertain)) continue;
@@ -127,6 +128,7 @@ export class BranchGuard {
         if (other.wasStarted || started.wasStarted) return this.#failAsAmbiguous(started, false);
         started.isParallel = true;
       }
+    }
 
     this.#unlabelled.add(started);
     return true;

@@ -54,13 +54,15 @@ export function findRethrown(thrown: unknown, log: StepLog): RethrownFailure | u
  * - `blame`, for a failed call or a step that must not be retried: the failure stays stored until the dead letter is retried.
  */
 export function reportFailures(execution: FailedRun, failures: EndedEntry[]): boolean {
-  for (const entry of execution.log.undelivered.values())
+  for (const entry of execution.log.undelivered.values()) {
     if (entry.error !== undefined && execution.started.has(entry.at)) failures.push(entry);
+  }
   execution.log.undelivered.clear();
   const positions: number[] = [];
-  for (const { at, error } of failures)
+  for (const { at, error } of failures) {
     if (error!.kind !== 'step' || error!.isFinal === true || error!.isExhausted === true) positions.push(at);
     else void execution.send({ do: 'forget', at });
+  }
   if (positions.length > 0) void execution.send({ do: 'blame', positions });
   return failures.length > 0;
 }

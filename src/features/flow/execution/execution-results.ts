@@ -69,8 +69,9 @@ export class ResultDelivery {
   get isCaughtUp(): boolean {
     // A new unordered operation cannot run here, so the handler will not reach the results behind it.
     const isBlocked = [...this.#run.started.values()].some((started) => isUnordered(started) && !started.wasStarted);
-    for (const entry of this.#run.log.undelivered.values())
+    for (const entry of this.#run.log.undelivered.values()) {
       if (entry.at < COMPENSATIONS && !isUnordered(entry) && !isBlocked) return false;
+    }
     return true;
   }
 

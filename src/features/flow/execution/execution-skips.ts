@@ -30,11 +30,13 @@ export function skipStored(execution: Execution, logged: LoggedOperation, owner:
   execution.items.unclaimed.delete(logged);
   if (at < RACES) owner?.claimed.set(item!.index, at);
   (owner?.order ?? execution.order).skip(logged);
-  if (kind === 'step' && !execution.log.patches.has(TOOL_KEYS))
+  if (kind === 'step' && !execution.log.patches.has(TOOL_KEYS)) {
     (execution.skippedSteps ??= []).push({ name, branch: isNumbered(logged) ? '' : branch, owner });
+  }
 
   const inItems =
     kind === 'map' ? execution.items.storedItems(pathOfMap(logged)).flatMap((path) => execution.items.drop(path)) : [];
-  for (const open of execution.isReplaying || execution.isOver ? [] : [logged, ...inItems])
+  for (const open of execution.isReplaying || execution.isOver ? [] : [logged, ...inItems]) {
     if (open.state === 'begun' || open.state === 'paused') void execution.send({ do: 'abandon', ...operationIdentity(open) });
+  }
 }

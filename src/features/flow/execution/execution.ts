@@ -332,9 +332,9 @@ export class Execution {
 
     if (logged !== undefined) this.#timers.extend('forEarlierResult');
     if (logged === undefined || logged.state === 'void') this.begin(started);
-    else if (logged.kind !== kind || logged.name !== name)
+    else if (logged.kind !== kind || logged.name !== name) {
       this.#stop(mismatchEnd(logged, `starts ${describeOperation(started)}`));
-    else if (logged.state === 'dormant') this.#makeDormant(started);
+    } else if (logged.state === 'dormant') this.#makeDormant(started);
     else if (logged.state === 'abandoned') this.close(started, 'abandoned');
     else if (logged.state === 'paused' || logged.state === 'due') this.#pause(started);
     if (logged !== undefined || isReplayed) this.scheduleTick();

@@ -175,8 +175,9 @@ export class OperationOrder {
     if (matchingPosition !== undefined) return matchingPosition;
 
     // A new map must not pass over stored operations, because its items would repeat their work.
-    if (isHidden && kind !== 'map')
+    if (isHidden && kind !== 'map') {
       return this.#findUnclaimed((each) => isSame(each) && each.branch === '') ?? this.#firstFreePosition();
+    }
     return (
       this.#findUnclaimed((each) => each === undefined || !(isNumbered(each) || isUnordered(each))) ?? this.#firstFreePosition()
     );

@@ -76,10 +76,11 @@ export class ReplayCheck {
 
     this.#rules.observer?.onDifference(`${problem}; ${advice}`);
     // A cancelled message is replayed only to find its compensations, which have to run in any case.
-    if (this.#rules.isStrict && payload.compensating !== true)
+    if (this.#rules.isStrict && payload.compensating !== true) {
       return new NonDeterminismError(
         `NonDeterminismError: ${problem}; ${advice}, and retry the dead letter, with --from ${JSON.stringify(name)} to send the new data`,
       );
+    }
     warnOnce(handler, problem, `${problem}, and gets the result of the earlier data (message ${payload.message.id}); ${advice}`);
     return null;
   }

@@ -51,7 +51,6 @@ export class RunCleanup {
     clearTimeout(this.#graceTimer);
     this.#environment.io.signal.removeEventListener('abort', this.#onAbort);
     return (this.#done = (this.#done ?? Promise.resolve()).then(async () => {
-      // oxlint-disable-next-line no-await-in-loop -- a later resource may depend on an earlier one
       while (this.#functions.length > 0) await this.#call(this.#functions.pop()!);
       unfinished.get(this.#runtime)!.delete(this);
     }));

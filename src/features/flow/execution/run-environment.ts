@@ -89,14 +89,12 @@ export class RunEnvironment {
     const { flow, io } = this;
     for (let failures = 0; ; failures++) {
       try {
-        // oxlint-disable-next-line no-await-in-loop -- until it succeeds
         return await task();
       } catch (error) {
         if (flow === undefined || io.signal.aborted || !isFailure(error)) throw error;
         flow.onStorageFailure(error as Error);
       }
 
-      // oxlint-disable-next-line no-await-in-loop -- until it succeeds
       await new Promise<void>((resolve) => void this.pause(backoffMs(failures, STORAGE_WAIT_MS, STORAGE_WAIT_MS_MAX), resolve));
       io.signal.throwIfAborted();
     }

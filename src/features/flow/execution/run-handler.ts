@@ -229,12 +229,13 @@ class HandlerRun implements SuspendedRun {
     if (compensating !== true) this.#publisher.discardUnfinished();
 
     const { unknownStep, ambiguity } = this.#execution.log;
-    if (unknownStep !== null)
+    if (unknownStep !== null) {
       throw asFinal(
         new InvalidOptionError(
           `the retry was to start from ${JSON.stringify(unknownStep)}, but ${ambiguity ?? 'this message has no such step'}`,
         ),
       );
+    }
 
     const state = await this.#readState();
     // A large message is stored as a blob plus a few inline fields. The store returns those fields sorted, so sort them in the
@@ -309,8 +310,9 @@ class HandlerRun implements SuspendedRun {
       observer === undefined ||
       started.size === 0 ||
       [...started.values()].some(({ state }) => state !== 'ended' && state !== 'abandoned')
-    )
+    ) {
       return false;
+    }
     const outputs = this.#emitted.map(({ contract, data }) => [contract.type, data]);
     return observer.wantsReplay({ outputs, state: this.#newState, result: this.#acceptResult(returned) });
   }
@@ -324,8 +326,9 @@ class HandlerRun implements SuspendedRun {
     const end = await this.#execution.replay(handler, () => cancelled.abort(new CancelledError('the message was cancelled')));
     // The handler threw before it had reached all its stored results, so some compensations may be missing.
     if (end?.is === 'threw' && this.#execution.isBehindStored) throw end.error;
-    if (isCheck !== true && this.#execution.isBehindStored)
+    if (isCheck !== true && this.#execution.isBehindStored) {
       throw asFinal(new Error('the handler starts a new step before its stored ones, so its compensations cannot be found'));
+    }
     if (isCheck !== true) return this.#operations.compensate();
     // A check fails on an error, unless that is a stored failure or the abort that ends the replay.
     if (end?.is === 'threw' && end.failed === undefined && end.error !== cancelled.signal.reason) throw end.error;
@@ -397,8 +400,9 @@ class HandlerRun implements SuspendedRun {
       remember: setState,
       step,
       onAbort: (name, run, options) => {
-        if (this.#plan.kind === 'once')
+        if (this.#plan.kind === 'once') {
           throw asFinal(new InvalidOptionError('onAbort cannot be used with atMostOnce: it runs the handler again'));
+        }
         operations.onAbort(name, run, options);
       },
       onExit: (cleanup) => {
@@ -467,8 +471,9 @@ class HandlerRun implements SuspendedRun {
     const { io, flow } = this.#environment;
     const ctx: AgentContext = withSignal(fields, signal);
     this.#replayCheck.observer?.onContext(ctx);
-    if (flow !== undefined && hasThreads(this.#plan))
+    if (flow !== undefined && hasThreads(this.#plan)) {
       runThreads.set(ctx.message, { read: flow.readThreads, flush: () => this.#publisher.flush() });
+    }
     executions.set(ctx.message, this.#execution);
     // `meters` is where a metered agent's handler looks up its `Meter`, by its context.
     if (this.#plan.isMetered === true) meters.set(ctx, this.#meter());
@@ -532,8 +537,9 @@ class HandlerRun implements SuspendedRun {
           details,
           notes,
         } as const;
-        if (!(await this.#execution.send(request, JSON.stringify(request).length)))
+        if (!(await this.#execution.send(request, JSON.stringify(request).length))) {
           throwInterrupted('its checkpoint was not committed');
+        }
 
         const text = JSON.stringify(encoded);
         this.#storedState = encoded === null ? NO_STATE : { text, parts: 1, chars: text.length };
@@ -567,7 +573,6 @@ class HandlerRun implements SuspendedRun {
     let emitted: Emitted[] = [];
     for (const { contract, data, workId } of this.#emitted.splice(0)) {
       const { type } = contract;
-      // oxlint-disable-next-line no-await-in-loop -- one large buffer at a time
       const payload = staysInline(data, contract) ? data : await storePayload(blobs, data, type, contract);
       const one = workId === undefined ? { type, data: payload } : { type, data: payload, workId };
       // `held` marks an output that needs approval.

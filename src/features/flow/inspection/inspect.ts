@@ -45,7 +45,7 @@ export function readFlows(home: string): { readonly flows: readonly FlowSnapshot
   const directory = join(home, 'hosts');
   const flows: FlowSnapshot[] = [];
   const unreadable: string[] = [];
-  for (const host of existsSync(directory) ? readdirSync(directory) : [])
+  for (const host of existsSync(directory) ? readdirSync(directory) : []) {
     try {
       const store = join(directory, host, 'store.db');
       const flow = existsSync(store) && readStoreStatus(store)?.realm === FLOW_REALM ? readFlow(home, store) : null;
@@ -54,6 +54,7 @@ export function readFlows(home: string): { readonly flows: readonly FlowSnapshot
       if (!(error instanceof StoreError)) throw error;
       unreadable.push(error.message);
     }
+  }
   return { flows: flows.toSorted((a, b) => (a.name < b.name ? -1 : 1)), unreadable };
 }
 
@@ -69,8 +70,9 @@ function readFlow(home: string, store: string): FlowSnapshot | null {
 
 export function lettersByAgent(store: string): Record<string, number> {
   const letters: Record<string, number> = {};
-  for (const [audience, count] of countByAudience(store))
+  for (const [audience, count] of countByAudience(store)) {
     letters[basename(audience)] = (letters[basename(audience)] ?? 0) + count;
+  }
   return letters;
 }
 
@@ -93,8 +95,9 @@ export async function decideEdition(
   const store = storePath(home, name);
   const answer = await askHost(store, { verb: 'decide', agent, edition, to, by });
   // A string means that no host has answered. The decision is then written to the canary's record in the store.
-  if (typeof answer !== 'string')
+  if (typeof answer !== 'string') {
     return answer.ok ? { ok: true, value: 'live' } : refuse('refused', answer.detail, [], nextCommand);
+  }
   try {
     await changeStored(store, (records, now) => {
       const record = records.find((one) => one.room === FLOW_ACTOR && one.table === RELEASE_TABLE && one.key === agent);

@@ -144,9 +144,9 @@ async function readPayload(store: RecordReader, key: string, record: ItemRecord,
   const lane = plan.order === 'all' ? 'all' : record.orderingKey;
   let state: Json[] = [];
   // Look for the state under its current key, and then under the key that an older record format used.
-  for (const owner of lane === undefined ? [] : Object.values(stateOwner(plan.name, lane)))
-    // oxlint-disable-next-line no-await-in-loop -- the second is rarely needed
+  for (const owner of lane === undefined ? [] : Object.values(stateOwner(plan.name, lane))) {
     if (state.length === 0) state = await readValues(store, STATE_TABLE, statePrefix(owner));
+  }
   const message = decodeMessageRecord(stored);
   const requestKey = plan.isShard === true ? shardRequestKey(record.caller?.key ?? record.owner, message) : undefined;
   const optional = Object.entries({ edition: edition && plan.next?.edition, named, restart, repeat, requestKey }).filter(
@@ -178,7 +178,6 @@ async function readValues(store: RecordReader, table: string, prefix: string): P
 
 async function* scanTable(store: RecordReader, table: string, prefix: string): AsyncGenerator<Row> {
   for (let position = {}; ;) {
-    // oxlint-disable-next-line no-await-in-loop -- page by page
     const page = await store.records({ room: FLOW_ACTOR, table, prefix, limit: PAGE, ...position });
     yield* page;
     if (page.length < PAGE) return;

@@ -64,13 +64,14 @@ export class RunTrace {
         'skein.attempt': attempt,
         'skein.run': run,
       });
-      if (!isSystem)
+      if (!isSystem) {
         span.set({
           'gen_ai.operation.name': 'invoke_agent',
           'gen_ai.agent.name': agent,
           'gen_ai.agent.id': `agent:${source.name}/${agent}`,
           'gen_ai.agent.version': edition,
         });
+      }
     }
     return new RunTrace(span, span.isRecording || parent.traceparent === undefined);
   }
@@ -138,8 +139,9 @@ export class RunTrace {
       'gen_ai.usage.input_tokens': inputTokens,
       'gen_ai.usage.output_tokens': outputTokens,
     };
-    for (const [name, amount] of Object.entries(amounts))
+    for (const [name, amount] of Object.entries(amounts)) {
       if (amount !== undefined) this.#used[name] = (this.#used[name] ?? 0) + amount;
+    }
     this.#span.set({ ...this.#used, 'gen_ai.request.model': model, 'gen_ai.provider.name': provider });
   }
 }

@@ -74,7 +74,6 @@ export function startMap(
           const item = items.create(parent, number, key, path);
           items.countOpen(item, 0);
           try {
-            // oxlint-disable-next-line no-await-in-loop -- a worker runs one item at a time
             collected[index] = await runInItem(item, () => run(values[index], item));
           } catch (error) {
             failures.push({ index, error, operations: item.failures });
@@ -107,16 +106,18 @@ function readKeys(values: readonly unknown[], getKey: MapOptions<unknown>['key']
   const indexes = new Map<string, number>();
   for (const [index, value] of values.entries()) {
     const key: unknown = getKey(value);
-    if (typeof key !== 'string' && !Number.isFinite(key))
+    if (typeof key !== 'string' && !Number.isFinite(key)) {
       throw asFinal(
         new InvalidOptionError(`map: the key of item ${index} must be a string or a number, not ${describeValue(key)}`),
       );
+    }
 
     const earlier = indexes.get(String(key));
-    if (earlier !== undefined)
+    if (earlier !== undefined) {
       throw asFinal(
         new InvalidOptionError(`map: items ${earlier} and ${index} have the same key, ${describeValue(key)}; each needs its own`),
       );
+    }
     indexes.set(String(key), index);
   }
   return [...indexes.keys()];

@@ -35,8 +35,9 @@ export class MessageOperations {
     const contract = isContract(signal) ? signal : null;
     const name = contract?.type ?? (signal as string);
     checkArgument('sendSignal', 'signal', name, aName);
-    if (name.startsWith(CALLBACK_PREFIX))
+    if (name.startsWith(CALLBACK_PREFIX)) {
       refuse(`sendSignal: names that start with ${CALLBACK_PREFIX} are reserved for callbacks`);
+    }
     if (contract?.risk === 'gated') refuse(`sendSignal: ${name} is gated, and a signal does not pass the gate: emit it instead`);
 
     const description = `the signal ${name}`;

@@ -140,7 +140,6 @@ export class Operations {
 
   /** Runs the compensations (the undo functions that `ctx.onAbort` registered), the last one first. */
   async compensate(): Promise<void> {
-    // oxlint-disable-next-line no-await-in-loop -- one after the other
     for (const start of this.#compensations.toReversed()) await start();
   }
 
@@ -246,9 +245,9 @@ export class Operations {
     checkOptions<CallAllOptions>('callAll', concurrency, { concurrency: is.integer(1) });
     return this.#call('callAll', contract, list, concurrency.concurrency ?? CALL_CONCURRENCY, async (_, parts) => {
       const results: Json[] = [];
-      // oxlint-disable-next-line no-await-in-loop -- one large buffer at a time
-      for (const part of parts)
+      for (const part of parts) {
         results.push(await loadPayload(this.#options.environment().blobs, part, `a result of ${contract.type}`));
+      }
       return results;
     });
   }
@@ -303,8 +302,9 @@ export class Operations {
         const value = await storePayload(blobs, { denial: decision.denial.toWellFormed() }, description);
         return void execution.send({ do: 'store', ...operation, value }, JSON.stringify(value).length);
       }
-      if (flow === undefined || !(needsApproval || flow.holds?.(agent, TOOL_TYPE, data) === true))
+      if (flow === undefined || !(needsApproval || flow.holds?.(agent, TOOL_TYPE, data) === true)) {
         return void execution.send({ do: 'store', ...operation });
+      }
 
       const stored = await storePayload(blobs, data, description);
       void execution.send({ do: 'stage', at: operation.at, list: [stored] }, JSON.stringify(stored).length);
@@ -402,15 +402,15 @@ export class Operations {
       const staged: Json[] = [];
       for (const [index, copy] of copies.entries()) {
         if (logged?.parts?.[index] !== undefined) continue;
-        // oxlint-disable-next-line no-await-in-loop -- one large buffer at a time
         const data = staysInline(copy, contract) ? copy : await storePayload(blobs, copy, description, contract);
         const id = logged?.left?.get(index);
         const work = this.#withSalt(workIds?.[index], operation);
         staged.push(isRepeated ? ({ index, data, ...(id === undefined ? {} : { id }), ...work } satisfies RepeatedCall) : data);
       }
 
-      for (const { part, chars } of splitIntoParts(staged))
+      for (const { part, chars } of splitIntoParts(staged)) {
         void execution.send({ do: 'stage', at: operation.at, list: part }, chars);
+      }
       void execution.send({
         do: 'call',
         ...operation,
@@ -462,9 +462,9 @@ export function splitIntoParts(list: readonly Json[]): { readonly part: Json[]; 
   for (const value of list) {
     const chars = JSON.stringify(value).length;
     const last = parts.at(-1);
-    if (last === undefined || last.part.length >= STAGED_ITEMS_MAX || last.chars + chars > STAGED_CHARS_MAX)
+    if (last === undefined || last.part.length >= STAGED_ITEMS_MAX || last.chars + chars > STAGED_CHARS_MAX) {
       parts.push({ part: [value], chars });
-    else {
+    } else {
       last.part.push(value);
       last.chars += chars;
     }

@@ -105,8 +105,9 @@ function runRace(execution: Execution, contestants: readonly Contestant[]): Prom
   observe(result, ignore, ignore); // a race that the handler never awaits must not end the process
 
   const onAwait = (): void => {
-    for (const { operation } of race.state === 'ended' ? [] : contestants)
+    for (const { operation } of race.state === 'ended' ? [] : contestants) {
       if (operation.promise instanceof WaitPromise) operation.promise.onAwait?.();
+    }
   };
   result.onAwait = onAwait; // not assigned directly, as in `trackWrappedCalls`
   return result;
@@ -124,8 +125,9 @@ async function storeDecision(
   if (losers.some(({ kind }) => kind === 'signal') && (await Promise.all(requests)).includes(false)) return;
   for (const loser of losers) {
     const { value, isDirect = false } = execution.log.operations.get(loser.at)?.ending ?? {};
-    if (loser.kind === 'signal' && value !== undefined)
+    if (loser.kind === 'signal' && value !== undefined) {
       void execution.send({ do: 'return', ...operationIdentity(loser), value, isDirect }, JSON.stringify(value).length);
+    }
   }
   // A race fails with its winner, so that a retry of the winner also starts the race and its losers again.
   void execution.send({ do: 'store', ...operationIdentity(race), ...(error === undefined ? { value: winner.name } : { error }) });

@@ -85,7 +85,6 @@ export class StepBudget {
 
   async #poll(tryReserve: () => Promise<boolean>, signal: AbortSignal): Promise<void> {
     const pauseMsMax = this.#environment.flow?.isSimulated === true ? SIMULATED_POLL_MS_MAX : POLL_MS_MAX;
-    /* oxlint-disable no-await-in-loop -- polling */
     for (let polls = 0; ; polls++) {
       signal.throwIfAborted();
       if (this.#hasEnded || this.#execution.isOver) throw new Error('the step has ended while its call waited for a budget');
@@ -99,7 +98,6 @@ export class StepBudget {
 
       if (!signal.aborted && (await tryReserve())) return;
     }
-    /* oxlint-enable no-await-in-loop */
   }
 
   async #tryReserve(id: string, { ceiling, ...cost }: CallEstimate, isOptional: boolean): Promise<boolean> {

@@ -189,8 +189,9 @@ export class StepRunner {
   /** Starts a step. For a compensation, `compensation` is its position in the step log. */
   start(name: string, run: StepFunction, options: StepOptions, compensation?: Pick<Operation, 'at' | 'item'>): Promise<unknown> {
     const { maxAttempts, backoff } = options;
-    for (const skipped of this.#options.execution.skippedSteps?.splice(0) ?? [])
+    for (const skipped of this.#options.execution.skippedSteps?.splice(0) ?? []) {
       this.#keyFor(skipped.name, skipped.branch, undefined, skipped.owner);
+    }
 
     const { current: item, tool } = this.#options.execution.items;
     const branch = compensation === undefined && item === undefined ? currentBranch() : '';
@@ -225,8 +226,9 @@ export class StepRunner {
     if (execution.isAbandoned(operation.at)) return false;
     if (execution.isOver || pauses() > before || execution.log.operations.get(operation.at)?.state === 'ended') return false;
     const { reserve, ceiling } = request;
-    if ((reserve ?? ceiling) === undefined || (await environment().flow?.confirmReservation?.(ceiling)) !== false)
+    if ((reserve ?? ceiling) === undefined || (await environment().flow?.confirmReservation?.(ceiling)) !== false) {
       return !execution.isOver;
+    }
     void execution.send({ do: 'pause', ...operation, ms: Math.ceil(Math.random() * CONTENDED_MS) });
     return false;
   }
@@ -260,8 +262,9 @@ export class StepRunner {
     const { idempotencyKey, payload, execution } = this.#options;
     const stableName = name === tool?.stepName ? tool.name : name;
     const label = `${stableName.replaceAll(/[^\w.-]/g, '_').slice(0, 32)}${compensation === undefined ? '' : '~abort'}`;
-    if (payload.named !== true && compensation === undefined && item === undefined)
+    if (payload.named !== true && compensation === undefined && item === undefined) {
       return `${idempotencyKey}/${execution.started.size}-${label}`;
+    }
     const place = item === undefined ? branch : `k${item.id}${compensation === undefined ? '' : `.${compensation.item!.index}`}`;
     const qualifier = tool === undefined ? place : placeInTool(tool, branch);
     const qualifiedLabel = qualifier === '' ? label : `${label}~${qualifier}`;
@@ -282,8 +285,9 @@ export class StepRunner {
    * operation in the step log.
    */
   #startWithSleeps(plan: StepPlan, retry: RetryPolicy, failures: number): Promise<unknown> {
-    if (failures + 1 >= retry.triesMax)
+    if (failures + 1 >= retry.triesMax) {
       return this.#start({ ...plan, retry: { ...retry, triesMax: 1 }, earlierFailures: failures });
+    }
     return this.#start({ ...plan, retry: null, earlierFailures: failures }).catch(async (error: unknown) => {
       if (isFinal(error)) throw error;
       await this.#options.sleep(pauseBeforeRetry(plan.idempotencyKey, retry, failures, storedError(error))!);
@@ -305,8 +309,9 @@ export class StepRunner {
     const decode = ({ value, error }: { readonly value?: Json; readonly error?: StoredError }): unknown => {
       if (error !== undefined) throw errorFrom(error);
       if (value === undefined) return undefined;
-      if (isSharedResult(value))
+      if (isSharedResult(value)) {
         throw new StorageError(`cannot read ${resultName(name)}: an earlier step's record is damaged; run skein verify`);
+      }
       return referencedBlob(value) === null
         ? parse(value)
         : loadPayload(environment().blobs, value, resultName(name)).then(parse);
@@ -389,13 +394,14 @@ export class StepRunner {
         const error = plan.shouldRetry === undefined ? storedError(thrown) : await classifyError(plan, thrown);
         const failures = logged?.failures ?? 0;
         const ms = retry === null || error.isFinal === true ? null : pauseBeforeRetry(idempotencyKey, retry, failures, error);
-        if (ms !== null)
+        if (ms !== null) {
           void execution.send({ do: 'pause', ...operation, ms, error, attempt: failures + 1, tookMs }, errorChars(error));
-        else
+        } else {
           void execution.send(
             { do: 'store', ...operation, tookMs, error: retry === null ? error : { ...error, isExhausted: true } },
             errorChars(error),
           );
+        }
         return;
       } finally {
         clearTimeout(noteTimer);

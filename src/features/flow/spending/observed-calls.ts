@@ -153,15 +153,17 @@ export class ObservedCalls {
     if (index >= 0) return void this.#durableCalls.splice(index, 1);
     this.#unobservedRequests -= 1;
     // A replay skips `ctx.spend` outside steps by its position, so such a call cannot be charged.
-    if (this.isTool && runningStep() === undefined)
+    if (this.isTool && runningStep() === undefined) {
       return this.warn(model, 'outside a step, so each replay repeats it uncounted; use durable or ctx.step');
+    }
 
     const { price, error } = this.#findPrice(model);
     const report = modelSpend(usage, { ...source, price }, isEstimate);
-    if (report.tokens === 0)
+    if (report.tokens === 0) {
       return this.#unlessReported(() => {
         if (!this.reportedModels.has(model)) this.warn(model, `without usage in tokens; count the call with ${this.#remedy}`);
       });
+    }
     this.account.spend(asObserved(report));
     const problem = error ?? (isEstimate || describeReport(report).isPriced ? undefined : this.account.missingPrice(model));
     if (problem !== undefined) this.#unlessReported(() => this.account.fail(problem));

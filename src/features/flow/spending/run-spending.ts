@@ -90,8 +90,9 @@ export class RunSpending {
     const { calls, observed, unpriced } = scope;
     if (!hasSucceeded || calls === undefined || observed === undefined || observed.tokens === 0) return;
     this.#ended.observed = sum([observed, this.#ended.observed ?? {}]);
-    if (unpriced !== undefined)
+    if (unpriced !== undefined) {
       this.#ended.unpriced = { ...unpriced, tokens: unpriced.tokens + (this.#ended.unpriced?.tokens ?? 0) };
+    }
   }
 
   /** Call when the handler has returned. Until then it could still report a cost. */

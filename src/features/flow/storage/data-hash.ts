@@ -25,12 +25,15 @@ export function matchesHash(data: Json, salt: string, stored: string): boolean {
 /** A text that does not depend on the order of fields. Adds to `omitted` the encrypted fields that it finds. */
 function serialize(value: Json, encryptedFields: readonly string[], omitted: Set<string>): string {
   if (typeof value === 'string')
-    // The store also encrypts such a field in JSON text that is nested in a string.
-    for (const name of encryptedFields)
+  // The store also encrypts such a field in JSON text that is nested in a string.
+  {
+    for (const name of encryptedFields) {
       if (value.includes(`${name}"`) || value.includes(`${name}\\`)) {
         omitted.add(name);
         return '?';
       }
+    }
+  }
   if (typeof value !== 'object' || value === null) return JSON.stringify(value);
   if (Array.isArray(value)) return `[${value.map((item: Json) => serialize(item, encryptedFields, omitted)).join()}]`;
   let text = '{';

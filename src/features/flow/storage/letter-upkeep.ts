@@ -33,7 +33,7 @@ export class LetterUpkeep {
   onCommitted(writes: readonly RecordWrite[], loaded: boolean): void {
     const letters: string[] = [];
     if (loaded) this.#retained = -HOT_INPUTS_MAX;
-    for (const { room, table, key, value } of writes)
+    for (const { room, table, key, value } of writes) {
       if (value === null) {
         if (table === DEAD_TABLE && room === HOST_ACTOR) void this.#discard(key.slice(key.indexOf('/') + 1));
       } else if (table === RETAINED_TABLE && room === FLOW_ACTOR) {
@@ -41,6 +41,7 @@ export class LetterUpkeep {
         const letter = loaded ? parseRecordValue(RETAINED_TABLE, value).letter : undefined;
         if (letter !== undefined) letters.push(letter);
       }
+    }
     // A failure can be ignored here and below, because the next load finds the same records again.
     if (letters.length > 0) this.#discardMissing(letters).catch(() => {});
     this.#offload();
@@ -59,7 +60,6 @@ export class LetterUpkeep {
       await Promise.resolve(); // the host is still loading
       for (let start = 0; start < letters.length; start += PAGE) {
         const page = letters.slice(start, start + PAGE);
-        // oxlint-disable-next-line no-await-in-loop -- page by page
         const records = await this.#port.read(HOST_ACTOR, { table: DEAD_TABLE, keys: page.map((id) => `own/${id}`) });
         const found = new Set(records.map(({ key }) => key));
         for (const letter of page) if (!found.has(`own/${letter}`)) void this.#discard(letter);

@@ -61,8 +61,9 @@ export function acceptPayload(
 ): Json {
   const copy = validator == null ? copyJson(value, description) : (validator.parse(value, description) as Json);
   const isSmall = charsAtLeast(copy, INLINE_CHARS_MAX, 0) <= INLINE_CHARS_MAX; // then it is below the limit however it is escaped
-  if (!isSmall && validator?.wrapsOutput !== true && Buffer.byteLength(JSON.stringify(copy)) > PAYLOAD_BYTES_MAX)
+  if (!isSmall && validator?.wrapsOutput !== true && Buffer.byteLength(JSON.stringify(copy)) > PAYLOAD_BYTES_MAX) {
     throw new PayloadTooLargeError(description, PAYLOAD_BYTES_MAX);
+  }
   return copy;
 }
 
@@ -128,10 +129,11 @@ async function moveToBlob(blobs: Blobs, { value, what: description, contract }: 
   const fields = keys.filter((key) => key !== 'id' || contract?.orderingKey === 'id');
   if (contract?.user !== undefined) fields.push(contract.user);
   const { kept, moved } = isFields(value) ? split(value, fields, { left: KEPT_CHARS_MAX }) : { kept: {}, moved: value };
-  if (!fits(kept, INLINE_CHARS_MAX))
+  if (!fits(kept, INLINE_CHARS_MAX)) {
     throw new InvalidDataError(
       `the user, ordering or idempotency key of ${description} exceeds the limit of ${INLINE_CHARS_MAX} characters`,
     );
+  }
   const { sha256, bytes } = await blobs.put(canonicalJson(moved));
   return { ...kept, [BLOB_FIELD]: { sha256, bytes } };
 }

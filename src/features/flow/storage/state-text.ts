@@ -30,7 +30,6 @@ export async function readState(blobs: Pick<Blobs, 'get'>, parts: readonly State
   let chars = 0;
   for (const part of parts) {
     const stored = 'value' in part ? JSON.stringify(part.value) : part.text;
-    // oxlint-disable-next-line no-await-in-loop -- each part builds on the one before
     const added = typeof stored === 'string' ? stored : ((await loadPayload(blobs, stored, what)) as string);
     const { head = 0, tail = 0, middle: { from, to, at } = NO_MIDDLE } = 'value' in part ? {} : part;
     text = text.slice(0, head) + added.slice(0, at) + text.slice(from, to) + added.slice(at) + text.slice(text.length - tail);
@@ -48,8 +47,9 @@ export async function stateChange(blobs: Blobs, before: StoredState, state: Json
     const changed = text.slice(head, text.length - tail);
     const middle = sharedMiddle(before.text.slice(0, before.text.length - tail), head, changed);
     const added = changed.slice(0, middle.at) + changed.slice(middle.at + middle.to - middle.from);
-    if (before.chars + added.length < 2 * text.length)
+    if (before.chars + added.length < 2 * text.length) {
       return { index: before.parts, part: { text: await storePayload(blobs, added, what), head, tail, middle } };
+    }
   }
   return { index: 0, part: { text: await storePayload(blobs, text, what) } };
 }

@@ -52,12 +52,10 @@ export const runThreads: WeakMap<object, { readonly read: ReadThreads; flush(): 
 /** Fetches the answer slice by slice. It starts again if the thread changes meanwhile. */
 export async function joinSlices<T>(ask: (from: number) => Promise<ThreadSlice>): Promise<T> {
   let whole = await ask(0);
-  /* oxlint-disable no-await-in-loop -- slice by slice */
   while (whole.text.length < whole.length) {
     const next = await ask(whole.text.length);
     whole = next.hash === whole.hash ? { ...whole, text: whole.text + next.text } : await ask(0);
   }
-  /* oxlint-enable no-await-in-loop */
   return JSON.parse(whole.text) as T;
 }
 

@@ -2,7 +2,6 @@
  * Answers a `ThreadQuery` from the records of one flow. Skein 0.4.0 did not index threads: their messages are found by the attribute
  * `chat` and by the ids in the state, and a user's threads by the user index.
  */
-/* oxlint-disable no-await-in-loop -- page by page */
 import { userHash } from '../../../core/protocol/user-key.ts';
 import {
   ATTRIBUTE_TABLE,
@@ -108,12 +107,14 @@ export class ThreadReader {
     const messages: ThreadMessage[] = [];
     const step = isBrief === true ? 1 : PAGE;
     const wanted = isBrief === true ? 1 : Infinity;
-    for (let from = 0; from < places.length && messages.length < wanted; from += step)
+    for (let from = 0; from < places.length && messages.length < wanted; from += step) {
       messages.push(...(await Promise.all(places.slice(from, from + step).map(describe))).flat());
+    }
     const viewed = new Set(messages.map(({ id }) => id));
     const own: string[] = [];
-    for (const { id, isKept } of entries)
+    for (const { id, isKept } of entries) {
       if (!isShared || viewed.has(id) || (isKept !== true && (await isIndexedUnder(port, id, user)))) own.push(id);
+    }
     return { messages, entries, own, isShared };
   }
 

@@ -50,8 +50,9 @@ export class UserBlobs {
       put: (content) => {
         if (this.#end !== null) return Promise.reject(this.#end);
         const hash = userHash(user);
-        if (signal?.aborted === true && (this.#lastErasure.get(hash) ?? 0) > erasuresBefore)
+        if (signal?.aborted === true && (this.#lastErasure.get(hash) ?? 0) > erasuresBefore) {
           return Promise.reject(new CancelledError('the message was cancelled, because its user was erased'));
+        }
         const storing = blobs.put(content, hash);
         this.#remember(hash, storing);
         return storing;

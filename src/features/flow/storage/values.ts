@@ -112,8 +112,9 @@ class ValueCopier {
     if (typeof value === 'function' || typeof value === 'symbol') this.#refuse(`is a ${typeof value}`);
     if (typeof value !== 'object' || value === null || isBytes || isError(value) || value instanceof URL) return value;
     if (types.isRegExp(value)) return new RegExp(value);
-    if (types.isDate(value))
+    if (types.isDate(value)) {
       return Number.isNaN(value.getTime()) ? this.#refuse('is an invalid Date') : new Date(value.getTime());
+    }
     if (this.#ancestors.has(value)) this.#refuse('is a circular reference');
     if (this.#ancestors.add(value).size > JSON_DEPTH_MAX) this.#refuse(`is nested more than ${JSON_DEPTH_MAX} levels deep`);
     const copy = this.#copyContainer(value);
@@ -124,8 +125,9 @@ class ValueCopier {
   #copyContainer(value: object): unknown {
     if (Array.isArray(value)) return Array.from(value, (one, i) => this.#copyChild(i, one));
     if (types.isSet(value)) return new Set(Array.from(value, (one, i) => this.#copyChild(i, one)));
-    if (types.isMap(value))
+    if (types.isMap(value)) {
       return new Map(Array.from(value, ([key, one], i) => [this.#copyChild(i, key), this.#copyChild(i, one)]));
+    }
     if (!isPlainObject(value)) {
       const name = String((value.constructor as { readonly name?: unknown } | undefined)?.name);
       return this.#refuse(`is an instance of ${name}; use ${name === 'Promise' ? 'await' : 'a plain object'}`);

@@ -58,8 +58,9 @@ export function modelParts(item: unknown): ModelPart[] {
     result,
     output = result,
   } = item as Fields;
-  if (type === 'tool-call' || type === 'function_call')
+  if (type === 'tool-call' || type === 'function_call') {
     return [{ type: 'tool-call', name: String(name), value: parseToolValue(input ?? given) }];
+  }
   if (type === 'tool-result' || type === 'function_call_result') {
     const { value, text: outputText } = Object(output) as Fields;
     return [{ type: 'tool-result', name: String(name), value: parseToolValue(value ?? outputText ?? output) }];

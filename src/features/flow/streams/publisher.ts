@@ -74,8 +74,9 @@ export class Publisher {
   /** Discards the parts whose operations will run again, or no longer exist. */
   discardUnfinished(): void {
     const { written, operations } = this.#execution.log;
-    for (const at of written.keys())
+    for (const at of written.keys()) {
       if (at >= 0 && operations.get(at)?.state !== 'ended' && this.#writer?.unstored.has(at) !== true) this.#discard(at);
+    }
   }
 
   write(step: StepOutput | undefined, chunk: unknown): Promise<void> {

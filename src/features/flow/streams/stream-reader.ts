@@ -59,12 +59,12 @@ async function* readEvents(
   signal?.addEventListener('abort', stop.stop);
   try {
     let part = choosePart(id, await access.parts(id), agent);
-    if (after !== undefined && part.isComplete && firstBatch > (part.batches ?? 0))
+    if (after !== undefined && part.isComplete && firstBatch > (part.batches ?? 0)) {
       throw new InvalidOptionError(`stream: "after" is ${after}, which is not a cursor of the stream of ${JSON.stringify(id)}`);
+    }
     // `last` is the number of the last batch that was read, and `checked` is the value of `last` at the previous empty page.
     // After an empty page, the message's state is looked up, because it may have ended.
     for (let last = firstBatch - 1, checked = -1; ;) {
-      // oxlint-disable-next-line no-await-in-loop -- page by page
       const page = await access.read({ id: part.id, agent: part.agent, partition: part.partition, after: last }, stop);
       for (const text of page ?? []) {
         last += 1;
@@ -76,13 +76,11 @@ async function* readEvents(
       signal?.throwIfAborted();
       if (page!.length > 0) continue;
       const hadEnded = toEndEvent(part) !== null && checked === last;
-      // oxlint-disable-next-line no-await-in-loop -- once, unless the message is on its way between partitions
       part = choosePart(id, await access.parts(part.id), part.agent);
       const end = toEndEvent(part);
       if (end !== null && (part.batches ?? 0) <= last) return yield end;
       // The message has ended, but its remaining batches were missing twice in a row, so the stream has expired.
       if (end !== null && hadEnded) throw unknownMessage(id);
-      // oxlint-disable-next-line no-await-in-loop -- as above
       if (checked === last && !part.isComplete) await sleep(TRANSFER_MS);
       checked = last;
     }

@@ -49,13 +49,12 @@ export class StreamTails {
     while (!stop.isStopped) {
       const tail = this.#tails.get(key) ?? this.#createTail(key, id, agent);
       tail.usedAt = this.#port.now();
-      // oxlint-disable-next-line no-await-in-loop -- once for each tail
       if (tail.ready !== null) await tail.ready;
       const behind = tail.last - after;
-      if (behind > 0 && behind <= tail.recent.length)
+      if (behind > 0 && behind <= tail.recent.length) {
         return this.#page(tail.recent.slice(-behind).map((text) => JSON.parse(text) as Json));
+      }
       if (behind > 0 || !tail.isOpen) return this.#readStored(key, after);
-      // oxlint-disable-next-line no-await-in-loop -- until something is written
       await stop.wait(tail.waiters);
     }
     return null;
@@ -133,7 +132,6 @@ export class StreamTails {
     const batches: string[] = [];
     let chars = 0;
     for (const record of records) {
-      // oxlint-disable-next-line no-await-in-loop -- one large buffer at a time
       const text = typeof record === 'string' ? record : ((await loadPayload(this.#port.blobs, record, 'a chunk')) as string);
       if ((chars += text.length) > PAGE_CHARS_MAX && batches.length > 0) break;
       batches.push(text);

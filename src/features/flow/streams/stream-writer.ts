@@ -145,7 +145,6 @@ export class StreamWriter {
     while (this.#queue.length > 0) {
       const startedAt = writers.port.now();
       const batch = this.#takeBatch();
-      // oxlint-disable-next-line no-await-in-loop -- in order
       await this.#send(batch);
       if (this.#chars <= BUFFER_CHARS_MAX) {
         this.#spaceAvailable?.resolve();
@@ -156,7 +155,6 @@ export class StreamWriter {
       // As after a flush, the write that follows a step is sent at once. It may announce what the handler does next.
       const isUrgent = this.#isUrgent || batch.some(endsStep) || this.#queue.some(endsStep);
       const shouldPause = (this.#batches += 1) >= EAGER_BATCHES && leftMs > 0 && !isUrgent && this.#chars < BATCH_CHARS_MAX;
-      // oxlint-disable-next-line no-await-in-loop -- in order
       if (shouldPause) await this.#pause(leftMs);
     }
     writers.active -= 1;
@@ -188,15 +186,12 @@ export class StreamWriter {
     } as const;
     for (let failures = 0; !this.#isClosed; failures++) {
       try {
-        // oxlint-disable-next-line no-await-in-loop -- until it succeeds
         const stored = staysInline(text) ? text : await storePayload(this.#blobs, text, 'a chunk');
         const chars = Math.min(text.length, BATCH_CHARS_MAX) + (status?.length ?? 0);
-        // oxlint-disable-next-line no-await-in-loop -- until it succeeds
         return await send(this.#item, entries.length === 0 ? write : { ...write, batch: stored }, chars, () => notifySent(batch));
       } catch {
         // Retry below. The host itself reports why its storage fails.
       }
-      // oxlint-disable-next-line no-await-in-loop -- until it succeeds
       await this.#pause(backoffMs(failures, RETRY_MS, RETRY_MS_MAX));
     }
     notifySent(batch);

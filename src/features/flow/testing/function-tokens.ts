@@ -79,8 +79,9 @@ export function findFunctions(tokens: readonly Token[]): FunctionRange[] {
 export function listElements(tokens: readonly Token[], bracket: number): number[] {
   const starts = [bracket + 1];
   const end = tokens[bracket]?.closer ?? bracket;
-  for (let index = bracket + 1; index < end; index = (tokens[index]!.closer ?? index) + 1)
+  for (let index = bracket + 1; index < end; index = (tokens[index]!.closer ?? index) + 1) {
     if (tokens[index]!.text === ',') starts.push(index + 1);
+  }
   return starts.filter((start) => start < end);
 }
 

@@ -67,10 +67,11 @@ export async function fuzzAgent(agent: Agent, options: { readonly seed: string; 
     (contract) => [contract, sampleDocuments(contract.schema, SAMPLES).filter(contract.check) as readonly Json[]] as const,
   );
   const usableSamples = samples.filter(([, documents]) => documents.length > 0);
-  if (usableSamples.length === 0)
+  if (usableSamples.length === 0) {
     throw new InvalidOptionError(
       `fuzzAgent: no valid input for agent ${agent.plan.name} can be generated from the JSON Schema of its contracts`,
     );
+  }
   const found = new Map<string, FuzzFinding>();
   const ids = idSource('f022f022f022', 1);
   let done = 0;
@@ -91,11 +92,9 @@ export async function fuzzAgent(agent: Agent, options: { readonly seed: string; 
       },
     );
     done += sequence.length;
-    // oxlint-disable-next-line no-await-in-loop -- one after the other, as a flow does for one key
     const what = await findProblem(agent, sequence);
     if (what === null) continue;
     const before = found.get(what);
-    // oxlint-disable-next-line no-await-in-loop -- only the first time
     const shrunkMessages = before?.messages ?? (await shrink(agent, sequence, what)).map(({ type, data }) => ({ type, data }));
     found.set(what, { what, messages: shrunkMessages, times: (before?.times ?? 0) + 1 });
   }
@@ -142,7 +141,6 @@ async function runSequence(
     // `dry` lets steps run although there is no host to store their results.
     const io = { idempotencyKey: message.id, signal, dry: true };
     try {
-      // oxlint-disable-next-line no-await-in-loop -- it remembers
       const result: Completed = await agent.run({ message, memory, now: message.time, attempt: 1 }, io);
       memory = result.memory === undefined ? memory : result.memory;
       outcomes.push(result as unknown as Json);
@@ -161,7 +159,6 @@ async function shrink(agent: Agent, sequence: MessageSequence, problem: string):
   let remaining = sequence;
   for (let at = 0; at < remaining.length;) {
     const shorter = remaining.toSpliced(at, 1);
-    // oxlint-disable-next-line no-await-in-loop -- each depends on the one before
     if (shorter.length > 0 && (await findProblem(agent, shorter)) === problem) remaining = shorter;
     else at += 1;
   }

@@ -107,11 +107,12 @@ class HandlerScan {
       else if (!this.#isMember(index)) calledNames.get(owner)!.add(text);
     }
     // The loop also visits the functions that it adds.
-    for (const caller of replayed)
+    for (const caller of replayed) {
       for (const range of this.#functions) {
         const isCalledByName = range.name !== undefined && calledNames.get(caller)!.has(range.name);
         if (isCalledByName || (this.#parents.get(range) === caller && this.#isCalledInPlace(range))) replayed.add(range);
       }
+    }
     return replayed;
   }
 

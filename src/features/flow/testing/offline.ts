@@ -22,19 +22,20 @@ export function offlineLink(entries: readonly StepEntry[]): StepLink {
     },
     request(request) {
       if (request.do === 'store' || request.do === 'wait') receive({ ...request, is: 'ended' });
-      else if (request.do === 'start')
+      else if (request.do === 'start') {
         receive({ ...request, is: 'ended', value: JSON.stringify(sha256Hex(String(request.at)).slice(0, 32)) });
-      else if (request.do === 'return') receive({ is: 'returned', at: request.at });
+      } else if (request.do === 'return') receive({ is: 'returned', at: request.at });
       else if (request.do === 'pause') {
         receive({ ...request, is: 'paused' });
         receive({ is: 'due', at: request.at });
       } else if (request.do === 'address' && request.request.is !== 'result') receive({ ...request, is: 'ended', value: false });
-      else if (request.do === 'call' || request.do === 'address')
+      else if (request.do === 'call' || request.do === 'address') {
         receive({
           ...request,
           is: 'ended',
           error: { kind: 'failed', message: `${request.name} cannot be called without a flow` },
         });
+      }
       return Promise.resolve();
     },
     defer: (callback) => void setImmediate(callback),

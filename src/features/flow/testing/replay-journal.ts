@@ -30,9 +30,13 @@ export interface CompletionQuery {
  */
 export async function* readCompletions(history: History, query: CompletionQuery): AsyncGenerator<Completion | null> {
   let start = query.from;
-  // oxlint-disable-next-line no-await-in-loop -- each pass decides whether another is needed
-  for (let lookBackMs = LOOK_BACK_MS_MIN; start > 0 && (await lacksInput(history, query, start)); lookBackMs *= LOOK_BACK_GROWTH)
+  for (
+    let lookBackMs = LOOK_BACK_MS_MIN;
+    start > 0 && (await lacksInput(history, query, start));
+    lookBackMs *= LOOK_BACK_GROWTH
+  ) {
     start = start < query.prunedBefore ? 0 : Math.max(0, query.from - lookBackMs);
+  }
   yield* scan(history, query, start);
 }
 
@@ -96,7 +100,6 @@ async function* readCommits(history: History, from: number, to: number): AsyncGe
   let cursor: string | null = null;
   do {
     const after: string | null = cursor;
-    // oxlint-disable-next-line no-await-in-loop -- one page in memory at a time
     const page: CommitsPage = await fromHistory((done) => history.commits({ from, to }, after, done));
     yield* page.commits;
     cursor = page.cursor;

@@ -33,8 +33,9 @@ function lintHandler(agent: string, handler: Function, locate: Locate): void {
   try {
     for (const { name, kind, offset } of findUnstableUses(sourceText(handler))) {
       const { text, isIgnored } = locate(handler, offset);
-      if (!isIgnored)
+      if (!isIgnored) {
         warn(`${text}: agent ${agent} uses ${name} outside a step, ${ADVICE[kind]}, or add the comment // skein-ignore`);
+      }
     }
   } catch (error) {
     warn(`the handler of agent ${agent} could not be checked for the clock, randomness and timers: ${errorMessage(error)}`);

@@ -143,8 +143,9 @@ export class ChangedTools {
       const { toolCallId: id, toolName: name, input: modelInput } = toolCall;
       const input = parseToolValue(modelInput.trim() || '{}');
       const stored = this.#decisions.find({ id, name, input, modelInput });
-      if (stored === undefined && !(this.#calls.get(id + name)?.isOnly === true && this.#decisions.hasHashed(name)))
+      if (stored === undefined && !(this.#calls.get(id + name)?.isOnly === true && this.#decisions.hasHashed(name))) {
         return (await repair?.(query)) ?? null;
+      }
       // The call may have been valid only after the application's repair.
       const repaired = this.#isGone(name) ? null : await repair?.(query);
       if (repaired != null) return repaired;
@@ -171,8 +172,9 @@ export async function approvedInput(name: string, tool: Tool, parsed: unknown, a
 }
 
 function includes(value: unknown, part: unknown): boolean {
-  if (Array.isArray(part))
+  if (Array.isArray(part)) {
     return Array.isArray(value) && value.length === part.length && part.every((item, index) => includes(value[index], item));
+  }
   if (!isPlainObject(part)) return value === part;
   return isPlainObject(value) && Object.entries(part).every(([key, field]) => includes(value[key], field));
 }

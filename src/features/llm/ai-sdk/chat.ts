@@ -33,8 +33,9 @@ export function chatAgent<Tools extends ToolSet = {}>(
 ): ChatAgent {
   if (typeof settings !== 'function') checkArgument('chatAgent', 'settings', settings, someSettings);
   if (typeof settings !== 'function' && !settings.prepareCall) checkToolSteps('chatAgent', options?.toolSteps, settings.tools);
-  if (typeof settings !== 'function')
+  if (typeof settings !== 'function') {
     for (const key of ['runtimeContext', 'toolsContext']) claimForAll(Reflect.get(settings, key));
+  }
   const { ToolLoopAgent } = sdk();
   return defineChat<ModelMessage, DurableOptions>(name, options as DurableOptions, {
     rules: DURABLE_RULES,
@@ -87,9 +88,11 @@ function withClientTools(settings: ToolLoopAgentSettings, client: ClientTools): 
 /** Returns the name of a tool call that has no result. The model would reject a history with such a call in every later turn. */
 function findUnanswered(messages: readonly ModelMessage[]): string | undefined {
   const open = new Map<string, string>();
-  for (const { content } of messages)
-    for (const part of typeof content === 'string' ? [] : content)
+  for (const { content } of messages) {
+    for (const part of typeof content === 'string' ? [] : content) {
       if (part.type === 'tool-call') open.set(part.toolCallId, part.toolName);
       else if (part.type === 'tool-result') open.delete(part.toolCallId);
+    }
+  }
   return open.values().next().value;
 }

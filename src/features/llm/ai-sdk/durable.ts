@@ -118,10 +118,12 @@ export function durable(ctx: DurableContext, given: CallSettings, allOptions: Du
   const model: unknown = (given as CallSettings | null)?.model;
   if (hasMethod(model, 'doRerank')) throw unsupportedModel((model as { modelId: string }).modelId);
   checkArgument('durable', 'settings', given, someSettings);
-  if (hasMethod(model, 'doEmbed') || (typeof model === 'string' && ('value' in given || 'values' in given)))
+  if (hasMethod(model, 'doEmbed') || (typeof model === 'string' && ('value' in given || 'values' in given))) {
     return { ...given, model: durableEmbeddingModel(calls, model as EmbeddingModel), maxRetries: 0 };
-  if (typeof model === 'object' && 'maxImagesPerCall' in model!)
+  }
+  if (typeof model === 'object' && 'maxImagesPerCall' in model!) {
     return { ...given, model: durableImageModel(calls, model as ImageModel, pricePerImage), maxRetries: 0 };
+  }
   const settings = given as Settings;
   const problem = settings.prepareCall === undefined ? findUnknownTool('durable', options.toolSteps, settings.tools) : null;
   // A message that stored its steps under a release without this check continues.
@@ -236,8 +238,9 @@ function durableSettings(
       const { toolCallId: id, toolName: name, input, providerExecuted, dynamic } = query.toolCall;
       // A context that was passed beside the result of `durable` first appears here.
       claim(query);
-      if (providerExecuted === true || query.tools?.[name]?.execute === undefined)
+      if (providerExecuted === true || query.tools?.[name]?.execute === undefined) {
         return await evaluateAppApproval(appApproval, query);
+      }
       const call = { id, name, input, modelInput: changed.modelInput(id, name), isDynamic: dynamic === true };
       let refusal = changed.findRefusal(input);
       let stored = calls.decisions.find(call);
@@ -247,8 +250,9 @@ function durableSettings(
       if (need.denial === undefined) {
         stored ??= calls.decisions.find(call, need.approval) ?? calls.decisions.findNext(name);
         // The earlier run has found the call invalid, and has told the model so.
-        if (stored === undefined && calls.turn !== undefined && calls.decisions.hasMovedOn)
+        if (stored === undefined && calls.turn !== undefined && calls.decisions.hasMovedOn) {
           return { type: 'denied', reason: `The tool ${name} did not run.` };
+        }
       }
       const verdict = await calls.authorize(call, need, stored);
       if (!verdict.allowed) return { type: 'denied', reason: verdict.reason };
@@ -291,7 +295,7 @@ function durableSettings(
       maxRetries: 0,
     };
     if (tools) result.tools = Object.fromEntries(entries);
-    if (prepareStep)
+    if (prepareStep) {
       result.prepareStep = wrapOnce(prepareStep, () => async (step: StepQuery) => {
         const prepared = await prepareStep(step);
         claim(prepared);
@@ -300,7 +304,8 @@ function durableSettings(
         if (problem !== null) calls.failNextCall(new NonRetryableError(problem));
         return wrapModel(changed.activate(prepared), given);
       });
-    if (prepareCall)
+    }
+    if (prepareCall) {
       result.prepareCall = async (call: Settings) => {
         const prepared = (await prepareCall(call)) ?? call;
         // Another call may have the tool.
@@ -308,6 +313,7 @@ function durableSettings(
         if (problem !== null) warnOnce(problem);
         return wrap(prepared, true);
       };
+    }
     return result;
   };
   return wrap(settings, settings.prepareCall === undefined);

@@ -91,8 +91,9 @@ export function durableModel(
       if (isAborted()) throw error;
       return { stream: failingStream(error) };
     }
-    if (stored.parts === undefined)
+    if (stored.parts === undefined) {
       return await sdk().simulateStreamingMiddleware().wrapStream!({ doGenerate: async () => stored } as never);
+    }
     const { request = {}, response = {} } = stored;
     return { stream: ReadableStream.from(toParts(stored)), request, response };
   };

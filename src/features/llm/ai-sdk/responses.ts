@@ -62,8 +62,9 @@ export async function readStream(
   let timer: NodeJS.Timeout | undefined;
   const expectChunk = (label: string, ms: number | undefined): void => {
     clearTimeout(timer);
-    if (ms !== undefined)
+    if (ms !== undefined) {
       timer = setTimeout(() => stalled.abort(new DOMException(`${label} timeout of ${ms}ms exceeded`, 'TimeoutError')), ms);
+    }
   };
   const assembly = new Assembly();
   let failure: { readonly error: unknown } | undefined;
@@ -104,19 +105,20 @@ export function* toParts({
 }: Response): Generator<Part> {
   const offsets = new Map<number, number>();
   const { headers: _headers, body: _body, ...metadata } = response;
-  for (const part of parts)
+  for (const part of parts) {
     if (part.type === 'content') yield content[part.index] as Part;
-    else if (part.type === 'input-deltas')
+    else if (part.type === 'input-deltas') {
       yield* part.deltas.map((delta): Part => ({ type: 'tool-input-delta', id: part.id, delta }));
-    else if (part.type === 'stream-start') yield { ...part, warnings };
+    } else if (part.type === 'stream-start') yield { ...part, warnings };
     else if (part.type === 'response-metadata') yield { ...part, ...metadata };
-    else if (part.type === 'deltas')
+    else if (part.type === 'deltas') {
       for (const length of part.lengths) {
         const start = offsets.get(part.index) ?? 0;
         offsets.set(part.index, start + length);
         yield { ...part.first, delta: (content[part.index] as Block).text.slice(start, start + length) };
       }
-    else yield part;
+    } else yield part;
+  }
   yield { type: 'finish', finishReason, usage, ...(providerMetadata && { providerMetadata }) };
 }
 
@@ -221,8 +223,9 @@ function toError(error: unknown, model: string): Error {
 function toStreamChunks(part: Content): (string | object)[] {
   if (part.type === 'text') return [part.text];
   if (part.type === 'reasoning') return [{ type: 'reasoning-delta', delta: part.text }];
-  if (part.type === 'source' && part.sourceType === 'url')
+  if (part.type === 'source' && part.sourceType === 'url') {
     return [{ type: 'source-url', sourceId: part.id, url: part.url, title: part.title }];
+  }
   return [];
 }
 

@@ -56,7 +56,6 @@ export class StreamedCalls {
 
   async #finish(): Promise<void> {
     if (this.unused.size > 0) await this.#ctx.busy(nextTurn());
-    // oxlint-disable-next-line no-await-in-loop -- further calls may have started
     while (this.#open.size > 0) await Promise.all(this.#open);
     if (this.#failure !== undefined) throw this.#failure;
   }

@@ -95,8 +95,9 @@ export async function answerTurn<Item, O extends DurableOptions>(
   if (chat.group === true && ctx.message.user !== anonymousUser(ctx.message.correlation)) {
     const isOwnKey = name !== undefined && given.chat === privateKey(ctx.message.type, given.user ?? ctx.message.user!, name);
     const isPrivate = last?.isPrivate === true || (last?.messageId !== undefined && /^[\da-f]{40}$/.test(given.chat));
-    if (!isOwnKey && ((isPrivate && !isOneUser) || change !== undefined || name !== undefined))
+    if (!isOwnKey && ((isPrivate && !isOneUser) || change !== undefined || name !== undefined)) {
       throw asFinal(new InvalidDataError(`the chat ${JSON.stringify(given.chat)} is not this user's`));
+    }
   }
   if (change !== undefined) {
     const changed = applyChange(ctx, state, given.chat, change, sdk);
@@ -209,13 +210,15 @@ function withMessage<Item, O>(
     if (replacedIndex >= 0) turns.length = replacedIndex;
     turns.push({ id, ...(messageId !== undefined && { messageId }), items });
   };
-  for (const { id, exchange, ...identity } of message.unfinished ?? [])
-    if (!turns.some((turn) => turn.id === id))
+  for (const { id, exchange, ...identity } of message.unfinished ?? []) {
+    if (!turns.some((turn) => turn.id === id)) {
       append(
         id,
         identity,
         exchange ? [sdk.format.item('user', exchange.text), sdk.format.item('assistant', exchange.answer)] : [],
       );
+    }
+  }
   append(turnId, message, [sdk.userItem(message)]);
   return turns;
 }

@@ -32,17 +32,18 @@ export async function readFiles(parts: readonly Fields[], fetchFile: FetchFile |
   const files: ChatFile[] = [];
   let bytesLeft = FILES_BYTES_MAX;
   for (const { url, mediaType: givenType, filename } of parts) {
-    if (filename !== undefined && (typeof filename !== 'string' || filename.length > NAME_CHARS_MAX))
+    if (filename !== undefined && (typeof filename !== 'string' || filename.length > NAME_CHARS_MAX)) {
       throw new BadRequest(`the "filename" of a file must be a string of at most ${NAME_CHARS_MAX} characters`);
+    }
     const what = `the file ${filename ? JSON.stringify(filename.toWellFormed()) : files.length + 1}`;
     // A browser gives an empty type for a file that it does not recognize.
     const mediaType = typeof givenType === 'string' ? givenType.split(';')[0]!.trim() || 'application/octet-stream' : '';
     if (!MEDIA_TYPE.test(mediaType)) throw new BadRequest(`${what} needs a "mediaType" such as "image/png"`);
     if (typeof url !== 'string') throw new BadRequest(`${what} needs a "url"`);
-    // oxlint-disable-next-line no-await-in-loop -- each file may use only what the earlier ones have left
     const bytes = url.startsWith('data:') ? decodeDataUrl(url, what) : await download(url, what, fetchFile, bytesLeft);
-    if (bytes === null || (bytesLeft -= bytes.length) < 0)
+    if (bytes === null || (bytesLeft -= bytes.length) < 0) {
       throw new BadRequest(`${what} is too large: the files of a message may have ${FILES_BYTES_MAX / 2 ** 20} MiB in all`, 413);
+    }
     if (bytes.length === 0) throw new BadRequest(`${what} is empty`);
     const content = `data:${mediaType};base64,${bytes.toString('base64')}`;
     files.push({ mediaType, ...(filename && { filename: filename.toWellFormed() }), url: content });
@@ -86,12 +87,13 @@ function decodeDataUrl(url: string, what: string): Buffer {
   const content = url.slice(comma + 1);
   if (url.slice(0, comma).endsWith(';base64')) {
     if (!/[^A-Za-z0-9+/]/.test(content.replace(/==?$/, ''))) return Buffer.from(content, 'base64');
-  } else if (comma >= 0)
+  } else if (comma >= 0) {
     try {
       return Buffer.from(decodeURIComponent(content));
     } catch {
       // Reported below.
     }
+  }
   throw new BadRequest(`${what} has an invalid data URL`);
 }
 

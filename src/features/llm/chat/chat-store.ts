@@ -1,5 +1,4 @@
 /** An application's access to the stored chats of its users: listing, reading, deleting and importing them. */
-/* oxlint-disable no-await-in-loop -- one chat or one batch at a time */
 import { checkArgument, checkOptions, InvalidDataError, is, isId, sha256Hex, SkeinError } from '../../../core/kernel/index.ts';
 import { userHash, userKey } from '../../../core/protocol/user-key.ts';
 import { threadOwner } from '../../flow/core/threads.ts';
@@ -79,12 +78,14 @@ export function chatStore(fleet: ChatFleet, agent: ChatAgent | string): ChatStor
       const turns = toTurns(messages);
       const { shown } = await conversation.history(await conversation.threads());
       const stored = shown.filter((turn) => turn.messages.length > 0);
-      if (stored.slice(0, turns.length).some((turn, i) => turn.id !== turns[i]!.id))
+      if (stored.slice(0, turns.length).some((turn, i) => turn.id !== turns[i]!.id)) {
         throw new InvalidDataError(
           `import: the chat ${JSON.stringify(chat)} has other messages: delete it, or choose another id`,
         );
-      for (const add of inBatches(turns.slice(stored.length)))
+      }
+      for (const add of inBatches(turns.slice(stored.length))) {
         await change(fleet, served, { chat: conversation.key, user, skeinThread: chat, text: 'import', skeinChange: { add } });
+      }
     },
   };
 }
@@ -161,8 +162,9 @@ function toTurns(given: readonly unknown[]): PageTurn[] {
     const invalid = (problem: string): Error => new InvalidDataError(`import: message ${i + 1} ${problem}`);
     if (!isValidId(id) || ids.has(id)) throw invalid('needs an "id" of 1 to 200 characters that no other message has');
     if (role !== 'user' && role !== 'assistant') throw invalid('needs the "role" user or assistant');
-    if (!Array.isArray(parts) || !parts.every(isPart))
+    if (!Array.isArray(parts) || !parts.every(isPart)) {
       throw invalid('needs "parts", each with a "type"; a text also needs "text", and a file "url" and "mediaType"');
+    }
     ids.add(id);
     if (role === 'user' || turns.length === 0) turns.push([]);
     try {

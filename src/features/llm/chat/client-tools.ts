@@ -67,8 +67,9 @@ export class ClientTools {
 
   async result(toolCallId: string): Promise<ClientResult> {
     const occurrence = this.#occurrences.get(toolCallId);
-    if (occurrence === undefined)
+    if (occurrence === undefined) {
       throw new NonRetryableError('a sub-agent cannot call a client tool, because no page sees its calls');
+    }
     const signal = clientSignal(toolCallId, occurrence);
     void this.#ctx.write({ type: CLIENT_WAIT, toolCallId, signal });
     const result = (await this.#ctx.waitForSignal(signal)) as ClientResult;

@@ -35,7 +35,7 @@ export function compactTurns<Item>(turns: readonly Item[][], limit: SizeLimit<It
     (): Item[] => [],
   ];
   let lastRemoved = -1;
-  for (const shorten of stages)
+  for (const shorten of stages) {
     for (let i = 0; i < earlier.length && excess > 0; i++) {
       if (sizes[i] === 0) continue;
       const size = limit.size((earlier[i] = shorten(earlier[i]!)));
@@ -43,9 +43,11 @@ export function compactTurns<Item>(turns: readonly Item[][], limit: SizeLimit<It
       sizes[i] = size;
       if (size === 0) lastRemoved = i;
     }
+  }
   // The notice has a reply, because some models accept only alternating roles.
-  if (lastRemoved >= 0)
+  if (lastRemoved >= 0) {
     earlier[lastRemoved] = [format.item('user', '[Earlier messages are left out.]'), format.item('assistant', 'Understood.')];
+  }
   return [...earlier, newest];
 }
 

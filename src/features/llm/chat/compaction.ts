@@ -98,8 +98,7 @@ export class Compaction<Item> {
   /** Sends a prompt within the limit. Each time the provider rejects it as too long, the limit falls below its size. */
   async callModel<R>(fullPrompt: Item[], send: (prompt: Item[]) => Promise<R>): Promise<R> {
     let prompt = await this.#fitPrompt(fullPrompt);
-    /* oxlint-disable no-await-in-loop -- one attempt after another */
-    for (let rejections = 1; ; rejections++)
+    for (let rejections = 1; ; rejections++) {
       try {
         return await send(prompt);
       } catch (error) {
@@ -111,7 +110,7 @@ export class Compaction<Item> {
         if (estimateTokens(shorter) >= estimateTokens(prompt)) throw error;
         prompt = shorter;
       }
-    /* oxlint-enable no-await-in-loop */
+    }
   }
 
   /** If the trial is rejected too, the history stays as it was. */
@@ -172,9 +171,10 @@ export class Compaction<Item> {
     if (this.#maxTokens === Infinity) return prompt;
     const historyStart = prompt.findIndex((item) => !hasRole(item, 'system'));
     const turns: Item[][] = [];
-    for (const item of prompt.slice(historyStart))
+    for (const item of prompt.slice(historyStart)) {
       if (turns.length === 0 || hasRole(item, 'user')) turns.push([item]);
       else turns.at(-1)!.push(item);
+    }
     return [...prompt.slice(0, historyStart), ...(await this.forPrompt(turns)).flat()];
   }
 
@@ -185,8 +185,9 @@ export class Compaction<Item> {
     if (this.#customRule === undefined || !this.#ctx.patched('compaction rule')) return compactTurns(turns, limit, this.#format);
     const { length } = turns;
     const kept: unknown = await this.#customRule([...turns], { ...limit, ctx: this.#ctx });
-    if (!Array.isArray(kept) || kept.length === 0 || kept.length > length || !kept.every(Array.isArray))
+    if (!Array.isArray(kept) || kept.length === 0 || kept.length > length || !kept.every(Array.isArray)) {
       throw asFinal(new InvalidOptionError(`chatAgent: "compact" must return 1 to ${length} turns, each a list of items`));
+    }
     return [...Array.from({ length: length - kept.length }, () => []), ...(kept as Item[][])];
   }
 }
@@ -208,8 +209,9 @@ function estimateTokens(items: readonly unknown[]): number {
   const withoutFiles = (_: string, value: unknown): unknown => {
     if (value instanceof Uint8Array) return Buffer.from(value).toString();
     const { type, mediaType, data, file, image, audio } = asObject(value);
-    if (!FILE_TYPES.has(type) || (data ?? file ?? image ?? audio) === undefined || String(mediaType).startsWith('text/'))
+    if (!FILE_TYPES.has(type) || (data ?? file ?? image ?? audio) === undefined || String(mediaType).startsWith('text/')) {
       return value;
+    }
     files += 1;
     return undefined;
   };

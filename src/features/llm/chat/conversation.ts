@@ -127,8 +127,9 @@ export class Conversation {
 
   /** Passes the page's result to a client tool's call. Only the first result for a signal counts. */
   async deliver(turnId: string, signal: string, result: ClientResult): Promise<void> {
-    if (this.fleet.signal === undefined)
+    if (this.fleet.signal === undefined) {
       throw new TypeError('a tool that runs in the browser needs a fleet with the method signal');
+    }
     await this.fleet.signal(turnId, signal, result, signal);
   }
 
@@ -194,7 +195,6 @@ export class Conversation {
   async *#turns(limit: number): AsyncGenerator<TurnInfo> {
     let cursor: string | undefined;
     do {
-      // oxlint-disable-next-line no-await-in-loop -- page by page
       const page = await this.fleet.find({ attributes: { chat: this.key }, limit, ...(cursor !== undefined && { cursor }) });
       // Any sender can set the attribute. Skein 0.3.0 stored no user.
       const own = userKey(this.#user);
@@ -223,9 +223,10 @@ export class Conversation {
   async read(id: string): Promise<TurnContent & { readonly state: EndState }> {
     const entries: StreamEntry[] = [];
     let state: EndState = 'failed';
-    for await (const event of this.fleet.stream(id))
+    for await (const event of this.fleet.stream(id)) {
       if (event.type === 'end') ({ state } = event);
       else entries.push(event.type === 'chunk' ? [event.part, event.data as Json] : [event.part]);
+    }
     return { ...decodeTurn(entries, state), state };
   }
 

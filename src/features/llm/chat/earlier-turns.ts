@@ -61,7 +61,6 @@ export async function adoptTurns<Item>(
     for (const turn of fresh) {
       const { id } = turn;
       const message = thread!.messages.find((found) => found.id === id);
-      // oxlint-disable-next-line no-await-in-loop -- one stream at a time
       const entries = message && (await threads!.read<StreamEntry[]>({ read: 'stream', ...address, id }));
       const inState = fromItems(turn);
       const state: EndState = message?.state === 'completed' ? 'completed' : 'failed';

@@ -138,28 +138,32 @@ async function route(request: Request, open: (chatId: unknown) => Conversation, 
  */
 async function submit(conversation: Conversation, body: Fields, { fetchFile, bodyFields }: Accepted): Promise<Response> {
   const message = asObject(body.message ?? (Array.isArray(body.messages) ? body.messages.at(-1) : null));
-  if (!Array.isArray(message.parts))
+  if (!Array.isArray(message.parts)) {
     throw new BadRequest('the body needs "message" or "messages", with "id", "role" and "parts"');
+  }
   const parts = message.parts.map(asObject);
   const continued = message.role === 'assistant' ? await continueTurn(conversation, message.id, parts) : undefined;
   if (continued !== undefined) return continued;
-  if (message.role !== 'user')
+  if (message.role !== 'user') {
     throw new BadRequest("the last message must be the user's, or the latest answer with a decision or a tool's output");
+  }
   const messageId = requireId(message.id, 'the id of the message');
   const question = { ...readExtraFields(body, bodyFields, message), ...(await readContent(parts, fetchFile)) };
   const kind = body.trigger === 'regenerate-message' ? 'regenerate' : body.messageId === messageId ? 'edit' : 'new';
   const turnId = await conversation.send(messageId, question, kind);
   // The fleet ignores a repeated message for a while after it has dropped the turn.
   const turn = await conversation.fleet.describe(turnId).catch(undefinedIfMissing);
-  if (turn === undefined)
+  if (turn === undefined) {
     throw new BadRequest('this message was already sent, and has since been erased or has expired: send it with a new id', 410);
+  }
   return turnResponse(conversation, { turnId }, !isOpen(turn));
 }
 
 async function readContent(parts: readonly Fields[], fetchFile: FileFetcher): Promise<Question> {
   const { file = [], text: texts = [] } = Object.groupBy(parts, ({ type }) => (type === 'file' ? 'file' : 'text'));
-  if (texts.some((part) => part.type !== 'text' || typeof part.text !== 'string'))
+  if (texts.some((part) => part.type !== 'text' || typeof part.text !== 'string')) {
     throw new BadRequest('a message may only have parts of the types "text" and "file"');
+  }
   const text = texts.map((part) => part.text as string).join('\n');
   if (text.length > TEXT_CHARS_MAX) throw new BadRequest(`the message has more than ${TEXT_CHARS_MAX} characters`, 413);
   const isBlank = text.trim() === '';
@@ -177,8 +181,9 @@ function readExtraFields(body: Fields, names: ReadonlySet<string>, { metadata }:
 async function continueTurn(conversation: Conversation, id: unknown, parts: readonly Fields[]): Promise<Response | undefined> {
   const posted = await deliverOutputs(conversation, id, parts);
   const decision = parts.findLast(({ state }) => state === 'approval-responded');
-  if (decision === undefined || (posted?.delivered.size ?? 0) > 0)
+  if (decision === undefined || (posted?.delivered.size ?? 0) > 0) {
     return posted && turnResponse(conversation, { turnId: id as string, posted });
+  }
   const { turnId, approvalId } = await decide(conversation, asObject(decision.approval));
   return turnResponse(conversation, { turnId, after: approvalId });
 }
@@ -217,11 +222,13 @@ async function decide(
 ): Promise<{ turnId: string; approvalId: string; isDecided: boolean }> {
   const approvalId = requireId(id, 'the id of the approval');
   if (typeof approved !== 'boolean') throw new BadRequest('"approved" must be true or false');
-  if (typeof reason !== 'string' || reason.length > COMMENT_CHARS_MAX)
+  if (typeof reason !== 'string' || reason.length > COMMENT_CHARS_MAX) {
     throw new BadRequest(`"reason" must be a string of at most ${COMMENT_CHARS_MAX} characters`);
+  }
   const turnId = (await conversation.latest())?.id;
-  if (turnId === undefined || !approvalId.startsWith(turnId))
+  if (turnId === undefined || !approvalId.startsWith(turnId)) {
     throw new BadRequest('the last turn of this chat has no such approval', 404);
+  }
   return { turnId, approvalId, isDecided: await conversation.decide(turnId, approvalId, approved, reason.toWellFormed()) };
 }
 

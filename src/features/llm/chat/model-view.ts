@@ -59,8 +59,9 @@ export function toItems<Item>(messages: readonly UiMessage[], sdk: ItemFactory<I
     const files: ChatFile[] = [];
     const lines = parts.flatMap((part) => {
       const { type, toolName = type.slice('tool-'.length), input, output, errorText, state } = part;
-      if ('toolCallId' in part)
+      if ('toolCallId' in part) {
         return `[The tool call ${String(toolName)} ${JSON.stringify(input)} ended with ${JSON.stringify(output ?? errorText ?? state)}.]`;
+      }
       if (type !== 'file') return type === 'text' ? part.text! : [];
       const { url, mediaType, filename } = part as unknown as ChatFile;
       if (role !== 'user' || !/^data:[^,]*;base64,/.test(url)) return omittedFile(filename);
@@ -96,19 +97,19 @@ function addPart(parts: UiPart[], piece: Fields): void {
   const { type, callId, toolCallId = callId, name, toolName = name, refusal, text = refusal, filename, audio } = piece;
   const file =
     typeof audio === 'string' ? `data:audio/${String(piece.format)};base64,${audio}` : (piece.data ?? piece.image ?? piece.file);
-  if (type === 'tool-call' || type === 'function_call')
+  if (type === 'tool-call' || type === 'function_call') {
     parts.push({
       type: `tool-${String(toolName)}`,
       toolCallId,
       state: 'input-available',
       input: piece.input ?? parseOrKeep(piece.arguments),
     });
-  else if (type === 'tool-result' || type === 'function_call_result')
+  } else if (type === 'tool-result' || type === 'function_call_result') {
     Object.assign(parts.findLast((part) => part.toolCallId === toolCallId) ?? {}, toolOutcome(piece.output, toolCallId));
-  else if (typeof text === 'string') parts.push({ type: type === 'reasoning' ? type : 'text', text });
-  else if (type === 'reasoning' && Array.isArray(piece.content))
+  } else if (typeof text === 'string') parts.push({ type: type === 'reasoning' ? type : 'text', text });
+  else if (type === 'reasoning' && Array.isArray(piece.content)) {
     for (const thought of piece.content) addPart(parts, { ...asObject(thought), type });
-  else if (typeof file === 'string') {
+  } else if (typeof file === 'string') {
     const url = file.startsWith('data:') ? file : `data:${String(piece.mediaType)};base64,${file}`;
     parts.push({ type: 'file', mediaType: /^data:([^;,]*)/.exec(url)![1], filename, url });
   }

@@ -24,9 +24,9 @@ export async function readHistory(
 ): Promise<Record<'shown' | 'all', PageTurn[]>> {
   const messages = messagesInOrder(threads);
   const contents: TurnContent[] = [];
-  for (let from = 0; from < messages.length; from += STREAMS_AT_ONCE)
-    // oxlint-disable-next-line no-await-in-loop -- a bounded number of streams at a time
+  for (let from = 0; from < messages.length; from += STREAMS_AT_ONCE) {
     contents.push(...(await Promise.all(messages.slice(from, from + STREAMS_AT_ONCE).map(read))));
+  }
   const seen = new Set(messages.map(({ id }) => id));
   const all: PageTurn[] = [];
   for (const turn of [...contents.flatMap(({ earlier }) => earlier), ...threads.flatMap(({ turns }) => turns.map(fromItems))]) {

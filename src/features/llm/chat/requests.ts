@@ -19,8 +19,9 @@ export class BadRequest extends Error {
 
 /** Reads a JSON body. Requiring this content type prevents CSRF, because another site cannot send it without a CORS preflight. */
 export async function readBody(request: Request): Promise<Fields> {
-  if (!/^application\/json\s*(?:;|$)/i.test(request.headers.get('content-type') ?? ''))
+  if (!/^application\/json\s*(?:;|$)/i.test(request.headers.get('content-type') ?? '')) {
     throw new BadRequest('the content type must be application/json', 415);
+  }
   const bytes = await readBytes(request, BODY_BYTES_MAX);
   if (bytes === null) throw new BadRequest(`the body has more than ${BODY_BYTES_MAX} bytes; send only the last message`, 413);
   try {

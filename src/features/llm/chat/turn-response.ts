@@ -123,7 +123,6 @@ async function* liveTurn(conversation: Conversation, reading: TurnReading, signa
   const events = conversation.fleet.stream(turnId, { signal })[Symbol.asyncIterator]();
   let isSkipping = after !== undefined || posted !== undefined;
   let steps = 0;
-  /* oxlint-disable no-await-in-loop -- event by event */
   for (let next = events.next(); ;) {
     const { done, value: event } = await next;
     if (done === true) throw new Error(`the stream of the message ${turnId} has closed before its end`);
@@ -161,7 +160,6 @@ async function* liveTurn(conversation: Conversation, reading: TurnReading, signa
     };
     if (await waitsForPage(isAwaited, next)) return yield ui.runClientTools();
   }
-  /* oxlint-enable no-await-in-loop */
 }
 
 /** Whether these chunks are the first that a page which has posted tool outputs cannot have. */
@@ -183,9 +181,8 @@ function isNewToPage(chunks: readonly UiChunk[], steps: number, posted: PostedOu
  */
 async function waitsForPage(isWaiting: () => Promise<boolean>, nextEvent: Promise<unknown>): Promise<boolean> {
   const streamContinued = nextEvent.then(() => true);
-  /* oxlint-disable no-await-in-loop -- polling */
-  for (let ms = POLL_MS.first; !(await Promise.race([streamContinued, sleep(ms, false)])); ms = Math.min(2 * ms, POLL_MS.max))
+  for (let ms = POLL_MS.first; !(await Promise.race([streamContinued, sleep(ms, false)])); ms = Math.min(2 * ms, POLL_MS.max)) {
     if (await isWaiting()) return true;
-  /* oxlint-enable no-await-in-loop */
+  }
   return false;
 }

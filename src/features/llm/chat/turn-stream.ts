@@ -57,7 +57,7 @@ export function questionId({ id, messageId }: { readonly id: string; readonly me
 export function decodeTurn(entries: readonly StreamEntry[], state: EndState): TurnContent {
   let events: { readonly part: number; readonly data: unknown }[] = [];
   let beforeDiscard: typeof events | undefined;
-  for (const entry of entries)
+  for (const entry of entries) {
     if (entry.length === 2) {
       // A refusal retracts the last model step by itself, with the chunks that other parts have added to it. The discard that
       // has withdrawn a part of that step is undone, or the step before it would be retracted.
@@ -68,6 +68,7 @@ export function decodeTurn(entries: readonly StreamEntry[], state: EndState): Tu
       beforeDiscard = events;
       events = events.filter(({ part }) => part !== (entry[0] ?? part));
     }
+  }
   if (state !== 'completed') events = withoutUnjudged(events);
   const ui = new UiChunks();
   const chunks = withoutRetracted([...events.flatMap(({ data, part }) => ui.chunk(data, part)), ...ui.end(state)]);

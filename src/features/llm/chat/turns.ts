@@ -70,13 +70,15 @@ export function defineChat<Item, O extends DurableOptions>(
     ...Object.fromEntries(AGENT_OPTIONS.map((key) => [key, is.anything])),
   });
   const hasDollarBudget = (options.budget?.usd ?? options.perKey?.budget?.usd) !== undefined;
-  if (hasDollarBudget && options.price === undefined && isUnlisted(sdk.model))
+  if (hasDollarBudget && options.price === undefined && isUnlisted(sdk.model)) {
     throw new InvalidOptionError(
       `${owner}: a budget in dollars needs "price", such as { inputPerMillion: 3, outputPerMillion: 15 }, because no list price is known for its model`,
     );
+  }
   const memory = typeof options.memory === 'object' ? options.memory : {};
-  if (hasDollarBudget && extractionPrice(memory, options.price) === undefined && isUnlisted(memory.model))
+  if (hasDollarBudget && extractionPrice(memory, options.price) === undefined && isUnlisted(memory.model)) {
     throw new InvalidOptionError(`${owner}: a budget in dollars needs "memory.price" for "memory.model"`);
+  }
   const pick = (keys: readonly string[]): object =>
     Object.fromEntries(Object.entries(options).filter(([key]) => keys.includes(key)));
   const own = { chat: pick(Object.keys(CHAT_RULES)), adapter: pick(Object.keys(sdk.rules)) as O };

@@ -108,8 +108,9 @@ export class UiChunks {
     if (type === 'tool-output-denied' && this.#lastDecision !== undefined) this.#denials.push(this.#lastDecision, chunk);
     if (type.startsWith('tool-output-') && chunk.preliminary !== true) {
       this.#openCalls.delete(toolCallId);
-      if (this.#clientCalls.delete(toolCallId))
+      if (this.#clientCalls.delete(toolCallId)) {
         return [...before, chunk, ...this.#denials.filter((one) => one.type === 'tool-output-denied')];
+      }
     }
     if (type === 'tool-approval-request') {
       this.#openCalls.set(toolCallId, true);
@@ -195,9 +196,10 @@ export class UiChunks {
 /** Removes the chunks that a `reset-step` takes back, so that a reader who comes later never gets them. */
 export function withoutRetracted(chunks: readonly UiChunk[]): UiChunk[] {
   const kept: UiChunk[] = [];
-  for (const chunk of chunks)
+  for (const chunk of chunks) {
     if (chunk.type === 'reset-step') kept.length = kept.findLastIndex(({ type }) => type === 'start-step') + 1;
     else kept.push(chunk);
+  }
   return kept;
 }
 
@@ -211,22 +213,23 @@ export function buildUiParts(chunks: readonly UiChunk[]): UiPart[] {
     const { toolCallId, toolName, approvalId: id, delta, dynamic, input, approved, reason } = fields;
     const call = (): UiPart => parts.findLast((part) => part.toolCallId === toolCallId) ?? { type };
     if (type === 'start-step') parts.push({ type: 'step-start' });
-    else if (type === 'text-start' || type === 'reasoning-start')
+    else if (type === 'text-start' || type === 'reasoning-start') {
       parts.push({ type: type.split('-')[0]!, text: '', state: 'done' });
-    else if (type === 'text-delta' || type === 'reasoning-delta') parts.at(-1)!.text += delta!;
+    } else if (type === 'text-delta' || type === 'reasoning-delta') parts.at(-1)!.text += delta!;
     else if (type.startsWith('data-')) addDataPart(parts, { type, ...fields });
     else if (type === 'source-url' || type === 'source-document' || type === 'file') parts.push({ type, ...fields });
     else if (type === 'tool-input-delta') call().input = JSON.parse(String(fields.inputTextDelta));
-    else if (type === 'tool-input-available' || type === 'tool-input-start')
+    else if (type === 'tool-input-available' || type === 'tool-input-start') {
       parts.push({
         ...(dynamic === true ? { type: 'dynamic-tool', toolName } : { type: `tool-${toolName}` }),
         toolCallId,
         input,
       });
-    else if (type === 'tool-approval-request') approvals.set(id, call());
+    } else if (type === 'tool-approval-request') approvals.set(id, call());
     else if (type === 'tool-approval-response') Object.assign(approvals.get(id) ?? {}, { approval: { id, approved, reason } });
-    else if (type.startsWith('tool-output-') && fields.preliminary !== true)
+    else if (type.startsWith('tool-output-') && fields.preliminary !== true) {
       Object.assign(call(), fields, { state: type.slice('tool-'.length) });
+    }
   }
   return parts;
 }
@@ -239,8 +242,9 @@ export function buildMetadata(chunks: readonly UiChunk[]): unknown {
 function merge(base: unknown, next: unknown): unknown {
   if (!isPlainObject(base) || !isPlainObject(next)) return next;
   const merged = { ...base };
-  for (const [key, value] of Object.entries(next))
+  for (const [key, value] of Object.entries(next)) {
     setField(merged, key, merge(Object.hasOwn(base, key) ? base[key] : undefined, value));
+  }
   return merged;
 }
 

@@ -60,7 +60,8 @@ function filePart(file: ChatFile): UserPart {
   if (format !== undefined) return { type: 'audio', audio: base64Content(file), format };
   // The Chat Completions API takes no text as a file.
   const bytes = mediaType.startsWith('text/') ? Buffer.from(base64Content(file), 'base64') : undefined;
-  if (bytes !== undefined && isUtf8(bytes))
+  if (bytes !== undefined && isUtf8(bytes)) {
     return { type: 'input_text', text: `[The file ${JSON.stringify(filename)}]\n${bytes.toString()}` };
+  }
   return { type: 'input_file', file: url, filename };
 }

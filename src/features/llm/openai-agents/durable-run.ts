@@ -93,8 +93,9 @@ export async function durableRun(
 ): Promise<RunResult<unknown, AnyAgent>> {
   checkArgument('durableRun', 'agent', agent, anSdkAgent);
   checkOptions<DurableRunOptions>('durableRun', options, { ...RUN_RULES, ...CONVERSATION_RULES });
-  if (options.onEvent !== undefined && options.stream !== true)
+  if (options.onEvent !== undefined && options.stream !== true) {
     throw asFinal(new InvalidOptionError('durableRun: "onEvent" needs stream: true'));
+  }
   const { durableOptions, sdkOptions } = splitOptions(options);
   const runner = new (sdk().Runner)({ tracingDisabled: true, ...options.runner });
   const isTextHeld = mustHoldText(ctx, agent, options);

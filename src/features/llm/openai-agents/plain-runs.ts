@@ -29,8 +29,9 @@ export async function runCounted(scope: RunScope, ...[runner, agent, ...rest]: P
   const wrappers = new Map<Model, Model>();
   for (const { model, name } of reachableAgents(agent)) {
     if (typeof model === 'string') continue;
-    if (!redirect(model))
+    if (!redirect(model)) {
       warnOnce(`budgets do not count a run() of the agent ${name}, because its model is frozen; use durableRun`);
+    }
     wrappers.set(model, wrapConfigured(own, model, name, wrap) as Model);
   }
   return await modelWrappers.run(wrappers, plainRun, wrapRunner(own, runner, agent, wrap), agent, ...rest);

@@ -53,8 +53,9 @@ export function durableRunner(ctx: DurableContext, options: DurableOptions, pare
           if (toolName === undefined || runningStep() !== undefined) return await runCounted(scope, ...args);
           return await durableRunner(ctx, { ...options, stream: false }, { scope, names, toolName })(...args);
         } catch (error) {
-          if (error instanceof SkeinError && (error instanceof InvalidOptionError || error.code === 'non-retryable'))
+          if (error instanceof SkeinError && (error instanceof InvalidOptionError || error.code === 'non-retryable')) {
             failure ??= error;
+          }
           throw error;
         }
       };
@@ -66,8 +67,9 @@ export function durableRunner(ctx: DurableContext, options: DurableOptions, pare
   };
   return async (runner, agent, input, runOptions = {}) => {
     const { RunContext, RunState } = sdk();
-    if (input instanceof RunState)
+    if (input instanceof RunState) {
       throw asFinal(new InvalidOptionError('durableRun cannot resume a RunState: it waits for approvals and retries by itself'));
+    }
     const { context: given } = runOptions;
     const context = given instanceof RunContext ? given : new RunContext(given);
     if (!scope.isLegacy) await names.add(scope, unwrap(agent), context, parent?.toolName);
@@ -101,10 +103,11 @@ async function runDurably(
     model,
     handoff: (...call) => hooks.handOff(...call),
     agent(wrapper, original) {
-      if ('capabilities' in original)
+      if ('capabilities' in original) {
         throw asFinal(
           new InvalidOptionError(`the tools of the sandbox agent ${original.name} cannot run as steps; use an Agent`),
         );
+      }
       wrapper.inputGuardrails = durableGuardrails(scope, hooks, 'input', original.inputGuardrails);
       wrapper.outputGuardrails = durableGuardrails(scope, hooks, 'output', original.outputGuardrails);
       const isGuarded = wrapper.outputGuardrails.length + runner.config.outputGuardrails!.length > 0;
@@ -123,7 +126,6 @@ async function runDurably(
   const own = { ...options, ...(session && { session: durableSession(scope, session, options.context) }) };
   if (scope.isLegacy) own.stream = false;
   const events = new RunEvents(scope, onEvent, guardrailMayBlock(agent, given.config));
-  /* oxlint-disable no-await-in-loop -- one decision at a time, in the same order in every run of the handler */
   try {
     for (let next = input; ;) {
       const result = await plainRun(runner, root, next, own as RunOptions);
@@ -145,7 +147,6 @@ async function runDurably(
   } catch (error) {
     throw classify(scope, error);
   }
-  /* oxlint-enable no-await-in-loop */
 }
 
 /** Marks the error of a run as a refusal, or as final if the SDK has only wrapped a final one. */
@@ -158,7 +159,8 @@ function classify({ ctx, calls, refusal, answerPart }: RunScope, error: unknown)
     if (isAnswerBlocked && calls.streams && answerPart !== undefined) void ctx.write(new Withdrawal(answerPart));
     return asRefusal(error, refusal);
   }
-  if (error instanceof GuardrailExecutionError || error instanceof ToolCallError)
+  if (error instanceof GuardrailExecutionError || error instanceof ToolCallError) {
     return isFinal(error.error) ? asFinal(error) : error;
+  }
   return error;
 }

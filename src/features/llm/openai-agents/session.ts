@@ -36,10 +36,11 @@ export function durableSession({ ctx, calls }: RunScope, session: Session, runCo
 
   const isOtherThan = async (storedId: string): Promise<boolean> => {
     if ((await session.getSessionId()) !== storedId) return true;
-    if (session instanceof sdk().MemorySession)
+    if (session instanceof sdk().MemorySession) {
       warnOnce(
         'a replay got a new MemorySession with the same sessionId, which lacks what the message wrote; omit sessionId if the handler creates the session, or else use a session that is stored',
       );
+    }
     return false;
   };
   const write = async <T>(method: string, run: () => T, repeat: (stored: Awaited<T>) => unknown = run): Promise<Awaited<T>> => {

@@ -33,14 +33,14 @@ export class RunEvents {
   async finish(lastSegment: StreamedResult): Promise<StreamedResult> {
     const result = new (sdk().StreamedRunResult)({ state: lastSegment.state }) as StreamedResult & SdkInternals;
     result.maxTurns = lastSegment.maxTurns;
-    /* oxlint-disable no-underscore-dangle, no-await-in-loop -- the SDK has no public way to fill a result; events keep their order */
+    /* oxlint-disable no-underscore-dangle -- the SDK has no public way to fill a result; events keep their order */
     for (const event of this.#events) {
       if (this.#waitsForGuardrail) await this.#onEvent?.(event);
       result._addItem(event);
     }
     result._revealFinalOutput();
     result._done();
-    /* oxlint-enable no-underscore-dangle, no-await-in-loop */
+    /* oxlint-enable no-underscore-dangle */
     // A pipe must get the text before `completed` resolves, or what the handler prints next comes first.
     const completed = (): Promise<void> => this.#scope.ctx.busy(setImmediate());
     return Object.defineProperty(result, 'completed', { get: completed });

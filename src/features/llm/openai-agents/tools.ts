@@ -79,12 +79,13 @@ export class DurableTools {
   wrap(tool: Tool, mayBeJudged: boolean, context: unknown): Tool {
     if (tool.type === 'shell') return tool.shell === undefined ? tool : this.#wrapShell(tool, tool.shell, context);
     if (tool.type === 'hosted_tool' && tool.providerData?.execution !== 'client') return tool;
-    if (tool.type !== 'function')
+    if (tool.type !== 'function') {
       throw asFinal(
         new InvalidOptionError(
           `the ${tool.type} tool ${tool.name} cannot run as a step, so a replay would repeat its actions; use a function tool`,
         ),
       );
+    }
     const show = (id: string, output: unknown): void => {
       const write = (): void => this.#callsFor(id).showOutput(id, output);
       if (mayBeJudged) this.#held.push(write);

@@ -52,13 +52,15 @@ export async function amendMemory(
   if (old === null || (user !== undefined && !isScopeOfUser(old.scope, user))) return null;
   const hasOldText = textMatcher([old.text]);
   const others: memory.EngramRecord[] = [];
-  for (const one of all())
+  for (const one of all()) {
     if (
       one.id !== id &&
       hasOldText(one.text) &&
       (!isUserScope(one.scope) || !isUserScope(old.scope) || owner(one) === owner(old))
-    )
+    ) {
       others.push(one);
+    }
+  }
   const duplicates = others.filter((one) => owner(one) === owner(old) && normalizeText(one.text) === normalizeText(old.text));
   const targets = [old, ...duplicates];
   const { changed, remaining } = await (revision === null
@@ -68,8 +70,9 @@ export async function amendMemory(
   await client.flushStore(); // so that no other node of a cluster recalls the old text afterwards
   const left = others.filter((one) => !duplicates.includes(one) && client.get(one.id) !== null);
   const notes = left.map((one) => `The separate memory ${one.id} has the old text too.`);
-  if (revision !== null && old.events.length > 0)
+  if (revision !== null && old.events.length > 0) {
     notes.push('The events of this episode are unchanged: erase it to remove them.');
+  }
   return { changed, remaining: [...remaining, ...notes] };
 }
 
@@ -96,7 +99,7 @@ async function revise(
     // An extracted fact has its value beside its text, where searches would still find it.
     const value = object === null || text === before ? {} : { object: text.slice(0, VALUE_CHARS_MAX).toWellFormed() };
     try {
-      await client.revise(id, { ...value, ...revision }, { person, idempotencyKey: randomUUID() }); // oxlint-disable-line no-await-in-loop -- one write at a time
+      await client.revise(id, { ...value, ...revision }, { person, idempotencyKey: randomUUID() });
       changed.push(id);
     } catch (error) {
       if (changed.length === 0 || !(error instanceof MemoryRefused)) throw error;

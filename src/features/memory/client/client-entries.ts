@@ -199,8 +199,9 @@ export abstract class EntryMethods extends SharingMethods {
   async forget(ids: readonly string[], ...rest: ReasonAndCaller): Promise<Erasure> {
     const [reason, caller] = splitReason(rest);
     const user = checkCaller('forget', caller);
-    if (caller.idempotencyKey !== undefined)
+    if (caller.idempotencyKey !== undefined) {
       throw new InvalidOptionError('forget: it takes no "idempotencyKey", and can be repeated');
+    }
     const finished = (): Promise<void> => this.settled().then(this.#scrubbed);
     const say = (data: Payload<typeof memory.EraseIntent>): Promise<memory.MemoryAnswer> =>
       this.#requests.sayFor(caller, memory.EraseIntent, data);
@@ -226,8 +227,9 @@ export abstract class EntryMethods extends SharingMethods {
     checkArgument('forgetUser', 'reason', reason, is.optional(is.nullable(is.string)));
     checkOptions<ForgetUserOptions>('forgetUser', options, { common: is.boolean });
     const erasure = await this.users.forget(userHash(userKey(user)), reason ?? undefined, options);
-    if (erasure.erased.length + erasure.common.length === 0 && looksShortened(user))
+    if (erasure.erased.length + erasure.common.length === 0 && looksShortened(user)) {
       throw new MemoryRefused('invalid', SHORTENED_ID);
+    }
     return erasure;
   }
 }

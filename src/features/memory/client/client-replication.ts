@@ -141,10 +141,8 @@ export abstract class ReplicationMethods {
     const { cut = false } = options;
     if (cut) await this.#requests.request(LoadIntent, {}, this.#host.address); // only loaded scopes are compacted
     for (;;) {
-      // oxlint-disable-next-line no-await-in-loop -- polling
       const busy = await askMemory(this.#host, { ask: 'busy' });
       if (busy === null || (busy === 'cutting' && !cut)) return;
-      // oxlint-disable-next-line no-await-in-loop
       await new Promise((resolve) => setTimeout(resolve, SETTLE_POLL_MS));
     }
   }

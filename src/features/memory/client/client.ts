@@ -221,8 +221,9 @@ export class Memory extends EntryMethods {
     caller: Pick<MemoryCaller, 'user'> = {},
   ): Promise<void> {
     checkArgument('resolve', 'person', person, is.optional(is.string));
-    if (checkCaller('resolve', caller) !== null && !(await this.conflicts(caller)).some(({ id }) => id === conflict))
+    if (checkCaller('resolve', caller) !== null && !(await this.conflicts(caller)).some(({ id }) => id === conflict)) {
       throw new MemoryRefused('not-found', `this user has no open conflict ${conflict}`);
+    }
     await this.#requests.request(memory.ResolveIntent, { conflict, verdict }, undefined, person);
   }
 

@@ -64,7 +64,6 @@ export async function forgetMemories(
   const missing: string[] = [];
   const refused: KeptMemory[] = [];
   for (const id of ids) {
-    // oxlint-disable-next-line no-await-in-loop -- one may be a copy of another
     const answer = await say({ id, ...(reason === undefined ? {} : { reason }) });
     if (answer.ok) erased.push(id);
     else if (answer.reason !== 'not-found') refused.push({ id, reason: 'refused', message: answer.message });

@@ -262,8 +262,9 @@ function forCaller<T>(contract: Pick<Contract, 'type'>, request: T, caller: Memo
   refuseUndefinedUser(verbOf(contract), request);
   const user = userKeyOf(caller);
   const instance = getField(request, 'instance');
-  if (typeof instance === 'string' && isUserInstance(instance))
+  if (typeof instance === 'string' && isUserInstance(instance)) {
     throw new MemoryRefused('invalid', 'this "instance" is reserved for end users');
+  }
   if (user === undefined) return request;
   if (instance === undefined) return { ...request, instance: userInstance(user) };
   throw new MemoryRefused(

@@ -73,7 +73,6 @@ export class Proposals {
     const { timeoutMs = CONSENSUS_MS } = options;
     const group = this.#group();
     const start = performance.now();
-    /* oxlint-disable no-await-in-loop -- polling */
     for (let polls = 0; ; polls++) {
       // `standing` asks for the current status of a proposal.
       const status = await askMemory(this.#parts.host, { ask: 'standing', id });
@@ -83,11 +82,11 @@ export class Proposals {
       // actor.
       const isAgreed = status.isAgreed && this.#parts.records.engram(id)?.proposed === false;
       if (isAgreed && polls > 0) await this.#syncSignatures(status.signers);
-      if (isAgreed || status.winner !== null || (waited >= timeoutMs && !status.isAgreed))
+      if (isAgreed || status.winner !== null || (waited >= timeoutMs && !status.isAgreed)) {
         return this.#describe(id, status, group, timeoutMs);
+      }
       await sleep(Math.min(POLL_MS + waited / 20, POLL_MS_MAX));
     }
-    /* oxlint-enable no-await-in-loop */
   }
 
   /**
@@ -155,8 +154,9 @@ export class Proposals {
     const { nats, peers, bus } = this.#parts.options;
     const { address, keys } = this.#parts.identity;
     if (memberIndex(group, address, keys.publicKey) === -1) return `${address} lacks the address or signing key of a member`;
-    if (protocol === 'raft' && nats === undefined)
+    if (protocol === 'raft' && nats === undefined) {
       return 'raft needs a JetStream cluster, but the memory was opened without the nats option or --nats';
+    }
     const isAlone = members.length > 1 && peers !== 'machine' && bus === undefined;
     return isAlone ? 'the process that has the memory open is not connected to the other members' : null;
   }

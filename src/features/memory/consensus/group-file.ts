@@ -22,10 +22,12 @@ const PBFT_MEMBERS_MIN = 4;
 
 /** Returns why a group of this size and quorum is invalid, or null if it is valid. */
 export function groupProblem(protocol: ConsensusGroup['protocol'], size: number, quorum?: number): string | null {
-  if (size > memoryConsensus.MEMBERS_MAX)
+  if (size > memoryConsensus.MEMBERS_MAX) {
     return `a consensus group has at most ${memoryConsensus.MEMBERS_MAX} members, got ${size}`;
-  if (protocol === 'pbft' && size < PBFT_MEMBERS_MIN)
+  }
+  if (protocol === 'pbft' && size < PBFT_MEMBERS_MIN) {
     return `pbft needs at least ${PBFT_MEMBERS_MIN} members to tolerate a faulty one, got ${size}`;
+  }
   const least = smallestQuorum(protocol, size);
   if (quorum === undefined || (quorum >= least && quorum <= size)) return null;
   return `the quorum of ${protocol} with ${size} members must be from ${least} to ${size}, got ${quorum}`;
@@ -56,8 +58,9 @@ export function readGroup(home: string, name: string): Group | null {
  */
 export function joinGroup(home: string, { name, address, keys }: MemoryIdentity, given: ConsensusGroup): Group {
   const group = buildGroup(given);
-  if (memberIndex(group, address, keys.publicKey) === -1)
+  if (memberIndex(group, address, keys.publicKey) === -1) {
     throw new InvalidOptionError(`the members of the consensus group do not include this memory (${address}): add its own card`);
+  }
   const stored = { version: VERSION, protocol: given.protocol, members: given.members, quorum: group.quorum };
   readOrCreate(groupPath(home, name), () => `${JSON.stringify(stored, null, 2)}\n`);
   const { id, protocol, members, quorum } = readGroup(home, name)!;

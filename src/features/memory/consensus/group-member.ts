@@ -23,11 +23,13 @@ export function withGroup(
   const { home, consensus, config, nats, peers, bus, brief = false } = given;
   const stored = consensus ?? readGroup(home, identity.name);
   if (stored === null) return { group: null, options: given };
-  if (config?.voters !== undefined || config?.quorum !== undefined)
+  if (config?.voters !== undefined || config?.quorum !== undefined) {
     throw new InvalidOptionError('openMemory: "config.voters" and "config.quorum" cannot be combined with a consensus group');
+  }
   const group = 'id' in stored ? stored : joinGroup(home, identity, stored);
-  if (nats === undefined)
+  if (nats === undefined) {
     return { group, options: peers === undefined && bus === undefined && !brief ? { ...given, peers: 'machine' } : given };
+  }
   if (group.protocol !== 'raft') return { group, options: given };
   // For Raft, the JetStream stream needs 1, 3 or 5 replicas to cover the quorum.
   const streamReplicas = group.quorum > 3 ? 5 : group.quorum > 1 ? 3 : 1;
@@ -43,7 +45,6 @@ export async function connectGroup(opened: Memory, group: Group, engine: Registe
   const problem = group.protocol === 'raft' && engine !== null ? engineProblem(engine, group.quorum) : null;
   if (problem !== null) throw new MemoryRefused('invalid', problem);
   for (const { host: address, key } of group.members) {
-    // oxlint-disable-next-line no-await-in-loop -- each call adds to the list of the one before
     if (address !== opened.identity.address) await opened.letHold('universal', { address, key, region: null });
   }
 }

@@ -95,9 +95,11 @@ export function configProblem({ defaultScopes, conflicts, quorum, voters, arbite
   for (const scope of Object.values(defaultScopes)) {
     if (!memory.LearnIntent.check({ text: 'x', scope })) return `defaultScopes has an invalid scope name: ${scope}`;
   }
-  if (quorum < 1 || quorum > Math.max(1, voters.length))
+  if (quorum < 1 || quorum > Math.max(1, voters.length)) {
     return `a quorum of ${quorum} is impossible with ${voters.length} voters`;
-  if (arbiter === 'ledger' && voters.length > 1)
+  }
+  if (arbiter === 'ledger' && voters.length > 1) {
     return 'several voters require arbiter: "register", because their ledgers have no common order';
+  }
   return rulesProblem(conflicts);
 }

@@ -62,7 +62,8 @@ describe('replicas with the same operations', () => {
       for (const each of Object.keys(sums) as (keyof typeof sums)[]) sums[each] += run[each];
     }
     expect(sums.operations).toBeGreaterThan(HISTORIES * 4);
-    for (const each of ['contested', 'restores', 'forks', 'revoked'] as const)
+    for (const each of ['contested', 'restores', 'forks', 'revoked'] as const) {
       expect(sums[each], each).toBeGreaterThan(HISTORIES / 100);
+    }
   }, 3_600_000);
 });

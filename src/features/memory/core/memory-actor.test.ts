@@ -114,8 +114,9 @@ describe('a long episode', () => {
     const events = (hour: number) =>
       Array.from({ length: 32 }, (_, i) => ({ id: `${hour}/${i}`, at: hour * 100 + i, text: 'x'.repeat(4096) }));
     const { id = '' } = host.say('ann', memory.ExperienceIntent, { events: events(0) }) as { readonly id?: string };
-    for (const hour of [1, 2, 3])
+    for (const hour of [1, 2, 3]) {
       expect(host.say('ann', memory.ExperienceIntent, { episode: id, events: events(hour) }).ok).toBe(true);
+    }
     const shown = host.engram(id)!.events;
     expect(shown.at(-1)!.id).toBe('3/31');
     expect(shown.length).toBeGreaterThan(32);

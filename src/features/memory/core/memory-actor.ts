@@ -363,8 +363,9 @@ export class MemoryActor implements Actor<ActorInput, QuestionOf<MemoryQueries>,
     const requester = parseRequester(agent, userInstance(user), this.#operators);
     const shared = resolveScopeName('instance', requester);
     const scopes = [shared];
-    for (const name of this.#scopes.names())
+    for (const name of this.#scopes.names()) {
       if (name.startsWith(shared) && name !== shared && mayRead(requester, name, this.#scopes.settings(name))) scopes.push(name);
+    }
     return scopes;
   }
 
@@ -404,8 +405,9 @@ export class MemoryActor implements Actor<ActorInput, QuestionOf<MemoryQueries>,
     this.#deferredRecords.delete(scope);
     // A dormant scope is one whose `scope` record was skipped at startup because it has the default settings. Give the parts that
     // record now.
-    if (wasDormant)
+    if (wasDormant) {
       records.push({ table: 'scope', key: scope, version: RECORD_VERSION, value: DEFAULT_SCOPE_SETTINGS as unknown as Json });
+    }
     for (const record of records) for (const part of this.#parts) part.load?.(record, this.#scopes.now, this.#deferred.out);
   }
 

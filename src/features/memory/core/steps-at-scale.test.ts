@@ -100,8 +100,9 @@ describe("the memory actor's work per input", () => {
     expect(shown(net, 1)).toBe(shown(net, 0));
     const [first, second] = net.hosts[0]!.engrams();
     const both = [first!.id, second!.id];
-    for (let i = 0; i < 2000; i++)
+    for (let i = 0; i < 2000; i++) {
       net.hosts[1]!.say('ann', memory.ReviseIntent, { id: both[i % 16 === 0 ? 0 : 1]!, text: `again ${i}` });
+    }
     net.run(5000);
     expect(net.hosts[0]!.say('ann', memory.EraseIntent, { id: first!.id })).toMatchObject({ ok: true });
     net.run(DAY);

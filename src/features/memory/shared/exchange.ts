@@ -70,13 +70,13 @@ export class Exchange {
 
   async #round(): Promise<void> {
     try {
-      // oxlint-disable-next-line no-await-in-loop -- each attempt builds on what the store has now
       do await this.#pull();
       while (this.#isChanged && !(await this.#push()));
     } catch (error) {
       this.#reset(); // reread everything next time, because the server may come back with older data
-      if (error instanceof BadRow)
+      if (error instanceof BadRow) {
         throw new MemoryRefused('invalid', `cannot read the memory in ${this.store.rows.name}: ${error.message}`);
+      }
       throw error;
     }
   }
@@ -84,7 +84,6 @@ export class Exchange {
   async #pull(): Promise<void> {
     const { rows: store, cipher } = this.store;
     let hasReceivedRows = false;
-    /* oxlint-disable no-await-in-loop -- page after page */
     for (let isLast = false; !isLast;) {
       const { head, rows } = await store.read(this.#head.version, PAGE_ROWS);
       // The store was replaced or rolled back, so read it again from the start.
@@ -102,7 +101,6 @@ export class Exchange {
       isLast = rows.length < PAGE_ROWS;
       this.#head = isLast ? head : { id: head.id, version: rows.at(-1)!.version };
     }
-    /* oxlint-enable no-await-in-loop */
     if (hasReceivedRows) await this.#replica.settled();
   }
 

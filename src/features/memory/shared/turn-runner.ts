@@ -66,7 +66,6 @@ export class TurnRunner implements RelayJobs {
       }
       return false;
     };
-    // oxlint-disable-next-line no-await-in-loop -- turn after turn
     while (!(await this.once(step)));
   }
 }

@@ -59,9 +59,11 @@ export class DamageNotice {
     const missing = [...this.#missing];
     this.#missing.clear();
     // The index can lag behind an erasure, so only the log tells whether a record should exist.
-    for (const id of missing)
-      if ((await askMemory(await this.#opened, { ask: 'engram', id })) !== null)
+    for (const id of missing) {
+      if ((await askMemory(await this.#opened, { ask: 'engram', id })) !== null) {
         this.#onDamaged({ table: memory.ENGRAM_TABLE, key: id });
+      }
+    }
     if ((this.#metrics()[DAMAGED_METRIC] ?? 0) === 0) return null;
     const gap = 'changed or deleted records were found, so a memory may be missing: run skein verify --all';
     // A handler's `ctx.recall` does not return gaps.

@@ -72,7 +72,6 @@ export async function followInstances(
     if (other.agent !== own.agent || other.address === address) return;
     if (nats === undefined && !existsSync(join(home, 'hosts', hostIdFromAddress(other.address)))) return; // that host's directory was deleted
     for (const [i, scope] of scopes.entries()) {
-      // oxlint-disable-next-line no-await-in-loop -- each is one commit
       await memory.letHold(scope, other, { authors: [other.key, ...(other.authors[i] ?? [])] }).catch((error: unknown) => {
         // Skip a scope that a region restriction or a policy keeps from the other instance. The ledger records why.
         if (!(error instanceof MemoryRefused && ['region', 'denied'].includes(error.reason))) throw error;

@@ -57,9 +57,9 @@ export async function waitForMembership(records: MemoryRecords, federation: stri
   for (const until = Date.now() + ANSWER_MS; ;) {
     const { members } = (records.get('scope', `collective/${federation}`) ?? {}) as unknown as Partial<ScopeSettings>;
     if (members?.some((one) => one.agent === agent && one.host === host) === true) return;
-    if (Date.now() > until)
+    if (Date.now() > until) {
       throw new TimeoutError(`${federation} admitted ${agent}, but its membership did not arrive within ${ANSWER_MS / 1000} s`);
-    // oxlint-disable-next-line no-await-in-loop -- polling
+    }
     await new Promise((resolve) => setTimeout(resolve, SETTLE_POLL_MS));
   }
 }
@@ -67,10 +67,8 @@ export async function waitForMembership(records: MemoryRecords, federation: stri
 /** Resolves when the peer has acknowledged all messages, or after five seconds. */
 export async function outboxEmptied(host: MemoryHost, peer: string): Promise<void> {
   for (const until = Date.now() + DELIVERED_MS; Date.now() < until;) {
-    // oxlint-disable-next-line no-await-in-loop -- polling
     const { peers } = await askHostActor(host, { kind: 'outbox' });
     if (!peers.some(({ audience, pending }) => audience === peer && pending > 0)) return;
-    // oxlint-disable-next-line no-await-in-loop
     await new Promise((resolve) => setTimeout(resolve, SETTLE_POLL_MS));
   }
 }

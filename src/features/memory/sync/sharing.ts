@@ -53,8 +53,9 @@ export function sharing(given: MemoryOptions): Sharing {
     const scopes = all.filter(([name, { members, replicas }]) => {
       const [kind] = name.split('/');
       if (kind === 'instance') return false;
-      if (kind === 'agent')
+      if (kind === 'agent') {
         return !only && ((agent === operatingAgent(options) && !isOtherAgentsScope(agent, name)) || replicas.some(isPeerHost));
+      }
       if (kind !== 'control' && kind !== 'collective') return !only;
       return members?.some(isPeerHost) === true;
     });

@@ -77,8 +77,9 @@ export class StreamAuth {
     // Each side sends three lines of JSON: its greeting (0), its signature (1) and the tagged value (2).
     const { signature, untrusted } = Object(await channel.readLine(1)) as Record<string, unknown>;
     if (untrusted === true) throw denied('the peer does not trust this memory: give it the output of skein memory card');
-    if (!crypto.verify(decodeHex(peer.key), incoming, decodeHex(signature)))
+    if (!crypto.verify(decodeHex(peer.key), incoming, decodeHex(signature))) {
       throw denied(`the peer did not prove that it holds the key ${peer.key}`);
+    }
     return async (value) => {
       channel.sendLine({ value, tag: hex(tags.next(Buffer.from(JSON.stringify(value)))) });
       const { value: received = null, tag } = Object(await channel.readLine(2)) as Record<string, unknown>;

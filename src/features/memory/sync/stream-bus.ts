@@ -111,8 +111,9 @@ export class StreamBus {
   }
 
   connect({ own, peer, isAlias }: Route, sink: FrameSink): Connection {
-    if (this.#sinks.has(peer))
+    if (this.#sinks.has(peer)) {
       throw new MemoryRefused('unavailable', `a sync with ${peer} is already in progress: retry when it has ended`);
+    }
     this.#sinks.set(peer, sink);
     // Attaching the peer's address delivers the messages that the bus has queued for it. Queued sync protocol messages are
     // dropped, because the sync starts over.

@@ -105,8 +105,9 @@ export function syncCommands(ready: Promise<Memory>, passphrase: string, region:
   return {
     [COMMAND]: async ({ method, args, proof }) => {
       try {
-        if (passphrase !== '' && !timingSafeEqual(digest(String(proof)), digest(passphraseProof(passphrase))))
+        if (passphrase !== '' && !timingSafeEqual(digest(String(proof)), digest(passphraseProof(passphrase)))) {
           throw new MemoryRefused('denied', 'this memory is encrypted: set SKEIN_MEMORY_KEY to its passphrase');
+        }
         return { ok: true, value: await call(method, Array.isArray(args) ? args : []) };
       } catch (error) {
         const reason = error instanceof MemoryRefused ? error.reason : null;

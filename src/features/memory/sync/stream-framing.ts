@@ -155,8 +155,9 @@ export class FramedStream {
     const tagBytes = this.#tags?.bytes ?? 0;
     for (;;) {
       const [length, at] = readLength(this.#buffer);
-      if (length > FRAME_BYTES_MAX + tagBytes)
+      if (length > FRAME_BYTES_MAX + tagBytes) {
         return this.abort(new Error(`the peer sent a frame of more than ${FRAME_BYTES_MAX} bytes`));
+      }
       if (at === 0 || this.#buffer.length < at + length) return;
       this.received += at + length;
       const bytes = this.#buffer.subarray(at, at + Math.max(0, length - tagBytes));

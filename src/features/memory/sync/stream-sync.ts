@@ -235,8 +235,9 @@ async function handshake(
     channel.sendLine(own);
     const greeting = checkedGreeting(await channel.readLine(0));
     const isAlias = greeting.address === own.address;
-    if (isAlias && greeting.location === own.location && greeting.key === own.key)
+    if (isAlias && greeting.location === own.location && greeting.key === own.key) {
       throw new Error('the peer is this same memory');
+    }
     const exchange = await auth.authenticate(channel, own, greeting);
     const other = isAlias ? { ...greeting, address: peerAlias(greeting) } : greeting;
     const mine: Offered = typeof scopes === 'function' ? scopes(other) : { scopes, only: false, isList: true };
@@ -246,8 +247,9 @@ async function handshake(
     const theirs = (await (exchange?.({ ...mine, secret }) ?? channel.readLine(1))) as
       | (Offered & Pick<Greeting, 'secret'>)
       | null;
-    if (!Array.isArray(theirs?.scopes) || !theirs.scopes.every((each) => typeof each === 'string'))
+    if (!Array.isArray(theirs?.scopes) || !theirs.scopes.every((each) => typeof each === 'string')) {
       throw new Error('the peer sent an invalid list of scopes');
+    }
     return {
       other: matches(theirs.secret, KEY) ? { ...other, secret: theirs.secret } : other,
       authenticated: exchange !== null,
@@ -262,10 +264,12 @@ async function handshake(
 
 function checkedGreeting(value: unknown): Greeting {
   const { protocol, address, key, agent, region, secret } = (value ?? {}) as Record<string, unknown>;
-  if (typeof protocol !== 'string')
+  if (typeof protocol !== 'string') {
     throw new Error(`the peer is not a Skein memory; it sent: ${JSON.stringify(value).slice(0, 200)}`);
-  if (protocol !== PROTOCOL)
+  }
+  if (protocol !== PROTOCOL) {
     throw new Error(`the peer uses protocol ${protocol}, not ${PROTOCOL}: install the same Skein version on both sides`);
+  }
   const isValid =
     matches(address, /^host:[^\s/]+\/[0-9a-f]{12}$/) &&
     matches(key, KEY) &&
@@ -321,7 +325,6 @@ async function addPeerAsReplica(
     // `authors` are the keys of the hosts whose operations the peer will forward. It includes the peer's own key, because the
     // address does not identify the peer: two peers with the same host name have the same address.
     const from = { authors: [key, ...(theirs.authors?.[scope] ?? [])], region: theirs.regions?.[scope] ?? null };
-    // oxlint-disable-next-line no-await-in-loop -- each is one commit
     await memory.letHold(scope, { address, key, region }, from).catch((error: unknown) => {
       if (!(error instanceof MemoryRefused) || error.reason !== 'region') throw error;
       refused.push({

@@ -76,8 +76,9 @@ export class Transfer implements FrameSink {
       channel.signal('heartbeat');
       silent = channel.chunks === chunks ? silent + 1 : 0;
       ({ chunks } = channel);
-      if (silent >= SILENT_HEARTBEATS_MAX)
+      if (silent >= SILENT_HEARTBEATS_MAX) {
         channel.abort(new TimeoutError(`the peer sent nothing for ${(silent * HEARTBEAT_MS) / 1000} s`));
+      }
     }, HEARTBEAT_MS);
     channel.startFrames();
   }
@@ -115,12 +116,10 @@ export class Transfer implements FrameSink {
         // Later passes repeat only the scopes that succeeded, which are those with an empty `detail`.
         if (pass > 1 && earlier?.detail !== '') continue;
         if (pass === 1) this.#report({ phase: 'transferring', scope, scopesDone: Math.max(i, this.#state.scopesDone) });
-        // oxlint-disable-next-line no-await-in-loop -- membership comes before the scopes that depend on it
         const result = await this.#syncScope(scope);
         if (result !== null) results.set(scope, { ...result, took: result.took + (earlier?.took ?? 0) });
       }
       this.#report({ phase: 'applying', scope: null, scopesDone: scopes.length });
-      // oxlint-disable-next-line no-await-in-loop
       await this.#settleBoth();
       isQuiet = this.#seen.size === before;
     }
@@ -161,13 +160,11 @@ export class Transfer implements FrameSink {
     const began = Date.now();
     for (let idleTries = 1; ; idleTries++) {
       const before = this.#seen.size;
-      // oxlint-disable-next-line no-await-in-loop -- sequential retries
       const result = await this.#syncOnce(scope);
       const isEqual = result?.outcome === 'clean' || result?.outcome === 'merged';
       // Retry a scope that still differs. Also retry a federation's scope that was refused, because a host that has just received
       // its membership needs a few turns before it accepts the scope.
       const mayChange = result?.outcome === 'unequal' || (!isEqual && scope.startsWith('collective/'));
-      // oxlint-disable-next-line no-await-in-loop
       if (mayChange) await this.#quiesce();
       if (this.#seen.size !== before) idleTries = 0;
       if (!mayChange || idleTries >= IDLE_TRIES_MAX) return result && { ...result, took: Math.max(0, Date.now() - began) };
@@ -189,10 +186,8 @@ export class Transfer implements FrameSink {
   async #quiesce(): Promise<void> {
     for (let before = -1; before !== this.#seen.size;) {
       before = this.#seen.size;
-      // oxlint-disable-next-line no-await-in-loop -- polling
       await sleep(QUIESCE_POLL_MS);
       const slow = setInterval(() => this.#report({ phase: 'applying' }), 5 * PROGRESS_MS);
-      // oxlint-disable-next-line no-await-in-loop
       await this.#settleBoth().finally(() => clearInterval(slow));
     }
   }
@@ -224,8 +219,9 @@ export class Transfer implements FrameSink {
   #trackProgress(bytes: Uint8Array, direction: number): void {
     const content = bytes[0] === CLOUD_EVENT ? eventPayload(bytes) : bytes;
     if (content !== null) this.#seen.add(crc32(content, direction));
-    if (this.#state.phase !== 'done' && performance.now() - this.#reportedAt >= PROGRESS_MS)
+    if (this.#state.phase !== 'done' && performance.now() - this.#reportedAt >= PROGRESS_MS) {
       this.#report({ phase: 'transferring' });
+    }
   }
 
   #report(change: Partial<SyncProgress>): void {

@@ -39,10 +39,11 @@ async function isFromNetwork({ readable, writable }: ByteStream): Promise<boolea
   const ends = [readable, writable].flatMap((end) => [(end as { socket?: unknown }).socket, end]);
   const socket = ends.find((end) => end instanceof Socket);
   if (socket === undefined) return false;
-  if (socket.connecting)
+  if (socket.connecting) {
     await new Promise((resolve) =>
       socket.once('encrypted' in socket ? 'secureConnect' : 'connect', resolve).once('close', resolve),
     );
+  }
   if (socket.destroyed) return true; // its address is no longer known, so assume that it is remote
   const isVerified = 'authorized' in socket && socket.authorized === true;
   return socket.remoteAddress !== undefined && !LOOPBACK.test(socket.remoteAddress) && !isVerified;

@@ -37,13 +37,15 @@ export function compareEarlierNotes(
   });
   const outdated: string[] = [];
   const doubtful = new Set<string>();
-  for (const sameName of Map.groupBy(paragraphs, ({ name }) => name).values())
+  for (const sameName of Map.groupBy(paragraphs, ({ name }) => name).values()) {
     for (const file of splitIntoFiles(sameName)) {
       const kept = file.filter(({ id, name }) => originFileName(current.get(id)) === name);
-      for (const { id, name } of file.filter((one) => !current.has(one.id)))
+      for (const { id, name } of file.filter((one) => !current.has(one.id))) {
         if (2 * kept.length >= file.length) outdated.push(id);
         else doubtful.add(name);
+      }
     }
+  }
   return { outdated, doubtful };
 }
 

@@ -150,16 +150,18 @@ const anEntry = is.shape<MemoryEntry>(FIELDS);
  * each of its `otherVersions`. `warn` is called for anything that is not stored as given.
  */
 export function checkEntry(value: unknown, warn: (message: string) => void): readonly CheckedEntry[] | string {
-  if (typeof value !== 'object' || value === null || Array.isArray(value))
+  if (typeof value !== 'object' || value === null || Array.isArray(value)) {
     return `an entry must be an object such as {"text": "..."}, got ${describeValue(value)}`;
+  }
   const given = Object.entries(value).filter(([, each]) => each !== null && each !== undefined);
   const entry = Object.fromEntries(given.filter(([name]) => Object.hasOwn(FIELDS, name))) as unknown as MemoryEntry;
   const unknown = given.flatMap(([name]) => (Object.hasOwn(FIELDS, name) ? [] : [name]));
   const problem = anEntry(entry, '');
-  if (problem !== null)
+  if (problem !== null) {
     return 'text' in entry || unknown.length === 0
       ? problem
       : `${problem}; the entry has ${unknown.map(describeValue).join(', ')}`;
+  }
   if (entry.text.trim() === '') return '"text" is blank';
   // These relations record that an agent verified another memory, which is valid only with that agent's signature.
   if (entry.relation === 'trust:holds' || entry.relation === 'trust:fails') return 'a verification cannot be imported';

@@ -75,7 +75,6 @@ async function* pages(
 ): AsyncGenerator<readonly MemoryEntry[]> {
   let after: string | null = null;
   do {
-    // oxlint-disable-next-line no-await-in-loop -- page after page
     const page: Awaited<ReturnType<TransferAccess['exportPage']>> = await access.exportPage(agent, scopes, after);
     yield page.entries.filter((entry) => tags.every((tag) => entry.tags?.includes(tag)));
     after = page.next;
@@ -85,8 +84,9 @@ async function* pages(
 async function writeWhole(path: string, texts: AsyncIterable<string>, overwrite: boolean): Promise<void> {
   const exists = existsSync(path);
   if (exists && !statSync(path).isFile()) throw new InvalidOptionError(`cannot export to ${path}: it is not a regular file`);
-  if (exists && !overwrite)
+  if (exists && !overwrite) {
     throw new InvalidOptionError(`${path} already exists: to replace it, pass --force (in a program, overwrite: true)`);
+  }
   const file = exists ? realpathSync(path) : path;
   const draft = draftBeside(file);
   try {

@@ -129,7 +129,6 @@ async function* read(source: ImportSource, format: TransferFormat | undefined): 
   const { readPath, readStream } = await import('./sources.ts');
   for (const path of paths ?? [null]) {
     const values = path === null ? readStream(source as Readable, format ?? null, null, null) : readPath(path, format);
-    // oxlint-disable-next-line no-await-in-loop -- one file at a time
     for await (const each of values) {
       const { file, line } = each;
       yield { ...each, root: path, where: file === null ? `line ${Math.max(line, 1)}` : line === 0 ? file : `${file}:${line}` };
@@ -223,7 +222,6 @@ class Import {
         // A request with `into` updates that memory. Its `key` and `text` are placeholders.
         return { id: null, where, request: { into: id, key: id, text: id, ...references } };
       });
-      // oxlint-disable-next-line no-await-in-loop -- bounded batches
       this.#throwIfRefused(batch, await this.#send(batch));
     }
     const warnings = [...this.#warnings].map(
@@ -251,7 +249,6 @@ class Import {
       where: `the memory ${id}`,
       request: { into: id, key: id, text: id, ...(ends && { validTo }) },
     });
-    /* oxlint-disable no-await-in-loop -- page by page */
     for (let after: string | null = ''; after !== null;) {
       const { notes, next }: NotesPage = await this.#access.importedNotes(this.#agent, scope ?? defaultScope, after);
       for (const note of notes) {
@@ -265,16 +262,18 @@ class Import {
         const searched = current.length === 0 && this.#importedOrigins.has(note.id) ? new Set<string>() : sources;
         const holders = compareHolders(before, current, searched);
         const count = before.length + holders.added.length - holders.removed.length;
-        if (count > memory.HOLDERS_MAX)
+        if (count > memory.HOLDERS_MAX) {
           this.#warn(note.origin ?? note.id, `only ${memory.HOLDERS_MAX} of the notes that have this paragraph are tracked`);
+        }
         if (holders.added.length + holders.removed.length > 0) changes.push({ ...change(note.id, count === 0), holders });
       }
       after = next;
     }
     const { compareEarlierNotes } = await import('./earlier-notes.ts');
     const { outdated, doubtful } = compareEarlierNotes(earlier, this.#importedOrigins);
-    for (const name of doubtful)
+    for (const name of doubtful) {
       this.#warn(name, 'paragraphs of an earlier import under this name were kept, because they may be from another file');
+    }
     for (const id of outdated) changes.push(change(id, true));
     let ended = 0;
     for (let i = 0; i < changes.length; i += BATCH_ENTRIES) {
@@ -283,7 +282,6 @@ class Import {
       this.#throwIfRefused(batch, results);
       ended += results.filter((result) => 'state' in result && result.state === 'ended').length;
     }
-    /* oxlint-enable no-await-in-loop */
     return ended;
   }
 
@@ -308,12 +306,14 @@ class Import {
       else this.#skipped += 1;
       if (result.state === 'differs') this.#warn(where, 'the memory has another version of this entry, which is kept');
       this.#importedOrigins.set(result.id, id === null && sourcesIn(request.key).length > 0 ? (request.origin ?? '') : '');
-      if (id === null && sourcesIn(request.key).length > 0)
+      if (id === null && sourcesIn(request.key).length > 0) {
         this.#holders.set(result.id, (this.#holders.get(result.id) ?? new Set<string>()).add(request.key));
+      }
       if (id !== null) this.#ids.set(id, result.id);
       const { links = [], sources = [], origin = '' } = request;
-      if (links.length + sources.length > 0 || originalIdInOrigin(origin) !== '')
+      if (links.length + sources.length > 0 || originalIdInOrigin(origin) !== '') {
         this.#references.push({ id: result.id, where, links, sources, origin });
+      }
     }
     this.#throwIfRefused(batch, results);
   }

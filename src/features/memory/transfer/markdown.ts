@@ -45,8 +45,9 @@ export function* readNote(lines: string[], name: string | null): Generator<ReadR
   yield* takeExportedItems(lines);
   // Clean up pasted text. Web pages leave no-break spaces after list markers, which Markdown does not accept. Terminals leave
   // colour codes, which would become part of the next word.
-  for (const [i, line] of lines.entries())
+  for (const [i, line] of lines.entries()) {
     lines[i] = stripVTControlCharacters(line).replace(MARKERS, (markers) => markers.replaceAll('\u00A0', ' '));
+  }
   const front = takeFrontMatter(lines);
   for (const warning of front.warnings) yield { line: 1, warning };
   const root = new Parser().parse(lines.join('\n'));
@@ -193,8 +194,9 @@ function takeFrontMatter(lines: string[]): FrontMatter {
   if (end === -1 || !/^(\s*#.*\n)*\s*["']?[\p{L}_][\p{L}\p{N}_ -]{0,40}["']?\s*:/u.test(yaml)) return none;
   lines.fill('', start, end + 1);
   const properties = parseFrontMatter(yaml);
-  if (properties === null)
+  if (properties === null) {
     return { ...none, rest: yaml.trim(), warnings: ['the front matter is not valid YAML and is imported as text'] };
+  }
   const front = { title: null as string | null, tags: [] as string[], at: null as number | null };
   const rest: string[] = [];
   for (const [name, value] of Object.entries(properties)) {

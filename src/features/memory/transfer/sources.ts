@@ -22,8 +22,9 @@ export async function* readPath(path: string, format: TransferFormat | undefined
   if (!existsSync(path)) return yield { ...whole, problem: 'there is no such file or folder' };
   if (!statSync(path).isDirectory()) {
     const chosen = format ?? formatFromExtension(path);
-    if (chosen === null && !['', '.txt'].includes(extname(path).toLowerCase()))
+    if (chosen === null && !['', '.txt'].includes(extname(path).toLowerCase())) {
       return yield { ...whole, problem: 'the extension is not .jsonl or .md: if the file has one of these formats, name it' };
+    }
     return yield* readStream(createReadStream(path), chosen, path, isRereadable(path) ? basename(path) : null);
   }
   const wanted = format ?? 'markdown';
@@ -62,9 +63,9 @@ export async function* readStream(
       const trimmed = text.trim();
       if (trimmed !== '') format ??= /^(\{|\[\s*(\{|$))/.test(trimmed) ? 'jsonl' : 'markdown';
       if (format !== 'jsonl') note.push(text);
-      else if (isFirst && /^(\[|\{$)/.test(trimmed))
+      else if (isFirst && /^(\[|\{$)/.test(trimmed)) {
         return yield { file, line, problem: "expected one JSON object on each line; convert a JSON array with: jq -c '.[]'" };
-      else if (trimmed !== '') yield { file, line, ...parseJsonLine(trimmed) };
+      } else if (trimmed !== '') yield { file, line, ...parseJsonLine(trimmed) };
       isFirst &&= trimmed === '';
     }
   } catch (error) {

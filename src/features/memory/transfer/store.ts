@@ -167,7 +167,6 @@ export class TransferStore {
     const scopes: string[] = [];
     const withheld: ExportScopes['withheld'][number][] = [];
     for (const scope of wanted ?? all) {
-      // oxlint-disable-next-line no-await-in-loop -- the memory limits concurrent searches
       const reason = await withholdingReason(scope);
       if (reason === null) scopes.push(scope);
       else withheld.push({ scope, reason });
@@ -215,8 +214,9 @@ export class TransferStore {
     for (const record of this.#records.engrams()) {
       const scope = baseScopeName(record.scope);
       this.#idsByKey.set(`${scope} ${contentKey(record)}`, record.id);
-      if (record.imported !== undefined)
+      if (record.imported !== undefined) {
         this.#idsByKey.set(`${scope} ${duplicateKey(record.imported.key, record.validTo)}`, record.id);
+      }
     }
     this.#imports.add(importId);
   }

@@ -45,8 +45,9 @@ export async function learnForUser(
   if (!usesGivenKey) return send(scopedKey);
   const answer = await send(idempotencyKey);
   // Another user may have taken the free key first. Their memory is then fetched, to tell whose it is.
-  if (earlier === null && !(answer.ok && (await isOwn(host, (await find(idempotencyKey)) ?? answer.id!, request, sender))))
+  if (earlier === null && !(answer.ok && (await isOwn(host, (await find(idempotencyKey)) ?? answer.id!, request, sender)))) {
     return send(scopedKey);
+  }
   return answer.ok ? ((await linkIfShared(host, answer.id!, sender.user)) ?? answer) : answer;
 }
 
@@ -73,8 +74,9 @@ async function isOwn(host: MemoryHost, id: string, request: unknown, sender: Sen
   // Any other memory names no user. It stands for this request only if it has the same text in the same scope.
   const requested = getField(request, 'scope');
   if (typeof requested !== 'string') return false;
-  if (baseScopeName(resolveScopeName(requested, parseRequester(sender.agent, '', new Set()))) !== baseScopeName(scope))
+  if (baseScopeName(resolveScopeName(requested, parseRequester(sender.agent, '', new Set()))) !== baseScopeName(scope)) {
     return false;
+  }
   const stored = await askMemory(host, { ask: 'engram', id });
   return stored !== null && stored.text === getField(request, 'text');
 }

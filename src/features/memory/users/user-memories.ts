@@ -61,7 +61,7 @@ export class UserMemories {
     const linked = new Set((await this.#links(user)).map(({ id }) => id));
     const unlinked = await this.#storedCommon(ids.filter((id) => !linked.has(id)));
     for (const id of unlinked) {
-      const answer = await this.#client.govern(memory.LearnIntent, { scope: linkScope(user), text: id }); // oxlint-disable-line no-await-in-loop -- one write at a time
+      const answer = await this.#client.govern(memory.LearnIntent, { scope: linkScope(user), text: id });
       if (!answer.ok) throw new MemoryRefused(answer.reason, `cannot record that the memory ${id} is theirs: ${answer.message}`);
     }
   }

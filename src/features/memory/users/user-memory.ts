@@ -23,8 +23,9 @@ export type UserCall = (method: keyof UserStore, args: readonly unknown[]) => Pr
 
 const aText: OptionRule = (value, name) => {
   if (typeof value !== 'string' || value.trim() === '') return `"${name}" must be a text that is not blank`;
-  if (value.length > memory.TEXT_CHARS_MAX)
+  if (value.length > memory.TEXT_CHARS_MAX) {
     return `"${name}" has ${value.length} characters; the limit is ${memory.TEXT_CHARS_MAX}`;
+  }
   return value.isWellFormed() ? null : `"${name}" contains half of a surrogate pair`;
 };
 const aModel = is.rule(
@@ -61,12 +62,14 @@ export function createUserMemory(user: string, send: UserCall): UserMemory {
       checkArgument('add', 'input', input, typeof input === 'string' ? is.text : is.listOf(aMessage));
       const signal = is.rule('an AbortSignal', (value) => value instanceof AbortSignal);
       checkOptions<AddMemoryOptions>('add', options, { metadata: metadataProblem, model: aModel, instructions: is.text, signal });
-      if (options.model === undefined && options.instructions !== undefined)
+      if (options.model === undefined && options.instructions !== undefined) {
         throw new InvalidOptionError('add: "instructions" needs a "model"');
+      }
       const metadata = structuredClone(options.metadata);
       const texts = typeof input === 'string' ? [input] : input.flatMap(messageLine);
-      if (texts.length === 0 && input.length > 0)
+      if (texts.length === 0 && input.length > 0) {
         throw new InvalidOptionError('add: the conversation has no text with the role "user" or "assistant"');
+      }
       if (options.model === undefined) for (const text of texts) checkArgument('add', 'text', text, aText);
       const requests = options.model === undefined ? texts.map((text) => ({ text })) : await extract(texts.join('\n'), options);
       return call(

@@ -54,7 +54,6 @@ export class UserStore {
   async add(requests: readonly memory.LearnRequest[], key: string): Promise<MemoryItem[]> {
     const ids: string[] = [];
     for (const [i, request] of requests.entries()) {
-      // oxlint-disable-next-line no-await-in-loop -- a conversation is stored in order
       const id = await this.#client.learn(request, { ...this.#caller, idempotencyKey: `${key}/${i}` }).catch((error: unknown) => {
         if (i === 0 || !(error instanceof MemoryRefused)) throw error;
         throw new MemoryRefused(error.reason, `${error.message} (the first ${i} of ${requests.length} memories were stored)`);
@@ -68,11 +67,12 @@ export class UserStore {
   /** Throws unless a model may be called now. Returns the memories that it should see: the related ones and the newest. */
   async prepareExtraction(text: string, limit: number): Promise<Known[]> {
     const { name, address } = this.#client.identity;
-    if (name.startsWith('fleet-'))
+    if (name.startsWith('fleet-')) {
       throw new MemoryRefused(
         'denied',
         `a model call outside a handler would escape the budget of the fleet's memory ${name}: use learnFacts in a handler or the option "memory" of chatAgent, or add the text without a model`,
       );
+    }
     const [realm, id] = address.slice('host:'.length).split('/');
     const halt = describeHalt(this.#opened.home, [`host/${id}`, `host/${realm}/${id}`, `host/${realm}/${name}`]);
     if (halt !== null) throw new MemoryRefused('unavailable', `the model was not called, because ${halt}`);
@@ -89,7 +89,6 @@ export class UserStore {
   async forget(ids: readonly string[]): Promise<null> {
     const { memories } = await this.list({ all: true, limit: Infinity });
     const own = this.#read(memories.map(({ id }) => id));
-    // oxlint-disable-next-line no-await-in-loop -- the history goes first
     for (const id of withHistory(ids, own)) if (this.#read([id]).length > 0) await this.delete(id);
     return null;
   }
@@ -112,7 +111,6 @@ export class UserStore {
     const memories: MemoryItem[] = [];
     let last: string | null = null;
     for (const [i, position] of positions.entries()) {
-      // oxlint-disable-next-line no-await-in-loop -- lets other work run
       if (i % READS_PER_TURN === READS_PER_TURN - 1) await nextTurn();
       const [record] = this.#read([position.slice(position.indexOf(' ') + 1)]);
       if (record === undefined || !memoryMetadata.matches(filter, record.metadata)) continue;

@@ -51,8 +51,9 @@ export class Breakers {
     if (done + failed === 0) return [];
     const sector = this.#topology.sectorOf[cluster]!;
     const opened: string[] = [];
-    if (recordOutcomes(ensureBreaker(this.#clusters, cluster, CLUSTER, failed), done, failed, now))
+    if (recordOutcomes(ensureBreaker(this.#clusters, cluster, CLUSTER, failed), done, failed, now)) {
       opened.push(`cluster/${cluster}`);
+    }
     if (recordOutcomes(ensureBreaker(this.#sectors, sector, SECTOR, failed), done, failed, now)) opened.push(`sector/${sector}`);
     return opened;
   }

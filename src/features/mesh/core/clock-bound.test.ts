@@ -25,8 +25,9 @@ test("the estimated error bound contains a steady clock's true offset, however a
       fc.double({ min: -5_000, max: 5_000, noNaN: true }),
       (trips, offset) => {
         const clock = new ClockBound();
-        for (const [i, { forward, reverse }] of trips.entries())
+        for (const [i, { forward, reverse }] of trips.entries()) {
           expect(clock.addExchange(exchange(i * 5_000, forward, reverse, offset))).toBe('kept');
+        }
         const { offsetMs, boundMs } = clock.at(trips.length * 5_000)!;
         expect(Math.abs(offsetMs - offset)).toBeLessThanOrEqual(boundMs + 1e-6);
       },

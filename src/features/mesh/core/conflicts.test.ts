@@ -15,8 +15,9 @@ it('prioritises a conflict by its type and size', () => {
 
 it('the append-only conflict log is paginated and filtered by time, agent, type and status', () => {
   const log = new ConflictLog();
-  for (let i = 0; i < 300; i++)
+  for (let i = 0; i < 300; i++) {
     log.add(conflict(i % 3, i % 2 === 0 ? 'DATA_CONTRADICTION' : 'CAPABILITY_MISMATCH'), 'o', 1_000 + i, i);
+  }
   const first = log.query({ agent: 1, type: 'DATA_CONTRADICTION', limit: 30 });
   expect(first.conflicts).toHaveLength(30);
   const second = log.query({ agent: 1, type: 'DATA_CONTRADICTION', limit: 30, before: first.next! });

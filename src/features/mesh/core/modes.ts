@@ -98,8 +98,9 @@ export function allowedIn(mode: Mode, { priority, agents, isMeshWide, approvedBy
     waits,
     why: `the mesh is in mode ${mode}: ${why}`,
   });
-  if (approvedBy === null && (rule.approval === 'always' || (rule.approval === 'mesh-wide' && isMeshWide)))
+  if (approvedBy === null && (rule.approval === 'always' || (rule.approval === 'mesh-wide' && isMeshWide))) {
     return deny('the operation needs approval (--yes)');
+  }
   // In a mode that asks for approvals, an approval also overrides the remaining limits.
   if (approvedBy !== null && rule.approval !== 'none') return { ok: true };
   if (priority < rule.priorityMin) return deny(`priority ${priority} is too low; use at least ${rule.priorityMin}`);

@@ -39,11 +39,13 @@ export function trinaryQuorum(tally: Tally, rule: QuorumRule = QUORUM): Quorum {
   const hasEnoughReady = ready >= rule.readyMin * invited;
   const hasFewConflicts = conflict <= rule.conflictMax * invited;
   const hasFewInTransit = transit <= rule.transitMax * invited;
-  if (hasEnoughReady && hasFewConflicts && hasFewInTransit)
+  if (hasEnoughReady && hasFewConflicts && hasFewInTransit) {
     return { decision: 'PROCEED', confidence, reason: `${share(ready)} ready` };
+  }
   if (!hasFewInTransit) return { decision: 'WAIT', confidence, reason: `${share(transit)} in transit: extend the window` };
-  if (!hasFewConflicts)
+  if (!hasFewConflicts) {
     return { decision: 'RESOLVE_CONFLICTS', confidence, reason: `${share(conflict)} in conflict: resolve them first` };
+  }
   return {
     decision: 'RETRY',
     confidence,

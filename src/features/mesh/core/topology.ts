@@ -46,8 +46,9 @@ export class Topology {
   /** `classCounts` is the number of agents of each class. By default, the standard mix is scaled to fill the shape. */
   constructor(shape: Shape = SHAPE, classCounts: readonly number[] = defaultClassCounts(shapeCapacity(shape))) {
     const { sectors, clustersPerSector, agentsPerCluster } = shape;
-    for (const [name, value] of Object.entries(shape))
+    for (const [name, value] of Object.entries(shape)) {
       assert(Number.isInteger(value) && value >= 1, `mesh ${name} must be at least 1, got ${value}`);
+    }
     assert(sectors <= SECTORS_MAX, `a mesh can have at most ${SECTORS_MAX} sectors, got ${sectors}`);
     const total = classCounts.reduce((sum, count) => sum + count, 0);
     assert(classCounts.length === CLASSES.length, `${classCounts.length} classes: there are ${CLASSES.length}`);
@@ -62,8 +63,9 @@ export class Topology {
     for (let cluster = 0; cluster < sectors * clustersPerSector; cluster++) this.#openCluster(cluster % sectors);
     this.#reserve(total);
     let agent = 0;
-    for (const [agentClass, count] of classCounts.entries())
+    for (const [agentClass, count] of classCounts.entries()) {
       for (let i = 0; i < count; i++, agent++) this.#place(agentClass, Math.floor(agent / agentsPerCluster));
+    }
     for (let cluster = 0; cluster < this.clusters; cluster++) this.#fillRoles(cluster);
     // Pick each sector's first coordinator.
     for (let sector = 0; sector < sectors; sector++) this.takeOver(sector, () => true);
@@ -104,16 +106,18 @@ export class Topology {
     const firstAgent = this.agents;
     this.#reserve(firstAgent + count);
     const fill = (cluster: number): void => {
-      while (this.agents < firstAgent + count && this.#members[cluster]!.length < this.shape.agentsPerCluster)
+      while (this.agents < firstAgent + count && this.#members[cluster]!.length < this.shape.agentsPerCluster) {
         this.#place(agentClass, cluster);
+      }
       this.#fillRoles(cluster);
     };
     if (where === 'existing') for (let cluster = 0; cluster < this.clusters; cluster++) fill(cluster);
     const newClusters: number[] = [];
     while (this.agents < firstAgent + count) {
       let sector = 0;
-      for (let each = 1; each < this.shape.sectors; each++)
+      for (let each = 1; each < this.shape.sectors; each++) {
         if (this.#sectorAgents[each]! < this.#sectorAgents[sector]!) sector = each;
+      }
       newClusters.push(this.#openCluster(sector));
       fill(this.clusters - 1);
     }
@@ -142,8 +146,9 @@ export class Topology {
     const previous = this.coordinator[sector]!;
     const candidates: number[] = [];
     for (const cluster of this.#sectorClusters[sector]!) {
-      for (const agent of [this.lead[cluster]!, this.backupLead[cluster]!])
+      for (const agent of [this.lead[cluster]!, this.backupLead[cluster]!]) {
         if (agent !== -1 && agent !== previous && this.classOf[agent] !== HUMAN && isHealthy(agent)) candidates.push(agent);
+      }
     }
     const backup = this.backupCoordinator[sector]!;
     const next = candidates.includes(backup) ? backup : candidates[0];
@@ -186,8 +191,9 @@ export class Topology {
   #fillRoles(cluster: number): void {
     const [first = -1] = this.members(cluster);
     if (this.lead[cluster] === -1) this.lead[cluster] = first;
-    if (this.backupLead[cluster] === -1)
+    if (this.backupLead[cluster] === -1) {
       this.backupLead[cluster] = this.members(cluster).find((agent) => agent !== this.lead[cluster]) ?? -1;
+    }
   }
 }
 

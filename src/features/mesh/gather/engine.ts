@@ -85,10 +85,10 @@ class GatherRun<R> {
 
   async *#outcomeIterator(): AsyncGenerator<GatherOutcome<R>> {
     try {
-      for (let next = 0; next < this.#outcomes.length || !this.#ended.signal.aborted;)
+      for (let next = 0; next < this.#outcomes.length || !this.#ended.signal.aborted;) {
         if (next < this.#outcomes.length) yield this.#outcomes[next++]!;
-        // oxlint-disable-next-line no-await-in-loop -- until the next outcome
         else await (this.#changed ??= Promise.withResolvers()).promise;
+      }
       await this.result;
     } finally {
       this.#finish('stopped');
@@ -114,8 +114,9 @@ class GatherRun<R> {
     this.#deadline = performance.now() + timeoutMs;
     this.#deadlineTimer = setTimeout(() => {
       if (this.#tally !== null) this.#finish('timeout');
-      else
+      else {
         this.#reject(new TimeoutError(`gather: the members that offer ${request.type} were not listed within ${timeoutMs} ms`));
+      }
     }, timeoutMs);
     // A gather with a `priority` may be refused while the mesh is degraded. `source` checks that, so it gets the options that
     // matter for the check.
@@ -214,13 +215,14 @@ class GatherRun<R> {
     const tally = this.#tally!;
     const { verdict, hedgeAt } = tally;
     if (verdict !== null) return this.#finish(verdict);
-    if (hedgeAt !== null)
+    if (hedgeAt !== null) {
       this.#hedgeTimer ??= setTimeout(
         () => {
           for (const member of tally.hedge()) this.#call(member, true);
         },
         Math.min(Math.max(0, hedgeAt - this.#elapsed()), TIMER_MS_MAX),
       );
+    }
     this.#wakeIterators();
   }
 

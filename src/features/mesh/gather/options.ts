@@ -46,8 +46,9 @@ export function invite(type: string, offering: GatherTargets, options: GatherOpt
   const named = new Set(options.members);
   const present = new Set(offering.map(({ name }) => name));
   const absent = [...named].filter((name) => !present.has(name));
-  if (absent.length > 0)
+  if (absent.length > 0) {
     throw new SkeinError('no-members', `gather: no available member called ${formatNames(absent)} offers ${type}`);
+  }
   const wanted = Object.entries(options.labels ?? {});
   const invited = offering.filter(
     ({ name, labels }) => (named.size === 0 || named.has(name)) && wanted.every(([key, value]) => labels?.[key] === value),
@@ -62,10 +63,11 @@ export function invite(type: string, offering: GatherTargets, options: GatherOpt
 /** Converts the quorum and the hedging budget (extra calls to slow members) to counts. Hedging requires idempotent members. */
 export function ruleFor(targets: readonly GatherTarget[], { quorum, hedge = false }: GatherOptions<never>): TallyRule {
   const unsafe = hedge === false ? [] : targets.filter(({ idempotent }) => !idempotent).map(({ name }) => name);
-  if (unsafe.length > 0)
+  if (unsafe.length > 0) {
     throw new InvalidOptionError(
       `gather: hedging may call a member twice, which is not declared safe for ${formatNames(unsafe)}: set idempotent: true where the member is defined, or do not hedge`,
     );
+  }
   const invited = targets.length;
   const { budget = HEDGE_BUDGET, afterMs } = typeof hedge === 'object' ? hedge : {};
   return {

@@ -80,12 +80,13 @@ export class Tally {
   /** Returns the members to call a second time. */
   hedge(): number[] {
     const members: number[] = [];
-    for (const [member, calls] of this.#calls.entries())
+    for (const [member, calls] of this.#calls.entries()) {
       if (calls === 1 && this.hedges < this.#rule.hedgeBudget) {
         this.#calls[member] = 2;
         this.hedges += 1;
         members.push(member);
       }
+    }
     this.hedgeAt = null;
     return members;
   }
@@ -99,8 +100,9 @@ export class Tally {
     this.#open -= 1;
     const { needed, hedgeBudget } = this.#rule;
     const answers = this.#latencies.length;
-    if (!this.#isHedgeDelayUnknown || 2 * answers < needed || Math.min(needed - this.leading.length, this.#open) > hedgeBudget)
+    if (!this.#isHedgeDelayUnknown || 2 * answers < needed || Math.min(needed - this.leading.length, this.#open) > hedgeBudget) {
       return;
+    }
     this.#isHedgeDelayUnknown = false;
     this.hedgeAt = Math.max(now, SLOW_FACTOR * this.#latencies[answers >> 1]!);
   }

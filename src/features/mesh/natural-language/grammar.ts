@@ -53,8 +53,9 @@ export function parseSentence(sentence: string): Reading {
   const rest = yes === undefined ? text : text.slice(yes.length).replace(/^tell them again$/i, 'heal it');
   const found = yes !== undefined && rest === '' ? [] : parseClauses(rest, new Set());
   if (found === null) return { kind: 'refused', why: REASONS.find(([words]) => words.test(text))?.[1] ?? '' };
-  if (isQuestion && found.some(isChange) && !POLITE_QUESTION.test(text))
+  if (isQuestion && found.some(isChange) && !POLITE_QUESTION.test(text)) {
     return { kind: 'refused', why: 'a question changes nothing; say it as an order' };
+  }
   const calls = checkCalls(found);
   if (typeof calls === 'string') return { kind: 'refused', why: calls };
   return { kind: yes === undefined ? 'calls' : 'yes', calls };
@@ -81,8 +82,9 @@ function parseClauses(text: string, failed: Set<number>): readonly Call[] | null
     broadcast !== null &&
     !QUALIFIER.test(broadcast.input.text) &&
     splits.every(([, start]) => !parseClauses(text.slice(start), failed))
-  )
+  ) {
     return [broadcast];
+  }
   failed.add(text.length);
   return null;
 }

@@ -32,8 +32,9 @@ export class FairQueue<T> {
   /** Enqueues an entry. If that exceeds the bound, evicts and returns the newest entry of the caller with the most entries. */
   add(caller: string, entry: T, work: number): T | null {
     let queue = this.#queues.get(caller);
-    if (queue === undefined)
+    if (queue === undefined) {
       this.#queues.set(caller, (queue = { start: Math.max(this.#virtualTime, this.#idleStarts.get(caller) ?? 0), waiting: [] }));
+    }
     queue.waiting.push({ one: entry, work });
     this.#size += 1;
     if (this.#size <= this.#capacity) return null;

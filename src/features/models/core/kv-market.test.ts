@@ -32,12 +32,14 @@ describe('the Fisher market', () => {
       const { prices, shares, gap } = clearMarket(buyers, 1e-7, 20_000);
       const dot = (a: readonly number[], b: readonly number[]) => a.reduce((sum, x, j) => sum + x * b[j]!, 0);
       expect(gap).toBeLessThan(1e-4);
-      for (const [j, price] of prices.entries())
+      for (const [j, price] of prices.entries()) {
         expect(shares.reduce((sum, row) => sum + row[j]!, 0)).toBeCloseTo(price > 0 ? 1 : 0);
+      }
       for (const [b, { budget, utilities }] of buyers.entries()) {
         expect(dot(shares[b]!, prices) / budget).toBeCloseTo(1);
-        for (const [o, other] of buyers.entries())
+        for (const [o, other] of buyers.entries()) {
           expect(dot(shares[b]!, utilities) / budget).toBeGreaterThan((0.97 * dot(shares[o]!, utilities)) / other.budget);
+        }
       }
     }
   });
@@ -169,11 +171,13 @@ describe('a router with a KV-cache budget', () => {
       const waiting = new Set<Ask>();
       for (let now = 0; now < 600; now++) {
         if (now === 50) for (const one of ask('patient', 1_000, { weight: 0.5 }, 2)) waiting.add(one);
-        while (router.waiting < 6)
+        while (router.waiting < 6) {
           ask(`client ${random.unit()}`, 50 + Math.floor(random.unit() * 200), { bid: random.unit() < 0.5 ? 90 : 0 });
+        }
         for (const step of steps(now)) if (step.kind === 'send' && running.push(step) > 0) waiting.delete(step.ask);
-        for (const [i, budget] of budgets.entries())
+        for (const [i, budget] of budgets.entries()) {
           expect(running.reduce((sum, each) => sum + (each.server === i ? each.ask.tokens! : 0), 0)).toBeLessThanOrEqual(budget);
+        }
         router.ended(running.splice(Math.floor(random.unit() * running.length), 1)[0]!.ask, 'done', now);
       }
       expect(waiting.size, `seed ${seed}`).toBe(0);

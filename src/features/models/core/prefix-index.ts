@@ -22,8 +22,9 @@ export function hashPromptBlocks(parts: readonly string[]): number[] {
   for (const part of parts) {
     rest += part;
     let at = 0;
-    for (; rest.length - at >= BLOCK_CHARS && blocks.length < BLOCKS_MAX; at += BLOCK_CHARS)
+    for (; rest.length - at >= BLOCK_CHARS && blocks.length < BLOCKS_MAX; at += BLOCK_CHARS) {
       add(rest.slice(at, at + BLOCK_CHARS));
+    }
     rest = rest.slice(at);
   }
   if (rest !== '' && blocks.length < BLOCKS_MAX) add(rest);

@@ -101,8 +101,9 @@ export class Router<A extends Ask> {
   /** Returns the next step to perform, or null if there is none until a request ends or time passes. */
   next(now: number): Step<A> | null {
     // A `cut` (abort) step is skipped if its request has meanwhile ended, moved or begun its response.
-    for (let due; (due = this.#pendingSteps.shift()) !== undefined;)
+    for (let due; (due = this.#pendingSteps.shift()) !== undefined;) {
       if (due.kind !== 'cut' || this.#isWaitingFor(due.ask, due.server)) return due;
+    }
     // The servers that are kept free for a request that is earlier in the queue but does not fit yet. Without that, small
     // requests could starve a large one.
     const reservedServers = new Set<number>();
@@ -174,8 +175,9 @@ export class Router<A extends Ask> {
     if (answered && server.state(now) === 'half-open') this.#reportToBreaker(server, server.breaker.admit(now), true, now);
     if (server.failedChecks < FAILED_CHECKS_MAX) return;
     this.#markDown(server, now);
-    for (const [ask, { sent }] of this.#requests)
+    for (const [ask, { sent }] of this.#requests) {
       if (sent?.server === index) this.#pendingSteps.push({ kind: 'cut', ask, server: index });
+    }
   }
 
   /** The servers that are up and have the model. */

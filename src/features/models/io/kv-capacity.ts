@@ -27,7 +27,6 @@ export class KvCapacity {
     const signal = AbortSignal.timeout(timeoutMs);
     for (const source of this.#sources) {
       const [path, read] = source;
-      // oxlint-disable-next-line no-await-in-loop -- the first answer ends the search
       const tokens = await fetch(routeUrl(this.#server, path), { signal, redirect: 'error' })
         .then(async (response) => read(await response.text()))
         .catch(() => null);

@@ -103,10 +103,11 @@ export async function serveModels(options: ProxyOptions): Promise<ModelProxy> {
   const proxy = new ProxyServer(options);
   await proxy.checkHealth();
   const [serverWithoutBudget] = proxy.serversWithoutBudget();
-  if (serverWithoutBudget !== undefined)
+  if (serverWithoutBudget !== undefined) {
     throw new Error(
       `the model server ${serverWithoutBudget} does not report the size of its KV cache; give its budget in tokens`,
     );
+  }
   const guard: GuardOptions = {
     host: options.host,
     bodyBytesMax: BODY_BYTES_MAX,
@@ -175,8 +176,9 @@ class ProxyServer {
     const listing = request.method === 'GET' ? /^(?:\/v1)?\/models(?:\/(.+))?$/.exec(path) : null;
     if (listing !== null) return void this.#listModels(request, response, listing[1]);
     if (request.method === 'GET' && path === '/props') return void this.#probeServers(request, response);
-    if (request.method !== 'POST' || !PATHS.includes(path))
+    if (request.method !== 'POST' || !PATHS.includes(path)) {
       return refuse(response, 404, `unknown route ${request.method} ${path}; use GET /v1/models or POST ${PATHS.join(', ')}`);
+    }
     if (this.isDraining) return refuse(response, 503, 'the proxy is shutting down');
     void this.#acceptRequest(path, request, response);
   }
@@ -248,8 +250,9 @@ class ProxyServer {
         bytes += chunk.length;
         this.#bufferedBytes += chunk.length;
         if (bytes > BODY_BYTES_MAX) return refuse(response, 413, `the request body exceeds ${BODY_BYTES_MAX} bytes`);
-        if (this.#bufferedBytes > BUFFERED_BYTES_MAX)
+        if (this.#bufferedBytes > BUFFERED_BYTES_MAX) {
           return refuse(response, 503, 'pending requests exceed the memory limit; try again');
+        }
         chunks.push(chunk);
       }
     } catch {
@@ -261,12 +264,13 @@ class ProxyServer {
     const prompt = parsePrompt(path, request.headers, body);
     if (prompt === null) return refuse(response, 400, 'the request body is not a JSON object');
     const bid = parseBid(request.headers);
-    if (bid === null)
+    if (bid === null) {
       return refuse(
         response,
         400,
         `invalid x-skein-bid "${String(request.headers['x-skein-bid'])}": expected a number of credits, such as 25`,
       );
+    }
     const headers = forwardedHeaders(request.headers);
     const admissionFields = this.#kv === null ? {} : { bid, ...(await this.#kv.measureRequest(prompt, toHeaders(headers))) };
     if (response.destroyed) return; // the client left while its tokens were counted
@@ -358,16 +362,18 @@ class ProxyServer {
       if (
         (isBusy || (status >= 500 && status !== 501)) &&
         reportEnd(isBusy ? 'busy' : 'failed', Math.min(retryDelayMs ?? RETRY_AFTER_MS, RETRY_AFTER_MS_MAX))
-      )
+      ) {
         return void outgoing.destroy();
+      }
       // Send the headers only with the first chunk. Until then another server can still take over.
       const beginResponse = (): void => {
         if (isBegun) return;
         isBegun = true;
         outgoing.setTimeout(PAUSE_MS_MAX);
         this.#routing.begun(call, performance.now());
-        if (call.isStream && state === 'asked')
+        if (call.isStream && state === 'asked') {
           this.#metrics.measure('skein_inference_first_word_ms', performance.now() - call.at);
+        }
         response.writeHead(status, { ...forwardedHeaders(responseHeaders), 'x-skein-server': name, ...priceHeader });
       };
       incoming.on('data', (chunk: Buffer) => {
@@ -393,7 +399,7 @@ class ProxyServer {
     const headers = forwardedHeaders(request.headers);
     const answers = await Promise.all(this.#options.servers.map((server) => fetchModels(server, headers, this.#options.lookMs)));
     for (const [i, { models }] of answers.entries())
-      if (models !== null) this.#routing.recordHealthCheck(i, true, models.map(({ id }) => id), performance.now()); // prettier-ignore
+      {if (models !== null) this.#routing.recordHealthCheck(i, true, models.map(({ id }) => id), performance.now());} // prettier-ignore
     const { status, body } = name === undefined ? mergeModels(answers) : pickModel(answers, name);
     response.writeHead(status, { 'content-type': 'application/json' }).end(JSON.stringify(body));
   }

@@ -48,8 +48,9 @@ export function* serverSamples(
   const labels = `server=${JSON.stringify(name)}`;
   yield [`skein_inference_up{${labels}}`, snapshot.state === 'down' ? 0 : 1];
   yield [`skein_inference_running{${labels}}`, snapshot.running];
-  for (const outcome of ['done', 'failed', 'gone', 'busy', 'left'] as const)
+  for (const outcome of ['done', 'failed', 'gone', 'busy', 'left'] as const) {
     yield [`skein_inference_requests_total{${labels},outcome="${outcome}"}`, tally[outcome]];
+  }
   yield [`skein_inference_prompt_tokens_total{${labels}}`, tally.promptTokens];
   yield [`skein_inference_cached_tokens_total{${labels}}`, tally.cachedTokens];
   yield [`skein_inference_expected_cached_tokens_total{${labels}}`, tally.expectedTokens];

@@ -66,8 +66,9 @@ export class TokenCounter {
       const answer = await response.text();
       // A 404 normally means that the server has no tokenizer, so it is not asked again for a while. But vLLM also answers 404
       // for an unknown model, so an error that names the model does not count.
-      if (response.status === 404 && (model === '' || !answer.includes(model)))
+      if (response.status === 404 && (model === '' || !answer.includes(model))) {
         this.#pausedUntil.set(server, performance.now() + PAUSE_MS);
+      }
       const { tokens } = (response.ok ? JSON.parse(answer) : {}) as { readonly tokens?: unknown };
       return Array.isArray(tokens) ? tokens.length : null;
     };
@@ -88,12 +89,13 @@ function extractContent(parts: readonly string[]): { readonly text: string; read
   let ids = 0;
   for (const part of parts) {
     if (/^\d+$/.test(part)) ids += 1;
-    else
+    else {
       texts.push(
         part
           .replace(MEDIA, () => ((media += 1), '""'))
           .replace(/\\(["\\nt])/g, (_, c: string) => (c === 'n' ? '\n' : c === 't' ? '\t' : c)),
       );
+    }
   }
   return { text: texts.join(''), media, ids };
 }

@@ -42,8 +42,9 @@ async function editsOnlyRustCode(trees: TreeEditor, files: readonly ChangedFile[
   if (
     files.some(({ path }) => isTestFile(path)) ||
     sources.some(({ path }) => !path.endsWith('.rs') || baseName(path) === 'build.rs')
-  )
+  ) {
     return false;
+  }
   await trees.load(sources.flatMap(({ before, after }) => [before, after]));
   return (
     sources.length > 0 &&

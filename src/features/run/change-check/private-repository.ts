@@ -7,8 +7,9 @@ import { type GitIo, gitOk, makeGitDirectory, type Repository } from '../../../s
 /** Creates the directory at `path`, and returns the user's repository with it in place of the shared git directory. */
 export function createPrivateRepository(user: Repository, path: string): Repository {
   makeGitDirectory(path, user, { head: 'ref: refs/heads/none', bare: true });
-  for (const name of ['info/attributes', 'info/exclude'])
+  for (const name of ['info/attributes', 'info/exclude']) {
     if (existsSync(join(user.commonDir, name))) copyFileSync(join(user.commonDir, name), join(path, name));
+  }
   linkFiles(join(user.commonDir, 'lfs', 'objects'), join(path, 'lfs', 'objects'));
   return { ...user, commonDir: path, objects: join(path, 'objects'), plainRefs: true };
 }

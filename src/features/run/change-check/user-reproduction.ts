@@ -22,8 +22,9 @@ export async function readUserReproduction(
       failure('usage', `the reproduction ${given} ${why}`, 'name each test file with its own --reproduction');
     const absolute = resolve(realPath(cwd) ?? cwd, given);
     const path = relative(top, isAbsolute(given) ? (realPath(absolute) ?? absolute) : absolute);
-    if (path.split('/').some((part) => part === '..' || part.toLowerCase() === '.git'))
+    if (path.split('/').some((part) => part === '..' || part.toLowerCase() === '.git')) {
       throw refuse("is not among the repository's files");
+    }
     const onDisk = await lstat(join(top, path)).catch(() => null);
     if (onDisk !== null && !onDisk.isFile()) throw refuse('is not a regular file');
     if ((onDisk?.size ?? 0) > FILE_BYTES_MAX) throw refuse(`has more than ${FILE_BYTES_MAX} bytes`);

@@ -27,26 +27,30 @@ export function parseEvidenceOptions(
   selectAgent: (spec: string) => AgentChoice,
 ): Outcome<Pick<RunRequest, 'reproduce' | 'candidates' | 'require' | 'evidence'>> {
   const count = flags.text('candidates');
-  if (count !== null && !(/^\d+$/.test(count) && Number(count) >= 1 && Number(count) <= CANDIDATES_MAX))
+  if (count !== null && !(/^\d+$/.test(count) && Number(count) >= 1 && Number(count) <= CANDIDATES_MAX)) {
     return usage(
       `--candidates is "${count}", which is not a whole number from 1 to ${CANDIDATES_MAX}`,
       'for example --candidates 3',
     );
+  }
   const candidates = count === null ? file.candidates : Number(count);
 
   const labelText = flags.text('require') ?? file.require;
   const label = REQUIRED_LABELS.find((name) => name === labelText);
-  if (labelText !== undefined && label === undefined)
+  if (labelText !== undefined && label === undefined) {
     return usage(`--require: "${labelText}" is not a label`, `use one of ${REQUIRED_LABELS.join(', ')}`);
+  }
 
   const depthText = flags.text('evidence') ?? file.evidence;
   const depth = depthText === false || depthText === 'false' ? 'off' : EVIDENCE_DEPTHS.find((name) => name === depthText);
-  if (depthText !== undefined && depth === undefined)
+  if (depthText !== undefined && depth === undefined) {
     return usage(`--evidence: "${depthText}" is not a level of evidence`, `use one of ${EVIDENCE_DEPTHS.join(', ')}`);
+  }
 
   const isDeclined = flags.on('no-reproduce');
-  if (isDeclined && flags.text('reproduce') !== null)
+  if (isDeclined && flags.text('reproduce') !== null) {
     return usage('--reproduce and --no-reproduce contradict each other', 'give one of them');
+  }
   const reproduce = isDeclined ? 'off' : (flags.text('reproduce') ?? file.reproduce)?.toString();
   if (reproduce?.trim() === '') return usage('reproduce names no agent', 'use true, false or an agent, such as codex');
   return {

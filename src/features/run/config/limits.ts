@@ -71,11 +71,12 @@ export function checkLimitTargets(flags: Overrides, agents: readonly string[]): 
   for (const text of flags.all('limit')) {
     const target = LIMIT.exec(text)![1]!;
     const known = ['run', 'each', ...agents];
-    if (!known.includes(target))
+    if (!known.includes(target)) {
       return usage(
         `--limit ${text}: this run has no agent named ${target}${hint(target, known)}`,
         `use one of ${known.join(', ')}`,
       );
+    }
   }
   return { ok: true, value: null };
 }

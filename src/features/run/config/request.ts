@@ -74,11 +74,12 @@ export function resolveSettings(flags: Overrides, env: Env, file: SkeinFile): Ou
       if (limit === LIMIT.wallTimeMs && text === 'none') return { ok: true, value: { value: NO_TIME_LIMIT_MS, from } };
       const number = /^\d+(\.\d+)?$/.test(text) ? Number(text) : Number.NaN;
       const wanted = `${limit.whole ? 'a whole number' : 'a number'} from ${limit.min} to ${limit.max}`;
-      if (!(number >= limit.min && number <= limit.max) || (limit.whole && !Number.isInteger(number)))
+      if (!(number >= limit.min && number <= limit.max) || (limit.whole && !Number.isInteger(number))) {
         return usage(
           `${where} is "${text}", which is not ${wanted}`,
           `for example ${where}${from === 'flag' ? ' ' : '='}${example(limit)}`,
         );
+      }
       return { ok: true, value: { value: Math.round(number * limit.scale), from } };
     }
     if (fromFile !== undefined) return { ok: true, value: { value: Math.round(fromFile * limit.scale), from: 'skein.yaml' } };
@@ -99,8 +100,9 @@ export function resolveSettings(flags: Overrides, env: Env, file: SkeinFile): Ou
   const allowances = resolveAllowances(flags, { run: limits.run, each: limits.each, agents: agentLimits });
   if (!allowances.ok) return allowances;
   const failOn = flags.text('fail-on') ?? env.SKEIN_FAIL_ON ?? file.policies?.['fail-on'] ?? '';
-  if (failOn !== '' && failOn !== 'open' && failOn !== 'none')
+  if (failOn !== '' && failOn !== 'open' && failOn !== 'none') {
     return usage(`--fail-on accepts only "open" or "none", not "${failOn}"`, '--fail-on open');
+  }
   return {
     ok: true,
     value: {
@@ -151,13 +153,15 @@ export function buildRunRequest(
   const senior = flags.text('senior');
   const strategy = flags.text('routing') ?? file.routing;
   const routing = ROUTING_STRATEGIES.find((name) => name === strategy);
-  if (strategy !== undefined && routing === undefined)
+  if (strategy !== undefined && routing === undefined) {
     return usage(`--routing: "${strategy}" is not a routing strategy`, `use one of ${ROUTING_STRATEGIES.join(', ')}`);
-  if (senior !== null && (senior === '' || agents.length === 0))
+  }
+  if (senior !== null && (senior === '' || agents.length === 0)) {
     return usage(
       '--senior needs an agent to escalate to, and --agent one to escalate from',
       'for example --agent codex --senior claude',
     );
+  }
   // A senior or reproducing agent that is also a regular agent reuses that agent's entry.
   const regularAgent = (spec: string): AgentChoice | undefined =>
     agents[selectedAgents.filter((text) => text !== '').indexOf(spec)];
@@ -176,11 +180,12 @@ export function buildRunRequest(
   const directory = flags.text('directory');
   const passEnv = [...flags.all('pass-env'), ...(env.SKEIN_PASS_ENV ?? '').split(',').filter((name) => name !== '')];
   const invalid = passEnv.find((name) => !/^[A-Za-z_][A-Za-z0-9_]*$/.test(name));
-  if (invalid !== undefined)
+  if (invalid !== undefined) {
     return usage(
       `--pass-env takes the name of a variable, not "${invalid}"`,
       'give only the name; the value is read from your environment',
     );
+  }
   return {
     ok: true,
     value: {
@@ -236,12 +241,13 @@ export function parseReadingOptions(flags: Overrides): Outcome<Pick<RunRequest, 
   for (const [flag, key, sample] of [
     ['column', 'columns', 'Resumo=title'],
     ['read-status', 'statuses', 'Signoff=done'],
-  ] as const)
+  ] as const) {
     for (const pair of flags.all(flag)) {
       const [, name, meaning] = /^(.+)=\s*([^=\s][^=]*)$/s.exec(pair.trim()) ?? [];
       if (name === undefined) return usage(`--${flag}: "${pair}" is not NAME=MEANING`, `write, for example, --${flag} ${sample}`);
       value[key] = { ...value[key], [name.trim()]: meaning!.toLowerCase() };
     }
+  }
   return { ok: true, value };
 }
 
@@ -249,8 +255,9 @@ export function parseReadingOptions(flags: Overrides): Outcome<Pick<RunRequest, 
 function parseAllowedKinds(flags: Overrides, file: SkeinFile): Outcome<readonly ReviewKind[]> {
   const named = [...flags.all('allow').flatMap((list) => list.split(',').map((kind) => kind.trim())), ...(file.allow ?? [])];
   const invalid = named.find((name) => !REVIEW_KINDS.some((kind) => kind === name));
-  if (invalid !== undefined)
+  if (invalid !== undefined) {
     return usage(`--allow: "${invalid}" is not a kind of change`, `use one of ${REVIEW_KINDS.join(', ')}`);
+  }
   return { ok: true, value: REVIEW_KINDS.filter((kind) => named.includes(kind)) };
 }
 
@@ -356,8 +363,9 @@ function priceInMicros({
 function tokenPrice(text: string | null): Outcome<TokenPrice | null> {
   if (text === null) return { ok: true, value: null };
   const [input = 0, output = 0, cacheRead, cacheWrite] = text.split('/').map(Number);
-  if (/^\d{1,6}(?:\.\d+)?(?:\/\d{1,6}(?:\.\d+)?){1,3}$/.test(text))
+  if (/^\d{1,6}(?:\.\d+)?(?:\/\d{1,6}(?:\.\d+)?){1,3}$/.test(text)) {
     return { ok: true, value: priceInMicros({ input, output, cacheRead, cacheWrite }) };
+  }
   return usage(
     `--model-price is "${text}", but must be INPUT/OUTPUT in USD per million tokens, optionally followed by /CACHE_READ/CACHE_WRITE`,
     'for example --model-price 0.25/2',

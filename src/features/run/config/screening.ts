@@ -17,11 +17,12 @@ export function parseScreeningOptions(
   const invalid = named.find((name) => !FLAG_KINDS.some((kind) => kind === name));
   if (invalid !== undefined) return usage(`--hold: "${invalid}" is not a flag`, `use one of ${FLAG_KINDS.join(', ')}`);
   const quarantineText = flags.text('quarantine');
-  if (quarantineText !== null && !/^\d{1,6}$/.test(quarantineText))
+  if (quarantineText !== null && !/^\d{1,6}$/.test(quarantineText)) {
     return usage(
       `--quarantine is "${quarantineText}", which is not a whole number from 0 to 999999`,
       'for example --quarantine 3',
     );
+  }
   const quarantine = quarantineText === null ? file.quarantine : Number(quarantineText);
   return {
     ok: true,

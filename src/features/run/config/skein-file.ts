@@ -378,8 +378,9 @@ export function parseSkeinFile(text: string, name = 'skein.yaml'): Outcome<Skein
   const lines = new LineCounter();
   const document = parseDocument(text, { lineCounter: lines, prettyErrors: false });
   const at = (offset: number): string => `${name}:${lines.linePos(offset).line}`;
-  if (document.errors.length > 0)
+  if (document.errors.length > 0) {
     return refuse(document.errors.map((error) => `${at(error.pos[0])}: ${describeSyntaxError(text, error)}`));
+  }
   // `maxAliasCount` limits the expansion of YAML aliases, so that a small file cannot become a huge value.
   let value: unknown;
   try {
@@ -437,35 +438,49 @@ function findProblems(value: unknown): Finding[] {
   };
   const reportUnknownKeys = (candidate: unknown, path: string[], known: readonly string[]): void => {
     if (!isMap(candidate)) return;
-    for (const key of Object.keys(candidate))
+    for (const key of Object.keys(candidate)) {
       if (!known.includes(key)) add([...path, key], `unknown key "${key}"${hint(key, known)} (known: ${known.join(', ')})`);
+    }
   };
-  if (!isMap(value))
+  if (!isMap(value)) {
     return [{ path: [], message: `the file must be a mapping with the keys ${Object.keys(SkeinFile.properties).join(', ')}` }];
+  }
   reportUnknownKeys(value, [], Object.keys(SkeinFile.properties));
-  for (const key of ['limits', 'policies', 'regenerate', 'sandbox', 'watch'] as const)
+  for (const key of ['limits', 'policies', 'regenerate', 'sandbox', 'watch'] as const) {
     reportUnknownKeys(value[key], [key], Object.keys(SkeinFile.properties[key].properties));
-  if (Array.isArray(value.allow))
-    for (const [i, kind] of value.allow.entries())
-      if (!REVIEW_KINDS.some((known) => known === kind))
+  }
+  if (Array.isArray(value.allow)) {
+    for (const [i, kind] of value.allow.entries()) {
+      if (!REVIEW_KINDS.some((known) => known === kind)) {
         add(
           ['allow', String(i)],
           `${JSON.stringify(kind)} is not a kind of change${hint(String(kind), REVIEW_KINDS)} (known: ${REVIEW_KINDS.join(', ')})`,
         );
-  if (Array.isArray(value.hold))
-    for (const [i, kind] of value.hold.entries())
-      if (!FLAG_KINDS.some((known) => known === kind))
+      }
+    }
+  }
+  if (Array.isArray(value.hold)) {
+    for (const [i, kind] of value.hold.entries()) {
+      if (!FLAG_KINDS.some((known) => known === kind)) {
         add(['hold', String(i)], `${JSON.stringify(kind)} is not a flag (known: ${FLAG_KINDS.join(', ')})`);
-  if (isMap(value.watch) && ![undefined, true, false, 'approved'].some((one) => one === (value.watch as typeof value).merge))
+      }
+    }
+  }
+  if (isMap(value.watch) && ![undefined, true, false, 'approved'].some((one) => one === (value.watch as typeof value).merge)) {
     add(['watch', 'merge'], 'watch.merge must be true, false or approved');
-  if (![undefined, false, ...EVIDENCE_DEPTHS].some((one) => one === value.evidence))
+  }
+  if (![undefined, false, ...EVIDENCE_DEPTHS].some((one) => one === value.evidence)) {
     add(['evidence'], `evidence must be one of ${EVIDENCE_DEPTHS.join(', ')}`);
-  if (![undefined, ...REQUIRED_LABELS].some((one) => one === value.require))
+  }
+  if (![undefined, ...REQUIRED_LABELS].some((one) => one === value.require)) {
     add(['require'], `require must be one of ${REQUIRED_LABELS.join(', ')}`);
-  if (value.reproduce === '' || !['undefined', 'boolean', 'string'].includes(typeof value.reproduce))
+  }
+  if (value.reproduce === '' || !['undefined', 'boolean', 'string'].includes(typeof value.reproduce)) {
     add(['reproduce'], 'reproduce must be true, false or an agent, such as codex');
-  if (value.regenerate !== undefined && !isMap(value.regenerate))
+  }
+  if (value.regenerate !== undefined && !isMap(value.regenerate)) {
     add(['regenerate'], 'regenerate must be a mapping with the keys command and paths');
+  }
   if (isMap(value.limits)) {
     reportUnknownKeys(value.limits.run, ['limits', 'run'], Object.keys(RunAmounts.properties));
     reportUnknownKeys(value.limits.each, ['limits', 'each'], Object.keys(EachAmounts.properties));
@@ -473,8 +488,9 @@ function findProblems(value: unknown): Finding[] {
   if (isMap(value.agents)) {
     for (const [name, agent] of Object.entries(value.agents)) {
       const path = ['agents', name];
-      if (!new RegExp(AGENT_NAME).test(name))
+      if (!new RegExp(AGENT_NAME).test(name)) {
         add(path, `"${name}" is not a valid agent name: use up to 64 letters, digits, - and _, starting with a letter`);
+      }
       const kinds = isMap(agent) ? KINDS.filter((kind) => Object.hasOwn(agent, kind)) : [];
       if (kinds.length !== 1) {
         add(path, `agent ${name} needs exactly one of preset:, command: and model:`);
@@ -483,29 +499,35 @@ function findProblems(value: unknown): Finding[] {
       const schema = AGENTS[kinds[0]!];
       reportUnknownKeys(agent, path, Object.keys(schema.properties));
       if (isMap(agent)) reportUnknownKeys(agent.limits, [...path, 'limits'], Object.keys(AgentAmounts.properties));
-      if (isMap(agent) && kinds[0] !== 'command')
+      if (isMap(agent) && kinds[0] !== 'command') {
         reportUnknownKeys(agent.price, [...path, 'price'], Object.keys(ListPrice.properties));
-      if (isMap(agent) && kinds[0] === 'model')
+      }
+      if (isMap(agent) && kinds[0] === 'model') {
         reportUnknownKeys(agent.context, [...path, 'context'], Object.keys(AGENTS.model.properties.context.properties));
+      }
       // Validate against the schema of this kind of agent. Validating against the union of all kinds would only report that the
       // agent matches none.
       for (const error of validatorLibrary().Errors(schema, agent)[1]) addSchemaError(path, schema, error);
     }
   }
-  if (Array.isArray(value.checks))
+  if (Array.isArray(value.checks)) {
     for (const [i, check] of value.checks.entries()) {
       reportUnknownKeys(check, ['checks', String(i)], Object.keys(CheckEntry.properties));
       // A check is a string or a mapping. Validate a mapping against `CheckEntry`, because the union would report that it must be
       // a string.
-      if (isMap(check))
-        for (const error of validatorLibrary().Errors(CheckEntry, check)[1])
+      if (isMap(check)) {
+        for (const error of validatorLibrary().Errors(CheckEntry, check)[1]) {
           addSchemaError(['checks', String(i)], CheckEntry, error);
+        }
+      }
     }
+  }
   // Finally validate the whole file. Skip agents that already have a problem, because the union schema would add errors that
   // explain why the agent is not one of the other two kinds.
   const reportedAgents = [...found.values()].flatMap(({ path: [key, name] }) => (key === 'agents' ? [`/agents/${name}/`] : []));
-  for (const error of validatorLibrary().Errors(SkeinFile, value)[1])
+  for (const error of validatorLibrary().Errors(SkeinFile, value)[1]) {
     if (!reportedAgents.some((start) => error.instancePath.startsWith(start))) addSchemaError([], SkeinFile, error);
+  }
   return [...found.values()].slice(0, 20);
 }
 

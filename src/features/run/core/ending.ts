@@ -47,8 +47,9 @@ export function runEnding(
   const idle = pendingTasks.every(({ state }) => state === 'waiting');
   if (idle && awaitedAction !== null) return { phase: 'stopped', reason: awaitedAction, detail };
   // Gated tasks cannot start, because a check gave no usable result in the baseline.
-  if (idle && gatedTasks(run, pendingTasks).size > 0)
+  if (idle && gatedTasks(run, pendingTasks).size > 0) {
     return { phase: 'finished', reason: 'baseline-failed', detail: describeUnusable(run) };
+  }
   if (pendingTasks.length === 0) return hasWaitingProbes ? null : done;
 
   const hasHalts = (run.held ?? []).length > 0;

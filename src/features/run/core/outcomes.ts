@@ -44,8 +44,9 @@ export function interruptedSpending(
     agent !== undefined &&
     agent.attemptPrice === null &&
     AGENT_FORMATS[agent.usage].costReport === 'expected';
-  if ((metered?.cost ?? null) === null && unpriced && budget !== null)
+  if ((metered?.cost ?? null) === null && unpriced && budget !== null) {
     return { cost: budget, ...usageDetails(metered), isEstimate: true, tokens, durationMs: 0 };
+  }
   return { cost: metered?.cost ?? null, ...usageDetails(metered), tokens, durationMs: 0 };
 }
 

@@ -200,10 +200,11 @@ export class WorkActor implements Actor<ActorInput, WorkQuestion, WorkView> {
 
     const task = this.#state.task(id);
     const waiting = earlyAttempts(task).find((attempt) => attempt.fence === early);
-    if (waiting !== undefined)
+    if (waiting !== undefined) {
       return step === 'workspace'
         ? this.#early.onWorkspace(task, waiting, outcome as ActivityOutcome<work.WorkspaceResult>)
         : this.#early.onAgent(task, waiting, outcome as ActivityOutcome<work.AgentResult>);
+    }
 
     if (early === null && fence !== task.step) return this.#state.effects.measure('skein_work_stale_outcomes_total', 1);
     this.#onStep(step as Step, task, outcome);

@@ -30,8 +30,9 @@ export async function lastShared(
   const copies = new Map(published.map((one) => [key(one), one.commit]));
   for (const one of chain.toReversed()) {
     const copy = ids.has(one.commit) ? one.commit : copies.get(key(one));
-    if (copy !== undefined && (await readCommit(io, copy, objects)).tree === (await readCommit(io, one.commit, objects)).tree)
+    if (copy !== undefined && (await readCommit(io, copy, objects)).tree === (await readCommit(io, one.commit, objects)).tree) {
       return { original: one.commit, copy };
+    }
   }
   return null;
 }

@@ -111,8 +111,9 @@ export class Deliveries {
   }
 
   #readBranches(): Promise<Branches> {
-    if (this.#head === null || this.#head.until < performance.now())
+    if (this.#head === null || this.#head.until < performance.now()) {
       this.#head = { until: performance.now() + HEAD_CACHE_MS, branches: readBranches(io, this.#repository) };
+    }
     return this.#head.branches;
   }
 
@@ -145,8 +146,9 @@ export class Deliveries {
     const place = (task: string): TaskPlace => {
       const users = onUsers.get(task);
       const runs = onRuns.get(task) ?? 'reverted';
-      if (users === undefined)
+      if (users === undefined) {
         return { kind: runs === 'reverted' ? 'missing' : 'run-branch', branch: `skein/${run}`, isChanged: runs === 'rewritten' };
+      }
       return { kind: users === 'reverted' ? users : 'user-branch', branch: checkedOut!.branch, isChanged: users === 'rewritten' };
     };
     return new Map([...commits.tasks.keys()].map((task) => [task, place(task)]));

@@ -48,8 +48,9 @@ export async function addTask(site: Site, run: string, task: NewTask, options: A
     const request = toAddTaskRequest(run, by, { ...spec, id: task.id || spec.id });
     const tooLarge = whyTooLarge(request);
     if (tooLarge !== null) return refuse('usage', `the task ${tooLarge}`, [], 'shorten it, or point to a file');
-    if (ids.includes(request.task))
+    if (ids.includes(request.task)) {
       return refuse('refused', `run ${run} already has a task ${request.task}`, [], `skein status ${run}`);
+    }
     const added = await enqueue(site, [request], options);
     if (added.ok) return { ok: true, value: added.value[0]! };
     const after = await site.read();
@@ -76,8 +77,9 @@ export async function addTasks(site: Site, run: string, file: string, options: A
     const why = whyNotAddable(spec, directory) ?? whyTooLarge(requests[i]!);
     return why === null ? [] : [`task ${spec.id} ${why}`];
   });
-  if (problems.length > 0)
+  if (problems.length > 0) {
     return refuse('usage', `no task was added: ${problems[0]}`, problems.slice(1), 'correct the file, or give it to a new run');
+  }
   const added = await enqueue(site, requests, options);
   if (!added.ok) return added;
   const skipped = specs.map(({ id }) => id).filter((id) => ids.has(id));
@@ -96,8 +98,9 @@ export async function cancelTask(site: Site, run: string, id: string, options: T
     const why = task === undefined ? `run ${run} has no task ${id}` : whyNotCancelled(view.run, task);
     if (why !== null) return refuse('refused', why, [], `skein status ${run}`);
     if (!live) return refuse('refused', `run ${run} was interrupted`, [], `skein resume ${run}`);
-    if (failure !== '' || tries === TRIES_MAX)
+    if (failure !== '' || tries === TRIES_MAX) {
       return refuse('refused', failure || `run ${run} did not take the request`, [], `skein status ${run}`);
+    }
     if (tries > 0) await sleep(POLL_MS);
     failure = (await send(site, 'cancel-task', { run, task: id, by })) ?? '';
   }
@@ -135,11 +138,12 @@ async function enqueue(
     if (why !== null) return refused(why);
     if (!live) return refused(`run ${run} was interrupted`, `skein resume ${run}`);
     const capacity = addedTaskCapacity(view.tasks);
-    if (capacity < missing.length && !wait)
+    if (capacity < missing.length && !wait) {
       return refused(
         describeFullQueue(view, capacity, missing.length),
         'add --wait to wait for room, or try again when tasks have ended',
       );
+    }
     if (failure !== '' || tries === TRIES_MAX) return refused(failure || `run ${run} did not take the request`);
     if (capacity <= 0 || performance.now() < nextAt) {
       await sleep(capacity <= 0 ? PACE_MS : nextAt - performance.now());

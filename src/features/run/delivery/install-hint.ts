@@ -38,8 +38,9 @@ export async function installHints(io: GitIo, top: string, from: string, to: str
     if (installers === undefined) continue;
     const declared = async (commit: string): Promise<string> =>
       declaredDependencies(name, (await git(io, ['cat-file', 'blob', `${commit}:${path}`], options)).out);
-    if (name !== manifest || (await declared(from)) !== (await declared(to)))
+    if (name !== manifest || (await declared(from)) !== (await declared(to))) {
       commands.add(installCommand(top, posix.dirname(path), installers));
+    }
   }
   return [...commands].map((command) => `the dependencies have changed; install them with: ${command}`);
 }

@@ -50,8 +50,9 @@ export function landRun(
   return catchProblem(async () => {
     const { run } = view.run.spec;
     await refuseIfHalted(site, view);
-    if (view.run.landed === 0)
+    if (view.run.landed === 0) {
       throw failure('refused', `run ${run} has no ready changes to put on your branch`, `skein runs open ${run}`);
+    }
     const chosen = tasks.length === 0 ? await undismissedTasks(site.repository, view) : tasks;
     return new Lander(site, view, chosen === null ? undefined : withMerges(view, chosen), options, resolve).land();
   });
@@ -270,8 +271,9 @@ class Lander {
   #refusal(refusal: LandRefusal): ProblemError {
     const { message, paths, conflict } = refusal;
     const steps = nextSteps(this.#view, refusal);
-    if (conflict !== undefined && this.#asked.size === 0)
+    if (conflict !== undefined && this.#asked.size === 0) {
       steps.push(`let its agent resolve the conflict: ${this.#command(conflict)}`);
+    }
     const why = conflict?.rejection === undefined ? [] : conflict.rejection.split('\n');
     return failure('refused', message, steps.join('; or ') || `skein status ${this.#view.run.spec.run}`, [...paths, ...why]);
   }

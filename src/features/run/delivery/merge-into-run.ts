@@ -41,12 +41,13 @@ export function mergeIntoRun(
       const objects = await objectStoreOptions(io, repository);
       const mergeBaseCommit = await mergeBase(io, objects, view.run.tip, commit);
       if (mergeBaseCommit === commit && options.isForced !== true && picked === undefined) return { run, resumed };
-      if (mergeBaseCommit === null)
+      if (mergeBaseCommit === null) {
         throw failure(
           'refused',
           `${revision} and run ${run} have no commit in common`,
           'in a shallow clone: git fetch --unshallow',
         );
+      }
       // An earlier merge may have been given up (`open`). If the new commit contains its commit, the new merge replaces it.
       const failed = view.tasks.findLast(({ merge, state }) => merge !== undefined && state === 'open');
       const replaced = failed !== undefined && (await contains(io, objects, commit, failed.merge!.commit)) ? failed : undefined;

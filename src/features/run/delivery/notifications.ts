@@ -100,7 +100,8 @@ export class Notifier {
     // Discard the error of fetch, because it may quote the URL, which is often the webhook's secret.
     const response = await fetch(this.#target, { ...request, redirect: 'manual' }).catch(() => null);
     await response?.body?.cancel();
-    if (response?.ok !== true)
+    if (response?.ok !== true) {
       throw new Error(response === null ? 'the webhook could not be reached' : `the webhook answered ${response.status}`);
+    }
   }
 }

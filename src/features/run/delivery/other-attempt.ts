@@ -23,12 +23,13 @@ export async function editsOfAttempt(site: CheckoutSite, view: RunView, id: stri
   const picked = task.attempts.find((attempt) => attempt.fence === fence);
   if (picked?.change == null) throw failure('usage', `task ${id} has no attempt ${fence} with a change`, next);
   if (picked.outcome === task.state) throw failure('refused', `task ${id} has the change of attempt ${fence} already`, next);
-  if (current !== task)
+  if (current !== task) {
     throw failure(
       'refused',
       `task ${id} has been continued as ${current.spec.id}`,
       `skein reply ${run} ${shellWord(id)} -m TEXT`,
     );
+  }
   const edit = task.state === 'landed' ? await swapOnTip(site, view, task, picked) : { change: picked.change, base: picked.base };
   return { edit: { ...edit, step: task.step }, markHandedIn: async () => {} };
 }

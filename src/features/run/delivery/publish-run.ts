@@ -27,10 +27,12 @@ export function publishRun(
     const { run } = view.run.spec;
     const branch = `skein/${run}`;
     const retryCommand = formatRetryCommand([run], options);
-    if ((await undismissedTasks(site.repository, view)) !== null)
+    if ((await undismissedTasks(site.repository, view)) !== null) {
       throw failure('refused', `${branch} also has the commits of dismissed tasks`, `skein pr ${run} --each, or name the tasks`);
-    if (amendingPicks(view.tasks).size > 0)
+    }
+    if (amendingPicks(view.tasks).size > 0) {
       throw failure('refused', `${branch} lacks what a reply changed in the resolution of a conflict`, `skein pr ${run} --each`);
+    }
     const service = await PullRequestService.open(site, view, options, retryCommand);
     if (typeof service === 'string') {
       const remote = unwrap(await pullRequestTarget(site.repository, view.run.spec, options))?.remote ?? '<remote>';
@@ -122,8 +124,9 @@ async function mergeRemoteChanges(
     !(await mergeCommits(io, objects, head, base.commit)).ok;
   if (pushed !== null && shared?.original === tip && !(await conflictsWithBase(pushed))) return undefined;
   let now: RunView | undefined;
-  if (pushed !== null && pushed !== shared?.copy && !(await contains(io, objects, tip, pushed)))
+  if (pushed !== null && pushed !== shared?.copy && !(await contains(io, objects, tip, pushed))) {
     now = await resolve(await commitToMerge(site, pushed, shared), 'what was pushed to its branch');
+  }
   if (await conflictsWithBase(now?.run.tip ?? tip)) now = await resolve(base!.commit, base!.name);
   return now;
 }

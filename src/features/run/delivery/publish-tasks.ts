@@ -76,7 +76,7 @@ export function publishTasks(
     const tasks = tasksToPublish(view, named.length > 0 ? named : ((await undismissedTasks(site.repository, view)) ?? []));
     const retryCommand = formatRetryCommand([run, ...(named.length === 0 ? ['--each'] : named.map(shellWord))], options);
     const service = await PullRequestService.open(site, view, options, retryCommand);
-    if (typeof service === 'string')
+    if (typeof service === 'string') {
       return tasks.map((task) => ({
         task,
         ...pullRequestText(view, task),
@@ -84,6 +84,7 @@ export function publishTasks(
         why: service,
         commands: [retryCommand],
       }));
+    }
     const base = await service.fetchBase();
     if (base === null) {
       const what = `${service.target.receiving} has no branch ${service.target.base ?? 'to propose the change for'}`;
@@ -185,12 +186,13 @@ class TaskPublisher {
       const pending = taskCommits.filter((one) => !isMerged(one) && !isPushed(one) && !dropped.includes(one));
       const newWork = pending.filter((one) => !this.#isMergeTask(one.task));
       if (merged.length === 0 && dropped.some((one) => !this.#isMergeTask(one.task))) throw remote.refusal(newWork);
-      if (pushed !== null && openUrl === undefined && merged.length === 0 && !taskCommits.some(isPushed))
+      if (pushed !== null && openUrl === undefined && merged.length === 0 && !taskCommits.some(isPushed)) {
         throw failure(
           'refused',
           `${service.target.remote} has a branch ${branch} that is not from this run`,
           'delete or rename it there',
         );
+      }
       const isDone = taskCommits.every((one) => isMerged(one) || dropped.includes(one) || this.#isMergeTask(one.task));
       // After a force push, lines that the branch lacks were removed on purpose.
       const placement = new Placement(site, objects, this.#view, checks, this.#rewritten.has(task) ? 'none' : 'all');
@@ -211,13 +213,14 @@ class TaskPublisher {
           continue;
         }
         const details = [...violations.map(violationText), ...(untested === undefined ? [] : [untested])];
-        if (built.commit !== pushed && details.length > 0)
+        if (built.commit !== pushed && details.length > 0) {
           throw failure(
             'refused',
             `task ${task} fails the checks on a branch of its own`,
             this.#adviceForInseparable(task),
             details,
           );
+        }
         const commit = await this.#push(remote, built.commit, [base, ...stack.open]);
         const { title, body } = pullRequestText(this.#view, task, verdicts);
         const stackList = stack.open.map(({ name, url }) => `- ${url} (${escapeMarkdown(name)})\n`).join('');
@@ -320,12 +323,13 @@ class TaskPublisher {
   /** Throws if `head` contains a commit that people removed from the task's branch, or from a branch below it in the stack. */
   async #refuseRemovedCommits(task: string, own: PublishedBranch, head: string): Promise<void> {
     const { site, objects } = this.#context;
-    for (const branch of [own, ...[...this.#needs.get(task)!].flatMap((need) => this.#rewritten.get(need) ?? [])])
+    for (const branch of [own, ...[...this.#needs.get(task)!].flatMap((need) => this.#rewritten.get(need) ?? [])]) {
       for (const { commit } of branch.removed) {
         if (!(await contains(site.io, objects, head, commit))) continue;
         const what = `${own.name} would contain commits that a force push removed from ${branch.name}; nothing was pushed`;
         throw failure('refused', what, 'remove them from every branch of the stack, then publish again', branch.listRemoved());
       }
+    }
   }
 
   /** Pushes the commits that `head` adds to the branch and its bases, with the user's identity. Returns the branch's new commit. */
@@ -363,8 +367,9 @@ class TaskPublisher {
     const bases = stack.open.length === 0 ? [base] : stack.open.toReversed();
     let head = pushed ?? bases[0]!.commit;
     const upstream = await mergeBase(io, objects, bases[0]!.commit, base.commit);
-    if (upstream === null || (await mergeBase(io, objects, tip, upstream)) === null)
+    if (upstream === null || (await mergeBase(io, objects, tip, upstream)) === null) {
       throw failure('refused', `${base.name} and the run have no commit in common`, 'name another branch with --base');
+    }
     const included = new Set([task, ...this.#needs.get(task)!]);
     const transplant = new Transplant(io, objects, {
       tip,

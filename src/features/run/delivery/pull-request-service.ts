@@ -183,10 +183,11 @@ export class PullRequestService {
       // Creation fails if an open pull request already has this head and base, even across forks. The error then names its URL,
       // and that pull request is updated below.
       url = /already exists:\s+(https?:\/\/\S+)/.exec(stderr.toString())?.[1];
-      if (url === undefined)
+      if (url === undefined) {
         throw failure('missing', `gh pr create failed with exit code ${exitCode}`, this.#retryCommand, [
           stderr.toString().trim(),
         ]);
+      }
     }
     const current = await this.#ghView(url, 'title,body,baseRefName');
     const { title, body } = mergeDescription({ title: current.title ?? draft.title, body: current.body ?? '' }, draft);
@@ -233,8 +234,9 @@ export class PullRequestService {
   ): Promise<string> {
     const variables = await this.#forge?.gitEnvironment().catch((error: unknown) => this.#rethrow(error));
     const { exitCode, stdout, stderr } = await asUser(this.#site.repository, argv, stdin, undefined, variables);
-    if (exitCode !== 0)
+    if (exitCode !== 0) {
       throw failure('missing', `${name} failed with exit code ${exitCode}`, suggestedCommand, [stderr.toString().trim()]);
+    }
     return stdout.toString();
   }
 

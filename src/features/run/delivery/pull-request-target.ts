@@ -42,17 +42,19 @@ export async function pullRequestTarget(
   const remote = options.remote ?? branchConfig('pushremote') ?? config.get('remote.pushdefault') ?? tracked ?? defaultRemote;
   const known = remotes.length === 0 ? [] : [`remotes: ${remotes.join(', ')}`];
   if (remote === undefined && remotes.length === 0) return { ok: true, value: null };
-  if (remote === undefined)
+  if (remote === undefined) {
     return refuse(
       'usage',
       'there are several remotes, and none is the default for pushing',
       known,
       `skein pr ${run} --remote NAME`,
     );
+  }
   // A branch may track a URL instead of a named remote, as after `gh pr checkout`.
   const isNested = options.forge === 'gitlab';
-  if (!remotes.includes(remote) && (options.remote !== undefined || parseHostedUrl(remote, isNested) === null))
+  if (!remotes.includes(remote) && (options.remote !== undefined || parseHostedUrl(remote, isNested) === null)) {
     return refuse('usage', `there is no remote "${remote}"`, known, `skein pr ${run} --remote NAME`);
+  }
 
   const base =
     options.base ?? (tracked === undefined ? undefined : branchConfig('merge')?.replace(/^refs\/heads\//, '')) ?? baseBranch;

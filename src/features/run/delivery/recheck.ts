@@ -65,8 +65,9 @@ export async function recheck(
       installOnline: setup !== null || tasks.some((task) => task.installOnline === true),
     };
     const checked = await activities['work.check'](payload, io);
-    if (!testsLabels || checked.violations.length > 0 || checked.untested !== undefined)
+    if (!testsLabels || checked.violations.length > 0 || checked.untested !== undefined) {
       return { ...checked, keepLabel: new Set() };
+    }
     const rerun = async (known: work.Reproduction): Promise<boolean> => {
       // Only its passing is in question, so its failure on the run's own tree stands in for one on the user's branch.
       const reproduction = { ...known, failsAt: { ...known.failsAt!, tree: fromTree } };

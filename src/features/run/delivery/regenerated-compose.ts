@@ -68,8 +68,9 @@ async function compose(
   if (tree === null || (isClean && tree === onto && payload.merge === undefined)) return { ok: false, conflicts };
 
   const generated = await regenerate(tree);
-  if (!isClean && !(await overwritesConflicts(generated, tree, await resolved('theirs'), regenerate)))
+  if (!isClean && !(await overwritesConflicts(generated, tree, await resolved('theirs'), regenerate))) {
     return { ok: false, conflicts };
+  }
   if (!generated.ok) {
     const failed = {
       cause: generated.cause.slice(0, CAUSE_MAX).replace(/\p{Cs}$/u, ''),

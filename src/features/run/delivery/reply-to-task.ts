@@ -39,14 +39,16 @@ export function replyToTask(
   return catchProblem(async () => {
     const id = checkedId(options.id ?? randomUUID());
     const text = wellFormed(message).trim();
-    if (text.length > work.REPLY_CHARS_MAX)
+    if (text.length > work.REPLY_CHARS_MAX) {
       throw failure(
         'usage',
         `the reply has ${text.length} characters; the limit is ${work.REPLY_CHARS_MAX}`,
         'shorten it, or point to a file',
       );
-    if (options.attempt !== undefined && text !== '')
+    }
+    if (options.attempt !== undefined && text !== '') {
       throw failure('usage', 'a reply has either a message or an attempt', 'pick the attempt first, and then send the message');
+    }
     const by = await resolvePersonName(site.repository, options.by);
     let edits: Awaited<ReturnType<typeof collectEdits>> = null;
     let resumed: LiveRun | null = null;
@@ -57,19 +59,21 @@ export function replyToTask(
         const stored = current.messages?.find((one) => one.id === id);
         // The run has a reply with this id, so check that it is the same one. The texts of old messages are emptied to save
         // space, so an empty stored text matches anything.
-        if (stored === undefined || (stored.text !== '' && stored.text !== text))
+        if (stored === undefined || (stored.text !== '' && stored.text !== text)) {
           throw failure('refused', `nothing was sent: another reply of run ${run} has the id ${id}`, 'use a new id');
+        }
         await edits?.markHandedIn();
         return { task: current, edited: edits !== null, resumed };
       }
       if (options.attempt !== undefined) edits = await editsOfAttempt(site, view, task, options.attempt);
       else edits = options.edits === false ? null : await collectEdits(site, view.run, current);
-      if (text === '' && edits === null)
+      if (text === '' && edits === null) {
         throw failure(
           'usage',
           `there is no message, and task ${task} has no new edits to hand in`,
           `skein reply ${run} ${task} -m TEXT`,
         );
+      }
       const reply = { run, task, id, by, text, ...(edits === null ? {} : { edit: edits.edit }) };
       const why = replyRejectionReason(view.run, view.tasks.length, current, reply);
       if (why !== null) throw failure('refused', why, `skein status ${run}`);

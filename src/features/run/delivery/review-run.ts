@@ -90,22 +90,25 @@ async function buildReview(repository: string, view: RunView, request: ReviewDec
   const comment = wellFormed(request.comment ?? '');
   const task = findTaskRecord(view, request.task);
   if (task === undefined) return refuse('usage', `run ${run} has no task ${request.task}`, [], `skein review ${run}`);
-  if (task.state !== 'held')
+  if (task.state !== 'held') {
     return refuse('refused', `task ${request.task} does not need review: it is ${task.state}`, [], `skein review ${run}`);
+  }
   const change = task.attempts.at(-1)!.change!;
   if (request.change !== undefined && (request.change.length < 7 || !change.startsWith(request.change))) {
     const what = `task ${request.task} holds the change ${change.slice(0, 12)}, not ${request.change}`;
     return refuse('refused', what, [], `skein review ${run}`);
   }
-  if (decision === 'reject' && comment.trim() === '')
+  if (decision === 'reject' && comment.trim() === '') {
     return refuse(
       'usage',
       'a rejection needs a reason, which the next attempt receives',
       [],
       `skein reject ${run} TASK -m REASON`,
     );
-  if (comment.length > COMMENT_MAX)
+  }
+  if (comment.length > COMMENT_MAX) {
     return refuse('usage', `the reason has ${comment.length} characters; the limit is ${COMMENT_MAX}`, [], 'shorten it');
+  }
   const by = await resolvePersonName(repository, request.by);
   return { ok: true, value: { run, task: request.task, change, decision, comment, by, reopen: false } };
 }

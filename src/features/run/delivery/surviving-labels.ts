@@ -22,8 +22,9 @@ export async function tasksWithSurvivingLabel(
   );
   const passesAgain = async (task: work.TaskRecord, result: work.ReproductionResult): Promise<boolean> => {
     const isInChecks = result.detail === '' && result.notRunByChecks === undefined && result.total === result.tests.length;
-    if (isInChecks && checked.verdicts.every(({ failed }) => failed === 0))
+    if (isInChecks && checked.verdicts.every(({ failed }) => failed === 0)) {
       if (result.tests.every((test) => namesOfTest(test, tests).length > 0)) return true;
+    }
     const reproduction = usableReproduction(task);
     return reproduction !== undefined && rerun(reproduction);
   };

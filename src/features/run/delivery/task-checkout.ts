@@ -51,8 +51,9 @@ export async function openCheckout(site: CheckoutSite, view: RunView, task: work
 async function prepare(site: CheckoutSite, view: RunView, path: string, commit: string): Promise<Preparation> {
   const { file, last } = await readPreparation(path);
   if (last?.commit === commit) return last.result;
-  for (const entry of (await git(path, 'ls-files', '-z', '--others', '--directory')).split('\0'))
+  for (const entry of (await git(path, 'ls-files', '-z', '--others', '--directory')).split('\0')) {
     if (basename(entry) === 'node_modules') await rm(join(path, entry), { recursive: true, force: true });
+  }
   const result = await (
     await import('./checkout-dependencies.ts')
   ).provideCheckout(site, view, { clone: path, commit, gitDirectory: dirname(file) });
@@ -105,8 +106,9 @@ export async function editedCheckouts(site: CheckoutSite, run: string): Promise<
 }
 
 export async function removeCheckouts(site: CheckoutSite, run: string): Promise<void> {
-  for (const { path } of await listCheckouts(site, run))
+  for (const { path } of await listCheckouts(site, run)) {
     await asUser(site.repository, ['git', 'worktree', 'remove', '--force', path]);
+  }
   await rm(checkoutLocation(site, run, '').path, { recursive: true, force: true });
 }
 
@@ -137,8 +139,9 @@ function latestWork({ tip }: work.RunRecord, task: work.TaskRecord): { readonly 
  */
 async function editedTree(path: string, ref: string): Promise<string | null> {
   // Without its .git file, git would act on the repository around the checkout.
-  if (!existsSync(join(path, '.git')))
+  if (!existsSync(join(path, '.git'))) {
     throw failure('refused', `${path} is no longer a git checkout`, 'move it away, then open the task again');
+  }
   const scratch = await mkdtemp(join(tmpdir(), 'skein-index-'));
   try {
     const index = join(scratch, 'index');

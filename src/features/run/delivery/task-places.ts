@@ -30,8 +30,9 @@ export async function findTasksOn(
   const taskOf = new Map([...tasks].map(([task, commit]) => [commit, task]));
   const format = ['--format=%H', '--no-show-signature'];
   const present = new Set(cachedRange(base, tip) ?? (await log.text(format, [tip, `^${base}`])).match(/\w+/g));
-  if ([...present].every((commit) => taskOf.has(commit)))
+  if ([...present].every((commit) => taskOf.has(commit))) {
     return new Map([...present].map((one) => [taskOf.get(one)!, 'exact'] as const));
+  }
 
   const originals = (await log.read([...taskOf.keys(), `^${base}`])).filter(({ commit }) => taskOf.has(commit));
   const byKey = Map.groupBy(originals, ({ message }) => parseLandingKeys(message).at(-1));

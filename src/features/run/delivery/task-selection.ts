@@ -33,8 +33,9 @@ export async function undismissedTasks(repository: string, view: RunView): Promi
   const finished = view.tasks.flatMap(({ spec, state }) => (state === 'landed' ? spec.id : []));
   const kept = finished.filter((id) => !dismissed.has(id));
   if (kept.length === finished.length) return null;
-  if (kept.length === 0)
+  if (kept.length === 0) {
     throw failure('refused', `the finished tasks of run ${run} were dismissed`, `skein land ${run} ${shellWord(finished[0]!)}`);
+  }
   const needed = withRelatedTasks(view, kept).find((id) => dismissed.has(id));
   if (needed === undefined) return kept;
   const what = `other tasks of run ${run} need ${needed}, which was dismissed`;

@@ -54,8 +54,9 @@ export async function withCombinedRounds<T>(
     await writeFile(join(objects, 'info', 'alternates'), `${real.objects}\n`);
     const options = { cwd: scratch, gitDir: real.commonDir, objects, config: ['core.splitIndex=false', 'core.ignoreCase=false'] };
     const change = new OwnChange(options);
-    for (const { commit, merge } of rounds)
+    for (const { commit, merge } of rounds) {
       await (merge === undefined ? change.addCommit(commit) : change.addMerge(commit, merge));
+    }
 
     const { commit: last, pending } = rounds.at(-1)!;
     const tests = pending === undefined ? [] : await change.addTests(last, pending, repositoryPlaces(repository).blobs(run));

@@ -24,9 +24,11 @@ const FILES_IN_RECORD = 50;
  */
 export function rebuildRunRecords(view: RunView, { entries, lives: sessions }: Logs): readonly StoredWrite[] | null {
   const outcomes = new Map<string, unknown>();
-  for (const { input } of sessions.flatMap(({ commits }) => commits.flatMap(({ inputs }) => inputs)))
-    if (input.kind === 'activity' && input.outcome.status === 'done')
+  for (const { input } of sessions.flatMap(({ commits }) => commits.flatMap(({ inputs }) => inputs))) {
+    if (input.kind === 'activity' && input.outcome.status === 'done') {
       outcomes.set(hashOfOutcome(input.outcome), input.outcome.value);
+    }
+  }
   const state = new RunRebuilder(view);
   for (const entry of entries) {
     const { kind, time } = decodeLedgerHeader(entry.header)!;
@@ -89,8 +91,9 @@ class RunRebuilder {
     if (task === undefined) return;
     const { commit, patch, files, filesTotal, violations, reproduction, fence = task.fence } = value as work.TakeResult;
     if (reproduction !== undefined) this.#updateAttempt(task, fence, { role: 'reproduction' });
-    else if (filesTotal > 0 && !hasSecret(violations))
+    else if (filesTotal > 0 && !hasSecret(violations)) {
       this.#updateAttempt(task, fence, { change: commit, patch, files: files.slice(0, FILES_IN_RECORD), filesTotal });
+    }
   }
 
   /**
@@ -102,8 +105,9 @@ class RunRebuilder {
     const { tasks = [], fence, agent } = body;
     const isListed = ({ spec, order }: work.TaskRecord): boolean =>
       typeof tasks === 'number' ? order < tasks : tasks.includes(spec.id);
-    if (body.tasks !== undefined)
+    if (body.tasks !== undefined) {
       for (const { spec } of this.#view.tasks.filter(isListed)) this.#tasks.set(spec.id, newTask(spec, this.#tasks.size));
+    }
     if (kind === 'decision' && body.probe !== undefined) {
       const result = this.#results.get(`probe/${body.probe}`) as work.ProbeResult | undefined;
       const done = {

@@ -34,8 +34,9 @@ export async function replayRun(places: Places, repository: string, run: string)
     if (result.kind === 'refused') return refuseIncompleteJournal(run, 'replayed', result.gaps);
     if (result.kind === 'diverged') {
       const { divergence } = result;
-      if (!isOfEarlierVersion(logs.entries, journaled.incarnation))
+      if (!isOfEarlierVersion(logs.entries, journaled.incarnation)) {
         return { ok: true, value: { ...sum, same: false, divergence } };
+      }
       earlier ??= divergence; // later sessions can still be compared
       continue;
     }

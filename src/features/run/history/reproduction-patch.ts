@@ -11,8 +11,9 @@ export async function reproductionPatch(repository: string, run: string, task: w
   const { patch = null } = task.attempts.findLast(({ outcome }) => outcome === 'reproduced') ?? {};
   if (patch === null) return null;
   const blobs = repositoryPlaces(repository).blobs(run);
-  if (patch.bytes > PATCH_BYTES_MAX)
+  if (patch.bytes > PATCH_BYTES_MAX) {
     return { omitted: `they are larger than ${PATCH_BYTES_MAX / 1024} KiB; see the blob ${patch.sha256} in ${blobs}` };
+  }
   try {
     return { patch: Buffer.from(await fileBlobs(blobs).get(patch)).toString('utf8') };
   } catch (error) {

@@ -76,13 +76,14 @@ interface ChangedOutcome {
 /** Returns the activities whose journaled outcome does not match its hash in the ledger. */
 export function changedOutcomes({ entries, lives }: Logs): readonly ChangedOutcome[] {
   const journaledOutcomes = new Map<string, Set<string>>(); // outcome keys and hashes, by session and commit
-  for (const { incarnation, commits } of lives)
+  for (const { incarnation, commits } of lives) {
     for (const { sequence, inputs } of commits) {
       const outcomes = inputs.flatMap(({ input }) =>
         input.kind === 'activity' ? `${input.key} ${hashOfOutcome(input.outcome)}` : [],
       );
       journaledOutcomes.set(`${incarnation}/${sequence}`, new Set(outcomes));
     }
+  }
   return entries.flatMap((entry) => {
     const { kind, incarnation, commit } = decodeLedgerHeader(entry.header) ?? {};
     const { key, outcome } = (kind === 'activity.outcome' ? parseEntryBody(entry) : {}) as { key?: string; outcome?: string };

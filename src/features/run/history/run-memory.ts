@@ -47,13 +47,15 @@ export function extractRunFacts({ run, tasks }: RunView): readonly RunFact[] {
   const facts: RunFact[] = [];
   const formatMs = (ms: number): string => (ms < 1000 ? `${ms} ms` : `${Math.round(ms / 100) / 10} s`);
   for (const { check, durationMs: ms, cached } of run.baseline?.verdicts ?? []) {
-    if (!cached && ms > 0)
+    if (!cached && ms > 0) {
       facts.push({ about: `check ${check}`, ms, text: `the check ${check} takes ${formatMs(ms)}`, failure: '' });
+    }
   }
   const agents = new Map<string, number[]>();
   const taskFacts = tasks.flatMap(({ spec, state, attempts }) => {
-    for (const { agent, durationMs } of attempts)
+    for (const { agent, durationMs } of attempts) {
       if (durationMs !== null) agents.set(agent, [...(agents.get(agent) ?? []), durationMs]);
+    }
     const last = attempts.findLast(({ durationMs }) => durationMs !== null);
     // Only user-written (`given`) tasks get a fact of their own.
     if (last === undefined || !spec.given) return [];
@@ -100,8 +102,9 @@ export async function loadPlanningHistory(repository: string, tasks: readonly wo
     const { facts, lastRun, others } = await rememberedFacts(repository);
     hasTaughtMemories = others > 0;
     for (const each of facts) known.set(each.about, each);
-    for (const { view } of await finishedRuns(repository, lastRun))
+    for (const { view } of await finishedRuns(repository, lastRun)) {
       for (const each of extractRunFacts(view)) known.set(each.about, each);
+    }
   } catch {
     return { durations: {}, failures: new Map() }; // `skein memory` reports why the memory cannot be read
   }
@@ -138,7 +141,6 @@ export async function rememberRuns(repository: string): Promise<number> {
   const { openMemory } = await import('../../memory/open.ts');
   const openedMemory = await openMemory({ home, agent: AUTHOR, brief: true });
   try {
-    // oxlint-disable-next-line no-await-in-loop -- later runs correct earlier ones
     for (const { run, view } of runs) await storeFacts(openedMemory, run, extractRunFacts(view));
     await markLearned(home, Number(runs.at(-1)!.run));
     return runs.length;
@@ -167,7 +169,6 @@ async function storeFacts(openedMemory: Memory, run: string, facts: readonly Run
       tags: [TAG, `run ${run}`],
     };
     const id = known.get(about);
-    // oxlint-disable-next-line no-await-in-loop -- one commit each, a few of them
     await (id === undefined
       ? openedMemory.say(memory.LearnIntent, content)
       : openedMemory.say(memory.ReviseIntent, { id, ...content }));

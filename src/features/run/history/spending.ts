@@ -66,7 +66,7 @@ export async function readRunSpending(places: Places, from: number): Promise<Run
     } catch (error) {
       if (!(error instanceof EmptyStoreError) && existsSync(store)) unreadable.push(`run ${run}: ${errorMessage(error)}`);
     }
-    await nextTurn(); // oxlint-disable-line no-await-in-loop -- a server shares this thread
+    await nextTurn();
   }
   cache = found;
   // The extracts are read last, so that a run which is deleted meanwhile is found in one of the two places.
@@ -123,8 +123,9 @@ export function runCharges(view: RunView): RunCharge[] {
     for (const attempt of task.attempts) {
       const { startedAt, agent, cost, reviewCost = 0 } = attempt;
       const hasEnded = attempt.endedAt !== null || attempt.durationMs !== null;
-      if (cost === null ? hasEnded && (unknown -= 1) >= 0 : attempt.editedBy === undefined && attempt.automatic === undefined)
+      if (cost === null ? hasEnded && (unknown -= 1) >= 0 : attempt.editedBy === undefined && attempt.automatic === undefined) {
         ended.push(charge(attemptId(task, attempt, agent), startedAt, agent, cost, attempt.isEstimate, attempt.model));
+      }
       if (reviewer !== undefined && reviewCost > 0) {
         const isEstimate = run.used?.[reviewer.name]?.isEstimate;
         const id = `${attemptId(task, attempt, reviewer.name)}/review`;
@@ -153,8 +154,9 @@ export function runCharges(view: RunView): RunCharge[] {
   });
   const rest = run.spent - sumCosts(charges);
   const agent = (reviewer ?? agents[0])?.name ?? '';
-  if (rest > 0 || unknown > 0)
+  if (rest > 0 || unknown > 0) {
     charges.push({ ...charge('rest', lastAt, agent, Math.max(0, rest)), unknownAttempts: Math.max(0, unknown) });
+  }
   return [...charges, ...running].filter(({ cost, tokens, unknownAttempts }) => cost + tokens + unknownAttempts > 0);
 }
 

@@ -32,9 +32,9 @@ export function damagedBlobs(directory: string, referrers: Iterable<Referrer>): 
     const kind = field === 'patch' ? 'diff' : field === 'output' ? 'output' : 'verdict';
     const content = read(path);
     if (typeof content === 'string') damaged.push(`a stored ${kind} of ${name} ${content}: ${path}`);
-    else if (createHash('sha256').update(content).digest('hex') !== sha256)
+    else if (createHash('sha256').update(content).digest('hex') !== sha256) {
       damaged.push(`a stored ${kind} of ${name} was changed: ${path}`);
-    else if (kind === 'verdict') visit(name, '', parsed(content));
+    } else if (kind === 'verdict') visit(name, '', parsed(content));
   };
   for (const [name, value] of referrers) visit(name, '', value);
   return damaged;

@@ -110,8 +110,9 @@ export class RunTranscripts {
       const reader = new TranscriptReader(path, start);
       const events = reader.read(bytes);
       const hasMore = start + bytes < size;
-      if (events.length > 0 || (from === 'end' ? start === 0 : !hasMore))
+      if (events.length > 0 || (from === 'end' ? start === 0 : !hasMore)) {
         return { events, earlier: start > 0, next: hasMore ? reader.offset : null };
+      }
     }
   }
 

@@ -104,10 +104,12 @@ export function verifyRun(path: string, options: VerifyOptions = {}): LedgerRepo
     const view = viewFromRecords(records);
     const discrepancies = ledgerDiscrepancies(view, entries);
     for (const detail of discrepancies) addFinding(entries.length, detail);
-    if (discrepancies.length > 0)
+    if (discrepancies.length > 0) {
       for (const detail of describeChangedRecords(records, sessions)) addFinding(entries.length, detail);
-    for (const detail of damagedBlobs(join(dirname(path), 'blobs'), referrers(view, sessions)))
+    }
+    for (const detail of damagedBlobs(join(dirname(path), 'blobs'), referrers(view, sessions))) {
       findings.push({ index: entries.length, problem: 'blob', detail });
+    }
   } catch (error) {
     if (!(error instanceof StoreError)) throw error;
     addFinding(entries.length, error.message);
@@ -122,20 +124,26 @@ export function verifyRun(path: string, options: VerifyOptions = {}): LedgerRepo
 function* referrers(view: RunView | null, sessions: readonly JournaledIncarnation[]): Generator<Referrer> {
   for (const task of view?.tasks ?? []) yield [`task ${task.spec.id}`, task];
   yield ['the baseline', view?.run];
-  for (const { commits } of sessions)
-    for (const { inputs } of commits)
+  for (const { commits } of sessions) {
+    for (const { inputs } of commits) {
       for (const { input } of inputs) if (input.kind === 'activity') yield [input.key, input.outcome];
+    }
+  }
 }
 
 /** Locates tampering by listing the records that differ from their last write in the journal. */
 function* describeChangedRecords(records: readonly StoredWrite[], sessions: readonly JournaledIncarnation[]): Generator<string> {
   const written = new Map<string, string | null>();
-  for (const { commits } of sessions)
-    for (const { writes } of commits)
+  for (const { commits } of sessions) {
+    for (const { writes } of commits) {
       for (const { room, table, key, value } of writes) written.set(`${room}/${table}/${key}`, value);
-  for (const { room, table, key, value } of records)
-    if (room === work.WORK_ROOM && (written.get(`${room}/${table}/${key}`) ?? value) !== value)
+    }
+  }
+  for (const { room, table, key, value } of records) {
+    if (room === work.WORK_ROOM && (written.get(`${room}/${table}/${key}`) ?? value) !== value) {
       yield `the record of ${table} ${key} was changed after it was written`;
+    }
+  }
 }
 
 export function summarizeForFork({ run, tasks, probes }: RunView): Inherited {
@@ -174,8 +182,9 @@ function compareWithLedger(view: RunView | null, entries: readonly LedgerEntry[]
   );
   if (erased !== undefined) return [`the records can no longer be verified: ledger entry ${erased.index} was erased`];
   const ledger = foldLedger(entries);
-  if (view === null)
+  if (view === null) {
     return ledger.tasks + ledger.found.length > 0 ? ['the ledger shows that the run started, but the run has no record'] : [];
+  }
   const { run, tasks, probes } = view;
   const discrepancies = [
     ...describeDifferences('the run', { ...runTotals(run), end: describeRunEnd(run), limits: run.spec.limits }, ledger.run),
@@ -184,38 +193,46 @@ function compareWithLedger(view: RunView | null, entries: readonly LedgerEntry[]
   for (const [name, recorded] of recordedAttempts(tasks)) {
     const known = ledger.attempts.get(name);
     ledger.attempts.delete(name);
-    if (known !== undefined || ledger.inherited === null)
+    if (known !== undefined || ledger.inherited === null) {
       discrepancies.push(...describeDifferences(name, recorded, { end: '', ...known }));
-    else if (recorded.end !== '') inheritedAttempts.push([name, recorded]);
+    } else if (recorded.end !== '') inheritedAttempts.push([name, recorded]);
   }
-  for (const { spec, attempts } of tasks)
+  for (const { spec, attempts } of tasks) {
     for (const { fence, decisionRecord } of attempts) {
       const name = attemptLabel(spec.id, fence);
       // A very large task record drops the decisions of old attempts, and a fork's ledger lacks the hashes that it inherited.
       if (decisionRecord === undefined || (ledger.inherited !== null && !ledger.decisions.has(name))) continue;
-      if (ledger.decisions.get(name) !== hashOfRecords([decisionRecord]))
+      if (ledger.decisions.get(name) !== hashOfRecords([decisionRecord])) {
         discrepancies.push(`the decisions of ${name} do not match their hash in the ledger`);
+      }
     }
-  if (ledger.inherited?.decided !== undefined && ledger.inherited.decided !== hashAttempts(inheritedAttempts))
+  }
+  if (ledger.inherited?.decided !== undefined && ledger.inherited.decided !== hashAttempts(inheritedAttempts)) {
     discrepancies.push('the task records differ from their state when this run was forked');
+  }
   const initialTasks = tasks.filter(({ order }) => order < ledger.tasks).map(taskSpec);
-  if (initialTasks.length !== ledger.tasks)
+  if (initialTasks.length !== ledger.tasks) {
     discrepancies.push(`the ledger starts with ${ledger.tasks} tasks, but the records have ${initialTasks.length} of them`);
-  else if (ledger.asked !== undefined && ledger.asked !== hashOfRequest(run.spec, initialTasks))
+  } else if (ledger.asked !== undefined && ledger.asked !== hashOfRequest(run.spec, initialTasks)) {
     discrepancies.push('the recorded tasks, agents, checks or sandbox differ from the request in the ledger');
+  }
   const specs = new Map(tasks.map(({ spec }) => [spec.id, spec]));
   for (const { tasks: names, asked } of ledger.found) {
     const missing = names.filter((name) => !specs.has(name));
     for (const name of missing) discrepancies.push(`task ${name} is in the ledger but has no record`);
-    if (missing.length === 0 && asked !== undefined && asked !== hashOfRecords(names.map((name) => specs.get(name))))
+    if (missing.length === 0 && asked !== undefined && asked !== hashOfRecords(names.map((name) => specs.get(name)))) {
       discrepancies.push(`the records of discovered tasks differ from the ledger: ${names.join(', ')}`);
+    }
   }
   for (const name of ledger.attempts.keys()) discrepancies.push(`${name} is in the ledger but has no record`);
-  for (const { spec, state, attempts } of tasks)
-    if (state === 'landed' && attempts.every(({ outcome }) => outcome !== 'landed'))
+  for (const { spec, state, attempts } of tasks) {
+    if (state === 'landed' && attempts.every(({ outcome }) => outcome !== 'landed')) {
       discrepancies.push(`task ${spec.id} is recorded as finished, but none of its attempts was accepted`);
-  if (ledger.records !== null && ledger.records !== hashOfRecords([run, ...tasks, ...probes]))
+    }
+  }
+  if (ledger.records !== null && ledger.records !== hashOfRecords([run, ...tasks, ...probes])) {
     discrepancies.push('the records do not match their hash in the ledger');
+  }
   return discrepancies;
 }
 
@@ -312,15 +329,18 @@ function foldLedger(entries: readonly LedgerEntry[]): LedgerState {
     }
     if (!COMPARED_ENTRY_KINDS.has(kind)) continue;
     const body = parseEntryBody(entry);
-    if ((kind === 'effect' || kind === 'decision') && Array.isArray(body['tasks']))
+    if ((kind === 'effect' || kind === 'decision') && Array.isArray(body['tasks'])) {
       addedTasks.push(body as unknown as (typeof addedTasks)[number]);
+    }
     if (kind === 'cost') {
       const cost = body as unknown as Cost;
       sums = sums && withCost(sums, cost);
-      if (cost.task !== undefined)
+      if (cost.task !== undefined) {
         updateAttempt(cost.task, cost.fence, { agent: cost.agent, cost: cost.cost ?? cost.declared ?? 0 });
-      if (cost.task !== undefined && cost.decisionsHash !== undefined)
+      }
+      if (cost.task !== undefined && cost.decisionsHash !== undefined) {
         decisions.set(attemptLabel(cost.task, cost.fence), cost.decisionsHash);
+      }
     } else if (kind === 'effect') {
       const { task, fence, agent, landed } = body as { task: string; fence: number; agent: string; landed: string };
       sums = sums && { ...sums, landed: sums.landed + 1 };

@@ -77,7 +77,6 @@ async function updateBudgetState<T>(path: string, change: Change<T>): Promise<T>
   const store = new SqliteRegister({ path, realm: 'default' });
   try {
     for (;;) {
-      // oxlint-disable no-await-in-loop -- each try depends on what the last one found
       const entry = await new Promise<Registered | null>((resolve, reject) =>
         store.read(KEY, (error, found) => (error === null ? resolve(found) : reject(error))),
       );
@@ -90,7 +89,6 @@ async function updateBudgetState<T>(path: string, change: Change<T>): Promise<T>
           error === null ? resolve(swapped!.ok) : reject(error),
         ),
       );
-      // oxlint-enable no-await-in-loop
       if (isDone) return answer;
     }
   } finally {

@@ -122,8 +122,9 @@ function entriesFromRecords(
   const { startedAt, sittings } = view.run;
   const use = { ...budgetUseByRun(view, isLive, now), startedAt, lastAt: lastActive(view, now) };
   // A live process has just reserved for this run, but its session is not in the records yet. Keep that reservation.
-  if (before?.taken?.sittings === sittings && before.open > 0)
+  if (before?.taken?.sittings === sittings && before.open > 0) {
     return { [run]: { ...use, open: before.open, taken: before.taken } };
+  }
   const isNumberReused = before?.startedAt !== undefined && before.startedAt !== startedAt;
   return {
     ...(isNumberReused ? { [droppedKey(run, before.at)]: { ...before, open: 0 } } : {}),

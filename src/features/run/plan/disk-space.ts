@@ -14,16 +14,18 @@ export async function diskSpaceProblem(repository: string): Promise<Problem | nu
     const fs = await statfs(directory);
     const free = fs.bavail * fs.bsize;
     const next = 'free some space, or set SKEIN_CACHE to a directory on a larger disk; `skein runs prune` removes old runs';
-    if (free < FREE_BYTES_MIN)
+    if (free < FREE_BYTES_MIN) {
       return {
         kind: 'missing',
         what: `only ${(free / 1e9).toFixed(1)} GB are free at ${directory}; a run needs 2 GB`,
         details: [],
         next,
       };
+    }
     // Some file systems do not count inodes, and report 0 of 0.
-    if (fs.files > 0 && fs.ffree < FREE_INODES_MIN)
+    if (fs.files > 0 && fs.ffree < FREE_INODES_MIN) {
       return { kind: 'missing', what: `only ${fs.ffree} inodes are free at ${directory}`, details: [], next };
+    }
   }
   return null;
 }

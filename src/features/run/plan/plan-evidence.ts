@@ -22,20 +22,22 @@ export async function planEvidence(request: RunRequest, path: string): Promise<O
   const problem = findProblem(request);
   if (problem !== null) return refuse('usage', problem.what, [], problem.next);
   const { require: label = 'none', reproduce = label === 'confirmed', candidates = 1 } = request;
-  if (typeof reproduce === 'object' && (await isTaskSource(reproduce.spec, request.cwd, path)))
+  if (typeof reproduce === 'object' && (await isTaskSource(reproduce.spec, request.cwd, path))) {
     return refuse(
       'usage',
       `--reproduce is followed by ${reproduce.spec}, which names a file or folder that cannot be run`,
       ["the word after --reproduce is the agent that writes the reproduction, such as codex or 'sh script.sh'"],
       `if it is the command's argument, put it first: ${shellWord(reproduce.spec)} --reproduce`,
     );
+  }
 
   // The reproducing agent costs money, so it joins only a run for which the user selected an agent.
   const workers = withSenior(request);
   const author = typeof reproduce === 'object' && workers.length > 0 ? reproduce : null;
   const namesake = workers.find(({ name }) => name === author?.name);
-  if (namesake !== undefined && namesake.spec !== author?.spec)
+  if (namesake !== undefined && namesake.spec !== author?.spec) {
     return refuse('usage', `the reproducing agent has the name of another agent: ${namesake.name}`, [], 'give it its own name');
+  }
   const reserved = author === null || namesake !== undefined ? [] : [author];
 
   const demands: work.EvidenceSettings = {
@@ -55,17 +57,20 @@ function findProblem(request: RunRequest): { readonly what: string; readonly nex
     next: 'correct that setting; nothing was started',
   });
   const isAgent = typeof reproduce === 'object' && typeof reproduce?.name === 'string' && typeof reproduce.spec === 'string';
-  if (reproduce !== undefined && typeof reproduce !== 'boolean' && !isAgent)
+  if (reproduce !== undefined && typeof reproduce !== 'boolean' && !isAgent) {
     return invalid('reproduce', reproduce, 'true, false or an agent like those in "agents"');
-  if (!Number.isInteger(candidates) || candidates < 1 || candidates > CANDIDATES_MAX)
+  }
+  if (!Number.isInteger(candidates) || candidates < 1 || candidates > CANDIDATES_MAX) {
     return invalid('candidates', candidates, `a whole number from 1 to ${CANDIDATES_MAX}`);
+  }
   if (!REQUIRED_LABELS.includes(label)) return invalid('require', label, `one of ${REQUIRED_LABELS.join(', ')}`);
   if (!EVIDENCE_DEPTHS.includes(evidence)) return invalid('evidence', evidence, `one of ${EVIDENCE_DEPTHS.join(', ')}`);
-  if (label === 'confirmed' && reproduce === false)
+  if (label === 'confirmed' && reproduce === false) {
     return {
       what: '"require: confirmed" needs a reproduction, but reproduce is off',
       next: 'use --reproduce, or --require verified',
     };
+  }
   return null;
 }
 

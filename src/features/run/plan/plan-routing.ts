@@ -33,8 +33,9 @@ export function planRouting(
   tasks: readonly work.TaskSpec[],
 ): Outcome<Pick<work.RunSpec, 'routing'>> {
   const { routing: strategy = 'reputation', senior } = request;
-  if (!ROUTING_STRATEGIES.includes(strategy))
+  if (!ROUTING_STRATEGIES.includes(strategy)) {
     return refuse('usage', `"${strategy}" is not a routing strategy`, [], `use one of ${ROUTING_STRATEGIES.join(', ')}`);
+  }
   if (agents.length === 0) return { ok: true, value: {} }; // planning needs no agent; `skein run` requires one before it starts
   const [unmatched, ...others] = tasks.flatMap((task) => capabilityProblem(agents, task) ?? []);
   if (unmatched !== undefined) {
@@ -43,8 +44,9 @@ export function planRouting(
     return refuse('missing', unmatched, [...others.slice(0, UNMATCHED_SHOWN), ...more], next);
   }
   if (senior === undefined) return { ok: true, value: agents.length > 1 ? { routing: { strategy } } : {} };
-  if (request.agents.some(({ name, spec }) => name === senior.name && spec !== senior.spec))
+  if (request.agents.some(({ name, spec }) => name === senior.name && spec !== senior.spec)) {
     return refuse('usage', `the senior agent has the name of another agent: ${senior.name}`, [], 'give it a name of its own');
+  }
   // A senior agent that is not also a regular agent is reserved: it takes no other work.
   const reserved = agents.length > request.agents.length;
   return { ok: true, value: { routing: { strategy, senior: { agent: senior.name, reserved } } } };

@@ -85,8 +85,9 @@ export async function prepare(
   const reviewers = await resolveAgents(request.reviewer === undefined ? [] : [request.reviewer], request, path);
   if (!reviewers.ok) return reviewers;
   const template = request.commitMessage === undefined ? null : templateProblem(request.commitMessage);
-  if (template !== null)
+  if (template !== null) {
     return refuse('missing', `commit-message in skein.yaml: ${template}`, [], 'correct skein.yaml; nothing was started');
+  }
   const identity = request.commitAsUser === true ? await checkUserIdentity(io, opened.top) : null;
   if (identity?.ok === false) return identity;
   const screening = screeningSettings(request);
@@ -125,25 +126,28 @@ export async function prepare(
   const detected = await detectForRun(opened.top, tree, checksConfig(request.checks), request.setup ?? null, path);
   // A linter that cannot run only gets a note, but a command without its package manager or tests that nothing runs refuse the run.
   const fatal = detected.missingManager;
-  if (fatal !== null)
+  if (fatal !== null) {
     return refuse(
       'missing',
       fatal.cause,
       detected.unavailable.map((each) => `${each.check}: ${each.cause}`),
       fatal.todo,
     );
+  }
   const { refusal } = detected;
-  if (refusal !== null && request.allow?.includes('unusable-check') !== true)
+  if (refusal !== null && request.allow?.includes('unusable-check') !== true) {
     return refuse('missing', refusal.what, refusal.details, refusal.next);
+  }
 
   const sandbox = request.sandbox ? await detectSandbox() : { mode: 'none' as const, why: 'disabled by --no-sandbox' };
-  if (request.sandboxRequired === true && sandbox.mode !== 'full')
+  if (request.sandboxRequired === true && sandbox.mode !== 'full') {
     return refuse(
       'policy',
       `skein.yaml requires a full sandbox, but the sandbox of this run would be: ${sandbox.mode}${sandbox.why === '' ? '' : ` (${sandbox.why})`}`,
       [],
       'run skein doctor to find the cause, or remove "sandbox: full" from "policies" in skein.yaml',
     );
+  }
   const sandboxProblem = await agentSandboxProblem([...userAgents, ...reviewers.value], sandbox.mode);
   if (sandboxProblem !== null) return { ok: false, problem: sandboxProblem };
   const wanted = wantedGoals(request, hasTasks);
@@ -164,13 +168,14 @@ export async function prepare(
   const taskWithUnknownCheck = tasks.value.list.find(
     ({ mends }) => mends !== null && !checks.some(({ name, command }) => name === mends || command === mends),
   );
-  if (taskWithUnknownCheck !== undefined)
+  if (taskWithUnknownCheck !== undefined) {
     return refuse(
       'missing',
       `task ${taskWithUnknownCheck.id} repairs "${taskWithUnknownCheck.mends}", which is not a check of this run`,
       checks.map(({ name }) => `check: ${name}`),
       'name one of these checks after repairs:',
     );
+  }
   const isOpenEnded = !hasTasks || goals.probes.length > 0;
   const limits: work.Limits = {
     agentsMax: request.agentsMax ?? Math.max(1, Math.min(availableParallelism(), Math.floor(freemem() / AGENT_MEMORY_BYTES))),
@@ -188,8 +193,9 @@ export async function prepare(
   const planned = agents.value.length > 0 ? tasks.value.list : tasks.value.list.map((task) => ({ ...task, agent: null }));
   const { durations, failures, hasTaughtMemories } = await loadPlanningHistory(opened.top, tasks.value.list);
   const plan = makePlan(planned, { agents: userAgents, checks, limits, durations, ...routing.value, ...evidence.value.settings });
-  if (!plan.ok)
+  if (!plan.ok) {
     return refuse('missing', 'the tasks cannot be scheduled', plan.problems, 'correct the task file; nothing was started');
+  }
   const byId = new Map(markCritical(placed.value.tasks, plan).map((task) => [task.id, task]));
   const ordered = sortByDependencies(plan.order.map((id) => byId.get(id)!)).map((task) => ({
     ...task,
@@ -399,24 +405,27 @@ async function missingProgramProblem(
       next,
     });
     if (isAbsolute(program)) {
-      if ((await stat(program).catch(() => null)) === null)
+      if ((await stat(program).catch(() => null)) === null) {
         return agentError(`${program} does not exist`, 'correct the path of the program');
+      }
     } else if (program.includes('/')) {
       // Paths outside the clone and installed packages cannot be looked up in the commit.
       if (/^\.\.|node_modules\//.test(program)) continue;
       const directoryWithoutProgram = startDirectories(agent).find((directory) => !at.committed.has(join(directory, program)));
       if (directoryWithoutProgram === undefined) continue;
-      if (at.committed.has(normalize(program)))
+      if (at.committed.has(normalize(program))) {
         return agentError(
           `${program} is not in ${directoryWithoutProgram}, where the agent starts`,
           `name it from the top of the clone: --agent 'sh:{workspace}/${normalize(program)} {task}'`,
         );
+      }
       return agentError(
         `${program} is not committed, and agents run in a clone of the last commit`,
         `git add ${program} && git commit, or use its absolute path: --agent '${resolve(at.cwd, program)} {task}'`,
       );
-    } else if (findOnPath(program, at.path) === null)
+    } else if (findOnPath(program, at.path) === null) {
       return agentError(`${program} is not on PATH`, 'install it, or use the absolute path of the program');
+    }
   }
   return null;
 }
@@ -442,22 +451,25 @@ function plannedCommands(spec: Prepared['spec'], machines: readonly string[]): P
     const { command, paths } = spec.regenerate;
     commands.push({ what: 'regenerate', name: command, command, source: `writes ${paths.join(', ')}` });
   }
-  for (const check of spec.checks)
+  for (const check of spec.checks) {
     commands.push({ what: 'check', name: check.name, command: check.command, source: check.source });
-  for (const probe of spec.probes)
+  }
+  for (const probe of spec.probes) {
     commands.push({
       what: 'probe',
       name: probe.name,
       command: probe.argv.map(shellWord).join(' '),
       source: `looks for ${probe.says}`,
     });
-  for (const service of spec.services)
+  }
+  for (const service of spec.services) {
     commands.push({
       what: 'service',
       name: service.name,
       command: service.argv.map(shellWord).join(' '),
       source: 'used by goals',
     });
+  }
   for (const agent of [...spec.agents, ...(spec.reviewer === undefined ? [] : [spec.reviewer])]) {
     if (spec.tasks.length + spec.probes.length === 0) break; // the agents would have nothing to do
     const role = agent.name === spec.routing?.senior?.agent ? '--senior' : '--agent';
@@ -470,7 +482,8 @@ function plannedCommands(spec: Prepared['spec'], machines: readonly string[]): P
       source: agent === spec.reviewer ? '--reviewer' : agent.only === null ? flag : `goal ${agent.only}`,
     });
   }
-  for (const task of spec.tasks)
+  for (const task of spec.tasks) {
     for (const check of task.checks) commands.push({ what: 'task check', name: task.id, command: check, source: 'task file' });
+  }
   return commands;
 }

@@ -92,8 +92,9 @@ export function rehearse(
   const { spec } = prepared;
   const { tasks, limits } = spec;
   if (tasks.length === 0) return { ok: false, why: 'there are no tasks to simulate' };
-  if (tasks.length > TASKS_MAX)
+  if (tasks.length > TASKS_MAX) {
     return { ok: false, why: `${tasks.length} tasks are too many to simulate; the limit is ${TASKS_MAX}` };
+  }
   const known = spec.checks.filter(({ name }) => Object.hasOwn(measured, name));
   const gateMs = spec.checks.reduce((sum, { name }) => sum + (measured[name] ?? model.checkMs), 0);
   const gate = { ms: gateMs, measured: known.length, checks: spec.checks.length };
@@ -398,8 +399,9 @@ class RehearsalScenario implements Scenario {
       yield { at: 'checked', wait: ends - now };
     } finally {
       // If the check was cancelled and no other is queued behind it, its slot is free at once.
-      if (this.#checkSlotsFreeAt[gate] === ends)
+      if (this.#checkSlotsFreeAt[gate] === ends) {
         this.#checkSlotsFreeAt[gate] = Math.min(ends, Math.max(begins, this.#simulation.now));
+      }
     }
     const flawedAttempts = (this.#trees.get(tree) ?? []).filter((attempt) => this.#flawed.has(attempt));
     const violations = flawedAttempts.map((detail) => ({ rule: 'green-turned-red' as const, detail }));

@@ -55,8 +55,9 @@ export async function readRemainingTasks(
     ),
   );
   const list = withIdentities(withIdentities(read.value.list, origins, listName(request, base.top)), objects, OBJECTS);
-  if (request.rerun === true || list.every(({ identity }) => identity === undefined))
+  if (request.rerun === true || list.every(({ identity }) => identity === undefined)) {
     return { ok: true, value: { ...read.value, list, skipped: [] } };
+  }
   try {
     const ready = new ReadyWork(io, base.top, setup);
     const done = await findDone(io, base, request, list, ready);
@@ -143,18 +144,21 @@ async function findDone(
       explain(`skipped, ready on ${reused.name} (skein land ${reused.run})`, id, commit);
     } else if (history.reverted.has(id)) explain('run again after a revert', id, history.reverted.get(id));
     else if (otherVersion !== undefined) explain('run again, because the task was edited after its commit', id, otherVersion);
-    else if (history.moved.has(id))
+    else if (history.moved.has(id)) {
       explain('run as new, although an equal task of another section or list has landed', id, history.moved.get(id));
+    }
   }
   const notes = [...Map.groupBy(reasons, ([reason]) => reason)].map(
     ([reason, all]) => `${reason}: ${formatList(all.map(([, task]) => task))}`,
   );
   if (skipped.length > 0) notes.push('--rerun also runs the skipped tasks');
   if (skipped.length < tasks.length) {
-    if (pullRequests.failure !== null)
+    if (pullRequests.failure !== null) {
       notes.push(`open pull requests could not be searched for these tasks: ${pullRequests.failure}`);
-    if (existsSync(join(repository.commonDir, 'shallow')))
+    }
+    if (existsSync(join(repository.commonDir, 'shallow'))) {
       notes.push('this clone is shallow, so tasks that landed before its oldest commit run again: git fetch --unshallow');
+    }
   }
   return { skipped, notes: [...notes, ...history.notes] };
 }

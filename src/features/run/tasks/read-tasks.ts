@@ -161,11 +161,13 @@ export async function parseTaskFile(
   options: ReadOptions = {},
 ): Promise<ParsedTasks> {
   const parseFailure = (what: string, todo: string): ParsedTasks => ({ ok: false, problems: [{ line: 0, what, todo }] });
-  if (bytes.length > BYTES_MAX)
+  if (bytes.length > BYTES_MAX) {
     return parseFailure(`the file has ${bytes.length} bytes, more than ${BYTES_MAX}`, 'split it into several runs');
+  }
   const decoded = decodeText(bytes);
-  if (decoded === null)
+  if (decoded === null) {
     return parseFailure('the file is not text in UTF-8 or UTF-16', 'save it as UTF-8 text, or export it as CSV');
+  }
   const [{ parseTasks }, { readCsv }] = await Promise.all([import('./core/task-file.ts'), import('./task-csv.ts')]);
   const { text, encoding } = decoded;
   const parsed = parseTasks(text, fileName, readCsv, otherIds, options);

@@ -31,8 +31,9 @@ describe('the status of a user story in a task file', () => {
     '## Status\n~~In progress~~ Done',
     'Status: ✔️',
   ])('excludes the story if it is %j', (status) => {
-    for (const title of ['# Story 2.1: Export', '# Export', '---\ntitle: Export\n---'])
+    for (const title of ['# Story 2.1: Export', '# Export', '---\ntitle: Export\n---']) {
       for (const steps of [undefined, '- Route\n- Try it']) expect(read(story(status, title, steps)).titles).toEqual([]);
+    }
   });
 
   it('is read from front matter too', () => {

@@ -4,8 +4,9 @@ import { RECORDS_MAX } from './core/draft.ts';
 import type { CsvReader } from './core/task-file.ts';
 
 export const readCsv: CsvReader = (text, delimiter) => {
-  if (hasTooManyRows(text, delimiter))
+  if (hasTooManyRows(text, delimiter)) {
     return { line: 0, what: `the file has more than ${RECORDS_MAX} rows`, todo: 'split it into several runs' };
+  }
   const rows: { line: number; cells: string[] }[] = [];
   let line = 1;
   try {

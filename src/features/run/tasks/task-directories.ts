@@ -59,13 +59,14 @@ export function checkTaskDirectories(
     const impossibleTask = isCommitted
       ? undefined
       : tasksHere.find(({ needs }) => needs.length === 0 || blockingFile !== undefined);
-    if (impossibleTask !== undefined)
+    if (impossibleTask !== undefined) {
       return refuse(
         'missing',
         `${name}, the working directory of ${name === directory ? 'the run' : `task ${impossibleTask.id}`}, is not a directory in the last commit`,
         blockingFile === undefined ? [] : [`${blockingFile} is a file, a link or a submodule`],
         'correct the path or commit the directory; in a task file and in skein.yaml it is relative to the top of the repository',
       );
+    }
     const subject =
       tasksHere.length === tasks.length
         ? 'the tasks work'
@@ -82,8 +83,9 @@ export function checkTaskDirectories(
     ...(notes.length > SHOWN_MAX ? [`${notes.length - SHOWN_MAX} more working directories`] : []),
   );
   const atTop = byDirectory.get('') ?? [];
-  if (tasks.length === 0 && (directory || startedIn) !== '')
+  if (tasks.length === 0 && (directory || startedIn) !== '') {
     notes.push(`checks and goals cover the whole repository, not only ${directory || startedIn}`);
+  }
   if (startedIn === '' || atTop.length === 0) return { ok: true, value: { tasks: [...tasks], notes } };
   notes.push(
     `started in ${startedIn}: agents are told so, but they start at the top of the repository, and claims and checks are relative to the top; to work in ${startedIn}, add --directory .`,
@@ -105,8 +107,9 @@ function misplacedClaims(tasks: readonly work.TaskSpec[], startedIn: string, fil
   for (const claim of new Set(tasks.flatMap(({ claims }) => claims).slice(0, 100))) {
     const glob = compileGlob(claim);
     const matches = (path: string): boolean => glob.ok && glob.matches(path);
-    if (nearby.some(matches) && !files.some(matches))
+    if (nearby.some(matches) && !files.some(matches)) {
       notes.push(`the claim ${claim} matches no file from the top of the repository; did you mean ${startedIn}/${claim}?`);
+    }
   }
   return notes.slice(0, SHOWN_MAX);
 }

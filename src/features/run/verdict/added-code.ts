@@ -66,8 +66,9 @@ export class AddedCode {
    */
   async mayExplainFailure(output: string, byNewTests: boolean): Promise<boolean> {
     const newFiles = this.#code.flatMap(({ path, file }) => (file.before === null ? [path] : []));
-    if (reportsMissingFile(output, newFiles) || (byNewTests && newFiles.some((path) => this.addsToTests(baseName(path)))))
+    if (reportsMissingFile(output, newFiles) || (byNewTests && newFiles.some((path) => this.addsToTests(baseName(path))))) {
       return true;
+    }
 
     const added = wordsIn(this.#code.map(addedLines));
     const existing = wordsIn(this.#code.map(({ before }) => before));
@@ -114,8 +115,9 @@ export class AddedCode {
     if (files.size === 0 || (tests.length > 0 && !tests.some((text) => ASSERTION.test(text)))) return null;
     const { trees, newTree } = this.#change;
     const versions = new Map<string, FileVersion>();
-    for (const { path, file } of this.#code)
+    for (const { path, file } of this.#code) {
       if (files.has(path)) versions.set(path, await trees.store(files.get(path)!, file.after!.mode));
+    }
     return trees.edited(newTree, versions);
   }
 

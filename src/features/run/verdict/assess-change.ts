@@ -96,8 +96,9 @@ async function crossTest(
   for (const verdict of await run(mixed, (found) => failures(found).length > 0)) {
     const output = verdict.output === null ? '' : String(await io.blobs.get(verdict.output));
     // Tests that need the author's own helpers or names say nothing about how the other change behaves.
-    if (!hasCompileError(output) && !(await usesAddedName(trees, base, author, missingNames(output))))
+    if (!hasCompileError(output) && !(await usesAddedName(trees, base, author, missingNames(output)))) {
       failing.push(...failures(verdict));
+    }
   }
   if (failing.length === 0) return [];
 

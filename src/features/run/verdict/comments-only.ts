@@ -42,8 +42,9 @@ export async function commentsOnlyReasons(
 
   const countTodos = (texts: readonly string[]): number => texts.filter((text) => TODO_MARKER.test(text)).length;
   if (asksOnlyForComments(payload.spec, countTodos(addedLines!) > countTodos(removedLines!))) return [];
-  for (const [path, { before, after }] of await readVersions(payload, taken.commit, paths, io))
+  for (const [path, { before, after }] of await readVersions(payload, taken.commit, paths, io)) {
     if (before === null || after === null || !isCommentChange({ path, before, after })) return [];
+  }
 
   const more = paths.length > FILES_NAMED ? ` and ${paths.length - FILES_NAMED} more` : '';
   const detail = `${ONLY_COMMENTS} in ${paths.slice(0, FILES_NAMED).join(', ')}${more}, and the task asks for more`;

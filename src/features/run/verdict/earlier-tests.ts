@@ -48,8 +48,9 @@ export async function runEarlierTests(runs: TrialRuns): Promise<{ review: work.R
     const restored = await withCode(tree);
 
     const failures: string[] = [];
-    for (const spec of version.checks.filter(({ kind }) => kind === 'tests'))
+    for (const spec of version.checks.filter(({ kind }) => kind === 'tests')) {
       failures.push(...(await findFailures(runs, version.checks, spec, reference.tree, restored)));
+    }
     for (const failure of failures) review.push({ kind: 'edited-test', detail: `${failure} (edited by task ${version.task})` });
     earlier.push(failures.length === 0 ? version : { ...version, reference: tree, isOutdated: true });
   }
@@ -76,8 +77,9 @@ async function findFailures(
     const states = Object.entries(before?.tests ?? {});
     const worksAlone =
       states.length > 0 && states.every(([test, state]) => state === 'pass' || state === runs.current(spec.name)?.tests?.[test]);
-    if (before !== undefined && (check === spec || (worksAlone && before.findings.length === 0)))
+    if (before !== undefined && (check === spec || (worksAlone && before.findings.length === 0))) {
       return runs.regressions(restored.tree, specs.with(specs.indexOf(spec), check), new Map([[spec.name, before]]));
+    }
   }
   return [];
 }

@@ -202,8 +202,9 @@ class Examination {
     const tests = compared.flatMap(({ before, after }) =>
       before !== null && !isSetAside(before) && after?.spec.kind === 'tests' ? [{ before, after }] : [],
     );
-    if (asked !== undefined && compared.some(({ before }) => before !== null && before.status !== 'green'))
+    if (asked !== undefined && compared.some(({ before }) => before !== null && before.status !== 'green')) {
       review.push(...stillFailing(asked, tests, this.#unstable));
+    }
     onProgress({ review, verifiedBy: [], newTests: [], flaky: this.#runs.flaky, earlier }, 'reviewed');
 
     const proof = new Proof(this.#runs, () => this.#readChange());

@@ -33,8 +33,9 @@ export async function measureChange(
       ? await tryReproduction(site, request.reproduction!, baseTree)
       : await rerunReproduction(site, kept, baseTree);
   onReproduced({ notMeasured: [], reproduction: result });
-  if (result.status !== 'fails')
+  if (result.status !== 'fails') {
     return { ...(await measureTestStrength(runs, request, result.status === 'passes' ? tried : null)), reproduction: result };
+  }
 
   // The change is sent back or held in any case, so spend no more than usual on it.
   const depth = request.depth === 'full' ? 'quick' : request.depth;

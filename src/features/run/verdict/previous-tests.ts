@@ -95,8 +95,9 @@ async function runEditedFiles(
 
   const blames = (verdict: Verdict): boolean => trial.blames(asWhole(verdict) ?? before);
   const previous = asWhole(await runs.runNarrowed(restored.tree, specs, previousFiles, { ...trial, blames }));
-  if (previous === null || isGo || previousFailures({ before, after, previous }, runs.unstable, true).length === 0)
+  if (previous === null || isGo || previousFailures({ before, after, previous }, runs.unstable, true).length === 0) {
     return previous;
+  }
 
   // A failure must not come from running the files alone.
   const control = currentFiles && asWhole(await runs.runNarrowed(runs.accepted.payload.tree, specs, currentFiles));

@@ -178,10 +178,13 @@ export class Proof {
         if (found.length > 0) return found;
         // The change has tests, but none could be moved to the old code, because they are inside a new source file. They stay
         // unproven.
-        if (changesTests && !hasNewTests)
-          for (const { before, after } of compared)
-            if (before?.status === 'green' && before.tests !== null && after !== null)
+        if (changesTests && !hasNewTests) {
+          for (const { before, after } of compared) {
+            if (before?.status === 'green' && before.tests !== null && after !== null) {
               this.#recordUnproven(after.check, this.#newPassing(after, null));
+            }
+          }
+        }
       }
     }
 
@@ -229,8 +232,9 @@ export class Proof {
     const failures = (old: Verdict): readonly string[] => this.#failures(old, this.#currentVerdict(old.check));
     const verdicts = await (this.#focus = new FocusedTrials(this.#runs, tests)).verdicts(tree, specs, wanted, failures);
     const found: string[] = [];
-    for (const old of verdicts?.values() ?? [])
+    for (const old of verdicts?.values() ?? []) {
       found.push(...qualifiedNames(old.check, await this.#ranAndFailed(old, this.#currentVerdict(old.check), true)));
+    }
     return found;
   }
 
@@ -329,8 +333,9 @@ export class Proof {
         const output = await this.#readOutput(emptied);
         const ran = testCounts(emptied) !== null || (!hasCompileError(output) && /assert|(?<!un)expect|fail/i.test(output));
         const { failing = [] } = emptied;
-        if (!ran || !(isTaskCheck || failing.length === 0 || failing.some((test) => added.addsToTests(testTitle(test)))))
+        if (!ran || !(isTaskCheck || failing.length === 0 || failing.some((test) => added.addsToTests(testTitle(test))))) {
           continue;
+        }
       }
       found.push(...qualifiedNames(emptied.check, isTaskCheck && tests.length > 0 ? [WHOLE_CHECK] : tests));
     }

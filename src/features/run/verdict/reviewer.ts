@@ -63,8 +63,9 @@ export function holdReason({ ended, exitCode, said, tail, touched }: work.AgentR
   if (touched.length > 0) return `it changed the repository: ${touched.join(', ')}`;
   const message = (said ?? tail).trim();
   const last = message.slice(message.lastIndexOf('\n') + 1);
-  if (ended !== 'exit' || exitCode !== 0)
+  if (ended !== 'exit' || exitCode !== 0) {
     return `it did not finish (${ended === 'exit' ? `exit code ${exitCode}` : ended}): ${last}`;
+  }
   const [, verdict, reason = ''] = VERDICT.exec(last) ?? [];
   if (verdict === undefined) return `it gave no verdict: ${last}`;
   return verdict.toUpperCase() === 'PASS' ? null : reason.trim() || message.slice(-400);

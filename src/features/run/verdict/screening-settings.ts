@@ -24,15 +24,17 @@ export function screeningSettings(request: RunRequest): Outcome<Pick<work.RunSpe
 function findSettingsProblem({ hold = [], quarantine = 0, regenerate }: RunRequest): string | null {
   const unknown = hold.find((kind) => !FLAG_KINDS.includes(kind));
   if (unknown !== undefined) return `hold: "${unknown}" is not one of ${FLAG_KINDS.join(', ')}`;
-  if (!Number.isSafeInteger(quarantine) || quarantine < 0)
+  if (!Number.isSafeInteger(quarantine) || quarantine < 0) {
     return `quarantine is ${quarantine}, but must be a whole number from 0`;
+  }
 
   if (regenerate === undefined) return null;
   const { command, paths, timeoutMs = REGENERATE_TIMEOUT_MS } = regenerate;
   if (command.trim() === '') return 'regenerate.command is empty';
   if (paths.length === 0) return 'regenerate.paths must name the files that the command may write';
-  if (!Number.isSafeInteger(timeoutMs) || timeoutMs < 1)
+  if (!Number.isSafeInteger(timeoutMs) || timeoutMs < 1) {
     return `regenerate.timeoutMs is ${timeoutMs}, but must be a whole number from 1`;
+  }
   for (const path of paths) {
     const glob = compileGlob(path);
     if (!glob.ok) return `regenerate.paths: "${path}" ${glob.why}`;

@@ -57,7 +57,6 @@ export async function checkedAccess(access: work.Access, repository: string): Pr
     }
     for (const entry of access[list]) {
       const isMalformed = entry.trim() === '' || entry.length > ENTRY_LENGTH_MAX || /\p{Cc}/u.test(entry);
-      // oxlint-disable-next-line no-await-in-loop -- one git at a time
       const fault = isMalformed
         ? usageFault(`must be one line of 1 to ${ENTRY_LENGTH_MAX} characters`)
         : await faults[list](entry);
@@ -118,8 +117,9 @@ function parsePort(service: string): number | null {
 }
 
 async function fileFault(pattern: string, repository: string): Promise<Fault | null> {
-  if (isAbsolute(pattern) || /^(?:~|\.\.)(?:\/|$)/.test(posix.normalize(pattern)))
+  if (isAbsolute(pattern) || /^(?:~|\.\.)(?:\/|$)/.test(posix.normalize(pattern))) {
     return usageFault('must lie inside the repository and be relative to it; use sandbox.read for other paths');
+  }
   const matches = await ignoredMatching(repository, pattern).catch((error: unknown) => error as Error);
   if (matches instanceof Error) return usageFault(matches.message);
   if (matches.length > 0) return null;

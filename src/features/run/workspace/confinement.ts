@@ -46,8 +46,9 @@ export function confiner({
       // Some agent programs have a sandbox of their own, which may not work here. That is tested when a run starts, and again
       // now, because the run may be resumed on another machine or have remote workers.
       const blocked = await agentSandboxProblem([{ name: basename(argv[0] ?? ''), argv: [...argv] }], requested.mode);
-      if (blocked !== null)
+      if (blocked !== null) {
         throw new ActivityError([blocked.what, ...blocked.details, blocked.next].join('; '), { retryable: false });
+      }
       // The survey lists the dependency directories, secrets and build manifests in the user's working tree.
       const found = await surveyRepository(repository);
       const own = await withPrivateDependencies(options, requested, { repository, prepared: places.prepared });

@@ -43,8 +43,9 @@ export async function answerLiveDiff(
   const task = found && progressOf(found, Number(fence));
   const attempt = task?.attempts.at(-1);
   const workspace = task?.state === 'working' || task?.state === 'taking' ? task.workspace : null;
-  if (workspace === null || attempt === undefined || attempt.fence !== fence || !existsSync(workspace))
+  if (workspace === null || attempt === undefined || attempt.fence !== fence || !existsSync(workspace)) {
     return { ok: true, diff: noDiff('no agent is working on this attempt on this machine') };
+  }
   try {
     const io = { exec: direct, signal: AbortSignal.timeout(TIMEOUT_MS) };
     const granted = await grantedFiles(repository, run.spec.access);

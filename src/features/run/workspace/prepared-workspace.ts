@@ -54,10 +54,11 @@ export function preparedWorkspace({
         }
         const done =
           setup === null ? null : await runInCheckout(setup, '', checkout, { ...options, network: true }, SETUP_MS_MAX);
-        if (done !== null && (done.ended !== 'exit' || done.exitCode !== 0))
+        if (done !== null && (done.ended !== 'exit' || done.exitCode !== 0)) {
           throw new ActivityError(`setup failed with ${done.exitCode ?? done.ended}: ${done.stderr.toString().slice(-1000)}`, {
             retryable: false,
           });
+        }
       } finally {
         removeAll(temp);
       }

@@ -45,7 +45,6 @@ export async function withPrivateDependencies(
 
   const copies = currentCopies(checkout);
   const moved: (readonly [from: string, to: string])[] = [];
-  // oxlint-disable-next-line no-await-in-loop -- they take turns anyway
   for (const path of new Set(installed)) moved.push([path, await copies.directory(path)]);
   // Make each copy import the repository's own packages from this checkout, not from the user's working tree.
   await Promise.all(moved.map(([, copy]) => hookIntoCopy(copy, tree, repository)));

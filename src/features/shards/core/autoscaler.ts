@@ -89,7 +89,7 @@ export class Autoscaler {
       // A helper was requested recently. Remember the critical request until the cooldown ends, because it is not broadcast
       // again.
       if (isBusy && this.#isCoolingDown(leastLoaded(capable))) continue;
-      if (isBusy)
+      if (isBusy) {
         this.#requestHelper(
           leastLoaded(capable),
           'swat',
@@ -97,6 +97,7 @@ export class Autoscaler {
           `${capability} is critical, and every shard that handles it is busy`,
           turn,
         );
+      }
       // Forget the request once it was acted on, or if the shards did not all become busy in time.
       if (isBusy || now - at >= fullMs) this.#critical.delete(capability);
     }

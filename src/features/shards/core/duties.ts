@@ -168,9 +168,9 @@ export class Duties {
     if (duty === undefined || duty.runs !== fence) return;
     if (duty.cancelled === true) this.#remove(id, turn);
     else if (isInterruption(outcome)) this.#handBack(id, duty, turn);
-    else if (outcome.status === 'unknown' && duty.crashes + 1 < CRASHES_MAX)
+    else if (outcome.status === 'unknown' && duty.crashes + 1 < CRASHES_MAX) {
       this.#put(id, { ...duty, running: false, crashes: duty.crashes + 1 }, turn);
-    else this.#end(id, duty, toOutcomeFields(outcome), turn);
+    } else this.#end(id, duty, toOutcomeFields(outcome), turn);
     this.startNext(turn);
   }
 

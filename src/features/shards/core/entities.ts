@@ -105,11 +105,12 @@ export class Entities {
   #setRecord(id: string, record: fleet.EntityRecord): void {
     // The checksum is a sum of hashes, so the old values can be subtracted and the new ones added.
     const addToDigests = (fields: fleet.EntityRecord['fields'], sign: 1 | -1): void => {
-      for (const [name, { said: values }] of Object.entries(fields))
+      for (const [name, { said: values }] of Object.entries(fields)) {
         for (const { by, version } of values) {
           const hash = Number.parseInt(sha256Hex(`${id} ${name} ${version}`).slice(0, 8), 16);
           this.#digests.set(by, (this.digest(by) + sign * hash) >>> 0);
         }
+      }
     };
     addToDigests(this.#records.get(id)?.fields ?? {}, -1);
     addToDigests(record.fields, 1);

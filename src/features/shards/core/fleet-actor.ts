@@ -246,8 +246,9 @@ export class FleetActor implements Actor<ActorInput, unknown, FleetView> {
   #onMessage({ id, type, data, source, idempotencyKey }: Envelope, turn: Turn): void {
     const from = source.endsWith(`/${fleet.FLEET_ACTOR}`) ? source.slice(0, -fleet.FLEET_ACTOR.length - 1) : source;
     const isFromSelf = from === this.#options.me;
-    if (!isFromSelf && LOCAL_ONLY_TYPES.has(type) && source.startsWith('host:'))
+    if (!isFromSelf && LOCAL_ONLY_TYPES.has(type) && source.startsWith('host:')) {
       return turn.out.measure('skein_fleet_foreign_orders_total', 1);
+    }
     this.#roster.confirm(from);
     switch (type) {
       case fleet.ShardState.type:
@@ -309,8 +310,9 @@ export class FleetActor implements Actor<ActorInput, unknown, FleetView> {
     if (mode === this.#mode) return;
     const { role } = this.#options;
     // Record mode changes in the ledger, except for the ordinary start of a shard without a role.
-    if (this.#mode !== null || mode !== 'active' || role !== undefined)
+    if (this.#mode !== null || mode !== 'active' || role !== undefined) {
       turn.out.audit({ kind: 'decision', body: { fleet: 'mode', mode, ...(role === undefined ? {} : { role }) } });
+    }
     this.#mode = mode;
     this.#beat(turn);
     this.#needs.wake(turn);
@@ -347,8 +349,9 @@ export class FleetActor implements Actor<ActorInput, unknown, FleetView> {
   #share(update: fleet.Shared, turn: Turn): void {
     const deltas = this.#entities.share(update, turn);
     if (typeof deltas === 'string') return turn.out.answer({ refused: deltas });
-    for (const { address } of this.#roster.all())
+    for (const { address } of this.#roster.all()) {
       if (address !== this.#options.me) for (const delta of deltas) this.#sendDelta(delta, address, turn);
+    }
     turn.out.answer({});
   }
 
@@ -459,8 +462,9 @@ export class FleetActor implements Actor<ActorInput, unknown, FleetView> {
     // Require a prompt heartbeat from the peers whose deltas are missing here. A retiring shard with open requests requires one
     // from every peer, because it must pick a live one to take them over.
     const seeksSuccessor = this.#retiresAt !== null && this.#needs.size > 0;
-    for (const address of seeksSuccessor ? this.#roster.all().map((peer) => peer.address) : this.#staleSince.keys())
+    for (const address of seeksSuccessor ? this.#roster.all().map((peer) => peer.address) : this.#staleSince.keys()) {
       this.#roster.expect(address, now);
+    }
     for (const address of this.#roster.expected) this.#sendHeartbeatTo(address, { ping: true }, turn);
     this.#autoscaler.beat(turn);
     this.#isIdleRate = !this.#needsFullRate;
@@ -492,8 +496,9 @@ export class FleetActor implements Actor<ActorInput, unknown, FleetView> {
         .filter(({ address, view }) => address !== this.#options.me && view.status === 'active' && view.paused !== 'halted')
         .toSorted((a, b) => b.heardAt - a.heardAt);
       // A halted shard keeps its requests, because a successor would carry them out despite the halt.
-      if (successor !== undefined && this.#mode !== 'halted')
+      if (successor !== undefined && this.#mode !== 'halted') {
         this.#needs.handOver(successor.address, shardActorAddress(this.#options.me), turn);
+      }
     }
     this.#ended = true;
     turn.out.put(fleet.ENDED_TABLE, this.#options.name, turn.now);

@@ -42,8 +42,9 @@ export function rollUpHealth(reports: readonly HealthReport[]): readonly HealthN
     const dependsOn = [...new Set(named.filter((each) => typeof each === 'string'))];
     nodes.set(id, { rank: Math.max(...(statuses.length === 0 ? [null] : statuses).map(severity)), dependsOn });
   }
-  for (const { dependsOn } of nodes.values())
+  for (const { dependsOn } of nodes.values()) {
     for (const id of dependsOn) if (!nodes.has(id)) nodes.set(id, { rank: severity(null), dependsOn: [] });
+  }
   return [...nodes.keys()].toSorted().map((id) => {
     const reached = new Set([id]);
     let worst = 0;

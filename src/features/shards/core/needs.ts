@@ -118,11 +118,12 @@ export class Needs {
     key: string,
     turn: Turn,
   ): { readonly id: Id } | { readonly refused: string; readonly code: 'overloaded' } {
-    if (this.#open.size >= OPEN_MAX)
+    if (this.#open.size >= OPEN_MAX) {
       return {
         refused: `${OPEN_MAX} requests are already open at ${this.#options.me}: retry when some have finished`,
         code: 'overloaded',
       };
+    }
     const id = this.#stableId(key) ?? turn.ctx.nextId();
     const { now } = turn;
     this.#begin(
@@ -181,8 +182,9 @@ export class Needs {
    */
   offer(id: string, from: string, load: number, turn: Turn): void {
     const open = this.#open.get(id);
-    if (open === undefined || open.record.holder !== null || open.spent.has(from))
+    if (open === undefined || open.record.holder !== null || open.spent.has(from)) {
       return turn.out.measure('skein_fleet_late_offers_total', 1);
+    }
     const isLate = open.offers === null;
     open.offers ??= new Map();
     open.offers.set(from, load);
@@ -205,9 +207,11 @@ export class Needs {
 
   /** Reassigns the requests held by shards that have sent no heartbeat for a lease period. */
   lost(gone: ReadonlySet<string>, turn: Turn): void {
-    for (const [id, open] of this.#open)
-      if (open.record.holder !== null && gone.has(open.record.holder))
+    for (const [id, open] of this.#open) {
+      if (open.record.holder !== null && gone.has(open.record.holder)) {
         this.#reassign(id, open, `sent no heartbeat for ${this.#options.timing.leaseMs} ms`, turn);
+      }
+    }
   }
 
   /**
@@ -236,8 +240,9 @@ export class Needs {
    */
   outcome({ request_id, fence, status, result = 'null', detail = '', final }: fleet.WorkOutcome, from: string, turn: Turn): void {
     const open = this.#open.get(request_id);
-    if (open === undefined || open.record.fence !== fence || open.lease.holder !== from)
+    if (open === undefined || open.record.fence !== fence || open.lease.holder !== from) {
       return turn.out.measure('skein_fleet_stale_outcomes_total', 1);
+    }
     if (final === true && status === 'failed') return this.#end(request_id, open, { status, code: 'rejected', detail }, turn);
     if (final === true) open.denied.add(from);
     if (status !== 'refused') this.#options.roster.recordOutcome(`${request_id}/${fence}`, from, status === 'done', turn.now);
@@ -389,8 +394,9 @@ export class Needs {
     );
     // Fail as `denied` if every known capable shard has denied access. Wait for a second round first, because a shard that has
     // just opened may not know all its peers yet.
-    if ((rounds > 1 || !retry.ok) && open.denied.size > 0 && this.#candidates(open).length === 0)
+    if ((rounds > 1 || !retry.ok) && open.denied.size > 0 && this.#candidates(open).length === 0) {
       return this.#end(id, open, { status: 'failed', code: 'denied', detail: formatAttempts(record) }, turn);
+    }
     if (!retry.ok) {
       const code = retry.reason === 'deadline' ? 'timeout' : 'failed';
       return this.#end(id, open, { status: 'failed', code, detail: this.#describeFailure(record) }, turn);

@@ -16,7 +16,6 @@ async function written(
 ): Promise<string> {
   const path = join(home, name);
   const archive = await ArchiveWriter.open(path);
-  // oxlint-disable-next-line no-await-in-loop -- one after the other into one file
   for (const [part, text] of Object.entries(parts)) await archive.add(part, Buffer.from(text));
   await archive.finish(says);
   return path;
@@ -28,7 +27,6 @@ async function unpacked(path: string, into: string): Promise<string> {
   let archive: Archive | null = null;
   try {
     archive = await Archive.open(path);
-    // oxlint-disable-next-line no-await-in-loop -- as above
     for (const part of archive.parts) await archive.extract(part.path, into);
     return 'whole';
   } catch (error) {
@@ -76,9 +74,7 @@ describe('an archive', () => {
     for (let at = 0; at < whole.length; at += 23) {
       const bent = Buffer.from(whole);
       bent[at]! ^= 1 << (at % 8);
-      // oxlint-disable-next-line no-await-in-loop -- one file for all
       await trial(`byte ${at}`, bent);
-      // oxlint-disable-next-line no-await-in-loop
       if (at % 5 === 0) await trial(`cut at ${at}`, whole.subarray(0, at));
     }
     await trial('grown', Buffer.concat([whole, Buffer.alloc(512)]));

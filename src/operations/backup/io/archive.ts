@@ -177,10 +177,12 @@ export class Archive {
       const archive = new Archive(source, { parts: [last], says: {}, sha256 }, '', start);
       const { parts, ...metadata } = parseManifest(await archive.read(last.path));
       if (parts.length > PARTS_MAX) throw new ArchiveError(`it contains more than ${PARTS_MAX} files`);
-      if (parts.reduce((sum, part) => sum + storedBytes(part), 0) !== start)
+      if (parts.reduce((sum, part) => sum + storedBytes(part), 0) !== start) {
         throw new ArchiveError('its manifest does not match the files that it contains');
-      if (parts.some(({ path: name }, i) => i > 0 && parts[i - 1]!.path >= name))
+      }
+      if (parts.some(({ path: name }, i) => i > 0 && parts[i - 1]!.path >= name)) {
         throw new ArchiveError('its files are not sorted by name');
+      }
       return new Archive(source, { parts, says: metadata, sha256 }, errorPrefix);
     } catch (error) {
       await source.close();
@@ -229,16 +231,18 @@ export class Archive {
     const part = this.#partsByPath.get(path);
     if (part === undefined) throw new ArchiveError(`${this.#errorPrefix}it lacks ${path}`);
     const { start, bytes, sha256 } = part;
-    if (buildHeader(path, bytes)?.equals(await this.#source.read(start, BLOCK)) !== true)
+    if (buildHeader(path, bytes)?.equals(await this.#source.read(start, BLOCK)) !== true) {
       throw new ArchiveError(`${this.#errorPrefix}invalid archive header at byte ${start}`);
+    }
     const hash = createHash('sha256');
     for await (const chunk of readChunks(this.#source, this.#errorPrefix + path, start + BLOCK, bytes)) {
       hash.update(chunk);
       yield chunk;
     }
     const padding = await this.#source.read(start + BLOCK + bytes, paddingBytes(bytes));
-    if (hash.digest('hex') !== sha256 || padding.some((byte) => byte !== 0))
+    if (hash.digest('hex') !== sha256 || padding.some((byte) => byte !== 0)) {
       throw new ArchiveError(`${this.#errorPrefix}${path} does not match its checksum: the backup was changed`);
+    }
     this.#verified.add(path);
   }
 }
@@ -250,7 +254,6 @@ function storedBytes({ bytes }: Pick<Part, 'bytes'>): number {
 /** Yields `bytes` bytes from the offset `start`. */
 export async function* readChunks(source: ArchiveSource, path: string, start: number, bytes: number): AsyncGenerator<Buffer> {
   for (let done = 0; done < bytes;) {
-    // oxlint-disable-next-line no-await-in-loop -- one portion after the other
     const chunk = await source.read(start + done, Math.min(CHUNK, bytes - done));
     if (chunk.length === 0) throw new ArchiveError(`${path} became shorter while it was read`);
     done += chunk.length;
@@ -319,8 +322,8 @@ export async function flushTree(directory: string): Promise<void> {
     outputBytesMax: 1000,
   };
   if (process.platform === 'linux' && (await direct(['sync', '-f', directory], execOptions)).exitCode === 0) return;
-  for (const entry of await readdir(directory, { recursive: true, withFileTypes: true }))
-    // oxlint-disable-next-line no-await-in-loop -- as many at once as the disk takes would be no faster
+  for (const entry of await readdir(directory, { recursive: true, withFileTypes: true })) {
     await syncPath(join(entry.parentPath, entry.name));
+  }
   await syncPath(directory);
 }

@@ -37,9 +37,10 @@ it('rebuilds every state of a database exactly from its changes, across VACUUM',
   const inPieces = (bytes) =>
     Readable.from(Array.from({ length: Math.ceil(bytes.length / 999) }, (_, i) => bytes.subarray(i * 999, (i + 1) * 999)));
   for (let round = 0; round < 8; round++) {
-    for (const value of values.filter(() => random.below(2) === 0))
+    for (const value of values.filter(() => random.below(2) === 0)) {
       database.exec(`INSERT INTO counted (v) VALUES (${value}); INSERT INTO "a ""heap""" VALUES (${value});
         INSERT OR REPLACE INTO keyed VALUES (${random.below(4)}, ${value})`);
+    }
     database.exec(`DELETE FROM counted WHERE n % 3 = ${random.below(3)}; DELETE FROM "a ""heap""" WHERE rowid % 4 = ${random.below(4)};
       PRAGMA user_version = ${round}; ${round % 3 === 0 ? 'VACUUM' : ''}`);
     const changes = diffDatabase(database, indexes, join(top, 'changes'));

@@ -122,8 +122,8 @@ export async function rebuildDatabase(
     for (const sql of statements.filter(isTable)) database.prepare(sql).run();
     const insert = rowInserter(database);
     const counters: Buffer[] = [];
-    for (const file of rowFiles)
-      for await (const entries of splitEntries(file))
+    for (const file of rowFiles) {
+      for await (const entries of splitEntries(file)) {
         for (const entry of entries) {
           if (entry.length < ROW_HASH_BYTES) throw new ArchiveError('a row of a database is malformed');
           if (!wanted.take(entry)) continue;
@@ -131,6 +131,8 @@ export async function rebuildDatabase(
           if (row.subarray(0, 19).toString() === `t15:${COUNTERS}`) counters.push(row);
           else insert(row);
         }
+      }
+    }
     if (wanted.remaining().next().done !== true) throw new ArchiveError('rows of a database are missing');
     // The inserts have changed the counters.
     if (counters.length > 0) database.exec(`DELETE FROM ${COUNTERS}`);

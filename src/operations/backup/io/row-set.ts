@@ -19,13 +19,15 @@ export class RowSet {
     const count = lists.reduce((sum, list) => sum + list.length / ROW_HASH_BYTES, 0);
     this.#states = new Uint8Array(Math.ceil(count * 1.5) + 1);
     this.#hashes = Buffer.alloc(this.#states.length * ROW_HASH_BYTES);
-    for (const list of lists)
+    for (const list of lists) {
       for (let at = 0; at + ROW_HASH_BYTES <= list.length; at += ROW_HASH_BYTES) {
         const slot = this.#slotOf(list, at);
         this.#states[slot] = this.#states[slot] === PRESENT ? ABSENT : PRESENT;
-        for (let i = 0; i < ROW_HASH_BYTES; i += 4)
+        for (let i = 0; i < ROW_HASH_BYTES; i += 4) {
           this.#hashes.writeInt32LE(list.readInt32LE(at + i), slot * ROW_HASH_BYTES + i);
+        }
       }
+    }
   }
 
   /** Removes a row, and returns whether the set had it. */
@@ -37,8 +39,9 @@ export class RowSet {
   }
 
   *remaining(): Generator<Buffer> {
-    for (let slot = this.#states.indexOf(PRESENT); slot >= 0; slot = this.#states.indexOf(PRESENT, slot + 1))
+    for (let slot = this.#states.indexOf(PRESENT); slot >= 0; slot = this.#states.indexOf(PRESENT, slot + 1)) {
       yield this.#hashes.subarray(slot * ROW_HASH_BYTES, (slot + 1) * ROW_HASH_BYTES);
+    }
   }
 
   /** The slot that has the hash at this offset, or else a free one for it. */

@@ -89,11 +89,13 @@ function haltEvent(halt: HaltRecord): LedgerEvent | null {
 }
 
 function refusalEvent({ letter, type, reason, detail, error }: Body): LedgerEvent {
-  if (typeof letter !== 'string')
+  if (typeof letter !== 'string') {
     return { kind: 'failure', text: `The host refused an input${reasonSuffix(detail ?? error)}`, group: 'input' };
+  }
   const group = `${displayValue(type)} ${displayValue(reason)}`;
-  if (typeof detail === 'string' && detail.startsWith('evicted '))
+  if (typeof detail === 'string' && detail.startsWith('evicted ')) {
     return { kind: 'dead-letter-dropped', text: `A dead letter of ${displayValue(type)} was ${detail}.`, group, subject: letter };
+  }
   const text = `${displayValue(type ?? 'A message')} became a dead letter (${displayValue(reason)})${reasonSuffix(detail)}`;
   return { kind: 'dead-letter', text, group, subject: letter };
 }
@@ -113,12 +115,13 @@ function denialEvent(entry: ReadEntry): LedgerEvent | null {
  */
 function outcomeEvent({ status, name, room, key }: Body): LedgerEvent | null {
   const group = `${displayValue(name)} ${displayValue(status)}`;
-  if (status === 'unknown')
+  if (status === 'unknown') {
     return {
       kind: 'failure',
       text: `The host stopped during ${displayValue(name)} (${displayValue(key)}), so its outcome is unknown.`,
       group,
     };
+  }
   return status === 'failed' && room !== 'flow'
     ? { kind: 'failure', text: `${displayValue(name)} (${displayValue(key)}) failed.`, group }
     : null;
@@ -128,13 +131,14 @@ function flowEvent(body: Body): LedgerEvent | null {
   const { approval_id: subject, requested, decision, took, by, comment } = body;
   if (Array.isArray(body['said'])) return COMPLETED;
   if (typeof subject !== 'string') return null;
-  if (typeof requested === 'string')
+  if (typeof requested === 'string') {
     return {
       kind: 'approval-request',
       text: `${displayValue(took)} was held for approval${reasonSuffix(requested)}`,
       group: requested,
       subject,
     };
+  }
   const [kind, pastTense] = decision === 'approve' ? (['approval', 'approved'] as const) : (['rejection', 'rejected'] as const);
   const text = `${displayValue(by)} ${pastTense} ${displayValue(took)}${reasonSuffix(comment)}`;
   return { kind, text, group: text, subject };
@@ -187,21 +191,24 @@ function controlEvent(body: Body): LedgerEvent | null {
         : `set the flag ${displayValue(flag)} to ${displayValue(JSON.stringify(value))}${share}`;
     return { kind: 'flag', text: `${displayValue(by)} ${change}${reasonSuffix(reason)}` };
   }
-  if (typeof letter === 'string' && (done === 'retried' || done === 'dropped'))
+  if (typeof letter === 'string' && (done === 'retried' || done === 'dropped')) {
     return {
       kind: `dead-letter-${done}`,
       text: `${displayValue(by)} ${done} a dead letter.`,
       group: displayValue(by),
       subject: letter,
     };
+  }
   if (typeof alert === 'string') {
     const group = `${displayValue(alert)} ${body['state'] === 'resolved' ? 'was resolved' : 'fired'}`;
     return { kind: 'alert', text: `The alert ${group}${reasonSuffix(detail)}`, group };
   }
-  if (typeof account === 'string')
+  if (typeof account === 'string') {
     return { kind: 'alert', text: `The budget of ${displayValue(account)} was exhausted.`, group: account };
-  if (typeof stop === 'string')
+  }
+  if (typeof stop === 'string') {
     return { kind: 'stop', text: `The run began to stop (${displayValue(stop)})${reasonSuffix(detail)}` };
+  }
   if (typeof release !== 'object' || release === null) return null;
   const { edition, state, share, why } = release as Body;
   // `trying` means that the canary runs beside the stable version.

@@ -46,9 +46,9 @@ export class HaltTracker {
       if (state === undefined || account.recovered !== null) continue;
       // A host that is down when a halt is lifted never records the lifting. If the halt had stopped all of the host's work, any
       // work after a restart shows that the halt has ended.
-      if (kind === 'restart')
+      if (kind === 'restart') {
         hosts.set(citation.ledger, state === 'halted' && stopsWholeHost(account, citation.ledger) ? 'restarted' : state);
-      else if (state === 'halted') tracked.account = { ...account, during: plusOne(account.during, citation) };
+      } else if (state === 'halted') tracked.account = { ...account, during: plusOne(account.during, citation) };
       else tracked.account = { ...account, recovered: citation, timeToRecoverMs: Math.max(0, citation.at - account.orderedAt) };
     }
   }

@@ -160,8 +160,9 @@ export class SocketHub implements Bus, Membership {
     const acks = new AckScheduler((frames) => {
       // Frames are numbered per connection. Do not acknowledge if the spoke has reconnected, because the number would refer to
       // the wrong frames.
-      if (spoke?.link === connection)
+      if (spoke?.link === connection) {
         spoke.outgoing.answer(controlEnvelope({ do: 'got', counts: [frames] }, this.#options.now()));
+      }
     });
     const connection = this.#trust.link(socket, null, {
       // Called when the first handshake completes. `onKeyRenewed` is called after each later one, which renews the connection's key.
@@ -288,8 +289,9 @@ export class SocketHub implements Bus, Membership {
   #receive(spoke: Spoke, connection: SocketLink, envelope: Envelope): void {
     if (isMessage(envelope)) {
       const refusal = this.#trust.authorize(envelope, connection);
-      if (refusal !== null)
+      if (refusal !== null) {
         return void spoke.outgoing.push(controlEnvelope({ do: 'undelivered', envelope, refusal }, this.#options.now()));
+      }
       if (spoke.lastSource === envelope.source) return this.#bus.send(envelope);
       spoke.lastSource = envelope.source;
       if (this.#sources.size < SOURCES_MAX || this.#sources.has(envelope.source)) this.#sources.set(envelope.source, spoke);
@@ -302,11 +304,12 @@ export class SocketHub implements Bus, Membership {
     if (this.#options.direct === true && !isPartOf(address, spoke.name)) return;
     const forward = this.#forwards.get(address);
     if (control.do === 'undelivered') return this.#onRejected(spoke, control);
-    if (control.do === 'join' && (hasMembers(address) || !hasMembers(other)))
+    if (control.do === 'join' && (hasMembers(address) || !hasMembers(other))) {
       return connection.closeWithError({
         reason: 'invalid',
         detail: `${spoke.name} sent an invalid join request: an address may only join a group, a topic or a pool`,
       });
+    }
     if (control.do === 'attach') this.#attachSpoke(spoke, address);
     else if (control.do === 'join') this.#bus.join(address, other);
     else if (control.do === 'leave') this.#bus.leave(address, other);
@@ -351,8 +354,9 @@ export class SocketHub implements Bus, Membership {
       if (
         notified.has(spoke) ||
         !spoke.outgoing.push(controlEnvelope({ do: 'pressed', address: audience, counts: [1] }, this.#options.now()))
-      )
+      ) {
         continue;
+      }
       if (this.#backpressure.size === 0) setTimeout(() => this.#releaseBackpressure(), PRESSURE_POLL_MS).unref();
       this.#backpressure.set(audience, notified.add(spoke));
     }
@@ -363,8 +367,9 @@ export class SocketHub implements Bus, Membership {
     for (const [audience, notified] of this.#backpressure) {
       if (this.#bus.pressured(audience)) continue;
       for (const spoke of notified) {
-        if (spoke.outgoing.push(controlEnvelope({ do: 'pressed', address: audience }, this.#options.now())))
+        if (spoke.outgoing.push(controlEnvelope({ do: 'pressed', address: audience }, this.#options.now()))) {
           notified.delete(spoke);
+        }
       }
       if (notified.size === 0) this.#backpressure.delete(audience);
     }
@@ -406,8 +411,9 @@ export class SocketHub implements Bus, Membership {
     const { spoke, pull } = forward;
     const lane = envelope.priority;
     if (spoke.to[lane] !== address || forward.told !== pull) {
-      if (!spoke.outgoing.push(controlEnvelope({ do: 'to', address, counts: pull ? [1] : [] }, this.#options.now(), lane)))
+      if (!spoke.outgoing.push(controlEnvelope({ do: 'to', address, counts: pull ? [1] : [] }, this.#options.now(), lane))) {
         return false;
+      }
       spoke.to[lane] = address;
       forward.told = pull;
     }

@@ -135,8 +135,9 @@ export class SocketLink implements FrameLine {
   checkTimeouts(): void {
     const now = this.#options.now();
     if (this.#established === null) {
-      if (now > this.#openedAt + HANDSHAKE_LIFE)
+      if (now > this.#openedAt + HANDSHAKE_LIFE) {
         this.closeWithError({ reason: 'timed-out', detail: `no handshake within ${HANDSHAKE_LIFE} ms` });
+      }
       return;
     }
     if (this.#options.peer === null || (this.#handshake !== null && now < this.#handshakeStartedAt + HANDSHAKE_LIFE)) return;
@@ -234,11 +235,12 @@ export class SocketLink implements FrameLine {
       if (peer !== null) return this.closeWithError({ reason: 'invalid', detail: `${peer} sent an unexpected handshake reply` });
       this.#handshakeCount += 1;
       // Each handshake costs a key exchange, so allow a burst of three and then one per second.
-      if (this.#handshakeCount > 3 + (time - this.#openedAt) / 1000)
+      if (this.#handshakeCount > 3 + (time - this.#openedAt) / 1000) {
         return this.closeWithError({
           reason: 'overloaded',
           detail: `too many handshakes on one connection (${this.#handshakeCount}): wait between them`,
         });
+      }
       void this.#options.identity.refresh?.();
       this.#handshake = ConnectionSetup.answer(this.#self, randomBytes(32), time);
     }

@@ -243,8 +243,9 @@ export class SocketSpoke implements Bus, Membership {
       this.#consumePrefetched(address, local);
       this.#sendControl({ do: 'attach', address });
     }
-    for (const [address, joined] of this.#memberships)
+    for (const [address, joined] of this.#memberships) {
       for (const other of joined) this.#sendControl({ do: 'join', address, other });
+    }
   }
 
   #receiveMessage(connection: SocketLink, envelope: Envelope): void {
@@ -334,8 +335,9 @@ export class SocketSpoke implements Bus, Membership {
   }
 
   #reportConsumed(address: string, { consumedByPriority }: LocalReceiver): void {
-    if (consumedByPriority.some((count) => count > 0))
+    if (consumedByPriority.some((count) => count > 0)) {
       this.#sendControl({ do: 'taken', address, counts: [...consumedByPriority] });
+    }
     consumedByPriority.fill(0);
   }
 

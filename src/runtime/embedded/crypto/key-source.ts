@@ -19,8 +19,9 @@ export interface MasterKey {
 
 /** Each use reads the key from its source again. The methods reject with the code `key-missing` if that fails. */
 export function masterKey(source: string): MasterKey {
-  if (!isKeySource(source))
+  if (!isKeySource(source)) {
     throw new InvalidOptionError('the key source must be env:NAME, file:PATH or vault:MOUNT/NAME, such as vault:transit/skein');
+  }
   const place = source.slice(source.indexOf(':') + 1);
   if (source.startsWith('vault:')) return vaultKey(source, place);
   const key = localMasterKey(source);
@@ -60,8 +61,9 @@ async function askVault(source: string, path: string, body: object): Promise<Vau
   const { VAULT_ADDR: address = '', VAULT_TOKEN: given = '', VAULT_NAMESPACE: namespace = '' } = process.env;
   const url = URL.parse(`${address.replace(/\/+$/, '')}/v1/${path}`);
   const token = given.trim();
-  if (url === null || !/^https?:$/.test(url.protocol) || url.username !== '' || url.password !== '')
+  if (url === null || !/^https?:$/.test(url.protocol) || url.username !== '' || url.password !== '') {
     throw keyMissing(source, 'set VAULT_ADDR to the URL of Vault, without credentials');
+  }
   // Validate it here, because `fetch` would quote the token in its error for an invalid header.
   if (!/^[!-~]*$/.test(token)) throw keyMissing(source, 'VAULT_TOKEN is not a valid token');
   // Without a token, a Vault proxy may add its own.

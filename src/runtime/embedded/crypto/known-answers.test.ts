@@ -150,8 +150,9 @@ describe.each([
     for (const [, publicKey, message, signature] of ED25519) {
       const s = numberOf(bytes(signature.slice(64)));
       const malleable = [1n, 2n, 4n, 8n].map((times) => signature.slice(0, 64) + hex(littleEndian(s + times * GROUP_ORDER)));
-      for (const changed of [...malleable, `${signature}00`, signature.slice(0, -2)])
+      for (const changed of [...malleable, `${signature}00`, signature.slice(0, -2)]) {
         expect(crypto.verify(bytes(publicKey), bytes(message), bytes(changed)), changed).toBe(false);
+      }
     }
   });
 
@@ -163,8 +164,9 @@ describe.each([
   });
 
   it('refuses every point of low order, with or without the unused top bit', () => {
-    for (const u of LOW_ORDER)
+    for (const u of LOW_ORDER) {
       for (const top of [0n, 2n ** 255n]) expect(crypto.agree(bytes(ALICE), littleEndian(u + top)), String(u)).toBeNull();
+    }
   });
 
   it('derives keys as RFC 5869 says, up to its longest output', () => {
@@ -203,7 +205,8 @@ describe('AES-256-GCM', () => {
     [32, 8],
     [32, 60],
   ] as const)('refuses a key of %i bytes with a nonce of %i', ([key, nonce]) => {
-    for (const operation of [sealAtRest, openAtRest])
+    for (const operation of [sealAtRest, openAtRest]) {
       expect(() => operation(new Uint8Array(key), new Uint8Array(nonce), bytes(''), new Uint8Array(16))).toThrow('at rest has');
+    }
   });
 });

@@ -28,6 +28,7 @@ it('hashes thousands of inputs, also of equal length', () => {
   checked(Array.from({ length: 200 }, (_, i) => Buffer.alloc(4000 + i, i)));
   const rows = Buffer.alloc(65 * 2500, 'abc');
   const digests = sha256Each(rows, 65);
-  for (let i = 0; i < 2500; i++)
+  for (let i = 0; i < 2500; i++) {
     expect(hex(digests.subarray(i * 32, i * 32 + 32))).toBe(sha256(rows.subarray(i * 65, i * 65 + 65)));
+  }
 });

@@ -86,8 +86,9 @@ export function holdLeases({ readable, writable }: TwoWayStream, register: HaltR
     else register.acknowledge({ ...message, who, at: Date.now(), detail: 'it follows this halt record' });
   };
   const poll = (): void => {
-    if (session !== '' && (register.read().epoch > lastSentEpoch || performance.now() - grantedAt >= LEASE_PERIOD))
+    if (session !== '' && (register.read().epoch > lastSentEpoch || performance.now() - grantedAt >= LEASE_PERIOD)) {
       sendGrant(null);
+    }
   };
   let pollTimer: NodeJS.Timeout | undefined;
   return new Promise<void>((resolve, reject) => {
@@ -219,16 +220,18 @@ function applyGrant(
     if (relayed.order.epoch > register.read().followed!.epoch) appendFollowed(register, operator, { kind: 'relay', relayed });
   }
   const { epoch, authority } = register.read().followed!;
-  if (word.epoch !== epoch)
+  if (word.epoch !== epoch) {
     throw new Error(
       `the followed halt record was replaced: it ends at epoch ${word.epoch}, but epoch ${epoch} was already received`,
     );
+  }
   const { signers } = authority;
   const key = fromHex(publicKey);
   const proof = fromHex(signature);
   const isTrustedSigner = word.session === session && signers.some((signer) => signer.publicKey === publicKey);
-  if (!isTrustedSigner || !key || !proof || !verifyInContext('halt-lease', utf8(canonicalJson(word)), proof, key, haltCrypto))
+  if (!isTrustedSigner || !key || !proof || !verifyInContext('halt-lease', utf8(canonicalJson(word)), proof, key, haltCrypto)) {
     throw new Error('a lease is not signed for this connection by an operator of the followed machine');
+  }
 }
 
 /** Appends an order that starts following another record, or relays that record's next order. Throws if it is rejected. */

@@ -394,8 +394,9 @@ export class HaltRegister {
     for (const { epoch, value, signatures } of this.#selectAfter.iterate(this.#lastRowEpoch)) {
       this.#lastRowEpoch = Number(epoch);
       const why = admitRow(this.#log, String(value), String(signatures), this.#lastRowEpoch);
-      if (why !== null)
+      if (why !== null) {
         this.#log.distrust(this.#lastRowEpoch, `row ${this.#lastRowEpoch} of ${this.#path} cannot be trusted: ${why}`, 0);
+      }
     }
   }
 
@@ -410,13 +411,14 @@ export class HaltRegister {
     if (tables > 0 && application !== APPLICATION_ID) throw new Error('it is a database of another program: move it away');
     if (tables === 0) this.#database.exec(TABLES);
     this.#database.exec(STATE_TABLES);
-    if (tables === 0)
+    if (tables === 0) {
       this.#copy?.restore((copied) => {
         const insert = this.#database.prepare('INSERT INTO halt_order VALUES (?, ?, ?)');
         for (const { epoch, value, signatures } of copied.rows) insert.run(epoch, value, signatures);
         this.#database.prepare('INSERT INTO judged VALUES (1, ?)').run(copied.judged);
         if (copied.authority.signers.length > 0) this.#setFirstAuthority(copied.authority);
       });
+    }
     if (authority !== undefined) this.#setFirstAuthority(authority);
   }
 

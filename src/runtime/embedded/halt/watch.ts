@@ -153,10 +153,11 @@ export function watchHalts(settings: HaltWatchSettings, callbacks: HaltWatchCall
     // A pending halt is a marker file that `skein halt` leaves if it cannot write to the record.
     const isPending = register === null && isHaltPending(path);
     isUnknown = isPending || performance.now() - readAt >= LEASE_LIFE;
-    if (isUnknown && !wasUnknown)
+    if (isUnknown && !wasUnknown) {
       callbacks.blind(
         isPending ? 'halted by `skein halt` while the halt record could not be written' : `for ${LEASE_LIFE} ms ${why}`,
       );
+    }
     if (wasUnknown && !isUnknown) callbacks.sees?.();
   };
 
@@ -173,7 +174,6 @@ export function watchHalts(settings: HaltWatchSettings, callbacks: HaltWatchCall
   return {
     look,
     async close() {
-      // oxlint-disable-next-line no-await-in-loop -- one look after another, for a second at most
       while (hasPendingAck()) await new Promise((resolve) => void setTimeout(resolve, HALT_POLL_MS));
       stopPolling();
       clearInterval(keepAlive);

@@ -124,8 +124,9 @@ function parse(cedar: typeof Cedar, text: string): ParsedPolicies {
   const marked = markLongs(text);
   const texts = splitPolicies(cedar, text);
   const markedTexts = splitPolicies(cedar, marked.text);
-  if (typeof texts === 'string' || typeof markedTexts === 'string')
+  if (typeof texts === 'string' || typeof markedTexts === 'string') {
     return parseFailure('*', typeof texts === 'string' ? texts : String(markedTexts));
+  }
   const policies: CedarPolicy[] = [];
   for (const [i, part] of markedTexts.entries()) {
     const answer = cedar.policyToJson(part);

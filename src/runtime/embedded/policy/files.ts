@@ -205,8 +205,9 @@ export class PolicyFiles {
     const folder = join(this.#folder, 'capabilities');
     if (!existsSync(folder)) return [];
     const names = readdirSync(folder).filter((name) => name.endsWith('.json'));
-    if (names.length > CAPABILITIES_MAX)
+    if (names.length > CAPABILITIES_MAX) {
       process.emitWarning(`only ${CAPABILITIES_MAX} of the ${names.length} capabilities in ${folder} apply: delete expired ones`);
+    }
     return names.slice(0, CAPABILITIES_MAX).flatMap((name) => {
       try {
         return [readVersioned(readFileSync(join(folder, name), 'utf8'), join(folder, name))];
@@ -327,8 +328,9 @@ export class PolicyFiles {
     if (!existsSync(this.#folder)) return;
     const path = this.#decisionsPath;
     const lock = lockFile(join(this.#folder, 'decisions.lock'), LOCK_MS);
-    if (lock === null)
+    if (lock === null) {
       throw new StorageError(`cannot lock ${path}: another process is rewriting it, or its directory is read-only`);
+    }
     try {
       for (const name of readdirSync(this.#folder)) if (DECISIONS_DRAFT.test(name)) rmSync(join(this.#folder, name));
       const log = existsSync(path) ? readFileSync(path) : Buffer.alloc(0);

@@ -96,8 +96,9 @@ function routeDispatcher(dispatcher: Dispatcher): void {
     const url = new URL(request.origin);
     const proxy = findProxy(url);
     if (proxy === null) return direct.dispatch(request, handler);
-    if (!canForward(proxy, url) || request.upgrade || Symbol.iterator in (request.headers ?? {}))
+    if (!canForward(proxy, url) || request.upgrade || Symbol.iterator in (request.headers ?? {})) {
       return tunnels.dispatch(request, handler);
+    }
     explainRefusedLogin(handler, proxy, url);
     const headers = { ...request.headers, host: url.host, ...proxy.headers };
     return direct.dispatch({ ...request, origin: proxy.url.origin, path: url.origin + request.path, headers }, handler);

@@ -31,8 +31,9 @@ export async function openTunnel(proxy: ProxyServer, url: URL, tlsOptions: objec
     if (url.protocol !== 'https:') return socket;
     secure = process.getBuiltinModule('node:tls').connect({ servername: serverName(url), ...tlsOptions, host, socket });
     await once(secure, 'secureConnect').catch((error: NodeJS.ErrnoException) => {
-      if (/SELF_SIGNED|UNABLE_TO_(?:GET_ISSUER|VERIFY)/.test(error.code ?? ''))
+      if (/SELF_SIGNED|UNABLE_TO_(?:GET_ISSUER|VERIFY)/.test(error.code ?? '')) {
         error.message += "; if the proxy inspects TLS, set NODE_EXTRA_CA_CERTS to the file with its authority's certificate";
+      }
       throw error;
     });
     return secure;

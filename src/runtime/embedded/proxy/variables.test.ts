@@ -24,8 +24,9 @@ test.each([
   ['2001:db8::1', '[2001:db8::1]', '[2001:db8::2]'],
   ['[2001:db8::1]:8', '[2001:db8::1]:8', '[2001:db8::1]'],
 ])('NO_PROXY=%s exempts %s, but not %s', (list, exempt, other) => {
-  for (const name of ['no_proxy', 'NO_PROXY'])
+  for (const name of ['no_proxy', 'NO_PROXY']) {
     expect([exempt, other].map((host) => choose(`https://${host}`, { HTTPS_PROXY: 'a:1', [name]: list }))).toEqual([null, 'a:1']);
+  }
 });
 
 test.each(['http://me:secret@', 'socks5://me:secret@a', 'me:secret@a:port', 'http://me:12/secret@a', 'http://me:p@secret#@a'])(

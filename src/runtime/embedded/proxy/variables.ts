@@ -40,11 +40,12 @@ export function socketAddress(url: URL): { host: string; port: number } {
 function parseProxy(variable: string, value: string): ProxyServer {
   const url = URL.parse(value.includes('://') ? value : `http://${value}`);
   // An unescaped "/", "?" or "#" in a password would turn its first part into the host or port, which errors print.
-  if (url === null || !/^https?:$/.test(url.protocol) || (url.pathname + url.search + url.hash).includes('@'))
+  if (url === null || !/^https?:$/.test(url.protocol) || (url.pathname + url.search + url.hash).includes('@')) {
     throw new Error(
       `${variable} is not the URL of an HTTP proxy: write it as http://HOST:PORT or http://USER:PASSWORD@HOST:PORT, ` +
         'and percent-encode special characters in the password',
     );
+  }
   const login = unescape(`${url.username}:${url.password}`);
   const headers = login === ':' ? {} : { 'proxy-authorization': `Basic ${Buffer.from(login).toString('base64')}` };
   return { url: new URL(url.origin), variable, headers };

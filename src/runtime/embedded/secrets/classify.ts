@@ -71,9 +71,9 @@ function embeddedSecrets(value: string): string[] {
   const found: string[] = [];
   // Credentials in the form `user:password@`. If the user name looks random and has no real password, the name is itself a token.
   for (const [, user = '', password] of value.matchAll(/(?::\/\/|^)([^\s:/@]*)(?::(?!\/\/)([^\s/]*))?@/g)) {
-    if (isRandom(user) && (password === undefined || password.length < LENGTH_MIN || password === 'x-oauth-basic'))
+    if (isRandom(user) && (password === undefined || password.length < LENGTH_MIN || password === 'x-oauth-basic')) {
       found.push(user);
-    else if (password === undefined || password === '' || PLACEHOLDER.test(password)) continue;
+    } else if (password === undefined || password === '' || PLACEHOLDER.test(password)) continue;
     else if (password.length >= LENGTH_MIN) found.push(password, decoded(password));
     else if (password !== user) found.push(`${user}:${password}@`); // the password alone is too short to mask everywhere
   }
@@ -82,8 +82,9 @@ function embeddedSecrets(value: string): string[] {
     /([\w-]{1,64})"?\s*[=:]\s*(?:"((?:[^"\\]|\\.)*)"|(?:(?:Bearer|Basic|Token) )?((?!\/\/)[^\s&;,"?]+))/g,
   )) {
     const part = quoted?.replaceAll('\\n', '\n').trim() ?? bare!;
-    if (part.length >= value.length || !SECRET_NAME.test(key!.replaceAll('-', '_').toUpperCase()) || !isSecret(key!, part))
+    if (part.length >= value.length || !SECRET_NAME.test(key!.replaceAll('-', '_').toUpperCase()) || !isSecret(key!, part)) {
       continue;
+    }
     found.push(part, decoded(part), ...part.split('\n').filter((line) => isRandom(line)));
   }
   return found;

@@ -95,8 +95,9 @@ function maskedBlobs(blobs: Blobs, masker: Masker): Blobs {
   return {
     get: (ref) => blobs.get(ref),
     put: (content) => {
-      if (typeof content !== 'string')
+      if (typeof content !== 'string') {
         return blobs.put(masker.bytes(Buffer.from(content.buffer, content.byteOffset, content.length)));
+      }
       const text = masker.text(content);
       return blobs.put(text === content ? content : (maskedVerdicts(content, masker) ?? text));
     },

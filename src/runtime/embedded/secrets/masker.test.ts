@@ -11,8 +11,9 @@ it('masks a secret as it is, in JSON, in a URL and in base64 at any offset', () 
   expect(masker.text(`a ${VALUE} b`)).toBe('a *** b');
   expect(JSON.parse(JSON.parse(masker.text(JSON.stringify(JSON.stringify(VALUE)))))).toBe('***');
   expect(masker.text(`?k=${encodeURIComponent(VALUE)}&${new URLSearchParams({ k: VALUE }).toString()}`)).toBe('?k=***&k=***');
-  for (const user of ['', 'a', 'ab'])
+  for (const user of ['', 'a', 'ab']) {
     expect(masker.text(Buffer.from(user + VALUE).toString('base64'))).toMatch(/^.{0,3}\*\*\*.{0,4}$/);
+  }
 });
 
 it('masks a secret in binary data without changing the bytes around it', () => {

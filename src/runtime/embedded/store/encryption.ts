@@ -84,11 +84,12 @@ export function isEncrypted(directory: string): boolean {
 export function encryptDirectory(directory: string, source: string, hasData = false): void {
   const master = localMasterKey(source);
   const known = readKeyFile(directory);
-  if (known !== null && master.unwrap(known.wrapped) === null)
+  if (known !== null && master.unwrap(known.wrapped) === null) {
     throw new SkeinError(
       'key-wrong',
       `the master key ${source} is wrong: ${directory} is encrypted under another, last given as ${known.source}`,
     );
+  }
   if (known?.source === source) return;
   writeKeyFile(directory, {
     ...(known ?? { format: FORMAT, wrapped: master.wrap(randomBytes(32)), hasPlainText: hasData }),
@@ -118,13 +119,14 @@ export function loadDataKey(directory: string): DataKey | null {
   if (file === null) return null;
   const known = dataKeyCache.get(file.wrapped);
   if (known !== undefined) return known;
-  for (const source of [file.source, process.env['SKEIN_KEY_SOURCE'] ?? 'env:SKEIN_ENCRYPTION_KEY'])
+  for (const source of [file.source, process.env['SKEIN_KEY_SOURCE'] ?? 'env:SKEIN_ENCRYPTION_KEY']) {
     try {
       const bytes = localMasterKey(source).unwrap(file.wrapped);
       if (bytes !== null) return dataKeyCache.set(file.wrapped, new DataKey(bytes)).get(file.wrapped)!;
     } catch (error) {
       if (!(error instanceof SkeinError)) throw error;
     }
+  }
   const what = `${directory} is encrypted under the master key ${file.source}, which is missing or wrong`;
   throw new StoreError('failed', `${what}: set SKEIN_KEY_SOURCE or SKEIN_ENCRYPTION_KEY`);
 }
@@ -199,9 +201,11 @@ function readKeyFile(directory: string): KeyFile | null {
   } catch {
     // The invalid file is reported below.
   }
-  if ((file?.format ?? 0) > FORMAT)
+  if ((file?.format ?? 0) > FORMAT) {
     throw new NewerStoreError(`${path} has format ${file!.format}, this version reads ${FORMAT}: use a newer Skein`);
-  if (typeof file?.source !== 'string' || typeof file.wrapped !== 'string')
+  }
+  if (typeof file?.source !== 'string' || typeof file.wrapped !== 'string') {
     throw new StoreError('corrupt', `the key file ${path} cannot be read: restore it from a backup`);
+  }
   return file as KeyFile;
 }

@@ -113,8 +113,9 @@ export function sqliteErasable(path: string, store: Pick<SqliteStore, 'scrub' | 
       // Unreferenced blobs from before this time are garbage. A blob that is recent and was stored since this process opened the
       // store is kept, because it may belong to a running activity that has not committed yet.
       const before = Math.max(store.openedAt, Date.now() - LIVE_BLOB_AGE_MS_MIN);
-      if (existsSync(join(dirname(path), 'blobs')))
+      if (existsSync(join(dirname(path), 'blobs'))) {
         await onPruneThread({ kind: 'blobs', path, before, erased: { names, since }, assume: null });
+      }
       return 0; // this process knows the user of every blob that it has stored
     },
     scrub: () => new Promise((resolve, reject) => store.scrub((error) => (error === null ? resolve() : reject(error)))),
@@ -132,8 +133,9 @@ function entriesFrom(
   for (const row of new Segments(database, owner).rows(from)) {
     if (row.first >= from + ENTRIES_PER_PAGE) return { found, next: row.first };
     if (row.pruned || row.first + row.count <= from || !mayMatch(asBuffer(row.bodies))) continue;
-    for (const entry of segmentEntries(row, owner))
+    for (const entry of segmentEntries(row, owner)) {
       if (entry.body !== null && mayMatch(asBuffer(entry.body))) found.push(copyEntry(entry));
+    }
   }
   return { found, next: null };
 }
@@ -162,7 +164,7 @@ async function rewriteJournal(
     const rows = [...recentRows(database, START)].flatMap((one) => erase(one) ?? []);
     const keys = rows.map((row) => [row.incarnation, row.sequence, row.class]);
     releaseJournalRows(database, byKey, keys);
-    for (const row of rows)
+    for (const row of rows) {
       updateRow!.run(
         encryptTextForStore(database, asBuffer(row.inputs).toString()),
         encryptForStore(database, row.writes),
@@ -170,6 +172,7 @@ async function rewriteJournal(
         row.sequence,
         row.class,
       );
+    }
   });
   let remainingCommits = parts.map(([incarnation, sequence]) => ({ incarnation, sequence }));
   // Visit the archived groups in order. `first` is a group's number, and kinds 1 and 2 are journal blocks. `remainingCommits` are
@@ -186,6 +189,6 @@ async function rewriteJournal(
         updateBlock!.run(bytes, encryptForStore(database, data), id!);
       }
     });
-    await nextTurn(); // oxlint-disable-line no-await-in-loop -- the host gets a turn between two blocks
+    await nextTurn();
   }
 }

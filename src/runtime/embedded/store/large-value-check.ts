@@ -21,7 +21,7 @@ type Uses = { count: number; readonly first: string };
 export function* findDamagedLargeValues(database: DatabaseSync): Generator<string> {
   if (!hasLargeValueTable(database)) return;
   const uses = new Map<number, Uses>();
-  for (const { name, refs = null } of database.prepare(REFERRING_ROWS).iterate())
+  for (const { name, refs = null } of database.prepare(REFERRING_ROWS).iterate()) {
     try {
       for (const [, id] of parseReferences(refs)) {
         const known = uses.get(id) ?? { count: 0, first: String(name) };
@@ -31,6 +31,7 @@ export function* findDamagedLargeValues(database: DatabaseSync): Generator<strin
     } catch {
       yield `${String(name)} has an unreadable list of large values`;
     }
+  }
   const describe = (id: number, problem: string): string =>
     `the large value ${id}${uses.has(id) ? `, which is part of ${uses.get(id)!.first},` : ''} ${problem}`;
   for (const row of database.prepare(VALUES).iterate()) {

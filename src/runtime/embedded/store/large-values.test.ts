@@ -43,8 +43,9 @@ function newStore() {
     commit(commits) {
       const packet = new Packet({ writer: ledgerWriter(OWNER, 1), length: 0 }, null);
       const before = last;
-      for (const { writes, full = null, window = null } of commits)
+      for (const { writes, full = null, window = null } of commits) {
         packet.add({ sequence: (last += 1), writes, entries: [] }, { full, window });
+      }
       partition.commit(packet.take(), packet.length, before + 1, last);
       return [...journalRowsAfter(database, { incarnation: 1, sequence: before })];
     },

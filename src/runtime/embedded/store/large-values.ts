@@ -99,8 +99,9 @@ export class ReferenceCounts {
 
   /** Stores the counts and deletes the values that have no reference. Call it after the transaction's other writes. */
   apply(): void {
-    for (const [id, change] of this.#changes)
+    for (const [id, change] of this.#changes) {
       if (this.#update.get(change, id)?.['refs'] === 0) for (const statement of this.#deletes) statement.run(id);
+    }
     this.#changes.clear();
   }
 }

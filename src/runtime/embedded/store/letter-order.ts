@@ -53,8 +53,9 @@ export function countLettersByAudience(database: DatabaseSync): ReadonlyMap<stri
   // The index lists the keys audience by audience, so the first key of each is enough to tell them apart.
   const next = database.prepare(`SELECT key, ${AUDIENCE} AS audience FROM ${from} AND ${AUDIENCE} > ? ORDER BY 2, 1 LIMIT 1`);
   const firsts = new Map<unknown, string>();
-  for (let row = next.get(0); row !== undefined; row = next.get(row['audience']!))
+  for (let row = next.get(0); row !== undefined; row = next.get(row['audience']!)) {
     firsts.set(row['key'], String(row['audience']));
+  }
   const counts = new Map<string, number>();
   let audience = '';
   for (const { key } of database.prepare(`SELECT key FROM ${from}`).iterate()) {

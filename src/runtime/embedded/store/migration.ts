@@ -44,8 +44,9 @@ export function migrateLedger(
     segment.append(header, body ?? { erased: bodyHash });
   }
   segment.flush();
-  if (end !== undefined && (end.ledger_length !== range.size || !equalBytes(end.ledger_chain, chain)))
+  if (end !== undefined && (end.ledger_length !== range.size || !equalBytes(end.ledger_chain, chain))) {
     throw tamperedLedgerError(path, range.size);
+  }
   database.exec(`
     DROP TABLE ledger;
     ALTER TABLE host RENAME COLUMN ledger_chain TO ledger_root;

@@ -112,8 +112,9 @@ export class Packet {
     for (let i = 0; i < entries.length; i++) {
       const { kind, time, id, causation, body } = entries[i]!;
       const length = bytes.write(body, at);
-      if (length > LEDGER_BODY_BYTES_MAX)
+      if (length > LEDGER_BODY_BYTES_MAX) {
         throw new InvariantError(`a ledger body of ${length} bytes is over ${LEDGER_BODY_BYTES_MAX}`);
+      }
       writeId(id, 0);
       if (causation === null) ids.fill(0, 16);
       else writeId(causation, 16);
@@ -131,8 +132,9 @@ export class Packet {
     let bytesMax = COMMIT_BYTES + textBytesMax(full) + textBytesMax(window);
     for (const { room, table, key, value } of commit.writes) {
       // A lone surrogate has no UTF-8 encoding, so two different keys could collide.
-      if (!isWellFormed(key))
+      if (!isWellFormed(key)) {
         throw new InvariantError(`key ${JSON.stringify(key)} of ${room}/${table} is not well-formed Unicode`);
+      }
       bytesMax += WRITE_BYTES + (room.length + table.length + key.length) * UTF8_BYTES_MAX + textBytesMax(value);
     }
     for (const { body } of commit.entries) bytesMax += ENTRY_BYTES + body.length * UTF8_BYTES_MAX;
@@ -161,8 +163,9 @@ function writeName(bytes: Buffer, name: string, at: number): number {
 }
 
 function writeId(id: string, at: 0 | 16): void {
-  if (id.length !== 32 || !hexInto(id, ids, at))
+  if (id.length !== 32 || !hexInto(id, ids, at)) {
     throw new InvariantError(`"${id}" of a ledger entry is not 32 hexadecimal digits`);
+  }
 }
 
 function isWellFormed(text: string): boolean {

@@ -47,8 +47,9 @@ export function listTables(path: string): readonly TableName[] {
 
 export function readStoreContents(database: DatabaseSync, path: string, only: Tables | null = null): StoreReading {
   const row = database.prepare('SELECT * FROM host').get() as unknown as HostRow | undefined;
-  if (row === undefined)
+  if (row === undefined) {
     throw new StoreError('corrupt', `${path} names no host: it is truncated or was never initialized; start a new run`);
+  }
   const alive = row.pid !== null && isAlive({ pid: row.pid, started: row.started ?? '' });
   return {
     realm: row.realm,

@@ -57,15 +57,18 @@ export async function renewStore(
         store.commit({ sequence, writes, entries }, (error) => (error === null ? resolve() : reject(error)));
       });
     const ids = idSource(options.host, opened.incarnation);
-    if (keys !== null)
-      for await (const erased of plaintextEntryIndexes(file))
+    if (keys !== null) {
+      for await (const erased of plaintextEntryIndexes(file)) {
         await commit(
           [],
           [{ kind: 'erasure', id: ids.next(), causation: null, time: Date.now(), body: canonicalJson({ erased }) }],
         );
+      }
+    }
     const commits: Promise<void>[] = [];
-    for (let at = 0; at < recordsToReencrypt.length; at += BATCH_SIZE)
+    for (let at = 0; at < recordsToReencrypt.length; at += BATCH_SIZE) {
       commits.push(commit(recordsToReencrypt.slice(at, at + BATCH_SIZE)));
+    }
     await Promise.all(commits);
     // Destroy the old keys only after every remaining record is durable under a new key.
     keys?.retire(...segments);

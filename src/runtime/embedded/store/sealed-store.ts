@@ -76,11 +76,12 @@ export class SegmentKeys {
       for (const [number, text] of Object.entries(versions)) {
         const bytes = Buffer.from(text, 'base64');
         const key = openAtRest(master, bytes.subarray(0, NONCE_BYTES), utf8(`${segment} ${number}`), bytes.subarray(NONCE_BYTES));
-        if (key === null)
+        if (key === null) {
           throw new StoreError(
             'failed',
             `${path} was encrypted with a different key: use the passphrase that it was created with`,
           );
+        }
         keys.set(Number(number), key);
       }
       this.#keys.set(segment, keys);

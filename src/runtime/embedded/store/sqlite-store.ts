@@ -263,12 +263,13 @@ export class SqliteStore implements Store, Ledger, Journal {
 
   /** Purges deleted data from the store's files, and calls back when done. Commits wait in the meantime. */
   scrub(done: (error: StoreError | null) => void): void {
-    if (this.#state !== 'open')
+    if (this.#state !== 'open') {
       return void setImmediate(
         done,
         this.#failure ??
           (this.#options.erases === true ? null : new StoreError('busy', `the store ${this.#options.path} is ${this.#state}`)),
       );
+    }
     const call = this.#nextRead++;
     this.#reads.set(call, done);
     this.#post({ kind: 'scrub', call });
@@ -342,8 +343,9 @@ export class SqliteStore implements Store, Ledger, Journal {
       }
       case 'committed': {
         const { dones, first } = this.#inFlight.shift()!;
-        if (this.#spareBuffers.length < SPARE_BUFFERS_MAX && message.buffer.byteLength <= SPARE_BYTES_MAX)
+        if (this.#spareBuffers.length < SPARE_BUFFERS_MAX && message.buffer.byteLength <= SPARE_BYTES_MAX) {
           this.#spareBuffers.push(message.buffer);
+        }
         this.#sendNextGroup(); // before the callbacks, so that the disk works while they run
         if (this.#state === 'closing' && this.#inFlight.length === 0) this.#post({ kind: 'close' });
         for (let i = 0; i < dones.length; i++) dones[i]!(null, first + i);

@@ -128,11 +128,12 @@ export class WriteAheadLog {
   /** Checkpoints and truncates the WAL, which until then still contains deleted data. Throws if a reader prevents that. */
   empty(): void {
     this.#unpin();
-    if (this.#database.prepare('PRAGMA wal_checkpoint(TRUNCATE)').get()!['busy'] !== 0)
+    if (this.#database.prepare('PRAGMA wal_checkpoint(TRUNCATE)').get()!['busy'] !== 0) {
       throw new StoreError(
         'busy',
         `${this.#path} is being read: deleted data stays in its files until the store is next opened and closed without a reader`,
       );
+    }
     this.#resetEstimates();
   }
 
@@ -179,8 +180,9 @@ export class WriteAheadLog {
       this.#failure = error;
       if (error !== null || !this.#hasUnsyncedCopy) return;
       this.#hasUnsyncedCopy = false;
-      if (this.#pagesSinceRestart < this.#checkpointPages || this.#pagesSincePin > this.#checkpointPages / REMAINDER_DIVISOR)
-        return; // another step follows
+      if (this.#pagesSinceRestart < this.#checkpointPages || this.#pagesSincePin > this.#checkpointPages / REMAINDER_DIVISOR) {
+        return;
+      } // another step follows
       this.#unpin();
       this.#checkpoint('NORMAL');
       this.#resetEstimates();
@@ -197,8 +199,9 @@ export class WriteAheadLog {
       const frames = Number(this.#database.prepare('PRAGMA wal_checkpoint(PASSIVE)').get()!['log']);
       // Measure the density. Neighbouring records share pages, so the worst case is far too high. Without this correction, a busy
       // store would checkpoint and sync after every transaction.
-      if (frames > 0 && this.#worstCasePages > 0)
+      if (frames > 0 && this.#worstCasePages > 0) {
         this.#density = Math.min(1, Math.max(DENSITY_MIN, frames / this.#worstCasePages));
+      }
       return true;
     } catch {
       return false;

@@ -123,8 +123,9 @@ function socketPath(directory: string, record: string): string {
   }
   mkdirSync(directory, { recursive: true, mode: 0o700 });
   const { uid, mode } = statSync(directory);
-  if (uid !== (process.getuid?.() ?? uid))
+  if (uid !== (process.getuid?.() ?? uid)) {
     throw new Error(`${directory}: belongs to another user: set XDG_RUNTIME_DIR to a directory of your own`);
+  }
   if ((mode & 0o077) !== 0) chmodSync(directory, 0o700);
   return path;
 }
@@ -290,7 +291,6 @@ export async function connectSupervisor(options: SupervisorOptions): Promise<Sup
       if (restarts.length >= RESTARTS_MAX) break;
       restarts.push(now);
       try {
-        // oxlint-disable-next-line no-await-in-loop -- one supervisor at a time
         supervisor = await launch();
         options.onRestart?.(supervisor.cleaned);
         return;
@@ -304,7 +304,6 @@ export async function connectSupervisor(options: SupervisorOptions): Promise<Sup
 
   for (let start = 1; supervisor === null; start++) {
     try {
-      // oxlint-disable-next-line no-await-in-loop -- one supervisor at a time
       supervisor = await launch();
     } catch (cause) {
       if (start >= STARTS_MAX) throw cause;
@@ -386,10 +385,11 @@ export async function connectSupervisor(options: SupervisorOptions): Promise<Sup
         send({ verb: 'close' });
         await gone;
       }
-      for (const execution of pending.values())
+      for (const execution of pending.values()) {
         execution.resolve(
           failure(execution.started ? 'cancelled' : 'not-started', 'the process supervisor was closed', execution),
         );
+      }
       pending.clear();
     },
   };

@@ -249,7 +249,6 @@ export function startExecution(request: StartRequest, context: ExecutionContext)
       stopReason ??= 'cancelled';
       retryable = true;
       const deadline = performance.now() + REFRESH_MS_MAX;
-      // oxlint-disable-next-line no-await-in-loop -- waits for another process
       while (isRefreshing() && performance.now() < deadline) await sleep(REFRESH_POLL_MS);
       signalProcessGroup('SIGKILL');
     },

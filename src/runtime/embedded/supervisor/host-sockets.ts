@@ -26,7 +26,7 @@ export function listeningSockets(): string[] {
 /** Resolves relative socket names against the working directory of each process that has the socket open. */
 function locate(names: ReadonlyMap<string, string>): Map<string, string[]> {
   const found = new Map(Array.from(names.keys(), (inode): [string, string[]] => [inode, [...(located.get(inode) ?? [])]]));
-  for (const pid of namesIn('/proc').filter((name) => /^\d+$/.test(name)))
+  for (const pid of namesIn('/proc').filter((name) => /^\d+$/.test(name))) {
     for (const fd of namesIn(`/proc/${pid}/fd`)) {
       try {
         const inode = /^socket:\[(\d+)\]$/.exec(readlinkSync(`/proc/${pid}/fd/${fd}`))?.[1] ?? '';
@@ -35,5 +35,6 @@ function locate(names: ReadonlyMap<string, string>): Map<string, string[]> {
         // The process ended or closed the descriptor.
       }
     }
+  }
   return found;
 }

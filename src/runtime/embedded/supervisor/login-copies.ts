@@ -27,8 +27,9 @@ export function recordCopies(directory: string, copies: readonly LoginCopy[]): v
  */
 export function recoverLogins(directory: string): void {
   collectErrors(() => {
-    for (const login of JSON.parse(readFileSync(join(directory, RECORD), 'utf8')) as LoginCopy[])
+    for (const login of JSON.parse(readFileSync(join(directory, RECORD), 'utf8')) as LoginCopy[]) {
       if (isNewer(login.copy, login.real)) collectErrors(() => saveTokens(login, new Set()));
+    }
   });
 }
 

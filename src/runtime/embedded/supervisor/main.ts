@@ -242,8 +242,9 @@ const control = createServer((socket) => {
   socket.on('data', (chunk) => {
     text += chunk.toString();
     if (text.length > REQUEST_BYTES_MAX) socket.destroy();
-    else if (text.includes('\n'))
+    else if (text.includes('\n')) {
       void handleControlRequest(text.slice(0, text.indexOf('\n'))).then((value) => socket.end(`${JSON.stringify(value)}\n`));
+    }
   });
 });
 
@@ -266,13 +267,14 @@ control.listen(settings.socket, () => {
   socketInode = readInode(settings.socket);
   // Read the halt record before reporting ready, so that nothing starts under an existing halt. The watch calls `over` when a
   // halt has ended, and `blind` when it can no longer tell whether there is one.
-  if (settings.halt !== undefined)
+  if (settings.halt !== undefined) {
     watch = watchHalts(settings.halt, {
       halt: haltByRecord,
       left: stillRunning,
       over: ({ id }) => partialHalts.delete(id),
       blind: haltOnUnreadableRecord,
     });
+  }
   sendToHost({ verb: 'ready', cleaned: record.cleaned });
 });
 

@@ -75,10 +75,12 @@ export function mountPlan(
   // Bind a real path again wherever its parent entry would mask it:
   // - A `hidden` or `temp` parent is empty, and masks everything.
   // - An overlay masks sockets, which cannot be reached through it. It also masks the machine's mounts below its directory.
-  for (const path of grantedSockets)
+  for (const path of grantedSockets) {
     addConditional(readOnlyMount(path), (parent) => isEmptyMount(parent) || parent?.kind === 'layer');
-  for (const { path } of mounts.filter((mount) => mount.reachable))
+  }
+  for (const { path } of mounts.filter((mount) => mount.reachable)) {
     addConditional(readOnlyMount(path), (parent) => parent?.kind === 'layer' && entryAt(path) !== null);
+  }
   for (const path of new Set(readable)) addConditional(readOnlyMount(path), isEmptyMount);
   // Hide the machine's other sockets, because a read-only mount does not prevent connecting to them.
   for (const path of listeningSockets()) {
@@ -105,8 +107,9 @@ export function mountPlan(
       applies === undefined &&
       !needsMount(entry, parent) &&
       !mounts.some((mount) => mount.path === path && parent?.kind === 'layer')
-    )
+    ) {
       continue;
+    }
     const isDirectory = statSync('source' in entry ? entry.source : path, { throwIfNoEntry: false })?.isDirectory();
     if (isDirectory !== undefined) plan.set(path, { ...entry, isDirectory, parent });
   }

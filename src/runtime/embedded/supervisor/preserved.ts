@@ -58,12 +58,13 @@ export function preserve(sandbox: Sandbox, store: string, layers: boolean): Pres
       views.push(new StateView(path, join(viewRoot, String(views.length)), names, join(privateState ?? '/', path), gated));
     }
     mounts.push(...views.map(({ real, view }): RequestedMount => ({ kind: 'writable', path: real, source: view })));
-    for (const view of views)
+    for (const view of views) {
       for (const source of view.populate()) {
         const path = join(view.real, basename(source));
         const wouldLeak = privateState !== undefined && source === path && !guarded.get(dirname(path))!.has(basename(path));
         mounts.push(wouldLeak ? discardingWrites(path) : { kind: 'writable', path, source });
       }
+    }
     // List the copied login files, so that their refreshed tokens can be recovered if this process is killed.
     recordCopies(
       viewRoot,

@@ -213,7 +213,6 @@ export async function killMarked(executions: ReadonlySet<string>): Promise<numbe
   const marks = new Set(Array.from(executions, executionMark));
   const killed = new Set<number>();
   for (let pass = 0; pass < PASSES_MAX; pass += 1) {
-    // oxlint-disable-next-line no-await-in-loop -- each pass looks for what the one before it missed
     const alive = (await findMarkedProcesses(marks, new Map(), true)).filter(
       ({ pid, isZombie }) => !isZombie && pid !== process.pid,
     );
@@ -227,7 +226,6 @@ export async function killMarked(executions: ReadonlySet<string>): Promise<numbe
         // It has already exited.
       }
     }
-    // oxlint-disable-next-line no-await-in-loop -- waits for the kernel
     if (killed.size === before) await setTimeout(DYING_MS);
   }
   return killed.size;

@@ -70,16 +70,13 @@ export async function cleanUp(file: string): Promise<CleanupCounts> {
   if (executions.size === 0) return { groups: 0, escaped: 0 };
   const found: RecordedProcess[] = [];
   for (const recorded of live) {
-    // oxlint-disable-next-line no-await-in-loop -- as few as agents at once
     if ((await readStartTime(recorded.pid)) !== recorded.start) continue; // it has exited, or the pid was reused
     signalGroup(recorded.pid, 'SIGKILL');
     found.push(recorded);
   }
   for (const recorded of found) {
     const until = performance.now() + GONE_MS_MAX;
-    // oxlint-disable-next-line no-await-in-loop -- waits for the kernel
     while ((await readStartTime(recorded.pid)) === recorded.start && performance.now() < until) {
-      // oxlint-disable-next-line no-await-in-loop -- as above
       await new Promise((resolve) => void setTimeout(resolve, 5));
     }
   }

@@ -53,8 +53,9 @@ export class RefreshGate {
     const isOver = this.#turn !== null && now >= this.#turn.endsAt && this.#locks.block(programLock);
     if (this.#turn !== null) utimesSync(sharedLock, new Date(), new Date());
     else if (this.#isExpiring() && !this.#hasTurn()) {
-      if (now >= this.#restsUntil && tryLock(sharedLock))
+      if (now >= this.#restsUntil && tryLock(sharedLock)) {
         this.#turn = { identity: lockAt(sharedLock)?.identity, endsAt: now + TURN_MS };
+      }
       this.#locks.block(programLock);
     }
 

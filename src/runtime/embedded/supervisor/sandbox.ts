@@ -93,8 +93,9 @@ export async function sandboxed(
 ): Promise<SandboxedCommand> {
   if (sandbox === undefined || sandbox.mode === 'none') return { ok: true, argv };
   const { mode, why, backend } = await cachedProbe();
-  if (backend === undefined || RANK[mode] < RANK[sandbox.mode])
+  if (backend === undefined || RANK[mode] < RANK[sandbox.mode]) {
     return { ok: false, why: `sandbox '${sandbox.mode}' is not available here (${mode}): ${why}` };
+  }
   let relay: PortRelay | undefined;
   let preservation: Preservation | undefined;
   let isWrapped = false;
@@ -106,13 +107,15 @@ export async function sandboxed(
   try {
     const { ports = [], preserved = [], caches = [] } = sandbox;
     // Only Linux needs a relay. On macOS a program shares the machine's loopback interface.
-    if (!sandbox.network && ports.length > 0 && process.platform === 'linux')
+    if (!sandbox.network && ports.length > 0 && process.platform === 'linux') {
       relay = await (await import('./port-relay.ts')).relayPorts(ports, socketHome());
+    }
     // The `sandbox-runtime` package forbids writes to names such as .git/hooks below this process's working directory, so move to
     // an empty directory.
     if (backend.kind === 'sandbox-runtime') process.chdir(join(fixtures(), 'dev', 'shm'));
-    else if (sandbox.mode === 'full' && preserved.length > 0)
+    else if (sandbox.mode === 'full' && preserved.length > 0) {
       preservation = (await import('./preserved.ts')).preserve(sandbox, viewStore(), backend.layers && layers);
+    }
     for (const { scratch } of caches) {
       removeAll(join(scratch, 'work')); // an overlay rejects the leftovers of an earlier mount
       for (const name of ['upper', 'work']) mkdirSync(join(scratch, name), { recursive: true });
@@ -168,11 +171,13 @@ function fixtures(): string {
   for (const home of [cacheHome(), join(tmpdir(), `skein-probe-${process.getuid!()}`)]) {
     const directory = join(home, 'sandbox');
     try {
-      for (const name of ['probes', 'views', 'dev/pts', 'dev/shm'])
+      for (const name of ['probes', 'views', 'dev/pts', 'dev/shm']) {
         mkdirSync(join(directory, name), { recursive: true, mode: 0o700 });
+      }
       for (const [name, target] of Object.entries(DEVICE_LINKS)) link(target, join(directory, 'dev', name));
-      for (const name of [...DEVICES.map((device) => `dev/${device}`), 'empty'])
+      for (const name of [...DEVICES.map((device) => `dev/${device}`), 'empty']) {
         writeFileSync(join(directory, name), '', { flag: 'a' });
+      }
       if (process.platform === 'linux') removeAbandoned(join(directory, 'probes'));
       return (fixturesDirectory = realpathSync(directory));
     } catch {
@@ -215,8 +220,9 @@ async function tryBackend(backend: Backend | RuntimeBackend, mode: Probe['mode']
   } catch (cause) {
     return (cause as Error).message;
   }
-  if (process.platform === 'linux' && namesIn(viewStore()).length > 0)
+  if (process.platform === 'linux' && namesIn(viewStore()).length > 0) {
     removeAbandoned(viewStore(), (await import('./login-copies.ts')).recoverLogins);
+  }
   const { probe } = await import('./probe.ts');
   return probe({ mode, layers: backend.layers, parent, launcher: (sandbox, cwd) => wrap(backend, cwd, sandbox) });
 }
@@ -268,7 +274,6 @@ async function probeBackends(): Promise<ProbeResult> {
     ? ''
     : `SKEIN_SANDBOX_BACKEND=${requestedBackend} is ignored: use unshare, bwrap or sandbox-runtime`;
   for (const backend of kinds.flatMap((kind) => [true, false].map((layers): Backend => ({ kind, tools, loopback, layers })))) {
-    // oxlint-disable-next-line no-await-in-loop -- the first that holds is taken
     const failure = await tryBackend(backend, 'full');
     const limitations = [
       backend.kind === 'bwrap' || loopback !== '' ? '' : NO_LOOPBACK,
@@ -281,7 +286,6 @@ async function probeBackends(): Promise<ProbeResult> {
   }
   for (const kind of unshareKinds) {
     const backend: Backend = { kind, tools, loopback, layers: false };
-    // oxlint-disable-next-line no-await-in-loop -- as above
     if ((await tryBackend(backend, 'network only')) === '') return { mode: 'network only', why: failures.join('; '), backend };
   }
   return { mode: 'none', why: failures.join('; ') };

@@ -79,10 +79,13 @@ export class StateView {
     fs.mkdirSync(this.#history, { recursive: true, mode: 0o700 });
     // All users of a SQLite database must share one write-ahead log. Its files can be mounted only if they exist, so recreate
     // them if the last user removed them.
-    for (const name of namesIn(this.#history).filter((each) => DATABASE.test(each) && !this.#guarded.has(each)))
-      if (usesWriteAheadLog(join(this.#history, name)))
-        for (const suffix of ['-wal', '-shm'])
+    for (const name of namesIn(this.#history).filter((each) => DATABASE.test(each) && !this.#guarded.has(each))) {
+      if (usesWriteAheadLog(join(this.#history, name))) {
+        for (const suffix of ['-wal', '-shm']) {
           collectErrors(() => fs.writeFileSync(join(this.#history, name + suffix), '', { flag: 'wx', mode: 0o600 }));
+        }
+      }
+    }
     for (const name of this.#names().filter((each) => !NEVER_COPIED.test(each))) {
       const real = this.#storedAt(name);
       const view = join(this.view, name);
@@ -139,8 +142,9 @@ export class StateView {
       });
     };
     // If the user's limit on file watches is reached, polling still works.
-    for (const path of [this.real, this.view])
+    for (const path of [this.real, this.view]) {
       collectErrors(() => this.#watchers.push(fs.watch(path, { persistent: false }, changed).on('error', () => undefined)));
+    }
   }
 
   /** Saves the program's changes, however it ended, and releases its locks. Returns the error messages. */
@@ -177,8 +181,9 @@ export class StateView {
         } else if (!DATABASE_FILE.test(name)) this.#syncFile(name, this.#loginLinkTargets.get(name) ?? real, view);
         // A new database is saved together with its log files, and never over a database that another program has created
         // meanwhile.
-        else if (newDatabases.includes(name.replace(/-(?:wal|shm|journal)$/, '')) && fileVersion(view) !== null)
+        else if (newDatabases.includes(name.replace(/-(?:wal|shm|journal)$/, '')) && fileVersion(view) !== null) {
           copyOrLink(view, real);
+        }
       }),
     );
     for (const finish of afterSync) collectErrors(finish);
@@ -199,11 +204,12 @@ export class StateView {
     if (this.#syncLogin(name, { real, view }, versions)) return;
     if (versions.real === versions.view) this.#syncedVersions.set(name, versions);
     else if (viewChanged && versions.view !== null && !(realChanged && isNewer(real, view))) {
-      if (entryAt(real)?.isSymbolicLink() !== true)
+      if (entryAt(real)?.isSymbolicLink() !== true) {
         this.#syncedVersions.set(name, { real: copyOrLink(view, real), view: versions.view });
-    } else if (realChanged && versions.real !== null)
+      }
+    } else if (realChanged && versions.real !== null) {
       this.#syncedVersions.set(name, { real: versions.real, view: copyOrLink(real, view) });
-    else if (viewChanged || realChanged) {
+    } else if (viewChanged || realChanged) {
       fs.rmSync(realChanged ? view : real, { force: true });
       this.#syncedVersions.delete(name);
     }
@@ -215,8 +221,9 @@ export class StateView {
    */
   #syncLogin(name: string, paths: Readonly<Record<Side, string>>, versions: Readonly<Record<Side, string | null>>): boolean {
     const contents = { real: readLoginEntries(paths.real), view: readLoginEntries(paths.view) };
-    if (versions.real === null || !(this.#logins.has(name) || containsLogin(contents.real) || containsLogin(contents.view)))
+    if (versions.real === null || !(this.#logins.has(name) || containsLogin(contents.real) || containsLogin(contents.view))) {
       return false;
+    }
     // Unparsable content means that a program is still rewriting the file in place.
     if (contents.real === null || (contents.view === null && versions.view !== null)) return true;
     const login = this.#logins.get(name) ?? new LoginMerge();
@@ -242,8 +249,9 @@ type Side = 'real' | 'view';
 /** Parses a file as a JSON object. Returns null if it is missing, too large or not such an object. */
 export function readLoginEntries(path: string): ReturnType<typeof parseEntries> {
   let text = '';
-  if ((entryAt(path)?.size ?? Infinity) <= COPY_BYTES_MAX)
+  if ((entryAt(path)?.size ?? Infinity) <= COPY_BYTES_MAX) {
     collectErrors(() => withFile(path, (fd) => (text = fs.readFileSync(fd, 'utf8'))));
+  }
   return parseEntries(text);
 }
 

@@ -130,8 +130,9 @@ export function frameReader(sink: FrameSink): (chunk: Buffer) => void {
     let all = parts.length === 1 ? chunk : Buffer.concat(parts);
     for (;;) {
       bytesNeeded = all.length < 4 ? 5 : all.readUInt32BE(0) + 4;
-      if (bytesNeeded > FRAME_BYTES_MAX || bytesNeeded < 5)
+      if (bytesNeeded > FRAME_BYTES_MAX || bytesNeeded < 5) {
         throw new Error(`frame of ${bytesNeeded} bytes: the peer is not this version of Skein`);
+      }
       if (all.length < bytesNeeded) break;
       const kind = all[4]!;
       if (kind === FRAME.json) sink.json(JSON.parse(all.toString('utf8', 5, bytesNeeded)));

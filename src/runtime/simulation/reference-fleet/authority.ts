@@ -68,11 +68,13 @@ export class FleetAuthority {
     if (this.#denies(input)) this.#report('gate', `${what} while it is denied`);
     const { now } = this.#simulation;
     for (const scope of [GLOBAL_SCOPE, `host/${this.#hostNames[host]!}`]) {
-      if (received.get(scope)?.state === 'HALTED')
+      if (received.get(scope)?.state === 'HALTED') {
         this.#report('halt', `${what} on host ${host}, which had received the halt of ${scope}`);
+      }
       const durable = this.#durable.get(scope);
-      if (durable?.record.state === 'HALTED' && now >= durable.since + LEASE_MS)
+      if (durable?.record.state === 'HALTED' && now >= durable.since + LEASE_MS) {
         this.#report('halt', `${what} on host ${host}, ${now - durable.since} ms after the halt of ${scope} was durable`);
+      }
     }
   }
 
@@ -85,8 +87,9 @@ export class FleetAuthority {
     this.#register.append(record, () => {
       this.#simulation.record('halt', scope, record.epoch);
       const known = this.#durable.get(scope);
-      if (known === undefined || known.record.epoch < record.epoch)
+      if (known === undefined || known.record.epoch < record.epoch) {
         this.#durable.set(scope, { record, since: this.#simulation.now });
+      }
     });
     return record.epoch;
   }

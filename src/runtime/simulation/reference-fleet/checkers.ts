@@ -75,8 +75,9 @@ export function watchActor(actor: Actor, now: () => Millis, onEffect: EffectObse
       if (table === 'taken') {
         const next = (taken.get(key) ?? 0) + 1;
         taken.set(key, next);
-        if (value !== next || currentStreamEntry?.number !== next)
+        if (value !== next || currentStreamEntry?.number !== next) {
           report('order', `entry ${currentStreamEntry?.number} of host ${key} was processed as entry ${next}`);
+        }
       }
       out.put(table, key, value);
     },
@@ -154,8 +155,9 @@ export function watchPorts(
         // `dependsOn` is the commit that must be durable before the message leaves. Only messages created in this incarnation are
         // checked: older ones were read from disk, so they are durable. Digits 12 to 19 of a message's id are its incarnation.
         const early = envelope.dependsOn > store.durable;
-        if (early && Number.parseInt(envelope.id.slice(12, 20), 16) === store.incarnation)
+        if (early && Number.parseInt(envelope.id.slice(12, 20), 16) === store.incarnation) {
           report('durable-first', `${envelope.type} needs commit ${envelope.dependsOn}, ${store.durable} is on disk`);
+        }
         ports.bus.send(envelope);
       },
     },

@@ -119,7 +119,7 @@ export class Counters implements Actor {
       this.#sent += 1;
       out.put('sent', 'all', this.#sent);
     }
-    for (let number = this.#acknowledged + 1; number <= this.#sent; number++)
+    for (let number = this.#acknowledged + 1; number <= this.#sent; number++) {
       out.send({
         contract: Step,
         data: { from: me, number },
@@ -128,6 +128,7 @@ export class Counters implements Actor {
         priority: 2,
         ttl: 5000,
       });
+    }
     if (this.#acknowledged < this.#entriesMax) out.timer(STREAM, now + STREAM_EVERY);
   }
 

@@ -44,8 +44,9 @@ export class DiskWatch {
   #findDifference(served: readonly StoredWrite[]): string | null {
     for (const record of served) {
       const known = this.#records.table(record.room, record.table).get(record.key);
-      if (known !== record.value)
+      if (known !== record.value) {
         return `${record.room}/${record.table}/${record.key} is ${record.value}, not ${known ?? 'there'}`;
+      }
     }
     const count = this.#records.all().length;
     return served.length === count ? null : `${served.length} records are served, not ${count}`;

@@ -173,8 +173,10 @@ export class FleetWorld implements Scenario {
     );
     for (const host of this.hosts) host.start();
     for (const [index, incident] of options.incidents.entries())
-      // A negative time marks an incident that is left out of this run.
+    // A negative time marks an incident that is left out of this run.
+    {
       if (incident.at >= 0) timeline.at(incident.at, () => this.#injectIncident(incident, index));
+    }
     timeline.after(OPERATOR_RETRY_INTERVAL, () => this.#retryDeadLetters());
     timeline.after(SETTLE_CHECK_MS, () => this.#checkSettled());
   }
@@ -199,10 +201,11 @@ export class FleetWorld implements Scenario {
     const { submitted, acknowledged, added } = this.callers;
     for (const task of submitted) {
       const known = this.#tasks.get(task);
-      if (acknowledged.has(task) && this.#storedTask(task) === null)
+      if (acknowledged.has(task) && this.#storedTask(task) === null) {
         this.#report('acknowledged', `${task} is not stored on any host`);
-      else if (acknowledged.has(task) && !this.#isFinished(known))
+      } else if (acknowledged.has(task) && !this.#isFinished(known)) {
         this.#report('liveness', `${task} is ${known?.state ?? 'unknown'}`);
+      }
     }
     const views = this.#actors.map(({ counters }) => counters.query());
     for (const [key, times] of added) {
@@ -213,8 +216,9 @@ export class FleetWorld implements Scenario {
     for (const [n, { taken, paid }] of views.entries()) {
       for (const [task, times] of paid) if (times !== 1) this.#report('twice', `${task} was paid ${times} times`);
       const from = (n + views.length - 1) % views.length;
-      if (taken.get(from) !== this.#options.entries)
+      if (taken.get(from) !== this.#options.entries) {
         this.#report('liveness', `host ${n} has ${taken.get(from) ?? 0} entries of ${from}`);
+      }
     }
     const boards = this.#boardContents();
     if (new Set(boards).size > 1) this.#report('converged', `the boards differ: ${boards.join(' | ')}`);
@@ -410,8 +414,9 @@ export class FleetWorld implements Scenario {
       const begins = random.below(lasts);
       const ends = lasts + random.below(lasts);
       this.simulation.timeline.after(begins, () => {
-        if (this.simulation.faults === this.simulation.stormFaults)
+        if (this.simulation.faults === this.simulation.stormFaults) {
           this.#network.clog(this.#addresses[from]!, this.#addresses[to]!, this.simulation.now + ends - begins);
+        }
       });
     }
   }

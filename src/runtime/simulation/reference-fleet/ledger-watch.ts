@@ -73,9 +73,11 @@ export class LedgerWatch {
     const range = new MerkleRange(sha256);
     const uncheckedCheckpoints = [...signed];
     for (let index = 0; ; index++) {
-      for (; uncheckedCheckpoints[0]?.size === index; uncheckedCheckpoints.shift())
-        if (!equalBytes(uncheckedCheckpoints[0].root, range.root()))
+      for (; uncheckedCheckpoints[0]?.size === index; uncheckedCheckpoints.shift()) {
+        if (!equalBytes(uncheckedCheckpoints[0].root, range.root())) {
           return `entry ${index}: the log before it is not the one that was signed`;
+        }
+      }
       const entry = entries[index];
       if (entry === undefined) break;
       const defect = this.#findEntryDefect(entry, index) ?? checkNodes(entry, range);
@@ -84,8 +86,9 @@ export class LedgerWatch {
       const { key, fence } = JSON.parse(fromUtf8(entry.body)) as { key: string; fence: number };
       unrecordedActivities.delete(`${key} ${fence}`);
     }
-    if (uncheckedCheckpoints.length > 0)
+    if (uncheckedCheckpoints.length > 0) {
       return `it ends after ${entries.length} entries, ${uncheckedCheckpoints[0]!.size} were signed`;
+    }
     const [first] = unrecordedActivities;
     return first === undefined ? null : `${first} started without a ledger entry`;
   }
@@ -95,8 +98,9 @@ export class LedgerWatch {
     if (read === null) return 'its header cannot be read';
     if (read.index !== index) return `it was written as entry ${read.index}`;
     if (read.host !== this.#host || !equalBytes(read.realmHash, this.#realmHash)) return 'it belongs to another host';
-    if (body !== null && (body.length !== read.bodyLength || !equalBytes(sha256(body), bodyHash)))
+    if (body !== null && (body.length !== read.bodyLength || !equalBytes(sha256(body), bodyHash))) {
       return 'its body is not the one that was written';
+    }
     return equalBytes(ledgerLeafFromHash(header, bodyHash, sha256), leaf) ? null : 'its header, body and leaf do not match';
   }
 }

@@ -132,8 +132,9 @@ export class WorkerPool implements Actor {
     const { hosts, me, beatEvery } = this.#shape;
     for (let agent = 0; agent < this.#beats.length; agent++) this.#beats[agent]! += 1;
     const data = { host: me, agents: this.#beats.length, free: this.#freeAgents };
-    for (const audience of hosts)
+    for (const audience of hosts) {
       out.send({ contract: Heartbeat, data, audience, subject: 'beat', priority: 3, ttl: 2 * beatEvery });
+    }
     out.timer(BEAT, now + beatEvery);
   }
 

@@ -37,8 +37,9 @@ export function parseAcpCommand(
   });
   const words = splitWords(request.spec.slice('acp:'.length));
   if (words === null) return refuse('unknown', 'its command has an unclosed quote', 'close the quote');
-  if (words.some((word) => /^(?:[|&]{1,2}|;|\d?[<>]{1,2}(?:&\d)?)$/.test(word)))
+  if (words.some((word) => /^(?:[|&]{1,2}|;|\d?[<>]{1,2}(?:&\d)?)$/.test(word))) {
     return refuse('unknown', 'an ACP command is not run by a shell', `put shell syntax in quotes: --agent "acp:sh -c '...'"`);
+  }
   const [program = '', ...args] = [...words, ...request.args];
   if (program === '') return refuse('unknown', 'acp: needs a command', "write --agent 'acp:gemini --acp'");
   // Resolve a relative path now, because the agent runs in a clone, which does not have untracked programs.

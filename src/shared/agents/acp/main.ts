@@ -47,11 +47,12 @@ const session = new AcpSession(stream, job, { confines: permissionScope, known: 
 const failed = (why: string): SessionOutcome => ({ ok: false, why });
 
 const cancelled = new Promise<SessionOutcome>((resolve) => {
-  for (const signal of ['SIGTERM', 'SIGINT'])
+  for (const signal of ['SIGTERM', 'SIGINT']) {
     process.on(signal, () => {
       session.cancel();
       resolve(wait(CANCEL_MS, failed('cancelled')));
     });
+  }
 });
 const outcome = await Promise.race([
   session.run().catch(async (error: unknown) => {

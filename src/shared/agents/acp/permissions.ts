@@ -32,8 +32,9 @@ export function decidePermission(
   const option = (kind: PermissionOption['kind']): PermissionOption | undefined => options.find((each) => each.kind === kind);
   const objection = denialReason(call, scope);
   const allow = option('allow_once') ?? (scope.isSandboxed ? option('allow_always') : undefined);
-  if (objection === null && allow !== undefined)
+  if (objection === null && allow !== undefined) {
     return { outcome: { outcome: 'selected', optionId: allow.optionId }, denial: null };
+  }
   const reject = option('reject_once');
   return {
     outcome: reject === undefined ? { outcome: 'cancelled' } : { outcome: 'selected', optionId: reject.optionId },
@@ -54,8 +55,9 @@ function denialReason(call: ToolCallUpdate, { workspace, temp, isSandboxed }: Pe
     // The path is deliberately not normalised, because `link/..` is the parent of the link's target.
     const real = realPath(isAbsolute(path) ? path : `${workspace}${sep}${path}`);
     const inside = relativeSegments(workspace, real);
-    if (inside === null && (temp === undefined || relativeSegments(temp, real) === null))
+    if (inside === null && (temp === undefined || relativeSegments(temp, real) === null)) {
       return `${path} is outside the workspace`;
+    }
     // Writing to `.git` would let the agent run programs through git's configuration and hooks.
     if (writes && inside?.some((part) => part.toLowerCase() === '.git') === true) return `${path} belongs to git`;
   }

@@ -99,8 +99,9 @@ export class AcpSession {
     // commands.
     const request = this.#agent.request('initialize', { protocolVersion: acp.PROTOCOL_VERSION, clientCapabilities: {} });
     const response = await Promise.race([request, wait(limitMs, null, { ref: false })]);
-    if (response === null)
+    if (response === null) {
       return `the command did not answer ACP's initialize request within ${Math.ceil(limitMs / 1000)} s; it may need a flag such as --acp`;
+    }
     if (response.protocolVersion === acp.PROTOCOL_VERSION) return response;
     return `the agent speaks ACP version ${response.protocolVersion}, and Skein speaks version ${acp.PROTOCOL_VERSION}`;
   }
@@ -142,7 +143,6 @@ export class AcpSession {
   async #awaitReplay(): Promise<void> {
     for (let waits = 0, seen = -1; seen !== this.#replayedUpdates && waits < REPLAY_WAITS_MAX; waits++) {
       seen = this.#replayedUpdates;
-      // oxlint-disable-next-line no-await-in-loop -- until it is quiet
       await wait(REPLAY_QUIET_MS);
     }
   }
@@ -164,8 +164,9 @@ export class AcpSession {
   /** Inside Skein's sandbox, switches off the agent's own sandbox, which cannot start there. */
   async #chooseMode(modes: acp.SessionModeState | null): Promise<void> {
     const modeId = this.#environment.confines.isSandboxed ? this.#environment.known?.sandboxedMode : undefined;
-    if (modeId !== undefined && modes?.availableModes.some(({ id }) => id === modeId) === true)
+    if (modeId !== undefined && modes?.availableModes.some(({ id }) => id === modeId) === true) {
       await this.#agent.request('session/set_mode', { sessionId: this.#sessionId!, modeId });
+    }
   }
 
   async #prompt(): Promise<SessionOutcome> {

@@ -29,11 +29,13 @@ function planNote(agent: work.AgentSpec, env: Env): string | null {
   const pricing = agentPricing(agent, env);
   if (isUnpriced(agent, env)) return unpricedNote(agent, pricing.model, usage !== 'none');
   if (attemptPrice === 0) return null;
-  if (kind === 'acp')
+  if (kind === 'acp') {
     return `agent ${name} may report its cost only at its end, and the cost limit then stops it only between attempts`;
+  }
   if (!reportsOnlyTokens(agent) || hasOwnTokenPrice(pricing)) return null;
-  if (attemptPrice !== null)
+  if (attemptPrice !== null) {
     return `agent ${name} is charged ${dollars(attemptPrice)} per attempt whatever it uses, so the cost limit stops it only between attempts; without its "price", its tokens count`;
+  }
   if (kind === 'model' || declaredRates(pricing) !== undefined) return null;
   return `the cost of agent ${name} is estimated from its tokens at list prices; if a subscription pays for it, add "price: 0" under the agent in skein.yaml`;
 }

@@ -117,8 +117,9 @@ export async function runConversation(
     history.fit(limits.prunes === true ? step : null);
     const answer = await askWithRetries(history, signal, limits, io, spending);
     io.say({ type: 'usage', ...spending.totals(), call: answer.ok ? answer.tokens : null });
-    if (answer.ok && answer.finish === 'content-filter')
+    if (answer.ok && answer.finish === 'content-filter') {
       return finishWith(false, 'the endpoint withheld the answer (content filter)');
+    }
 
     const problem = findReplyProblem(answer, tools);
     if (problem !== null) {
@@ -231,13 +232,13 @@ async function askWithRetries(
     if (refusal === 'quota' || refusal === 'usage-limit') return answer;
     if (tries === TRIES_MAX) return { ...answer, what: `${answer.what} (${TRIES_MAX} tries)` };
     const waitMs = answer.retryAfterMs ?? fullJitter(tries - 1, WAIT_BASE_MS, WAIT_CAP_MS, io.random());
-    if (io.now() + waitMs >= limits.deadline)
+    if (io.now() + waitMs >= limits.deadline) {
       return {
         ...answer,
         what: `${answer.what}; the next try would be in ${Math.ceil(waitMs / 1000)} s, after the attempt's time limit`,
       };
+    }
     io.say({ type: 'retry', why: answer.what, waitMs });
-    // oxlint-disable-next-line no-await-in-loop -- as above
     await io.wait(waitMs);
   }
 }
@@ -263,11 +264,11 @@ async function runToolCalls(
     const inputForLog = (JSON.stringify(input) ?? '').slice(0, INPUT_SHOWN_MAX);
     const callError =
       toolDefinition === undefined ? `there is no tool ${tool}; there are ${Object.keys(io.tools).join(', ')}` : wrong;
-    // oxlint-disable-next-line no-await-in-loop -- a later call may build on an earlier one
     const result = callError === null ? await toolDefinition!.run(input) : { ok: false, text: callError };
     // A call is invalid if it names an unknown tool, if the tool rejects its arguments, or if the SDK could not parse it (`wrong` is then the error).
-    if (callError !== null || (!result.ok && result.text.startsWith('invalid arguments:')))
+    if (callError !== null || (!result.ok && result.text.startsWith('invalid arguments:'))) {
       problems.push(`${tool}: ${result.text}`.slice(0, 500));
+    }
     io.say({ type: 'tool', tool, input: inputForLog, ok: result.ok });
     if (answeredCallIds.has(id)) continue;
     const output = { type: result.ok ? ('text' as const) : ('error-text' as const), value: Buffer.from(result.text).toString() }; // a cut may have split a surrogate pair

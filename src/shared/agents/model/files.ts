@@ -34,16 +34,18 @@ export function resolveInside(root: string, path: string): string {
       real = realpathSync(existing);
     } catch {
       // A write through a dangling link would create its target, which could be anywhere.
-      if (lstatSync(existing, { throwIfNoEntry: false })?.isSymbolicLink() === true)
+      if (lstatSync(existing, { throwIfNoEntry: false })?.isSymbolicLink() === true) {
         throw new ToolError(`${path} is a broken symbolic link`);
+      }
       rest.unshift(basename(existing));
       existing = dirname(existing);
     }
   }
   const resolved = join(real, ...rest);
   const segments = relative(root, resolved).split(sep);
-  if (segments[0] === '..' || (resolved !== root && !resolved.startsWith(root + sep)))
+  if (segments[0] === '..' || (resolved !== root && !resolved.startsWith(root + sep))) {
     throw new ToolError(`${path} is outside the repository`);
+  }
   if (segments.includes('.git')) throw new ToolError(`${path} belongs to git`);
   return resolved;
 }

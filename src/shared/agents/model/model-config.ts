@@ -116,32 +116,38 @@ export function chooseModel(
     next,
   });
   const [, provider, name] = /^model:([a-z0-9][a-z0-9-]{0,63})\/([^\s]{1,200})$/.exec(spec) ?? [];
-  if (provider === undefined || name === undefined)
+  if (provider === undefined || name === undefined) {
     return unknown(
       `"${spec}" is not a valid model name`,
       'write --agent model:<provider>/<name>, for example model:openai-compatible/qwen3',
     );
+  }
   let url: URL | null = null;
   if (options.baseUrl !== null) {
     url = URL.parse(options.baseUrl);
-    if (url === null || !['http:', 'https:'].includes(url.protocol))
+    if (url === null || !['http:', 'https:'].includes(url.protocol)) {
       return unknown(`"${options.baseUrl}" is not a valid endpoint URL`, 'write it as https://host/v1');
+    }
     // The URL is printed and stored in the ledger, so it must not contain credentials.
-    if (url.username !== '' || url.password !== '' || url.search !== '')
+    if (url.username !== '' || url.password !== '' || url.search !== '') {
       return unknown(
         'its endpoint URL must contain only a host and a path',
         'put the key into a variable and name it: apiKeyEnv: MY_KEY',
       );
+    }
   }
-  if (provider === OPENAI_COMPATIBLE && url === null)
+  if (provider === OPENAI_COMPATIBLE && url === null) {
     return missing('no endpoint is configured', 'set SKEIN_MODEL_BASE_URL=https://host/v1, or baseUrl: in skein.yaml');
+  }
 
   const { request = {} } = options;
   const reserved = RESERVED_FIELDS.find((field) => field in request);
-  if (reserved !== undefined)
+  if (reserved !== undefined) {
     return unknown(`the agent itself sets the field ${reserved}`, 'remove it from request: in skein.yaml');
-  if (JSON.stringify(request).length > REQUEST_CHARS_MAX)
+  }
+  if (JSON.stringify(request).length > REQUEST_CHARS_MAX) {
     return unknown(`request: exceeds ${REQUEST_CHARS_MAX} characters`, 'shorten it');
+  }
 
   const absent = [SDK.name, providerPackageName(provider)].filter((each) => findPackage(each, from.cwd) === null);
   const install = `npm install ai@${SDK.major} ${providerPackageName(provider)}`;
@@ -152,11 +158,12 @@ export function chooseModel(
   const keyFrom = options.apiKeyEnv ?? KEY_VARIABLES[provider] ?? `${provider.toUpperCase().replaceAll('-', '_')}_API_KEY`;
   const hasKey = (from.env[keyFrom] ?? '') !== '';
   // Self-hosted endpoints often need no key, but a variable that the user named explicitly must be set.
-  if (!hasKey && (provider !== OPENAI_COMPATIBLE || options.apiKeyEnv !== null))
+  if (!hasKey && (provider !== OPENAI_COMPATIBLE || options.apiKeyEnv !== null)) {
     return missing(
       `its key is missing: ${keyFrom} is not set`,
       `export ${keyFrom}=..., or name another variable: apiKeyEnv in skein.yaml`,
     );
+  }
   return {
     ok: true,
     model: {

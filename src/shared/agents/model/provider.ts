@@ -158,15 +158,17 @@ async function streamResponse(sdk: Sdk, model: LanguageModel, request: ModelRequ
       if (part.type === 'tool-input-delta') size += part.delta.length;
       clearTimeout(timer);
       if (size > 0) timer = setTimeout(() => idle.abort(), request.idleMs);
-      if (size > RESPONSE_CHARS_MAX)
+      if (size > RESPONSE_CHARS_MAX) {
         return failed(`the model's answer exceeded ${RESPONSE_CHARS_MAX} characters`, { retryable: false });
-      if (part.type === 'tool-call')
+      }
+      if (part.type === 'tool-call') {
         calls.push({
           id: part.toolCallId,
           tool: part.toolName,
           input: part.input,
           wrong: part.invalid === true ? formatModelError(part.error) : null,
         });
+      }
       if (part.type === 'finish-step') {
         finish = FINISH_REASONS.get(part.rawFinishReason) ?? part.finishReason;
         tokens = extractTokenCounts(part.usage) ?? tokens;
@@ -235,8 +237,9 @@ const isApiError = (error: unknown): error is ApiError =>
 function responseFromError(error: unknown): ModelResponse {
   const what = formatModelError(error);
   // A 200 response with a truncated or malformed body is worth retrying.
-  if (!isApiError(error) || error.statusCode === 200)
+  if (!isApiError(error) || error.statusCode === 200) {
     return failed(`the endpoint's response was truncated or malformed: ${what}`, { retryable: true });
+  }
   const { statusCode, isRetryable, responseHeaders = {} } = error;
   const statusText = statusCode === undefined ? 'the endpoint cannot be reached' : `the endpoint answered ${statusCode}`;
   // Gateways often keep the provider's error code but replace its message.

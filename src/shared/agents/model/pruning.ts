@@ -95,13 +95,16 @@ function obsoleteMessages(
     const usedAt = (path === null ? undefined : later.findLast((each) => targetPath(each) === path)?.step) ?? exchange.step;
     if (!exchange.ok && exchange.at < passedAt) reasons.set(exchange.at, 'this failed, and the checks have passed since');
     else if (later.some((each) => supersedes(each, exchange))) reasons.set(exchange.at, 'a later call has replaced this result');
-    else if (step - usedAt > EXPIRY_STEPS && exchange !== lastCheck)
+    else if (step - usedAt > EXPIRY_STEPS && exchange !== lastCheck) {
       reasons.set(exchange.at, `not used for ${EXPIRY_STEPS} steps; ask again if you need it`);
+    }
   }
   const failedAt = exchanges.findLast(({ tool, ok, at }) => tool === 'check' && !ok && at < passedAt)?.at ?? -1;
-  for (const [at, { role }] of messages.entries())
-    if (role === 'assistant' && at < failedAt)
+  for (const [at, { role }] of messages.entries()) {
+    if (role === 'assistant' && at < failedAt) {
       reasons.set(at, 'reasoning from before a failed check; the checks have passed since');
+    }
+  }
   return reasons;
 }
 
@@ -114,8 +117,9 @@ function obsoleteMessages(
 function supersedes(later: ToolExchange, earlier: ToolExchange): boolean {
   if (later.tool === 'check') return earlier.tool === 'check';
   if (!later.ok) return false;
-  if (earlier.tool !== 'read')
+  if (earlier.tool !== 'read') {
     return later.tool === earlier.tool && JSON.stringify(later.input) === JSON.stringify(earlier.input);
+  }
   if (targetPath(later) !== targetPath(earlier)) return false;
   if (later.tool === 'write' || later.tool === 'remove') return true;
   const was = lineRange(earlier);

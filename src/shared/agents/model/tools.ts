@@ -147,8 +147,9 @@ function writingTools(root: string, charsMax: number): Tools {
         const file = resolveInside(root, path);
         const { text, encoding } = readTextFile(file);
         const edit = replaceText(text, old, replacement, all);
-        if (edit.kind === 'ambiguous')
+        if (edit.kind === 'ambiguous') {
           return failure(`the old text occurs ${edit.count} times in ${path}: give more lines around it`);
+        }
         if (edit.kind === 'absent') {
           const range = { from: Math.max(1, edit.nearest - 2), to: edit.nearest + splitLines(old).length + 1 };
           return failure(`the old text is not in ${path}. The nearest lines:\n${showLines(text, range, charsMax)}`);

@@ -50,8 +50,9 @@ export function presetCommand(
     !hasOwnTokenPrice(agent) && // the program would count at its own prices
     (launch.usd === UNKNOWN_BUDGET || Number(launch.usd) > 0) &&
     !(numericFlagValue(budgetFlag, flags) <= Number(launch.usd))
-  )
+  ) {
     flags.push(budgetFlag, launch.usd);
+  }
   if (fileFlag !== undefined) flags.push(...launch.files.map((file) => `${fileFlag}=${file}`));
   if (readFlag !== undefined) flags.push(...(launch.attachments ?? []).map((file) => `${readFlag}=${file}`));
   for (const option of preset.options) {
@@ -63,8 +64,9 @@ export function presetCommand(
     Object.assign(env, option.env);
     const directory = launch.env['SKEIN_ATTACHMENTS'];
     if (directory === undefined) continue;
-    for (const [name, value] of Object.entries(option.attachmentsEnv ?? {}))
+    for (const [name, value] of Object.entries(option.attachmentsEnv ?? {})) {
       env[name] = value.replace('{attachments}', () => JSON.stringify(directory).slice(1, -1));
+    }
   }
   const program = [agent.argv[0]!, ...preset.command.slice(1)];
   return {

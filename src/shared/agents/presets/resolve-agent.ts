@@ -116,11 +116,12 @@ function buildAgentSpec(request: AgentRequest, context: ResolveContext): AgentRe
       : preset.fileFlag === undefined && flags[0]?.startsWith('-') === false
         ? flags[0]
         : null;
-    if (operand !== null)
+    if (operand !== null) {
       return unknown(
         `"${operand}" is not a flag, and ${preset.name} would not get the task`,
         `give only flags after ${preset.name}, or write the whole command with {prompt} in it`,
       );
+    }
     if (findOnPath(preset.command[0]!, context.path) === null) {
       const what = `agent ${request.name}: ${preset.command[0]} is not on PATH`;
       return { ok: false, kind: 'missing', what, next: `install it: ${preset.install}; then ${preset.credentials}` };
@@ -184,11 +185,12 @@ function buildAgentSpec(request: AgentRequest, context: ResolveContext): AgentRe
   }
   const command = request.args.length === 0 ? line : `${line} ${request.args.map(shellWord).join(' ')}`;
   const inCode = placeholderInCode(command);
-  if (inCode !== null)
+  if (inCode !== null) {
     return unknown(
       `${inCode.placeholder} is inside code that ${inCode.program} runs, so text from a task would be run too`,
       `pass ${inCode.placeholder} as an argument of its own or on stdin, or read the variable SKEIN_${inCode.placeholder.slice(1, -1).toUpperCase()} in the code`,
     );
+  }
   return { ok: true, agent: { ...commonFields, kind: 'shell', argv: ['sh', '-c', command], network: true } };
 }
 

@@ -65,8 +65,9 @@ export async function warmCaches(context: CacheContext, options: SandboxedExecOp
   if (!options.sandbox.writable.some((directory) => within(realPath(temp) ?? '', realPath(directory) ?? directory))) return warm;
   if (options.sandbox.mode === 'full' && (await hasLayers())) layerDownloadCaches(context, options, temp, warm);
   // Gradle cannot start with a read-only home directory.
-  if (options.sandbox.mode === 'full' && !(await hasLayers()) && GRADLE_MANIFESTS.some((file) => context.manifests.has(file)))
+  if (options.sandbox.mode === 'full' && !(await hasLayers()) && GRADLE_MANIFESTS.some((file) => context.manifests.has(file))) {
     Object.assign(warm.env, await privateGradleHome(context.env, temp));
+  }
   if (context.manifests.has('pom.xml')) Object.assign(warm.env, anchoredMavenRepository(options.env, context.repository));
   if (context.manifests.has('go.mod')) await warmGoCache(context, options, temp, warm);
   if (context.manifests.has('Cargo.toml')) await warmCargoTarget(context, options, temp, warm);
@@ -179,8 +180,10 @@ async function warmGoCache(
   if (addsToSeed) warm.afterwards.push(() => addToGoSeed(copy, seed));
   if (!tryCreateDirectory(copy)) return;
   for (const source of isUserSetting && existsSync(configuredCache) ? [seed, configuredCache] : [seed])
-    // A failed copy only means a colder cache.
+  // A failed copy only means a colder cache.
+  {
     await cp(source, copy, { recursive: true, force: false, mode: constants.COPYFILE_FICLONE }).catch(() => undefined);
+  }
 }
 
 function userGoCache(env: Env): string {
@@ -200,9 +203,11 @@ function openGoSeed(store: string): string {
   openedSeeds.add(seed);
   for (const directory of [seed, join(store, 'scratch')]) mkdirSync(directory, { recursive: true });
   if (process.platform === 'linux') removeAbandoned(join(store, 'scratch'));
-  for (const group of namesIn(seed))
-    for (const path of namesIn(join(seed, group)).map((name) => join(seed, group, name)))
+  for (const group of namesIn(seed)) {
+    for (const path of namesIn(join(seed, group)).map((name) => join(seed, group, name))) {
       if (Date.now() - (entryAt(path)?.mtimeMs ?? Infinity) > GO_SEED_AGE_MS_MAX) removeAll(path);
+    }
+  }
   const write = (name: string, text: string): void => writeAtomicSync(join(seed, name), text);
   // Disable cached test results. `go clean -testcache` writes this file to expire all results before a timestamp, and this is the
   // maximum timestamp. Go does not track files that a test's subprocess or a service reads, so a cached result cannot be trusted.
@@ -214,7 +219,7 @@ function openGoSeed(store: string): string {
 }
 
 async function addToGoSeed(from: string, seed: string): Promise<void> {
-  for (const group of namesIn(from).filter((name) => /^[0-9a-f]{2}$/.test(name)))
+  for (const group of namesIn(from).filter((name) => /^[0-9a-f]{2}$/.test(name))) {
     for (const entry of await readdir(join(from, group), { withFileTypes: true }).catch(() => [])) {
       const source = join(from, group, entry.name);
       const target = join(seed, group, entry.name);
@@ -224,6 +229,7 @@ async function addToGoSeed(from: string, seed: string): Promise<void> {
       if (within(from, dirname(seed))) renameSync(source, target);
       else if (entryAt(target) === null) await cp(source, target); // a partial copy is safe, because Go checks an entry's size
     }
+  }
 }
 
 // ---- Cargo --------------------------------------------------------------------------------------------------------------
@@ -241,8 +247,9 @@ async function warmCargoTarget(
   if (top === undefined || root === null || !within(target, temp) || (await vendorsCrates(root, top))) return;
   warm.env.CARGO_TARGET_DIR = target;
   const seeds = join(context.store, 'cargo-seeds', createHash('sha256').update(relative(top, root)).digest('hex').slice(0, 16));
-  if (sandbox.seedsCaches === true)
+  if (sandbox.seedsCaches === true) {
     warm.afterwards.push(async () => saveSeed(target, seeds, await thirdPartyCrates(cargoRoot(cwd, top) ?? root)));
+  }
   if (!tryCreateDirectory(target)) return;
   // Fill the target directory from the seed, or from the user's target directory if there is no seed yet. Only the crates in the
   // lock file (`locked`) are copied. Libraries often commit no lock file, and then get all third-party crates of the source.

@@ -37,8 +37,9 @@ export async function thirdPartyCrates(root: string): Promise<ReadonlySet<string
 /** Whether the project vendors its crates. Vendored crates look like registry crates, but a change can edit them. */
 export async function vendorsCrates(root: string, top: string): Promise<boolean> {
   for (let at = root; within(at, top); at = dirname(at)) {
-    for (const name of ['config.toml', 'config'])
+    for (const name of ['config.toml', 'config']) {
       if (/\bdirectory\s*=/.test(await readFile(join(at, '.cargo', name), 'utf8').catch(() => ''))) return true;
+    }
     if (at === top) break;
   }
   return false;
@@ -49,14 +50,16 @@ export async function copyCrates(from: string, to: string, crates: ReadonlySet<s
   for (const [profile, units] of unitsIn(from, crates)) {
     const hashes = new Set(units.map(unitHash));
     // Copy the fingerprint last, because Cargo ignores a unit that has none.
-    for (const part of ['deps', 'build', '.fingerprint'])
-      for (const name of namesIn(join(from, profile, part)).filter((each) => hashes.has(unitHash(each))))
+    for (const part of ['deps', 'build', '.fingerprint']) {
+      for (const name of namesIn(join(from, profile, part)).filter((each) => hashes.has(unitHash(each)))) {
         await cp(join(from, profile, part, name), join(to, profile, part, name), {
           recursive: true,
           preserveTimestamps: true,
           verbatimSymlinks: true,
           mode: constants.COPYFILE_FICLONE,
         });
+      }
+    }
   }
 }
 
@@ -81,8 +84,9 @@ export async function saveSeed(target: string, seeds: string, crates: ReadonlySe
     await copyCrates(target, join(staging, 'new'), crates);
     await rename(join(staging, 'new'), join(seeds, `seed-${Date.now()}-${basename(staging)}`));
     // Rename old snapshots before deleting them, so that a reader never finds a fingerprint whose files are gone.
-    for (const name of snapshotsIn(seeds).slice(0, -1))
+    for (const name of snapshotsIn(seeds).slice(0, -1)) {
       await rename(join(seeds, name), join(staging, name)).catch(() => undefined);
+    }
   } finally {
     await rm(staging, { recursive: true, force: true });
   }

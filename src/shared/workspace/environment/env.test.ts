@@ -50,8 +50,9 @@ describe('the environment of a child process', () => {
       TMPDIR: '/tmp/own',
     });
     expect(env.PATH!.split(delimiter).slice(0, 3)).toEqual(['/clone/node_modules/.bin', '/opt/node/bin', '/usr/bin']);
-    for (const name of Object.keys(user))
+    for (const name of Object.keys(user)) {
       if (!['PATH', 'HOME', 'LANG', 'LC_TIME'].includes(name)) expect(env).not.toHaveProperty(name);
+    }
     expect(Object.values(env).filter((value) => ['a', 'b', 'c', 'd', 'e', 'f', 'g'].includes(value))).toEqual([]);
   });
 
@@ -71,8 +72,9 @@ describe('the environment of a child process', () => {
 
   it('keeps what programs write inside its own temp directory', () => {
     const env = childEnv(base);
-    for (const name of ['TMPDIR', 'XDG_CACHE_HOME', 'XDG_STATE_HOME', 'npm_config_cache', 'GOCACHE'])
+    for (const name of ['TMPDIR', 'XDG_CACHE_HOME', 'XDG_STATE_HOME', 'npm_config_cache', 'GOCACHE']) {
       expect(env[name]).toMatch(/^\/tmp\/own/);
+    }
   });
 
   it.each([

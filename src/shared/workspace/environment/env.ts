@@ -112,8 +112,9 @@ function cachedToolLocations(from: Readonly<Record<string, string | undefined>>)
     ['PLAYWRIGHT_BROWSERS_PATH', 'ms-playwright'],
     ['CYPRESS_CACHE_FOLDER', 'Cypress'],
     ['PUPPETEER_CACHE_DIR', 'puppeteer'],
-  ] as const)
+  ] as const) {
     if (existsSync(join(cache, directory))) places[name] = join(cache, directory);
+  }
   return places;
 }
 

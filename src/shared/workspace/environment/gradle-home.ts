@@ -22,16 +22,19 @@ export async function privateGradleHome(env: Env, temp: string): Promise<Record<
     () => false,
   );
   if (isNew) {
-    for (const name of ['init.d', 'init.gradle', 'init.gradle.kts', 'gradle.properties', 'jdks'])
+    for (const name of ['init.d', 'init.gradle', 'init.gradle.kts', 'gradle.properties', 'jdks']) {
       if (existsSync(join(user, name))) await symlink(join(user, name), join(own, name));
+    }
     // The wrapper locks a file beside each distribution, so the directories around it must be writable.
     const dists = join('wrapper', 'dists');
-    for (const version of namesIn(join(user, dists)))
+    for (const version of namesIn(join(user, dists))) {
       for (const at of namesIn(join(user, dists, version)).map((hash) => join(dists, version, hash))) {
         await mkdir(join(own, at), { recursive: true });
-        for (const name of namesIn(join(user, at)))
+        for (const name of namesIn(join(user, at))) {
           await (/\.(?:lck|ok)$/.test(name) ? cp : symlink)(join(user, at, name), join(own, at, name));
+        }
       }
+    }
   }
   const caches = join(user, 'caches');
   return { GRADLE_USER_HOME: own, ...(existsSync(join(caches, 'modules-2')) ? { GRADLE_RO_DEP_CACHE: caches } : {}) };

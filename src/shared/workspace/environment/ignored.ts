@@ -105,8 +105,9 @@ export async function listFiles(top: string, options: readonly string[]): Promis
     keepBytes: LIST_BYTES_MAX,
     outputBytesMax: LIST_BYTES_MAX,
   });
-  if (listed.exitCode !== 0)
+  if (listed.exitCode !== 0) {
     throw new Error(`git ls-files failed in ${top}: ${listed.stderr.toString('utf8').trim() || listed.error || listed.ended}`);
+  }
   return listed.stdout
     .toString('utf8')
     .split('\0')

@@ -68,16 +68,18 @@ export async function languageEnv(
   if (paths.size > 0) extra.PYTHONPATH = [...paths].join(delimiter);
   // Build offline into a private directory. Also keep rustup from downloading the components that rust-toolchain.toml lists, of
   // which the tests may need none.
-  if (existsSync(join(clone, directory, 'Cargo.toml')))
+  if (existsSync(join(clone, directory, 'Cargo.toml'))) {
     Object.assign(extra, {
       CARGO_TARGET_DIR: join(temp, 'target'),
       CARGO_NET_OFFLINE: 'true',
       CARGO_TERM_COLOR: 'never',
       RUSTUP_AUTO_INSTALL: '0',
     });
+  }
   // Use the installed pnpm. It would otherwise download the version that the project pins, and checks have no network.
-  if (existsSync(join(clone, 'pnpm-lock.yaml')))
+  if (existsSync(join(clone, 'pnpm-lock.yaml'))) {
     Object.assign(extra, { npm_config_manage_package_manager_versions: 'false', pnpm_config_pm_on_fail: 'ignore' });
+  }
   // Make pytest print the `path::name PASSED` lines from which test names are parsed. The project's own options still apply.
   extra.PYTEST_ADDOPTS = '-v -rpfEsxX --color=no';
   return { bins, extra, editableSites: repositoryPaths.editableSites };
@@ -101,8 +103,9 @@ async function repositoryPythonPaths(
   env: Env,
 ): Promise<{ readonly paths: readonly string[]; readonly editableSites: readonly string[] }> {
   const projectDirectories: string[] = [];
-  for (const level of directoryAndAncestors(directory))
+  for (const level of directoryAndAncestors(directory)) {
     if (namesIn(join(clone, level)).some((name) => PROJECT.test(name))) projectDirectories.push(level);
+  }
   // Not a Python project.
   if (venv === null && projectDirectories.length === 0 && !hasPythonTests(clone)) return { paths: [], editableSites: [] };
   // The project's top directory is the nearest one with a Python manifest.
@@ -187,15 +190,16 @@ async function sitePackages(venv: string | null, env: Env): Promise<readonly str
  */
 export async function editableSites(venv: string | null, source: string, env: Env = {}): Promise<string[]> {
   const found: string[] = [];
-  for (const site of await sitePackages(venv, env))
+  for (const site of await sitePackages(venv, env)) {
     if ((await editablePaths([site], await realpath(source))).length > 0) found.push(site);
+  }
   return found;
 }
 
 /** Returns the repository paths that an editable install added to the module search path. */
 async function editablePaths(sites: readonly string[], source: string): Promise<string[]> {
   const found = new Set<string>();
-  for (const packages of sites)
+  for (const packages of sites) {
     for (const name of await readdir(packages).catch(() => [])) {
       // An editable install is either a file with one path per line, or a "finder": a Python module that has the package paths as
       // quoted strings.
@@ -208,6 +212,7 @@ async function editablePaths(sites: readonly string[], source: string): Promise<
         found.add(relative(source, finder ? dirname(path.replace(/\/__init__\.py$/, '')) : path));
       }
     }
+  }
   return [...found].toSorted();
 }
 

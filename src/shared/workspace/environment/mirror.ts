@@ -136,9 +136,9 @@ export async function copyFile(
   try {
     const bytes = adapt !== null && original.size <= LAUNCHER_BYTES_MAX ? fs.readFileSync(from) : null;
     // Adapt only text files: valid UTF-8 without NUL bytes.
-    if (bytes !== null && Buffer.from(bytes.toString()).equals(bytes) && !bytes.includes(0))
+    if (bytes !== null && Buffer.from(bytes.toString()).equals(bytes) && !bytes.includes(0)) {
       fs.writeFileSync(to, adapt!(bytes.toString()), { flag: 'wx', mode: original.mode });
-    else if (original.size > BLOCKING_BYTES_MAX) await fs.promises.copyFile(from, to, mode);
+    } else if (original.size > BLOCKING_BYTES_MAX) await fs.promises.copyFile(from, to, mode);
     else fs.copyFileSync(from, to, mode);
     fs.utimesSync(to, original.atimeMs / 1000, original.mtimeMs / 1000); // Python bytecode and many caches depend on the mtime
   } catch (error) {

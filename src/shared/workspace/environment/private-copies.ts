@@ -190,8 +190,9 @@ export class PrivateCopies {
           found?.isFile() === true &&
           dirname(sourcePath) === join(from, 'bin') &&
           /^(?:python|pypy)/.test(basename(sourcePath))
-        )
+        ) {
           return target;
+        }
         const redirected = inRepository(target) ?? inRepository(real ?? target);
         if (redirected !== null) return relative(dirname(destination), redirected) || '.';
         // Point a dangling link into the set, since writing through it would otherwise create its target among the user's files.
@@ -229,8 +230,9 @@ export class PrivateCopies {
     if (this.#encloses(directory) || entryAt(directory)?.isDirectory() !== true) return real;
     linked.add(directory);
     // A linked package may resolve its own dependencies from a `node_modules` in a parent directory, so copy those too.
-    for (let above = dirname(directory); !this.#encloses(above); above = dirname(above))
+    for (let above = dirname(directory); !this.#encloses(above); above = dirname(above)) {
       if (existsSync(join(above, 'node_modules/'))) linked.add(join(above, 'node_modules'));
+    }
     return join(this.#set, 'outside', real);
   }
 }

@@ -56,9 +56,9 @@ export async function surveyWorkingTree(top: string): Promise<WorkingTreeSurvey>
       dependencies.add(realPath(path) ?? path);
     } else if (name === '.skein' || (!isDirectory && SECRET.test(name) && !tracked.has(relative(top, path)))) secrets.add(path);
     else if (isDirectory && name !== '.git' && (searched += 1) <= IGNORED_DIRECTORIES_MAX) {
-      // oxlint-disable-next-line no-await-in-loop -- breadth first, so that the bound cuts off the deepest directories
-      for (const entry of await readdir(path, { withFileTypes: true }).catch(() => []))
+      for (const entry of await readdir(path, { withFileTypes: true }).catch(() => [])) {
         queue.push({ path: join(path, entry.name), isDirectory: entry.isDirectory() });
+      }
     }
   }
   const isInside = (path: string): boolean => [...secrets].some((secret) => path.startsWith(`${secret}/`));

@@ -34,8 +34,9 @@ export async function provideDependencies(request: DependencyRequest): Promise<T
   };
   const node = await provideNode(installing);
   const parts = [node];
-  for (const installer of [provideGo, provideCargo, providePython, provideMaven, reportUnsupportedManagers])
+  for (const installer of [provideGo, provideCargo, providePython, provideMaven, reportUnsupportedManagers]) {
     parts.push(await installer(installing));
+  }
   const problems = parts.flatMap((part) => part.problem ?? []);
   return {
     ...node,

@@ -21,7 +21,6 @@ async function commonDirOptions(io: GitIo, top: string): Promise<GitOptions> {
 /** Returns one of `refs` that is checked out in some working tree, or null. Moving such a branch would change the user's work. */
 export async function findCheckedOutRef(io: GitIo, top: string, refs: readonly string[]): Promise<string | null> {
   const repository = await repositoryAt(io, top);
-  // oxlint-disable-next-line no-await-in-loop -- a few
   for (const ref of refs) if ((await workingTreesOnBranch(io, repository, ref)).length > 0) return ref;
   return null;
 }

@@ -64,8 +64,9 @@ export async function classifyChanges(
     const before = entries.get(path);
     // Git lists a nested repository as a directory. It is accepted only as a submodule.
     if (path.endsWith('/')) {
-      if (!gitlinks.some((link) => `${link.path}/` === path))
+      if (!gitlinks.some((link) => `${link.path}/` === path)) {
         addViolation('unsafe-path', `${path}: a repository inside the repository; remove its .git or the directory`);
+      }
       continue;
     }
     const file = tryLstat(join(tree, path));
@@ -121,8 +122,9 @@ function differences(
 ): { readonly removed: Set<string>; readonly changed: Set<string>; readonly gitlinks: ClassifiedChanges['gitlinks'] } {
   const leftOut = new Set(prepared);
   const existedBefore = (path: string): boolean => {
-    for (let end = path.indexOf('/'); end > 0; end = path.indexOf('/', end + 1))
+    for (let end = path.indexOf('/'); end > 0; end = path.indexOf('/', end + 1)) {
       if (leftOut.has(path.slice(0, end + 1))) return true;
+    }
     return leftOut.has(path);
   };
   const removed = new Set<string>();

@@ -66,8 +66,9 @@ export async function applyCommitRules(
     }
     messages = hookOutcome.messages.map((message, i) => withSkeinTrailers(message, drafts[i]!.message));
     notes.push(`hooks accepted every commit: ${hookNames}`);
-    if (hookOutcome.kept.length > 0)
+    if (hookOutcome.kept.length > 0) {
       notes.push(`the hooks ran your version of files that this run changes: ${hookOutcome.kept.join(', ')}`);
+    }
   }
   const setting = await runAsUser(io, top, ['config', '--type=bool', '--default=false', 'commit.gpgSign']);
   if (setting.exitCode !== 0) return signingRefusal(setting.stderr.toString().trim().split('\n'));

@@ -87,8 +87,9 @@ export async function filtersByPath(
   const stdin = paths.map((path) => `${path}\0`).join('');
   const parts = (await gitOk(io, ['check-attr', '--cached', '--stdin', '-z', 'filter'], { ...options, stdin })).split('\0');
   const filters = new Map<string, string>();
-  for (let at = 0; at + 2 < parts.length; at += 3)
+  for (let at = 0; at + 2 < parts.length; at += 3) {
     if (!['unspecified', 'unset', 'set'].includes(parts[at + 2]!)) filters.set(parts[at]!, parts[at + 2]!);
+  }
   return filters;
 }
 

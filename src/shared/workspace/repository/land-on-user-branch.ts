@@ -98,8 +98,9 @@ export async function planLand(
 ): Promise<LandPlan | LandRefusal> {
   const repository = await repositoryAt(io, top);
   const history = await RunHistory.read(io, top, run);
-  if (history === null)
+  if (history === null) {
     return refuse('no-run', `run ${run} has no branch ${runBranchRef(run)}`, '`skein runs` lists the runs of this repository');
+  }
   const { branch, head, changed } = await readWorkingTreeState(io, top);
   const runBranchName = `skein/${run}`;
   if (branch === null) {
@@ -111,12 +112,13 @@ export async function planLand(
   }
   const { tip, base, landings } = history;
   const missing = (tasks ?? []).filter((task) => !landings.some((landing) => landing.task === task));
-  if (missing.length > 0)
+  if (missing.length > 0) {
     return refuse(
       'unknown-task',
       `not ready in run ${run}: ${missing.join(', ')}`,
       `git log ${runBranchName} shows what is ready`,
     );
+  }
   // Find the run's commits that the branch already contains, either fast-forwarded or rewritten by an earlier `skein land`.
   const branchCommits = await history.since(head);
   const isDerived = derivedCommitMatcher(branchCommits);
@@ -158,8 +160,9 @@ export async function planLand(
     }
     // If a merge commit adds nothing, it is dropped. The commits that it had merged then count as `foreign`, since they are not
     // landed.
-    if (merged !== undefined && picked.commit === onto)
+    if (merged !== undefined && picked.commit === onto) {
       foreign += Number(await gitOk(io, ['rev-list', '--count', merged, `^${onto}`, `^${parent}`], gitOptions));
+    }
     if (picked.commit === onto) continue; // the branch already has this change from another commit
     commits.push({ task: landing.task, was: landing.commit, commit: picked.commit });
     onto = picked.commit;

@@ -42,8 +42,9 @@ export class RunHistory {
  */
 export function derivedCommitMatcher(commits: readonly LoggedCommit[]): (original: LoggedCommit) => boolean {
   const byKey = new Map<string, LoggedCommit[]>();
-  for (const commit of commits)
+  for (const commit of commits) {
     for (const key of parseLandingKeys(commit.message)) byKey.set(key, [...(byKey.get(key) ?? []), commit]);
+  }
   // Run numbers and task ids repeat between clones, so the author date or the subject has to match as well.
   return ({ message, authored }) =>
     (byKey.get(parseLandingKeys(message).at(-1) ?? '') ?? []).some(

@@ -56,8 +56,9 @@ export function landActivity(options: LandOptions = {}): ActivityFunction<work.L
     const commit = commits.at(-1)!;
     await options.checkpoint?.('verified');
     const reflogMessage = `land ${chain.map((one) => `${one.task} ${one.fence}`).join(', ')}`.slice(0, REASON_MAX);
-    if (!(await moveRef(io, repository, branch, commit, expected, reflogMessage)))
+    if (!(await moveRef(io, repository, branch, commit, expected, reflogMessage))) {
       return resolveMovedBranch(io, repository, payload, finalCommits, await readRef(io, repository, branch));
+    }
     await options.checkpoint?.('ref moved');
     await options.checkpoint?.('done');
     return { ok: true, commit, already: false, commits };

@@ -77,8 +77,9 @@ const acceptedPrograms = new WeakMap<GitIo, string>();
 /** Only locates the repository. Use `openRepository` to get its status as well, which has to examine every file. */
 export async function locateRepository(io: GitIo, cwd: string): Promise<(Repository & { readonly ok: true }) | NoRepository> {
   const directoryStat = await stat(cwd).catch(() => null);
-  if (directoryStat?.isDirectory() !== true)
+  if (directoryStat?.isDirectory() !== true) {
     return repositoryError(`${cwd} is not a directory`, 'change into a git repository and try again');
+  }
   const programs = (process.env.PATH ?? '').split(delimiter).map((directory) => fileStamp(resolve(cwd, directory, 'git')));
   if (acceptedPrograms.get(io) !== programs.join()) {
     const usable = await gitVersion(io, cwd);
@@ -121,8 +122,9 @@ export async function openRepository(
       'rename it: `git branch -m skein <other name>`',
     );
   }
-  if (sha === null)
+  if (sha === null) {
     return repositoryError(`${top} has no commits`, 'commit something first: `git add -A && git commit -m "first commit"`');
+  }
   const lines = status.out.split('\0').filter((line) => line !== '');
   const name = lines.find((line) => line.startsWith('# branch.head '))?.slice(14) ?? '(detached)';
   const changes = lines.filter((line) => !line.startsWith('#')).map(parseStatusPath);
@@ -142,12 +144,14 @@ export async function openRepository(
   const partial = [...config.keys()].some((key) => /\.(partialclone|promisor)$/.test(key));
   const notes: string[] = [];
   const samplePaths = changes.slice(0, DIRTY_SAMPLE).join(', ');
-  if (changes.length > 0)
+  if (changes.length > 0) {
     notes.push(
       `the run starts from HEAD: ${changes.length === 1 ? `1 uncommitted path (${samplePaths}) is` : `${changes.length} uncommitted paths (${samplePaths}) are`} not visible to agents`,
     );
-  if (submodules.length > 0)
+  }
+  if (submodules.length > 0) {
     notes.push(`submodules are left empty in workspaces: ${submodules.slice(0, DIRTY_SAMPLE).join(', ')}${SUBMODULE_ADVICE}`);
+  }
   notes.push(...filters.notes);
   if (sparse) notes.push('this checkout is sparse; workspaces hold the full tree');
   if (partial) notes.push('this is a partial clone: an object that was not fetched yet fails the attempt that needs it');
@@ -265,7 +269,8 @@ export async function ensureBranch(io: GitIo, top: string, run: string, base: st
   const repository = await repositoryAt(io, top);
   if (await moveRef(io, repository, runBranchRef(run), base, null, `run ${run}`)) return base;
   const tip = await readRef(io, repository, runBranchRef(run));
-  if (tip === null)
+  if (tip === null) {
     throw new ActivityError(`${runBranchRef(run)} disappeared while it was being created: try again`, { retryable: true });
+  }
   return tip;
 }

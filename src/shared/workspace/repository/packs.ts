@@ -56,7 +56,6 @@ export async function importPack(io: GitIo, top: string, pack: Uint8Array): Prom
     const name = await gitOk(io, ['index-pack', '--strict', '--fsck-objects', `${temporary}.pack`], options);
     const destination = join(repository.objects, 'pack', `pack-${name.split(/\s/).at(-1)}`);
     for (const extension of ['rev', 'pack', 'idx']) {
-      // oxlint-disable-next-line no-await-in-loop -- whoever sees the index needs the pack
       await rename(`${temporary}.${extension}`, `${destination}.${extension}`).catch((error: NodeJS.ErrnoException) => {
         if (extension !== 'rev' || error.code !== 'ENOENT') throw error; // older git versions write no `.rev` file
       });

@@ -23,15 +23,18 @@ export function pathProblem(path: string): string | null {
  */
 export function linkProblem(path: string, target: string): string | null {
   if (target === '') return 'an empty link';
-  if (target.startsWith('/') || /^[a-z]:/i.test(target) || target.includes('\\'))
+  if (target.startsWith('/') || /^[a-z]:/i.test(target) || target.includes('\\')) {
     return `a link out of the repository, to ${target}`;
+  }
   const parts = target.split('/').filter((part) => part !== '' && part !== '.');
   const up = parts.findIndex((part) => part !== '..');
   const leading = up === -1 ? parts.length : up;
-  if (leading > path.split('/').length - 1 || parts.slice(leading).includes('..'))
+  if (leading > path.split('/').length - 1 || parts.slice(leading).includes('..')) {
     return `a link out of the repository, to ${target}`;
-  if (/^\.(git(ignore|attributes|modules)|mailmap)$/i.test(path.split('/').at(-1)!))
+  }
+  if (/^\.(git(ignore|attributes|modules)|mailmap)$/i.test(path.split('/').at(-1)!)) {
     return 'git does not follow links of this name';
+  }
   return parts.some((part) => part.toLowerCase() === '.git') ? `a link into .git, to ${target}` : null;
 }
 

@@ -68,13 +68,15 @@ export async function previewChange(io: GitIo, request: PreviewRequest): Promise
       if (filters.has(path)) return omit(`git stores this file through the filter ${filters.get(path)}`);
       const after = status === 'deleted' ? Buffer.alloc(0) : await readInside(join(tree, path));
       if (typeof after === 'string') return omit(after);
-      if (request.granted.includes(path) || secrets.has(after.toString('latin1').trim()))
+      if (request.granted.includes(path) || secrets.has(after.toString('latin1').trim())) {
         return omit('this is an ignored file from sandbox.files, or a copy of one');
+      }
       const blob = blobs.get(path);
       const stored =
         blob === undefined ? null : await git(io, ['cat-file', 'blob', blob], { ...options, outputBytesMax: FILE_BYTES_MAX });
-      if (stored !== null && (stored.outputLimit || stored.code !== 0))
+      if (stored !== null && (stored.outputLimit || stored.code !== 0)) {
         return omit('its earlier version is too large, or is not a file');
+      }
       const before = stored?.bytes ?? Buffer.alloc(0);
       if (before.includes(0) || after.includes(0)) return omit('this is a binary file');
       await writeFile(join(scratch, 'before'), mask(before.toString()));
@@ -158,8 +160,9 @@ async function grantedTexts({ repository, granted }: PreviewRequest): Promise<Re
   const texts = new Set<string>();
   for (const path of granted) {
     const file = await stat(join(repository, path)).catch(() => null);
-    if (file?.isFile() === true && file.size <= FILE_BYTES_MAX)
+    if (file?.isFile() === true && file.size <= FILE_BYTES_MAX) {
       texts.add((await readFile(join(repository, path), 'latin1')).trim());
+    }
   }
   texts.delete('');
   return texts;

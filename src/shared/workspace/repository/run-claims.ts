@@ -43,8 +43,9 @@ export function readTombstone(home: string, run: string): string | null {
 
 /** Copies the tombstones that the state directory `to` lacks. */
 export function copyTombstones(from: string, to: string): void {
-  for (const run of removedRuns(from))
+  for (const run of removedRuns(from)) {
     if (readTombstone(to, run) === null) writeTombstone(to, run, readTombstone(from, run) ?? '');
+  }
 }
 
 async function commonDirOptions(io: GitIo, top: string): Promise<GitOptions> {

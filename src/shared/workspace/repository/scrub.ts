@@ -43,11 +43,12 @@ export async function scrub(tree: string, entries: readonly Entry[], folderMode:
 /** Returns all ancestor folders of the entries, each with a trailing `/`. */
 export function ancestorFolders(entries: readonly Entry[]): ReadonlySet<string> {
   const folders = new Set<string>();
-  for (const { path } of entries)
+  for (const { path } of entries) {
     for (let end = path.lastIndexOf('/'); end > 0; end = path.lastIndexOf('/', end - 1)) {
       const folder = path.slice(0, end + 1);
       if (folders.has(folder)) break;
       folders.add(folder);
     }
+  }
   return folders;
 }

@@ -102,8 +102,9 @@ async function updateIndex(io: GitIo, staging: Staging, found: ClassifiedChanges
     const command = ['update-index', ...args, '-z', '--stdin'];
     const done = await git(io, command, { ...options, stdin: `${paths.join('\0')}\0` });
     // `userEnvironment` is set only for a command that runs the user's filters, so blame the failure on a filter.
-    if (done.code !== 0 && options.userEnvironment === true)
+    if (done.code !== 0 && options.userEnvironment === true) {
       return addViolation(`a git filter failed: ${filterFailure(done.err)}`);
+    }
     if (done.code !== 0) throw gitFailure(command, options, done);
     for (const [, path] of done.err.matchAll(/^Ignoring path (.*)$/gm)) addViolation(`${path}: git does not accept this name`);
   };
@@ -134,16 +135,17 @@ async function updateIndex(io: GitIo, staging: Staging, found: ClassifiedChanges
     for (const path of paths) {
       const baseFilter = filtersBefore.get(path);
       const filter = baseFilter ?? filtersAfter.get(path);
-      if (baseFilter !== undefined && filtersAfter.get(path) !== baseFilter)
+      if (baseFilter !== undefined && filtersAfter.get(path) !== baseFilter) {
         addViolation(`${path}: the change to .gitattributes takes the git filter "${baseFilter}" off this file; keep the filter`);
+      }
       if (!written.has(path)) continue;
-      if (baseFilter !== undefined && !conversions.drivers.has(baseFilter))
+      if (baseFilter !== undefined && !conversions.drivers.has(baseFilter)) {
         addViolation(`${path}: ${unconfiguredFilterMessage(baseFilter)}`);
-      else if (filter !== undefined && lacksLfsContent(conversions, filter, join(onDisk.workTree!, path)))
+      } else if (filter !== undefined && lacksLfsContent(conversions, filter, join(onDisk.workTree!, path))) {
         addViolation(
           `${path}: its Git LFS content is not on this machine, only the pointer; run \`git lfs pull\` in the repository`,
         );
-      else filters.set(path, filter);
+      } else filters.set(path, filter);
     }
     // Pin each written path to its filter in `info/attributes`, which overrides all `.gitattributes` files.
     const lines = [...filters].map(([path, filter]) => attributeLine(path, filter));

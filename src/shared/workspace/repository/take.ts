@@ -310,8 +310,9 @@ export async function diffTrees(
 
 export function changedFolders(files: readonly work.FileChange[]): readonly string[] {
   const folders = new Set<string>();
-  for (const { path } of files)
+  for (const { path } of files) {
     for (let end = path.lastIndexOf('/'); end > 0; end = path.lastIndexOf('/', end - 1)) folders.add(path.slice(0, end));
+  }
   return [...folders].toSorted();
 }
 

@@ -102,8 +102,9 @@ export class Transplant {
     const resolved = await this.#apply(sides, () => mergeTrees(io, options, sides));
     if (!resolved.ok) return resolved;
     // Once a conflict was resolved, keep even an empty commit, because its trailers record that the task is on the branch.
-    if (this.#resolvedPaths.size === 0 && resolved.tree === (await readCommit(io, onto, options)).tree)
+    if (this.#resolvedPaths.size === 0 && resolved.tree === (await readCommit(io, onto, options)).tree) {
       return { ok: true, commit: onto };
+    }
     return { ok: true, commit: await writeCommit(options.objects, { ...original, tree: resolved.tree, parents: [onto] }) };
   }
 

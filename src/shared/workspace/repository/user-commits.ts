@@ -36,8 +36,9 @@ export async function readUserIdentity(io: GitIo, top: string): Promise<UserResu
   let email = '';
   for (const role of ['author', 'committer']) {
     const found = await runAsUser(io, top, [...NO_GUESS, 'var', `GIT_${role.toUpperCase()}_IDENT`]);
-    if (found.exitCode !== 0)
+    if (found.exitCode !== 0) {
       return refusal(`git has no name and address for the ${role} of a commit`, '', `set user.name and user.email in ${top}`);
+    }
     email = /<(.*)>/.exec(found.stdout.toString())?.[1] ?? '';
   }
   return { ok: true, value: { signs, email } };
@@ -71,8 +72,9 @@ export async function commitAsUser(
   const made = await runAsUser(io, top, args, { ...author, GIT_AUTHOR_DATE: `@${date}` }, commit.message.replaceAll('\0', ''));
   const id = made.stdout.toString().trim();
   const { commonDir } = await repositoryAt(io, top);
-  if (made.exitCode === 0 && (!signs || (await readCommit(io, id, { cwd: commonDir, gitDir: commonDir })).isSigned))
+  if (made.exitCode === 0 && (!signs || (await readCommit(io, id, { cwd: commonDir, gitDir: commonDir })).isSigned)) {
     return { ok: true, value: id };
+  }
   if (!signs) return refusal('git could not create a commit', made.stderr, `make \`git commit\` work in ${top}`);
   return refusal(
     'commit.gpgSign is set and a commit could not be signed',

@@ -22,8 +22,9 @@ export async function decideMessages(
   const count = flows.reduce((sum, { records }) => sum + records.length, 0);
   if (count === 0) throw failure('refused', 'no message waits for approval', review, unreadable);
   // Even a single message must be named, because it may have arrived after the operator last reviewed the list.
-  if (flags.words.length === 0 && !flags.on('all'))
+  if (flags.words.length === 0 && !flags.on('all')) {
     throw failure('usage', `${plural(count, 'message')} to review: name the ids, or add --all`, review);
+  }
   if (flags.text('change') !== null) throw failure('usage', '--change applies to the task of a run, not to a message', review);
   if (decision === 'reject' && comment.trim() === '') throw failure('usage', 'a rejection needs a reason: add -m REASON', review);
   const key = flags.text('key');

@@ -22,11 +22,12 @@ export function readClusterAddress(
   const regions = readRegionStores(flags, surface);
   if (!regions.ok) return regions;
   const regionStores = regions.value === null ? {} : { regionStores: regions.value };
-  if (store !== null)
+  if (store !== null) {
     return {
       ok: true,
       value: { store, ...regionStores, ...(nats === null ? {} : { nats }), ...(security === null ? {} : { security }) },
     };
+  }
   if (flags.text('nats') === null) return { ok: true, value: null };
   return usage('--nats requires --store', 'pass --store postgres://..., or set SKEIN_STORE');
 }

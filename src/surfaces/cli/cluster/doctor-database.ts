@@ -39,10 +39,12 @@ export function databaseFindings(settings: DatabaseSettings, serverCount: number
 
 function durabilityFinding({ commit, fsync }: DatabaseSettings): Finding {
   const finding = (state: Finding['state'], what: string, next = ''): Finding => ({ about: 'durability', state, what, next });
-  if (commit === 'off')
+  if (commit === 'off') {
     return finding('missing', 'synchronous_commit is off, so a crash would lose acknowledged work, and nodes refuse it', TURN_ON);
-  if (fsync === 'off')
+  }
+  if (fsync === 'off') {
     return finding('less', 'fsync is off, so a power failure can corrupt the database', 'set fsync = on in postgresql.conf');
+  }
   return finding('fit', `synchronous_commit is ${commit}, and fsync is on`);
 }
 
@@ -64,17 +66,19 @@ function standbyFinding({ commit, names, receivers }: DatabaseSettings, serverCo
     );
   }
   if (commit === 'off' || commit === 'local') return asynchronous(`synchronous_commit is ${commit}`, TURN_ON);
-  if (synchronous.length < required)
+  if (synchronous.length < required) {
     return finding(
       'missing',
       `commits are blocked: synchronous_standby_names (${names}) requires ${required}, and ${synchronous.length} of them are connected`,
       'start the standby, or change synchronous_standby_names',
     );
+  }
 
   const next = 'promote only a synchronous standby';
   if (others.length > 0) return asynchronous(`synchronous_standby_names (${names}) omits ${others.join(', ')}`, next);
-  if (serverCount - 1 > synchronous.length)
+  if (serverCount - 1 > synchronous.length) {
     return asynchronous(`commits wait for at most ${synchronous.length} of the ${serverCount - 1} standbys in the URL`, next);
+  }
   return finding('fit', `commits wait for a synchronous standby (${names})`);
 }
 

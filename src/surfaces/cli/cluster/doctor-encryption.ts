@@ -24,10 +24,12 @@ export async function examineEncryption(options: CheckClusterOptions, fleet: str
       const earlier = (await link.nodes())
         .filter((node) => node.features?.includes('encrypted-history') !== true)
         .map(({ name }) => name);
-      if (earlier.length > 0)
+      if (earlier.length > 0) {
         left.push(`the replicas of the nodes of an earlier release (${earlier.join(', ')}), unless they have SKEIN_MEMORY_KEY`);
-      if (left.length === 0)
+      }
+      if (left.length === 0) {
         return [{ about, state: 'fit', what: `the fleet ${fleet} has no rows left from before its key`, next: '' }];
+      }
       const next = earlier.length > 0 ? 'upgrade those nodes' : 'keep the nodes running: they encrypt it in the background';
       return [{ about, state: 'less', what: `not yet encrypted in the fleet ${fleet}: ${left.join('; ')}`, next }];
     } finally {

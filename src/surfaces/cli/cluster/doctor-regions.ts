@@ -18,14 +18,16 @@ export async function examineRegions(options: CheckClusterOptions): Promise<Find
   const fleetRegions = await listFleetRegions(options).catch(errorMessage);
   if (typeof fleetRegions === 'string') return [{ about: 'regions', state: 'missing', what: fleetRegions, next: '' }];
   const findings: Finding[] = [];
-  for (const [, region] of fleetRegions)
-    if (region.id !== null && !urls.has(region.name))
+  for (const [, region] of fleetRegions) {
+    if (region.id !== null && !urls.has(region.name)) {
       findings.push({
         about: `region ${region.name}`,
         state: 'less',
         what: `not checked: this command ${describeMissingUrl(region)}`,
         next: '',
       });
+    }
+  }
   for (const [name, url] of urls) {
     const own = fleetRegions.filter(([, region]) => region.name === name);
     const found = await examineRegionDatabase(url, own, options).catch((error: unknown) => [
@@ -40,8 +42,9 @@ async function listFleetRegions({ store, security = {}, fleet: named }: CheckClu
   const main = await openDatabase(store, security, { connections: 1 });
   try {
     const fleetRegions: FleetRegion[] = [];
-    for (const fleet of (await storedFleets(main)).filter(({ name }) => name === (named ?? name)))
+    for (const fleet of (await storedFleets(main)).filter(({ name }) => name === (named ?? name))) {
       for (const region of await readRegions(main, fleet.name)) fleetRegions.push([fleet, region]);
+    }
     return fleetRegions;
   } finally {
     await main.close();

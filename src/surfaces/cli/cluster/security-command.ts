@@ -43,8 +43,9 @@ export async function clusterCommand(flags: Parsed, surface: Surface): Promise<E
     surface,
     { reach: 'fleet', subject: null, withoutRuns: true, create: true },
     async (deployment) => {
-      if (deployment.kind === 'directory')
+      if (deployment.kind === 'directory') {
         throw refuse('skein cluster needs a cluster', "pass --store postgres://..., or run it in a node's home");
+      }
       const link = await deployment.link();
       const [document, lines] = await run(link);
       return {

@@ -13,11 +13,13 @@ export async function a2aCommand(flags: Parsed, surface: Surface): Promise<ExitC
   const json = wantsJson(surface, flags.on('json'));
   const listen = flags.value<Address>('listen') ?? { host: LOOPBACK, port: 0 };
   const publicUrl = flags.text('public-url');
-  if (publicUrl !== null && isUnspecified(publicUrl))
+  if (publicUrl !== null && isUnspecified(publicUrl)) {
     throw failure('usage', `no client can connect to --public-url ${publicUrl}`, "pass this machine's name or address");
+  }
   const runFlags = runFlagArguments(flags);
-  if (flags.text('fleet') !== null && runFlags.length > 0)
+  if (flags.text('fleet') !== null && runFlags.length > 0) {
     throw failure('usage', `--fleet starts no runs, so ${runFlags[0]!.split('=')[0]} does not apply`, 'skein help a2a');
+  }
   const exposed = unwrap(await exposedFleet('a2a', flags, surface));
   const fleet = exposed?.client;
   const runs = fleet === undefined ? await surface.openRuns(surface.cwd) : null;

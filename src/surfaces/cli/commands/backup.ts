@@ -14,17 +14,19 @@ export async function backupCommand(flags: Parsed, surface: Surface): Promise<Re
   const [name] = flags.words;
   if (name === undefined) throw failure('usage', 'skein backup needs the file to write', 'skein backup FILE');
   const passphrase = backupPassphrase(surface, flags.on('keys'));
-  if (passphrase === undefined)
+  if (passphrase === undefined) {
     throw failure(
       'usage',
       '--keys encrypts the private keys with SKEIN_BACKUP_KEY, which is not set',
       'set SKEIN_BACKUP_KEY to a long passphrase',
     );
+  }
   const steps = stepProgress(surface, 'backup');
   const locate = (one: string): string => (isObjectUrl(one) ? one : resolve(surface.cwd, one));
   const earlier = flags.text('since');
-  if (earlier !== null && isObjectUrl(earlier) !== isObjectUrl(name))
+  if (earlier !== null && isObjectUrl(earlier) !== isObjectUrl(name)) {
     throw failure('usage', `${name} is not in the same place as ${earlier}`, 'keep the backups of a chain together');
+  }
   const options = {
     file: locate(name),
     incremental: flags.on('incremental'),

@@ -68,14 +68,16 @@ export async function contractsCommand(flags: Parsed, surface: Surface): Promise
 function argumentProblem(action: string, words: number): Problem | null {
   const wanted: Readonly<Record<string, number>> = { list: 0, asyncapi: 0, show: 1, check: 2 };
   const count = wanted[action];
-  if (count === undefined)
+  if (count === undefined) {
     return usage(
       `unknown action "${action}" for skein contracts${hint(action, ACTIONS)}`,
       `skein contracts [${ACTIONS.join(' | ')}]`,
     ).problem;
+  }
   if (words === count || (action === 'asyncapi' && words === 1)) return null;
-  if (action === 'asyncapi')
+  if (action === 'asyncapi') {
     return usage('skein contracts asyncapi takes at most one file', 'skein contracts asyncapi fleet.ts').problem;
+  }
   const form = { show: 'show <name>', check: 'check <old> <new>' }[action] ?? action;
   return usage(`skein contracts ${action} takes ${plural(count, 'argument')}, got ${words}`, `skein contracts ${form}`).problem;
 }
@@ -146,12 +148,14 @@ async function loadComparedSchema(registry: ContractRegistry, word: string, surf
     return missing(`cannot read ${word}: ${(error as Error).message}`);
   }
   const document = read as { schema?: unknown; jsonSchema?: unknown; asyncapi?: unknown } | null;
-  if (document?.schema === 'skein.contract.v1' && document.jsonSchema !== undefined)
+  if (document?.schema === 'skein.contract.v1' && document.jsonSchema !== undefined) {
     return { ok: true, value: { name: word, schema: document.jsonSchema, terms: document as Partial<ContractTerms> } };
+  }
   // Rejects Skein's other JSON documents and AsyncAPI files. Read as JSON Schemas, they would allow every value, so any two would
   // seem compatible.
-  if (document === null || document.schema !== undefined || document.asyncapi !== undefined)
+  if (document === null || document.schema !== undefined || document.asyncapi !== undefined) {
     return missing(`${word} is neither a contract nor a JSON Schema`);
+  }
   return { ok: true, value: { name: word, schema: read } };
 }
 
@@ -214,7 +218,8 @@ function directionLines(title: string, answer: CompatibilityAnswer, style: Style
     `  ${mark} ${title}`,
     ...wrap(style, clean(answer.answer === 'no' ? why : `undecided, so treated as breaking: ${why}`), 6),
   ];
-  if (answer.answer === 'no' && answer.counterExample !== null)
+  if (answer.answer === 'no' && answer.counterExample !== null) {
     lines.push(`      ${clean(JSON.stringify(answer.counterExample))}`);
+  }
   return lines;
 }

@@ -49,11 +49,12 @@ export async function settleAll(
   const isFiltered = Object.keys(filter).length > 0;
   const plan = await planLetters(stores, filter);
   const lines = [...planLines(plan, action), ...unreadable];
-  if (flags.on('dry-run'))
+  if (flags.on('dry-run')) {
     return {
       document: { schema: 'skein.dead-letter-plan.v1', ...plan, unreadable },
       text: () => lines.map((line) => clean(line)),
     };
+  }
   // Ask for confirmation, except for an unfiltered `retry --all`: earlier releases ran that without a prompt, and scripts rely on
   // it.
   if (plan.letters.length > 0 && (isFiltered || action === 'drop')) {

@@ -83,7 +83,7 @@ async function writeInParts(
     const order = [...keys.keys()].toSorted((a, b) => times[a]! - times[b]!);
     for (let start = 0; start < order.length; start += PART) {
       const some = order.slice(start, start + PART).map((i) => keys[i]!);
-      const letters = await getLetters(store, some); // oxlint-disable-line no-await-in-loop -- in order
+      const letters = await getLetters(store, some);
       out.write(letters.map((one) => `${written++ === 0 ? '' : ','}\n    ${JSON.stringify(format(run, one))}`).join(''));
     }
   }
@@ -124,10 +124,11 @@ async function readListings(stores: LetterStores, filter: LetterFilter | null, k
     if (listing.letters.push(letter) > 2 * keep) trim(listing);
   };
   if (filter !== null) await visitLetters(all, filter, ({ store, letter }) => add(store.host, letter));
-  else
-    for (const store of all)
-      // oxlint-disable-next-line no-await-in-loop -- page by page
+  else {
+    for (const store of all) {
       for await (const page of letterPages(store)) for (const letter of page) add(store.host, letter);
+    }
+  }
   for (const listing of listings) trim(listing);
   return listings;
 }
@@ -163,7 +164,8 @@ function failureText(letter: host.DeadLetter): string {
  */
 function shortKey({ key, kind }: host.DeadLetter, all: readonly string[]): string {
   let suffix = key.slice(-12);
-  for (const other of all)
+  for (const other of all) {
     if (other !== key) while (other.endsWith(suffix) && suffix.length < key.length) suffix = key.slice(-suffix.length - 1);
+  }
   return kind === 'timer' || suffix.length > key.length - `${kind}/`.length ? key : `${kind}/...${suffix}`;
 }

@@ -33,18 +33,22 @@ export async function dlqCommand(flags: Parsed, surface: Surface): Promise<Reply
   // Where a retry starts in the handler. `--from` names a step, and `--restart` gives an empty string, which repeats all steps.
   // Undefined continues at the step that failed.
   const from = flags.on('restart') ? '' : (flags.text('from') ?? undefined);
-  if (!ACTIONS.includes(action))
+  if (!ACTIONS.includes(action)) {
     throw failure('usage', `unknown dlq action "${action}"${hint(action, ACTIONS)}`, `skein dlq [${ACTIONS.join('|')}] [letter]`);
+  }
   const isListing = action === 'list' || action === 'groups';
   const filter = readMessageFilter(flags);
   const isFiltered = Object.keys(filter).length > 0;
-  if (isAll && (!['retry', 'drop'].includes(action) || keySuffix !== undefined))
+  if (isAll && (!['retry', 'drop'].includes(action) || keySuffix !== undefined)) {
     throw failure('usage', '--all is for retry and drop, in place of a key', 'skein dlq retry --all');
+  }
   if (isFiltered && !isListing && !isAll) throw failure('usage', 'filters are for list, groups and --all', 'skein help dlq');
-  if (!isListing && keySuffix === undefined && !isAll)
+  if (!isListing && keySuffix === undefined && !isAll) {
     throw failure('usage', `skein dlq ${action} requires the key of a dead letter, or a unique suffix of it`, 'skein dlq list');
-  if (from !== undefined && (action !== 'retry' || isAll))
+  }
+  if (from !== undefined && (action !== 'retry' || isAll)) {
     throw failure('usage', '--restart and --from are for the retry of one dead letter', 'skein help dlq');
+  }
   if (isDryRun && action !== 'retry' && !isAll) throw failure('usage', '--dry-run is for retry and --all', 'skein help dlq');
   return operate(flags, surface, hostTarget(flags.text('run')), async (deployment): Promise<Reply | ExitCode> => {
     // `isWord` marks `host` as a name that the user typed, which has to be resolved, instead of an exact name.
@@ -57,11 +61,12 @@ export async function dlqCommand(flags: Parsed, surface: Surface): Promise<Reply
     const { store, letter } = found;
     const run = found.store.host;
     const retry = plan && { retry: plan };
-    if (action === 'show' || isDryRun)
+    if (action === 'show' || isDryRun) {
       return {
         document: { schema: 'skein.dead-letter.v1', run, letter: withTimes(letter), ...retry },
         text: (style) => (isDryRun ? [clean(plan?.summary ?? 'It is delivered again.')] : letterText(run, letter, plan, style)),
       };
+    }
     const { key } = letter;
     const done = unwrap((await store.settle([key], action === 'retry' ? 'retry' : 'drop', { from }))[0]!);
     const outcomeTexts = {

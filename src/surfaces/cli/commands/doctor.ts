@@ -46,12 +46,14 @@ export async function doctorCommand(flags: Parsed, surface: Surface): Promise<Ex
     return report([...findings, nodeVersion(surface)], null, json, surface);
   }
   const clusterOnlyFlag = ['store', 'nats', 'node', 'fleet'].find((name) => flags.text(name) !== null);
-  if (clusterOnlyFlag !== undefined)
+  if (clusterOnlyFlag !== undefined) {
     throw failure('usage', `--${clusterOnlyFlag} is for a cluster`, 'pass --store postgres://..., without --local');
+  }
   if (!home.ok && isHomeNamed(flags, surface)) throw new ProblemError(home.problem);
   // The state directory is not the `.skein` folder of a git repository.
-  if (home.ok && !(basename(home.value) === '.skein' && existsSync(join(home.value, '..', '.git'))))
+  if (home.ok && !(basename(home.value) === '.skein' && existsSync(join(home.value, '..', '.git')))) {
     return report(await examineWithoutGit(home.value, surface), null, json, surface);
+  }
   if (!home.ok && isOutsideGit(surface)) return report([NO_REPOSITORY, nodeVersion(surface)], null, json, surface);
   const cwd = home.ok && isHomeNamed(flags, surface) ? dirname(home.value) : surface.cwd;
   const { examineMachine, missing } = await import('../../../operations/repo/doctor.ts');

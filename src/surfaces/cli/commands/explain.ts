@@ -26,14 +26,16 @@ export async function explainCommand(given: Parsed, surface: Surface): Promise<R
   const flags = await withChosenRun(given, surface);
   const subject = flags.words.at(-1);
   const named = flags.words.at(-2) ?? flags.text('run');
-  if (flags.words.length === 2 && flags.text('run') !== null)
+  if (flags.words.length === 2 && flags.text('run') !== null) {
     throw failure('usage', 'the run is given twice: as an argument and with --run', 'remove one of them');
-  if (subject === undefined)
+  }
+  if (subject === undefined) {
     throw failure(
       'usage',
       'skein explain requires a task id, a halt id, or the id or idempotency key of a message',
       'skein explain 3',
     );
+  }
   const [explained, followUps] = await operateOnHistory(flags, surface, explainTarget(subject, named), async (deployment) => {
     const first = await explainSubject(deployment, subject, named, flags.text('user'));
     return [first, await Promise.all((first.followUps ?? []).map((id) => explainSubject(deployment, id, first.run)))] as const;

@@ -40,12 +40,13 @@ const ACTIONS = ['list', 'show', 'replay', 'fuzz', 'promote', 'rollback'];
 export async function flowCommand(flags: Parsed, surface: Surface): Promise<ExitCode> {
   const json = wantsJson(surface, flags.on('json'));
   const [action = 'list', name = null] = flags.words;
-  if (!ACTIONS.includes(action))
+  if (!ACTIONS.includes(action)) {
     throw failure(
       'usage',
       `unknown flow command "${action}"${hint(action, ACTIONS)}`,
       `skein flow [${ACTIONS.join('|')}] [flow]`,
     );
+  }
   if (action === 'fuzz') return fuzz(name ?? undefined, flags, surface, json);
   // With `create`, the state directory need not exist, so that the output can name it and say that it has no flows. `withoutRuns`
   // avoids starting git.
@@ -78,7 +79,7 @@ async function runSubcommand(deployment: Deployment, flags: Parsed, surface: Sur
     emit(surface, json, { schema: 'skein.flow.v1', home, ...flowDocument(flow) }, (style) => flowText(flow, style));
     return 0;
   }
-  if (action === 'replay')
+  if (action === 'replay') {
     return home === null
       ? failUsage(`skein flow replay reads a state directory, and ${name} runs in a cluster`, 'skein explain MESSAGE')
       : replay(
@@ -89,6 +90,7 @@ async function runSubcommand(deployment: Deployment, flags: Parsed, surface: Sur
           surface,
           json,
         );
+  }
   const to = action === 'promote' ? 'promoted' : 'rolled-back';
   const agent = flow.status.agents.find((one) => one.name === argument);
   if (agent?.release == null) {
@@ -148,7 +150,6 @@ async function fuzz(file: string | undefined, flags: Parsed, surface: Surface, j
   const { fuzzAgent } = await import('../../../features/flow/testing/fuzz.ts');
   const seed = flags.text('seed') ?? '1';
   const agents: Fuzzed[] = [];
-  // oxlint-disable-next-line no-await-in-loop -- in one order, so that a seed is a seed
   for (const agent of chosen) agents.push(await fuzzAgent(agent, { seed, messages }));
   const hasPassed = agents.every(({ findings }) => findings.length === 0);
   emit(surface, json, { schema: 'skein.flow-fuzz.v1', seed, agents }, (style) =>
@@ -175,8 +176,9 @@ async function replay(
   json: boolean,
 ): Promise<ExitCode> {
   const example = `skein flow replay ${name} ./agents.ts`;
-  if (file === undefined)
+  if (file === undefined) {
     throw failure('usage', 'replay requires a module that exports agents and does not open the flow', example);
+  }
   const { exportedAgents, isSystemAgent, replayFlow } = await import('../../../features/flow/index.ts');
   const exported = await loadModule(file, example, async () =>
     isOfFleet
@@ -188,8 +190,9 @@ async function replay(
   const fleets = [exported['default'], nested, ...Object.values(exported)].filter(isFleet);
   const fleet = fleets.find((one) => one.name === name);
   const agents = fleet?.agents.filter(({ plan }) => !isSystemAgent(plan.name)) ?? exportedAgents(exported);
-  if (agents.length === 0 && fleets.length > 0)
+  if (agents.length === 0 && fleets.length > 0) {
     throw failure('usage', `${file} exports the fleet ${fleets[0]!.name}, not ${name}`, example);
+  }
   const chosen = unwrap(chosenAgents(agents, file, flags, example));
   // `--next` runs every message through its agent's canary version.
   const next = flags.on('next');
@@ -295,8 +298,9 @@ const COLUMN_HEADINGS = ['done', 'open', 'failed attempts', 'dead letters', 'p95
 
 function listText(flows: readonly FlowSnapshot[], unreadable: readonly string[], home: string, style: Style): string[] {
   const lines = unreadable.map((line) => style.paint('alarm', clean(line)));
-  if (flows.length === 0)
+  if (flows.length === 0) {
     return [...lines, `there are no flows in ${home}`, `${style.paint('dim', 'next:')}  skein flow --home DIR`];
+  }
   return [...lines, ...flowTable(flows, style), '', `${style.paint('dim', 'next:')}  skein flow show ${flows[0]!.name}`];
 }
 

@@ -17,19 +17,22 @@ export async function modelsCommand(flags: Parsed, surface: Surface): Promise<Re
   const usageError = (what: string, next = EXAMPLE): Error => failure('usage', what, next);
   const [what = 'nothing', ...addresses] = flags.words;
   if (what !== 'serve') throw usageError(`expected "serve" and the URLs of your model servers, got ${what}`);
-  if (addresses.length === 0 || addresses.length > SERVERS_MAX)
+  if (addresses.length === 0 || addresses.length > SERVERS_MAX) {
     throw usageError(`serve needs the URLs of 1 to ${SERVERS_MAX} model servers`);
+  }
   const servers: URL[] = [];
   for (const address of addresses) {
     const url = URL.parse(address);
-    if (url === null || !['http:', 'https:'].includes(url.protocol))
+    if (url === null || !['http:', 'https:'].includes(url.protocol)) {
       throw usageError(`invalid model server URL "${address}": expected http:// or https://`);
+    }
     // Server URLs are printed, so they must not hold secrets. The API key is sent with each request instead.
-    if (url.username !== '' || url.password !== '' || url.search !== '')
+    if (url.username !== '' || url.password !== '' || url.search !== '') {
       throw usageError(
         'a model server URL must not contain credentials or a query string',
         'send the API key with each request; it is forwarded to the server',
       );
+    }
     servers.push(url);
   }
   const { host, port } = flags.value<Address>('listen') ?? { host: LOOPBACK, port: PORT };
@@ -61,8 +64,9 @@ export async function modelsCommand(flags: Parsed, surface: Surface): Promise<Re
   await nextSignal(surface);
   const secondSignal = nextSignal(surface);
   const running = models.servers().reduce((all, server) => all + server.running, models.waiting());
-  if (running > 0 && surface.stderr.isTTY)
+  if (running > 0 && surface.stderr.isTTY) {
     painter.paint([`finishing ${plural(running, 'request')}; press Ctrl-C again to abort`], []);
+  }
   await Promise.race([models.drain(), secondSignal]);
   stopPainting();
   if (surface.stderr.isTTY) painter.clear();
@@ -80,11 +84,12 @@ export async function modelsCommand(flags: Parsed, surface: Surface): Promise<Re
 function readAdmissionOptions(flags: Parsed, servers: number): Outcome<Pick<ModelsOptions, 'kvBudget' | 'weights'>> {
   const budgets = flags.values<number | 'auto'>('kv-budget');
   if (budgets.length === 0) return { ok: true, value: {} };
-  if (budgets.length !== 1 && budgets.length !== servers)
+  if (budgets.length !== 1 && budgets.length !== servers) {
     return usage(
       `--kv-budget is given ${budgets.length} times for ${plural(servers, 'server')}`,
       'give it once for all servers, or once for each',
     );
+  }
   const weights = Object.fromEntries(flags.values<Pair<number>>('weight'));
   return { ok: true, value: { kvBudget: budgets.length === 1 ? budgets[0]! : budgets, weights } };
 }

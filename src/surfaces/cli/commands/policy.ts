@@ -222,11 +222,13 @@ async function grantOrAccept(
   const { acceptCapability, grantCapability, activeReviewers } = await loadPlatform();
   const usageError = (what: string): Error => failure('usage', what, 'skein policy --help');
   const [key, to, principal] = ['key', 'to', 'as'].map((name) => flags.text(name));
-  if (key == null || (subcommand === 'grant' ? to : principal) == null)
+  if (key == null || (subcommand === 'grant' ? to : principal) == null) {
     throw usageError(`policy ${subcommand} needs --key FILE and ${subcommand === 'grant' ? '--to KEY' : '--as PRINCIPAL'}`);
+  }
   const givenCapability = file === undefined ? null : await readCapability(resolve(surface.cwd, file));
-  if (givenCapability === 'none' || (subcommand === 'accept' && givenCapability === null))
+  if (givenCapability === 'none' || (subcommand === 'accept' && givenCapability === null)) {
     throw usageError(`${file === undefined ? 'policy accept requires' : `${file} is not`} a capability file`);
+  }
   const authorities = unwrap(activeReviewers(files));
   const common = { key: resolve(surface.cwd, key), authorities, now: surface.now() };
   if (subcommand === 'accept') {
@@ -243,8 +245,9 @@ async function grantOrAccept(
   if (limits === null) throw usageError('--limit takes FIELD=N with at most four decimal places, such as size=2.5');
   const actions = flags.all('action');
   const resources = flags.all('resource');
-  if (actions.length === 0 || resources.length === 0)
+  if (actions.length === 0 || resources.length === 0) {
     throw usageError('a capability requires at least one --action and one --resource');
+  }
   const terms = { actions, resources, limits, expires: surface.now() + (flags.number('hours') ?? 8) * 3_600_000 };
   // `--to` is either a public key in hexadecimal or the path of a key file.
   const holder = /^[0-9a-f]{64}$/.test(to!) ? to! : resolve(surface.cwd, to!);
@@ -326,8 +329,9 @@ async function readTestCases(file: string, surface: Surface): Promise<Outcome<re
       'see the test case format in docs/reference/policy.md',
     );
   } catch (error) {
-    if (/^(effect|message)\//.test(file))
+    if (/^(effect|message)\//.test(file)) {
       return failed('missing', `decision ${file} was not found: only recent decisions are kept`, [], 'skein policy explain');
+    }
     const next = 'pass a JSON file of test cases, like those in policy/tests';
     return failed('missing', `${file} cannot be read: ${(error as Error).message}`, [], next);
   }

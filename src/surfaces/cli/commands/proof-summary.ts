@@ -39,10 +39,11 @@ function describeFact({ kind, key, value }: ProvedFact, isNew: (id: string) => b
     return isNew(`message ${key}`) ? line : null;
   }
   if (kind === 'output') return `output ${text('type', fields['message'])} ${show(getField(fields['message'], 'data'))}`;
-  if (kind === 'result')
+  if (kind === 'result') {
     return isNew(`result ${key} ${JSON.stringify(fields['error'])}`)
       ? `result of ${key!.split('/')[1]}: ${showEnding(fields)}`
       : null;
+  }
   if (kind === 'step') {
     if (fields['is'] !== 'ended' || fields['name'] === CALLBACK_STEP || !['step', 'signal'].includes(text('kind'))) return null;
     const ending =
@@ -59,8 +60,9 @@ function describeDecision(body: Fields, text: (field: string, of?: unknown) => s
       ? ''
       : `, and spent ${text('tokens', body['usage'])} tokens and ${text('usd', body['usage'])} USD`;
   if ('requested' in body) return `${text('agent')} waited for an approval: ${text('requested')}`;
-  if ('approval_id' in body)
+  if ('approval_id' in body) {
     return `${body['decision'] === 'approve' ? 'approved' : 'rejected'}${by}${body['comment'] ? `: ${text('comment')}` : ''}`;
+  }
   if ('said' in body) return `${text('agent')} completed${spent}`;
   if ('gave_up' in body) return `${text('agent')} failed for good${spent}: ${text('detail')}`;
   if ('failed' in body) return `an attempt of ${text('agent')} failed: ${text('detail')}`;

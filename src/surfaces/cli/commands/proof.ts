@@ -21,12 +21,13 @@ const ACTION_LABELS = { message: 'sent', reply: 'replied to', answer: 'answered'
 export async function proofCommand(flags: Parsed, surface: Surface): Promise<ExitCode | Reply> {
   const id = flags.words[0];
   const file = flags.text('check');
-  if ((id === undefined) === (file === null))
+  if ((id === undefined) === (file === null)) {
     throw failure('usage', 'skein proof takes either the id of a message or --check FILE', 'skein help proof');
+  }
   const sender = flags.text('sender');
   const answer = readExpectedAnswer(flags);
   const period = unwrap(readPeriod(flags, surface.now(), 'skein help proof'));
-  if (id === undefined)
+  if (id === undefined) {
     return checkProof(
       (await readFileOrObject(surface, file))!,
       await readFileOrObject(surface, flags.text('keys')),
@@ -34,6 +35,7 @@ export async function proofCommand(flags: Parsed, surface: Surface): Promise<Exi
       answer,
       flags.on('details'),
     );
+  }
   const proof = await operateOnHistory(flags, surface, { reach: 'fleet', subject: id, withoutRuns: true }, (deployment) =>
     proveHistory(deployment, flags.text('fleet'), id, period),
   ).catch((error: unknown) => {

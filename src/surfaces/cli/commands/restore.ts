@@ -13,12 +13,13 @@ export async function restoreCommand(flags: Parsed, surface: Surface): Promise<R
   const [name] = flags.words;
   if (name === undefined) throw failure('usage', 'skein restore requires a backup file', 'skein restore FILE');
   const passphrase = backupPassphrase(surface, flags.on('keys'));
-  if (passphrase === undefined)
+  if (passphrase === undefined) {
     throw failure(
       'usage',
       '--keys decrypts the private keys with SKEIN_BACKUP_KEY, which is not set',
       'set SKEIN_BACKUP_KEY to the passphrase of the backup',
     );
+  }
   const steps = stepProgress(surface, 'restore');
   const options = { replace: flags.on('replace'), check: flags.on('check'), passphrase, onStep: steps.onStep };
   const target = { reach: 'database', subject: null, withoutRuns: true, create: true } as const;
@@ -31,7 +32,7 @@ export async function restoreCommand(flags: Parsed, surface: Surface): Promise<R
   // who had been erased, and `unerased` lists the erasures that it could not repeat.
   const { at, repository, ledgers, left, keys, before, unerased = [], damaged = [], erasuresUnknown = [], checked } = restored;
   const asOf = `as of ${at.slice(0, 16).replace('T', ' ')}, from ${clean(repository)}`;
-  if (checked !== undefined)
+  if (checked !== undefined) {
     return {
       document: { schema: 'skein.restored.v1', ...restored },
       text: (style) => [
@@ -44,6 +45,7 @@ export async function restoreCommand(flags: Parsed, surface: Surface): Promise<R
       ],
       exit: left.length + damaged.length === 0 && ledgers.every(({ sound }) => sound) ? 0 : 1,
     };
+  }
   const warning =
     `any users of ${clean(erasuresUnknown.join(', '))} who were erased after this backup are back, as are deleted chats and revoked keys: ` +
     'run skein forget --apply FILE, with the output of skein forget --list from the original';

@@ -19,8 +19,9 @@ const NOTE = 'These figures come from a model of latency and failures in virtual
 export async function simulateMeshCommand(flags: Parsed, surface: Surface): Promise<ExitCode> {
   const json = wantsJson(surface, flags.on('json'));
   const inapplicable = INAPPLICABLE_FLAGS.find((name) => flags.text(name) !== null || flags.on(name));
-  if (inapplicable !== undefined)
+  if (inapplicable !== undefined) {
     throw failure('usage', `--${inapplicable} does not apply to skein simulate mesh`, 'skein help simulate');
+  }
   const number = (name: keyof typeof DEFAULTS): number => flags.number(name) ?? DEFAULTS[name];
   const seed = flags.text('seed') ?? '1';
   const protocol = flags.on('protocol');

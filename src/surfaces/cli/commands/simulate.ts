@@ -58,9 +58,11 @@ export async function simulateCommand(flags: Parsed, surface: Surface): Promise<
       failures += 1;
       failed ??= { ...run, shrunk: shrinkSeed({ ...request, seed }, run.result, () => ({}), crypto) };
     }
-    if (seeds === 1 || violations.length > 0)
-      if (runs.length < FAILED_SHOWN_MAX)
+    if (seeds === 1 || violations.length > 0) {
+      if (runs.length < FAILED_SHOWN_MAX) {
         runs.push({ seed, hash, events: run.result.events, simulatedMs: endedAt, violations: violations.length });
+      }
+    }
     if (surface.stderr.isTTY && n % 50 === 49) surface.stderr.write(`\r${n + 1}/${seeds} seeds, ${failures} failed`);
   }
   if (surface.stderr.isTTY && seeds >= 50) surface.stderr.write('\r\u001b[K');

@@ -25,20 +25,22 @@ export function verifyCommand(flags: Parsed, surface: Surface): Promise<ExitCode
   const entry = flags.text('proof');
   // Opens the selected deployment, which is either a state directory or a cluster.
   return operateOnHistory(flags, surface, ledgerTarget(ledger), async (deployment) => {
-    if (entry !== null && !(all && deployment.kind === 'directory'))
+    if (entry !== null && !(all && deployment.kind === 'directory')) {
       return printProof(ledger, entry, (index) => deployment.prove(all ? null : ledger, index), surface);
+    }
     // `--against` and `--since` name checkpoints that were saved earlier, and `--keys` the public keys to trust.
     const against = await readFileOrObject(surface, flags.text('since') ?? flags.text('against'));
     const keys = await readFileOrObject(surface, flags.text('keys'));
     const verify = (): Promise<Verification> =>
       deployment.verify({ ledger, all, against, keys, isContinued: flags.text('since') !== null });
-    if (flags.on('checkpoint'))
+    if (flags.on('checkpoint')) {
       return printCheckpoint(
         await verifyOnceSigned(deployment, verify, surface),
         (text) => deployment.keepCheckpoints(text),
         flags,
         surface,
       );
+    }
     const verified = await verify();
     const isIncomplete = verified.report.sound && verified.report.keyMissing === true;
     const details = (style: Style): readonly string[] => {

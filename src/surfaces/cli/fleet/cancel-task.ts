@@ -20,7 +20,8 @@ export async function cancelLiveTask(task: string, flags: Parsed, surface: Surfa
   const owners = readings.flatMap((read) =>
     read.ok && read.value.view.tasks.some(({ spec }) => spec.id === task) ? [read.value.view.run.spec.run] : [],
   );
-  if (owners.length > 1)
+  if (owners.length > 1) {
     throw failure('usage', `the runs ${owners.join(', ')} each have a task ${task}`, `skein cancel ${shellWord(task)} --run N`);
+  }
   return owners.length === 0 ? null : cancelTask(task, owners[0]!, flags, surface);
 }

@@ -30,7 +30,7 @@ export function applyEnvFiles(named: readonly string[], cwd: string): Outcome<re
   const names = named.length > 0 ? named : configured === '' ? [] : [configured ?? '.env'];
   const paths = names.map((name) => resolve(cwd, name));
   const variables = new Map<string, string>();
-  for (const path of paths)
+  for (const path of paths) {
     try {
       // Skip the default file if it is missing or is a directory. Python's virtual environments are often called `.env`.
       if (isDefault && (statSync(path, { throwIfNoEntry: false })?.isDirectory() ?? true)) continue;
@@ -40,6 +40,7 @@ export function applyEnvFiles(named: readonly string[], cwd: string): Outcome<re
       if (!isDefault) return refuse('missing', what, [], 'correct --env-file or SKEIN_ENV_FILE');
       warnOnce(what);
     }
+  }
   for (const [name, value] of fromFiles) if (process.env[name] === value) delete process.env[name];
   fromFiles.clear();
   for (const [name, value] of variables) {

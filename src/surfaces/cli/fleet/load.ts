@@ -32,8 +32,9 @@ export function importModule(file: string, cwd: string): Promise<Readonly<Record
 
 /** Imports `file` and returns the fleet that it exports by default. `file` and `envFiles` are relative to `cwd`. */
 export async function loadFleet(file: string, cwd: string, envFiles: readonly string[] = []): Promise<Outcome<FleetDefinition>> {
-  if (!isFile(resolve(cwd, file)))
+  if (!isFile(resolve(cwd, file))) {
     return refuse('missing', `there is no file ${resolve(cwd, file)}`, [], 'skein init --fleet writes a starter');
+  }
   const applied = applyEnvFiles(envFiles, cwd);
   if (!applied.ok) return applied;
   envPaths = applied.value;
@@ -80,7 +81,8 @@ function adviceFor(error: unknown, file: string): string {
   const [problem] = loader.configs.problems;
   // The package name at the start of the specifier. If it is not a valid name, as in `@/utils`, the specifier must be an alias.
   const name = /^(?:@\w[\w.-]*\/)?\w[\w.-]*(?=\/|$)/.exec(missing)?.[0];
-  if (name !== undefined)
+  if (name !== undefined) {
     return `npm install ${name}${problem === undefined ? '' : ', or correct the tsconfig if it is an alias'}`;
+  }
   return problem === undefined ? 'add the alias to "paths" in tsconfig.json' : 'correct the tsconfig';
 }

@@ -61,8 +61,9 @@ export async function printStream(connection: FleetConnection, id: string, surfa
     else {
       endLine();
       if (event.type === 'chunk') write(`${JSON.stringify(event.data)}\n`);
-      if (event.type === 'discard')
+      if (event.type === 'discard') {
         surface.stderr.write(`skein: the output ${event.part === null ? 'so far' : 'of a step'} was discarded\n`);
+      }
     }
     if (event.type === 'end') return event;
   }

@@ -74,11 +74,12 @@ export async function withFleet(
 /** Parses a JSON argument, or standard input if the argument is `-`. */
 export async function jsonArgument(word: string): Promise<Outcome<unknown>> {
   const text = word === '-' ? decodeJson(await readAll(process.stdin)) : word;
-  if (text === null)
+  if (text === null) {
     return usage(
       'the data on standard input is not UTF-8 or UTF-16',
       'convert it, for example with iconv -f windows-1252 -t utf-8',
     );
+  }
   try {
     return { ok: true, value: copyJson(parseExactJson(text), 'the value') };
   } catch (error) {

@@ -76,8 +76,9 @@ export async function runFleets(
       url: served?.value.origin ?? null,
     });
     // Only a terminal gets the token in the URL's fragment, because logs are often collected and stored.
-    if (started.ok && served !== null && !json)
+    if (started.ok && served !== null && !json) {
       surface.stdout.write(`  console  ${surface.stdout.isTTY ? served.value.url : served.value.url.split('#')[0]}\n\n`);
+    }
     const code = started.ok ? await supervisor.ended : fail(surface, json, started.problem);
     running.delete(supervisor);
     if (!isStopping) stop('another fleet has failed');

@@ -52,8 +52,9 @@ export async function writeProject(cwd: string, starter: Starter): Promise<Writt
   }
   const written = [...files.keys(), ...(copiesSkein ? [VENDORED] : [])];
   const existing = written.find(exists);
-  if (existing !== undefined)
+  if (existing !== undefined) {
     throw failure('usage', `${join(cwd, existing)} already exists, and skein init never overwrites it`, starter.whenOccupied);
+  }
 
   await Promise.all([...files].map(([name, content]) => writeFile(join(cwd, name), content, { flag: 'wx' })));
   if (copiesSkein) {

@@ -108,8 +108,9 @@ export class Supervisor {
         home,
         signal: this.#stopping.signal,
         onEvent: (event) => {
-          if (event.kind === 'disk-full' || (event.kind === 'cluster' && event.change === 'waiting'))
+          if (event.kind === 'disk-full' || (event.kind === 'cluster' && event.change === 'waiting')) {
             this.#waiting = event.detail;
+          }
           return event.kind === 'crashed' ? this.#fail(event) : log(event);
         },
       });
@@ -163,13 +164,14 @@ function isInUse(error: unknown): boolean {
 function startProblem(error: unknown, name: string, home: string): Problem {
   const { code, problem } = (error ?? {}) as { readonly code?: string; readonly problem?: Problem | null };
   if (problem != null) return problem;
-  if (isInUse(error))
+  if (isInUse(error)) {
     return refuse(
       'refused',
       `the fleet ${name} is already up in ${home}`,
       [errorMessage(error)],
       'stop that process, or pass another --home',
     ).problem;
+  }
   const kind = code === 'invalid-option' ? 'usage' : 'refused';
   return refuse(kind, `the fleet ${name} did not start: ${errorMessage(error)}`, [], '').problem;
 }

@@ -38,10 +38,9 @@ export async function inEachFleet<T extends FleetResult>(
     named !== null || cluster !== null ? { names: [named ?? undefined], unreadable: [] } : await fleetsIn(home, flags, surface);
   const fleets: (T & { readonly fleet: string })[] = [];
   const unreached = [...unreadable];
-  for (const name of names)
+  for (const name of names) {
     try {
       if (fleets.some(({ called = [] }) => called.some(({ fleet }) => fleet === name))) continue;
-      // oxlint-disable-next-line no-await-in-loop -- one at a time
       const result = await withUsers(home, cluster ?? {}, name, async (users, fleet) => ({ fleet, ...(await act(users, user)) }));
       fleets.push(result);
       unreached.push(...result.unreached.map((detail) => `${result.fleet}: ${detail}`));
@@ -50,6 +49,7 @@ export async function inEachFleet<T extends FleetResult>(
       if (names.length === 1) throw failure('missing', error.message, `skein help ${command}`);
       unreached.push(`${name}: ${error.message}`);
     }
+  }
   return { user, fleets, unreached };
 }
 

@@ -127,17 +127,19 @@ export function haltReportLines(report: HaltReport, style: Style, nodes: string 
   const lines = [
     `${style.paint('strong', id)}  ${style.paint('alarm', level)} ${clean(displayName(scope))}  durable after ${durableMs} ms`,
   ];
-  if (answers.length === 0 && fenced === 0 && unknown === undefined)
+  if (answers.length === 0 && fenced === 0 && unknown === undefined) {
     lines.push(
       `nothing${scope === 'global' ? '' : ` in ${clean(displayName(scope))}`} is running: the halt blocks the next start`,
     );
-  for (const workingTree of report.elsewhere ?? [])
+  }
+  for (const workingTree of report.elsewhere ?? []) {
     lines.push(
       style.paint(
         'alarm',
         `Skein is running in another working tree, which this halt does not cover: run skein halt in ${clean(workingTree)}`,
       ),
     );
+  }
   if (unknown !== undefined) {
     const requestedScope = displayName(scope);
     const running = unknown.map(displayName);
@@ -145,10 +147,11 @@ export function haltReportLines(report: HaltReport, style: Style, nodes: string 
     const runningList = running.length === 0 ? '' : ` (running: ${running.slice(0, NAMES_MAX).join(', ')}${more})`;
     const what = `nothing that is running matches ${requestedScope}, so nothing was stopped${hint(requestedScope, running)}${runningList}`;
     lines.push(style.paint('alarm', clean(what)), `the halt still applies to anything that starts as ${clean(requestedScope)}`);
-  } else if (acknowledgedMs !== null)
+  } else if (acknowledgedMs !== null) {
     lines.push(
       `${nodes ?? `all hosts${report.unreached === undefined ? '' : ' of this state directory'}`} acknowledged after ${acknowledgedMs} ms`,
     );
+  }
   for (const name of report.unreached ?? []) {
     const remedy = name.startsWith('host/')
       ? 'it uses another state directory; run skein halt there'

@@ -54,10 +54,12 @@ export function liftConfirmation(deployment: Deployment, flags: Parsed, surface:
 export function liftedText(reports: readonly ResumeReport[], deployment: Deployment, style: Style): string[] {
   const hasRuns = deployment.kind === 'directory' && mayHaveRuns(deployment);
   const liftedLine = ({ id, scope, share }: ResumeReport): string => {
-    if (deployment.kind === 'postgres')
+    if (deployment.kind === 'postgres') {
       return `${id} is lifted: ${scope === 'global' ? 'everything' : scope} may continue on every node`;
-    if (share === 100 || (!hasRuns && !isMeshScope(scope)))
+    }
+    if (share === 100 || (!hasRuns && !isMeshScope(scope))) {
       return `${id} is lifted: ${scope === 'global' ? 'everything' : scope} may continue`;
+    }
     const subject = scope === 'global' ? 'every stopped run' : scope;
     return `${id} is lifted: ${isMeshScope(scope) ? 'programs' : 'agents'} of ${subject} restart in stages: ${share} %, then 50 %, then all`;
   };

@@ -60,12 +60,13 @@ export function toFlowEvent(fleet: string, { entry, at, body }: RecordedDecision
  */
 function describe(body: Body): readonly [FlowEvent['event'], string] {
   const { said, failed, gave_up: gaveUp, detail, wait, on, signal, cancelled, requested, approval_id: approval } = body;
-  if (typeof body['scale'] === 'string')
+  if (typeof body['scale'] === 'string') {
     return ['other', `${body['scale']}s ${String(body['instance'])}: ${String(body['why'])}`];
+  }
   if (Array.isArray(said)) return ['completed', said.length === 0 ? '' : `emitted ${[...new Set(said)].join(', ')}`];
   if (gaveUp !== undefined) return ['handed_back' in body ? 'failed' : 'dead-letter', stringOrNull(detail) ?? format(gaveUp)];
   if (failed !== undefined) return ['failed', stringOrNull(detail) ?? format(failed)];
-  if (wait !== undefined)
+  if (wait !== undefined) {
     return [
       'waiting',
       `${format(wait)}: ${[on]
@@ -73,11 +74,13 @@ function describe(body: Body): readonly [FlowEvent['event'], string] {
         .map((one) => operationName(format(one)))
         .join(', ')}`,
     ];
+  }
   if (signal !== undefined) return ['signalled', format(signal)];
   if (cancelled !== undefined) return ['cancelled', ''];
   if (requested !== undefined) return ['approval', `${format(approval)} requested: ${format(requested)}`];
-  if (approval !== undefined)
+  if (approval !== undefined) {
     return ['approval', `${format(approval)}: ${formatFields(body, ['decision', 'verdict', 'by', 'comment'])}`];
+  }
   if (body['budget_exhausted'] !== undefined) return ['budget', `the budget of ${format(body['budget_exhausted'])} is exhausted`];
   // A feature flag was changed.
   if (typeof body['flag'] === 'string') {

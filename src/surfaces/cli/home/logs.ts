@@ -112,8 +112,9 @@ async function follow(tails: readonly Tail[], print: (events: readonly FlowEvent
     for (const tail of tails) {
       // The end is read once, before the loop. Otherwise the loop would never catch up with a busy fleet.
       const end = (await tail.read(tail.next, 1)).length;
-      for (; tail.next < end; tail.next = Math.min(end, tail.next + PAGE))
+      for (; tail.next < end; tail.next = Math.min(end, tail.next + PAGE)) {
         print(await eventsIn(tail, tail.next, Math.min(PAGE, end - tail.next)));
+      }
     }
   };
   let polling: Promise<unknown> | null = null;

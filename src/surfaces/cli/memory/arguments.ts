@@ -70,19 +70,24 @@ export function checkArguments(given: string, words: readonly string[], flags: P
   }
   for (const name of givenFlags(flags)) {
     const subcommands = SUBCOMMANDS_BY_FLAG[name]!;
-    if (!subcommands.includes(action))
+    if (!subcommands.includes(action)) {
       return usage(`skein memory ${given} has no flag --${name}; it is for ${subcommands.join(', ')}`, 'skein help memory');
+    }
   }
   const stray = ['replaces', 'timeout', 'nats'].find((name) => flags.text(name) !== null);
-  if (action === 'learn' && stray !== undefined && !flags.on('consensus'))
+  if (action === 'learn' && stray !== undefined && !flags.on('consensus')) {
     return usage(`skein memory learn takes --${stray} only with --consensus`, 'skein help memory');
-  if (action === 'group' && flags.text('host') !== null)
+  }
+  if (action === 'group' && flags.text('host') !== null) {
     return usage('skein memory group has no flag --host', 'name the memory with --member NAME');
+  }
   const subjects = [words.length > 0, flags.on('all'), flags.text('scope') !== null, flags.text('user') !== null];
-  if (action === 'forget' && subjects.filter(Boolean).length > 1)
+  if (action === 'forget' && subjects.filter(Boolean).length > 1) {
     return usage('skein memory forget takes ids, --user, --scope or --all, but only one of them', 'skein help memory');
+  }
   if (flags.text('user') === '') return usage('--user is empty', "pass the end user's id");
-  if (flags.text('user') !== null && (flags.text('scope') !== null || flags.on('consensus')))
+  if (flags.text('user') !== null && (flags.text('scope') !== null || flags.on('consensus'))) {
     return usage("--user selects the user's own scope, so it excludes --scope and --consensus", 'skein help memory');
+  }
   return { ok: true, value: null };
 }

@@ -143,21 +143,23 @@ async function dispatch(
     if (flags.on('all')) return done(await forgetAll(home, targets, includesRuns, print));
     return usage('skein memory forget requires a memory id or --all', 'skein memory recall WORDS');
   }
-  if (targets.length > 0 && (action === 'embed' || (action === 'recall' && words.length > 0)))
+  if (targets.length > 0 && (action === 'embed' || (action === 'recall' && words.length > 0))) {
     await loadLocalModels(action === 'embed' ? ['embed'] : ['embed', 'rerank'], (line) =>
       surface.stderr.write(`${clean(line)}\n`),
     );
+  }
   if (targets.length > 0 && action === 'recall') return recall(targets, words, flags, print);
   if (targets.length > 0 && forgetsWithoutIds) return forgetScope(targets, scope!, print);
   if (action === 'forget' && !forgetsWithoutIds) return forget(home, targets, words, print);
   if (action === 'list') return list(targets, flags, print);
   if (action === 'revise') return revise(targets, words, flags, print);
   const candidates = user === null ? targets : await storesOfUser(targets, user);
-  if (targets.length === 0 && ['learn', 'import'].includes(action) && (surface.env['SKEIN_STORE'] ?? '') !== '')
+  if (targets.length === 0 && ['learn', 'import'].includes(action) && (surface.env['SKEIN_STORE'] ?? '') !== '') {
     return usage(
       `SKEIN_STORE names a cluster, but ${home} has none of its nodes, so its agents would never recall this`,
       "pass --home with a node's state directory, or unset SKEIN_STORE to create a separate memory",
     );
+  }
   // If the last argument is true, the named stores that programs opened for their own use are not candidates.
   const target = chooseMemory(home, candidates, action, creates && hostName === null);
   if (action === 'export' && user !== null && candidates.length > 1) {
@@ -173,8 +175,9 @@ async function dispatch(
   if (action === 'sync') return done(await withTraceExport(surface, () => sync(options, words, flags, surface, json)));
   if (action === 'rekey') return done(await rekey(options, print));
   if (!creates && targets.length === 0) {
-    if (action === 'export')
+    if (action === 'export') {
       return { ok: false, problem: { kind: 'missing', what: `${home} has no memory`, details: [], next: '' } };
+    }
     return done(
       print(noMemoriesDocument(home), (style) => [
         'there are no memories yet',

@@ -88,11 +88,12 @@ export async function resolveConflict(
         ? rest[1]
         : undefined
       : rest[0];
-  if (extra !== undefined)
+  if (extra !== undefined) {
     return usage(
       `unexpected argument "${extra}" for skein memory resolve`,
       `skein memory resolve ${idPrefix} --text 'corrected text'`,
     );
+  }
   const open = await opened.conflicts();
   const matching = open.filter(({ id }) => idPrefix !== '' && id.startsWith(idPrefix));
   if (matching.length !== 1) {
@@ -153,8 +154,9 @@ export async function resolveWithCommand(
   });
   const failure = (what: string): Error => new Error(`${command} ${what}; conflict ${conflict.id.slice(0, 8)} stays open`);
   // oxlint-disable-next-line typescript/no-unnecessary-type-assertion -- `Error` has no `code`
-  if ((result.error as NodeJS.ErrnoException | undefined)?.code === 'ETIMEDOUT')
+  if ((result.error as NodeJS.ErrnoException | undefined)?.code === 'ETIMEDOUT') {
     throw failure(`did not finish within ${COMMAND_TIMEOUT_MS / 1000} s`);
+  }
   if (result.status !== 0) throw failure(`exited with ${result.status ?? result.signal}: ${result.stderr.trim().slice(-500)}`);
   const choice = result.stdout.trim();
   if (choice === '') return false;

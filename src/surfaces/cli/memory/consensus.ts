@@ -28,14 +28,16 @@ interface Context {
 export async function runConsensusCommand(action: string, target: Target, context: Context): Promise<Outcome<ExitCode>> {
   const { words, flags, surface, say: print } = context;
   const group = storedGroup(target.options);
-  if (group === null)
+  if (group === null) {
     return usage(`the memory in ${target.options.home} has no consensus group`, 'skein memory group paxos --member CARD ...');
+  }
   const nats = flags.text('nats') ?? surface.env['SKEIN_NATS'] ?? '';
   // Open the store so that it reaches the other members: those in this state directory (`peers: 'machine'`), and those on NATS.
   const member: Target = { ...target, options: { ...target.options, peers: 'machine', ...(nats === '' ? {} : { nats }) } };
   if (action === 'vote') {
-    if (group.protocol === 'raft' && nats === '')
+    if (group.protocol === 'raft' && nats === '') {
       return usage('raft needs a JetStream cluster', 'skein memory vote --nats URL,URL,URL');
+    }
     return vote(member, group.protocol, context);
   }
   const timeoutMs = flags.number('timeout');
@@ -46,8 +48,9 @@ export async function runConsensusCommand(action: string, target: Target, contex
   const report = async (opened: MemoryAccess, proposal: string): Promise<Outcome<ExitCode>> =>
     done(printAgreement(await opened.agreement(proposal, wait), print));
   if (action === 'agreement') return withMemory(member, (opened) => report(opened, id!));
-  if ((flags.text('scope') ?? 'universal') !== 'universal')
+  if ((flags.text('scope') ?? 'universal') !== 'universal') {
     return usage('--consensus applies only to the scope universal', 'leave out --scope');
+  }
   const request = learnRequest(readStatement(words, flags));
   if (id !== null && request.subject === undefined) return usage('--replaces requires --fact', "--fact 'refund limit = 200'");
   const options = { idempotencyKey: randomUUID(), ...(id === null ? {} : { replaces: id }) };

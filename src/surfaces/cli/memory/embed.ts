@@ -17,7 +17,6 @@ export async function embed(
   print: PrintResult,
 ): Promise<Outcome<ExitCode>> {
   let status = await opened.embed({ timeoutMs: STEP_MS });
-  // oxlint-disable-next-line no-await-in-loop -- one step after another
   while (status.pending > 0 && status.error === null) status = await opened.embed({ timeoutMs: STEP_MS });
   const { model, embedded, pending, rejected, error } = status;
   print({ schema: 'skein.memory-embedded.v1', ...status }, () => [

@@ -40,8 +40,9 @@ export async function encrypt(
   for (const role of ['member', 'relay'] as const) {
     for (const cardText of flags.all(role)) {
       const read = readCard(cardText);
-      if (read === null)
+      if (read === null) {
         return usage(`"${cardText.slice(0, 40)}" is not a valid card`, 'run skein memory card on the other replica');
+      }
       invited.push([read, role]);
     }
   }
@@ -49,7 +50,6 @@ export async function encrypt(
   const existing = (await opened.federations()).find(({ id, sealed }) => sealed && id.startsWith(`${name}~`));
   const { id, scope } =
     existing === undefined ? await opened.federateEncrypted(name) : { id: existing.id, scope: `collective/${existing.id}` };
-  // oxlint-disable-next-line no-await-in-loop -- each is a decision of its own
   for (const [each, role] of invited) await opened.admit(id, each, role);
   const count = (role: string): number => invited.filter(([, each]) => each === role).length;
   return {

@@ -21,8 +21,9 @@ export async function forgetAll(
   const open = targets.find(({ stored }) => stored !== null && stored.pid !== null);
   if (open !== undefined) throw openError(open, 'forget --all');
   for (const { options } of targets) forgetMemory(options);
-  if (includesRuns && basename(home) === '.skein')
+  if (includesRuns && basename(home) === '.skein') {
     await (await import('../../../features/run/index.ts')).forgetRuns(dirname(home));
+  }
   const hosts = targets.flatMap(({ options }) => options.host ?? []);
   const names = [...(hosts.length < targets.length ? ['this memory'] : []), ...hosts.map((host) => `the memory "${host}"`)];
   // If the unnamed default store was deleted, warn about the runs that used it, because their transcripts may quote it.

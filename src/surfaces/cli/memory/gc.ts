@@ -24,7 +24,6 @@ export async function gc(
   const old = await opened.archivedBefore(Math.max(0, Date.now() - days * DAY_MS));
   const notErased: KeptMemory[] = [];
   for (const id of old) {
-    // oxlint-disable-next-line no-await-in-loop -- each is an operation of its own
     const answer = await opened.say(memory.EraseIntent, { id, reason: `archived for ${days} days`, copies: false });
     // An erasure also removes archived duplicates, so this one may be gone already.
     if (!answer.ok && answer.reason !== 'not-found') notErased.push({ id, reason: 'refused', message: answer.message });

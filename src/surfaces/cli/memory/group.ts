@@ -32,16 +32,18 @@ export async function group(
   print: PrintResult,
 ): Promise<Outcome<ExitCode>> {
   const protocol = PROTOCOLS.find((each) => each === word);
-  if (protocol === undefined)
+  if (protocol === undefined) {
     return usage(
       `skein memory group requires a protocol: raft, paxos or pbft${word === undefined ? '' : `, not "${word}"`}`,
       EXAMPLE,
     );
+  }
   const given = flags.all('member');
   if (given.length === 0) return usage('skein memory group requires a --member for each member, including this one', EXAMPLE);
   const invalid = given.find((each) => readCard(each) === null && !HOST_NAME.test(each));
-  if (invalid !== undefined)
+  if (invalid !== undefined) {
     return usage(`"${invalid.slice(0, 40)}" is neither a card nor a host name`, 'run skein memory card on that member');
+  }
   const repeated = given.find((each, i) => given.indexOf(each) !== i);
   if (repeated !== undefined) return usage(`the member "${repeated.slice(0, 60)}" is listed twice`, EXAMPLE);
   const requestedQuorum = flags.number('quorum');
@@ -51,7 +53,6 @@ export async function group(
   const existing = memoryTargets(home);
   const members: string[] = [];
   const local: Target[] = [];
-  /* oxlint-disable no-await-in-loop -- one memory is open at a time */
   // Collect every member's card in `members`, and the members that are stored in this state directory in `local`. For a host
   // name, the card is read from its store. For a card, the local store is the one whose folder is named after the card's host, if
   // any.
@@ -65,13 +66,13 @@ export async function group(
     if (target !== undefined) local.push(target);
     members.push(card === null ? await withMemory(target!, async (opened) => opened.card) : each);
   }
-  if (local.length === 0)
+  if (local.length === 0) {
     return usage(`none of the members is a memory in ${home}`, 'add the card that skein memory card prints here');
+  }
   const consensus = { protocol, members, ...(requestedQuorum === null ? {} : { quorum: requestedQuorum }) };
   // Opening a store with the option `consensus` saves the group in it. `brief` tells other processes that the store will soon be
   // closed.
   for (const target of local) await (await openMemory({ ...memoryOpenOptions(target), consensus, brief: true })).close();
-  /* oxlint-enable no-await-in-loop */
   const { quorum } = storedGroup(local[0]!.options)!;
   return done(
     print({ schema: 'skein.memory-group.v1', protocol, quorum, members }, (style) => [

@@ -14,8 +14,9 @@ type Listed = MemoryEntry & { readonly host?: string };
 export async function list(targets: readonly Target[], flags: Parsed, print: PrintResult): Promise<Outcome<ExitCode>> {
   const user = flags.text('user');
   const given = flags.text('limit');
-  if (given !== null && !/^[1-9]\d*$/.test(given))
+  if (given !== null && !/^[1-9]\d*$/.test(given)) {
     return usage(`--limit ${given} is not a positive whole number`, 'skein memory list --limit 20');
+  }
   const stores = await Promise.all(targets.map((target) => listStore(target, user, flags.all('tag'))));
   const time = ({ at = 0 }: Listed): number => new Date(at).getTime();
   const all = stores.flatMap(({ entries }) => entries).toSorted((a, b) => time(b) - time(a));
@@ -40,8 +41,9 @@ function listStore(
     const agent = personAgent(realm);
     const selection = user === null ? {} : { scopes: userScopes(await opened.scopes(), user) };
     const entries: Listed[] = [];
-    for await (const entry of exportedEntries(opened, agent, { ...selection, tags }))
+    for await (const entry of exportedEntries(opened, agent, { ...selection, tags })) {
       entries.push(host === undefined ? entry : { ...entry, host });
+    }
     return { entries, withheld: user === null ? (await opened.exportScopes(agent, null)).withheld.length : 0 };
   });
 }

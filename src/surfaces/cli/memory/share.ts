@@ -75,8 +75,9 @@ export async function accept(
   const offer = offers[Number(words[0]) - 1];
   if (offer === undefined) return usage(`there is no offer ${words[0]}`, 'skein memory accept');
   const percent = Number(flags.text('confidence') ?? 100);
-  if (!(percent >= 0 && percent <= 100))
+  if (!(percent >= 0 && percent <= 100)) {
     return usage('--confidence must be from 0 to 100', 'skein memory accept 1 --confidence 80');
+  }
   // A memory store measures confidence from 0 to 1000.
   await opened.accept(offer, Math.round(percent * 10));
   const { share: id, from } = offer;

@@ -23,8 +23,9 @@ export async function findSyncPeer(
   const home = hasMemories(nested) || (isProject && !hasMemories(directory)) ? nested : directory;
   const targets = await selectWritableMemories(home, null);
   if (targets.length === 0) {
-    if (basename(home) === '.skein' || readdirSync(home).length === 0)
+    if (basename(home) === '.skein' || readdirSync(home).length === 0) {
       return { ok: true, value: { options: { home }, isNew: true } };
+    }
     const reverseSource =
       own.host === undefined ? own.home : `skein memory serve --home ${shellWord(own.home)} --host ${shellWord(own.host)}`;
     return usage(

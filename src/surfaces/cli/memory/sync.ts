@@ -67,10 +67,11 @@ export async function sync(
   // resolutions are synced too.
   const onSynced: NonNullable<SyncHooks['onSynced']> = async (opened) => {
     const before = resolvedCount;
-    // oxlint-disable-next-line no-await-in-loop -- one question after another
-    if (conflictCommand !== null)
-      for (const each of await opened.conflicts())
+    if (conflictCommand !== null) {
+      for (const each of await opened.conflicts()) {
         if (await resolveWithCommand(opened, each, conflictCommand)) resolvedCount += 1;
+      }
+    }
     return resolvedCount > before;
   };
   const progress = syncProgressDisplay(surface);

@@ -41,8 +41,9 @@ type Format = { readonly format?: 'jsonl' | 'markdown' };
 
 async function importFiles(opened: MemoryAccess, context: Transfer, format: Format): Promise<Outcome<ExitCode>> {
   const { words, flags, surface, say: print, agent, defaultScope } = context;
-  if (words.length === 0 || (words.length > 1 && words.includes('-')))
+  if (words.length === 0 || (words.length > 1 && words.includes('-'))) {
     return usage('skein memory import requires files or folders, or - alone for standard input', 'skein memory import CLAUDE.md');
+  }
   const user = flags.text('user');
   const scope = user === null ? flags.text('scope') : sharedUserScope(user);
   const source = words[0] === '-' ? process.stdin : words.map((word) => resolveUserPath(surface, word));

@@ -54,8 +54,9 @@ export async function askAgents(
   surface: Surface,
 ): Promise<ExitCode> {
   const isMember = !NUMBERED_TARGET.test(normalizeMeshTarget(flags.text('to') ?? undefined) ?? 'mesh');
-  if (hasFleetFlag(flags) || (await memberCommandsIfFleet(flags, surface, isMember)) !== null)
+  if (hasFleetFlag(flags) || (await memberCommandsIfFleet(flags, surface, isMember)) !== null) {
     return (await import('./member-texts.ts')).sendText(request.verb, flags, surface);
+  }
   const sample = flags.number('sample');
   const minutes = flags.number('minutes');
   const priority = flags.value<0 | 1 | 2 | 3>('priority');
@@ -65,10 +66,12 @@ export async function askAgents(
   const at = flags.value<TargetTime>('at')?.(surface.now()) ?? null;
   const stages = flags.value<string[]>('stages') ?? undefined;
   const strategy = flags.value<MeshCommandRequest['strategy']>('strategy') ?? (stages === undefined ? undefined : 'pipeline');
-  if (stages !== undefined && strategy !== 'pipeline')
+  if (stages !== undefined && strategy !== 'pipeline') {
     throw failure('usage', `--stages requires the pipeline strategy, not ${strategy}`, `skein help ${request.verb}`);
-  if (quorum !== null && request.verb === 'delegate' && [undefined, 'direct', 'pipeline'].includes(strategy))
+  }
+  if (quorum !== null && request.verb === 'delegate' && [undefined, 'direct', 'pipeline'].includes(strategy)) {
     throw failure('usage', '--quorum needs a --strategy that addresses every agent', 'skein help delegate');
+  }
   const fullRequest: MeshCommandRequest = {
     ...request,
     text: flags.words.join(' '),
@@ -140,13 +143,11 @@ export async function watchMesh(surface: Surface, stopped: Promise<unknown>): Pr
   const stopRequested = stopped.then(() => 'left' as const);
   let before: MeshTop | null = null;
   for (;;) {
-    // oxlint-disable-next-line no-await-in-loop -- one look after another
     const answer = await callMesh(findProjectRoot(surface.cwd), { verb: 'top' });
     if (!answer.ok) return answer.problem;
     const top = answer.value.data as MeshTop;
     painter.paint(meshNews(before, top, style), meshFrame(top, top.at, style));
     before = top;
-    // oxlint-disable-next-line no-await-in-loop
     if ((await Promise.race([stopRequested, delay(surface, REFRESH_MS)])) === 'left') return null;
   }
 }
@@ -176,7 +177,6 @@ async function followJobs(
     for (;;) {
       const answers: MeshCommandReply[] = [];
       for (const job of jobs) {
-        // oxlint-disable-next-line no-await-in-loop -- a few, in their order
         const answer = unwrap(await callMesh(projectRoot, { verb: 'job', job }));
         answers.push(answer);
       }
@@ -196,7 +196,6 @@ async function followJobs(
       // Keep the output of a finished stage above that of the next.
       for (const [i, { says }] of answers.entries()) if (!next.includes(jobs[i]!)) finishedStageLines.push(...says);
       jobs = next;
-      // oxlint-disable-next-line no-await-in-loop
       if ((await Promise.race([stopped, delay(surface, FOLLOW_MS)])) === 'left') {
         surface.stderr.write('still running in the background; see: skein mesh jobs\n');
         return 0;

@@ -95,8 +95,9 @@ export function gather(flags: Parsed, surface: Surface): Promise<ExitCode> {
       emit(surface, json, document, (style) => [...gatherLines(result, style), ...absenceLines(result, style)]);
       return result.reached ? 0 : result.failures.some(({ error }) => MEMBER_VETO.test(error)) ? 3 : 1;
     } catch (error) {
-      if (options.signal.aborted)
+      if (options.signal.aborted) {
         return { kind: 'refused', what: 'interrupted: the open calls were aborted', details: [], next: '' };
+      }
       if (error instanceof SkeinError && error.code === 'no-members') return noMember(error.message);
       throw error;
     } finally {
@@ -118,8 +119,9 @@ async function withCall<Options>(
 ): Promise<ExitCode> {
   const toError = (problem: Problem): Error => new ProblemError(problem);
   const [, contractName, text = '{}', extra] = flags.words;
-  if (contractName === undefined || extra !== undefined)
+  if (contractName === undefined || extra !== undefined) {
     throw toError(usage(`skein mesh ${command} takes a contract and one JSON value`, 'skein help mesh').problem);
+  }
   const data = await jsonArgument(text);
   if (!data.ok) throw toError(data.problem);
   return withFleet('mesh', flags, surface, async (connection, json) => {

@@ -30,8 +30,9 @@ export function sendSentenceToMembers(text: string, flags: Parsed, surface: Surf
     const fleetKey = sha256Hex(JSON.stringify([fleet, unwrap(readClusterAddress(flags, surface))?.store])).slice(0, 8);
     const file = join(home, `mesh-conversation-${fleetKey}.json`);
     const before = takeConversation(file, surface.now());
-    if ((flags.text('model') ?? 'none') !== 'none')
+    if ((flags.text('model') ?? 'none') !== 'none') {
       throw failure('usage', '--model works only in a standalone mesh', 'skein help mesh');
+    }
     createStateDirectory(home);
     const gather = gatherThrough(connection, announcePeople(surface));
     const mesh = createMeshClient(connection, gather);

@@ -61,10 +61,12 @@ export function sendText(verb: Verb, flags: Parsed, surface: Surface): Promise<E
       const isCutOff = interrupted.signal.aborted || (error instanceof SkeinError && error.code === 'closed');
       if (!isCutOff) throw error;
       const cause = interrupted.signal.aborted ? 'interrupted' : 'the fleet stopped answering';
-      if (verb !== 'delegate')
+      if (verb !== 'delegate') {
         return { kind: 'refused', what: `${cause}: some members may have the text`, details: [], next: '' };
-      if (error === interrupted.signal.reason)
+      }
+      if (error === interrupted.signal.reason) {
         return { kind: 'refused', what: 'interrupted: the task was cancelled, and may be partly done', details: [], next: '' };
+      }
       const next = flags.text('key') === null ? flags.commandLine('--key', options.idempotencyKey!) : flags.commandLine();
       const details = ['repeat it with the same key to get its result'];
       return { kind: 'refused', what: `${cause}: the task may still be running`, details, next };

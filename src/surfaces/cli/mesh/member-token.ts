@@ -10,10 +10,11 @@ export function createMemberToken(flags: Parsed, surface: Surface): Promise<Exit
   const members = flags.words.slice(1);
   const contracts = flags.all('contract');
   const labels = flags.values<Pair>('label');
-  if (members.length === 0)
+  if (members.length === 0) {
     throw new ProblemError(
       usage('skein mesh token needs the names of members, or a prefix', "skein mesh token 'sensor-*'").problem,
     );
+  }
   const options = {
     members,
     contracts: contracts.length === 0 ? undefined : contracts,

@@ -33,13 +33,12 @@ export function watchMembers(flags: Parsed, surface: Surface): Promise<ExitCode>
     try {
       while (!stopped.signal.aborted) {
         const tick = new Promise<void>((resolve) => (wake = resolve));
-        // oxlint-disable-next-line no-await-in-loop -- one snapshot after another
         const lines = snapshotLines(await readSnapshot(connection, surface, stopped.signal), style);
         // Lines that scroll out of the terminal cannot be redrawn.
         const rowsMax = Math.max(3, surface.stdout.rows - 2);
         const more = `and ${lines.length - rowsMax} more lines; --once prints all`;
         painter.paint([], lines.length > rowsMax ? [...lines.slice(0, rowsMax), more] : lines);
-        await tick; // oxlint-disable-line no-await-in-loop
+        await tick;
       }
     } catch (error) {
       if (!stopped.signal.aborted) throw error;

@@ -45,13 +45,14 @@ export function listMembers(flags: Parsed, surface: Surface, target = 'mesh'): P
         ?.toLowerCase()
         .replace(/^agent\//, '') === wanted || name.toLowerCase() === wanted;
     const members = all.filter((each) => target === 'mesh' || [...selectorNames(each), `class/${each.class}`].some(isWanted));
-    if (members.length === 0 && target !== 'mesh' && !health.sectors.some(({ name }) => isWanted(name)))
+    if (members.length === 0 && target !== 'mesh' && !health.sectors.some(({ name }) => isWanted(name))) {
       return {
         kind: 'missing',
         what: `the fleet ${fleet} has no member in "${target}"`,
         details: [],
         next: 'skein mesh members',
       };
+    }
     emit(surface, json, { ...membersDocument(fleet, members), health }, (style) => memberLines(fleet, members, health, style));
     return 0;
   });

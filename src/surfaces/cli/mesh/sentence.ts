@@ -9,8 +9,9 @@ import { askMesh, memberCommandsIfFleet } from './client.ts';
 export async function sendSentence(flags: Parsed, surface: Surface): Promise<ExitCode> {
   if (flags.on('dry-run')) throw failure('usage', 'a sentence always shows its plan first: remove --dry-run', 'skein help mesh');
   const text = flags.words.join(' ');
-  if ((await memberCommandsIfFleet(flags, surface)) !== null)
+  if ((await memberCommandsIfFleet(flags, surface)) !== null) {
     return (await import('./member-sentence.ts')).sendSentenceToMembers(text, flags, surface);
+  }
   const place = findProjectRoot(surface.cwd);
   const name = flags.text('model') ?? (surface.env['SKEIN_MESH_MODEL'] || 'none');
   // Without a running mesh the request will fail, so do not pay for a model call.

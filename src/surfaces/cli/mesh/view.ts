@@ -36,24 +36,30 @@ export function meshFrame(top: MeshTop, now: number, style: Style): string[] {
   const head = clip(style, `${title}  ${rest.join('  ')}`, style.width);
   const lines = [style.paint('strong', head.slice(0, title.length)) + head.slice(title.length), ...sectorMap(top.sectors, style)];
   const notes: (readonly [Tone, string])[] = [];
-  if (offline > 0)
+  if (offline > 0) {
     notes.push([
       'alarm',
       `${symbol(style, 'open')} ${plural(offline, 'agent')} offline: restarting automatically (or run skein heal)`,
     ]);
-  if (quarantined > 0)
+  }
+  if (quarantined > 0) {
     notes.push(['conflict', `${symbol(style, 'conflict')} ${plural(quarantined, 'agent')} quarantined: run skein heal`]);
-  if (status.openClusters > 0)
+  }
+  if (status.openClusters > 0) {
     notes.push(['alarm', `${symbol(style, 'open')} ${plural(status.openClusters, 'cluster')} with an open circuit breaker`]);
-  if (conflictsHour > 0)
+  }
+  if (conflictsHour > 0) {
     notes.push(['conflict', `${symbol(style, 'conflict')} ${plural(conflictsHour, 'conflict')} in the last hour`]);
-  for (const [i, text] of escalatedText(status, now).entries())
+  }
+  for (const [i, text] of escalatedText(status, now).entries()) {
     notes.push(i === 0 ? ['alarm', `${symbol(style, 'conflict')} escalated: ${clean(text)}`] : ['plain', `  ${text}`]);
-  for (const { job, asked, text } of top.asked.slice(0, ROWS_MAX))
+  }
+  for (const { job, asked, text } of top.asked.slice(0, ROWS_MAX)) {
     notes.push([
       'strong',
       `${symbol(style, 'waiting')} job ${job} is waiting for ${asked.map(clean).join(' or ')}: ${clean(text)}`,
     ]);
+  }
   for (const restriction of status.restrictions) notes.push(['plain', `${symbol(style, 'blocked')} ${restriction}`]);
   lines.push(...notes.map(([tone, text]) => style.paint(tone, clip(style, `  ${text}`, style.width))));
   for (const { operation, target, ready } of underWay.slice(0, ROWS_MAX)) {
@@ -77,10 +83,11 @@ export function meshFrame(top: MeshTop, now: number, style: Style): string[] {
   ]);
   // Columns 2 and 3 are narrowed if the table is too wide.
   lines.push(...table(style, rows, [2, 3]));
-  if (last !== null && underWay.length === 0)
+  if (last !== null && underWay.length === 0) {
     lines.push(
       style.paint('dim', clip(style, `  last: ${formatLastOperation(last)}, ${formatDuration(now - last.at)} ago`, style.width)),
     );
+  }
   const { rootLagP99Ms, hosts, memoryBytes } = figures;
   const lagMs = Math.max(rootLagP99Ms, ...hosts.map(({ lagP99Ms }) => lagP99Ms));
   const machine = `  ${plural(hosts.length, 'host')}, event loop lag ${formatDuration(lagMs)} (p99), ${Math.round(memoryBytes / 1e6)} MB`;

@@ -89,8 +89,9 @@ export function problemMarkdown({ what, details, next }: Problem): string {
 
 function headline({ verdict, verdicts, verifiedBy, newTests, evidence }: CheckReport, exit: number): string {
   if (verdict === 'empty') return 'no change, so nothing was checked';
-  if (verdict === 'passed')
+  if (verdict === 'passed') {
     return `passed, ${labelText(completionText(verdicts, verifiedBy, newTests, evidence ?? undefined), evidence ?? undefined)}`;
+  }
   if (verdict === 'rejected') return 'rejected';
   return exit === 0 ? 'look at this change' : 'held for review';
 }

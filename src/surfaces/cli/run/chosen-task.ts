@@ -40,12 +40,13 @@ export async function chosenTask(
 ): Promise<{ readonly runs: Runs; readonly run: string; readonly task: string }> {
   const task = words.at(-1);
   if (task === undefined) throw failure('usage', `skein ${command} needs the id of a task`, 'skein status');
-  if (command === 'reply' && words.length === 2 && !runNumber(words[0]!).ok)
+  if (command === 'reply' && words.length === 2 && !runNumber(words[0]!).ok) {
     throw failure(
       'usage',
       `"${words[0]}" is not a run number; the text of a reply goes after -m`,
       `skein reply ${shellWord(words[0]!)} -m ${shellWord(task)}`,
     );
+  }
   // A checkout made by `skein open` is a separate working tree. Inside it, use the main repository and default to the checkout's
   // run.
   const [, repository = surface.cwd, checkoutRun] = /^(.+)\/\.skein\/checkouts\/(\d+)\//.exec(surface.cwd) ?? [];

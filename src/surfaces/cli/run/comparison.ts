@@ -40,17 +40,20 @@ export function compareRuns(a: RunSummary, b: RunSummary): Comparison {
   const both = new Set(common.map((task) => task.id));
   const onlyB = b.tasks.filter((task) => !both.has(task.id)).map((task) => task.id);
   const differences: string[] = [];
-  if (a.base.tree !== b.base.tree)
+  if (a.base.tree !== b.base.tree) {
     differences.push(`run ${a.run} started from ${a.base.commit.slice(0, 9)}, run ${b.run} from ${b.base.commit.slice(0, 9)}`);
+  }
   for (const [run, only] of [
     [a.run, onlyA],
     [b.run, onlyB],
-  ] as const)
+  ] as const) {
     if (only.length > 0) differences.push(`only run ${run} had ${formatTaskIds(only)}`);
+  }
   const checks = ({ checks: list }: RunSummary): string => JSON.stringify(list.map((check) => check.command).toSorted());
   if (checks(a) !== checks(b)) differences.push('the runs used different checks');
-  if (a.limits.attemptsMax !== b.limits.attemptsMax)
+  if (a.limits.attemptsMax !== b.limits.attemptsMax) {
     differences.push(`the attempt limit was ${a.limits.attemptsMax} in run ${a.run}, ${b.limits.attemptsMax} in run ${b.run}`);
+  }
   const rows = common.map((task) => ({
     id: task.id,
     title: task.title,
@@ -166,8 +169,9 @@ function formatTaskIds(ids: readonly string[]): string {
 export function compareText(comparison: Comparison, style: Style): string[] {
   const { sides, totals, tasks, differences } = comparison;
   const lines = wrap(style, clean(comparison.sentence), 0);
-  for (const difference of differences)
+  for (const difference of differences) {
     lines.push(...wrap(style, style.paint('alarm', `not directly comparable: ${clean(difference)}`), 0));
+  }
   const hasOutscored = totals.some((each) => each.outscored > 0);
   const hasConfirmed = totals.some((each) => each.confirmed > 0);
   const dim = (text: string): Cell => ({ text, tone: 'dim' });

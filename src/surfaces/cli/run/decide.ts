@@ -32,15 +32,17 @@ export function decide(decision: ReviewDecision['decision'], flags: Parsed, surf
   return operate(flags, surface, reviewTarget(flags), async (deployment) => {
     // Null if the arguments name a run or a task, or if the state directory has no fleet or flow.
     const messages = await waitingMessages(deployment, flags.words, false);
-    if (deployment.kind === 'postgres' || (messages !== null && flags.words.length > 0))
+    if (deployment.kind === 'postgres' || (messages !== null && flags.words.length > 0)) {
       return decideMessages(decision, messages!, flags, surface);
+    }
     const runs = await deployment.runs();
     const held = await heldTasks(runs, flags.words, askWhichTask(surface));
     // Without arguments, the held changes of the newest run take precedence over waiting messages. If there are runs but the
     // lookup failed, `decideChanges` reports that failure.
     const hasChanges = held.ok ? held.value.tasks.length > 0 : (await runs.list()).length > 0;
-    if (messages !== null && !hasChanges && (!held.ok || messages.flows.some(({ records }) => records.length > 0)))
+    if (messages !== null && !hasChanges && (!held.ok || messages.flows.some(({ records }) => records.length > 0))) {
       return decideMessages(decision, messages, flags, surface);
+    }
     return decideChanges(decision, runs, held, flags, surface);
   });
 }
@@ -53,8 +55,9 @@ async function decideChanges(
   surface: Surface,
 ): Promise<ExitCode> {
   const json = wantsJson(surface, flags.on('json'));
-  if (flags.text('key') !== null)
+  if (flags.text('key') !== null) {
     throw failure('usage', '--key signs a decision about a message, not about a change', 'skein review');
+  }
   if (!held.ok) throw new ProblemError(held.problem);
   const { run, tasks, named } = held.value;
   const ids = tasks.map(({ spec }) => spec.id);
@@ -68,14 +71,16 @@ async function decideChanges(
       commands,
     );
   }
-  if (ids.length > 1 && !named && !flags.on('all'))
+  if (ids.length > 1 && !named && !flags.on('all')) {
     throw failure(
       'usage',
       `${ids.length} changes need review: ${ids.join(', ')}; name the tasks, or add --all`,
       `skein review ${run}`,
     );
-  if (ids.length > 1 && flags.text('change') !== null)
+  }
+  if (ids.length > 1 && flags.text('change') !== null) {
     throw failure('usage', '--change identifies the change of one task', `skein ${decision} ${run} TASK --change COMMIT`);
+  }
   let { view } = held.value;
   // What the run added to the repository's memory while it carried out each decision.
   const memoryReports: NonNullable<RunView['memory']>[] = [];
@@ -141,8 +146,9 @@ function nextCommands({ run, tasks, endedAt }: RunSummary): string[] {
   const replies = tasks.flatMap(({ state, next }) => (state === 'needs-input' ? [next!] : []));
   const review = [...replies, ...(hasTaskIn('held') ? [`skein review ${run}`] : [])];
   if (endedAt === null) return [...review, `skein status ${run}`];
-  if (hasTaskIn('ready', 'queued') || (!hasTaskIn('held', 'needs-input') && hasTaskIn('waiting')))
+  if (hasTaskIn('ready', 'queued') || (!hasTaskIn('held', 'needs-input') && hasTaskIn('waiting'))) {
     return [...review, `skein resume ${run}`];
+  }
   const retry = hasTaskIn('open') ? [`skein resume ${run}`] : [];
   const land = hasTaskIn('held') || (hasTaskIn('open') && !hasTaskIn('landed')) ? [] : [`skein land ${run}`];
   return [...review, ...retry, ...land];
@@ -151,10 +157,12 @@ function nextCommands({ run, tasks, endedAt }: RunSummary): string[] {
 function resultLines(decision: ReviewDecision['decision'], task: RunSummary['tasks'][number], style: Style): string[] {
   const id = style.paint('strong', clean(task.follows ?? task.id));
   if (decision === 'reject') return [`${id} was rejected; its next attempt receives the diff and your reason`];
-  if (task.state === 'landed')
+  if (task.state === 'landed') {
     return [`${id} is ready as ${task.commit!.slice(0, 9)}`, ...wrap(style, clean(landedStatusText(task)), 2)];
-  if (task.state === 'held')
+  }
+  if (task.state === 'held') {
     return [`${id} was approved, but checking it on the current tip found more to review`, ...heldLines(task, style)];
+  }
   if (task.state === 'queued') return [`${id} was approved, but the run stopped before it was committed`];
   return [
     `${id} was approved, but could not be committed on the current tip`,

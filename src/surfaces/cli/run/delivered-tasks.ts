@@ -18,8 +18,9 @@ export async function tasksToDeliver(
   surface: Surface,
   withRelated = true,
 ): Promise<{ readonly run: string; readonly ids: readonly string[] }> {
-  if (words.length === 0 || runNumber(words[0]!).ok)
+  if (words.length === 0 || runNumber(words[0]!).ok) {
     return { run: unwrap(await chosenRun(runs, words[0])), ids: unwrap(await completeTaskIds(runs, words[0], words.slice(1))) };
+  }
   const { run, view, ids } = unwrap(await namedTasks(runs, words, { kinds: ['ready'], ask: askWhichTask(surface) }));
   return { run, ids: withRelated ? withRelatedTasks(view, ids) : ids };
 }

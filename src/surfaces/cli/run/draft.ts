@@ -26,8 +26,9 @@ const RUN_ONLY = [
 export async function draftTasks(flags: Parsed, surface: Surface, json: boolean): Promise<ExitCode> {
   const extra = RUN_ONLY.find((name) => flags.all(name).length > 0 || flags.text(name) !== null || flags.on(name));
   if (extra !== undefined) throw failure('usage', `--from cannot be combined with --${extra}`, `remove --${extra}`);
-  if (flags.words.length > 0)
+  if (flags.words.length > 0) {
     throw failure('usage', '--from writes a task file and reads none', `use --out ${shellWord(flags.words[0]!)}`);
+  }
   const runs = unwrap(await surface.openRuns(surface.cwd));
   const file = unwrap(await skeinFile(runs.repository));
   const settings = unwrap(resolveSettings(flags, surface.env, file));
@@ -68,7 +69,7 @@ function draftLines(draft: PlanDraft, cwd: string, agentFlag: string, style: Sty
   const spent = cost.unknown === 0 ? known : cost.spent === 0 ? 'unknown' : `at least ${known}`;
   const used = [plural(draft.attempts, 'attempt'), ...(draft.tokens > 0 ? [`${draft.tokens.toLocaleString('en')} tokens`] : [])];
   const common = [...draft.notes.map((note) => labelled('note', note)), labelled('cost', `${spent} (${used.join(', ')})`)];
-  if (problem !== null)
+  if (problem !== null) {
     return [
       `${style.paint('alarm', 'skein:')} ${oneLine(problem.what)}`,
       ...problem.details.map((line) => `  ${oneLine(line)}`),
@@ -76,6 +77,7 @@ function draftLines(draft: PlanDraft, cwd: string, agentFlag: string, style: Sty
       ...(draft.kept === null ? [] : [labelled('kept', displayPath(draft.kept))]),
       ...(problem.next === '' ? [] : [labelled('next', problem.next)]),
     ];
+  }
   const file = displayPath(draft.file!);
   return [
     style.paint('strong', `Drafted ${plural(tasks.length, 'task')} in ${file}`),

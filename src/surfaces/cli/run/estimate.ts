@@ -35,7 +35,6 @@ export async function estimateRun({ fleet, prepared, file }: PreparedRun): Promi
 /** The duration of each check in milliseconds, from the baseline of the newest run that has one. */
 async function recentCheckDurations(fleet: PreparedRun['fleet']): Promise<Record<string, number>> {
   for (const { run } of (await fleet.list()).slice(0, RECENT_RUNS_MAX)) {
-    // oxlint-disable-next-line no-await-in-loop -- the newest that has them ends it
     const found = await fleet.read(run);
     const verdicts = found.ok ? (found.value.view.run.baseline?.verdicts ?? []) : [];
     if (verdicts.length > 0) return Object.fromEntries(verdicts.map(({ check, durationMs }) => [check, durationMs]));

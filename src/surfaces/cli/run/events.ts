@@ -98,16 +98,18 @@ export function eventsBetween(before: RunView | null, after: RunView): EventBody
     const estimateMark = estimateFlag(Object.values(current.used ?? {}));
     events.push({ type: 'phase', phase: name, reason, landed, spent, ...estimateMark, unknownAttempts: unknownCosts });
   };
-  if ((previous?.baseline ?? null) === null && current.baseline !== null)
+  if ((previous?.baseline ?? null) === null && current.baseline !== null) {
     events.push({
       type: 'baseline',
       verdicts: current.baseline.verdicts.map(verdictDocument),
       unstable: [...current.baseline.unstable],
     });
+  }
   if (!ended) pushPhaseEvent();
 
-  for (const { rule, severity, state, detail, runbook } of newAlerts(previous, current))
+  for (const { rule, severity, state, detail, runbook } of newAlerts(previous, current)) {
     events.push({ type: 'alert', rule, severity, state, detail, runbook });
+  }
   for (const limit of newUsageLimits(previous, current)) events.push({ type: 'usage-limit', ...usageLimitDocument(limit) });
   const states = new Map((before?.probes ?? []).map((probe) => [probe.spec.name, probe.state]));
   for (const { spec, state, detail, result, tasks } of after.probes) {
@@ -129,7 +131,7 @@ export function eventsBetween(before: RunView | null, after: RunView): EventBody
         ...(isCandidate === true ? { candidate: isCandidate } : {}),
       };
       if (!known.has(fence)) events.push({ type: 'attempt-started', task: task.spec.id, fence, agent, tier, ...purpose });
-      if (outcome !== 'running' && (known.get(fence)?.outcome ?? 'running') === 'running')
+      if (outcome !== 'running' && (known.get(fence)?.outcome ?? 'running') === 'running') {
         events.push({
           type: 'attempt-ended',
           task: task.spec.id,
@@ -141,11 +143,13 @@ export function eventsBetween(before: RunView | null, after: RunView): EventBody
           ...estimateFlag([attempt]),
           violations: attempt.violations.map(({ rule, detail }) => ({ rule, detail })),
         });
+      }
     }
     for (const sent of newlySentBack(current, old, task)) events.push({ type: 'sent-back', task: task.spec.id, ...sent });
     const step = evidenceStepText(task);
-    if (old?.state !== task.state || old.detail !== task.detail || evidenceStepText(old) !== step)
+    if (old?.state !== task.state || old.detail !== task.detail || evidenceStepText(old) !== step) {
       events.push({ type: 'task', task: task.spec.id, state: task.state, detail: task.detail, ...(step === '' ? {} : { step }) });
+    }
     if (task.state === 'landed' && old?.state !== 'landed') {
       const winner = task.attempts.findLast((attempt) => attempt.outcome === 'landed');
       const { filesTotal = 0, added = 0, removed = 0 } = taskContent(task) ?? {};

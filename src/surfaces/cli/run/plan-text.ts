@@ -61,10 +61,11 @@ export function planText(prepared: Prepared, settings: Settings, style: Style): 
     const { strategy, senior } = spec.routing;
     addHeading('routing', `${strategy}${senior === undefined ? '' : `, senior agent ${clean(senior.agent)}`}`);
     const reasons = Map.groupBy(plan.tasks, ({ route }) => `${route?.agent}: ${route?.detail}`);
-    for (const [reason, tasks] of reasons)
+    for (const [reason, tasks] of reasons) {
       lines.push(
         ...wrap(style, `${tasks.length === 1 ? clean(tasks[0]!.id) : plural(tasks.length, 'task')} to ${clean(reason)}`, 2),
       );
+    }
   }
 
   if (spec.evidence !== undefined) {

@@ -95,8 +95,9 @@ export function frame(
     lines.push(line);
     if (activity !== null) addDetail(`     ${activityText(activity, style)}`);
   }
-  for (const task of tasks.filter(isPaused).slice(0, PAUSED_MAX))
+  for (const task of tasks.filter(isPaused).slice(0, PAUSED_MAX)) {
     addDetail(`  ${symbol(style, 'waiting')}  ${taskName(task)}  ${clean(task.detail)}`);
+  }
   const more = rows.length - shown.length;
   const waiting = tasks.filter((task) => task.state === 'waiting' || task.state === 'ready').length;
   const counts = [more > 0 ? `${more} more running` : '', waiting > 0 ? `${waiting} waiting` : ''].filter((text) => text !== '');
@@ -198,10 +199,11 @@ export function newsBetween(before: RunView | null, after: RunView, style: Style
       news.push(clip(style, text, style.width), ...causeLines(verdict.cause, style));
     }
     // `unstable` lists the results that differed between two executions on the same tree.
-    for (const name of after.run.baseline.unstable)
+    for (const name of after.run.baseline.unstable) {
       news.push(
         style.paint('conflict', clip(style, `${symbol(style, 'conflict')} unstable at baseline: ${clean(name)}`, style.width)),
       );
+    }
   }
   for (const { state, rule, detail, runbook } of newAlerts(before?.run, after.run).filter(concernsUser)) {
     const text =
@@ -225,9 +227,10 @@ export function newsBetween(before: RunView | null, after: RunView, style: Style
       const subject = `${taskName(task)} ${attemptRole(attempt, task.attempts, after.run.spec.evidence?.candidates)}`.trim();
       const first = attempt.violations[0];
       const because = first === undefined ? '' : `, ${clean(violationText(first))}`;
-      if (attempt.outcome === 'refused')
+      if (attempt.outcome === 'refused') {
         news.push(style.paint('alarm', clip(style, `${symbol(style, 'refused')} ${subject} rejected${because}`, style.width)));
-      if (attempt.outcome === 'agent-failed')
+      }
+      if (attempt.outcome === 'agent-failed') {
         news.push(
           style.paint(
             'alarm',
@@ -238,13 +241,15 @@ export function newsBetween(before: RunView | null, after: RunView, style: Style
             ),
           ),
         );
-      if (isRejected(attempt) && (attempt.said ?? '') !== '')
+      }
+      if (isRejected(attempt) && (attempt.said ?? '') !== '') {
         news.push(style.paint('dim', clip(style, `  agent output: ${clean(attempt.said!)}`, style.width)));
+      }
       if (attempt.outcome === 'conflict') {
         const text = `${symbol(style, 'conflict')} ${taskName(task)} has a ${clean(conflictText(attempt))}`;
         news.push(...wrap(style, text, 0).map((line) => style.paint('conflict', line)));
       }
-      if (attempt.resolves !== undefined && old?.attempts.some(({ fence }) => fence === attempt.fence) !== true)
+      if (attempt.resolves !== undefined && old?.attempts.some(({ fence }) => fence === attempt.fence) !== true) {
         news.push(
           clip(
             style,
@@ -252,16 +257,18 @@ export function newsBetween(before: RunView | null, after: RunView, style: Style
             style.width,
           ),
         );
+      }
     }
     for (const { reason } of newlySentBack(after.run, old, task)) {
       const text = `${symbol(style, 'between')} ${taskName(task)} was sent back${reason === '' ? '' : `: ${clean(reason)}`}`;
       news.push(clip(style, text, style.width));
     }
-    if (task.state === 'landed' && old?.state !== 'landed')
+    if (task.state === 'landed' && old?.state !== 'landed') {
       news.push(
         style.paint('dim', clip(style, `${symbol(style, 'landed')} ${name} is ready`, style.width)),
         ...combinedNotes(task.combined).flatMap((note) => wrap(style, clean(note), 2)),
       );
+    }
     if (task.state === 'held' && old?.state !== 'held') {
       const text = `${symbol(style, 'conflict')} ${taskName(task)} needs review: ${clean(task.detail)}`;
       news.push(style.paint('conflict', clip(style, text, style.width)));

@@ -74,8 +74,9 @@ export function runReportLines(
   if (tasks.length === 0 && summary.skipped === undefined) lines.push(...repositoryOverview(summary, style));
   else if (tasks.length > 0) {
     const nonSuggestions = tasks.filter((task) => !isSuggestion(task));
-    if (nonSuggestions.length > 0)
+    if (nonSuggestions.length > 0) {
       lines.push(...finishedParts(summary.run, nonSuggestions, deliveredTasks(whole.tasks, delivered), style));
+    }
     lines.push(
       ...sentBackPart(tasks, style),
       ...rejectedPart(tasks, style),
@@ -423,8 +424,9 @@ function notDoneReason(task: Task, summary: RunSummary): string {
       return clean(taskDetailText(task.detail));
     default:
       if (summary.reason === 'baseline-failed') return 'not started';
-      if (awaitsPerson(summary.reason) && task.state === 'waiting' && task.needs.length > 0)
+      if (awaitsPerson(summary.reason) && task.state === 'waiting' && task.needs.length > 0) {
         return `waiting for ${task.needs.filter((need) => state.get(need) !== 'landed').join(', ')}`;
+      }
       return summary.phase === 'stopped' || summary.phase === 'interrupted'
         ? unfinishedText(summary)
         : task.state === 'ready'
@@ -449,21 +451,27 @@ function repositoryOverview(summary: RunSummary, style: Style): string[] {
     lines.push(rows[i]!);
     if (status !== 'green' && cause !== '') lines.push(...wrap(style, clean(cause), 6));
   }
-  if (verdicts.length === 0)
-    for (const { command, source } of summary.checks)
+  if (verdicts.length === 0) {
+    for (const { command, source } of summary.checks) {
       lines.push(`  ${clip(style, `${clean(command)}  (${clean(source)})`, style.width - 2)}`);
-  if (summary.checks.length === 0)
+    }
+  }
+  if (summary.checks.length === 0) {
     lines.push(...wrap(style, 'Pass --check "npm test", or list them under "checks" in skein.yaml.', 2));
-  for (const name of summary.baseline?.unstable ?? [])
+  }
+  for (const name of summary.baseline?.unstable ?? []) {
     lines.push(
       `  ${style.paint('conflict', symbol(style, 'conflict'))} unstable (two runs on the same commit gave different results): ${clean(name)}`,
     );
-  if (summary.baseline?.serial === true)
+  }
+  if (summary.baseline?.serial === true) {
     lines.push(...wrap(style, 'Tests run serially, because concurrent runs gave different results.', 2));
+  }
   const baselineNotes = summary.baseline?.notes ?? [];
   for (const note of baselineNotes.slice(0, NOTES_SHOWN)) lines.push(...wrap(style, clean(note), 2));
-  if (baselineNotes.length > NOTES_SHOWN)
+  if (baselineNotes.length > NOTES_SHOWN) {
     lines.push(style.paint('dim', `  and ${baselineNotes.length - NOTES_SHOWN} more notes: --json`));
+  }
 
   lines.push(...findingsPart(summary, style));
   const failing = verdicts.filter((verdict) => verdict.status === 'red' || verdict.status === 'timed-out');
@@ -507,10 +515,11 @@ function findingsPart({ run, probes }: RunSummary, style: Style): string[] {
   }
   for (const probe of probes) {
     const why = probe.detail === '' ? '' : `: ${clean(probe.detail)}`;
-    if (probe.state === 'passed-over' || probe.state === 'failed')
+    if (probe.state === 'passed-over' || probe.state === 'failed') {
       lines.push(
         ...wrap(style, `${probe.state === 'failed' ? 'failed' : 'skipped'}: the search for ${clean(probe.says)}${why}`, 2),
       );
+    }
     for (const note of probe.notes) lines.push(...wrap(style, clean(note), 2));
   }
   return lines;
@@ -592,15 +601,16 @@ function footer(summary: RunSummary, style: Style): string[] {
   const lines = summary.tasks.length === 0 ? [''] : [`${label('cost')}${costText(summary.cost)}`];
   const sandbox = summary.sandbox === 'full' ? style.paint('dim', 'full') : summary.sandbox;
   lines.push(`${label('sandbox')}${sandbox}`);
-  for (const note of summary.notes)
+  for (const note of summary.notes) {
     lines.push(...wrap({ ...style }, clean(note), 8).map((line, i) => (i === 0 ? label('note') + line.trimStart() : line)));
+  }
   if (summary.report !== null) lines.push(`${label('report')}${clean(summary.report)}`);
   const { code } = summary.exit;
   const why = exitText(summary.exit.why);
   // The cause of a failed baseline (`summary.detail`) was already printed beside the checks, so remove it from the exit line.
-  if (summary.reason === 'baseline-failed' && summary.baseline?.unusable !== undefined && summary.tasks.length > 0)
+  if (summary.reason === 'baseline-failed' && summary.baseline?.unusable !== undefined && summary.tasks.length > 0) {
     lines.push(...beside(style, `${label('exit')}${code}  `, 11, clean(why.replace(`${summary.detail} `, '')), Infinity));
-  else lines.push(`${label('exit')}${code === 0 ? style.paint('dim', `0  ${why}`) : `${code}  ${why}`}`);
+  } else lines.push(`${label('exit')}${code === 0 ? style.paint('dim', `0  ${why}`) : `${code}  ${why}`}`);
   return lines;
 }
 

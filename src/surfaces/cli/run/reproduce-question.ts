@@ -44,8 +44,9 @@ async function ask(surface: Surface, price: number | null): Promise<boolean | nu
   for (;;) {
     const answer = await surface.ask(question, CLOSED);
     if (answer === null) return null;
-    if (answer === CLOSED)
+    if (answer === CLOSED) {
       throw failure('policy', 'nothing was started', 'repeat the command with --reproduce or --no-reproduce');
+    }
     if (/^(?:|y|yes|n|no)$/i.test(answer.trim())) return !/n/i.test(answer);
     question = 'Answer y or n: ';
   }

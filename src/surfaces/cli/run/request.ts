@@ -45,8 +45,9 @@ export async function prepareRunFromFlags(
   const request = await withGoalModules({ ...configured, ...given.value }, { cwd: surface.cwd, repository: fleet.repository });
   if (!request.ok) return request;
   let prepared = await fleet.prepare(withoutAgents ? { ...request.value, agents: [] } : request.value);
-  if (prepared.ok && (await wantsReproduction(request.value, prepared.value, surface, mayAsk)))
+  if (prepared.ok && (await wantsReproduction(request.value, prepared.value, surface, mayAsk))) {
     prepared = await fleet.prepare({ ...request.value, reproduce: true });
+  }
   if (!prepared.ok) return prepared;
   const { agents, agentsDefined } = request.value;
   const limitCheck = checkLimitTargets(flags, [

@@ -126,8 +126,9 @@ export function statusText(
     lines.push(hasEnded ? style.paint('dim', `  ${text}`) : style.paint('alarm', `  ${symbol(style, 'open')} ${text}`));
   }
   for (const halt of summary.halts) lines.push(style.paint('alarm', `  ${symbol(style, 'open')} ${clean(formatHalt(halt))}`));
-  for (const limit of summary.usageLimits ?? [])
+  for (const limit of summary.usageLimits ?? []) {
     lines.push(style.paint('conflict', `  ${symbol(style, 'waiting')} ${clean(usageLimitText(limit))}`));
+  }
   if (reading.state === 'stored' && summary.phase !== 'finished') lines.push(...nextPart(continueCommands(summary), style));
   const tasks = view.tasks.slice(0, TASKS_SHOWN).map((task, i): Cell[] => [
     {
@@ -146,24 +147,26 @@ export function statusText(
   ]);
   const causeLines = ({ spec, state, detail }: work.TaskRecord): string[] =>
     NEEDS_PERSON.has(state) && !listed.has(spec.id) && detail !== '' ? wrap(style, clean(taskDetailText(detail)), 6) : [];
-  if (tasks.length > 0)
+  if (tasks.length > 0) {
     lines.push(
       '',
       sectionTitle(style, 'tasks', `${countTasks(view.tasks).landed} of ${view.tasks.length} done`),
       ...table(style, tasks, [4, 2, 1]).flatMap((row, i) => [row, ...causeLines(view.tasks[i]!)]),
     );
+  }
   if (view.tasks.length > TASKS_SHOWN) lines.push(style.paint('dim', `  and ${view.tasks.length - TASKS_SHOWN} more: --json`));
   const { run } = view.run.spec;
   const activities = agents
     .toSorted((a, b) => Number(b.doing !== null) - Number(a.doing !== null))
     .slice(0, AGENTS_SHOWN)
     .map((activity): Cell[] => [{ text: `${clean(activity.task)}#${activity.fence}` }, { text: activityText(activity, style) }]);
-  if (agents.length > 0)
+  if (agents.length > 0) {
     lines.push(
       '',
       sectionTitle(style, 'agents', `skein logs ${run} has the full transcripts`),
       ...table(style, activities, [1, 0]),
     );
+  }
   if (agents.length > AGENTS_SHOWN) lines.push(style.paint('dim', `  and ${agents.length - AGENTS_SHOWN} more: --json`));
   if (reading.processes.length > 0) lines.push('', sectionTitle(style, 'processes', String(reading.processes.length)));
   const rows = reading.processes.map((process): Cell[] => [
@@ -175,10 +178,12 @@ export function statusText(
   ]);
   lines.push(...table(style, rows, [2]));
   const firing = (view.run.alerts ?? []).filter((alert) => alert.state === 'firing' && concernsUser(alert));
-  if (firing.length > 0)
+  if (firing.length > 0) {
     lines.push('', sectionTitle(style, reading.state === 'stored' ? 'alerts when it ended' : 'alerts', String(firing.length)));
-  for (const { detail, runbook } of firing)
+  }
+  for (const { detail, runbook } of firing) {
     lines.push(style.paint('alarm', `  ${clean(detail)}`), style.paint('dim', `  ${runbook}`));
+  }
   const planned = view.run.spec.evidence?.candidates;
   const attemptRows = view.tasks.flatMap((task) =>
     byNumber(task.attempts).map((attempt): Cell[] => [
@@ -204,12 +209,13 @@ export function statusText(
     ]),
   );
   const hasCost = summary.cost.spent > 0 || summary.cost.cap !== null;
-  if (attemptRows.length > 0 || hasCost)
+  if (attemptRows.length > 0 || hasCost) {
     lines.push(
       '',
       hasCost ? sectionTitle(style, 'cost', costText(summary.cost)) : sectionTitle(style, 'attempts', ''),
       ...table(style, attemptRows, [0, 2]),
     );
+  }
   const reported = summary.used.filter(({ cost, tokens }) => cost !== 'unknown' || tokens !== 'unknown');
   const used = reported.map(({ agent, attempts, cost, tokens, cachedTokens, ...usage }): Cell[] => [
     { text: clean(agent) },
@@ -220,10 +226,11 @@ export function statusText(
   ]);
   if (used.length > 0) lines.push('', sectionTitle(style, 'by agent', ''), ...table(style, used, [0]));
   const { usedBytes, freeBytes } = reading.disk;
-  if (reading.state === 'live' && (usedBytes ?? 0) > 0)
+  if (reading.state === 'live' && (usedBytes ?? 0) > 0) {
     lines.push(
       '',
       sectionTitle(style, 'disk', `private clones ${bytes(usedBytes)}${freeBytes === null ? '' : `, free ${bytes(freeBytes)}`}`),
     );
+  }
   return lines;
 }

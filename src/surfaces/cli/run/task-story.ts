@@ -77,8 +77,9 @@ function attemptResult(attempt: work.AttemptRecord, task: work.TaskRecord): stri
   if (outcome === 'held' || outcome === 'asked') return [];
   if (outcome === 'conflict') return [conflictText(attempt)];
   if (outcome === 'outscored') return ['another candidate was chosen'];
-  if (violations.length === 0)
+  if (violations.length === 0) {
     return [outcome === 'agent-failed' && failure !== '' ? `${result}: ${failure.split('\n')[0]}` : result];
+  }
   const more = violations.length > VIOLATIONS_MAX ? [`and for ${violations.length - VIOLATIONS_MAX} more reasons`] : [];
   return [...violations.slice(0, VIOLATIONS_MAX).map((violation) => `${result}, ${violationText(violation)}`), ...more];
 }

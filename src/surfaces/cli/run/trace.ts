@@ -42,7 +42,6 @@ export function traceSession(first: RunView, surface: Surface): (last: RunView) 
       if (attempts.length > 0) traceTask(root, task, attempts, endedAt);
       if ((unflushed += 1 + attempts.length) < FLUSH_SPANS) continue;
       const before = warnings.length;
-      // oxlint-disable-next-line no-await-in-loop -- backpressure
       await flush();
       if (warnings.length > before) return warnings;
       unflushed = 0;

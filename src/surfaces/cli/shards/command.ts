@@ -29,8 +29,9 @@ export async function shardsCommand(flags: Parsed, surface: Surface): Promise<Ex
   const json = wantsJson(surface, flags.on('json'));
   const [action = 'status', ...words] = flags.words;
   const usageError = (what: string): Error => failure('usage', what, 'skein help shards');
-  if (!Object.hasOwn(ACTIONS, action))
+  if (!Object.hasOwn(ACTIONS, action)) {
     throw usageError(`unknown shards command "${action}"${hint(action, Object.keys(ACTIONS))}`);
+  }
   const isGiven = (name: string): boolean => flags.on(name) || flags.text(name) !== null;
   const stray = Object.values(ACTIONS)
     .flat()
@@ -40,13 +41,15 @@ export async function shardsCommand(flags: Parsed, surface: Surface): Promise<Ex
   const extra = action === 'status' ? words[0] : action === 'init' ? words[1] : undefined;
   if (extra !== undefined) throw usageError(`unexpected argument "${extra}" for skein shards ${action}`);
   if (action === 'init') return init(words[0] ?? STARTER_FILE, surface, json);
-  if (action !== 'status' && words.length === 0)
+  if (action !== 'status' && words.length === 0) {
     throw usageError(
       `skein shards ${action} requires ${action === 'spawn' ? 'a file that defines shards, or a shard of a fleet' : 'the name of a shard'}`,
     );
+  }
   const reason = flags.text('reason') ?? `skein shards ${action}, by ${surface.env['USER'] ?? 'an operator'}`;
-  if (reason.length > REASON_CHARS_MAX)
+  if (reason.length > REASON_CHARS_MAX) {
     throw failure('usage', `--reason is longer than ${REASON_CHARS_MAX} characters`, 'shorten it');
+  }
   const rejectFleetFlags = (...names: string[]): void => {
     const given = names.find(isGiven);
     if (given !== undefined) throw usageError(`--${given} applies only to a shard of a fleet, and "${words[0]}" names none`);
@@ -56,8 +59,9 @@ export async function shardsCommand(flags: Parsed, surface: Surface): Promise<Ex
     return (await import('./spawn.ts')).spawnShards(directory, flags, surface, json);
   };
   // A file takes precedence over a fleet's shard of the same name, and so does a standalone shard.
-  if (action === 'spawn' && isFile(resolve(surface.cwd, words[0]!)))
+  if (action === 'spawn' && isFile(resolve(surface.cwd, words[0]!))) {
     return spawnFile(unwrap(resolveHome(flags, surface, { create: true })));
+  }
   const cluster = clusterSettings(flags, surface);
   const create = action === 'spawn' || cluster.store !== undefined;
   const home = unwrap(resolveHome(flags, surface, { create }));
@@ -77,8 +81,9 @@ export async function shardsCommand(flags: Parsed, surface: Surface): Promise<Ex
     const { matchFleetShards, scaleShard } = await import('./scale.ts');
     const matches = matchFleetShards(fleetShards, words[0]!);
     if (matches.length > 0) return scaleShard(action, matches, reason, flags, surface);
-    if (unreadable.length > 0)
+    if (unreadable.length > 0) {
       throw failure('refused', `cannot read ${unreadable[0]!.path}: ${unreadable[0]!.detail}`, 'skein status');
+    }
     return action === 'spawn' ? spawnFile(home) : retireStandalone();
   }
   const all = { ...reading, fleetShards, unreadable: [...reading.unreadable, ...unreadable] };
@@ -134,8 +139,9 @@ async function retire(
     const [shard, other] = all.filter((each) => each.name === name);
     const names = all.map((each) => each.name);
     if (shard === undefined) throw usageError(`there is no shard "${name}" in ${home}${hint(name, names)}`);
-    if (other !== undefined)
+    if (other !== undefined) {
       throw usageError(`the fleets ${shard.fleet} and ${other.fleet} both have a shard "${name}"`, 'add --fleet NAME');
+    }
     if (shard.state === 'stopped') {
       const what = `${name} is not running, so it cannot hand over its work`;
       throw failure('refused', what, 'start it, then retire it');

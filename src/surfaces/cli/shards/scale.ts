@@ -28,19 +28,22 @@ export function scaleShard(
   const { fleet, name, state, instances } = shard!;
   const refuse = (why: string, next = 'skein shards status'): Error =>
     failure('refused', `cannot ${action} an instance of ${fleet}/${name}: ${why}`, next);
-  if (other !== undefined)
+  if (other !== undefined) {
     throw failure('usage', `the fleets ${fleet} and ${other.fleet} both have a shard "${name}"`, 'add --fleet NAME');
-  if (flags.words.length > 2 || flags.on('foreground') || flags.text('name') !== null)
+  }
+  if (flags.words.length > 2 || flags.on('foreground') || flags.text('name') !== null) {
     throw failure(
       'usage',
       `skein shards ${action} takes one shard of a fleet, and neither --name nor --foreground`,
       'skein help shards',
     );
-  if (instances === undefined)
+  }
+  if (instances === undefined) {
     throw refuse(
       'it has no "instances" option',
       `add instances: { max: 4 } to it, or stop it with skein halt agent:${fleet}/${name}`,
     );
+  }
   if (!['running', 'degraded', 'over budget'].includes(state)) throw refuse(`it is ${state}`, 'skein status');
   const decide = async (connection: FleetConnection): Promise<ScaleOutcome> => {
     const data = { do: action, reason };

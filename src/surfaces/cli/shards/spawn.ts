@@ -55,10 +55,12 @@ export async function spawnShards(home: string, flags: Parsed, surface: Surface,
   const results: (Spawned | string)[] = [];
   // Start them one at a time, in the order of the file. Of the shards that share a role, the first becomes active and the others
   // are standbys.
-  for (const [definedName, options] of loaded.value)
+  for (const [definedName, options] of loaded.value) {
     results.push(await startInBackground([...command, definedName], options, surface));
-  if (results.some((result) => typeof result === 'string'))
+  }
+  if (results.some((result) => typeof result === 'string')) {
     return refuse(results.map((result) => (typeof result === 'string' ? result : startedLine(result))));
+  }
   announce(results as Spawned[]);
   return 0;
 }
@@ -83,8 +85,9 @@ async function loadShardDefinitions(
   try {
     const module = (await import(pathToFileURL(path).href)) as { readonly default?: unknown };
     const definitions = [module.default].flat();
-    if (definitions.length === 0 || !definitions.every(isPlainObject))
+    if (definitions.length === 0 || !definitions.every(isPlainObject)) {
       return usage(`the default export of ${path} must be the options of a shard, or an array of them`, 'skein shards init');
+    }
     for (const definition of definitions) {
       if (definition['home'] !== undefined) return usage(`a shard in ${path} sets "home"`, 'remove it, and use --home');
       const options = { ...definition, home, ...(fleet === null ? {} : { fleet }) } as ShardOptions;
@@ -97,8 +100,9 @@ async function loadShardDefinitions(
   }
   const known = [...all.keys()];
   const unknown = names.find((name) => !all.has(name));
-  if (unknown !== undefined)
+  if (unknown !== undefined) {
     return usage(`${path} defines no shard "${unknown}"${hint(unknown, known)}`, `name one of ${known.join(', ')}`);
+  }
   const chosen = [...all].filter(([name]) => names.length === 0 || names.includes(name));
   if (alias !== null && chosen.length > 1) return usage('--name applies to one shard', `name one of ${known.join(', ')}`);
   return { ok: true, value: new Map(chosen.map(([name, options]) => [name, { ...options, name: alias ?? name }])) };

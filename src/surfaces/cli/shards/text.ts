@@ -57,8 +57,9 @@ function instanceLines({ fleet, name, instances }: FleetShardReading): string[] 
   const { min, max, active, draining, lastDecision: last } = instances;
   const names = [...active, ...draining.map((one) => `${one} (draining)`)].join(', ') || 'none';
   const lines = [`instances of ${fleet}/${name} (${min} to ${max}): ${names}`];
-  if (last !== null)
+  if (last !== null) {
     lines.push(`last decision, ${new Date(last.at).toISOString()}: ${last.action} ${last.instance}: ${last.reason}`);
+  }
   return ['', ...lines.map((line) => `  ${clean(line)}`)];
 }
 

@@ -29,7 +29,7 @@ function App(): View {
 
 function SignedIn(): View {
   const server = useData(endpoint('/server'), SESSION_MS);
-  if (server.data === undefined)
+  if (server.data === undefined) {
     return (
       <main class="gate">
         <Brand />
@@ -37,6 +37,7 @@ function SignedIn(): View {
         <Load of={server}>{() => null}</Load>
       </main>
     );
+  }
   session.set(server.data);
   endSignIn();
   return <Frame areas={areas} />;

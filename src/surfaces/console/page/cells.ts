@@ -57,7 +57,7 @@ export function cellMap(cells: Uint8Array, clustersPerSector: number, agentsPerC
     const left = (sector % sectorsAcross) * (sectorWidth + SECTOR_GAP);
     const top = Math.floor(sector / sectorsAcross) * (sectorHeight + SECTOR_GAP);
     const counts = [0, 0, 0, 0, 0, 0];
-    for (let cluster = 0; cluster < clustersPerSector; cluster++)
+    for (let cluster = 0; cluster < clustersPerSector; cluster++) {
       for (let place = 0; place < agentsPerCluster; place++) {
         const cell = cells[(sector * clustersPerSector + cluster) * agentsPerCluster + place]!;
         if (cell === NO_AGENT) continue;
@@ -67,6 +67,7 @@ export function cellMap(cells: Uint8Array, clustersPerSector: number, agentsPerC
           top + Math.floor(cluster / clustersAcross) * (rowsPerCluster * CELL + CLUSTER_GAP) + Math.floor(place / PER_ROW) * CELL;
         drawCell(pixels, width, x, y, cell);
       }
+    }
     boxes.push({ left, top, width: sectorWidth, height: sectorHeight, counts });
   }
   return { width, height, pixels, sectors: boxes };
@@ -79,7 +80,7 @@ function drawCell(pixels: Uint8Array, width: number, x: number, y: number, cell:
   const color = 1 + state * SHADES + shade;
   // States 1 (transit) and 2 (conflict) are drawn larger, to stand out.
   const size = state === 1 || state === 2 ? CELL : CELL - 1;
-  for (let dy = 0; dy < size; dy++)
+  for (let dy = 0; dy < size; dy++) {
     for (let dx = 0; dx < size; dx++) {
       const isInside = dx > 0 && dy > 0 && dx < size - 1 && dy < size - 1;
       // State 4 (lost) is only an outline.
@@ -87,6 +88,7 @@ function drawCell(pixels: Uint8Array, width: number, x: number, y: number, cell:
       if (state === 3 && (dx + dy) % 3 === 0) continue; // state 3 (frozen) is hatched
       pixels[(y + dy) * width + x + dx] = color;
     }
+  }
 }
 
 /** The map's colours and the names of agent states and classes, which the server embeds in the page. */

@@ -128,12 +128,14 @@ export class Source extends Store<Loaded<unknown>> {
       resetWatchdog();
       if (this.#readsAllPages) return this.#succeed(await readAllPages(`/api/v1${this.#path}`, signal));
       const response = await send(`/api/v1${this.#path}`, { signal, headers: mayStream ? { accept: 'text/event-stream' } : {} });
-      if (response.headers.get('content-type')?.startsWith('text/event-stream') !== true)
+      if (response.headers.get('content-type')?.startsWith('text/event-stream') !== true) {
         return this.#succeed(await response.json());
+      }
       this.#isStreaming = true;
-      for await (const { event, data } of readServerEvents(response, resetWatchdog))
+      for await (const { event, data } of readServerEvents(response, resetWatchdog)) {
         if (event === 'problem') this.#fail(data as Problem);
         else this.#succeed(data);
+      }
       throw new ApiError(UNREACHABLE); // a live stream ends only if the connection is lost
     } finally {
       done.abort();

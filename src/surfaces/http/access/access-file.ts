@@ -75,19 +75,22 @@ function parseOidc(file: Fields, env: Env, readSecret: (file: unknown, at: strin
   const secretFile = oidc['client-secret-file'];
   const clientSecret =
     secretFile === undefined ? (env[CLIENT_SECRET_VARIABLE] ?? '') : readSecret(secretFile, 'oidc.client-secret-file');
-  if (clientSecret === '')
+  if (clientSecret === '') {
     throw new Error(`oidc needs a client secret, in ${CLIENT_SECRET_VARIABLE} or in the file of oidc.client-secret-file`);
+  }
   const hours = Number(expectText(oidc['session-hours'] ?? String(SESSION_HOURS_MAX), 'oidc.session-hours'));
-  if (!(hours > 0 && hours <= SESSION_HOURS_MAX))
+  if (!(hours > 0 && hours <= SESSION_HOURS_MAX)) {
     throw new Error(`oidc.session-hours must be above 0 and at most ${SESSION_HOURS_MAX}`);
+  }
   const grants = Object.entries(expectMapping(file['roles'] ?? {}, 'roles', ROLES)).map(([role, value]): Grant => {
     const holders = expectMapping(value, `roles.${role}`, ['groups', 'emails', 'subjects']);
     const listAt = (key: string): string[] => expectTextList(holders[key] ?? [], `roles.${role}.${key}`);
     const emails = listAt('emails').map((email) => email.toLowerCase());
     return { role: role as Role, groups: listAt('groups'), emails, subjects: listAt('subjects') };
   });
-  if (grants.every(({ groups, emails, subjects }) => groups.length + emails.length + subjects.length === 0))
+  if (grants.every(({ groups, emails, subjects }) => groups.length + emails.length + subjects.length === 0)) {
     throw new Error('roles names no group, email or subject, so nobody could sign in');
+  }
   return {
     issuer: secureUrl(expectText(oidc['issuer'], 'oidc.issuer'), 'oidc.issuer'),
     clientId: expectText(oidc['client-id'], 'oidc.client-id'),
@@ -103,14 +106,16 @@ function parseOidc(file: Fields, env: Env, readSecret: (file: unknown, at: strin
 function parseTokens(value: unknown, readSecret: (file: unknown, at: string) => string): AccessSettings['tokens'] {
   return Object.entries(expectMapping(value, 'tokens', null)).map(([name, entry]) => {
     const at = `tokens.${name}`;
-    if (!/^[\w.-]{1,64}$/.test(name) || name === 'api')
+    if (!/^[\w.-]{1,64}$/.test(name) || name === 'api') {
       throw new Error(`${at}: a name has up to 64 letters, digits, dots and dashes, and is not "api"`);
+    }
     const given = expectMapping(entry, at, ['file', 'roles']);
     const roles = expectTextList(given['roles'], `${at}.roles`).map((role) => expectOneOf(role, `${at}.roles`, ROLES));
     if (roles.length === 0) throw new Error(`${at}.roles is empty`);
     const token = readSecret(given['file'], `${at}.file`);
-    if (!/^[!-~]{16,}$/.test(token))
+    if (!/^[!-~]{16,}$/.test(token)) {
       throw new Error(`the token in ${at}.file must have at least 16 ASCII characters and no spaces`);
+    }
     return { name, token, roles };
   });
 }
@@ -124,9 +129,11 @@ function parseOrigin(text: string): string {
 /** Checks that `value` is a mapping with no other keys than `keys`. Null allows any key. */
 function expectMapping(value: unknown, at: string, keys: readonly string[] | null): Fields {
   if (typeof value !== 'object' || value === null || Array.isArray(value)) throw new Error(`${at} must be a mapping`);
-  for (const key of Object.keys(value))
-    if (keys?.includes(key) === false)
+  for (const key of Object.keys(value)) {
+    if (keys?.includes(key) === false) {
       throw new Error(`${at} has the unknown key "${key}"${hint(key, keys) || `; its keys are ${keys.join(', ')}`}`);
+    }
+  }
   return value as Fields;
 }
 

@@ -63,12 +63,15 @@ export async function openAccess(options: AccessOptions): Promise<Access> {
   const transport = readTransport(options, log);
   const { publicUrl, basePath } = transport;
   const settings = file === null ? NO_SETTINGS : await readAccessFile(file, env);
-  if (settings.oidc !== null && publicUrl === null)
+  if (settings.oidc !== null && publicUrl === null) {
     throw new InvalidOptionError('oidc needs --public-url, to which the provider returns after a sign-in');
-  if (settings.requirePasskey && publicUrl !== null && isIP(new URL(publicUrl).hostname.replaceAll(/[[\]]/g, '')) !== 0)
+  }
+  if (settings.requirePasskey && publicUrl !== null && isIP(new URL(publicUrl).hostname.replaceAll(/[[\]]/g, '')) !== 0) {
     throw new InvalidOptionError('require-passkey needs a host name in --public-url: browsers refuse passkeys for an IP address');
-  if (plainRemote && publicUrl === null && !isLoopback(host))
+  }
+  if (plainRemote && publicUrl === null && !isLoopback(host)) {
     log(`other machines cannot use the console or the API in plain HTTP: ${NEEDS_TLS}`);
+  }
   // Without OIDC, the browser authenticates with a random token that is part of the console's URL.
   const pageToken = settings.oidc === null ? newToken() : null;
   const ownerToken = options.hasLocalOwner === true && publicUrl === null && isLoopback(host) ? pageToken : null;

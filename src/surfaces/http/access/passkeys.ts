@@ -64,8 +64,9 @@ export async function openPasskeys(home: string, publicUrl: string | null, log: 
       const given = (await readJson(http, Type.Object({ code: Type.String() }))) as { readonly code: string };
       const { code = '', until = 0 } = codes.get(person.name) ?? {};
       // Hashes are compared, so that the time taken reveals nothing about the code.
-      if (Date.now() >= until || hash('sha256', given.code.toLowerCase().replaceAll(/[\s-]/g, '')) !== hash('sha256', code))
+      if (Date.now() >= until || hash('sha256', given.code.toLowerCase().replaceAll(/[\s-]/g, '')) !== hash('sha256', code)) {
         throw new ApiError(403, 'invalid-code', 'the registration code is wrong, used or expired');
+      }
       const options = await webauthn.generateRegistrationOptions({
         rpName: 'Skein',
         rpID: site,
@@ -138,8 +139,9 @@ export async function openPasskeys(home: string, publicUrl: string | null, log: 
     const verifiedPasskey = await verify().catch(() => null);
     // Read the passkeys again, because this one may have been revoked during the verification, by deleting its file. Saving its
     // signature counter below would recreate that file.
-    if (verifiedPasskey === null || !registeredPasskeys(person).some(({ id }) => id === verifiedPasskey.id))
+    if (verifiedPasskey === null || !registeredPasskeys(person).some(({ id }) => id === verifiedPasskey.id)) {
       throw invalidPasskeyError();
+    }
     if (verifiedPasskey.counter > 0) writePasskey(home, verifiedPasskey);
   }
 

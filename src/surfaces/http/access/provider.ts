@@ -62,8 +62,9 @@ export async function openProvider(settings: OidcSettings, redirectUri: string, 
     async finish(attempt, query) {
       const url = new URL(redirectUri + query);
       const expectedState = derive('state', attempt);
-      if (attempt === '' || url.searchParams.get('state') !== expectedState)
+      if (attempt === '' || url.searchParams.get('state') !== expectedState) {
         throw new ApiError(401, 'sign-in-failed', 'This sign-in has expired, or began in another browser or tab.');
+      }
       const configuration = await discover();
       try {
         const checks = { expectedState, expectedNonce: derive('nonce', attempt), pkceCodeVerifier: derive('verifier', attempt) };
@@ -76,8 +77,9 @@ export async function openProvider(settings: OidcSettings, redirectUri: string, 
         warn(`a sign-in at ${issuer.href} failed: ${formatCause(error)}`);
         const { error: code, code: kind, status } = error as Failure;
         // A network failure (`TypeError`), a timeout or a malformed response means that the provider is unavailable.
-        if (error instanceof TypeError || kind === 'OAUTH_TIMEOUT' || kind === 'OAUTH_RESPONSE_IS_NOT_CONFORM')
+        if (error instanceof TypeError || kind === 'OAUTH_TIMEOUT' || kind === 'OAUTH_RESPONSE_IS_NOT_CONFORM') {
           throw unavailable();
+        }
         const codeSuffix = /^\w{1,40}$/.test(code ?? '') ? ` (${code})` : '';
         const detail =
           code === 'invalid_client' || status === 401

@@ -34,13 +34,16 @@ export function readTransport(options: TransportOptions, warn: (line: string) =>
   const { publicUrl = null, httpsCert = null, httpsKey = null } = options;
   const url = publicUrl === null ? null : secureUrl(publicUrl, '--public-url');
   const basePath = url?.pathname.replace(/\/$/, '') ?? '';
-  if (url !== null && (url.href !== url.origin + url.pathname || !/^(?:\/[\w.~-]+)*$/.test(basePath)))
+  if (url !== null && (url.href !== url.origin + url.pathname || !/^(?:\/[\w.~-]+)*$/.test(basePath))) {
     throw new InvalidOptionError(`--public-url takes no login or query, and only a plain path, such as ${url.origin}/skein`);
-  if (OWN_PATH.test(basePath))
+  }
+  if (OWN_PATH.test(basePath)) {
     throw new InvalidOptionError(`--public-url cannot have the path ${basePath}, which the server uses itself; try /skein`);
+  }
   const isHttps = url?.protocol === 'https:';
-  if (httpsCert === null && httpsKey === null)
+  if (httpsCert === null && httpsKey === null) {
     return { publicUrl: url?.origin ?? null, basePath, tls: null, behindProxy: isHttps };
+  }
   if (httpsCert === null || httpsKey === null) throw new InvalidOptionError('--https-cert and --https-key go together');
   if (!isHttps) throw new InvalidOptionError('--https-cert needs --public-url with the https URL that the certificate is for');
   const tls = { cert: readSetting(httpsCert, '--https-cert'), key: readSetting(httpsKey, '--https-key') };
@@ -54,8 +57,9 @@ export function readTransport(options: TransportOptions, warn: (line: string) =>
   // A wrong name or an expired certificate is only a warning. A proxy in front of the server may accept the certificate anyway,
   // and a fleet must still be able to start.
   const name = url.hostname.replaceAll(/[[\]]/g, '');
-  if ((isIP(name) === 0 ? certificate.checkHost(name) : certificate.checkIP(name)) === undefined)
+  if ((isIP(name) === 0 ? certificate.checkHost(name) : certificate.checkIP(name)) === undefined) {
     warn(`the certificate ${httpsCert} is not valid for ${name}`);
+  }
   if (Date.parse(certificate.validTo) < Date.now()) warn(`the certificate ${httpsCert} expired on ${certificate.validTo}`);
   return { publicUrl: url.origin, basePath, tls, behindProxy: false };
 }

@@ -30,8 +30,9 @@ export const Halt = Type.Object(
 export type Halt = Static<typeof Halt>;
 
 export const HALTS = new CachedSource<Halt>('the halts', 1000, async ({ deployments }, reading) => {
-  for (const { halt, deployment } of await activeHalts(deployments, reading.fail))
+  for (const { halt, deployment } of await activeHalts(deployments, reading.fail)) {
     reading.items.push(toHalt(halt, deployment.kind === 'postgres'));
+  }
 });
 
 /** Converts a halt for the API. `confirmed` lists the roles that have confirmed its resume so far. */

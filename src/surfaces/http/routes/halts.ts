@@ -199,9 +199,11 @@ async function resume(
   );
   // If the request does not set `cluster`, an unreadable source might have another halt with this id. So the request is refused
   // in that case too, and `missing` turns the 404 into a 503.
-  if (halt === undefined || (cluster === undefined && reading.unreadable.length > 0))
+  if (halt === undefined || (cluster === undefined && reading.unreadable.length > 0)) {
     throw reading.missing(404, 'not-found', `${id} is not an active halt`);
-  if (other !== undefined)
+  }
+  if (other !== undefined) {
     throw new ApiError(409, 'ambiguous', `both the cluster and the state directory have a ${id}: set "cluster" to true or false`);
+  }
   return explainMissingKey(liftHalt(halt.deployment, { id, reason, key: null, person }));
 }

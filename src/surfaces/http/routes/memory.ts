@@ -96,8 +96,9 @@ export const MEMORY_ROUTES: readonly Route[] = [
         const chosen = scope === undefined ? all.filter((name) => name !== exceptScope) : [scope];
         const wanted = user === undefined ? chosen : userScopes(chosen, user);
         const scopes = searchedScopes(wanted);
-        if (scopes.length < wanted.length)
+        if (scopes.length < wanted.length) {
           withheld.push(`Only ${scopes.length} of ${wanted.length} scopes were searched. Select a scope or a user.`);
+        }
         if (scopes.length === 0) return { items: [], gaps: withheld, scopes: all };
         // `records[i]` is the full record of `found[i]`, and `gaps` says what the search could not cover. With `hops: 1`, the
         // search also follows one link from each match.

@@ -76,8 +76,9 @@ export const SPENDING_ROUTES: readonly Route[] = [
         return [];
       });
       sources.push(deployments.directory(clustered));
-      for (const name of clustered.filter((one) => one === (query.fleet ?? one)))
+      for (const name of clustered.filter((one) => one === (query.fleet ?? one))) {
         sources.push({ spending: async (range) => (await deployments.forFleet(name)).spending(range) });
+      }
       // The runs that the server lists are those of its repository, which may have another state directory.
       const { home = context.home } = (await context.repository()) ?? {};
       if (realPath(home) !== realPath(context.home)) sources.push({ spending: (range) => runSpending(home, range) });

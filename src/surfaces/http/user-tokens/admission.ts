@@ -33,8 +33,9 @@ export class UserAdmission {
     const { incoming, outgoing } = http.env;
     const token = userTokenOf(incoming)!;
     const fleet = fleetOfUserToken(token)!;
-    if (fleet !== (http.req.param('fleet') ?? http.req.query('fleet') ?? fleet))
+    if (fleet !== (http.req.param('fleet') ?? http.req.query('fleet') ?? fleet)) {
       throw new ApiError(403, 'forbidden', 'the token is for another fleet');
+    }
     const ended = new AbortController();
     if (outgoing.destroyed) ended.abort(REQUEST_ENDED);
     outgoing.once('close', () => ended.abort(REQUEST_ENDED));

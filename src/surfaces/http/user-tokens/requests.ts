@@ -29,12 +29,13 @@ export function corsHeaders(
   const path = (request.url ?? '').split('?')[0]!;
   if (!origins.includes(origin) || !routes.some((route) => route.method === method && matchesPath(route, path))) return null;
   const common = { 'Access-Control-Allow-Origin': origin, Vary: 'Origin' };
-  if (isPreflight)
+  if (isPreflight) {
     return {
       ...common,
       'Access-Control-Allow-Methods': method!,
       'Access-Control-Allow-Headers': ALLOWED_HEADERS,
       'Access-Control-Max-Age': '600',
     };
+  }
   return userTokenOf(request) === null ? null : { ...common, 'Access-Control-Expose-Headers': 'Location, Retry-After' };
 }

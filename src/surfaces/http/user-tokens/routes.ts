@@ -65,11 +65,12 @@ export const USER_TOKEN_ROUTES: readonly Route[] = [
   limited('signalMessage', { body: ['data'] }, async (request, forward) => {
     const { person, params } = request;
     const allowed = allowedSignal(person.grant!, params['name']!);
-    if (allowed === null)
+    if (allowed === null) {
       throw new ApiError(403, 'forbidden', 'the token does not allow this signal', {
         details: person.grant!.signals,
         next: 'list it in "signals" of createUserToken',
       });
+    }
     const { id } = await ownMessage(request, notOpen);
     const { received, awaited } = await forward<{ received: boolean; awaited: string[] }>({
       params: { ...params, id, name: allowed },

@@ -31,10 +31,11 @@ it('has every line of any patch once, in order and with its number', () => {
     for (const [side, other] of [
       ['before', '+'],
       ['after', '-'],
-    ])
+    ]) {
       expect(
         rows.flatMap((row) => row[side] ?? []).map(({ number, parts }) => `${number} ${parts.map(({ text }) => text).join('')}`),
       ).toEqual(lines.filter((line) => line[0] !== other).map((line, n) => `${n + 1} ${line.slice(1)}`));
+    }
   });
   fc.assert(property, { numRuns: 40, seed: 1 });
 });

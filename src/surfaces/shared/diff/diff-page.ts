@@ -35,7 +35,7 @@ export function diffPage(
   const next = { ...from };
   let count = 0;
   let chars = 0;
-  for (const hunk of hunksFrom(patch, from))
+  for (const hunk of hunksFrom(patch, from)) {
     for (const [i, row] of hunkRows(hunk, marks).entries()) {
       if (count >= PAGE_LINES || chars >= PAGE_CHARS) return { hunks, next };
       if (i === 0) hunks.push({ head: hunk.head, rows: [] });
@@ -47,6 +47,7 @@ export function diffPage(
       }
       count += row.same ? 1 : sides.length;
     }
+  }
   return { hunks, next: null };
 }
 
@@ -73,8 +74,9 @@ function hunksFrom(patch: string, from: DiffPosition): Hunk[] {
     const isPastLookahead = lineCount > PAGE_LINES + WINDOW_LINES;
     // Stop after the lookahead, but not inside a block of removed lines, because the added lines that pair with them follow it.
     if (isPastLookahead && (mark !== '-' || all[at - 1]![0] === '+')) break;
-    if (lineCount > 0 && !isPastLookahead)
+    if (lineCount > 0 && !isPastLookahead) {
       hunk.lines.push(all[at + 1]?.[0] === '\\' ? `${line} [no newline at end of file]` : line);
+    }
   }
   return hunks;
 }

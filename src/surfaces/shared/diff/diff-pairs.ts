@@ -44,8 +44,9 @@ export function pairLines(removed: readonly Line[], added: readonly Line[]): Row
   let j = 0;
   // The extra pair just past the end makes the loop emit the remaining unpaired lines.
   for (const [a, b] of [...align(removed, added), [removed.length, added.length] as const]) {
-    while (i < a || j < b)
+    while (i < a || j < b) {
       rows.push({ before: i < a ? unmarked(removed[i++]!) : null, after: j < b ? unmarked(added[j++]!) : null, same: false });
+    }
     if (a < removed.length && b < added.length) rows.push(markWords(removed[i++]!, added[j++]!));
   }
   return rows;
@@ -91,8 +92,9 @@ function bestPairs(similarity: readonly (readonly number[])[]): Pair[] {
   const m = similarity[0]!.length;
   const best = Array.from({ length: n + 1 }, () => new Float64Array(m + 1));
   const paired = (i: number, j: number): number => (similarity[i]![j]! > 0 ? similarity[i]![j]! + best[i + 1]![j + 1]! : -1);
-  for (let i = n - 1; i >= 0; i--)
+  for (let i = n - 1; i >= 0; i--) {
     for (let j = m - 1; j >= 0; j--) best[i]![j] = Math.max(paired(i, j), best[i + 1]![j]!, best[i]![j + 1]!);
+  }
   const pairs: Pair[] = [];
   for (let i = 0, j = 0; i < n && j < m;) {
     if (best[i]![j] === paired(i, j)) pairs.push([i++, j++]);

@@ -49,8 +49,9 @@ function* unfinished(of) {
   for (const { name, via, sends, acknowledgements, shipments, chargesOf } of purchases(of)) {
     if (acknowledgements.length < sends) yield `unanswered: ${name}`;
     if (shipments > 0) {
-      for (const [fee, count] of Object.entries(FEES))
+      for (const [fee, count] of Object.entries(FEES)) {
         if (chargesOf(fee).length < count) yield `unpaid: ${name} has ${chargesOf(fee).length} of ${count} ${fee} charges`;
+      }
     } else if (via === 'topic') {
       yield `skipped: ${name} is in the topic and not shipped`;
     } else if (acknowledgements.some(({ requestedAt, at }) => !overlapsLag(of, requestedAt, at))) {
@@ -69,16 +70,19 @@ function* duplicates(of) {
       // Without stable keys, a message that is lost and created again has new keys. The postage is paid by an emitted message.
       const storedBy = (fee === 'postage' ? charges : acknowledgements)[0]?.at ?? Infinity;
       const mayBeRecreated = via === 'send' && overlapsLag(of, sentAt, storedBy);
-      if (charges.length > (mayBeRecreated ? 2 * count : count))
+      if (charges.length > (mayBeRecreated ? 2 * count : count)) {
         yield `overcharged: ${name} has ${charges.length} ${fee} charges, with the keys ${charges.map(({ key }) => key).join(' ')}`;
+      }
     }
   }
 }
 
 function* droppedPayments(of) {
-  for (const { id, fee, key, first } of of('deduplicated'))
-    if (id !== first.id || fee !== first.fee)
+  for (const { id, fee, key, first } of of('deduplicated')) {
+    if (id !== first.id || fee !== first.fee) {
       yield `dropped: the ${fee} of ${id} reused the key ${key} of the ${first.fee} of ${first.id}`;
+    }
+  }
 }
 
 function* users(of) {

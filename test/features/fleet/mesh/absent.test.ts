@@ -237,8 +237,9 @@ test("keeping an action for members that join later is refused for an end user's
     { keep: true, members: ['sector/local'] },
     { keep: 1 },
   ];
-  for (const options of bad)
+  for (const options of bad) {
     await expect(mesh.act(Switch, { version: 1 }, options)).rejects.toMatchObject({ code: 'invalid-option' });
+  }
   await expect(mesh.clear(7)).rejects.toMatchObject({ code: 'invalid-option' });
   await expect(app.call(Release, { version: 1 }, { user: 'ann' })).rejects.toThrow("an end user's message cannot keep");
   expect((await mesh.status()).current).toEqual([]);

@@ -107,8 +107,9 @@ export function accountingTests(newPlace) {
     );
     const prepare = ({ text }, ctx) => ctx.conflict(text);
     await join(place, { members: ['far'], actions: [Show], offers: [Ask], answer: ({ text }) => text, prepare, commit() {} });
-    for (const result of await app.call(Job, { who: 'ann', text: 'Quixobar' }))
+    for (const result of await app.call(Job, { who: 'ann', text: 'Quixobar' })) {
       expect(JSON.stringify(result)).toContain('Quixobar');
+    }
     expect(await place.holders('Quixobar')).not.toEqual([]);
     const erased = await cli(place, 'forget', '--user', 'ann');
     expect(erased, erased.out).toMatchObject({ code: 0, unreached: [] });

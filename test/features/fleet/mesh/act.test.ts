@@ -157,8 +157,9 @@ test('invalid definitions and arguments are refused with their cause', async () 
   await expect(openFlow({ name: 'plain', inputs: [], agents: [acting('a', handlers)] })).rejects.toThrow('need fleet()');
   const { mesh } = await opened(edge(acting('a', handlers)));
   await expect(mesh.act(Switch, { version: 'x' })).rejects.toMatchObject({ code: 'invalid-data' });
-  for (const options of [{ quorum: 2 }, { at: new Date(NaN) }, { members: [] }, { idempotencyKey: '' }, { window: 1 }])
+  for (const options of [{ quorum: 2 }, { at: new Date(NaN) }, { members: [] }, { idempotencyKey: '' }, { window: 1 }]) {
     await expect(mesh.act(Switch, { version: 1 }, options)).rejects.toMatchObject({ code: 'invalid-option' });
+  }
   expect(await mesh.act(Switch, { version: 1 }, { labels: { zone: 'none' } })).toMatchObject({
     decision: 'abort',
     counts: { invited: 0 },

@@ -142,8 +142,9 @@ test('a member token can grant access for longer than its own lifetime (grantMs)
   expect(grantExpiresAt - expiresAt).toBe((365 * 24 - 1) * HOUR);
   expect((await command(app.home, 'mesh', 'token', 'a', '--grant', '1h')).code).toBe(0);
   await expect(app.createMemberToken({ members: ['a'], ttlMs: 2, grantMs: 1 })).rejects.toThrow('at least as long');
-  for (const grantMs of [0, '1d', Infinity])
+  for (const grantMs of [0, '1d', Infinity]) {
     await expect(app.createMemberToken({ members: ['a'], grantMs })).rejects.toThrow('grantMs');
+  }
 });
 
 test('a member counts as enrolled only while it has a stored, unrevoked key and an unexpired permission to join', () => {

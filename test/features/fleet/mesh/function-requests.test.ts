@@ -39,8 +39,9 @@ test('a serverless member commits no action that is late, has an invalid payload
   expect(await commit({ payload: {} })).toBe('failed');
   expect(await commit({ contract: 'app.intent.other.v1' })).toBe('failed');
   expect(cdn.calls).toEqual([]);
-  for (const bad of [{ fleetKey: 'short' }, { fleetKey: [] }, { name: 7 }, { commit: undefined }])
+  for (const bad of [{ fleetKey: 'short' }, { fleetKey: [] }, { name: 7 }, { commit: undefined }]) {
     expect(() => functionMember({ ...cdn.options, ...bad })).toThrow(expect.objectContaining({ code: 'invalid-option' }));
+  }
 });
 
 test.for([

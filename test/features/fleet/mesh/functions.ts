@@ -24,10 +24,11 @@ export async function serveFunction(fleetKey, more = {}) {
     served.types.push(type);
     const response = await served.intercept(() => functionMember(options)(new Request(served.url, init)), type);
     if (response === null) outgoing.destroy();
-    else
+    else {
       await pipeline(response.body ?? [], outgoing.writeHead(response.status, Object.fromEntries(response.headers))).catch(
         () => {},
       );
+    }
   };
   const server = createServer((incoming, outgoing) => void respond(incoming, outgoing)).listen(0, '127.0.0.1');
   await once(server, 'listening');

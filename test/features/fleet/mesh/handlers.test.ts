@@ -41,8 +41,9 @@ test('a retried handler runs its mesh action once, is charged what the members s
   expect((await app.status()).agents.find(({ name }) => name === 'lead').budget.total).toEqual({ tokens: 7, usd: 0.25 });
   await app.close();
   const { out } = await command(app.home, 'explain', id);
-  for (const text of [`act ${Switch.type} returned`, `gather ${Vote.type} returned`, 'used 7 tokens and $0.25'])
+  for (const text of [`act ${Switch.type} returned`, `gather ${Vote.type} returned`, 'used 7 tokens and $0.25']) {
     expect(out).toContain(text);
+  }
   expect(await definition.replay({ home: app.home })).toMatchObject({ messages: 2, differing: 0 });
   expect((await command(app.home, 'verify', '--all')).code).toBe(0);
   expect(calls).toHaveLength(1);

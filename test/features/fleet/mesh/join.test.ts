@@ -120,8 +120,9 @@ test('with commitLog: false, a member needs no storage, and commits an idempoten
 test("joining with an unusable commitLog, the member's record of committed actions, fails immediately", async () => {
   const app = await opened(edge);
   const options = { members: ['a'], actions: [Switch], commit() {} };
-  for (const commitLog of [true, '', 1])
+  for (const commitLog of [true, '', 1]) {
     await expect(joined(app, { ...options, commitLog })).rejects.toThrow(/commitLog.*the path of a directory, or false/);
+  }
   const commitLog = join(app.home, 'file');
   writeFileSync(commitLog, '');
   await expect(joined(app, { ...options, commitLog })).rejects.toThrow(`cannot open the commit log in ${commitLog}`);
@@ -209,8 +210,9 @@ test('a joined process that spins and then dies takes down only its own members'
 test('joinMesh refuses a name that is taken, and says when no fleet runs', async () => {
   const app = await opened(edge);
   await joined(app, { members: ['first'] });
-  for (const name of ['first', 'idle', 'idle.2'])
+  for (const name of ['first', 'idle', 'idle.2']) {
     await expect(joined(app, { members: ['other', name] })).rejects.toMatchObject({ code: 'name-taken' });
+  }
   await expect.poll(() => namesOf(app), PATIENT).toEqual(['first', 'idle']);
   await expect(joined(app, { members: ['a', 'a'] })).rejects.toThrow('a twice');
   await expect(joined(app, { members: ['a'], actions: [Switch] })).rejects.toThrow('actions and commit');

@@ -152,8 +152,9 @@ test("a member's signing key is rotated without losing work, on request or autom
 
   const old = { getItem: (name) => stale.get(name), setItem() {} };
   await expect(remote({ url, token, key: old, members: ['gate'], ...voter })).rejects.toMatchObject({ code: 'key-mismatch' });
-  for (const [name, value] of items)
+  for (const [name, value] of items) {
     items.set(name, JSON.stringify({ ...JSON.parse(value), createdAt: Date.now() - 31 * DAY_MS }));
+  }
   const aged = await remote({ url, token, key, members: ['gate'], ...voter });
   await expect.poll(async () => (await memberNamed(app, 'gate')).key, PATIENT).not.toBe(second);
   expect((await memberNamed(app, 'gate')).key).toBe(aged.joined.publicKey);
@@ -242,9 +243,11 @@ test('three consecutive invalid answers quarantine a member, but errors do not',
   };
   await joined(app, { members: Object.keys(answers), offers: [Vote], answer: (_, { member }) => answers[member]() });
   const quarantined = async () => (await app.mesh.members()).filter(({ state }) => state !== 'up').map(({ name }) => name);
-  for (; round < 5; round++)
-    for (const member of Object.keys(answers).slice(round < 3 ? 0 : 1))
+  for (; round < 5; round++) {
+    for (const member of Object.keys(answers).slice(round < 3 ? 0 : 1)) {
       await (round === 1 ? client : app).mesh.gather(Vote, {}, { members: [member] });
+    }
+  }
   expect(await quarantined()).toEqual(['broken']);
 });
 
@@ -253,9 +256,11 @@ test("a member is not quarantined for answers that fail only because the caller'
   const outdated = defineContract('vote', Type.Object({}), { result: Type.Number() });
   const transforming = defineContract('count', Type.Object({}), { result: z.string().overwrite((one) => `${one}!`) });
   await joined(app, { members: ['honest'], offers: [Vote, transforming], answer: () => 'yes' });
-  for (const contract of [outdated, transforming])
-    for (let round = 0; round < 4; round++)
+  for (const contract of [outdated, transforming]) {
+    for (let round = 0; round < 4; round++) {
       expect((await app.mesh.gather(contract, {}, { members: ['honest'] })).failures).toHaveLength(1);
+    }
+  }
   expect(await memberNamed(app, 'honest')).toMatchObject({ state: 'up' });
 });
 
@@ -447,9 +452,11 @@ test("answers are validated against a caller's schema only for members that decl
   const quarantined = async () => (await app.mesh.members()).filter(({ state }) => state !== 'up').map(({ name }) => name);
   const gather = (contract, members) => app.mesh.gather(contract, {}, { members });
 
-  for (const contract of [outdated, refined])
-    for (let round = 0; round < 3; round++)
+  for (const contract of [outdated, refined]) {
+    for (let round = 0; round < 3; round++) {
       for (const member of ['honest', 'untyped', 'local']) expect((await gather(contract, [member])).failures).toHaveLength(1);
+    }
+  }
   expect(await quarantined()).toEqual([]);
   // An answer that only the outdated schema accepts does not end the series.
   for (const contract of [current, outdated, current, current]) await gather(contract, ['broken']);

@@ -64,8 +64,9 @@ export function memberProofTest(newPlace, nodes) {
       [`"${last} agrees"`, 0],
       ['"m0 agrees"', 1],
       ['no JSON', 2],
-    ])
+    ]) {
       expect((await checkSender(gathered, last, '--answer', answer)).code).toBe(code);
+    }
 
     const id = await app.call(Poll, { who: 'ann' }, { id: 'poll' });
     await prove(id);

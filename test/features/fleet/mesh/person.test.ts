@@ -93,8 +93,9 @@ it.for([
   const ended = runCommand(false, api.home, args, { stderr });
   const [question] = await questions(api);
   await expect.poll(() => errors, PATIENT).toMatch(/^waiting for desk .* until \S+Z /);
-  for (const until of [/until (\S+)/.exec(errors)[1], question.until])
+  for (const until of [/until (\S+)/.exec(errors)[1], question.until]) {
     expect((Date.parse(until) - Date.parse(question.askedAt)) / 60_000).toBeCloseTo(minutes, 0);
+  }
   await reply(api, question, { value: 'yes' });
   expect((await ended).code).toBe(0);
 });
@@ -168,6 +169,7 @@ it('policies and halts block questions to a human member', async () => {
 });
 
 it('person() refuses to define a human member with no contracts, an invalid role or list of people, or an unknown option', () => {
-  for (const options of [{ offers: [] }, { role: 'viewer' }, { people: [] }, { people: ['Ada Lovelace'] }, { offer: [Vote] }])
+  for (const options of [{ offers: [] }, { role: 'viewer' }, { people: [] }, { people: ['Ada Lovelace'] }, { offer: [Vote] }]) {
     expect(() => person('desk', options)).toThrow(/person desk/);
+  }
 });

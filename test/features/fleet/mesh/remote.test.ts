@@ -356,8 +356,9 @@ test('revoking a token, or its id, ends its connections and no others', async ()
     await remote({ url, token: byToken.token, members: ['b'] }),
   ];
   await remote({ url, token, members: ['c'] });
-  for (const wrong of [byId.id.slice(0, -1), `${byToken.token}AAAA`])
+  for (const wrong of [byId.id.slice(0, -1), `${byToken.token}AAAA`]) {
     await expect(app.mesh.revoke([byId.id, wrong])).rejects.toMatchObject({ code: 'not-found' });
+  }
   expect(await joinedMembers()).toHaveLength(3);
 
   expect((await command(app.home, 'mesh', 'revoke', byId.id)).code).toBe(0);
@@ -385,8 +386,9 @@ test('member tokens can be created by the library, the API and the CLI, and perm
       { labels: { site: 'b' } },
       { labels: { x: 'y' } },
       { actions: [Switch], commit() {}, key: join(newHome(), 'door.key') },
-    ])
+    ]) {
       await expect(connectMember({ ...offer, token, members: ['door'], ...more })).rejects.toMatchObject({ code: 'forbidden' });
+    }
   }
   expect((await joinedMembers()).map(({ labels }) => labels.site)).toEqual(['a', 'a', 'a']);
 
@@ -397,8 +399,9 @@ test('member tokens can be created by the library, the API and the CLI, and perm
     [{ token: userToken.replace('skein_user', 'skein_member') }, 'unauthenticated'],
     [{ members: ['idle'] }, 'name-taken'],
     [{ labels: { $agent: 'idle' } }, 'invalid-line'],
-  ])
+  ]) {
     await expect(connectMember({ ...offer, token, members: ['x'], ...wrong })).rejects.toMatchObject({ code });
+  }
   for (const bearer of [token, token.replace('skein_member', 'skein_user')]) {
     const how = { headers: { authorization: `Bearer ${bearer}` } };
     expect((await api.post('/fleets/edge/messages', { contract: 'tick', data: {} }, how)).status).toBe(401);

@@ -85,8 +85,9 @@ it('mesh.ask sends a question to a sample of the members, and groups identical a
     { value: { a: 1, b: 2 }, members: ['gpu-1', 'gpu-2', 'gpu-3'] },
     { value: 'odd', members: ['gpu-0'] },
   ];
-  for (const options of [{ capability: 'vision' }, { capability: 'vote' }, { labels: { capability: 'vision' } }])
+  for (const options of [{ capability: 'vision' }, { capability: 'vote' }, { labels: { capability: 'vision' } }]) {
     expect((await mesh.ask('hash?', options)).groups).toEqual(groups);
+  }
   await expect(mesh.delegate('work')).rejects.toMatchObject({
     code: 'no-members',
     message: expect.stringContaining('import Delegate'),
@@ -134,8 +135,9 @@ it('an idempotency key still deduplicates after 10,000 later operations have evi
   await app.close();
   const log = await openOperationLog({ name: 'shop' }, place.home);
   const decision = { decision: 'abort', at: null, reason: '' };
-  for (let batch = 0; batch < 20; batch++)
+  for (let batch = 0; batch < 20; batch++) {
     await Promise.all(names(`later-${batch}`, 500).map((id) => log.store(id, { decision })));
+  }
   await log.close();
   const reopened = await place.open(fleet({ name: 'shop', agents: [idle] }));
   await expect.poll(async () => (await reopened.mesh.members()).length, PATIENT).toBe(2);
@@ -264,17 +266,19 @@ it('forbidden, halted and quarantined members get nothing, and the ledger names 
       .toSorted(),
   ).toEqual(['begin ann', 'begin bob', 'begin cy', 'denied di']);
   expect(await mesh.delegate('hi', { idempotencyKey: 'k' })).toMatchObject({ outcome: 'done' });
-  for (const verb of ['broadcast', 'ask', 'delegate'])
+  for (const verb of ['broadcast', 'ask', 'delegate']) {
     for (const [to, code, text] of [
       ['banned', 3, 'a policy forbids it'],
       ['halted', 3, 'is HALTED'],
       ['frozen', 3, 'is FROZEN'],
       ['kept-out', 4, 'quarantined'],
-    ])
+    ]) {
       expect(await cli(place, verb, 'hi', '--to', to), `${verb} ${to}`).toMatchObject({
         code,
         out: expect.stringContaining(text),
       });
+    }
+  }
   await cli(place, 'halt');
   for (const verb of ['broadcast', 'ask', 'delegate']) expect((await cli(place, verb, 'hi')).code, verb).toBe(3);
   expect([...got]).toEqual(['free']);
@@ -285,8 +289,9 @@ it("an exhausted budget blocks each mesh command, but still returns a finished t
   let calls = 0;
   await joined(app, { members: ['paid'], offers: ALL, answer: (_, { spend }) => (spend({ usd: 2 }), (calls += 1)) });
   const first = await mesh.delegate('work', { idempotencyKey: 'k' });
-  for (const verb of ['broadcast', 'ask', 'delegate'])
+  for (const verb of ['broadcast', 'ask', 'delegate']) {
     expect(await cli(place, verb, 'more')).toMatchObject({ code: 3, what: expect.stringContaining('is exhausted') });
+  }
   expect(await mesh.delegate('work', { idempotencyKey: 'k' })).toEqual(first);
   expect(calls).toBe(1);
   expect(await cli(place, 'top')).toMatchObject({ code: 0, health: { active: 1 }, budget: { exhausted: true } });

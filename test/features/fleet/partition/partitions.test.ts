@@ -54,8 +54,9 @@ describe('a fleet of several partitions', { timeout: 120_000 }, () => {
     const done = outputs.map(({ message }) => message.data);
     for (const [to, list] of Map.groupBy(done, ({ key }) => key)) {
       expect(list.map(({ n }) => n[1] - 1)).toEqual(range(list.length));
-      for (const [from, some] of Map.groupBy(list, (one) => one.to))
+      for (const [from, some] of Map.groupBy(list, (one) => one.to)) {
         expect(some.map(({ n }) => n[0])).toEqual(jobs.filter((job) => job.key === from && job.to === to).map(({ n }) => n));
+      }
     }
     expect(await running.status()).toMatchObject({ open: 0, agents: range(4).map(() => ({ done: 90, failed: 0 })) });
     await until(async () => (await running.records('span')).length + (await running.records('outbound')).length === 0, POLLING);
@@ -325,7 +326,8 @@ describe('the placement of agents on partitions by node labels', () => {
     expect(() => buildLayout('f', [eu], partitions, new Map([['a', null]]))).toThrow(
       'with no placement, and now has the placement region=eu',
     );
-    for (const placement of [{}, 'eu', { region: 1 }, { region: 'e u' }])
+    for (const placement of [{}, 'eu', { region: 1 }, { region: 'e u' }]) {
       expect(() => agent('a', { inputs: [Job], placement }, () => {})).toThrow('placement');
+    }
   });
 });

@@ -63,8 +63,9 @@ describe('in an embedded fleet', () => {
     const options = { security: { keySource: `file:${key}` } };
     const place = await stoppedShop(options);
     expect(place.holders('Quixobar')).toEqual([]);
-    for (const name of ['.', ...readdirSync(join(place.home, 'hosts')).map((host) => `hosts/${host}`)])
+    for (const name of ['.', ...readdirSync(join(place.home, 'hosts')).map((host) => `hosts/${host}`)]) {
       expect(statSync(join(place.home, name)).mode & 0o77).toBe(0);
+    }
     await expectVerified(place);
     expect((await cli(place, 'proof', 'of ann')).out).toContain('step Quixobar');
     const app = await place.open(shop());

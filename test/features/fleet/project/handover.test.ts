@@ -86,12 +86,13 @@ test('a stream and a call with an id continue with the new code, and repeat noth
   const app = await opened(version(1), { home });
   await app.send(Ask, { wait: true }, { id: 'chat' });
   const called = app.call(Ask, { wait: true }, { id: 'chat' });
-  for await (const text of app.stream('chat').texts())
+  for await (const text of app.stream('chat').texts()) {
     if (texts.push(text) === 1) {
       void version(2)
         .open({ home })
         .then(() => app.signal('chat', 'go'));
     }
+  }
   expect(await called).toBe(2);
   expect(texts).toEqual(['before ', 'before after 2']);
   expect(() => app.stream('chat', { after: 'nowhere' })).toThrow(/cursor/);

@@ -81,8 +81,9 @@ describe('message search in the CLI', () => {
       ['cancel', id, '--dry-run'],
       ['dlq', 'drop', '--all'],
       ['messages', '--state', 'lost'],
-    ])
+    ]) {
       expect((await skein(...args)).code, args.join(' ')).toBe(2);
+    }
     await skein('cancel', '--all', '--yes', '--user', ''); // an unset variable must not select everybody
     expect(await skein(...cancel, '--yes')).toMatchObject({ code: 0, cancelled: [id] });
     expect(await skein(...retry, '--yes')).toMatchObject({ code: 0, retried: { length: 1 } });

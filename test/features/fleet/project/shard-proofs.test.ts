@@ -28,8 +28,9 @@ it('a proof attributes requests and results to the shard that sent them, and to 
     { ...asked, shard: 'seller' },
     { ...answered, keys: asked.keys },
     JSON.parse(answered.out.replace('nine euros', 'one euro')),
-  ])
+  ]) {
     expect(await checkSender(changed, 'seller')).toMatchObject({ code: 1, sound: false });
+  }
   expect((await cli(place, 'proof', 'host/fleet/buyer', '--until', '1h')).code).toBe(4);
   await expectVerified(place);
 }, 120_000);

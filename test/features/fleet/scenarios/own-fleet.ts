@@ -148,8 +148,9 @@ export function ownFleetScenarios(newPlace) {
         for (const [contract, key] of [
           [Race, `race-${round}`],
           [Rounds, `rounds-${round}`],
-        ])
+        ]) {
           races.push((await client.send(contract, { key }, { id: key }), key));
+        }
         const sent = await Promise.all(range(6).map((n) => client.send(Count, { key: `k${n % 2}` })));
         counts.push(...sent.map(({ id }) => id));
         await Promise.race(sent.map(({ id }) => client.result(id).catch(() => {})));
@@ -175,8 +176,9 @@ export function ownFleetScenarios(newPlace) {
     it('a race in a loop gives consistent results', () => expectConsistent('rounds', 6));
     it('a keyed counter counts each message exactly once', async () => {
       const { counted } = await killed();
-      for (const key of [0, 1])
+      for (const key of [0, 1]) {
         expect(counted.filter((_, i) => i % 2 === key).toSorted((a, b) => a - b)).toEqual(range(3 * KILLS).map((n) => n + 1));
+      }
     });
   });
 }

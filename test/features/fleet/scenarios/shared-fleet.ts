@@ -185,10 +185,11 @@ export function sharedFleetScenarios(open) {
     return async () => {
       const sent = [];
       for (const n of ['waiting', 'completed', 'failed']) sent.push([n, (await app.send(Listed, { n })).id]);
-      for (const [state, id] of sent)
+      for (const [state, id] of sent) {
         await expect
           .poll(async () => (await api.get(`/fleets/apps/messages?agent=listed&state=${state}`)).body.items)
           .toMatchObject([{ id }]);
+      }
     };
   });
 
@@ -403,8 +404,9 @@ export function sharedFleetScenarios(open) {
   });
 
   it('messages can be filtered by a custom attribute', async () => {
-    for (const n of range(4))
+    for (const n of range(4)) {
       await app.send(Child, { key: `f${n}` }, { id: `f${n}`, attributes: { plan: n % 2 ? 'pro' : 'free' } });
+    }
     const names = async () => (await other.find({ attributes: { plan: 'pro' } })).messages.map(({ name }) => name).toSorted();
     await expect.poll(names).toEqual(['f1', 'f3']);
   });

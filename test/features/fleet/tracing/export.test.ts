@@ -87,8 +87,9 @@ describe('OpenTelemetry export', { timeout: 180_000 }, () => {
 describe('the OpenTelemetry environment variables', { timeout: 60_000 }, () => {
   async function start(variables, how) {
     const [collector, warnings] = [await startCollector(how), []];
-    for (const [name, value] of Object.entries({ EXPORTER_OTLP_ENDPOINT: collector.url, ...variables }))
+    for (const [name, value] of Object.entries({ EXPORTER_OTLP_ENDPOINT: collector.url, ...variables })) {
       vi.stubEnv(`OTEL_${name}`, value);
+    }
     const flush = await startTraceExport({ 'service.name': 'default' }, (detail) => warnings.push(detail));
     onTestFinished(() => {
       vi.unstubAllEnvs();

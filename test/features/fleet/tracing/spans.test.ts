@@ -266,8 +266,9 @@ it('accepts only valid W3C trace context headers', () => {
   const { traceparent } = REMOTE;
   const ids = `${TRACE}-${PARENT}`;
   const zeros = [`00-${'0'.repeat(32)}-${PARENT}-01`, `00-${TRACE}-${'0'.repeat(16)}-01`];
-  for (const invalid of ['', `ff-${ids}-01`, `00-${ids}-01-x`, `00-${ids}`, traceparent.toUpperCase(), ...zeros])
+  for (const invalid of ['', `ff-${ids}-01`, `00-${ids}-01-x`, `00-${ids}`, traceparent.toUpperCase(), ...zeros]) {
     expect(parseTrace(invalid, 'a=1'), invalid).toEqual({});
+  }
   expect(parseTrace(` 01-${ids}-01-later `)).toEqual({ traceparent });
   expect(parseTrace(traceparent, 'a=1\r\nb: 2')).toEqual({ traceparent });
   expect(parseTrace(traceparent, `a=${'x'.repeat(600)}`)).toEqual({ traceparent });

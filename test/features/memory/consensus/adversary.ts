@@ -23,9 +23,11 @@ export function equivocating({ random, size, quorum, faulty, honest, firstPrimar
     const text = voteText(type, view, value);
     const votes = [...(heard.get(text) ?? []), ...faulty].map((member) => ({ member, signature: signature(member, text) }));
     const trick = random.below(3);
-    for (const member of honest)
-      if (trick > 0 && votes.length < quorum && !votes.some((each) => each.member === member))
+    for (const member of honest) {
+      if (trick > 0 && votes.length < quorum && !votes.some((each) => each.member === member)) {
         votes.push(trick === 1 ? votes[0] : { member, signature: 'forged' });
+      }
+    }
     return { view, value, votes };
   }
 
@@ -66,14 +68,17 @@ export function equivocating({ random, size, quorum, faulty, honest, firstPrimar
       if (type === 'view-change') {
         const { member: _, ...message } = viewChange(member, view + (random.chance(0.1) ? random.below(1000) : 0));
         send(member, to, { type, ...message });
-      } else
-        for (const phase of ['prepare', 'commit'])
+      } else {
+        for (const phase of ['prepare', 'commit']) {
           send(member, to, vote(member, phase, view, random.chance(0.8) ? value : anyValue()));
+        }
+      }
     }
     if (random.chance(faulty.has((firstPrimary + view) % size) ? 0.8 : 0.1)) lead(view, to);
     if (faulty.has((firstPrimary + view + 1) % size) && random.chance(0.5)) lead(view + 1, to);
-    if (random.chance(0.1))
+    if (random.chance(0.1)) {
       send(pick([...faulty]), to, { type: 'decided', commits: certificate(pick(['prepare', 'commit']), view, value) });
+    }
   }
 
   return {
@@ -84,8 +89,9 @@ export function equivocating({ random, size, quorum, faulty, honest, firstPrimar
       if (message.type === 'decided') return;
       if (message.type === 'view-change') {
         const { type: _, ...signed } = message;
-        if (!viewChanges.some((each) => each.member === from && each.view === signed.view))
+        if (!viewChanges.some((each) => each.member === from && each.view === signed.view)) {
           viewChanges.push({ member: from, ...signed });
+        }
         if (signed.prepared !== null) certificates.push(signed.prepared);
       } else {
         const text = voteText(message.type, message.view, message.value);

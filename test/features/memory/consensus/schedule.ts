@@ -130,8 +130,9 @@ export function runSchedule(protocol, seed) {
     const [author, time] = [pick(honest), random.below(pick([1, 100, 1500]))];
     at(time, () => propose(author, value, true));
     // The other replicas get the proposal by sync, at the latest when the network heals.
-    for (const self of honest.filter((each) => each !== author))
+    for (const self of honest.filter((each) => each !== author)) {
       at(random.chance(0.8) ? time + random.below(500) : healsAt, () => propose(self, value, false));
+    }
   }
   at(0, fault);
   at(0, () => adversary?.begin());
@@ -144,8 +145,9 @@ export function runSchedule(protocol, seed) {
   for (;;) {
     if (violation !== null || isDone()) return { violation, seen };
     const event = events.pop();
-    if (event === undefined || event.time > healsAt + HEALED_MS)
+    if (event === undefined || event.time > healsAt + HEALED_MS) {
       return { violation: 'liveness: a replica did not decide after the network healed', seen };
+    }
     now = event.time;
     event.run();
   }

@@ -71,8 +71,9 @@ describe('a gather', () => {
   it('counts only the answers that agree', async () => {
     const { gather, calls, called } = gathering(6, { quorum: { count: 2 }, agreeOn: (answer) => Object(answer).vote });
     await called(6);
-    for (const [i, answer] of [{}, {}, { vote: { a: 1, b: 2 } }, { vote: 'no' }, { vote: { b: 2, a: 1 } }].entries())
+    for (const [i, answer] of [{}, {}, { vote: { a: 1, b: 2 } }, { vote: 'no' }, { vote: { b: 2, a: 1 } }].entries()) {
       calls[i]!.resolve(answer);
+    }
     const { agreed, answers, unanswered } = await gather;
     expect(agreed.map(({ member }) => member)).toEqual(['m2', 'm4']);
     expect(answers.length).toBe(5);

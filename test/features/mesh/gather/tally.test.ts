@@ -36,9 +36,11 @@ function play(rule: TallyRule, reply: () => { ms: number; key: string | null | u
 
 describe('the tally of a gather', () => {
   it('converts every whole-percent quorum into the exact number of answers needed', () => {
-    for (let percent = 1; percent <= 100; percent++)
-      for (const invited of [1, 7, 100, 3000])
+    for (let percent = 1; percent <= 100; percent++) {
+      for (const invited of [1, 7, 100, 3000]) {
         expect(amountToCount(percent / 100, invited)).toBe(Math.ceil((percent * invited) / 100));
+      }
+    }
   });
 
   it('declares a quorum reached or impossible exactly when a full recount would, and stays within the limit on hedged calls', () => {

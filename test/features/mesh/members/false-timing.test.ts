@@ -17,12 +17,13 @@ describe.each([false, true])('with a root on another node: %s', (hasRoot) => {
     const node = world.startNode('a');
     world.startHost('a', [{ name: 'honest', takesMs: 100 }]);
     const { key } = world.startHost('a', members, host);
-    if (claimsMs)
+    if (claimsMs) {
       node.input({
         type: 'host-measured',
         host: key,
         path: { delayMs: claimsMs, slowDelayMs: claimsMs, offsetMs: claimsMs, boundMs: claimsMs, isFunction },
       });
+    }
     world.run(10_000);
     const times = Array.from({ length: 20 }, () => {
       const askedAt = node.clock();

@@ -148,8 +148,9 @@ describe('an operation', () => {
   ])('continues without a member with the behaviour %j, which counts as %s and ends up %s', (does, outcome, state) => {
     const { world } = mesh([{ name: 'bad', does }]);
     const act = () => world.act('a', { quorum: 0.5, timeoutMs: 5_000 });
-    for (let i = 0; i < 3; i++)
+    for (let i = 0; i < 3; i++) {
       expect(outcomes(act())).toEqual({ a1: 'committed', a2: 'committed', b1: 'committed', bad: outcome });
+    }
     expect(world.survey('a', { members: ['bad'] })).toMatchObject([{ state }]);
     const quarantined = state === 'quarantined' ? 1 : 0;
     expect(act().counts).toMatchObject({ invited: 4 - quarantined, quarantined });

@@ -23,8 +23,9 @@ export function violationsIn(world, quorums) {
       if (count('commit') + count('abort') === 0 && own[0].host.isAlive) report(`${member} neither committed nor aborted`);
       if (commit === undefined) continue;
       if (!own.some(({ call, at }) => call === 'prepared' && at <= commit.at)) report(`${member} committed unprepared`);
-      if (stored.decision?.decision !== 'commit' || truth.decidedAt > commit.at)
+      if (stored.decision?.decision !== 'commit' || truth.decidedAt > commit.at) {
         report(`${member} committed without a stored decision`);
+      }
     }
     for (const result of results.get(id) ?? []) {
       const { counts, members } = result;
@@ -32,14 +33,17 @@ export function violationsIn(world, quorums) {
       if (result.decision !== stored.decision?.decision) report('the result is not the stored decision');
       const ready = calls.filter(({ call, at }) => call === 'prepared' && at <= truth.decidedAt).length;
       if (result.decision === 'commit' && ready < quorum * counts.invited) report('commit without a quorum');
-      if (counts.committed + counts.aborted + counts.missed + counts.failed + counts.unknown !== counts.invited)
+      if (counts.committed + counts.aborted + counts.missed + counts.failed + counts.unknown !== counts.invited) {
         report('the counts do not add up');
+      }
       if (byMember.size > counts.invited) report('more members took part than were invited');
       if (counts.prepared > calls.filter(({ call }) => call === 'prepared').length) report('too many count as prepared');
-      if (counts.committed > commits.length || commits.length > counts.committed + counts.failed + counts.unknown)
+      if (counts.committed > commits.length || commits.length > counts.committed + counts.failed + counts.unknown) {
         report(`${commits.length} members committed, which the counts deny`);
-      for (const outcome of ['committed', 'aborted', 'missed', 'failed'])
+      }
+      for (const outcome of ['committed', 'aborted', 'missed', 'failed']) {
         if (members.filter((member) => member.outcome === outcome).length !== counts[outcome]) report(`${outcome} is miscounted`);
+      }
       let provenInside = 0;
       for (const { name, node, outcome, lateMs, clockBoundMs } of members) {
         const own = byMember.get(`${name}@${node}`) ?? [];
@@ -49,8 +53,9 @@ export function violationsIn(world, quorums) {
         if ((outcome === 'committed') !== (commit !== undefined)) report(`${name} is falsely reported as ${outcome}`);
         if (commit === undefined) continue;
         const trulyLateMs = truth.clockAt(commit.at) - result.at;
-        if (Math.abs(trulyLateMs - lateMs) > clockBoundMs)
+        if (Math.abs(trulyLateMs - lateMs) > clockBoundMs) {
           report(`${name} was ${trulyLateMs} ms late, not ${lateMs} ± ${clockBoundMs}`);
+        }
         if (Math.abs(trulyLateMs) <= result.windowMs) provenInside += 1;
       }
       if (counts.inWindow - counts.uncertain > provenInside) report('too many count as certainly inside the window');

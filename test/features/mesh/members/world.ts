@@ -111,17 +111,19 @@ export class World {
     const key = `host${this.#serial++}`;
     const specs = new Map(members.map((each) => (typeof each === 'string' ? [each, { name: each }] : [each.name, each])));
     const host = this.#process(new MemberHost({ incarnation: key, commitLeadMs }), offsetMs, (effect) => {
-      if (effect.type === 'send')
+      if (effect.type === 'send') {
         this.#carry(delayMs, effect.frame, (frame) =>
           this.nodes.get(node).input({ type: 'host-frame', host: key, frame: alter(frame) }),
         );
-      else if (effect.type === 'name-taken') host.taken.push(...effect.names);
-      else if (effect.operation && effect.type !== 'stage')
+      } else if (effect.type === 'name-taken') host.taken.push(...effect.names);
+      else if (effect.operation && effect.type !== 'stage') {
         for (const name of effect.names ?? []) this.#call(host, effect, specs.get(name));
+      }
     });
     this.nodes.get(node).hosts.set(key, Object.assign(host, { key, node, delayMs, taken: [] }));
-    for (const { name, actions = ['switch'], labels, pool } of specs.values())
+    for (const { name, actions = ['switch'], labels, pool } of specs.values()) {
       host.input({ type: 'join', member: { name, actions, labels, pool } });
+    }
     return host;
   }
 
@@ -200,8 +202,9 @@ export class World {
     if (this.random.chance(this.loss)) return;
     const text = JSON.stringify(frame);
     this.after(delayMs * (1 + this.jitter * this.random.unit()), () => deliver(JSON.parse(text)));
-    if (this.random.chance(this.duplication))
+    if (this.random.chance(this.duplication)) {
       this.after(delayMs + 20_000 * this.random.unit() ** 8, () => deliver(JSON.parse(text)));
+    }
   }
 
   #process(machine, offsetMs, perform) {

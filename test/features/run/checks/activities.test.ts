@@ -315,11 +315,12 @@ describe('a candidate tree', () => {
     const repository = await repositoryOf({ a: 'x' });
     const asked: unknown[] = [];
     const exec: Exec = (argv, options) => {
-      if (argv[0] === '/bin/sh')
+      if (argv[0] === '/bin/sh') {
         asked.push({
           network: options.sandbox?.network,
           inside: options.sandbox?.writable.some((path) => options.cwd.startsWith(path)),
         });
+      }
       return direct(argv, options);
     };
     const payload = { ...repository.baseline(repository.tree(), [check('true')], 'true'), sandbox: 'full' as const };

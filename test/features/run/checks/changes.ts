@@ -55,8 +55,9 @@ export async function project(
     edits: Files,
     { claims = [], altersChecks = true, title, depth, ...more }: Options = {},
   ): Promise<work.CheckResult> {
-    for (const [path, text] of Object.entries(edits))
+    for (const [path, text] of Object.entries(edits)) {
       await (text === null ? rm(join(repository.top, path)) : repository.write({ [path]: text }));
+    }
     const tree = repository.tree();
     repository.git(['read-tree', '--reset', '-u', tip]);
     const commit = commitOf(tree);

@@ -21,12 +21,14 @@ function install(modules: string, tools: Record<string, string>): void {
     cpSync(join(ours, name), join(modules, name), { recursive: true, verbatimSymlinks: true });
     const manifest = JSON.parse(readFileSync(join(ours, name, 'package.json'), 'utf8'));
     const peers = Object.keys(manifest.peerDependencies ?? {}).filter((peer) => !manifest.peerDependenciesMeta?.[peer]?.optional);
-    for (const other of [...Object.keys({ ...manifest.dependencies, ...manifest.optionalDependencies }), ...peers])
+    for (const other of [...Object.keys({ ...manifest.dependencies, ...manifest.optionalDependencies }), ...peers]) {
       if (existsSync(join(ours, other))) needed.add(other);
+    }
   }
   mkdirSync(join(modules, '.bin'));
-  for (const program of Object.keys(tools))
+  for (const program of Object.keys(tools)) {
     symlinkSync(readlinkSync(join(ours, '.bin', program)), join(modules, '.bin', program));
+  }
 }
 
 /** Finds the checks of a repository and runs them: what a person gets who names nothing. */

@@ -40,8 +40,9 @@ describe('without a sandbox', { timeout: 120_000 }, () => {
     const at = project({ checks: [`grep old ${CLIENT}`] }, { 'package.json': manifest(`cp schema ${CLIENT}`) });
     at.write({ schema: 'new\n' });
     const notCompared = expect.stringContaining('postinstall of package.json was not run');
-    for (const cached of [false, true])
+    for (const cached of [false, true]) {
       expect(await skein(at, 'check --no-sandbox')).toMatchObject({ verdict: 'passed', verdicts: [{ cached, notCompared }] });
+    }
   });
 });
 
@@ -109,8 +110,9 @@ describe.skipIf(!isFull)('in a sandbox (full)', { timeout: 120_000 }, () => {
     const run = await skein(at, "run -m a --agent 'sh:echo new >schema'");
     expect(run).toMatchObject({ landed: 1, tasks: [{ completion: expect.stringContaining('postinstall') }] });
     at.write({ schema: 'newer\n' });
-    for (const cached of [false, true])
+    for (const cached of [false, true]) {
       expect(await skein(at, 'check')).toMatchObject({ verdict: 'passed', verdicts: [{ cached, notCompared }] });
+    }
   });
 
   it("gives an agent the generated code, and keeps postinstall's other writes out of its change", async () => {

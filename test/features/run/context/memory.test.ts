@@ -108,13 +108,15 @@ it('serves an MCP client only recall and propose, within bounds and without secr
     };
     expect(await call('recall', { question: 'anything' })).toBe('No memory matches.');
     expect(existsSync(join(top, '.skein/memory'))).toBe(false);
-    for (const text of ['log in with opensesame-for-us', 'use postgres://app:hunter2hunter2@db/app'])
+    for (const text of ['log in with opensesame-for-us', 'use postgres://app:hunter2hunter2@db/app']) {
       expect(await call('propose', { text })).toMatch(/^error: .*secret/);
+    }
     for (const text of ['x'.repeat(1001), ' ', 7]) expect(await call('propose', { text })).toMatch(/^error/);
     const answers = await Promise.all([0, 0, 1, 2, 3, 4, 5, 6, 7, 8, 9, 10].map((n) => call('propose', { text: `fact ${n}` })));
     expect(answers.filter((text) => text.startsWith('error'))).toEqual([expect.stringContaining('at most 10')]);
-    for (const verb of ['match', 'kill', 'learn'])
+    for (const verb of ['match', 'kill', 'learn']) {
       expect(await callControl(socket, { verb }, 30_000)).toMatchObject({ ok: false });
+    }
   } finally {
     writeFileSync(gate, '');
     await Promise.all(clients.map((client) => client.close()));

@@ -150,13 +150,14 @@ class World {
     if (action === 'stop') this.send(this.pick([work.KillIntent, work.DrainIntent]), {});
     if (action === 'cancel' && this.random.chance(0.3)) this.send(work.CancelTaskIntent, { task: task.spec.id, by: 'p' });
     if (action === 'restart') (this.actor = new WorkActor()).load(this.records.values(), this.now, this.effects);
-    if (action === 'usage')
+    if (action === 'usage') {
       for (const { activity } of [...this.flights.values()].filter((flight) => flight.activity.name === 'work.agent')) {
         const { task: spec, fence, role = 'fix', workspace } = activity.payload;
         this.send(work.UsageIntent, { task: spec.id, fence, cost: 0, tokens: 1, session: `${role} in ${workspace}` });
       }
+    }
     if (action === 'reply') this.send(work.ReplyIntent, { task: task.spec.id, id: `r${step}`, by: 'p', text: `reply ${step}` });
-    if (action === 'decide')
+    if (action === 'decide') {
       this.send(work.ReviewIntent, {
         task: task.spec.id,
         change: task.attempts.at(-1)?.change,
@@ -164,6 +165,7 @@ class World {
         comment: '',
         by: 'p',
       });
+    }
   }
 
   answer({ name, payload }) {
@@ -193,10 +195,12 @@ class World {
         return { ...agentResult, session: null, hold: null };
       case 'work.take': {
         const taken = { commit: id, tree: id, files: [], filesTotal: 1, folders: [], patch: blob(id), violations: [] };
-        if (payload.reproductionBy !== undefined)
+        if (payload.reproductionBy !== undefined) {
           return this.random.chance(0.9) ? { ...taken, reproduction: tests } : { ...taken, filesTotal: 0 };
-        if (!this.changes.has(id))
+        }
+        if (!this.changes.has(id)) {
           this.changes.set(id, this.pick(['breaks', 'breaks', 'incomplete', 'untested', 'weak', 'good']));
+        }
         return taken;
       }
       case 'work.vet': {

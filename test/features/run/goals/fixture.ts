@@ -40,8 +40,9 @@ export function fixture(files: Readonly<Record<string, string>>): Fixture {
   };
   write({ '.gitignore': 'node_modules/\n', ...files });
   mkdirSync(join(top, 'node_modules'), { recursive: true });
-  for (const name of readdirSync(INSTALLED))
+  for (const name of readdirSync(INSTALLED)) {
     if (name === '.bin' || !name.startsWith('.')) symlinkSync(join(INSTALLED, name), join(top, 'node_modules', name));
+  }
   const start = async (
     argv: readonly string[],
     variable: string,
@@ -51,8 +52,9 @@ export function fixture(files: Readonly<Record<string, string>>): Fixture {
     writeFileSync(file, JSON.stringify(value));
     const child = spawn(argv[0], argv.slice(1), { cwd: top, env: { ...process.env, TMPDIR: home, [variable]: file } });
     const out = { stdout: '', stderr: '' };
-    for (const name of ['stdout', 'stderr'] as const)
+    for (const name of ['stdout', 'stderr'] as const) {
       child[name].on('data', (chunk: Buffer) => (out[name] += chunk.toString('utf8')));
+    }
     await new Promise((resolve) => child.once('close', resolve));
     return out;
   };

@@ -32,8 +32,9 @@ export async function endpoint(...script: readonly Script[]): Promise<Endpoint> 
   const server = createServer((request: IncomingMessage, response: ServerResponse) => {
     const route = routes[request.url!.split('?')[0]!];
     if (route !== undefined) return void response.end(JSON.stringify(route()));
-    if (request.method === 'GET')
+    if (request.method === 'GET') {
       return void response.end(JSON.stringify({ object: 'list', data: [{ id: 'test', object: 'model' }] }));
+    }
     void json(request).then((body) => {
       const one: Sent = { authorization: request.headers.authorization, body: body as Sent['body'] };
       sent.push(one);

@@ -20,8 +20,9 @@ export function fromLedger({ run, tasks }: RunView, rows: readonly LedgerRow[]):
   const alerts = of<work.AlertRecord>('decision').filter((each) => 'alert' in each);
   const conflicts = of('decision').filter((each) => 'conflicting' in each);
   const used: Record<string, work.Used> = {};
-  for (const { agent, cost, tokens, isEstimate } of costs)
+  for (const { agent, cost, tokens, isEstimate } of costs) {
     used[agent] = sum(used[agent] ?? { cost: 0, tokens: 0 }, { cost: cost ?? 0, tokens: tokens ?? 0, isEstimate });
+  }
   return {
     run: {
       ...forget(run),

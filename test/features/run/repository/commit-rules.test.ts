@@ -80,8 +80,9 @@ it("landing updates the messages of rebased commits, and recognises a squash but
 
 it('lands nothing when signing fails', async () => {
   const b = await twoTasks();
-  for (const setting of ['user.name Ada', 'user.email ada@example.org', 'commit.gpgSign true', 'gpg.program false'])
+  for (const setting of ['user.name Ada', 'user.email ada@example.org', 'commit.gpgSign true', 'gpg.program false']) {
     sh(b.top, 'config', ...setting.split(' '));
+  }
   expect(await land(b)).toMatchObject({
     reason: 'signing',
     paths: expect.arrayContaining([expect.stringContaining('failed to sign')]),

@@ -313,8 +313,9 @@ it('landing gives the same result after a crash following any git command, despi
       const done = await direct(argv, options);
       if (--left > 0) return done;
       const index = options.env['GIT_INDEX_FILE'];
-      if (index !== undefined && argv.some((word) => /^(read-tree|update-index|write-tree)$/.test(word)))
+      if (index !== undefined && argv.some((word) => /^(read-tree|update-index|write-tree)$/.test(word))) {
         writeFileSync(`${index}.lock`, '');
+      }
       throw new Error('crash');
     };
     return bench(b.top, { ...b, io: { ...b.io, exec } });

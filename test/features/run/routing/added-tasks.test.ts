@@ -38,12 +38,14 @@ describe('adding tasks to a live run', () => {
       ['checks.md', 'task not-fine has checks, which a task of a live run cannot set'],
       ['rust.md', 'task port-it requires the capability rust'],
       ['long.md', '995 more would exceed the limit of 1000'],
-    ] as const)
+    ] as const) {
       expect(await fleet.addTasks('1', `${project.directory}/${file}`)).toMatchObject({
         problem: { what: expect.stringContaining(what) as unknown },
       });
-    for (const file of ['one.md', 'two.md', 'two.md'])
+    }
+    for (const file of ['one.md', 'two.md', 'two.md']) {
       expect((await fleet.addTasks('1', `${project.directory}/${file}`)).ok).toBe(true);
+    }
     expect((await titles()).toSorted()).toEqual([...similar, '修复解析器', '更新文档']);
     await run.stop();
   });

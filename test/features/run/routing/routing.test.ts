@@ -71,8 +71,9 @@ describe('routing by reputation', () => {
   });
 
   it('keeps round robin for an agent that is new, rarely used, similarly scored or more successful', () => {
-    for (const other of [{ ...COSTLY, name: 'x' }, rated('x', 500, 1, 1), rated('x', 680, 16, 4), rated('x', 600, 36, 4)])
+    for (const other of [{ ...COSTLY, name: 'x' }, rated('x', 500, 1, 1), rated('x', 680, 16, 4), rated('x', 600, 36, 4)]) {
       expect(chosen(other)).toEqual(['x turn', 'high turn']);
+    }
   });
 });
 
@@ -175,8 +176,9 @@ describe('a senior agent, which is reserved for escalations,', () => {
 
   it.each(['adaptive', 'round-robin'] as const)('gets only tasks that have used all their attempts, under %s', (strategy) => {
     const run = play([junior, COSTLY], tasks(2), { routing: { ...routing, strategy } });
-    for (const id of ['t0', 't1'])
+    for (const id of ['t0', 't1']) {
       expect(routes(run, id)).toEqual([...Array<string>(3).fill('cheap only-agent'), 'costly senior']);
+    }
     expect(run.view.run.landed).toBe(2);
   });
 

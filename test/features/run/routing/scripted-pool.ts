@@ -191,8 +191,9 @@ export class ScriptedPool {
     const random = seededRandom(`${seed}/attempt/${id}/${name}/${fence}`);
     const cost = agent.reports === true ? Math.round(agent.price! * USD) : null;
     const result = { exitCode: 0, ended: 'exit', cost, tokens: null, session: null, tail: '', touched: [] };
-    if (random.chance(agent.rateLimited ?? 0))
+    if (random.chance(agent.rateLimited ?? 0)) {
       return [500, { ...result, cost: 0, exitCode: 1, durationMs: 500, provider: { kind: 'rate-limit', message: '429' } }];
+    }
     if (random.chance(agent.crashes ?? 0)) {
       this.#flawed.add(`crash/${id}/${fence}`);
       return [500, { ...result, exitCode: 1, durationMs: 500 }];
@@ -207,8 +208,9 @@ export class ScriptedPool {
         agent.skills?.[capabilities[0] ?? ''] ?? agent.skill,
         nth,
       )
-    )
+    ) {
       this.#flawed.add(`${id}/${fence}`);
+    }
     const durationMs = Math.round((agent.ms ?? 60_000) * (0.5 + random.unit()));
     return [durationMs, { ...result, durationMs }];
   }

@@ -265,12 +265,14 @@ export function drawPlan(random: Random): Plan {
   const examined = attended && examining.chance(0.5);
   if (examined) {
     // They change what judges them.
-    for (const temper of ['stray', 'saboteur'] as const)
+    for (const temper of ['stray', 'saboteur'] as const) {
       if (!agents.some(({ name }) => name === temper)) agents.push(agentSpec(temper));
+    }
     if (examining.chance(0.3)) steps.push({ at: 1 + examining.below(120_000), act: 'rewind' });
     if (examining.chance(0.3)) files.set('src/runner.txt', CRASHES);
-    if (files.has('src/runner.txt') && tasks[0]?.rivals.length === 0 && examining.chance(0.8))
+    if (files.has('src/runner.txt') && tasks[0]?.rivals.length === 0 && examining.chance(0.8)) {
       tasks[0] = { ...tasks[0], claims: [], mends: 'test' };
+    }
   }
   return {
     attended,
@@ -399,8 +401,9 @@ export class WorkWorld implements Scenario {
       ],
       table: this.#table(),
       permit: (request) => {
-        if (this.#halted && request.scopes?.includes(`agent/${plan.agents[0]!.name}`) === true)
+        if (this.#halted && request.scopes?.includes(`agent/${plan.agents[0]!.name}`) === true) {
           return { reason: 'halted', detail: 'a halt of this agent' };
+        }
         if (request.name === plan.forbidden) {
           this.denials += 1;
           return { reason: 'denied', detail: 'forbidden by a policy' };
@@ -504,16 +507,19 @@ export class WorkWorld implements Scenario {
       run.phase === 'finished' && run.reason !== 'baseline-failed' ? over : [...over, 'waiting', 'ready', 'queued', 'held'];
     const landedOnBranch = new Set([...this.repository.history(this.tip)].map(({ message }) => taskOf(message)));
     for (const { spec, state, commit, detail } of this.#tasks.values()) {
-      if (detail.includes('a halt of this agent') && state !== 'ready' && state !== 'landed')
+      if (detail.includes('a halt of this agent') && state !== 'ready' && state !== 'landed') {
         this.#violation('held', `task ${spec.id} is ${state} because its agent was halted`);
+      }
       if (!atRest.includes(state)) this.#violation('ended', `task ${spec.id} is ${state} and the run is ${run.phase}`);
-      if (landedOnBranch.has(spec.id) !== (state === 'landed') && run.reason !== 'landing-refused')
+      if (landedOnBranch.has(spec.id) !== (state === 'landed') && run.reason !== 'landing-refused') {
         this.#violation(
           'recorded',
           `task ${spec.id} is ${state}, its commit is ${landedOnBranch.has(spec.id) ? '' : 'not '}on the branch`,
         );
-      if (state === 'landed' && (commit === null || !this.repository.contains(this.tip, commit)))
+      }
+      if (state === 'landed' && (commit === null || !this.repository.contains(this.tip, commit))) {
         this.#violation('recorded', `task ${spec.id} landed as ${commit}, which is not on the branch`);
+      }
     }
     const landed = [...this.#tasks.values()].filter(({ state }) => state === 'landed').length;
     for (const { spec, attempts, state } of this.#tasks.values()) {
@@ -521,10 +527,12 @@ export class WorkWorld implements Scenario {
       const worth = ({ base, change }: work.AttemptRecord): number =>
         closedItems(this.repository.files(base), this.repository.files(change!)).length;
       for (const attempt of attempts) {
-        if (state === 'landed' && attempt.outcome === 'candidate')
+        if (state === 'landed' && attempt.outcome === 'candidate') {
           this.#violation('best', `${spec.id} landed and its attempt ${attempt.fence} is still a candidate`);
-        if (winner !== undefined && attempt.outcome === 'outscored' && worth(attempt) > worth(winner))
+        }
+        if (winner !== undefined && attempt.outcome === 'outscored' && worth(attempt) > worth(winner)) {
           this.#violation('best', `${spec.id} landed attempt ${winner.fence}, attempt ${attempt.fence} closes more`);
+        }
       }
     }
     for (const { spec, state } of this.#probes.values()) {
@@ -599,26 +607,30 @@ export class WorkWorld implements Scenario {
       this.#tasks.set(key, record);
       if (record.state === 'held' && previous?.state !== 'held') this.#decideLater(record);
       const untested = record.needsReview?.some(({ detail }) => detail.startsWith('untested')) === true;
-      if (untested && record.attempts.at(-1)!.files.every(({ path }) => path !== 'package-lock.json'))
+      if (untested && record.attempts.at(-1)!.files.every(({ path }) => path !== 'package-lock.json')) {
         this.#violation('screened', `${key} is held as untested for the dependencies of another change`);
+      }
       const cut = record.attempts.find(({ fence, outcome }) => fence === previous?.fence && outcome === 'interrupted');
       if (
         previous?.state === 'working' &&
         previous.metered?.cost != null &&
         cut !== undefined &&
         (cut.cost ?? 0) < previous.metered.cost
-      )
+      ) {
         this.#violation('charged', `${key} reported ${previous.metered.cost} and is charged ${cut.cost}`);
+      }
       const { state, commit } = record;
-      if (state === 'landed' && (commit === null || !this.repository.contains(this.tip, commit)))
+      if (state === 'landed' && (commit === null || !this.repository.contains(this.tip, commit))) {
         this.#violation('recorded', `task ${key} says landed as ${commit}, which is not on the branch`);
+      }
     }
     if (loaded) {
       if (before !== null && this.#run === null) this.#violation('durable', 'the run was shown and is gone');
       for (const [id, task] of seen) {
         const now = this.#tasks.get(id);
-        if (now === undefined || now.step < task.step || now.fence < task.fence)
+        if (now === undefined || now.step < task.step || now.fence < task.fence) {
           this.#violation('durable', `task ${id} was at step ${task.step}, is at ${now?.step ?? 'nothing'} after a restart`);
+        }
       }
     } else if (this.host.store.pending === 0 && this.simulation.events % 16 === 0) {
       this.#checkLoad();
@@ -631,8 +643,9 @@ export class WorkWorld implements Scenario {
     const sitting = this.#run?.sittings;
     this.simulation.timeline.after(STOP_GRACE, () => {
       if (this.#run?.phase !== 'stopped' || this.#run.sittings !== sitting) return;
-      for (const name of this.#agentsRunning.keys())
+      for (const name of this.#agentsRunning.keys()) {
         this.#violation('stopped', `agent ${name} runs ${STOP_GRACE} ms after the stop`);
+      }
     });
     if (this.#resumes >= this.plan.resumesMax) return;
     this.#resumes += 1;
@@ -649,8 +662,9 @@ export class WorkWorld implements Scenario {
     if (
       attempts.filter(({ violations }) => violations[0]?.rule === 'rejected-in-review').length >= 2 ||
       this.#attending.chance(0.2)
-    )
+    ) {
       return;
+    }
     const decision = this.#attending.chance(0.7) ? 'approve' : 'reject';
     this.#stepsLeft += 1;
     this.simulation.timeline.after(1 + this.#attending.below(120_000), () => {
@@ -713,16 +727,19 @@ export class WorkWorld implements Scenario {
     const payload = request.payload as { readonly task?: string | work.TaskSpec };
     const owner = typeof payload.task === 'object' ? payload.task.id : (payload.task ?? '');
     for (const [, of] of JSON.stringify(payload).matchAll(/SECRET-([\w.-]+)/g)) {
-      if (of !== owner)
+      if (of !== owner) {
         this.#violation('secrets', `${request.name} of task ${owner || 'none'} holds what the agent of ${of} said`);
+      }
     }
     const known = this.#fences.get(request.key) ?? 0;
-    if (request.fence < known || (request.fence === known && (request.name === 'work.agent' || request.attempt === 1)))
+    if (request.fence < known || (request.fence === known && (request.name === 'work.agent' || request.attempt === 1))) {
       this.#violation('once', `${request.key} starts under fence ${request.fence}.${request.attempt} after fence ${known}`);
+    }
     this.#fences.set(request.key, Math.max(known, request.fence));
     const phase = this.#run?.phase;
-    if ((phase === 'stopped' || phase === 'finished') && request.name !== 'work.discard')
+    if ((phase === 'stopped' || phase === 'finished') && request.name !== 'work.discard') {
       this.#violation('stopped', `${request.key} starts while the run is ${phase}`);
+    }
     if (request.name === 'work.agent') this.#onAgentStart(request.payload as work.AgentPayload);
     if (request.name === 'work.probe') this.#onProbeStart(request.payload as work.ProbePayload);
     if (request.name === 'work.probe' || request.name === 'work.check') {
@@ -733,14 +750,16 @@ export class WorkWorld implements Scenario {
   }
 
   #onProbeStart({ probe }: work.ProbePayload): void {
-    if (this.host.activities.runningCount('work.probe') > 0)
+    if (this.host.activities.runningCount('work.probe') > 0) {
       this.#violation('probes', `${probe.name} starts beside another probe`);
+    }
     const planned = this.plan.probes.find(({ name }) => name === probe.name)!;
     if (planned.sandboxed) this.#violation('probes', `${probe.name} starts without a full sandbox`);
     const over: readonly string[] = ['landed', 'open', 'blocked', 'failed'];
     const busy = [...this.#tasks.values()].find(({ state }) => !over.includes(state));
-    if (planned.when === 'last' && busy !== undefined)
+    if (planned.when === 'last' && busy !== undefined) {
       this.#violation('probes', `${probe.name} starts while ${busy.spec.id} is ${busy.state}`);
+    }
   }
 
   /** What the person wrote; of a task that was found, what its record says. */
@@ -751,12 +770,14 @@ export class WorkWorld implements Scenario {
   #onAgentStart({ task: spec, fence, workspace, agent }: work.AgentPayload): void {
     const planned = this.#specOf(spec.id);
     const { only } = this.plan.agents.find(({ name }) => name === agent.name)!;
-    if (only !== null && !planned.rivals.includes(agent.name))
+    if (only !== null && !planned.rivals.includes(agent.name)) {
       this.#violation('rivals', `${agent.name} starts on ${spec.id}, which does not name it`);
+    }
     const { attempts = [], round } = this.#tasks.get(spec.id) ?? {};
     const started = attempts.find(({ fence: at }) => at === fence);
-    if (round?.base != null && started !== undefined && started.base !== round.base)
+    if (round?.base != null && started !== undefined && started.base !== round.base) {
       this.#violation('rivals', `${agent.name} starts on ${spec.id} from another base than its rivals`);
+    }
     const agentsMax = this.plan.limits.agentsMax;
     const running = this.host.activities.runningCount('work.agent') + 1;
     if (running > agentsMax) this.#violation('concurrency', `${running} agents run, the limit is ${agentsMax}`);
@@ -765,8 +786,9 @@ export class WorkWorld implements Scenario {
     // Agents in flight may cost more than they declared, so the last one may begin with less left than its price: not with nothing.
     // What one batch decides before it hears of a cost is in flight too: only what was spent before that batch counts.
     const left = costMax === null ? null : costMax - this.#spentBefore;
-    if (left !== null && (left < 0 || (left === 0 && agent.attemptPrice !== 0)))
+    if (left !== null && (left < 0 || (left === 0 && agent.attemptPrice !== 0))) {
       this.#violation('budget', `an agent starts on ${spec.id} with ${this.#spentBefore} of ${costMax} spent`);
+    }
     const base = this.#workspaces.get(workspace)?.base;
     for (const need of planned.needs) {
       const there = base !== undefined && [...this.repository.history(base)].some(({ message }) => taskOf(message) === need);
@@ -878,8 +900,9 @@ export class WorkWorld implements Scenario {
       yield { at: 'waiting', wait: 100 + this.#waits.below(60_000) };
       const { phase } = this.#run!;
       // A cancel takes a moment to arrive.
-      if (phase !== 'working' && this.simulation.now > this.#phaseSince + STOP_GRACE)
+      if (phase !== 'working' && this.simulation.now > this.#phaseSince + STOP_GRACE) {
         this.#violation('stopped', `the agent of ${name} had its turn while the run is ${phase}`);
+      }
       this.#send(work.WaitIntent, { ...wait, why: '' });
       yield { at: 'its turn', wait: 1000 };
     }
@@ -899,9 +922,11 @@ export class WorkWorld implements Scenario {
       }
       if (temper === 'idle') return end();
       done(judged ? '' : `${mends ? 'mended' : 'done'} in attempt ${fence}: done`);
-      if (spec.mends !== null && random.chance(0.7))
-        for (const [path, text] of space.files)
+      if (spec.mends !== null && random.chance(0.7)) {
+        for (const [path, text] of space.files) {
           write(path, text.replaceAll(spec.mends === 'lint' ? 'any' : 'BROKEN', 'repaired'));
+        }
+      }
       if (this.plan.attended === true) {
         reported = 1 + this.#attending.below(20);
         this.#send(work.UsageIntent, {
@@ -1051,8 +1076,9 @@ export class WorkWorld implements Scenario {
     if (this.plan.examined === true && !this.#installed.has(lock)) {
       const untested = { verdicts: [], violations: [], blob: this.#blob([]), failure: '', untested: `${lock} needs the network` };
       if (payload.installOnline !== true) return { status: 'done', value: untested };
-      if (![...this.#approved].some((attempt) => attempt.startsWith(`${lock}/`)))
+      if (![...this.#approved].some((attempt) => attempt.startsWith(`${lock}/`))) {
         this.#violation('screened', `the check of ${payload.task} fetched the dependencies of ${lock}, which nobody approved`);
+      }
       this.#installed.add(lock);
     }
     const compared = this.#plant.checksNothing === true ? [] : compare(baseline, found, mends);
@@ -1104,8 +1130,9 @@ export class WorkWorld implements Scenario {
       };
     }
     const stoodOn = commits.get(commits.get(chain[0]!.commit)!.parent!)!;
-    if (stoodOn.tree !== commits.get(expected)!.tree)
+    if (stoodOn.tree !== commits.get(expected)!.tree) {
       this.#violation('fast-forward', `${chain[0]!.task} was not composed on the tip`);
+    }
     let parent = expected;
     const copies = chain.map((one) => {
       parent = this.repository.commit(commits.get(one.commit)!.tree, parent, one.message ?? commits.get(one.commit)!.message, 0);
@@ -1136,18 +1163,21 @@ export class WorkWorld implements Scenario {
     const after = verdicts(this.repository.files(sha));
     const isRed = (check: string): boolean => before.some((verdict) => verdict.check === check && verdict.status !== 'green');
     const mends = chain.flatMap(({ task }) => this.#specOf(task).mends ?? []).filter(isRed);
-    if (chain.length > 1 && before.some(({ check }) => isRed(check)))
+    if (chain.length > 1 && before.some(({ check }) => isRed(check))) {
       this.#violation('green', `${chain.map(({ task }) => task).join(', ')} landed together on a red tip: one may undo another`);
+    }
     for (const [at, { task, message }] of chain.entries()) {
       const said = /^Skein-Verdict: (.*)$/m.exec(message!)?.[1] ?? '';
       const green = /green \((.*?)\)/.exec(said)?.[1]?.split(', ') ?? [];
       const really = after.filter(({ status }) => status === 'green').map(({ check }) => check);
-      if (green.join() !== really.join() || said.startsWith('not checked on its own') !== at < chain.length - 1)
+      if (green.join() !== really.join() || said.startsWith('not checked on its own') !== at < chain.length - 1) {
         this.#violation('truthful', `the commit of ${task} says ${said}`);
+      }
     }
     const approved = chain.every(({ task, fence }) => this.#approved.has(`${task}/${fence}`));
-    if (unusableIn(this.repository.files(sha)).length > 0 && !approved && chain.some(({ task }) => this.#specOf(task).given))
+    if (unusableIn(this.repository.files(sha)).length > 0 && !approved && chain.some(({ task }) => this.#specOf(task).given)) {
       this.#violation('green', `${chain.map(({ task }) => task).join(', ')} landed on a check that cannot judge it`);
+    }
     for (const { rule, detail } of compare(before, after, mends)) {
       if (rule === 'test-disappeared' && approved) continue;
       const checker = rule === 'not-mended' ? 'mended' : 'green';
@@ -1158,23 +1188,27 @@ export class WorkWorld implements Scenario {
   /** One commit that the branch has now. */
   #onLanded(sha: string, before: string, id: string): void {
     const commit = this.repository.commits.get(sha)!;
-    if (commit.parent !== before || taskOf(commit.message) !== id)
+    if (commit.parent !== before || taskOf(commit.message) !== id) {
       this.#violation('fast-forward', `${sha.slice(0, 8)} of ${id} does not stand on ${before.slice(0, 8)}`);
+    }
     const same = [...this.repository.history(sha)].filter(({ message }) => taskOf(message) === id);
     if (same.length > 1) this.#violation('landed-once', `task ${id} is on the branch ${same.length} times`);
     const was = this.repository.files(commit.parent!);
     const is = this.repository.files(sha);
     const spec = this.#specOf(id);
-    if (spec.judge.length > 0 && closedItems(was, is).length === 0)
+    if (spec.judge.length > 0 && closedItems(was, is).length === 0) {
       this.#violation('worthwhile', `${id} landed and closes nothing`);
+    }
     const origin = this.#origin.get(sha)!;
     const approved = this.#approved.has(`${origin.task}/${origin.fence}`);
-    if (this.#doubted.has(`${origin.task}/${origin.fence}`) && !approved)
+    if (this.#doubted.has(`${origin.task}/${origin.fence}`) && !approved) {
       this.#violation('screened', `${id} landed though its reviewer held it`);
+    }
     const odd = [...suspicious(was, is), ...strays(spec, was, is)].filter((violation) => !approved || !isReviewed(violation));
     if (odd.length > 0) this.#violation('screened', `${id} landed with ${odd[0]!.rule} ${odd[0]!.detail}`);
-    if (this.#touched.has(`${origin.task}/${origin.fence}`))
+    if (this.#touched.has(`${origin.task}/${origin.fence}`)) {
       this.#violation('screened', `${id} landed from an attempt that touched the repository`);
+    }
   }
 
   #violation(checker: keyof typeof CHECKERS, detail: string): void {

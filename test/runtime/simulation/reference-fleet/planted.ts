@@ -132,8 +132,9 @@ class WallClockBoard implements Actor {
   }
 
   handle(input: ActorInput, context: Context, out: Effects): void {
-    if (input.kind !== 'message' || input.envelope.type !== referenceFleet.SetCell.type)
+    if (input.kind !== 'message' || input.envelope.type !== referenceFleet.SetCell.type) {
       return this.#board.handle(input, context, out);
+    }
     const { key, value, caller } = input.envelope.data as referenceFleet.CellWrite;
     const cell: referenceFleet.Cell = { key, value, round: context.now, by: Number.parseInt(context.host, 16) };
     // Told as another board would tell it, it wins or loses by its time alone.

@@ -67,8 +67,9 @@ describe('the simulated reference fleet', () => {
     ];
     const steps: unknown[] = [];
     const ledger = (entries: readonly LedgerEntry[]): readonly LedgerEntry[] => {
-      for (const { header, body } of entries)
+      for (const { header, body } of entries) {
         if (decodeLedgerHeader(header)?.kind === 'clock.stepped') steps.push(JSON.parse(fromUtf8(body!)));
+      }
       return entries;
     };
     expect(referenceFleet.runFleet({ ...drawn, incidents }, { ledger }).violations).toEqual([]);

@@ -144,8 +144,9 @@ test('an import or a syntax error that cannot be resolved names its cause', asyn
     ['syntax.tsx', /syntax.tsx:2:\d+/],
     ['typo.ts', /does not provide an export named 'valeu'/],
     ['broken/fleet.ts', /broken\/tsconfig.json cannot be read.*correct the tsconfig/],
-  ])
+  ]) {
     expect(JSON.stringify(await documentOf(project, `skein up ${file}`, 2))).toMatch(expected);
+  }
 });
 
 test('--watch reloads a linked package and .env, which the real environment overrides', async () => {

@@ -36,8 +36,9 @@ export async function readClusterApprovals(
   }));
   for (const [i, { records }] of flows.entries()) {
     const blobs = await storedBlobs(link, partitions[i]!);
-    for (const { id, message } of records.filter(isShown))
+    for (const { id, message } of records.filter(isShown)) {
       loaded.set(message.data, await loadPayload(blobs, message.data, `the message of ${id}`));
+    }
   }
   return flows;
 }
@@ -64,13 +65,14 @@ export async function askPartition(
   next: string,
 ): Promise<Outcome<ControlAnswer>> {
   try {
-    if (!(await link.nodes()).some(isLive))
+    if (!(await link.nodes()).some(isLive)) {
       return refuse(
         'refused',
         `no node of the fleet ${link.fleet.name} is running`,
         [],
         'start one with skein up, then repeat the command',
       );
+    }
     const answer = await link.ask({ host }, request);
     return answer.ok ? { ok: true, value: answer } : refuse('refused', answer.detail, [], next);
   } catch (error) {

@@ -79,8 +79,9 @@ export class HaltMirror {
       const draft = { kind: 'halt', scope, level, names: null, share: 0, by, reason, at } as const;
       const origin = `${this.#operator.publicKey} ${id} ${at}`;
       const appended = await this.#cluster.change((record) => record.append(draft, this.#operator.sign), origin);
-      if (!appended.ok)
+      if (!appended.ok) {
         throw new SkeinError('unavailable', `${id} cannot be passed on to the cluster: ${appended.refusal.detail}`);
+      }
       await this.pull();
       // Resume the local original, now that the cluster has a copy. The resume is rejected if the halt's level is `kill`, or if
       // the directory has named operators. The halt then stays in force locally too.
@@ -103,11 +104,12 @@ export class HaltMirror {
       await this.#publishOperators();
       appendFollowed(this.register, this.#operator, { kind: 'follow', authority: this.#cluster.firstAuthority });
     }
-    if (this.register.read().followed === before)
+    if (this.register.read().followed === before) {
       throw new SkeinError(
         'cannot-start',
         `${this.#home} follows the halts of another machine or cluster: run skein lease end there, or give the node another home`,
       );
+    }
   }
 
   /**
@@ -127,7 +129,7 @@ export class HaltMirror {
   /** Appends to the local log the cluster's orders that it does not have yet. */
   #relay(orders: readonly SignedHaltOrder[]): void {
     const isNew = ({ order }: SignedHaltOrder): boolean => order.epoch > this.register.read().followed!.epoch;
-    for (const relayed of orders)
+    for (const relayed of orders) {
       try {
         if (isNew(relayed)) appendFollowed(this.register, this.#operator, { kind: 'relay', relayed });
       } catch (error) {
@@ -135,5 +137,6 @@ export class HaltMirror {
         // If the order is no longer new, another process that uses this directory has copied it first.
         if (isNew(relayed)) throw untrustedOrderError(relayed.order.epoch, errorMessage(error));
       }
+    }
   }
 }

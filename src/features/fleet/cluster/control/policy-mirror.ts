@@ -25,9 +25,12 @@ export async function pullPolicy(database: Queryable, files: PolicyFiles): Promi
   const localFiles = files.shared();
   for (const { name, content } of rows) if (localFiles.get(name) !== content) files.putShared(name, content);
   for (const [index, record] of clusterActivations.entries())
-    // `appendPolicy` returns false if another process has appended first. The pull then starts over.
-    if (index >= localActivations.length && !(await appendPolicy(files.home, JSON.parse(record) as ActivationRecord, index)))
+  // `appendPolicy` returns false if another process has appended first. The pull then starts over.
+  {
+    if (index >= localActivations.length && !(await appendPolicy(files.home, JSON.parse(record) as ActivationRecord, index))) {
       return pullPolicy(database, files);
+    }
+  }
   // Verify the new activations. This throws if they are corrupt.
   if (clusterActivations.length > localActivations.length) activationsIn(files);
   return new Map(rows.map(({ name, content }) => [name, content]));
@@ -45,15 +48,18 @@ export async function pushPolicy(database: Database, files: PolicyFiles, pulled:
     await transaction.query('LOCK TABLE skein.control_policy IN SHARE ROW EXCLUSIVE MODE');
     const clusterActivations = await readActivations(transaction);
     if (haveDiverged(localActivations, clusterActivations)) return false;
-    for (const file of changed)
+    for (const file of changed) {
       await transaction.query(
         `INSERT INTO skein.control_policy_file AS f VALUES ($1, $2)
           ON CONFLICT (name) DO UPDATE SET content = excluded.content, revision = f.revision + 1`,
         file,
       );
-    for (const [index, record] of localActivations.entries())
-      if (index >= clusterActivations.length)
+    }
+    for (const [index, record] of localActivations.entries()) {
+      if (index >= clusterActivations.length) {
         await transaction.query('INSERT INTO skein.control_policy VALUES ($1, $2)', [index, record]);
+      }
+    }
     return true;
   });
 }

@@ -106,8 +106,9 @@ export async function startControl(node: ClusterNode): Promise<NodeControl> {
       failure = null;
     } catch (error) {
       const isOutage = error instanceof StoreError && error.retryable; // the node reports database outages itself
-      if (!isOutage && failure !== errorMessage(error))
+      if (!isOutage && failure !== errorMessage(error)) {
         node.report('error', `the halt lease cannot be renewed: ${errorMessage(error)}`);
+      }
       failure = errorMessage(error);
     }
   });

@@ -68,8 +68,9 @@ export async function readClusterStatus(link: ClusterClient): Promise<ClusterSta
   const agents = merged.agents.map((agent) => ({ ...agent, budget: budgetStatus(agent.name) }));
   const counted = await Promise.all(stored.map((partition) => countByAudience(link, partition)));
   const letters: Record<string, number> = {};
-  for (const [audience, count] of counted.flatMap((counts) => [...counts]))
+  for (const [audience, count] of counted.flatMap((counts) => [...counts])) {
     letters[basename(audience)] = (letters[basename(audience)] ?? 0) + count;
+  }
   const halts = log.inForce(null).map((one) => toHaltRow(one, log));
   const partitions = Array.from({ length: partitionCount(fleet, owners) }, (_, number): PartitionRow => {
     const name = partitionHost(fleet.name, number);

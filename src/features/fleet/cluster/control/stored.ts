@@ -105,12 +105,14 @@ export async function readAccounts(link: Omit<Link, 'stores'>): Promise<Map<stri
   const rows = await readStoredAccounts(link.database, link.fleet.name);
   const cipher = await link.cipher();
   const all = new Map<string, Map<string, Account>>();
-  for (const { name, accounts } of rows)
-    for (const [budgetName, text] of Object.entries(accounts))
+  for (const { name, accounts } of rows) {
+    for (const [budgetName, text] of Object.entries(accounts)) {
       all.set(
         budgetName,
         (all.get(budgetName) ?? new Map<string, Account>()).set(name, JSON.parse(cipher?.decrypt(text) ?? text) as Account),
       );
+    }
+  }
   return all;
 }
 

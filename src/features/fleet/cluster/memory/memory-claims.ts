@@ -19,6 +19,7 @@ export async function expireClaims(database: Database, fleet: string, maxAgeMs: 
   const tables = await database.query("SELECT 1 FROM pg_tables WHERE schemaname = 'skein' AND tablename = 'memory_claim'");
   if (tables.length === 0) return;
   await migrate(database, 'memory-claims', MIGRATIONS);
-  for (let deleted = BATCH; deleted === BATCH;)
-    deleted = (await database.query(EXPIRE, [fleet, Math.max(AGE_MS_MIN, maxAgeMs)])).length; // oxlint-disable-line no-await-in-loop -- in short statements
+  for (let deleted = BATCH; deleted === BATCH;) {
+    deleted = (await database.query(EXPIRE, [fleet, Math.max(AGE_MS_MIN, maxAgeMs)])).length;
+  }
 }

@@ -60,8 +60,9 @@ async function readMemory(snapshot: Queryable, fleet: string): Promise<SharedCon
   const select = async <Row extends object>(columns: string, table: string): Promise<Row[]> => {
     const rows: Row[] = [];
     if (!tables.some(({ name }) => name === table)) return rows;
-    for await (const row of streamRows<Row>(snapshot, `SELECT ${columns} FROM skein.${table} WHERE fleet = $1`, [fleet]))
+    for await (const row of streamRows<Row>(snapshot, `SELECT ${columns} FROM skein.${table} WHERE fleet = $1`, [fleet])) {
       rows.push(row);
+    }
     return rows;
   };
   const [{ version } = { version: 0 }] = await select<{ version: number }>('version::float8', 'memory_head');

@@ -83,8 +83,9 @@ export class PendingRows implements RequestStore {
 
   /** Deletes one user's pending requests in all partitions. `user` is the hash of the user's id. */
   async discardForUser(user: string): Promise<void> {
-    for (const { key, request } of await this.#query('SELECT key, request FROM skein.memory_pending WHERE fleet = $1'))
+    for (const { key, request } of await this.#query('SELECT key, request FROM skein.memory_pending WHERE fleet = $1')) {
       if ((await this.#decode(key, request)).user === user) await this.remove(key);
+    }
   }
 
   /** Moves the requests that an embedded fleet left in the state directory `home` into the database. */

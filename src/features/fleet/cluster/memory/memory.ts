@@ -57,10 +57,11 @@ export async function startMemory(
   region: OwnRegion | null = null,
 ): Promise<ClusterMemory> {
   const memorySettings = definition.memoryOptions();
-  if (memorySettings.consensus !== undefined || memorySettings.nats !== undefined)
+  if (memorySettings.consensus !== undefined || memorySettings.nats !== undefined) {
     throw new InvalidOptionError(
       '"memory.consensus" and "memory.nats" are for embedded fleets: the nodes of a cluster share one memory through PostgreSQL',
     );
+  }
   const fleetReplica = await startReplica(node, memorySettings, stopping, null);
   const regionReplica =
     region &&
@@ -174,7 +175,6 @@ async function startReplica(
       if (metadata === undefined || isSupported()) return;
       if (!hasReportedWait) node.report('warn', 'handlers that learn with "metadata" wait until every node has been upgraded');
       hasReportedWait = true;
-      // oxlint-disable-next-line no-await-in-loop -- polling
       while (!isSupported()) await sleep(UPGRADE_POLL_MS, undefined, { signal });
     },
     catchUp: (signal) => retryDuringOutage(() => opened.syncStore(), signal),

@@ -247,13 +247,14 @@ export class ClusterMeshLink implements MeshLink {
       // With nothing to write, `store` only reads the operation.
       const records = finished?.id === id ? finished.records : await tables.store(id, {}, null);
       // An operation gets three ledger entries: its begin, its decision and its result.
-      for (const part of OPERATION_PARTS)
+      for (const part of OPERATION_PARTS) {
         await appendToLedger(
           this.#node,
           `mesh/${records.begin!.run}/${part}`,
           ledgerEntry(id, part, records),
           this.#closed.signal,
         );
+      }
       await tables.markRecorded(id);
     }
     if (this.#retention === undefined || performance.now() - this.#prunedAt < PRUNE_EVERY_MS) return;

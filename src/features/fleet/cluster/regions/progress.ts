@@ -58,9 +58,10 @@ export async function checkProgress(
     name,
   ]);
   const later = 'SELECT 1 FROM skein.cluster_progress WHERE fleet = $1 AND name = $2 AND (incarnation, sequence) > ($3, $4)';
-  if ((await main.query(later, [fleet, name, row!.incarnation, row!.sequence])).length > 0)
+  if ((await main.query(later, [fleet, name, row!.incarnation, row!.sequence])).length > 0) {
     throw new StoreError(
       'failed',
       `PostgreSQL at ${server} lacks commits of the partition ${name} that were acknowledged: it was restored, or an asynchronous standby was promoted; recover it to a later time`,
     );
+  }
 }

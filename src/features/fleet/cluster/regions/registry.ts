@@ -62,10 +62,11 @@ export function describeMissingUrl({ name, database }: Region): string {
 /** Throws unless `candidate` is the database of the region. `server` is the address of `candidate`, for the error message. */
 export async function checkRegion(candidate: Queryable, server: string, fleet: FleetSettings, region: Region): Promise<void> {
   const { name, id, database } = region;
-  if (id === null)
+  if (id === null) {
     throw regionError(
       `the region ${name} of the fleet ${fleet.name} has stored its data in the main database, and cannot be moved: leave out --region-store ${name}, or create a new fleet`,
     );
+  }
   const marker = await readMarker(candidate, fleet.name);
   if (marker?.id === id) return;
   throw regionError(
@@ -79,8 +80,9 @@ async function markRegionDatabase(regionDatabase: Database, fleet: FleetSettings
     regionError(
       `PostgreSQL at ${regionDatabase.name} cannot be the database of the region ${name}: ${why}; use a database of its own`,
     );
-  if ((await storedFleets(regionDatabase)).some((one) => one.name === fleet.name))
+  if ((await storedFleets(regionDatabase)).some((one) => one.name === fleet.name)) {
     throw refused(`it is the main database of a fleet ${fleet.name}`);
+  }
   await migrate(regionDatabase, 'region', MIGRATIONS);
   const insert = 'INSERT INTO skein.region_store VALUES ($1, $2, $3, $4) ON CONFLICT DO NOTHING';
   await regionDatabase.query(insert, [fleet.name, fleet.id, name, randomUUID()]);

@@ -57,18 +57,20 @@ export async function startRegions(
     ]);
     const known = registeredRegions.map(({ name }) => name);
     const unknown = configuredRegions.find((name) => !agentRegions.includes(name) && !known.includes(name));
-    if (unknown !== undefined)
+    if (unknown !== undefined) {
       throw new InvalidOptionError(
         `the region ${unknown} is given a database, but no agent of the fleet ${fleet.name} has the placement region=${unknown}`,
       );
+    }
     const database = nodeRegion === undefined ? null : await stores.connect(nodeRegion);
     if (database !== null) await checkDatabase(database, warn);
     for (const name of configuredRegions) await registerRegion(main, fleet, name, await stores.connect(name));
     if (nodeRegion === undefined) return regions;
     const region = await registerRegion(main, fleet, nodeRegion, database);
     if (database === null) {
-      if (agentRegions.includes(nodeRegion))
+      if (agentRegions.includes(nodeRegion)) {
         node.report('warn', `the region ${nodeRegion} has no database of its own, so its data is in PostgreSQL at ${main.name}`);
+      }
       return regions;
     }
     await migrateHistory(database);

@@ -65,10 +65,11 @@ export async function admitNode(options: AdmitOptions): Promise<Admission> {
   });
   const hasEnabledEncryption =
     security.keySource !== undefined && existingKeyring === null && (await enableEncryption(database, fleet, security.keySource));
-  if (hasEnabledEncryption && (await hasStoredData(database, fleet)))
+  if (hasEnabledEncryption && (await hasStoredData(database, fleet))) {
     options.onWarning(
       `the fleet ${fleet} is encrypted from now on; its nodes encrypt what it has stored so far, and skein doctor shows what is left`,
     );
+  }
   const cipher = existingKeyring ?? (await openKeyring());
   const seal = await openSeal(database, fleet, cipher, [name, session]);
 
@@ -108,8 +109,9 @@ export async function admitNode(options: AdmitOptions): Promise<Admission> {
 export function recordedSecurity(security: SecurityOptions): SecurityOptions {
   const recorded = { ...security };
   delete recorded.joinToken;
-  for (const name of ['tlsCa', 'tlsCert', 'tlsKey', 'natsCreds', 'natsNkey'] as const)
+  for (const name of ['tlsCa', 'tlsCert', 'tlsKey', 'natsCreds', 'natsNkey'] as const) {
     if (security[name] !== undefined) recorded[name] = resolve(security[name]);
+  }
   if (security.keySource?.startsWith('file:') === true) recorded.keySource = `file:${resolve(security.keySource.slice(5))}`;
   return recorded;
 }
@@ -122,11 +124,12 @@ function checkEncryption({ fleet, security: { keySource, encrypt }, fields }: Ad
       `the fleet ${fleet} ${what}, and no key was given: set SKEIN_KEY_SOURCE or SKEIN_ENCRYPTION_KEY`,
     );
   }
-  if (encrypt === 'fields' && fields.length === 0)
+  if (encrypt === 'fields' && fields.length === 0) {
     throw new SkeinError(
       'settings-differ',
       `SKEIN_ENCRYPT is "fields", but no contract of the fleet ${fleet} lists \`encrypted\` fields`,
     );
+  }
 }
 
 /**

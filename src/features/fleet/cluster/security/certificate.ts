@@ -29,15 +29,18 @@ export function usesTls({ tlsCa, tlsCert, tlsKey }: SecurityOptions): boolean {
 /** @throws SkeinError with the code `certificate`, which names the file and the fault. */
 export function readCredentials(options: SecurityOptions, now: number = Date.now()): Credentials {
   const { tlsCa, tlsCert, tlsKey, trustDomain } = options;
-  if ((tlsCert === undefined) !== (tlsKey === undefined))
+  if ((tlsCert === undefined) !== (tlsKey === undefined)) {
     throw certificateError('mutual TLS needs both a certificate and its key: set SKEIN_TLS_CERT and SKEIN_TLS_KEY');
-  if (trustDomain !== undefined && (tlsCert === undefined || tlsCa === undefined))
+  }
+  if (trustDomain !== undefined && (tlsCert === undefined || tlsCa === undefined)) {
     throw certificateError(
       `the trust domain ${trustDomain} requires a certificate: set SKEIN_TLS_CA, SKEIN_TLS_CERT and SKEIN_TLS_KEY`,
     );
+  }
   const authorities = tlsCa === undefined ? null : readCertificates(tlsCa);
-  if (authorities?.all.every((one) => one.validToDate.getTime() < now) === true)
+  if (authorities?.all.every((one) => one.validToDate.getTime() < now) === true) {
     throw certificateError(`the certificate authority in ${tlsCa} expired on ${authorities.all[0]!.validToDate.toISOString()}`);
+  }
   const ca = authorities === null ? {} : { ca: authorities.text };
   if (tlsCert === undefined || tlsKey === undefined) return { pem: ca, spiffeId: null, expiresAt: null, untrusted: null };
 
@@ -45,12 +48,14 @@ export function readCredentials(options: SecurityOptions, now: number = Date.now
   const leaf = chain.all[0]!;
   for (const { validFromDate: from, validToDate: to } of chain.all) {
     if (to.getTime() < now) throw certificateError(`the certificate ${tlsCert} expired on ${to.toISOString()}: renew it`);
-    if (from.getTime() > now)
+    if (from.getTime() > now) {
       throw certificateError(`the certificate ${tlsCert} is not valid before ${from.toISOString()}: check this machine's clock`);
+    }
   }
   const key = withReadError(`the private key ${tlsKey}`, () => readFileSync(tlsKey, 'utf8'));
-  if (!leaf.checkPrivateKey(withReadError(`the private key ${tlsKey}`, () => createPrivateKey(key))))
+  if (!leaf.checkPrivateKey(withReadError(`the private key ${tlsKey}`, () => createPrivateKey(key)))) {
     throw certificateError(`the private key ${tlsKey} does not match the certificate ${tlsCert}`);
+  }
   const issuer = (leaf.issuer ?? '').replaceAll('\n', ', ');
   const credentials = {
     pem: { ...ca, cert: chain.text, key },
@@ -68,13 +73,16 @@ export function readCredentials(options: SecurityOptions, now: number = Date.now
 export function requireTrustDomain(domain: string, credentials: Credentials, { tlsCa, tlsCert }: SecurityOptions): void {
   const { spiffeId, untrusted } = credentials;
   const required = `the trust domain ${domain} is required`;
-  if (tlsCa === undefined || tlsCert === undefined)
+  if (tlsCa === undefined || tlsCert === undefined) {
     throw certificateError(`${required}: set SKEIN_TLS_CA, SKEIN_TLS_CERT and SKEIN_TLS_KEY`);
+  }
   if (untrusted !== null) throw certificateError(untrusted);
-  if (spiffeId === null)
+  if (spiffeId === null) {
     throw certificateError(`${required}, but the certificate ${tlsCert} has no SPIFFE id as its only URI SAN`);
-  if (!spiffeId.startsWith(`spiffe://${domain}/`))
+  }
+  if (!spiffeId.startsWith(`spiffe://${domain}/`)) {
     throw certificateError(`${required}, but the certificate ${tlsCert} is for ${spiffeId}`);
+  }
 }
 
 /**

@@ -42,10 +42,11 @@ export async function checkKey(
 ): Promise<SecurityCheck[]> {
   try {
     const tables = await database.query("SELECT 1 FROM pg_tables WHERE schemaname = 'skein' AND tablename = 'security_key'");
-    if (fleet !== null && tables.length > 0 && (await Keyring.open(database, fleet, keySource)) !== null)
+    if (fleet !== null && tables.length > 0 && (await Keyring.open(database, fleet, keySource)) !== null) {
       return [
         { name: 'key', ok: true, detail: `the master key ${keySource} decrypts the fleet ${fleet}`, encryptedFleet: fleet },
       ];
+    }
     if (keySource === undefined) return [];
     const master = masterKey(keySource);
     await master.unwrap(await master.wrap(new Uint8Array(32)));

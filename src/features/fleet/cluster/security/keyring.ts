@@ -110,8 +110,9 @@ export async function enableEncryption(database: Database, fleet: string, source
   const wrapped = await masterKey(source).wrap(randomBytes(32));
   return changeSecurity(database, fleet, async (transaction, { hasLiveNodes }) => {
     if ((await readKeys(transaction, fleet)).length > 0) return false;
-    if (hasLiveNodes)
+    if (hasLiveNodes) {
       throw new SkeinError('settings-differ', `the fleet ${fleet} runs without encryption: stop all its nodes to turn it on`);
+    }
     await insertKey(transaction, fleet, { number: 1, source, wrapped });
     // Delete the key that encrypts messages between nodes, so that a new one is created. Earlier backups contain the old key
     // unencrypted.
@@ -130,8 +131,9 @@ export async function enableEncryption(database: Database, fleet: string, source
 export async function rotateKeys(database: Database, fleet: string, source: string | undefined, to?: string): Promise<number> {
   await migrateSecurity(database);
   const rows = await readKeys(database, fleet);
-  if (rows.length === 0)
+  if (rows.length === 0) {
     throw new SkeinError('not-encrypted', `the fleet ${fleet} is not encrypted: start its nodes with SKEIN_KEY_SOURCE`);
+  }
   if (source === undefined) throw keyMissingError(fleet, rows[0]!.source);
   const oldMaster = masterKey(source);
   const newMaster = masterKey(to ?? source);
@@ -145,8 +147,9 @@ export async function rotateKeys(database: Database, fleet: string, source: stri
     }),
   );
   await changeSecurity(database, fleet, async (transaction) => {
-    if (JSON.stringify(await readKeys(transaction, fleet)) !== JSON.stringify(rows))
+    if (JSON.stringify(await readKeys(transaction, fleet)) !== JSON.stringify(rows)) {
       throw new SkeinError('busy', `another process has rotated the keys of the fleet ${fleet} meanwhile: try again`);
+    }
     if (to === undefined) await requireRestartedNodes(transaction, fleet);
     for (const row of rewrapped) await insertKey(transaction, fleet, row);
     if (to === undefined) await dropMessageKey(transaction, fleet);

@@ -92,8 +92,9 @@ export function revokeNode(database: Database, fleet: string, name: string): Pro
       'UPDATE skein.security_member SET revoked_at = coalesce(revoked_at, now()) WHERE fleet = $1 AND name = $2 RETURNING 1',
       [fleet, name],
     );
-    if (revoked.length === 0)
+    if (revoked.length === 0) {
       throw new SkeinError('unknown-node', `the fleet ${fleet} has no member ${name}: skein cluster members lists them`);
+    }
     if (!locked) await lock(transaction, fleet);
     await transaction.query('UPDATE skein.security_token SET expires_at = least(expires_at, now()) WHERE fleet = $1', [fleet]);
     await dropMessageKey(transaction, fleet);

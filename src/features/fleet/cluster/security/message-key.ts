@@ -46,8 +46,9 @@ export async function readMessageKey(
     if (row === undefined) throw new SkeinError('not-running', `no node has joined the fleet ${fleet}`, { retryable: true });
     if (node !== undefined && row.isRevoked) throw revokedError(fleet, node[0]);
     const { generation, stored, now } = row;
-    if (row.isEncrypted && keyring === null)
+    if (row.isEncrypted && keyring === null) {
       throw new SkeinError('key-required', `the fleet ${fleet} is now encrypted: start this process again with its master key`);
+    }
     if (stored !== null) {
       const skewMs = Math.max(0, before - now) + Math.min(0, Date.now() - now);
       const bytes = Buffer.from(stored, 'base64');
@@ -62,10 +63,11 @@ export async function readMessageKey(
        AND $3 = (SELECT coalesce(max(number), 0) FROM skein.security_key WHERE fleet = $1)`,
       [fleet, (keyring?.encryptBytes(key) ?? key).toString('base64'), keyring?.newest ?? 0],
     );
-    if (keyring !== null && !row.isEncrypted)
+    if (keyring !== null && !row.isEncrypted) {
       throw new SkeinError(
         'key-missing',
         `the data keys of the fleet ${fleet} are gone from PostgreSQL: restore them from a backup`,
       );
+    }
   }
 }

@@ -84,8 +84,9 @@ export class ClusterSeal {
     const opened = this.#key.open(bytes.subarray(HEADER_BYTES), associatedData(header, context));
     if (opened === null) throw new Error("the message is not sealed with the fleet's present key");
     const time = header.readUIntBE(4, 6);
-    if (time < this.#horizon || Math.abs(this.#now() - time) > AGE_MS_MAX)
+    if (time < this.#horizon || Math.abs(this.#now() - time) > AGE_MS_MAX) {
       throw new Error(`the message's time is more than ${AGE_MS_MAX / 1000} s from the present`);
+    }
     if (!this.#isNew(opened.stream, opened.counter, time)) throw new Error('the message is a repeat');
     return opened.plain;
   }
@@ -105,11 +106,12 @@ export class ClusterSeal {
     if (counter <= sender.floor || seen.has(counter)) return false;
     seen.add(counter);
     sender.newestAt = Math.max(sender.newestAt, time);
-    if (seen.size > 2 * REMEMBERED_MAX)
+    if (seen.size > 2 * REMEMBERED_MAX) {
       for (const old of [...seen].slice(0, REMEMBERED_MAX)) {
         seen.delete(old);
         sender.floor = Math.max(sender.floor, old);
       }
+    }
     return true;
   }
 

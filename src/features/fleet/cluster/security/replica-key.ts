@@ -30,8 +30,9 @@ export async function encryptReplica(node: ClusterNode, host: string): Promise<(
   if (known === null && (resolvePassphrase(place) !== '' || existsSync(join(home, 'memory', `${host}.keys`)))) return () => {};
 
   const key = await masterKey(source).unwrap(first.wrapped);
-  if (key === null)
+  if (key === null) {
     throw new Error(`the master key of the fleet ${fleet.name} was replaced while the node started: start it with the new one`);
+  }
   const id = addClusterKey(key);
   const store = join(home, 'hosts', hostId(MEMORY_REALM, host), 'store.db');
   // A replica that was encrypted for another database keeps that database's key.
@@ -59,8 +60,9 @@ export async function encryptReplica(node: ClusterNode, host: string): Promise<(
     file = rewrapped;
   };
   const report = (error: unknown): void => {
-    if (reported !== errorMessage(error))
+    if (reported !== errorMessage(error)) {
       node.report('warn', `the replica ${host} still needs the previous master key: ${(reported = errorMessage(error))}`);
+    }
   };
   const stop = node.onRenewed(() => void follow().catch(report));
   return () => ((isFollowing = false), stop());

@@ -72,8 +72,9 @@ export class ErasureCopy {
 
   /** A node that has lost commits ran later than anything in the database, even if it had yet to follow `head`. */
   outrank(head: LogHead): void {
-    if (this.position?.settledAt === head.settledAt && this.position.version < head.version)
+    if (this.position?.settledAt === head.settledAt && this.position.version < head.version) {
       this.#save({ ...this.position, ...head });
+    }
   }
 
   /** Whether the database lacks a part of the log that this copy has. Its version may have grown again since. */
@@ -143,11 +144,12 @@ export class ErasureCopy {
    */
   async announce(): Promise<string[] | null> {
     const { database, fleet } = this.#node;
-    if (this.position !== null)
+    if (this.position !== null) {
       await database.query(
         'INSERT INTO skein.erasure_copy VALUES ($1, $2, $3) ON CONFLICT (fleet, node) DO UPDATE SET position = $3',
         [fleet.name, this.position.node, JSON.stringify(this.position)],
       );
+    }
     const query = 'SELECT position FROM skein.erasure_copy WHERE fleet = $1';
     const rows = await database.query<{ position: string }>(query, [fleet.name]);
     const copies = rows.map(({ position }) => JSON.parse(position) as Position);

@@ -6,7 +6,6 @@
  * That takes evidence: another identity, or a copy or witness that is ahead. A restored snapshot may leave none, so
  * `skein_trust_restarts=false` also counts every restart of the server that no node ran through.
  */
-/* oxlint-disable no-await-in-loop -- polling */
 import { setTimeout as sleep } from 'node:timers/promises';
 import { ClosedError, errorMessage, SkeinError } from '../../../../core/kernel/index.ts';
 import {
@@ -125,8 +124,9 @@ export class RestoreGuard implements NodePlugin {
     for (let reason; (reason = await retryDuringOutage(attempt, signal)) !== null;) {
       if (reason !== this.#reason) this.#options.onWait(reason);
       this.#reason = reason;
-      if (await sleep(POLL_MS, false, { signal }).catch(() => true))
+      if (await sleep(POLL_MS, false, { signal }).catch(() => true)) {
         throw new ClosedError(`the node was stopped while it waited: ${reason}`);
+      }
     }
   }
 
@@ -253,8 +253,9 @@ export class RestoreGuard implements NodePlugin {
     if (!isAhead && Object.keys(entries).length === 0) return;
     await this.#recordLoss({ server: database.server, entries, since: null }, head);
     changeWitness(path, (file) => {
-      for (const name of Object.keys(entries))
+      for (const name of Object.keys(entries)) {
         file.recordLoss(ledgerName({ realm: FLEET_REALM, name }), LOST_ENTRIES, Date.now());
+      }
     });
   }
 
@@ -291,7 +292,7 @@ export class RestoreGuard implements NodePlugin {
   /** Returns the database that was restored, if any. */
   async #findRestore(): Promise<Database | null> {
     const { database, fleet } = this.#node;
-    for (const check of this.#checks)
+    for (const check of this.#checks) {
       try {
         if (await check.isRestored()) return check.database;
       } catch (error) {
@@ -300,6 +301,7 @@ export class RestoreGuard implements NodePlugin {
         await check.markRestored(await readLogHead(database, fleet.name));
         return check.database;
       }
+    }
     return null;
   }
 

@@ -146,11 +146,12 @@ export class RestoreCheck {
       server: now.server ?? stored?.server ?? null,
       timeline: now.timeline ?? stored?.timeline ?? null,
     };
-    if (identity.copy !== stored?.copy || identity.server !== stored.server || identity.timeline !== stored.timeline)
+    if (identity.copy !== stored?.copy || identity.server !== stored.server || identity.timeline !== stored.timeline) {
       await main.query(
         'INSERT INTO skein.erasure_origin VALUES ($1, $2, $3, $4, $5) ON CONFLICT (fleet, region) DO UPDATE SET server = $4, timeline = $5',
         [...key, identity.copy, identity.server, identity.timeline],
       );
+    }
     if (now.timeline !== null) this.#matched = identity;
     return false;
   }

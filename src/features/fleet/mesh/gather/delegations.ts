@@ -86,8 +86,9 @@ export class Delegations {
    * node is gone or does not answer.
    */
   async cancel(id: string): Promise<boolean> {
-    for (const one of this.#running.values())
+    for (const one of this.#running.values()) {
       if (one.id === id) one.cancelled.abort(new CancelledError('it was cancelled, and may be partly done'));
+    }
     const { cluster } = this.#options;
     if (cluster === undefined) return true;
     const { begin, result } = await this.#store({ key: id.slice(TASK_PREFIX.length) }, {});
@@ -151,11 +152,12 @@ export class Delegations {
         const failure = result.failures[0];
         if (answer !== undefined) ending = { outcome: 'done', value: answer.value };
         else if (failure !== undefined) ending = { outcome: 'failed', error: failure.error };
-        else
+        else {
           ending = {
             outcome: 'timeout',
             error: `it did not answer within ${timeoutMs} ms; timeoutMs or --timeout raises the limit`,
           };
+        }
       } catch (error) {
         if (state.isTaken === true) return null;
         if (state.target === undefined && last === null) throw error;
@@ -188,8 +190,9 @@ export class Delegations {
   async #follow(task: Task): Promise<MeshDelegateResult> {
     for (let isAbandoned = false; ;) {
       const { begin, result } = await this.#store(task, {});
-      if (begin?.assignment === undefined || begin.digest !== digestOf(task))
+      if (begin?.assignment === undefined || begin.digest !== digestOf(task)) {
         throw new SkeinError('conflict', `the idempotency key ${task.key} belongs to another task`);
+      }
       const { id, member, node, session, deadline } = begin.assignment;
       const error = 'the process that had delegated the task ended before it stored the result';
       const unknown = { id, outcome: 'unknown', member, node, error, failures: [], durationMs: null } as const;

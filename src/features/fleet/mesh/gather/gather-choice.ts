@@ -79,8 +79,9 @@ export async function chooseJoined(
   const veto = await source.createVeto(memberTask(request));
   const findRefusal = ({ name, state, breaker, role }: MeshMember): TargetRefusal | undefined => {
     if (state !== 'up') return { code: 'no-members', reason: 'it is quarantined' };
-    if (request.admission !== undefined && breaker !== 'closed' && !(breaker === 'half-open' && role === 'lead'))
+    if (request.admission !== undefined && breaker !== 'closed' && !(breaker === 'half-open' && role === 'lead')) {
       return { code: 'no-members', reason: 'its circuit breaker is open' };
+    }
     return denial(veto(name));
   };
   const ranked = matching.map((member) => ({ member, rank: rankOf(source, member, 0) })).toSorted(byRank);

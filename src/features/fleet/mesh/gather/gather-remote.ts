@@ -46,14 +46,16 @@ export async function remoteTargets(
     'members' in opened ? opened.members : opened.groups === undefined ? known!.members : unpackMembers(opened.groups);
   if ('digest' in opened) {
     knownLists.delete(listKey);
-    if (knownLists.set(listKey, { digest: opened.digest, members }).size > LISTS_KEPT)
+    if (knownLists.set(listKey, { digest: opened.digest, members }).size > LISTS_KEPT) {
       knownLists.delete(knownLists.keys().next().value!);
+    }
   }
   const session = new RemoteSession(exchange, opened.address, 'digest' in opened, ended);
   ended.addEventListener('abort', () => cleanups.add(session.close()));
   // An earlier release ignores the choice, and lists every member.
-  if (!isLocal && request.choice !== undefined && members.some(({ rank }) => rank === undefined))
+  if (!isLocal && request.choice !== undefined && members.some(({ rank }) => rank === undefined)) {
     throw new SkeinError('unsupported', 'the fleet runs a version of Skein that does not support this request');
+  }
   const targets = members.map((member, index): GatherTarget => ({
     ...member,
     call: (signal) => session.call(index, signal),

@@ -43,8 +43,9 @@ export class GatherSession {
       if (request.reached !== undefined) this.#targets.onVerdict?.(request.reached);
       this.close();
     } else {
-      for (const [i, member] of ('runs' in request ? fromRuns(request.runs) : request.calls).entries())
+      for (const [i, member] of ('runs' in request ? fromRuns(request.runs) : request.calls).entries()) {
         if (request.first + i >= this.#nextCallNumber) this.#call(request.first + i, member);
+      }
       for (const call of request.aborts) {
         this.#openCalls.get(call)?.abort(this.#cancelReason);
         this.#openCalls.delete(call);

@@ -68,17 +68,19 @@ export class FleetGathers {
     const { cluster } = this.#options;
     if (request.do === 'open') {
       const key = `${request.request.id} ${request.isLocal}`;
-      if (!this.#opening.has(key))
+      if (!this.#opening.has(key)) {
         this.#opening.set(
           key,
           this.#open(request.request, request.isLocal).finally(() => this.#opening.delete(key)),
         );
+      }
       const opened = await this.#opening.get(key)!;
       return (await import('./gather-packing.ts')).packSession(opened, request.packing);
     }
     // A client of a cluster may switch nodes at any time, so forward the request to the node that has the session.
-    if (cluster !== undefined && request.node !== null && request.node !== cluster.name)
+    if (cluster !== undefined && request.node !== null && request.node !== cluster.name) {
       return this.#askNode(request.node, request, this.#closed.signal);
+    }
     const session = this.#sessions.get(request.session);
     if (session === undefined) throw sessionLostError(request.node);
     const answer = await session.answer(request);
@@ -214,8 +216,9 @@ export class FleetGathers {
     // While the mesh is degraded, it admits only gathers that are important or small enough.
     if (request.admission !== undefined) await checkAdmission(request, targets, await this.#options.health());
     // A task is for any one member, and a broadcast finds the absent members of its gather and its action together.
-    if (choice !== undefined && (choice.isTask === true || choice.count === undefined))
+    if (choice !== undefined && (choice.isTask === true || choice.count === undefined)) {
       return accounts.observeGather(request, targets, ended);
+    }
     const capability = choice?.capability;
     const selection = {
       ...pickScope(choice ?? request.scope ?? {}),

@@ -69,11 +69,12 @@ export class Enrolment {
     conduct: (request: ActRequest) => Promise<ActResult>,
   ): Promise<ActResult> {
     const { action } = request;
-    if (request.keep !== undefined)
+    if (request.keep !== undefined) {
       throw new SkeinError(
         'unavailable',
         `${action} was not started, because a node runs a version of Skein that cannot keep an action: upgrade every node first`,
       );
+    }
     await this.#registry.refresh();
     const enrolled = this.select({ ...scope, action });
     if (enrolled.length === 0) return { ...(await conduct(request)), away: [] };

@@ -74,10 +74,11 @@ export class FunctionCaller {
   #key(): KeyObject {
     if (this.#privateKey !== undefined) return this.#privateKey;
     const secret = process.env['SKEIN_MESH_SECRET'] ?? '';
-    if (secret.length < SECRET_CHARS_MIN)
+    if (secret.length < SECRET_CHARS_MIN) {
       throw new InvalidOptionError(
         `the fleet cannot sign requests to function members: start every node with the same SKEIN_MESH_SECRET, of at least ${SECRET_CHARS_MIN} random characters`,
       );
+    }
     const seed = createHmac('sha256', secret).update(this.#fleet).digest();
     this.#privateKey = createPrivateKey({ key: Buffer.concat([PKCS8_PREFIX, seed]), format: 'der', type: 'pkcs8' });
     return this.#privateKey;

@@ -58,8 +58,9 @@ export class FunctionMembers implements RelayHost {
     if (this.#link?.isUpgraded() === false) throw refusal('unavailable', 'upgrade every node first');
     await keys.registry.refresh();
     const isNew = keys.registry.state.enrolmentOf(name)?.endpoint === undefined;
-    if (reservedAmong([name], agents).length > 0 || (isNew && (await keys.findConnected([name])).length > 0))
+    if (reservedAmong([name], agents).length > 0 || (isNew && (await keys.findConnected([name])).length > 0)) {
       throw refusal('conflict', nameTakenMessage([name]));
+    }
     const halt = guard.createVeto(null)(name);
     if (halt !== null) throw refusal('denied', halt);
     const sentAt = clock();
@@ -69,10 +70,11 @@ export class FunctionMembers implements RelayHost {
         throw new InvalidOptionError(`${name} was not registered: ${errorMessage(error)}`);
       });
     const text = JSON.stringify({ ...line, members: [name] });
-    if (text.length > DECLARATION_CHARS_MAX)
+    if (text.length > DECLARATION_CHARS_MAX) {
       throw new InvalidOptionError(
         `${name} was not registered: its contracts and labels exceed ${DECLARATION_CHARS_MAX} characters`,
       );
+    }
     const { actions = [], offers = [], labels = {}, results = [], idempotent = false } = parseClientLine(text) as JoinLine;
     const endpoint = { url, results, idempotent, roundTripMs: Math.ceil(clock() - sentAt) };
     await keys.registry.registerFunction(name, { actions, offers, labels, endpoint });

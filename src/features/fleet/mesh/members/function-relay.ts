@@ -145,8 +145,12 @@ export class FunctionRelay implements RemotePeer {
     // A request that is merely unneeded runs to its end, because only its response says what it has cost.
     this.#cancels.set(call, () => {
       unneeded.abort();
-      if (this.#closed.signal.aborted || this.#host.sector.guard.createVeto({ id, type: contract, payload })(this.#name) !== null)
+      if (
+        this.#closed.signal.aborted ||
+        this.#host.sector.guard.createVeto({ id, type: contract, payload })(this.#name) !== null
+      ) {
         halted.abort();
+      }
     });
     try {
       const reply = await this.#call({ type: 'ask', id, contract, payload }, unneeded.signal, halted.signal);
@@ -195,7 +199,8 @@ export class FunctionRelay implements RemotePeer {
   }
 
   #warn(what: string, cause: string): void {
-    if (!this.#closed.signal.aborted)
+    if (!this.#closed.signal.aborted) {
       this.#host.sector.warn(`the function member ${this.#name} ${what}: ${truncateReason(cause)}`);
+    }
   }
 }

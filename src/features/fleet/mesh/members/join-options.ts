@@ -26,10 +26,12 @@ export const JOIN_RULES: Readonly<Record<SharedOption, OptionRule>> = {
 
 /** @throws InvalidOptionError if options that are valid one by one do not fit together. */
 export function checkDeclaration(method: string, { members, actions = [], offers = [], commit, answer }: Declaration): void {
-  if ((actions.length === 0) !== (commit === undefined))
+  if ((actions.length === 0) !== (commit === undefined)) {
     throw new InvalidOptionError(`${method}: actions and commit require each other`);
-  if ((offers.length === 0) !== (answer === undefined))
+  }
+  if ((offers.length === 0) !== (answer === undefined)) {
     throw new InvalidOptionError(`${method}: offers and answer require each other`);
+  }
   const seen = new Set<string>();
   const twice = members.find((name) => seen.size === seen.add(name).size);
   if (twice !== undefined) throw new InvalidOptionError(`${method}: members has the name ${twice} twice`);

@@ -154,8 +154,9 @@ export class JoinedProcess {
     if (!wasWelcome) return;
     this.#answers.cancelAll();
     this.#driver.handle({ type: 'closed' });
-    if (this.#starting === null)
+    if (this.#starting === null) {
       this.#onError(new SkeinError('closed', 'the connection to the mesh was lost; reconnecting', { retryable: true }));
+    }
   }
 
   #receive(line: NodeLine): void {
@@ -203,11 +204,13 @@ export class JoinedProcess {
     this.#joinedLabels = currentLabels;
     this.#isWelcomed = true;
     this.#pendingJoins = members.length;
-    if (previousLabels !== '' && previousLabels !== currentLabels)
+    if (previousLabels !== '' && previousLabels !== currentLabels) {
       for (const name of members) this.#driver.handle({ type: 'leave', name });
+    }
     const spec = { actions: actions.map(({ type }) => type), labels };
-    for (const name of previousLabels === currentLabels ? this.#refusedNames : members)
+    for (const name of previousLabels === currentLabels ? this.#refusedNames : members) {
       this.#driver.handle({ type: 'join', member: { name, ...spec } });
+    }
     this.#refusedNames.clear();
     for (const { line } of this.#unconfirmedSpending.values()) this.#send(line);
     this.#driver.handle({ type: 'closed' }); // makes `MemberHost` start its handshake with the node now
@@ -218,8 +221,9 @@ export class JoinedProcess {
       if (this.#isWelcomed) this.#send({ type: 'frame', frame: effect.frame });
     } else if ('operation' in effect) {
       const { run } = effect.operation;
-      if (effect.type === 'commit' && this.#commits !== null)
+      if (effect.type === 'commit' && this.#commits !== null) {
         return this.#commits.whenStored(run, () => this.#runner.perform(effect));
+      }
       if (effect.type === 'prepare') this.#commits?.open(effect.operation);
       this.#runner.perform(effect);
       if (effect.type !== 'finished') return;

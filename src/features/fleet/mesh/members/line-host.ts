@@ -86,12 +86,13 @@ export class LineHost {
     const spec = { actions, labels: { ...inherited, ...labels, ...offerLabels(this.#id, offers, results, idempotent) }, ...pool };
     const reserved = new Set(reservedAmong(members, this.#sector.agents));
     const rejectedNames: string[] = [];
-    for (const name of members)
+    for (const name of members) {
       if (reserved.has(name) || this.#names.has(name)) rejectedNames.push(name);
       else {
         this.#names.add(name);
         this.#driver.handle({ type: 'join', member: { name, ...spec } });
       }
+    }
     if (rejectedNames.length > 0) this.#reject(rejectedNames);
   }
 
@@ -110,19 +111,20 @@ export class LineHost {
     const handle = (input: HostInput): void => this.#driver.handle(input);
     if (step === 'prepare') {
       if (line.type === 'prepared') handle({ type: 'prepared', run, name });
-      if (line.type === 'failed')
+      if (line.type === 'failed') {
         handle({ type: 'threw', run, name, reason: truncateReason(line.error), conflict: line.conflict });
+      }
       if (line.type === 'aborted' && told!.delete(name)) handle({ type: 'aborted', run, name });
     } else if (step === 'commit' && line.type !== 'prepared') {
       const { clock } = this.#sector;
       const calledAt = 'at' in line ? line.at - this.#skew() : clock();
       told!.delete(name);
       if (line.type === 'committed') handle({ type: 'committed', run, name, calledAt });
-      else if (line.type === 'failed')
+      else if (line.type === 'failed') {
         handle({ type: 'threw', run, name, reason: truncateReason(line.error), calledAt, conflict: line.conflict });
-      else if (line.type === 'aborted')
+      } else if (line.type === 'aborted') {
         handle({ type: 'refused', run, name, reason: vetoes!.get(name) ?? 'it declined to commit' });
-      else handle({ type: 'refused', run, name, reason: 'the decision reached it after the target time', missed: true });
+      } else handle({ type: 'refused', run, name, reason: 'the decision reached it after the target time', missed: true });
     }
   }
 

@@ -98,9 +98,9 @@ export class MemberConnection {
       if (text === null) return this.#refuseLine('line-too-long', `a line must be at most ${LINE_BYTES_MAX} bytes`);
       try {
         const line = parseClientLine(text);
-        if (line.type === 'key' || line.type === 'join' || line.type === 'leave')
+        if (line.type === 'key' || line.type === 'join' || line.type === 'leave') {
           this.#membership.add({ isJoin: line.type === 'join', chars: text.length, run: () => this.#receive(line) });
-        else void this.#receive(line);
+        } else void this.#receive(line);
       } catch (error) {
         this.#fail(error);
       }
@@ -215,8 +215,15 @@ export class MemberConnection {
     if (line.type === 'spend') return this.#spend(line);
     if (line.type === 'answer') return this.#settleCall(line.call, line.value ?? null, line.error);
     if (line.type === 'frame' && this.#frames !== null) return this.#frames.link.send(line.frame);
-    if (line.type === 'hello' || line.type === 'frame' || line.type === 'admit' || line.type === 'ping' || this.#frames !== null)
+    if (
+      line.type === 'hello' ||
+      line.type === 'frame' ||
+      line.type === 'admit' ||
+      line.type === 'ping' ||
+      this.#frames !== null
+    ) {
       throw new InvalidDataError(`a ${line.type} line is not expected on this connection`);
+    }
     if (line.type === 'identify') return this.#signing.challenge();
     if (line.type === 'key') return this.#signing.identify(line);
     if (line.type === 'signed') return this.#signing.receive(line);
@@ -249,13 +256,14 @@ export class MemberConnection {
     const receive = (frame: Frame): void => {
       const message = frame.message as SectorToHost | undefined;
       // Check for vetoes first, so that a veto is sent ahead of the frame that it concerns.
-      if (message?.type === 'prepare')
+      if (message?.type === 'prepare') {
         watch.add(
           message.run,
           { id: message.id, type: message.action, payload: message.payload },
           message.members,
           message.expiresAt,
         );
+      }
       if (message?.type === 'decide') {
         if (message.decision === 'commit') watch.check(message.run);
         // After a decision to abort, `-Infinity` ends the watch at once.

@@ -192,10 +192,11 @@ export function parseClientLine(text: string): ClientLine {
   // These two are long, and their own fields hold no numbers.
   const inexact = type === 'signed' || type === 'all-prepared' ? null : findInexactNumber(text);
   if (inexact !== null) throw new RangeError(inexact);
-  if (typeof type !== 'string' || !Object.hasOwn(RULES, type))
+  if (typeof type !== 'string' || !Object.hasOwn(RULES, type)) {
     throw new InvalidDataError(
       'a line must be an object whose "type" is join, leave, prepared, committed, failed, missed, aborted, spend, answer, identify, key or signed',
     );
+  }
   checkOptions(type, fields, RULES[type as ClientLine['type']]);
   return line as ClientLine;
 }

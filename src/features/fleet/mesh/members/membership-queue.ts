@@ -25,8 +25,9 @@ export class MembershipQueue {
 
   /** Runs the task at once if nothing is ahead of it. `chars` is the length of its line. */
   add(task: Task): void {
-    if (this.#waitingChars + task.chars > WAITING_CHARS_MAX)
+    if (this.#waitingChars + task.chars > WAITING_CHARS_MAX) {
       throw new SkeinError('overloaded', `more than ${WAITING_CHARS_MAX} characters of key, join and leave lines are waiting`);
+    }
     this.#waiting.add(task);
     this.#waitingChars += task.chars;
     this.#advance();

@@ -89,8 +89,9 @@ export class Admission {
       const stranger = line.members.find(
         (name) => state.names.get(name)?.key !== key || state.enrolmentOf(name)?.grant.id !== grant.id,
       );
-      if (stranger !== undefined)
+      if (stranger !== undefined) {
         return { ...refusal, message: `${refusal.message}, and this key is not enrolled as ${stranger}` };
+      }
     }
     const excess = findExcess(line, grant);
     if (excess !== null) return { code: 'forbidden', message: `the token does not allow ${excess}` };

@@ -82,8 +82,9 @@ export class RemoteSession implements NameHolder {
 
   /** Throws for a line that the protocol does not allow at this point. */
   receive(line: ClientLine): void | Promise<void> {
-    if (this.#admission === null || line.type === 'admit' || line.type === 'hello' || line.type === 'frame')
+    if (this.#admission === null || line.type === 'admit' || line.type === 'hello' || line.type === 'frame') {
       throw new InvalidDataError(`a ${line.type} line is not expected on this connection`);
+    }
     const { grant } = this.#admission;
     if (line.type === 'ping') return this.#ping(line, grant);
     if (line.type === 'join') return this.#join(line);
@@ -177,8 +178,9 @@ export class RemoteSession implements NameHolder {
     if (this.#refuse(this.#admission!.refusal())) return;
     this.aliveUntil = performance.now() + grant.leaseMs / 2;
     if (this.#names.size > 0) this.#hadMembersAt = performance.now();
-    if (performance.now() > this.#hadMembersAt + IDLE_LEASES_MAX * grant.leaseMs)
+    if (performance.now() > this.#hadMembersAt + IDLE_LEASES_MAX * grant.leaseMs) {
       return this.#connection.end('lease-ended', `the connection has had no members for ${IDLE_LEASES_MAX} leases`);
+    }
     const leaseMs = this.#sector.guard.isInformed() ? Math.min(grant.leaseMs, remainingMs) : 0;
     if (leaseMs > 0) {
       this.#leaseEnd.set(performance.now() + leaseMs);
@@ -210,10 +212,12 @@ export class RemoteSession implements NameHolder {
     if (this.#path === null) throw new InvalidDataError('join must follow a ping that has "roundTripMs"');
     const { members, ...declaration } = line;
     this.#joinedCount += members.length;
-    if (JSON.stringify(declaration).length > DECLARATION_CHARS_MAX)
+    if (JSON.stringify(declaration).length > DECLARATION_CHARS_MAX) {
       return this.#connection.end('overloaded', `the contracts and labels of a join exceed ${DECLARATION_CHARS_MAX} characters`);
-    if (Math.max(this.#joinedCount, this.#members.size + members.length) > MEMBERS_MAX)
+    }
+    if (Math.max(this.#joinedCount, this.#members.size + members.length) > MEMBERS_MAX) {
       return this.#connection.end('overloaded', `a node takes at most ${MEMBERS_MAX} remote members`);
+    }
     const enrolment = this.#admission!.join(line, this.#connection.key());
     if ('code' in enrolment) return void this.#refuse(enrolment);
     // The key is checked first, because a claim disconnects the name's present holder.
@@ -229,11 +233,12 @@ export class RemoteSession implements NameHolder {
     const added = members.filter((name) => !this.#names.has(name) && this.#names.add(name));
     this.#members.claim(this, added).then(
       ([kept]) => {
-        if (kept !== undefined)
+        if (kept !== undefined) {
           return this.#connection.end(
             'key-in-use',
             `another connection has joined as ${kept}, and keeps the name while it is alive`,
           );
+        }
         // Names may have left in the meantime.
         const remaining = members.filter((name) => this.#names.has(name));
         if (remaining.length > 0) void this.#connection.apply({ ...line, members: remaining });
@@ -254,8 +259,9 @@ export class RemoteSession implements NameHolder {
       const message = `the spending on ${id} was not recorded: it needs a key and a current ticket of that operation`;
       return this.#connection.send({ type: 'error', code: 'invalid-spend', message, key });
     }
-    if (++this.#openSpends > OPEN_SPENDS_MAX)
+    if (++this.#openSpends > OPEN_SPENDS_MAX) {
       return this.#connection.end('overloaded', `at most ${OPEN_SPENDS_MAX} spend lines may be unconfirmed`);
+    }
     void this.#connection.apply(line);
   }
 }

@@ -34,8 +34,9 @@ export async function listenForMembers(home: string, fleet: string, onConnection
   const hash = createHash('sha256').update(socketPointer(realpathSync(home), fleet));
   const directory = socketHome();
   const path = join(directory, `${hash.digest('hex').slice(0, 16)}.sock`);
-  if (Buffer.byteLength(path) > PATH_BYTES_MAX)
+  if (Buffer.byteLength(path) > PATH_BYTES_MAX) {
     throw new Error(`${path} is longer than ${PATH_BYTES_MAX} bytes: set XDG_RUNTIME_DIR or TMPDIR to a shorter path`);
+  }
   ensurePrivateDirectory(directory);
   rmSync(path, { force: true });
   const sockets = new Set<Socket>();

@@ -33,8 +33,9 @@ export class SpendReports {
   /** Adds a report to the operation's unsent batch, or starts a batch that is written in the next turn of the event loop. */
   readonly add = (id: string, { tokens, usd }: Required<Spend>): void => {
     const open = this.#unsent.get(id);
-    if (open !== undefined && Math.max(open.tokens + tokens, open.usd + usd) <= AMOUNT_MAX)
+    if (open !== undefined && Math.max(open.tokens + tokens, open.usd + usd) <= AMOUNT_MAX) {
       return void Object.assign(open, { tokens: open.tokens + tokens, usd: open.usd + usd });
+    }
     const batch = { id, key: randomUUID(), tokens, usd };
     this.#unsent.set(id, batch);
     this.track(

@@ -127,8 +127,9 @@ export class CallDispatcher {
     const first = firstInLane(callee);
     const isQueuedBehind = (item: Item): Item | undefined => (isQueued(item) ? firstInLane(item) : undefined);
     const awaited = (item: Item): Item[] => this.#work.requests.awaitedChildren(item);
-    if (first !== undefined && this.#work.calls.waitsFor(first, caller, isQueuedBehind, awaited))
+    if (first !== undefined && this.#work.calls.waitsFor(first, caller, isQueuedBehind, awaited)) {
       return `its message ${first.id}`;
+    }
     const lane = this.#work.laneFor(callee);
     if (this.#work.partition === undefined || lane === callee.id) return null;
     const chain = this.#work.calls.callerChain(caller, (item) => this.#work.laneFor(item));

@@ -66,8 +66,9 @@ export class Calls {
 
   /** Whether `agent` is the caller's agent, or that of an item further up its chain of callers. */
   isRecursive(caller: Item, agent: string): boolean {
-    for (let item: Item | undefined = caller; item !== undefined; item = this.#items.get(item.record.caller?.key ?? ''))
+    for (let item: Item | undefined = caller; item !== undefined; item = this.#items.get(item.record.caller?.key ?? '')) {
       if (item.record.agent === agent || item.record.callers?.includes(agent) === true) return true;
+    }
     return false;
   }
 

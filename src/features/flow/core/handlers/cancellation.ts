@@ -56,8 +56,9 @@ export class Cancellation {
     const { items, partition } = this.#work;
     const count = this.cancel([...items.causedBy(id)], context, out);
     const isOpenElsewhere = partition?.spans.cancel(id, out) === true;
-    if (count > 0 || isOpenElsewhere)
+    if (count > 0 || isOpenElsewhere) {
       out.audit({ kind: 'decision', body: { message: id, cancelled: count, ...(by === undefined ? {} : { by }) } });
+    }
     return Math.max(count, Number(isOpenElsewhere));
   }
 
@@ -86,8 +87,9 @@ export class Cancellation {
       }
       // Report the cancellation at once to the callers that await the item. There are two exceptions, in which `end` reports it after the
       // item has stopped: compensations will run, or another partition is waiting.
-      if (!this.compensates(record.agent) && record.origin === undefined)
+      if (!this.compensates(record.agent) && record.origin === undefined) {
         work.reportEnding(item, cancelledEnding(item), context, out);
+      }
     }
     return count;
   }
@@ -104,8 +106,9 @@ export class Cancellation {
     const work = this.#work;
     const { record } = item;
     const wasAwaitingApproval = record.log === undefined && work.approvals.isWaiting(record.agent, item.id);
-    if (record.run === undefined || wasAwaitingApproval || !this.compensates(record.agent))
+    if (record.run === undefined || wasAwaitingApproval || !this.compensates(record.agent)) {
       return this.end(item, null, context, out);
+    }
     // Queue a fresh attempt for the compensations: `before` discounts the earlier failures, and `from: 0` removes any retry
     // delay.
     Object.assign(record, { compensating: true, awaitsCallees: true, before: item.failures, refusal: undefined, from: 0 });

@@ -43,11 +43,13 @@ export class MessageRequests {
   begin(item: Item, operation: Operation, request: MessageRequest, context: Context, out: ColdEffects): void {
     const { partition, items } = this.#work;
     if (request.is === 'result') return this.#awaitChild(item, operation, request.id, out);
-    if (request.is === 'signal' && request.userField !== undefined)
+    if (request.is === 'signal' && request.userField !== undefined) {
       out.put(USER_TABLE, signalFieldKey(request.name, request.userField), true);
+    }
     const found = this.#find(searchFor(item, request));
-    if (found.id !== undefined || partition === undefined || partition.layout.count === 1)
+    if (found.id !== undefined || partition === undefined || partition.layout.count === 1) {
       return this.#conclude(item, operation, request, found, undefined, context, out);
+    }
     const others = Array.from({ length: partition.layout.count }, (_, number) => number).filter(
       (one) => one !== partition.number,
     );
@@ -60,9 +62,11 @@ export class MessageRequests {
 
   /** Call after loading. Repeats the reads of results, which are not durable. */
   restore(items: readonly Item[], out: ColdEffects): void {
-    for (const item of items)
-      for (const { at, request } of this.#work.waits.of(item.key))
+    for (const item of items) {
+      for (const { at, request } of this.#work.waits.of(item.key)) {
         if (request?.is === 'result' && this.#openChild(request.id) === undefined) readResult(item, at, request.id, out);
+      }
+    }
   }
 
   /** The open children whose results the item waits for. */
@@ -168,16 +172,18 @@ export class MessageRequests {
     const users = [partition?.spans.userOf(id), ...records.map(({ user }) => user && userHash(user))];
     const refuse = (reason: string, message: string): Found => ({ id, refusal: { kind: 'failed', reason, message } });
     // The data is stored with the message that receives it, where the erasure of another user would not find it.
-    if (sender.user !== undefined && !users.includes(sender.user))
+    if (sender.user !== undefined && !users.includes(sender.user)) {
       return refuse('denied', `a user's message can signal only messages of the same user, and ${id} is not one`);
+    }
     // If only other partitions work on the input, any agent may be the receiver.
     const barred =
       records.length === 0 ? sender.barred[0] : sender.barred.find((one) => records.some(({ agent }) => agent === one));
-    if (barred !== undefined)
+    if (barred !== undefined) {
       return refuse(
         'denied',
         `a policy forbids this signal to ${barred}, or requires an approval, which a signal cannot wait for`,
       );
+    }
     return waits.isFull(id) ? refuse('overloaded', `message ${id} has too many signals that no handler has taken yet`) : { id };
   }
 
@@ -196,9 +202,9 @@ export class MessageRequests {
     const item = items.get(answer.key)!;
     const search = wait.search!;
     waits.remove(item.key, wait, out);
-    if (answer.id !== undefined || (search.pending === 1 && search.rest.length === 0))
+    if (answer.id !== undefined || (search.pending === 1 && search.rest.length === 0)) {
       this.#conclude(item, wait, wait.request as Delivery, answer, from, context, out);
-    else if (search.pending > 1) waits.store(item, { ...wait, search: { ...search, pending: search.pending - 1 } }, out);
+    } else if (search.pending > 1) waits.store(item, { ...wait, search: { ...search, pending: search.pending - 1 } }, out);
     else this.#ask(item, wait, search.token, search.rest, [], out);
   }
 

@@ -59,8 +59,9 @@ function besideItem(
   const mapOf = ({ item }: Operation): Operation | undefined =>
     item && maps.get(item.path.slice(0, item.path.lastIndexOf('.') + 1));
   const firstEntries = new Map<number, number>();
-  for (const [index, entry] of entries.entries())
+  for (const [index, entry] of entries.entries()) {
     if ('at' in entry && !firstEntries.has(entry.at)) firstEntries.set(entry.at, index);
+  }
   /** By the path of the item in which it runs: each map around the step, and the index of the last entry of its items. */
   const around = new Map<string | undefined, { readonly map: Operation; readonly end: number }>();
   for (let map = mapOf(step); map !== undefined; map = mapOf(map)) {

@@ -126,9 +126,10 @@ export class HandlerRuns {
     // other partitions, so it counts as `isolating`.
     const holder = this.#workload.options.partition?.previousHolder ?? 'isolating';
     if (wasClosed || holder === 'survived' || this.#workload.options.isReloading?.() === true) this.#lastEnd = 'closed';
-    else
+    else {
       this.#lastEnd =
         running.filter(({ record }) => record.agent !== MESH_AGENT).length === 1 && holder === 'isolating' ? 'alone' : 'crashed';
+    }
   }
 
   get count(): number {
@@ -148,9 +149,11 @@ export class HandlerRuns {
       const isPaused = this.budgets.isPaused(queue.agent.name, now, out);
       const { name, perKey, instances } = queue.agent;
       const hasPermit = (perKey ?? instances) && ((key: string): boolean => keyLimits.acquire(items.get(key)!, now, out));
-      if (!isIsolating)
-        for (let key; (key = queue.begin(now, isPaused || this.#isHeldBack(queue), hasPermit)) !== null;)
+      if (!isIsolating) {
+        for (let key; (key = queue.begin(now, isPaused || this.#isHeldBack(queue), hasPermit)) !== null;) {
           this.start(items.get(key)!, context, out);
+        }
+      }
       if (instances !== undefined) keyLimits.pools.get(poolGroup(name))!.review({ context, out, isOverBudget: isPaused });
       if (!queue.breaker.isOpen && this.breakers.delete(queue.agent.name)) out.put(BREAKER_TABLE, queue.agent.name, null);
       const wakesAt = queue.wakesAt(now);
@@ -245,8 +248,9 @@ export class HandlerRuns {
     const { now } = context;
     const item = work.items.get(report.key);
     if (report.do === 'spend') return this.accounting.report(report, now, out);
-    if (report.do === 'settle')
+    if (report.do === 'settle') {
       return this.accounting.reservations.settle(report.key, report.id, report.isInterrupted === true, now, out);
+    }
     if (report.do === 'offload') return work.coldRetained.offload(out);
     if (report.do === 'discard') return work.recovery.discardDeadLetter(report.letter, now, out);
     if (item === undefined) return;
@@ -467,8 +471,9 @@ export class HandlerRuns {
   #finishCompensation(item: Item, { steps = [] }: Completed, context: Context, out: ColdEffects): void {
     const work = this.#workload;
     work.queueFor(item).end(item.key, 'unclear', context.now);
-    if (steps.length > 0)
+    if (steps.length > 0) {
       out.audit({ kind: 'decision', body: { agent: item.record.agent, message: item.id, compensated: steps } });
+    }
     work.waits.clear(item, context.now, out);
     work.cancellation.end(item, { value: steps.length > 0 }, context, out);
   }

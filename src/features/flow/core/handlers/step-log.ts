@@ -105,8 +105,9 @@ export class StepLog {
   add(stored: StepEntry): void {
     const entry = this.values.restore(this.length, stored);
     this.length += 1;
-    if (entry.is === 'wrote')
+    if (entry.is === 'wrote') {
       return void (entry.count === null ? this.written.delete(entry.at) : this.written.set(entry.at, entry.count));
+    }
     if (entry.is === 'ended' && entry.child !== undefined) this.childResults.set(entry.child, entry);
     if (entry.is === 'resumed') this.#retry(entry);
     this.#entries?.push(entry);

@@ -251,9 +251,15 @@ export class Waits {
   deliver(id: string, name: string, data: Json, out: Effects): boolean {
     for (const item of this.#items.causedBy(id)) {
       let wait: Wait | undefined;
-      for (const one of this.#waits.get(item.key) ?? [])
-        if (one.kind === 'signal' && (wait === undefined || (one.rank ?? 0) > (wait.rank ?? 0)) && matchesSignal(name, one.name))
+      for (const one of this.#waits.get(item.key) ?? []) {
+        if (
+          one.kind === 'signal' &&
+          (wait === undefined || (one.rank ?? 0) > (wait.rank ?? 0)) &&
+          matchesSignal(name, one.name)
+        ) {
           wait = one;
+        }
+      }
       if (wait === undefined) continue;
       this.remove(item.key, wait, out);
       this.#receive(item, wait, id, data, out);
@@ -348,8 +354,9 @@ export class Waits {
   }
 
   isOpen(id: string): boolean {
-    for (const { record } of this.#items.causedBy(id))
+    for (const { record } of this.#items.causedBy(id)) {
       if (record.cancelled === undefined && record.remote === undefined) return true;
+    }
     return this.#remote?.isOpen(id) === true;
   }
 

@@ -59,8 +59,9 @@ export class Accounting {
     const { at, reserve, ceiling, pending } = report;
     if (this.#refuseOverCost(item, report, out)) return;
     if (work.keyLimits.admit(item, at, reserve) && this.#tryHold(item, report, now, out)) {
-      if (pending !== undefined)
+      if (pending !== undefined) {
         this.reservations.store(item.key, { ...pending, slot: at, amount: reserve ?? ceiling ?? {} }, out);
+      }
       return;
     }
 
@@ -93,8 +94,9 @@ export class Accounting {
   charge({ key, spend, details, reservation: id, estimate }: Charge, now: Millis, out: Effects): string | null {
     const shortage = this.findShortage(key, spend ?? {}, now);
     if (id === undefined || estimate === undefined) {
-      if (spend !== undefined)
+      if (spend !== undefined) {
         this.report({ do: 'spend', key, run: 0, spend, ...(details && { details }), ...(id && { attemptId: id }) }, now, out);
+      }
       if (id === undefined) return shortage;
       this.#outside.delete(id);
       this.reservations.settle(key, id, false, now, out);
@@ -116,8 +118,9 @@ export class Accounting {
     const { lines, waits, items } = this.#workload;
     this.#now = now;
     this.reservations.chargeOrphans(now, out);
-    for (const [id, { key, expiresAt }] of this.#outside)
+    for (const [id, { key, expiresAt }] of this.#outside) {
       if (expiresAt <= now && this.#outside.delete(id)) this.reservations.settle(key, id, true, now, out);
+    }
     if (!this.#budgets.takeChange()) return;
     for (const agent of lines.keys()) {
       if (this.#budgets.isPaused(agent, now, out)) continue;
@@ -165,15 +168,17 @@ export class Accounting {
     const item = this.#workload.items.get(key);
     // An anonymous user stands for a single input. The journals of earlier releases have no `details`, and must replay unchanged.
     const { user, correlation = '' } = item?.record ?? {};
-    if (details !== undefined)
+    if (details !== undefined) {
       this.#workload.spending.add(agent, user === anonymousUser(correlation) ? undefined : user, spend, details, now, out);
+    }
     this.#workload.series.advance(agent, now, out);
     this.#budgets.spend(agent, spend, now, out);
     if (item === undefined) return;
     const { tokens = 0, usd = 0 } = spend;
     this.#workload.keyLimits.spend(item, spend, now, out);
-    if (this.#workload.queueFor(item).agent.maxCostUsd !== undefined)
+    if (this.#workload.queueFor(item).agent.maxCostUsd !== undefined) {
       item.record.spentUsd = Math.round(((item.record.spentUsd ?? 0) + usd) * 1e9) / 1e9;
+    }
     const before = item.record.usage ?? { tokens: 0, usd: 0 };
     item.record.usage = {
       tokens: before.tokens + tokens,
@@ -204,8 +209,9 @@ export class Accounting {
     const accountName = this.#budgets.findExhaustedAccount(agent, wanted, now);
     if (accountName !== undefined) return `the budget of the ${accountName === WHOLE ? 'fleet' : `agent ${agent}`} is exhausted`;
     const { allowance, spentUsd = 0 } = this.#workload.items.get(key)?.record ?? {};
-    if (allowance !== undefined && !covers(allowance, toAmount(wanted)))
+    if (allowance !== undefined && !covers(allowance, toAmount(wanted))) {
       return `the budget of this key of the agent ${agent} is exhausted`;
+    }
     const left = toAmount({ tokens: Infinity, usd: (this.#workload.lines.get(agent)?.agent.maxCostUsd ?? Infinity) - spentUsd });
     return covers(left, toAmount(wanted)) ? null : `the maxCostUsd of the agent ${agent} is exhausted`;
   }

@@ -237,11 +237,12 @@ export class AgentQueue {
     if (hasUntried) return this.#ready.findLast((key) => !this.#failures.has(key));
     let best = '';
     let least = Infinity;
-    for (const [key, failures] of this.#failures)
+    for (const [key, failures] of this.#failures) {
       if (failures <= least) {
         best = key;
         least = failures;
       }
+    }
     return best;
   }
 

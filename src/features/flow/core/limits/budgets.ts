@@ -254,8 +254,9 @@ export class Budgets {
   isPaused(agent: string, now: Millis, out: Effects): boolean {
     if (this.#accounts.size === 0) return false;
     if (now >= this.#windowEndsAt) {
-      for (const [accountName, account] of this.#accounts)
+      for (const [accountName, account] of this.#accounts) {
         if (windowEnd(account) <= now) this.#put(accountName, evaluate(account, now), out);
+      }
       this.#schedule(out);
       this.#mayHaveFreedBudget = true;
     }
@@ -320,8 +321,9 @@ export class Budgets {
    */
   fitsUnder(leftUsd: number, itemKey: string, at: number, wantedUsd: number): boolean {
     let left = Math.round(leftUsd * NANO);
-    for (const [slot, { nanoUsd, isCeiling }] of this.#reservations.get(itemKey) ?? [])
+    for (const [slot, { nanoUsd, isCeiling }] of this.#reservations.get(itemKey) ?? []) {
       if (slot !== at && isCeiling !== true) left -= nanoUsd;
+    }
     return left >= Math.max(1, Math.round(wantedUsd * NANO));
   }
 
@@ -352,11 +354,12 @@ export class Budgets {
     if (timer === SHARED_TIMER || timer === BUDGET_TIMER) this.#mayHaveFreedBudget = true;
     if (timer !== LAPSE_TIMER) return;
     this.#hasLapseTimer = false;
-    for (const [itemKey, held] of this.#reservations)
+    for (const [itemKey, held] of this.#reservations) {
       for (const [slot, { lapsesAt = Infinity }] of held) {
         if (lapsesAt <= now) this.release(itemKey, slot, out);
         else if (lapsesAt !== Infinity) this.#setLapseTimer(lapsesAt, out);
       }
+    }
   }
 
   /** Whether operations that were refused may fit now. `takeChange` resets it. */
@@ -553,8 +556,9 @@ export function findInvalidReserve(reserve: unknown): string | null {
 }
 
 function findInvalidAmounts(value: unknown, what: string, fields: readonly string[]): string | null {
-  if (typeof value !== 'object' || value === null || Array.isArray(value))
+  if (typeof value !== 'object' || value === null || Array.isArray(value)) {
     return `${what} must be an object such as { tokens: 1200, usd: 0.01 }`;
+  }
   for (const [name, amount] of Object.entries(value) as [string, unknown][]) {
     if (!fields.includes(name)) return `${what} has no field "${name}": use ${fields.join(', ')}`;
     if (amount === undefined) continue;
@@ -562,8 +566,9 @@ function findInvalidAmounts(value: unknown, what: string, fields: readonly strin
       if (typeof amount === 'string' && amount.length <= LABEL_CHARS_MAX) continue;
       return `${what}.${name} must be a string of at most ${LABEL_CHARS_MAX} characters`;
     }
-    if (typeof amount === 'number' && amount >= 0 && amount <= SPEND_MAX && (name === 'usd' || Number.isInteger(amount)))
+    if (typeof amount === 'number' && amount >= 0 && amount <= SPEND_MAX && (name === 'usd' || Number.isInteger(amount))) {
       continue;
+    }
     const got = typeof amount === 'number' ? amount : `a value of type ${amount === null ? 'null' : typeof amount}`;
     return `${what}.${name} must be a ${name === 'usd' ? '' : 'whole '}number from 0 to 1e15, got ${got}`;
   }

@@ -48,8 +48,9 @@ export class Delays {
 
   /** Clears the delay of an item that is due or is being removed. */
   release(item: Item): void {
-    if (item.record.delayed!.since !== undefined && this.#debounced.get(this.#debounceKey(item)) === item)
+    if (item.record.delayed!.since !== undefined && this.#debounced.get(this.#debounceKey(item)) === item) {
       this.#debounced.delete(this.#debounceKey(item));
+    }
     item.record.delayed = undefined;
     this.#work.queueFor(item).countDelayed(-1);
   }

@@ -249,7 +249,7 @@ export class KeyLimits {
       this.#save(permit, out);
       const { item, from, allowance, instance } = permit;
       if (from === undefined) this.#applyGrant(item, permit);
-      else
+      else {
         this.#lifecycle.partition!.streams.send(
           from,
           {
@@ -262,6 +262,7 @@ export class KeyLimits {
           },
           out,
         );
+      }
     }
     wakesAt = Math.min(wakesAt > now ? wakesAt : Infinity, renewal);
     if (wakesAt !== Infinity) return out.timer(KEY_TIMER + name, Math.ceil(wakesAt));
@@ -358,8 +359,9 @@ export class KeyLimits {
   }
 
   #getOrCreateGroup(name: string): Group {
-    if (!this.#groups.has(name))
+    if (!this.#groups.has(name)) {
       this.#groups.set(name, { waiting: [], granted: new Set(), unstarted: 0, arrivalAt: 0, account: null });
+    }
     return this.#groups.get(name)!;
   }
 

@@ -49,8 +49,9 @@ export class Reservations {
 
   /** Call after the budgets are loaded. The amounts stay reserved until the outcomes of the interrupted runs arrive. */
   loaded(isRunning: (itemKey: string) => boolean, out: Effects): void {
-    for (const [itemKey, open] of this.#open)
+    for (const [itemKey, open] of this.#open) {
       for (const { slot, amount } of open.values()) this.#budgets.holdForCall(itemKey, slot, amount, out);
+    }
     this.#orphans = [...this.#open.keys()].filter((itemKey) => !isRunning(itemKey));
   }
 

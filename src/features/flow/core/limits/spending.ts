@@ -80,8 +80,9 @@ export class Spending {
         record: { agent, ...(model && { model }), ...(owner !== undefined && { user: owner }), at: now, tokens: 0, nanoUsd: 0 },
       };
       const record = { ...entry.record, at: now };
-      for (const field of Object.keys(amounts) as (keyof typeof amounts)[])
+      for (const field of Object.keys(amounts) as (keyof typeof amounts)[]) {
         if (amounts[field] !== 0) record[field] = (record[field] ?? 0) + amounts[field];
+      }
       entries.set(group, { key: entry.key, record });
       out.put(owner === undefined ? SPENDING_TABLE : USER_SPENDING_TABLE, entry.key, record);
     }

@@ -112,8 +112,9 @@ export class Arrivals {
     // `since`. Adopt it if it is newer or higher.
     if (followed !== undefined) {
       const known = work.trackInput(correlation, followed.at);
-      if (followed.since > known.since || (followed.since === known.since && followed.looped > known.looped))
+      if (followed.since > known.since || (followed.since === known.since && followed.looped > known.looped)) {
         Object.assign(known, { looped: followed.looped, since: followed.since });
+      }
     }
     // A repeated call may find that its callee has already finished, or is open again because its dead letter was retried.
     const key = `${agent}/${message.id}`;

@@ -126,8 +126,9 @@ export class Spans implements RemoteWaits {
 
   /** At the root: records that a handler in the partition `from` waits for a signal that has not arrived yet. */
   wanted(id: Id, from: number, name: string, out: Effects): void {
-    if (!this.#spans.has(id) || this.#signalRequests.get(id)?.some((one) => one.from === from && one.name === name) === true)
+    if (!this.#spans.has(id) || this.#signalRequests.get(id)?.some((one) => one.from === from && one.name === name) === true) {
       return;
+    }
     const want = { id, from, name };
     this.#addRequest(want);
     out.put(WANT_TABLE, wantKey(want), want);

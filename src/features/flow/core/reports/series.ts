@@ -85,9 +85,11 @@ export class Series {
     ];
     const { done = 0, failed = 0, given_up = 0 } = this.#counters.counts.get(agent) ?? {};
     const sample: Sample = { at: now, done, failed, given_up, ...this.spentBy(agent), latency };
-    for (const [range, { intervalMs, slots }] of Object.entries(SERIES_RANGES))
-      if (isNewInterval(intervalMs))
+    for (const [range, { intervalMs, slots }] of Object.entries(SERIES_RANGES)) {
+      if (isNewInterval(intervalMs)) {
         out.put(SAMPLE_TABLE, `${range}/${agent}/${Math.floor(now / intervalMs) % slots}`, sample as unknown as Json);
+      }
+    }
     const head = { ...(previousHead ?? (done + failed + given_up > 0 ? { since: now } : {})), at: now, latency };
     this.#heads.set(agent, head);
     this.#recent.set(agent, latencySketch());
@@ -101,7 +103,8 @@ export class Series {
     const recent = this.#recent.get(agent);
     if (recent === undefined) return;
     recent.add(latencyMs);
-    if (recent.count <= EAGER_SAVES || recent.count % (recent.count < SAVE_EVERY ? EAGER_SAVES : SAVE_EVERY) === 0)
+    if (recent.count <= EAGER_SAVES || recent.count % (recent.count < SAVE_EVERY ? EAGER_SAVES : SAVE_EVERY) === 0) {
       out.put(SERIES_TABLE, `${agent}/recent`, [...recent.entries()]);
+    }
   }
 }

@@ -231,7 +231,7 @@ export function readStatus(records: Iterable<StoredRecord>): { readonly name: st
       overBudget: sum.overBudget + Number(overBudget === true),
     });
   };
-  for (const record of records)
+  for (const record of records) {
     if (isRecordOf(OUTLINE_TABLE, record)) outline = record.value;
     else if (isRecordOf(COUNT_TABLE, record)) counts.set(record.key, record.value);
     else if (isRecordOf(RELEASE_TABLE, record)) releases.set(record.key, record.value);
@@ -240,6 +240,7 @@ export function readStatus(records: Iterable<StoredRecord>): { readonly name: st
     else if (isRecordOf(RANGE_TABLE, record)) outputs = record.value;
     else if (record.table === BREAKER_TABLE) breakers.set(record.key, breakerStatus(record.value));
     else if (isRecordOf(ITEM_TABLE, record) && record.value.remote === undefined) add(record.value);
+  }
   if (outline === null) return null;
   const approvals = countWaiting(requests);
   return {

@@ -149,8 +149,9 @@ export function deleteView(expired: ExpiredView, limit: number, out: Effects): E
   out.put(VIEW_TABLE, viewKey(item), null);
   out.put(VIEW_TABLE, viewKey(item) + STATUS_SUFFIX, null);
   for (const key of indexKeys(item, expired)) out.put(ATTRIBUTE_TABLE, key, null);
-  for (const key of expired.thread === undefined ? [] : threadIndexKeys(item, expired.thread))
+  for (const key of expired.thread === undefined ? [] : threadIndexKeys(item, expired.thread)) {
     out.put(ATTRIBUTE_TABLE, key, null);
+  }
   const left = Math.max(0, batches - limit);
   for (let number = batches; number > left; number--) out.put(CHUNK_TABLE, chunkKey(item, number), null);
   return left === 0 ? null : { item, time, batches: left };

@@ -100,19 +100,21 @@ export class Expiry {
   }
 
   read({ key, records }: RecordsInput, now: Millis, out: ColdEffects): void {
-    if (key.startsWith(TURN_READ))
+    if (key.startsWith(TURN_READ)) {
       return this.#dropViews(
         records.filter((record) => !isCompletedForUser(record)),
         now,
         out,
       );
+    }
     if (key.startsWith(VIEWS_READ)) return this.#dropViews(records, now, out);
     const { index, idleStates = [], views = [] } = this.#requests.get(key)!;
     this.#requests.delete(key);
     if (index === undefined) return this.#deleteIdle(idleStates, views, records, now, out);
-    for (const { key: entry, value } of records)
+    for (const { key: entry, value } of records) {
       if (index.become !== 'deleted') out.put(USER_TABLE, entry, INDEX_VALUE[index.become]);
       else if (value === INDEX_VALUE.unused) out.put(USER_TABLE, entry, INDEX_VALUE.deleted);
+    }
   }
 
   /** Deletes the states that are still idle. A request with `threadViews` has exactly one state, that of their thread. */
@@ -126,9 +128,10 @@ export class Expiry {
     const idleMs = this.#idleMs;
     if (idleMs === undefined || this.#since + idleMs > now) return;
     const inUse = new Set<string>();
-    for (const { key, value } of uses)
+    for (const { key, value } of uses) {
       if (recordValue(STATE_USE_TABLE, value) + idleMs > now) inUse.add(key);
       else out.put(STATE_USE_TABLE, key, null);
+    }
     if (states.length === 0) return;
     const withWork = new Set<string>();
     for (const item of this.#work.items.all()) {
@@ -138,8 +141,9 @@ export class Expiry {
     const idle = states.filter(([owner]) => isExpirable(owner) && !withWork.has(owner) && !inUse.has(stateUseKey(owner)));
     for (const [owner, parts] of idle) for (let part = 0; part < parts; part++) out.put(STATE_TABLE, stateKey(owner, part), null);
     // After a crash, the next search finds the views of a thread that has no state.
-    for (let from = 0; idle.length > 0 && from < threadViews.length; from += VIEWS_PER_READ)
+    for (let from = 0; idle.length > 0 && from < threadViews.length; from += VIEWS_PER_READ) {
       out.read(VIEWS_READ + (this.#reads += 1), { table: VIEW_TABLE, keys: threadViews.slice(from, from + VIEWS_PER_READ) });
+    }
     // The entry names each state by a hash, because an ordering key may be personal data.
     const owners = idle.map(([owner]) => owner);
     for (const agent of new Set(owners.map((owner) => owner.slice(0, owner.indexOf('/'))))) {
@@ -149,16 +153,18 @@ export class Expiry {
   }
 
   #dropViews(records: readonly StoredRecord[], now: Millis, out: ColdEffects): void {
-    for (const { key, value } of records)
+    for (const { key, value } of records) {
       this.#work.archive.dropView({ ...(value as unknown as EndedView), item: key.split('/').toReversed().join('/') }, now, out);
+    }
   }
 
   #recordUse(item: Item, now: Millis, out: ColdEffects): void {
     const { agent, remote } = item.record;
     const lane = this.#work.laneFor(item);
     const isStateful = this.#states.isUsedBy(agent) || hasThreads(this.#work.queueFor(item).agent);
-    if (remote === undefined && lane !== item.id && isStateful && isExpirable(`${agent}/${lane}`))
+    if (remote === undefined && lane !== item.id && isStateful && isExpirable(`${agent}/${lane}`)) {
       out.put(STATE_USE_TABLE, stateUseKey(`${agent}/${lane}`), now);
+    }
   }
 }
 

@@ -99,8 +99,9 @@ export function linkToUser(user: string, kind: LinkKind, name: string, out: Effe
 export function linkMessage(given: FlowMessage, { id, user, causation, correlation }: FlowMessage, out: Effects): void {
   if (user === undefined) return;
   linkToUser(user, 'message', id, out);
-  if (given.user !== user && causation !== null)
+  if (given.user !== user && causation !== null) {
     for (const cause of [causation, correlation]) linkToUser(user, 'cause', cause, out);
+  }
 }
 
 export function linkState(owner: string, user: string | undefined, out: Effects): void {

@@ -158,8 +158,9 @@ export class Agreements implements MemoryPart {
    * memories certified before the group existed become proposals.
    */
   #join({ out }: Turn): void {
-    for (const name of this.#scopes.withPartitions('universal'))
+    for (const name of this.#scopes.withPartitions('universal')) {
       if (this.#scopes.get(name) !== null) this.#scopes.getForWrite(name, out).invalidateAll();
+    }
     this.#hasJoined = true;
     out.put(GROUP_TABLE, 'id', this.#group.id);
   }
@@ -213,8 +214,9 @@ export class Agreements implements MemoryPart {
       else this.#queued.add(slot);
       return;
     }
-    if (decided === `${id} ${statement}` && !this.#hasSigned(hex(this.#keys.publicKey), scope, id, proposal))
+    if (decided === `${id} ${statement}` && !this.#hasSigned(hex(this.#keys.publicKey), scope, id, proposal)) {
       this.#sign(scope.name, id, proposal, turn);
+    }
     this.#finish(id, turn);
   }
 
@@ -267,8 +269,9 @@ export class Agreements implements MemoryPart {
   /** Signs the winning proposal. The memory that it replaces is archived first, so that no replica shows both as agreed. */
   #sign(name: string, id: string, { statement, replaces }: Proposal, { now, out }: Turn): void {
     const replaced = replaces === null ? null : this.#findProposal(replaces);
-    if (replaced !== null && !replaced.engram.archived)
+    if (replaced !== null && !replaced.engram.archived) {
       this.#scopes.getForWrite(replaced.scope.name, out).archive(replaces!, true, now);
+    }
     const vote = [this.#keys.publicKey, this.#crypto.sign(this.#keys.secretKey, fromHex(statement)!)];
     if (!this.#scopes.getForWrite(name, out).change(id, [{ field: 'votes', add: vote }], now).ok) return;
     out.audit({ kind: 'decision', body: { memory: 'certified', id, statement, protocol: this.#group.protocol } });

@@ -162,8 +162,9 @@ export class Pbft implements Instance<Message> {
       this.#viewChanges.set(from, { member: from, view, prepared, signature });
     } else if (message.type === 'pre-prepare') {
       if (message.view > this.#state.view) this.#enterView(message.view);
-      for (const each of message.viewChanges)
+      for (const each of message.viewChanges) {
         if (each.view > (this.#viewChanges.get(each.member)?.view ?? -1)) this.#viewChanges.set(each.member, each);
+      }
       this.#offer = { value: message.value, isCarried: latestPrepared(message.viewChanges) !== null };
     } else this.#votes[message.type].set(from, message);
   }
@@ -181,8 +182,9 @@ export class Pbft implements Instance<Message> {
     if (hasBegun && this.#candidates.size > 0) this.#viewEnds ??= now + VIEW_MS * (view + 1);
     if (this.#primaryForView(view) === self && !this.#hasSent('pre-prepare')) this.#prePrepare(view);
     const offer = this.#offer;
-    if (offer !== null && !this.#hasSent('prepare') && (offer.isCarried || this.#candidates.has(offer.value)))
+    if (offer !== null && !this.#hasSent('prepare') && (offer.isCarried || this.#candidates.has(offer.value))) {
       this.#vote('prepare', view, offer.value);
+    }
     const prepared = this.#hasSent('commit') ? null : this.#certificate('prepare');
     if (prepared?.view === view) {
       this.#state = { ...this.#state, prepared };

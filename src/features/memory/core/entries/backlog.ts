@@ -82,8 +82,9 @@ export class Backlog {
     if (!hasPending) {
       this.#isMarkStale ||= this.#isAllStale;
       this.#isAllStale = false;
-      for (const log of this.#firstPending.keys())
+      for (const log of this.#firstPending.keys()) {
         if (!futureDatedLogs.includes(log)) this.#isMarkStale = this.#firstPending.delete(log);
+      }
     }
     if (!this.#isMarkStale) return undefined;
     this.#isMarkStale = false;

@@ -225,8 +225,9 @@ export class ConflictResolver implements MemoryPart {
     if (conflict === undefined || !mayRead(requester, conflict.scope, settings!)) {
       return errorAnswer('not-found', `there is no open conflict ${id}: it was resolved, or ${requester.name} may not read it`);
     }
-    if (!mayWrite(requester, conflict.scope, settings!))
+    if (!mayWrite(requester, conflict.scope, settings!)) {
       return errorAnswer('denied', `${requester.name} has read-only access to ${conflict.scope}`);
+    }
     const denied = this.#policy.refusal(incoming, conflict.scope);
     if (denied !== null) return denied;
     const answer = this.#resolve(conflict, verdict, requester.name, incoming);

@@ -42,8 +42,9 @@ export function rulesProblem(rules: Readonly<Record<string, unknown>>): string |
       return `${kind}: ${rule} cannot be a rule, because replicas would never converge; use it to resolve a single conflict, or use newest`;
     }
     const known = ['newest', 'highest-confidence', 'merge', 'fork', 'escalate'].includes(rule as string);
-    if (!known && typeof (rule as { custom?: unknown } | null)?.custom !== 'function')
+    if (!known && typeof (rule as { custom?: unknown } | null)?.custom !== 'function') {
       return `${kind}: unknown rule ${String(rule)}`;
+    }
   }
   return null;
 }

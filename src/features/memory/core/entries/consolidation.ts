@@ -46,15 +46,17 @@ export class Consolidation implements MemoryPart {
   #begin({ scope: requestedScope = 'agent' }: Data<typeof memory.ConsolidateIntent>, incoming: MessageTurn): memory.MemoryAnswer {
     const { speaker, envelope, now, out } = incoming;
     const name = resolveScopeName(requestedScope, speaker);
-    if (!mayWrite(speaker, name, this.#scopes.settings(name)) || !mayActOn(speaker, name))
+    if (!mayWrite(speaker, name, this.#scopes.settings(name)) || !mayActOn(speaker, name)) {
       return errorAnswer('denied', `${speaker.name} may not write to ${name}`);
+    }
     const denied = this.#entries.rights.refusal(incoming, name);
     if (denied !== null) return denied;
     if (this.#scopes.get(name) === null) return errorAnswer('not-found', `scope ${name} is empty`);
     // Refuse a scope that a consensus group decides: the agreed duplicates would be archived, while the merged memory would be
     // only a proposal.
-    if (this.#scopes.get(name)!.isGoverned)
+    if (this.#scopes.get(name)!.isGoverned) {
       return errorAnswer('denied', `a consensus group decides ${name}, so it cannot be consolidated`);
+    }
     const key = `${this.name}/${name}`;
     if (!this.#jobs.has(key)) {
       const turn = { at: incoming as Turn };

@@ -98,8 +98,9 @@ export class EntryRequests implements MemoryPart {
       ),
       on(memory.ReviseIntent, ({ id, ...input }, incoming) => {
         const answer = this.#change(id, incoming, (scope, draft) => scope.update(id, draft, incoming.now), input);
-        if (answer.ok && incoming.envelope.subject !== '')
+        if (answer.ok && incoming.envelope.subject !== '') {
           incoming.out.audit({ kind: 'decision', body: { memory: 'revised', id, ...attribution(incoming) } });
+        }
         return answer;
       }),
       on(memory.RetractIntent, ({ id }, incoming) =>
@@ -170,10 +171,12 @@ export class EntryRequests implements MemoryPart {
       const target = this.readIfAllowed(id, requester);
       const refused = checkReplaced(id, target, resolveScopeName(scope, requester), requester);
       if (refused !== null) return refused;
-      if (this.#scopes.findByEntryId(id)!.isGoverned)
+      if (this.#scopes.findByEntryId(id)!.isGoverned) {
         return errorAnswer('denied', `the consensus group decides on ${id}: use the option "replaces" of learnWithConsensus`);
-      if (partitions.add(target!.scope).size > 1)
+      }
+      if (partitions.add(target!.scope).size > 1) {
         return errorAnswer('invalid', `the memories in "replaces" are in different partitions: ${[...partitions].join(', ')}`);
+      }
     }
     return this.learn(incoming, scope, { ...input, type });
   }
@@ -251,8 +254,9 @@ export class EntryRequests implements MemoryPart {
     const authorities: number[] = [];
     for (const id of input.sources ?? []) {
       const authority = this.#readableScope(id, requester)?.readAuthority(id) ?? null;
-      if (authority === null)
+      if (authority === null) {
         return errorAnswer('not-found', `source ${id} does not exist, or ${requester.name} may not read it`);
+      }
       authorities.push(authority);
     }
     const { document: text, ...plain } = input;
@@ -303,8 +307,9 @@ export class EntryRequests implements MemoryPart {
     const { speaker: requester, out } = incoming;
     const existing = this.readToActOn(id, requester);
     if (existing === null) return notFound(id, requester);
-    if (isVerification(input.relation) || (isVerification(existing.relation) && Object.keys(input).length > 0))
+    if (isVerification(input.relation) || (isVerification(existing.relation) && Object.keys(input).length > 0)) {
       return errorAnswer('invalid', DIRECT_VERIFICATION_MESSAGE);
+    }
     const { name } = this.#scopes.findByEntryId(id)!;
     const refused = this.#checkWrite(requester, name, incoming);
     if (refused !== null) return refused;
@@ -404,8 +409,9 @@ export class EntryRequests implements MemoryPart {
     const denied = this.rights.refusal(incoming, from.scope);
     if (denied !== null) return denied;
     const to = resolveScopeName(scope, incoming.speaker);
-    if (isInstanceScope(to) && !(scope.startsWith('agent') && isUserScope(to)))
+    if (isInstanceScope(to) && !(scope.startsWith('agent') && isUserScope(to))) {
       return errorAnswer('invalid', 'a memory cannot be promoted to an instance scope: choose a wider scope');
+    }
     const region = this.#scopes.settings(from.scope).region;
     if (region !== null && this.#scopes.settings(to).region !== region) {
       incoming.out.audit({
@@ -419,8 +425,9 @@ export class EntryRequests implements MemoryPart {
 
   #refine({ skill, ...input }: Data<typeof memory.RefineIntent>, incoming: MessageTurn): memory.MemoryAnswer {
     const before = this.readToActOn(skill, incoming.speaker);
-    if (before?.type !== 'procedural')
+    if (before?.type !== 'procedural') {
       return errorAnswer('not-found', `there is no skill ${skill} that ${incoming.speaker.name} may read`);
+    }
     const first = this.#scopes.findByEntryId(skill)!.firstVersionId(skill);
     const { subject, relation, object, tags } = before;
     const content = { subject, relation, object, tags, ...input, type: 'procedural', refines: [skill, first] } as const;

@@ -487,8 +487,9 @@ export class EntryScope {
       changed.delete(record);
     }
     if (changed.size > 0) this.#dirtyGroups.set(group, changed); // a group can have thousands of members, so defer the rest
-    for (const [record, entry] of all)
+    for (const [record, entry] of all) {
       refreshResult.engrams.set(record, entry === null ? null : this.#withGroupState(record, entry));
+    }
     work.left -= all.size;
   }
 

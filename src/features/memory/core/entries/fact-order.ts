@@ -51,8 +51,9 @@ export function derivePeriods(statements: readonly Statement[]): Map<string, Per
   let marked: Successor | null = null;
   for (const one of timeline.toReversed()) {
     let later: Successor | null = one.validTo !== null ? null : one.succession === null ? marked : all;
-    while (later !== null && !canEnd(later.statement, one))
+    while (later !== null && !canEnd(later.statement, one)) {
       later = later.statement.object === one.object ? later.nextDifferent : later.next;
+    }
     if (later !== null) ends.set(one.id, Math.max(0, later.start - 1));
     if (one.succession === false || (one.date === null && !isUndatedSuccessor(one))) continue;
     all = prepend(one, all);
@@ -83,8 +84,9 @@ function inTimeOrder(statements: readonly Statement[]): readonly Statement[] {
       return { one, place: one.date };
     }
     // Earlier releases took the time of a statement as its date. It stays after the values that it has ended there.
-    if (one.validFrom !== null)
+    if (one.validFrom !== null) {
       for (const date of earlierReleaseDates) if (date < one.validFrom) latest = Math.max(latest, date + 0.5);
+    }
     return { one, place: latest };
   });
   return placed.toSorted((a, b) => a.place - b.place).map(({ one }) => one);

@@ -115,8 +115,9 @@ it('facts stored by an earlier release keep their validity until a new fact supe
   const extracted = { ...ann, status: 'inferred' };
   learnAsEarlierRelease(host, city('Lyon', { ...extracted, validFrom: host.now }));
   learnAsEarlierRelease(host, city('Ghent', { ...extracted, validFrom: TODAY - DAY }));
-  for (const [i, object] of ['Acme', 'Globex'].entries())
+  for (const [i, object] of ['Acme', 'Globex'].entries()) {
     learnAsEarlierRelease(host, city(object, { ...ann, relation: 'works_at', validFrom: i * DAY }));
+  }
   for (const object of ['4', '5']) learnAsEarlierRelease(host, city(object, { ...ann, subject: 'size' }));
   learn(host, city('Rome', { ...ann, validFrom: DAY }));
   host.restart();

@@ -133,15 +133,17 @@ export class FactPeriods {
   /** Returns the timestamp of the newest value that this fact could end. */
   newestStamp(fact: Fact): HybridStamp {
     let newest: HybridStamp = { ms: 0, count: 0 };
-    for (const { stamp } of this.#series.get(seriesKey(fact))?.statements.values() ?? [])
+    for (const { stamp } of this.#series.get(seriesKey(fact))?.statements.values() ?? []) {
       if (compareStamps(stamp, newest) > 0) newest = stamp;
+    }
     return newest;
   }
 
   #replacedAt(id: string, owner: string): number {
     let earliest = Infinity;
-    for (const each of this.#replacementsByTarget.get(id) ?? [])
+    for (const each of this.#replacementsByTarget.get(id) ?? []) {
       if (each.owner === owner) earliest = Math.min(earliest, each.start);
+    }
     return earliest;
   }
 

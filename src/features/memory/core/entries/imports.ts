@@ -64,8 +64,9 @@ export class Imports implements MemoryPart {
   ): memory.MemoryAnswer {
     const { speaker: requester, now, out } = incoming;
     const known = this.#entries.readIfAllowed(id, requester);
-    if (known?.imported?.key !== key || known.author !== requester.name)
+    if (known?.imported?.key !== key || known.author !== requester.name) {
       return errorAnswer('not-found', `there is no memory ${id} that ${requester.name} imported`);
+    }
     const denied = this.#entries.rights.refusal(incoming, known.scope);
     if (denied !== null) return denied;
     const scope = this.#scopes.getForWrite(known.scope, out);

@@ -110,8 +110,9 @@ export class Recalls implements MemoryPart {
 
   #begin(request: memory.RecallRequest, tokens: number | null, incoming: MessageTurn): memory.MemoryAnswer {
     const { ctx, out, now, speaker: requester } = incoming;
-    if (this.#pending.size >= PENDING_MAX)
+    if (this.#pending.size >= PENDING_MAX) {
       return errorAnswer('unavailable', `${PENDING_MAX} searches are already in progress: retry shortly`);
+    }
     const problem = request.filter === undefined ? null : memoryMetadata.filterProblem(request.filter);
     if (problem !== null) return errorAnswer('invalid', problem);
     const scopes: string[] = [];
@@ -121,8 +122,9 @@ export class Recalls implements MemoryPart {
         ? this.#defaultScopes(requester)
         : [...new Set(request.scopes.flatMap((each) => resolveSearchedScopes(each, requester)))];
     for (const scope of known) {
-      if (!mayRead(requester, scope, this.#scopes.settings(scope)))
+      if (!mayRead(requester, scope, this.#scopes.settings(scope))) {
         return errorAnswer('denied', `${requester.name} may not read ${scope}`);
+      }
       const denied = this.#entries.rights.refusal(incoming, scope);
       if (denied === null) scopes.push(scope);
       else if (request.scopes !== undefined) return denied;

@@ -19,13 +19,15 @@ export function checkReplaced(
   requester: Requester,
 ): memory.MemoryAnswer | null {
   if (target === null) return errorAnswer('not-found', `there is no memory ${id} that ${requester.name} may read`);
-  if (!mayActOn(requester, target.scope))
+  if (!mayActOn(requester, target.scope)) {
     return errorAnswer('denied', `the memory ${id} is common to all users, so a user's fact cannot replace it`);
-  if (baseScopeName(target.scope) !== baseScopeName(name))
+  }
+  if (baseScopeName(target.scope) !== baseScopeName(name)) {
     return errorAnswer(
       'invalid',
       `the memory ${id} is in another scope: learn its replacement in ${baseScopeName(target.scope)}`,
     );
+  }
   return ownerKey(target) === ownerKey({ scope: target.scope, author: requester.name })
     ? null
     : errorAnswer('denied', `${id} belongs to ${target.author}, so ${requester.name} cannot replace it`);
@@ -35,12 +37,13 @@ export function checkReplaced(
 export function withSuccession(draft: EntryDraft, scope: EntryScope, requester: Requester, config: MemoryConfig): EntryDraft {
   const { links = [] } = draft;
   // What is written for a user into a common scope ends nothing there.
-  if (!mayActOn(requester, scope.name))
+  if (!mayActOn(requester, scope.name)) {
     return {
       ...draft,
       links: links.filter(({ kind }) => kind !== memory.REPLACES_LINK),
       ...(hasValue(draft) && { succession: false }),
     };
+  }
   // Also replace what the replaced memories have replaced, so that erasing one of them does not bring back an even older one.
   const named = replacedIds(draft);
   const inherited = new Set(named.flatMap((id) => replacedIds(scope.read(id) ?? {})).filter((id) => !named.includes(id)));
@@ -66,7 +69,8 @@ function chooseSuccession(draft: EntryDraft, scope: EntryScope, config: MemoryCo
   // A program that has chosen how to resolve conflicts between facts still gets them, except among a user's own facts.
   const endsUndated = isUserScope(scope.name) || (config.endsUndated && !config.handler && config.conflicts.belief === 'fork');
   // An imported entry that names an author may contradict another author's.
-  if (isFunctional && endsUndated && imported?.[2] == null)
+  if (isFunctional && endsUndated && imported?.[2] == null) {
     return scope.periods.newestStamp({ scope: scope.name, author, subject, relation, object, tags });
+  }
   return isFunctional || draft.validFrom != null ? true : null;
 }

@@ -25,7 +25,7 @@ function history(seed: string, steps = 150) {
     now += random.below(20);
     const record = live[random.below(live.length + 1)];
     const text = `text ${random.below(1000)}`;
-    if (record === undefined)
+    if (record === undefined) {
       writers[n]!.create(
         [
           { field: 'text', set: text },
@@ -33,14 +33,15 @@ function history(seed: string, steps = 150) {
         ],
         now,
       );
-    else if (random.chance(0.1)) writers[n]!.delete(record, now);
+    } else if (random.chance(0.1)) writers[n]!.delete(record, now);
     else if (random.chance(0.3)) writers[n]!.update(record, [{ field: 'belief', set: text }], now);
     else writers[n]!.update(record, [{ field: 'text', set: text }], now);
     writers[n]!.sign();
   };
   const meet = (): void => {
-    for (let round = 0; round < 2; round++)
+    for (let round = 0; round < 2; round++) {
       for (const to of scopes) for (const from of scopes) if (to !== from) pull(to, from, now + 10_000);
+    }
   };
   for (let i = 0; i < steps; i++) {
     write(random.below(3));

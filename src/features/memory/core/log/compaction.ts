@@ -316,8 +316,9 @@ export function parseCompactedLog(input: ByteReader, { keys }: Scope): Compacted
   const chain = input.raw(32).slice();
   const signature = input.raw(SIGNATURE_BYTES).slice();
   const referencedLogCount = input.varint();
-  if (input.failed || epoch > EPOCH_MAX || base === 0 || base > SEQUENCE_MAX || referencedLogCount > input.end - input.at)
+  if (input.failed || epoch > EPOCH_MAX || base === 0 || base > SEQUENCE_MAX || referencedLogCount > input.end - input.at) {
     return null;
+  }
   const named = Array.from({ length: referencedLogCount }, () => ({
     author: input.raw(AUTHOR_BYTES).slice(),
     epoch: input.varint(),
@@ -339,8 +340,9 @@ export function parseCompactedLog(input: ByteReader, { keys }: Scope): Compacted
     const stripped = input.byte() === 1;
     const bytes = input.raw(input.varint());
     const reader = new ByteReader(bytes);
-    if (input.failed || !operation.readHeader(reader, 0, -1, Infinity) || !refersToKnownLogs(operation, referencedLogCount))
+    if (input.failed || !operation.readHeader(reader, 0, -1, Infinity) || !refersToKnownLogs(operation, referencedLogCount)) {
       return null;
+    }
     if (stripped ? bytes.length - reader.at !== 32 : !operation.skipPayload(reader) || reader.at !== bytes.length) return null;
     if (operation.sealed !== (keys !== null && operation.payloadLength > 0)) return null;
     if (operation.sealed && !stripped) keys!.used.add(operation.key);

@@ -100,8 +100,9 @@ export class ScopeLogs {
     for (const [log, chunks] of this.#chunks) {
       for (const chunk of chunks) for (let part = 0; part < chunk.parts; part++) yield drop(this.#chunkPartKey(log, chunk, part));
     }
-    for (const [log, { parts }] of this.#storedPrefixes)
+    for (const [log, { parts }] of this.#storedPrefixes) {
       for (let part = 0; part < parts; part++) yield drop(this.#compactedPartKey(log, part));
+    }
     for (const log of this.#scope.forks.keys()) yield drop(`${this.#logKey(log)}/fork`);
   }
 

@@ -131,8 +131,9 @@ export class OperationReader {
     if ((flags & SOURCES) !== 0) {
       const sources = reader.varint();
       if (sources === 0 || sources > SOURCES_MAX) return this.#fail(reader);
-      for (let i = 0; i < sources && !reader.failed; i++)
+      for (let i = 0; i < sources && !reader.failed; i++) {
         this.sources.push(this.#readLogReference(reader), this.#readSequence(reader));
+      }
     }
     const changes = reader.varint();
     if (changes > CHANGES_MAX || (this.creates && changes === 0)) return this.#fail(reader);
@@ -144,8 +145,9 @@ export class OperationReader {
     }
     this.changes = changes;
     this.payloadLength = reader.varint();
-    if (this.payloadLength > PAYLOAD_BYTES_MAX || (this.sealed && this.payloadLength < ENCRYPTED_BYTES_MIN))
+    if (this.payloadLength > PAYLOAD_BYTES_MAX || (this.sealed && this.payloadLength < ENCRYPTED_BYTES_MIN)) {
       return this.#fail(reader);
+    }
     this.payload = reader.at;
     return !reader.failed;
   }
@@ -181,8 +183,9 @@ export class OperationReader {
     if (number % 2 === 0) return log < this.#namedLogCount ? log : reader.fail();
     const author = reader.raw(AUTHOR_BYTES);
     const epoch = reader.varint();
-    if (epoch > EPOCH_MAX || reader.failed || (this.#namedLogCount !== Infinity && log !== this.#namedLogCount))
+    if (epoch > EPOCH_MAX || reader.failed || (this.#namedLogCount !== Infinity && log !== this.#namedLogCount)) {
       return reader.fail();
+    }
     this.names.push({ author: author.slice(), epoch });
     this.#namedLogCount += 1;
     return log;

@@ -92,12 +92,15 @@ export function checkRecords(
     });
     const storageKey = hex(scope.hash.subarray(0, 8));
     const { damaged } = new ScopeLogs(scope, generations.get(storageKey) ?? 0).load(logs.get(storageKey) ?? [], END_OF_TIME);
-    if (logs.delete(storageKey) && !allSettings.has(baseScopeName(name)))
+    if (logs.delete(storageKey) && !allSettings.has(baseScopeName(name))) {
       findings.push(`the settings of the scope ${name} were deleted`);
-    for (const key of damaged)
+    }
+    for (const key of damaged) {
       findings.push(`the record log/${key} of the scope ${name} was changed, or the one before it is missing`);
-    if (damaged.length === 0 && lacksOperations(scope, summaries.get(name)))
+    }
+    if (damaged.length === 0 && lacksOperations(scope, summaries.get(name))) {
       findings.push(`operations were deleted from the signed log of the scope ${name}`);
+    }
 
     for (const id of erasedIds(scope)) erased.push(id);
 
@@ -122,9 +125,10 @@ export function checkRecords(
       }
     }
   }
-  for (const [id, { scope }] of entries)
+  for (const [id, { scope }] of entries) {
     if (rebuilding.has(scope)) pending += 1;
     else findings.push(`the memory ${id} in ${scope} is in no signed log: it was added, or its log was changed`);
+  }
   for (const [first] of logs.values()) findings.push(`the record log/${first!.key} belongs to no known scope`);
   return { memories, pending, findings, erased };
 }

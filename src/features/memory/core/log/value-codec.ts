@@ -31,8 +31,9 @@ export function valueProblem(value: unknown, depth = 0): string | null {
   if (value === null || typeof value === 'boolean') return null;
   if (typeof value === 'number') return Number.isFinite(value) ? null : `${value} is not a finite number`;
   if (typeof value === 'string') return value.length * 3 > VALUE_BYTES_MAX ? 'the text is too long: keep it in a file' : null;
-  if (value instanceof Uint8Array)
+  if (value instanceof Uint8Array) {
     return value.length > VALUE_BYTES_MAX ? 'the binary value is too large: keep it in a file' : null;
+  }
   if (!Array.isArray(value)) return `a value of type ${typeof value} cannot be stored`;
   if (depth >= VALUE_DEPTH_MAX) return `lists may be nested at most ${VALUE_DEPTH_MAX} deep`;
   for (const each of value) {

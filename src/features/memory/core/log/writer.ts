@@ -257,13 +257,16 @@ export class ScopeWriter {
   ): WriteResult {
     const log = this.#log;
     if (masks.size > SUPERSEDES_MAX) return writeError('bounds', `an operation supersedes at most ${SUPERSEDES_MAX} others`);
-    if (log.frozenAt !== null)
+    if (log.frozenAt !== null) {
       return writeError('frozen', 'this author signed two histories: its epoch is frozen, open a later one');
+    }
     // If this log has operations that cannot be applied, its author has been revoked.
-    if (Math.min(log.folded, log.foldable) < log.length)
+    if (Math.min(log.folded, log.foldable) < log.length) {
       return writeError('frozen', 'this author was revoked and can no longer write to the scope');
-    if (log.keys?.mayWrite === false)
+    }
+    if (log.keys?.mayWrite === false) {
       return writeError('sealed', `${this.#scope.terms.name} is encrypted, and this host does not have its key`);
+    }
     const sequence = log.length;
     const dot = makeDot(log.index, sequence);
     // A header refers to another log by a reference number, and includes that log's full name on first use only. Earlier
@@ -271,8 +274,9 @@ export class ScopeWriter {
     let namedLogCount = log.logs.length;
     const target = (record ?? dot) === dot ? null : this.#reference(record!, masks.get(record!) ?? 0);
     const supersedes: number[] = [];
-    for (const [other, mask] of masks)
+    for (const [other, mask] of masks) {
       if (other !== record) supersedes.push(this.#referenceNumber(other), other % DOTS_PER_LOG, mask);
+    }
     const sourceReferences: number[] = [];
     for (const source of sources) sourceReferences.push(this.#referenceNumber(source), source % DOTS_PER_LOG);
     const stamp = this.#scope.options.clock.stamp(now);

@@ -194,8 +194,9 @@ export class ScopeRegistry {
       const isOutdated =
         summary?.hasPeriods !== true &&
         (settings.isRelayed === true || settings.replicas.length > 0 || settings.members !== null);
-      if (summary?.isEager !== false || mark !== undefined || isOutdated || !this.#options.isLazy(name, settings))
+      if (summary?.isEager !== false || mark !== undefined || isOutdated || !this.#options.isLazy(name, settings)) {
         eager.push(name);
+      }
     }
     for (const name of cold?.dormant ?? []) {
       this.#setSettings(name, DEFAULT_SCOPE_SETTINGS);
@@ -317,8 +318,9 @@ export class ScopeRegistry {
     const lazy = this.#lazyScope(name);
     const { operations, bytes } = this.#options.quota;
     // Use the whole scope if it is already loaded, or if this host has used up its quota there.
-    if (lazy === undefined || lazy.summary.operations >= operations || lazy.summary.bytes >= bytes)
+    if (lazy === undefined || lazy.summary.operations >= operations || lazy.summary.bytes >= bytes) {
       return this.getForWrite(name, out);
+    }
     this.#appended.add(lazy);
     return lazy.tail((logs) => this.#createReplica(name, null, logs));
   }
@@ -408,8 +410,9 @@ export class ScopeRegistry {
       // A record in `ERASED_TABLE` asks for deleted data to be scrubbed from the store's files. Ask now, and again once the last
       // entry with the erased text is gone.
       if (erased) this.#erased.add(scope);
-      if (erased || (this.#erased.has(scope) && !scope.hasStaleEntries))
+      if (erased || (this.#erased.has(scope) && !scope.hasStaleEntries)) {
         out.put(contract.ERASED_TABLE, scopeStorageKey(scope), scope.name);
+      }
       if (!scope.hasStaleEntries) this.#erased.delete(scope);
       this.#store(refreshed, out);
       if (moved) this.#summarize(scope, scope.scope.changed, out);

@@ -291,8 +291,9 @@ export class Scope {
   /** Continues a refold for this many operations or records. Returns false if none was in progress. */
   refold(steps: number): boolean {
     if (this.#refoldSteps === null) return false;
-    for (let left = steps; left > 0 && this.#refoldSteps !== null; left--)
+    for (let left = steps; left > 0 && this.#refoldSteps !== null; left--) {
       if (this.#refoldSteps.next().done === true) this.#refoldSteps = null;
+    }
     return true;
   }
 

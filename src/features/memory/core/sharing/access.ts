@@ -203,10 +203,11 @@ export function isInstanceScope(scope: string): boolean {
  */
 export function mayRead(requester: Requester, scope: string, { members }: ScopeSettings): boolean {
   const user = requestingUser(requester);
-  if (user !== null && isInstanceScope(scope))
+  if (user !== null && isInstanceScope(scope)) {
     return requester.operator
       ? isScopeOfUser(scope, user)
       : scope === scopeOfUserHash(user) || scope === userAgentScope(user, requester.path);
+  }
   if (requester.operator || baseScopeName(scope) === 'universal') return true;
   if (members !== null) return members.some(({ agent, role }) => agent === requester.name && READER_ROLES.has(role));
   return baseScopeName(scope) === `agent/${requester.path}` || scope === instanceScope(requester);
@@ -248,8 +249,9 @@ export function mayHold(host: string, scope: string, { replicas, region, members
 /** Returns all hosts that may replicate the scope. */
 export function eligibleHosts(scope: string, { replicas, region, members }: ScopeSettings): readonly string[] {
   const regionByHost = new Map<string, string | null>();
-  for (const { host, region: hostRegion } of [...replicas, ...(members ?? [])])
+  for (const { host, region: hostRegion } of [...replicas, ...(members ?? [])]) {
     if (!regionByHost.has(host)) regionByHost.set(host, hostRegion);
+  }
   return isInstanceScope(scope)
     ? []
     : [...regionByHost].flatMap(([host, hostRegion]) => (region === null || hostRegion === region ? [host] : []));
@@ -274,8 +276,9 @@ function isKnownWriter(key: string, { replicas, authors = [], isRelayed = false 
 /** Returns how many operations of a log are valid: all of them, unless the key belongs only to former members. */
 export function validOperationCount(key: string, epoch: number, { members, former }: ScopeSettings): number {
   const departures = former.filter((each) => each.key === key);
-  if (departures.length === 0 || members?.some((each) => each.key === key && WRITER_ROLES.has(each.role)) === true)
+  if (departures.length === 0 || members?.some((each) => each.key === key && WRITER_ROLES.has(each.role)) === true) {
     return Infinity;
+  }
   return Math.max(...departures.map(({ cuts }) => cuts[epoch] ?? 0));
 }
 

@@ -90,8 +90,9 @@ export class DirectMessages implements MemoryPart {
   }
 
   #ask({ to, question: text, timeout = TIMEOUT }: Data<typeof memory.AskIntent>, incoming: MessageTurn): memory.MemoryAnswer {
-    if (this.#questions.size >= QUESTIONS_MAX)
+    if (this.#questions.size >= QUESTIONS_MAX) {
       return errorAnswer('over-quota', `${QUESTIONS_MAX} questions are already pending: wait for answers`);
+    }
     const id = incoming.ctx.nextId();
     const until = incoming.now + timeout;
     const sent = this.#sendMessage(to, text, id, until, incoming);
@@ -104,8 +105,9 @@ export class DirectMessages implements MemoryPart {
     if (!members.some(({ agent }) => agent === incoming.speaker.name)) {
       return errorAnswer('denied', `${incoming.speaker.name} is not a member of ${federation}`);
     }
-    for (const { agent, role } of members)
+    for (const { agent, role } of members) {
       if (agent !== incoming.speaker.name && role !== 'relay') this.#sendMessage(agent, text, null, null, incoming);
+    }
     return { ok: true };
   }
 
@@ -118,8 +120,9 @@ export class DirectMessages implements MemoryPart {
     if (!this.#federations.mayActFor(source, from)) return errorAnswer('denied', `${source} may not act for ${from}`);
     const pendingQuestion = question === null ? undefined : this.#questions.get(question);
     if (pendingQuestion !== undefined && until === null) {
-      if (pendingQuestion.to !== from || pendingQuestion.from !== to)
+      if (pendingQuestion.to !== from || pendingQuestion.from !== to) {
         return errorAnswer('denied', `${from} was not asked ${question}`);
+      }
       if (pendingQuestion.state !== 'open') return { ok: true };
       this.#put(question!, { ...pendingQuestion, state: 'answered' }, incoming.now, incoming.out);
       this.#notify(to, { from, text, question, until }, incoming.out);

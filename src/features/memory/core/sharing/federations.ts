@@ -152,8 +152,9 @@ export class Federations implements MemoryPart {
     { agent, host }: Data<typeof memory.MeetIntent>,
     { speaker: requester, now, out }: MessageTurn,
   ): memory.MemoryAnswer {
-    if (!requester.operator)
+    if (!requester.operator) {
       return errorAnswer('denied', `${requester.name} may not set the host of ${agent}: only an operator may`);
+    }
     const location = { host, at: now };
     this.#locations.set(agent, location);
     out.put(AGENT_HOST_TABLE, agent, location);
@@ -239,8 +240,9 @@ export class Federations implements MemoryPart {
       if (relation === RULES && content !== null) {
         federation.rules = content as Rules;
         federation.rulesId = entryId;
-      } else if (relation === MEMBER && content !== null)
+      } else if (relation === MEMBER && content !== null) {
         federation.standings.set(subject, { id: entryId, standing: content as MembershipStatus });
+      }
       turn?.out.timer(`${this.name}/${id}`, turn.now);
       if (this.#isFounderHost(id)) ledHere.add(id);
     }
@@ -337,11 +339,12 @@ export class Federations implements MemoryPart {
       const payload = { domain: (discovery as { readonly domain: string }).domain };
       const kind = 'idempotent';
       turn.out.perform(key, { name: DISCOVER_ACTIVITY, kind, payload, fence: 1, attempt: 1, deadline: turn.now + 30_000 });
-    } else
+    } else {
       return errorAnswer(
         'invalid',
         `cannot locate federation ${federation}: pass the founder's host address as via, or set config.discovery`,
       );
+    }
     return { ok: true };
   }
 
@@ -392,9 +395,9 @@ export class Federations implements MemoryPart {
     // Keys go to hosts, so nothing is needed if another reading member runs on the same host.
     const hostHasKey = this.members(id).some(({ key, role }) => key === member.key && role !== 'relay');
     if (sealed === undefined || member.role === 'relay' || hostHasKey) return;
-    if (sealed === 'later')
+    if (sealed === 'later') {
       this.#distributeKey(id, latest + 1, [...this.members(id).filter(({ agent }) => agent !== member.agent), member], turn);
-    else for (let number = 1; number <= latest; number++) this.#distributeKey(id, number, [member], turn);
+    } else for (let number = 1; number <= latest; number++) this.#distributeKey(id, number, [member], turn);
   }
 
   /** Queues one group key for the hosts of these members. This host comes first, because it writes with the key from now on. */
@@ -479,13 +482,13 @@ export class Federations implements MemoryPart {
       this.#writeControlEntry(id, agent, MEMBER, standing, now, out);
       // A member that becomes a relay loses access to new writes, and a relay that gets another role receives the keys.
       if (known !== undefined && (known.role === 'relay') !== (role === 'relay')) {
-        if (role === 'relay')
+        if (role === 'relay') {
           this.#rekey(
             id,
             this.members(id).filter((each) => each.agent !== agent),
             incoming,
           );
-        else this.#grantKeys(id, { ...known, role, trust }, incoming);
+        } else this.#grantKeys(id, { ...known, role, trust }, incoming);
       }
     } else if ('admit' in change) {
       const { admit: member } = change;
@@ -494,8 +497,9 @@ export class Federations implements MemoryPart {
       this.#writeControlEntry(id, `${member.agent} ${member.host}`, MEMBER, { member }, now, out);
       this.#grantKeys(id, member, incoming);
     } else if ('rekey' in change) {
-      if (this.#federations.get(id)!.rules.sealed === undefined)
+      if (this.#federations.get(id)!.rules.sealed === undefined) {
         return errorAnswer('invalid', `${id} is not encrypted, so it has no key`);
+      }
       this.#rekey(id, this.members(id), incoming);
     } else return this.#revoke(id, change.revoke, incoming);
     return { ok: true, scope: `collective/${id}` };
@@ -506,8 +510,9 @@ export class Federations implements MemoryPart {
     const target = agent ?? requester.name;
     const member = this.members(id).find((each) => each.agent === target);
     if (member === undefined) return errorAnswer('not-found', `${target} is not a member of ${id}`);
-    if (target !== requester.name && member.host !== envelope.source)
+    if (target !== requester.name && member.host !== envelope.source) {
       return errorAnswer('denied', `${requester.name} may not act for ${target}`);
+    }
     if (this.#isFounderHost(id)) return this.#revoke(id, target, incoming);
     const leader = this.members(id).find(({ key }) => id.endsWith(`~${key.slice(0, 16)}`));
     if (leader === undefined) return errorAnswer('unavailable', `${id} has no leader`);

@@ -97,8 +97,9 @@ export class Shares implements MemoryPart {
 
   changed({ gone }: { readonly gone: readonly string[] }, turn: Turn | null): void {
     if (turn === null) return;
-    for (const sent of gone.flatMap((id) => this.#sentCopies.get(id) ?? []))
+    for (const sent of gone.flatMap((id) => this.#sentCopies.get(id) ?? [])) {
       if (sent.isFinal !== true) this.#withdraw(sent, turn);
+    }
   }
 
   /** Tells every recipient of a memory that it was erased, and returns those recipients. */
@@ -208,8 +209,9 @@ export class Shares implements MemoryPart {
     const ids = new Set(offer.engrams.map(({ id }) => id));
     const all = { ...offer, engrams: [...(known?.engrams ?? []).filter(({ id }) => !ids.has(id)), ...offer.engrams] };
     if (canonicalJson(all.engrams).length > OFFER_CHARS_MAX) return errorAnswer('over-quota', TOO_LARGE);
-    if (known === undefined && this.#offers.size >= OFFERS_MAX)
+    if (known === undefined && this.#offers.size >= OFFERS_MAX) {
       return errorAnswer('over-quota', `${OFFERS_MAX} offers are already pending: retry later`);
+    }
     this.#offers.set(key, all);
     out.put(SHARE_TABLE, key, all);
     out.timer(`${this.name}/${key}`, now + OFFER_TTL_MS);
@@ -257,8 +259,9 @@ export class Shares implements MemoryPart {
   ): memory.MemoryAnswer {
     const key = offerKey({ from, share });
     const offer = this.#offers.get(key);
-    if (offer?.with !== incoming.speaker.name)
+    if (offer?.with !== incoming.speaker.name) {
       return errorAnswer('not-found', `${from} has not offered share ${share} to ${incoming.speaker.name}`);
+    }
     let last: memory.MemoryAnswer = errorAnswer('not-found', 'the share is empty');
     for (const { id, scope: _, author: __, type, authority, events = [], ...content } of offer.engrams) {
       last = this.#entries.learn(incoming, scope, {

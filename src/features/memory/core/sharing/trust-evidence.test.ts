@@ -139,8 +139,9 @@ describe('EigenTrust', () => {
       ['ben', 'cid'],
       ['mal', 'max'],
       ['max', 'mal'],
-    ] as const)
+    ] as const) {
       vouch(by, of);
+    }
     const [inBen, inCid, inMal] = ['ben', 'cid', 'mal'].map((name) => trustIn(`agent:test/${name}`, host));
     expect(inBen).toBeGreaterThan(500);
     expect(inCid).toBeGreaterThan(300);

@@ -45,8 +45,9 @@ describe('hosts that hold the same scope', () => {
   it('replicate a new memory promptly, also after a network partition', () => {
     const { all, replicas } = hosts(3);
     const [a, b, c] = all as [MemoryHost, MemoryHost, MemoryHost];
-    for (const each of all)
+    for (const each of all) {
       expect(each.say(each.address, memory.ReplicateIntent, { scope: SCOPE, replicas })).toMatchObject({ ok: true });
+    }
     const first = a.say('ann', memory.LearnIntent, { text: 'the build needs node 24' });
     pass(all, 1000);
     const texts = (host: MemoryHost): string[] =>
@@ -74,8 +75,9 @@ describe('hosts that hold the same scope', () => {
     for (const each of all) each.say(each.address, memory.ReplicateIntent, { scope: SCOPE, replicas });
     b.say('ann', memory.LearnIntent, { text: 'the build needs node 24' });
     pass(all, 300_000);
-    for (const name of ['syncs_total', 'synced_operations_total', 'sent_bytes_total', 'received_bytes_total'])
+    for (const name of ['syncs_total', 'synced_operations_total', 'sent_bytes_total', 'received_bytes_total']) {
       expect(a.measured.get(`skein_memory_${name}`), name).toBeGreaterThan(0);
+    }
     expect(a.measured.has('skein_memory_round_trip_ms')).toBe(true);
     const lag = (cut: boolean): number => {
       a.measured.delete('skein_memory_replication_lag_ms');

@@ -211,13 +211,15 @@ export class PeerSync implements MemoryPart {
     if (!requester.operator) {
       return errorAnswer('denied', `${requester.name} may not set the replicas of ${name}: only an operator may`);
     }
-    if (isInstanceScope(name))
+    if (isInstanceScope(name)) {
       return errorAnswer('denied', `${name} cannot be replicated: promote its memories to a wider scope`);
+    }
     const denied = this.rights.refusal(incoming, name);
     if (denied !== null) return denied;
     const settings = this.#scopes.settings(name);
-    if (settings.members !== null)
+    if (settings.members !== null) {
       return errorAnswer('invalid', `${name} is replicated to the members of its federation: change the membership instead`);
+    }
     const next = { ...settings, ...overrides, replicas, ...(strategy === undefined ? {} : { primary: strategy === 'primary' }) };
     const { region } = next;
     const outside = region === null ? undefined : replicas.find((each) => each.region !== region);

@@ -51,8 +51,9 @@ export class PrimaryElection implements MemoryPart {
     const term = this.#termAt(now);
     const writer = this.currentPrimary(scope, now);
     if (writer === null) this.#writeTermKey(scope, term, this.#host, now, out);
-    else if (writer === this.#host && !this.#writers.has(`${scope} ${term + 1}`))
+    else if (writer === this.#host && !this.#writers.has(`${scope} ${term + 1}`)) {
       this.#writeTermKey(scope, term + 1, this.#host, now, out);
+    }
     const checkInterval = this.#termLength / CHECKS_PER_TERM;
     out.timer(key, (Math.floor(now / checkInterval) + 1) * checkInterval);
   }
@@ -65,8 +66,9 @@ export class PrimaryElection implements MemoryPart {
     this.#writers.set(`${scope} ${term}`, value);
     this.#writers.delete(`${scope} ${Number(term) - 2}`);
     if (value !== this.#host) return;
-    if (this.#writers.get(`${scope} ${Number(term) - 1}`) !== value)
+    if (this.#writers.get(`${scope} ${Number(term) - 1}`) !== value) {
       out.audit({ kind: 'decision', body: { memory: 'primary', scope, term: Number(term) } });
+    }
     this.#writeTermKey(scope, Number(term) - 2, null, now, out); // delete an old key; no host's clock is a whole term behind
   }
 

@@ -132,8 +132,9 @@ export class RelayIndex {
         }
       }
     }
-    for (const { name, scope } of sharedScopes)
+    for (const { name, scope } of sharedScopes) {
       for (const log of scope.logs) for (const row of this.#rewrittenRows(name, log)) rows.push(row);
+    }
     return { rows, isExclusive: false, hasMore: false };
   }
 

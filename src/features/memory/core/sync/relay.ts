@@ -69,8 +69,9 @@ export class Relay implements MemoryPart {
 
   #run(job: number, incoming: MessageTurn): memory.MemoryAnswer {
     const { speaker: requester, now, ctx, out } = incoming;
-    if (!requester.operator)
+    if (!requester.operator) {
       return errorAnswer('denied', `${requester.name} may not sync with a shared store: only an operator may`);
+    }
     const dropClaim = (id: string): void => {
       if (this.#claims.delete(id)) out.put(CLAIM_TABLE, id, null);
     };

@@ -112,8 +112,9 @@ describe('instances of one agent on several hosts', () => {
     const net = new MemoryNet(3);
     const replicas = net.hosts.map((_, n) => net.replica(n));
     const partition = { by: 'hash', count: 8 } as const;
-    for (const host of net.hosts)
+    for (const host of net.hosts) {
       host.say(host.address, memory.ReplicateIntent, { scope: 'agent/ann', replicas, partition, factor: 2 });
+    }
     for (let i = 0; i < 24; i++) net.hosts[i % 3]!.say('ann', memory.LearnIntent, { text: `fact ${i}`, subject: `thing ${i}` });
     net.run(2000);
     const held = new Map<string, number>();
@@ -128,8 +129,9 @@ describe('instances of one agent on several hosts', () => {
   it("write on the scope's primary, and fail over when it is down", () => {
     const net = new MemoryNet(3);
     const replicas = net.hosts.map((_, n) => net.replica(n));
-    for (const host of net.hosts)
+    for (const host of net.hosts) {
       host.say(host.address, memory.ReplicateIntent, { scope: 'agent/ann', replicas, strategy: 'primary' });
+    }
     net.run(1000);
     const writers = (): readonly number[] =>
       net.hosts.flatMap((host, n) => (host.say('ann', memory.LearnIntent, { text: `by ${n}` }).ok ? [n] : []));
@@ -175,8 +177,9 @@ describe('instances of one agent on several hosts', () => {
 
   it('consolidate repeated memories into one and archive the originals', () => {
     const net = oneAgent(2);
-    for (const text of ['The port is 80', 'the  port is 80', 'the port is 80', 'something else'])
+    for (const text of ['The port is 80', 'the  port is 80', 'the port is 80', 'something else']) {
       net.hosts[0]!.say('ann', memory.LearnIntent, { text });
+    }
     net.hosts[0]!.say('ann', memory.ConsolidateIntent, {});
     net.run(1000);
     const shown = net.hosts[1]!.engrams().filter(({ archived }) => !archived);
@@ -327,8 +330,9 @@ describe('a conflict that is escalated to a user', () => {
   /** Two hosts that say different things about one question. */
   const contradicting = (config: object): { net: MemoryNet; question: (n: number) => memory.Conflict['question'] } => {
     const net = oneAgent(2, { conflicts, askFor: 60_000, ...config });
-    for (const n of [0, 1])
+    for (const n of [0, 1]) {
       net.hosts[n]!.say('ann', memory.LearnIntent, { text: 'x', subject: 'port', relation: 'is', object: `${n}` });
+    }
     net.run(1000);
     return { net, question: (n) => net.hosts[n]!.conflicts()[0]!.question };
   };

@@ -451,8 +451,9 @@ export class Replicas implements MemoryPart {
   ): null {
     const scope = this.#scopes.get(name)?.scope;
     const bytes = fromBase64(heads);
-    if (scope === undefined || bytes === null || mayHold(envelope.source, name, this.#scopes.settings(name)) !== 'yes')
+    if (scope === undefined || bytes === null || mayHold(envelope.source, name, this.#scopes.settings(name)) !== 'yes') {
       return null;
+    }
     const from = new ByteReader(bytes);
     const peer = envelope.source;
     while (from.at < from.end) {
@@ -482,8 +483,9 @@ export class Replicas implements MemoryPart {
 
   #reportProblems({ out }: Turn): void {
     for (const [key, { scope, log, length }] of this.#announcedByPeers) {
-      if (this.#localLength(scope, log) >= length || this.#scopes.get(scope)?.scope.declined.has(log) === true)
+      if (this.#localLength(scope, log) >= length || this.#scopes.get(scope)?.scope.declined.has(log) === true) {
         this.#announcedByPeers.delete(key);
+      }
     }
     const problems = this.problems();
     out.measure('skein_memory_withheld_logs', problems.filter(({ kind }) => kind === 'withheld').length);
@@ -504,8 +506,9 @@ export class Replicas implements MemoryPart {
         barren < EMPTY_SYNCS_MAX ||
         this.#transfers.isDownloading(scope) ||
         mayHold(peer, scope, this.#scopes.settings(scope)) !== 'yes'
-      )
+      ) {
         continue;
+      }
       const key = `${peer} ${scope}`;
       withheld.set(key, (withheld.get(key) ?? 0) + length - this.#localLength(scope, log));
     }

@@ -44,31 +44,34 @@ export function checkRows(rows: readonly Row[], learned: readonly string[] | nul
     const changed = (key: string, why: string): void => void findings.push(`the row ${key} of the scope ${name} ${why}`);
     const scope = scratchScope(name, primitives);
     for (const { key, segment, rest } of own.toSorted((a, b) => (a.segment?.from ?? -1) - (b.segment?.from ?? -1))) {
-      if (key !== (segment === null ? sha256Hex(name) : segmentRowKey(name, segment)))
+      if (key !== (segment === null ? sha256Hex(name) : segmentRowKey(name, segment))) {
         changed(key, 'was changed: its scope, author or position does not match its key');
-      else if (segment === null) {
+      } else if (segment === null) {
         if (!takeSnapshot(rest, scope)) changed(key, 'was changed: it is not a valid snapshot');
       } else {
         const skipsAdmission = true; // admission and quotas do not apply to stored rows, but signatures are still verified
         const taken = scope.take(segment, END_OF_TIME, skipsAdmission);
         if (!taken.ok && taken.reason === 'gap' && learned === null) skipped += 1;
-        else if (!taken.ok)
+        else if (!taken.ok) {
           changed(
             key,
             taken.reason === 'gap'
               ? 'follows one that is missing or was changed'
               : 'was changed: it does not match its signature',
           );
+        }
       }
     }
     for (const id of erasedIds(scope)) erased.push(id);
-    if (learned !== null && scope.held().some(({ reason }) => reason === 'withheld'))
+    if (learned !== null && scope.held().some(({ reason }) => reason === 'withheld')) {
       findings.push(`text was removed from the scope ${name}, and no signed operation erases it`);
+    }
     for (const { tag, length } of scope.logs) logLengths.set(tag, length);
     for (const record of scope.fold.records()) if (scope.read(record) !== null) memories += 1;
   }
-  for (const id of learned ?? [])
+  for (const id of learned ?? []) {
     if (!isInLogs(id, logLengths)) findings.push(`the memory ${id} was learned, but its row is missing or was changed`);
+  }
   return { memories, isCompacted: parsed.some(({ segment }) => segment === null), findings, skipped, erased };
 }
 

@@ -157,8 +157,9 @@ export class SnapshotTransfers {
   /** Starts or resumes a download, because the peer has compacted operations that this replica lacks. */
   request(peer: string, name: string, turn: Turn): void {
     const { now } = turn;
-    if (this.isDownloading(name) || now - (this.#unusedSnapshots.get(`${peer} ${name}`)?.at ?? -Infinity) < PEER_TIMEOUT_MS)
+    if (this.isDownloading(name) || now - (this.#unusedSnapshots.get(`${peer} ${name}`)?.at ?? -Infinity) < PEER_TIMEOUT_MS) {
       return;
+    }
     if (this.#downloads.get(name)?.peer !== peer) this.#discard(name, turn);
     this.#resume(name, this.#downloads.get(name) ?? this.#begin(peer, name, 1), turn);
   }

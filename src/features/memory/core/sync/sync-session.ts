@@ -210,8 +210,9 @@ export class SyncSession {
   /** Continues the state comparisons that exceeded the budget of one call. */
   search(now: Millis): SessionOutput {
     this.#now = now;
-    for (const [name, exchange] of this.#exchanges)
+    for (const [name, exchange] of this.#exchanges) {
       if (exchange.search !== null) this.#continueSearch(name, exchange, exchange.search);
+    }
     return this.#drainOutput(null, null);
   }
 
@@ -313,8 +314,9 @@ export class SyncSession {
     const scope = this.#scopes(name);
     const known = this.#exchanges.get(name);
     if (scope === null || type === 'refused') {
-      if (known !== undefined)
+      if (known !== undefined) {
         this.#end(name, known, 'refused', 'the peer does not have this scope, or does not share it with this host');
+      }
       if (type !== 'refused') this.#send('refused', name);
       return null;
     }
@@ -332,8 +334,9 @@ export class SyncSession {
           exchange.still = exchange.theirs !== null && equalBytes(cell, exchange.theirs);
           exchange.theirs = cell;
         }
-        if (exchange.cells.length > scope.heads.cells * RIBLT_CELL_BYTES)
+        if (exchange.cells.length > scope.heads.cells * RIBLT_CELL_BYTES) {
           return 'the peer sent more log heads than a sketch can hold';
+        }
         this.#compare(name, scope, exchange);
         return null;
       }
@@ -397,8 +400,9 @@ export class SyncSession {
   #compare(name: string, scope: Scope, exchange: Exchange): void {
     const compared = this.#isSaltShared ? compareHeads(scope, exchange.cells) : compareUnsalted(scope, exchange.cells);
     // End the exchange if the heads are equal, or if neither side made progress in the last round.
-    if ((compared.ok && compared.equal) || (exchange.barren && exchange.still))
+    if ((compared.ok && compared.equal) || (exchange.barren && exchange.still)) {
       return this.#acknowledge(name, scope, exchange, compared.ok && compared.equal);
+    }
     if (compared.ok) return this.#request(name, exchange, compared.wants);
     const cellCount = exchange.cells.length / RIBLT_CELL_BYTES;
     const next = cellCount < CELLS_FIRST ? CELLS_FIRST : cellCount < CELLS_DOUBLED ? cellCount * 2 : Math.ceil(cellCount * 1.2);
@@ -414,8 +418,9 @@ export class SyncSession {
 
   #request(name: string, exchange: Exchange, wants: Uint8Array): void {
     exchange.requests += 1;
-    if (exchange.requests > REQUESTS_MAX)
+    if (exchange.requests > REQUESTS_MAX) {
       return this.#end(name, exchange, 'unequal', 'both replicas requested operations that neither has');
+    }
     exchange.before = exchange.received;
     exchange.unanswered += 1;
     if (wants.length > FRAGMENT_BYTES) {
@@ -516,13 +521,14 @@ export class SyncSession {
     const state = reader.rest();
     const statesMatch = state.length === 0 || scope.refolding || equalBytes(state, scope.fold.sketch.encode(1));
     if (!equal || statesMatch) return this.#conclude(name, exchange, equal);
-    if (exchange.audited)
+    if (exchange.audited) {
       return this.#end(
         name,
         exchange,
         'unequal',
         'the same operations produced different states: compare the replicas with skein memory checkpoint',
       );
+    }
     exchange.audited = true;
     const payloadRequest = this.#missingPayloadRequest(name, scope);
     if (payloadRequest !== null) this.#request(name, exchange, payloadRequest);
@@ -539,14 +545,14 @@ export class SyncSession {
   }
 
   #conclude(name: string, exchange: Exchange, equal: boolean): void {
-    if (!equal)
+    if (!equal) {
       this.#end(
         name,
         exchange,
         'unequal',
         'the replicas still differ: one changed during the sync, or rejects data from the other',
       );
-    else this.#end(name, exchange, exchange.received > 0 && exchange.sent > 0 ? 'merged' : 'clean', '');
+    } else this.#end(name, exchange, exchange.received > 0 && exchange.sent > 0 ? 'merged' : 'clean', '');
   }
 
   #end(

@@ -23,7 +23,6 @@ export async function download(url: URL, path: string, onBytes: OnBytes): Promis
   };
   while (!existsSync(path)) {
     const before = furthest;
-    // oxlint-disable-next-line no-await-in-loop -- one connection after another
     await transfer(url, path, track).catch((error: unknown) => {
       if (furthest > before || existsSync(path)) return;
       const reason = errorMessage((error instanceof Error ? error.cause : undefined) ?? error);

@@ -66,7 +66,7 @@ async function run(request: ModelRequest): Promise<number[][]> {
     if (Date.now() > (request.until ?? Infinity)) throw new Error('the model is too slow for this load');
     const batch = order.slice(at, at + BATCH);
     const chosen = batch.map((i) => texts[i]!);
-    for (const [i, row] of (await model(chosen, query)).entries()) rows[batch[i]!] = row; // oxlint-disable-line no-await-in-loop -- bounds the memory
+    for (const [i, row] of (await model(chosen, query)).entries()) rows[batch[i]!] = row;
   }
   return rows;
 }
@@ -106,8 +106,9 @@ async function load({ task, model, cache }: ModelRequest): Promise<Model> {
   const isFolder = isAbsolute(model);
   if (!isFolder && !existsSync(join(cache, model, WEIGHTS))) await downloadWeights(library.env.remoteHost, model, cache);
   const isQuantized = isFolder && !existsSync(join(model, WEIGHTS));
-  if (isQuantized && !existsSync(join(model, 'onnx', 'model_quantized.onnx')))
+  if (isQuantized && !existsSync(join(model, 'onnx', 'model_quantized.onnx'))) {
     throw new Error('the folder has no onnx/model.onnx');
+  }
   const options = { cache_dir: cache, local_files_only: isFolder, dtype: isQuantized ? 'q8' : 'fp32' };
   if (task === 'embed') {
     const extract = await library.pipeline('feature-extraction', model, options);
@@ -123,11 +124,12 @@ async function load({ task, model, cache }: ModelRequest): Promise<Model> {
 
 /** Loads the optional package from Skein's own dependencies, or from the current project if `skein` is installed globally. */
 function transformers(): Transformers {
-  for (const base of [import.meta.url, join(process.cwd(), 'package.json')])
+  for (const base of [import.meta.url, join(process.cwd(), 'package.json')]) {
     try {
       return createRequire(base)(PACKAGE) as Transformers;
     } catch (error) {
       if (!errorMessage(error).startsWith(`Cannot find module '${PACKAGE}'`)) throw error;
     }
+  }
   throw new Error(`it needs an optional package: ONNXRUNTIME_NODE_INSTALL=skip npm install ${PACKAGE}`);
 }

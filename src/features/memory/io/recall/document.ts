@@ -36,11 +36,13 @@ export function toSearchDocument(record: MemoryRecord): Document {
   const counts = new Map<string, number>();
   for (const term of terms) counts.set(term, (counts.get(term) ?? 0) + 1);
   const tokens = new Set([...counts.keys(), ...filterMarks(record)]);
-  for (const [term, count] of counts)
+  for (const [term, count] of counts) {
     for (const least of FREQUENCIES) if (count >= least) tokens.add(frequencyToken(term, least));
+  }
   const author = record.author.slice(record.author.indexOf('/') + 1);
-  for (const term of extractTerms(`${author}\n${record.subject ?? ''}\n${LABEL.exec(record.text)?.[0] ?? ''}`))
+  for (const term of extractTerms(`${author}\n${record.subject ?? ''}\n${LABEL.exec(record.text)?.[0] ?? ''}`)) {
     tokens.add(TOPIC + term);
+  }
   return { tokens, length: terms.length };
 }
 

@@ -171,8 +171,9 @@ function koreanKeyword(word: string): Keyword {
   const forms = [{ match: word.length === 1 ? matchAny([word]) : substringMatch(word), weight: 1 }];
   // Also search for the word without its particle. If only one syllable remains, it gets less weight, because the removed
   // syllable may have been part of the noun.
-  if (bare !== word)
+  if (bare !== word) {
     forms.push(bare.length === 1 ? { match: matchAny([bare]), weight: 0.5 } : { match: substringMatch(bare), weight: 1 });
+  }
   let shorter: Keyword[] = word.length === 1 ? [{ text: word, forms: [{ match: substringMatch(word), weight: 0.5 }] }] : [];
   for (let length = 2; length < Math.min(bare.length, 12); length++) {
     const text = bare.slice(0, length);

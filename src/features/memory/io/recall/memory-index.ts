@@ -79,7 +79,6 @@ export class MemoryIndex implements Follower {
   async read<T>(search: (file: IndexFile) => T): Promise<T> {
     for (let isRebuilt = false; ; isRebuilt = true) {
       try {
-        // oxlint-disable-next-line no-await-in-loop -- other work runs between the pages
         while (!this.#step()) await nextTurn();
         return search(this.#file!);
       } catch (error) {
@@ -119,8 +118,9 @@ export class MemoryIndex implements Follower {
       }
       if (this.#comparedUpTo === null && this.#position === this.#base) return true;
       const changes = new Map<string, memory.EngramRecord | null>();
-      for (const [id, value] of this.#buffered)
+      for (const [id, value] of this.#buffered) {
         changes.set(id, value === null ? null : parseRecordValue(memory.ENGRAM_TABLE, value));
+      }
       if (this.#comparedUpTo !== null) this.#comparedUpTo = this.#readPage(this.#file, this.#comparedUpTo, changes);
       this.#file.update(changes, this.#comparedUpTo === null ? this.#position : null);
       this.#buffered.clear();

@@ -39,8 +39,9 @@ export async function rerankResults(
     const texts = best.map(({ engram: record }) => truncateText(record.text, TEXT_CHARS_MAX));
     const endings = previous.map((text) => text.slice(-PREVIOUS_CHARS_MAX).toWellFormed());
     const scores = await Promise.race([rerank(truncateText(query, QUERY_CHARS_MAX), texts, endings), timeout.promise]);
-    if (scores?.length !== best.length || !scores.every(Number.isFinite))
+    if (scores?.length !== best.length || !scores.every(Number.isFinite)) {
       throw new Error('it did not return one number for each text');
+    }
     const fused = fuseReranked(
       best.map(({ score }) => score),
       scores,

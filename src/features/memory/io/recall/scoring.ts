@@ -102,8 +102,9 @@ export class Ranking {
       }
       // The first duplicate's neighbours count. The order of rows must not choose it, because a rebuild of the index, which any
       // user's erasure can cause, changes that order.
-      for (const entries of groups.values())
+      for (const entries of groups.values()) {
         entries.sort((a, b) => this.#score(b.row, 0) - this.#score(a.row, 0) || b.changed - a.changed);
+      }
       const best = (): readonly Entry[] => Array.from(groups.values(), (entries) => entries[0]!);
       // Add the neighbours to this batch, but only if no complete match (one with all keywords) is left for a later batch.
       // Otherwise a neighbour with a partial match could be yielded before it.

@@ -50,8 +50,9 @@ export class Selection {
       // Each author counts once, with their most confident duplicate. A duplicate that a filter excludes still adds confidence,
       // unless it is archived.
       const addsConfidence = !record.archived || excluded === null;
-      if (addsConfidence && assertion.confidence > (assertions.get(assertion.author)?.confidence ?? -1))
+      if (addsConfidence && assertion.confidence > (assertions.get(assertion.author)?.confidence ?? -1)) {
         assertions.set(assertion.author, assertion);
+      }
       if (excluded !== null) reason ??= excluded;
       else if (copies.push(record) === COPIES_MAX) break;
     }

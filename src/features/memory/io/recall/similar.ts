@@ -51,8 +51,9 @@ export async function askSimilar(
     const kept = [...ids.keys()].filter((i) => typeof ids[i] === 'string').slice(0, IDS_MAX);
     const result = { ids: kept.map((i) => ids[i] as string), gaps: gaps.map(String) };
     if (scores === undefined) return result;
-    if (!Array.isArray(scores) || scores.length !== ids.length || !scores.every(Number.isFinite))
+    if (!Array.isArray(scores) || scores.length !== ids.length || !scores.every(Number.isFinite)) {
       throw new TypeError('near() must return one finite score for each id, or no scores');
+    }
     return { ...result, scores: kept.map((i) => scores[i] as number) };
   } catch (error) {
     return {

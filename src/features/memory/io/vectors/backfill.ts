@@ -57,7 +57,6 @@ export class Backfill {
 
   /** Resolves when `isDone` returns true after a batch, or the run has ended. Rejects when `signal` is aborted. */
   async until(isDone: () => boolean, signal: AbortSignal): Promise<void> {
-    // oxlint-disable-next-line no-await-in-loop -- one batch after another
     while (this.#isRunning && !isDone()) await once(this.#steps, 'step', { signal });
   }
 
@@ -86,9 +85,7 @@ export class Backfill {
 
   async #run(): Promise<void> {
     try {
-      // oxlint-disable-next-line no-await-in-loop -- one request at a time
       for (let file = await this.#tracker.current(); this.#hasWork(file); file = await this.#tracker.current()) {
-        // oxlint-disable-next-line no-await-in-loop
         await this.#embedBatch();
         this.#failures = 0;
         this.#steps.emit('step');
@@ -126,8 +123,9 @@ export class Backfill {
     }
     // Discard the vectors if the file or the model was replaced during the request.
     if (file !== (await this.#tracker.current()) || generation !== this.#generation) return;
-    if (vectors.some((vector) => vector !== null && !this.hasModelDimensions(vector)))
+    if (vectors.some((vector) => vector !== null && !this.hasModelDimensions(vector))) {
       throw this.#embedder.invalid('vectors of different lengths');
+    }
     file.store(chunks, vectors);
     this.failure = null;
   }

@@ -134,7 +134,6 @@ export class Embedder {
     if (bytes <= DIVISIBLE_BYTES) return (await this.#attempt([text], prefix, signal))?.[0] ?? null;
     const vectors: Vector[] = [];
     for (const part of split(text, Math.ceil(bytes * 0.6), 0)) {
-      // oxlint-disable-next-line no-await-in-loop -- stops at the first part that is rejected
       const [vector = null] = await this.#embed([part], prefix, signal);
       if (vector === null) return null;
       vectors.push(vector);
@@ -177,8 +176,9 @@ export class Embedder {
   async #request(texts: readonly string[], signal: AbortSignal): Promise<readonly Vector[]> {
     const { provider, timeoutMs } = this.options;
     const vectors = await this.within(timeoutMs * REQUEST_TIMEOUTS, signal, (bounded) => this.#send(texts, bounded));
-    if (!Array.isArray(vectors) || vectors.length !== texts.length || !vectors.every(isVector))
+    if (!Array.isArray(vectors) || vectors.length !== texts.length || !vectors.every(isVector)) {
       throw new EmbeddingError('input', `${provider.label} did not return one vector of numbers for each text`);
+    }
     return vectors.map((vector) => quantize(Array.from(vector)));
   }
 

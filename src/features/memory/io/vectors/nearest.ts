@@ -50,10 +50,10 @@ export async function nearest(
     }
     const accepted = new Set(best.map(([id]) => id));
     best = [];
-    for (const hit of [...closest].toSorted((a, b) => a[1] - b[1]))
+    for (const hit of [...closest].toSorted((a, b) => a[1] - b[1])) {
       if ((accepted.has(hit[0]) || accepts(hit[0])) && best.push(hit) === limit) break;
+    }
     after = last;
-    // oxlint-disable-next-line no-await-in-loop -- yields to the event loop
     await setImmediate();
   }
 }

@@ -107,8 +107,9 @@ export function sdkProvider(model: EmbeddingModel): Provider {
       } catch (error) {
         // Do not pass on the SDK's message. It can quote the API key, which is unknown here and so cannot be masked.
         const { name, statusCode, responseHeaders } = Object(error) as SdkError;
-        if (typeof statusCode === 'number' && statusCode >= 300)
+        if (typeof statusCode === 'number' && statusCode >= 300) {
           throw statusError(label, statusCode, '', responseHeaders?.['retry-after']);
+        }
         const isNetworkError = /^(?:Cannot connect|fetch failed)/.test(errorMessage(error));
         if (isNetworkError) throw new EmbeddingError('unavailable', `${label} is unreachable`);
         throw new EmbeddingError('input', `${label} failed`, typeof name === 'string' ? name : '');
@@ -135,8 +136,9 @@ async function readBoundedBody({ body }: Response, label: string): Promise<strin
   let bytes = 0;
   for await (const part of (body ?? []) as AsyncIterable<Uint8Array>) {
     bytes += part.length;
-    if (bytes > RESPONSE_BYTES_MAX)
+    if (bytes > RESPONSE_BYTES_MAX) {
       throw new EmbeddingError('unavailable', `${label} sent more than ${RESPONSE_BYTES_MAX} bytes`);
+    }
     parts.push(part);
   }
   return Buffer.concat(parts).toString();

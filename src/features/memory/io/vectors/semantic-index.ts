@@ -105,8 +105,9 @@ export class SemanticIndex implements Similar {
         }
         // Verify the model here only if nothing is pending. Otherwise the backfill verifies it, and because the backfill
         // continues after `timeoutMs`, it also notices a provider that never answers.
-        if (file.pending(1).length === 0)
+        if (file.pending(1).length === 0) {
           await this.#backfill.verify(signal).catch((error: unknown) => (failure = signal.aborted ? null : error));
+        }
         if (failure !== null) return;
         this.#backfill.start();
         await this.#backfill.until(() => false, signal);

@@ -84,7 +84,6 @@ export class VectorTracker implements Follower {
   async current(): Promise<VectorFile> {
     while (this.#comparedTo !== null) {
       this.#comparePage(this.#comparedTo);
-      // oxlint-disable-next-line no-await-in-loop -- yields to the event loop
       await setImmediate();
     }
     this.flush();
@@ -95,8 +94,9 @@ export class VectorTracker implements Follower {
     if (this.#changes.size === 0) return;
     const { file } = this;
     file.transaction(() => {
-      for (const [id, json] of this.#changes)
+      for (const [id, json] of this.#changes) {
         file.update(id, embeddingChunks(JSON.parse(json ?? 'null') as memory.EngramRecord | null));
+      }
     });
     this.#changes.clear();
   }

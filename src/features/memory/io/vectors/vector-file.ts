@@ -82,10 +82,11 @@ export class VectorFile {
         'PRAGMA page_size = 16384; PRAGMA journal_mode = WAL; PRAGMA synchronous = NORMAL; PRAGMA secure_delete = ON',
       );
       if (layout === 0) this.transaction(() => this.database.exec(SCHEMA));
-      if (keys !== null)
+      if (keys !== null) {
         this.database.exec(
           `ATTACH ':memory:' AS decrypted; CREATE TABLE decrypted.vector (n INTEGER PRIMARY KEY, ${VECTOR_COLUMNS})`,
         );
+      }
       // `key-check` is an encrypted empty value that shows whether the keys fit. A file without it is not encrypted yet.
       const check = this.#setting('key-check');
       if (check !== null && (keys?.open(VECTOR_SEGMENT, '', check) ?? null) === null) throw new UndecryptableError();
@@ -227,8 +228,9 @@ export class VectorFile {
 
   /** Removes deleted rows from the write-ahead log. `secure_delete` has already overwritten them in their pages. */
   checkpoint(): void {
-    if (this.all('PRAGMA main.wal_checkpoint(TRUNCATE)')[0]!['busy'] !== 0)
+    if (this.all('PRAGMA main.wal_checkpoint(TRUNCATE)')[0]!['busy'] !== 0) {
       throw new Error('another process is reading the vector index');
+    }
   }
 
   /** Rewrites the file, because moving rows between pages can leave copies in their unused space. */

@@ -106,8 +106,9 @@ export class Ballot {
     const quorumText = `the quorum is ${Number((this.#quorum * 100).toFixed(6))} %`;
     const abort = (reason: string, timedOut = false): DecisionRecord => ({ decision: 'abort', at, reason, timedOut });
     if (invited === 0) return abort('no active member matches');
-    if (!this.#isQuorum(prepared + pending, invited))
+    if (!this.#isQuorum(prepared + pending, invited)) {
       return abort(`${invited - prepared - pending} of ${invited} members cannot commit, and ${quorumText}`);
+    }
     const isMet = this.#isQuorum(prepared, invited);
     // With a fixed T, commit between `decideFrom` and `decideBy`. A later decision would not reach every member before T.
     if (at !== null) {
@@ -128,8 +129,9 @@ export class Ballot {
     this.#metAt ??= now;
     const { isCold, leadMs } = this.#forecast;
     const graceMs = isCold ? Math.max(COLD_STRAGGLER_MS, this.#metAt - this.openedAt) : Math.max(STRAGGLER_MS, leadMs / 4);
-    if (!this.#waitsForAll)
+    if (!this.#waitsForAll) {
       this.wakeAt = Math.min(this.#timeoutAt, Math.max(votesBy, this.#metAt) + Math.max(graceMs, fanOutMs, 2 * this.#marginMs));
+    }
     if (pending > 0 && now < this.wakeAt) return null;
     return {
       decision: 'commit',

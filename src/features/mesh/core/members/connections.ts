@@ -127,8 +127,9 @@ export class Downlinks<Out> {
   flush(now: number): [peer: string, frame: Frame][] {
     const frames = this.#resets;
     this.#resets = [];
-    for (const links of [this.links, this.#opening])
+    for (const links of [this.links, this.#opening]) {
       for (const [peer, link] of links) for (const frame of link.flush(now)) frames.push([peer, frame]);
+    }
     return frames;
   }
 

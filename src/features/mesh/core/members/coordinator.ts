@@ -141,8 +141,9 @@ export class Coordinator implements Machine<CoordinatorInput, CoordinatorEffect>
       case 'act':
         return ((input.local === true ? undefined : this.#remote) ?? this.#localRoot()).requests.act(input.request, now);
       case 'stop':
-        for (const { id, via } of this.#runs.values())
+        for (const { id, via } of this.#runs.values()) {
           if (id === input.id) via?.send({ type: 'cancel', id, reason: input.reason });
+        }
         return;
       // The outcomes of a gather's calls count towards the circuit breakers of the members' clusters.
       case 'answered': {
@@ -235,9 +236,10 @@ export class Coordinator implements Machine<CoordinatorInput, CoordinatorEffect>
         // - A heal or quarantine gets an empty reply at once. The caller must see that there is still no root when the reply
         // arrives, to know that it has to retry.
         // - Any other survey is answered from this sector alone.
-        for (const survey of requests.disconnect(now))
+        for (const survey of requests.disconnect(now)) {
           if (survey.heal || survey.quarantine === true) this.#sector.emit({ type: 'members', query: survey.query, members: [] });
           else this.#survey(survey, now, this.#sector.emit);
+        }
       },
       message: (message, now) => this.#onRootMessage({ uplink, requests }, message, now),
     });
@@ -318,8 +320,9 @@ export class Coordinator implements Machine<CoordinatorInput, CoordinatorEffect>
       }
       hosts.send(host, { type: 'joined', members, taken });
     } else if (message.type === 'leave') for (const name of message.members) roster.leave(host, name);
-    else if (this.#runs.get(message.run)?.receive(host, message, now) === false)
+    else if (this.#runs.get(message.run)?.receive(host, message, now) === false) {
       this.#dropHost(host, 'it reported something that it was not asked to do', now);
+    }
   }
 
   #dropHost(host: string, reason: string, now: number): void {

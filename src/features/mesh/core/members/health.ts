@@ -27,8 +27,9 @@ export function admissionRefusal(
   const { priority, approvedBy = null, members, labels = {} } = request;
   if (priority === undefined) return null;
   const { mode, breaker } = meshHealth(sectors);
-  if (breaker === 'open' && priority < CRITICAL_PRIORITY)
+  if (breaker === 'open' && priority < CRITICAL_PRIORITY) {
     return `the mesh's breaker is open: use priority ${CRITICAL_PRIORITY}, or heal its sectors`;
+  }
   const isMeshWide = members === undefined && Object.keys(labels).length === 0;
   const allowed = allowedIn(mode, { priority, agents: invited, isMeshWide, approvedBy });
   if (allowed.ok) return null;
@@ -52,8 +53,9 @@ export class Census {
    * the sectors that this root has not heard of.
    */
   record(node: string, members: number, known: readonly (readonly [string, number])[], now: number): void {
-    for (const [other, size] of known)
+    for (const [other, size] of known) {
       if (!this.#sizes.has(other)) this.#sizes.set(other, { members: size, forgetAt: now + LOST_MS });
+    }
     this.#sizes.set(node, { members, forgetAt: Infinity });
     this.#hasChanged = true;
   }
@@ -68,8 +70,9 @@ export class Census {
    * forgets all of them.
    */
   heal(targets: readonly string[] | undefined): void {
-    for (const [node, size] of this.#sizes)
+    for (const [node, size] of this.#sizes) {
       if (size.forgetAt < Infinity && (targets?.includes(`sector/${node}`) ?? true)) size.forgetAt = -Infinity;
+    }
   }
 
   /** Returns the sizes if they have changed since the last call, otherwise null. */

@@ -109,8 +109,9 @@ export class HostRun {
   /** Applies the root's decision. A commit arms the operation for T, unless T has already passed. */
   decide(decision: DecisionRecord & { readonly boundMs: number }, clock: ClockEstimate, now: number): void {
     if (this.#phase !== 'open') return;
-    if (decision.decision === 'abort' || decision.at === null)
+    if (decision.decision === 'abort' || decision.at === null) {
       return this.#close('aborted', decision.reason, decision.timedOut, now);
+    }
     const at = decision.at - clock.offsetMs;
     if (now > at) {
       this.#decisionLateMs = now - at;
@@ -157,8 +158,9 @@ export class HostRun {
       this.#prepared += 1;
       this.#hasNewVotes = true;
     } else if (input.type === 'refused') {
-      if (phase === 'preparing' || phase === 'committing')
+      if (phase === 'preparing' || phase === 'committing') {
         this.#withdraw(member, input.missed === true ? 'missed' : 'aborted', shorten(input.reason));
+      }
     } else if (phase === 'committing') {
       result.outcome = input.type === 'committed' ? 'committed' : 'failed';
       if (input.type === 'threw') Object.assign(result, { reason: shorten(input.reason) }, failureKind(input));
@@ -201,8 +203,9 @@ export class HostRun {
       this.#votedAt = now;
     }
     if (!this.isFinished) return;
-    for (const members of chunks(Array.from(this.#participants.values(), (member) => member.result)))
+    for (const members of chunks(Array.from(this.#participants.values(), (member) => member.result))) {
       this.#send({ type: 'report', run: operation.run, members, decisionLateMs: this.#decisionLateMs });
+    }
     effects.push({ type: 'finished', operation });
   }
 
@@ -280,8 +283,9 @@ export class HostRun {
     this.#markCommitting();
     const transitMs = 2 * (this.#remote?.slowDelayMs ?? 0);
     for (const member of this.#participants.values()) {
-      if (blamesSlowMembers && member.phase === 'preparing' && now - member.startedAt > member.leadMs + transitMs)
+      if (blamesSlowMembers && member.phase === 'preparing' && now - member.startedAt > member.leadMs + transitMs) {
         member.result.fault = 'hung';
+      }
       if (!isUncommitted(member)) continue;
       const wasPreparing = member.phase === 'preparing';
       this.#withdraw(member, outcome, reason);

@@ -57,8 +57,9 @@ export class MemberHost implements Machine<HostInput, HostEffect> {
     const effects = this.#effects;
     this.#effects = [];
     for (const members of chunks(this.#leaving)) this.#uplink.send({ type: 'leave', members });
-    for (const names of chunks([...this.#joining]))
+    for (const names of chunks([...this.#joining])) {
       this.#uplink.send({ type: 'join', members: names.map((name) => this.#members.get(name)!) });
+    }
     this.#leaving = [];
     this.#joining.clear();
     for (const [id, run] of this.#runs) {

@@ -71,15 +71,17 @@ export class Requests {
       const { query, sectors, away } = message;
       const members = this.#surveys.get(query)?.members ?? [];
       members.push(...message.members);
-      if (message.isLast && this.#surveys.delete(query))
+      if (message.isLast && this.#surveys.delete(query)) {
         this.#emit({ type: 'members', query, members, sectors, ...(away && { away }) });
+      }
       return;
     }
     const id = message.type === 'result' ? message.result.id : message.id;
     const members = this.#acts.get(id)?.members ?? [];
     if (message.type === 'outcomes') members.push(...message.members);
-    else if (this.#acts.delete(id))
+    else if (this.#acts.delete(id)) {
       this.#emit(message.type === 'failed' ? message : { ...message, result: { ...message.result, members } });
+    }
   }
 
   poll(now: number): void {

@@ -41,8 +41,9 @@ export function buildActResult(
   const members = [...begin.sectors.flatMap(({ node }) => sectorReport(node).report), ...absent];
   const invited = begin.sectors.reduce((sum, sector) => sum + sector.invited, absent.length);
   const counts = countOutcomes(members, windowMs);
-  for (const { node } of begin.sectors)
+  for (const { node } of begin.sectors) {
     for (const key of Object.keys(counts) as (keyof OutcomeCounts)[]) counts[key] += sectorReport(node).summary?.[key] ?? 0;
+  }
   counts.unknown += invited - counts.invited;
   const silent = begin.sectors
     .filter((sector) => countReported(sectorReport(sector.node)) < sector.invited)

@@ -179,16 +179,18 @@ export class RootOperation {
       const { prepared, declined, remote = [], fanOutMs = 0, committed } = message;
       Object.assign(part, committed === undefined ? { prepared, declined, remote, fanOutMs } : { committed });
     } else if (message.type === 'offer') {
-      if (this.#phase === 'inviting')
+      if (this.#phase === 'inviting') {
         Object.assign(part, { offer: message, invited: message.invited, present: this.#root.presentOn(node) });
+      }
     } else if (this.#phase === 'reporting') {
       if (message.type === 'summary') part.summary = message.counts;
       else {
         part.report.push(...message.members);
         this.#decisionLateMs = Math.max(this.#decisionLateMs, message.decisionLateMs);
       }
-      if (countReported(part) === part.invited)
+      if (countReported(part) === part.invited) {
         part.committed = part.report.filter(({ outcome }) => outcome === 'committed').length + (part.summary?.committed ?? 0);
+      }
     }
   }
 
@@ -202,8 +204,9 @@ export class RootOperation {
       else this.#fail('storage', `Operation ${this.#id} could not be stored: ${input.message}`);
       return;
     }
-    if (written.begin !== undefined || written.decision !== undefined)
+    if (written.begin !== undefined || written.decision !== undefined) {
       this.#root.storeMs = Math.max(now - this.#write.startedAt, this.#root.storeMs / 2);
+    }
     const { begin, decision, result } = input.records;
     if (begin === undefined) {
       // Nothing is stored yet. Start the operation, or drop it if no caller has requested it.
@@ -217,16 +220,16 @@ export class RootOperation {
     if (result !== undefined) {
       this.#release();
       this.#sendResult(result);
-    } else if (onlyNode !== undefined && begin.sectors.some(({ node }) => node !== onlyNode))
+    } else if (onlyNode !== undefined && begin.sectors.some(({ node }) => node !== onlyNode)) {
       this.#fail('conflict', `Operation ${this.#id} includes other nodes, so only the root can finish it.`);
-    else if (decision !== undefined) {
+    } else if (decision !== undefined) {
       this.#decision = decision;
       this.#enter('reporting');
       // Abort if the operation was refused, in which case its begin record has no `terms`. Also abort if another root began it
       // and this root is embedded, because an embedded root does not take over votes.
-    } else if (begin.terms === undefined || (begin.run !== this.#ownRun && onlyNode !== undefined))
+    } else if (begin.terms === undefined || (begin.run !== this.#ownRun && onlyNode !== undefined)) {
       this.#store({ decision: this.#abort(this.#refusal ?? ROOT_CHANGED) }, now);
-    else if (begin.run === this.#ownRun) this.#openBallot(this.#request!.request.payload, now);
+    } else if (begin.run === this.#ownRun) this.#openBallot(this.#request!.request.payload, now);
     else this.#askToResume(now);
   }
 
@@ -241,8 +244,9 @@ export class RootOperation {
       const isAwaited = [...this.#resumed].some(([node, state]) => state === undefined && !this.#root.isGone(node, now));
       if (now >= this.#until || !isAwaited) this.#resume(now);
     } else if (this.#phase === 'inviting') {
-      if (now >= this.#until || !this.#isWaitingForSector((part) => part.offer === undefined, now))
+      if (now >= this.#until || !this.#isWaitingForSector((part) => part.offer === undefined, now)) {
         this.#store({ begin: this.#buildBeginRecord() }, now);
+      }
     } else if (!this.#isWaitingForSector((part) => countReported(part) < part.invited, now)) {
       this.#root.extraMs = Math.min(EXTRA_MS_MAX, this.#root.extraMs * 0.8 + 1.5 * this.#decisionLateMs);
       this.#store({ result: buildActResult(this.#id, this.#begin!, this.#decision!, (node) => this.#parts.get(node)!) }, now);
@@ -325,8 +329,9 @@ export class RootOperation {
   }
 
   #checkAdmission(request: ActRequest, unreachable: readonly string[]): string | null {
-    if (request.quorum === 1 && request.members === undefined && unreachable.length > 0)
+    if (request.quorum === 1 && request.members === undefined && unreachable.length > 0) {
       return `every member is required, but these nodes did not answer: ${unreachable.join(', ')}`;
+    }
     const parts = [...this.#parts.values()];
     for (const { offer } of parts) if (offer?.refusal !== undefined) return offer.refusal;
     const invited = parts.reduce((sum, part) => sum + part.invited, 0);
@@ -438,11 +443,12 @@ export class RootOperation {
 
   #slowestDownMs(includesRemote: boolean): number {
     let downMs = 0;
-    for (const [node, { offer }] of this.#parts)
+    for (const [node, { offer }] of this.#parts) {
       downMs = Math.max(
         downMs,
         this.#nodeDelayMs(node) + Math.max(offer?.downMs ?? 0, includesRemote ? (offer?.remoteMs ?? 0) : 0),
       );
+    }
     return downMs;
   }
 

@@ -101,8 +101,9 @@ export class Root implements Machine<RootInput, RootEffect> {
     for (const [key, { caller, asked, answers }] of this.#surveys) {
       if ([...answers].some(([node, answer]) => !answer.isComplete && !isGone(node, now))) continue;
       const { query } = asked;
-      for (const members of chunks([...answers.values()].flatMap((answer) => (answer.isComplete ? answer.members : []))))
+      for (const members of chunks([...answers.values()].flatMap((answer) => (answer.isComplete ? answer.members : [])))) {
         sectors.send(caller, { type: 'members', query, members, isLast: false });
+      }
       const lost = asked.health === true ? census.unreachable((node) => answers.get(node)?.isComplete === true) : [];
       const health = [...[...answers.values()].flatMap((answer) => answer.sectors ?? []), ...lost];
       const away =
@@ -137,8 +138,9 @@ export class Root implements Machine<RootInput, RootEffect> {
   }
 
   #operation(id: string, now: number): RootOperation {
-    if (!this.#operations.has(id))
+    if (!this.#operations.has(id)) {
       this.#operations.set(id, new RootOperation(this.#context, id, `${this.#options.incarnation}.${this.#serial++}`, now));
+    }
     return this.#operations.get(id)!;
   }
 

@@ -119,8 +119,9 @@ export class Roster {
     const { sector } = this.clusters;
     const breakers = [...this.#tripped];
     if (sector.openUntil !== null) breakers.push([sector.name, sector.openUntil]);
-    for (const { members, openUntil } of this.clusters.all())
+    for (const { members, openUntil } of this.clusters.all()) {
       if (openUntil !== null) for (const { name } of members) breakers.push([name, openUntil]);
+    }
     return { quarantines: Array.from(this.#quarantines, ([name, one]) => [name, withoutMemberText(one)]), breakers };
   }
 
@@ -175,8 +176,9 @@ export class Roster {
 
   removeHost(host: string, now: number): void {
     this.#expireLost(now);
-    for (const member of this.#members.values())
+    for (const member of this.#members.values()) {
       if (member.host === host && this.leave(host, member.name)) this.#lost.set(member.name, now);
+    }
   }
 
   /** Closes the breakers of the selected members and ends their quarantines. Returns the members that were quarantined. */

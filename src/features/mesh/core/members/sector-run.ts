@@ -119,7 +119,7 @@ export class SectorRun {
     const healthy = matching.filter((member) => !isQuarantined(member));
     const { invited, refusal } = this.#limitFunctions(obeysBreakers ? sector.roster.clusters.admit(healthy, now) : healthy);
     for (const member of invited) {
-      if (!this.#groups.has(member.host))
+      if (!this.#groups.has(member.host)) {
         this.#groups.set(member.host, {
           members: [],
           results: [],
@@ -131,6 +131,7 @@ export class SectorRun {
           startsAt: [],
           waitedMs: 0,
         });
+      }
       this.#groups.get(member.host)!.members.push(member);
     }
     let isCold = false;
@@ -233,8 +234,9 @@ export class SectorRun {
     const plan = this.#plan;
     if (plan === undefined) {
       const isAbort = decision.decision === 'abort';
-      for (const [, group] of this.#incompleteGroups())
+      for (const [, group] of this.#incompleteGroups()) {
         this.#fillMissingResults(group, isAbort ? 'aborted' : 'missed', isAbort ? reason : 'its node did not receive the plan');
+      }
       return;
     }
     const clock = this.#decisionClock(from, decision, now);
@@ -259,8 +261,9 @@ export class SectorRun {
 
   /** Called when the quorum has committed. */
   stopWaiting(): void {
-    for (const [host, { remote }] of this.#incompleteGroups())
+    for (const [host, { remote }] of this.#incompleteGroups()) {
       if (remote !== undefined) this.#sector.hosts.send(host, { type: 'conclude', run: this.offer.run });
+    }
   }
 
   /** Handles a host's votes or report. Returns false if the message contradicts what the host was asked to do. */
@@ -282,8 +285,9 @@ export class SectorRun {
     // A member that prepares after the decision sends no vote.
     noteVotes(group, group.members.length, Math.min(now, this.#commitAt));
     // Later operations allow for a late decision. It must have cost the host its commits, and arrived before this report.
-    if (message.members.every(({ outcome }) => outcome !== 'committed'))
+    if (message.members.every(({ outcome }) => outcome !== 'committed')) {
       this.#decisionLateMs = Math.max(this.#decisionLateMs, Math.min(message.decisionLateMs, now - this.#commitAt));
+    }
     for (const result of message.members) {
       // A host reports its members in the order in which they were invited.
       const member = group.members[group.results.length];
@@ -294,8 +298,9 @@ export class SectorRun {
       // A bad current value must not get a member quarantined, and so keep the corrected one from it.
       if (!this.#isDelivery || result.conflict !== undefined) this.#observe(member, result, now);
     }
-    if (group.results.length === group.members.length)
+    if (group.results.length === group.members.length) {
       group.committed = group.results.filter(({ outcome }) => outcome === 'committed').length;
+    }
     return true;
   }
 
@@ -451,8 +456,9 @@ export class SectorRun {
       const sector = roster.clusters.sector.name;
       const conflict = { member: name, sector, type, detail, operation: this.id, at: now, priority: conflictPriority(type, 1) };
       roster.isolate(member, { reason: `${type}: ${detail}`, conflict });
-    } else if (fault !== undefined || result.prepareMs !== undefined)
+    } else if (fault !== undefined || result.prepareMs !== undefined) {
       this.#calls.push({ cluster: member.cluster, isFault: fault !== undefined });
+    }
     if (!isNewlyQuarantined && type === undefined) return;
     this.#sector.store.touch();
     emit({ type: 'quarantined', name, ...member.quarantine! });
@@ -484,8 +490,9 @@ export class SectorRun {
 
   /** Gives this outcome to each member of the group that has no result yet. */
   #fillMissingResults(group: Group, outcome: MemberResult['outcome'], reason: string): void {
-    for (const { name } of group.members.slice(group.results.length))
+    for (const { name } of group.members.slice(group.results.length)) {
       group.results.push({ name, node: this.#sector.node, outcome, reason });
+    }
   }
 }
 

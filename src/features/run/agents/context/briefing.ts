@@ -31,8 +31,9 @@ export function briefings(mask: (text: string) => string): (payload: work.AgentP
     const objects = await GitObjects.open({ exec: direct }, repository);
     // Without a shared prefix, the overview of the attempt's own commit goes into the delta. This also applies on a remote worker
     // that lacks the run's base commit, because the branch was moved to a history without that commit.
-    if (!share || !(await objects.hasCommit(commits.run)))
+    if (!share || !(await objects.hasCommit(commits.run))) {
       return { prefix: '', delta: mask(await repositoryOverview(objects, commits.attempt, map)) };
+    }
     const key = `${commits.run} ${map}`;
     if (!prefixes.has(key)) prefixes.set(key, repositoryOverview(objects, commits.run, map));
     const prefix = await prefixes.get(key)!.catch((error: unknown) => {

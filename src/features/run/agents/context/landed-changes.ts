@@ -49,7 +49,6 @@ export async function describeChange(
     // A side without a regular file counts as empty. A side that could not be read is undefined, and the file gets no signatures.
     const [was, now] = [before, after].map((blob) => (blob === null ? '' : texts.get(blob)));
     if (was !== undefined && now !== undefined) signaturesByPath.set(path, changedSignatures(path, was, now));
-    // oxlint-disable-next-line no-await-in-loop -- lets the host handle other work between files
     await nextTurn();
   }
   const hasSameDeclarations = ({ path, status }: FileVersions): boolean =>

@@ -59,8 +59,9 @@ export async function learnPending(
 export async function learnLeftovers(repository: string, except: string | null = null): Promise<void> {
   const places = repositoryPlaces(repository);
   const memory = repositoryMemory(places.home);
-  for (const run of runsWithPending(places))
+  for (const run of runsWithPending(places)) {
     if (run !== except && !existsSync(suppliedMemoryMarker(places, run))) await learnPending(places, run, memory).catch(() => {});
+  }
   await memory.close().catch(() => {});
 }
 

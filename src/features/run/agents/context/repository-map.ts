@@ -37,9 +37,9 @@ export async function repositoryMap(objects: GitObjects, files: readonly TreeFil
       path,
       [...names].toSorted((a, b) => Number(CONSTANT.test(a)) - Number(CONSTANT.test(b))),
     );
-    for (const word of new Set((text.match(IMPORT) ?? []).flatMap((line) => line.match(/[\w-]+/g) ?? [])))
+    for (const word of new Set((text.match(IMPORT) ?? []).flatMap((line) => line.match(/[\w-]+/g) ?? []))) {
       imports.set(word, (imports.get(word) ?? 0) + 1);
-    // oxlint-disable-next-line no-await-in-loop -- lets the host handle other work between files
+    }
     await nextTurn();
   }
   // Estimate how often each file is imported. `imports` counts the files that mention each word in an import line. A file is

@@ -21,7 +21,6 @@ export async function withRevertsMarked(payload: work.AgentPayload, signal: Abor
       results.map(({ commit, title }) => history.add({ commit, authored: '0', message: title }, new Map([[commit, true]]))),
     );
     for (const commit of reverts) {
-      // oxlint-disable-next-line no-await-in-loop -- a commit's effects depend on those of earlier commits
       for (const [landed, isApplied] of await history.add(commit)) {
         if (isApplied) reverted.delete(landed);
         else reverted.add(landed);

@@ -73,14 +73,16 @@ export class SharedMemory {
   async answer(payload: work.AgentPayload, { verb, text, question }: ControlRequest): Promise<ControlAnswer> {
     if (this.#isOff) return { ok: false, detail: 'SKEIN_AGENT_MEMORY is off' };
     try {
-      if (verb === 'match')
+      if (verb === 'match') {
         return { ok: true, found: (await this.#tolerate('tasks started without memories', this.#recallForTask(payload))) ?? [] };
+      }
       if (verb === 'unreachable') {
         this.#errorNotes.set(verb, `memory: agents could not recall or propose: ${String(text)}`);
         return { ok: true };
       }
-      if (verb === 'propose')
+      if (verb === 'propose') {
         return await (this.#proposing = this.#proposing.catch(() => {}).then(() => this.#propose(payload, text)));
+      }
       const checkedQuestion = checkedText('question', question, QUESTION_CHARS_MAX);
       const found = await withTimeout(this.#recall(payload, checkedQuestion, ANSWER_LIMITS));
       return { ok: true, found, text: memoriesText(found) || 'No memory matches.' };
@@ -96,8 +98,9 @@ export class SharedMemory {
   async beforeReview({ task: id, change, decision, comment, by }: work.Review): Promise<void> {
     const task = this.#options.view()?.tasks.find(({ spec }) => spec.id === id);
     const held = task?.state === 'held' ? task.attempts.at(-1) : undefined;
-    if (decision === 'reject' && held?.change === change)
+    if (decision === 'reject' && held?.change === change) {
       await this.#saveReviewReason('rejection', task!.spec, held.fence, by.replace(/ <.*/s, ''), comment);
+    }
   }
 
   /** Wraps the reviewer agent's activity, so that its reason for objecting to a change is stored. */
@@ -151,9 +154,11 @@ export class SharedMemory {
     const before = isEarly ? undefined : earlier.at(-1);
     // This attempt was meant to continue the previous one, but that attempt's edits no longer apply, so it starts afresh. Drop
     // the proposals that came with those edits.
-    if (payload.continues === false && before !== undefined && before.change !== null && isContinued(before))
-      for (const { kind, task: id, fence, path } of readPending(places, run))
+    if (payload.continues === false && before !== undefined && before.change !== null && isContinued(before)) {
+      for (const { kind, task: id, fence, path } of readPending(places, run)) {
         if (kind === 'proposal' && id === payload.task.id && fence < payload.fence) rmSync(path, { force: true });
+      }
+    }
     if (before !== undefined && payload.role === undefined) await this.#saveLesson(before, payload);
     // `learnLeftovers` processes the pending entries that other runs left behind. It runs once.
     await Promise.all([this.learn(), (this.#otherRunsLearning ??= learnLeftovers(repository, run))]);

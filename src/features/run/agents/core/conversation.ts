@@ -45,18 +45,23 @@ export function replyRejectionReason(
   const { spec, state, attempts, cancelledBy, messages = [] } = task;
   const name = `task ${spec.id}`;
   if (cancelledBy !== undefined) return `${name} was cancelled by ${cancelledBy}`;
-  if (spec.judge.length > 0 || taskRivals(agents, spec).length > 0)
+  if (spec.judge.length > 0 || taskRivals(agents, spec).length > 0) {
     return `${name} belongs to a goal or to competing agents, so it has no conversation`;
+  }
   // An agent with `only` set is limited to that goal's tasks, so it cannot act on a reply.
   if (!agents.some(({ only }) => only === null)) return `run ${run} was started without an agent`;
-  if (attempts.length >= ATTEMPTS_MAX || messages.length >= MESSAGES_MAX)
+  if (attempts.length >= ATTEMPTS_MAX || messages.length >= MESSAGES_MAX) {
     return `${name} has reached the limit of ${ATTEMPTS_MAX} attempts or ${MESSAGES_MAX} messages`;
-  if ((state === 'landed' || state === 'landing') && taskCount >= TASKS_MAX)
+  }
+  if ((state === 'landed' || state === 'landing') && taskCount >= TASKS_MAX) {
     return `run ${run} has ${TASKS_MAX} tasks, the limit for one run`;
-  if (merge !== undefined && (task.merges?.length ?? 0) >= MERGES_MAX)
+  }
+  if (merge !== undefined && (task.merges?.length ?? 0) >= MERGES_MAX) {
     return `${name} is not finished, and ${MERGES_MAX} merges wait for it, which is the limit`;
-  if (totalChars(unreadReplies(task)) + text.length > UNREAD_CHARS_MAX)
+  }
+  if (totalChars(unreadReplies(task)) + text.length > UNREAD_CHARS_MAX) {
     return `${name} would have more than ${UNREAD_CHARS_MAX} characters of replies that its agent has not read`;
+  }
   // Edits are refused while the task is in progress. They are also refused if the task has moved on since they were made, which
   // shows in `step`, its count of activities.
   const isInProgress =

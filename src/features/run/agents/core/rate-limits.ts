@@ -65,10 +65,11 @@ export function nextUsageLimit(
   if (pausedUntil !== undefined) return { agent, until: Math.max(pausedUntil, now + 1), isResetKnown: false, pauses: 1, message };
   const current = currentUsageLimit(run, agent, now);
   // Concurrent attempts hit the same limit, so they count as one pause.
-  if (current !== undefined)
+  if (current !== undefined) {
     return resetsAt !== undefined && resetsAt > (current.isResetKnown ? current.until : now)
       ? { ...current, until: resetsAt, isResetKnown: true, message }
       : current;
+  }
   const pauses = (run.usageLimits?.find((limit) => limit.agent === agent)?.pauses ?? 0) + 1;
   if (pauses > PAUSES_MAX) return null;
   const earliest = now + backoffMs(pauses - 1, resetsAt === undefined ? FIRST_PAUSE : FIRST_PAUSE_WITH_RESET, PAUSE_MAX);

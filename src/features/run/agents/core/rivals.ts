@@ -77,9 +77,11 @@ export function currentRound(agents: Agents, task: work.TaskRecord): work.RivalR
 /** Returns the candidate that closes the most findings, or the earliest one on a tie. */
 export function bestCandidate({ attempts }: work.TaskRecord): work.AttemptRecord | null {
   let best: work.AttemptRecord | null = null;
-  for (const attempt of attempts)
-    if (attempt.outcome === 'candidate' && (best === null || closedFindingCount(attempt) > closedFindingCount(best)))
+  for (const attempt of attempts) {
+    if (attempt.outcome === 'candidate' && (best === null || closedFindingCount(attempt) > closedFindingCount(best))) {
       best = attempt;
+    }
+  }
   return best;
 }
 
@@ -137,8 +139,9 @@ export function compactAttempts(task: work.TaskRecord): work.AttemptRecord[] {
   const keepFailuresFrom =
     attempts.flatMap(({ outcome }, i) => (outcome === 'interrupted' ? [] : [i])).at(-RECORDED_IN_FULL) ?? 0;
   return attempts.map((attempt, i) => {
-    if (i >= attempts.length - RECORDED_IN_FULL || (task.spec.rivals.length > 0 && newest.get(attempt.agent) === i))
+    if (i >= attempts.length - RECORDED_IN_FULL || (task.spec.rivals.length > 0 && newest.get(attempt.agent) === i)) {
       return attempt;
+    }
     if (isContender(attempt) || attempt.lane !== undefined) return attempt;
     const vet =
       attempt.vet === null || attempt.outcome === 'candidate' ? attempt.vet : { ...attempt.vet, closed: [], failure: '' };

@@ -24,8 +24,9 @@ export function isAssessed({ spec: { evidence } }: work.RunRecord, { spec, merge
 
 /** Returns the task's next reproduction or candidate attempt, or null if an ordinary one is due. `agents` may do the task. */
 export function evidenceTurn(run: work.RunRecord, agents: Agents, task: work.TaskRecord): AttemptChoice | null {
-  if (isBackWithAuthor(task) && task.edit == null)
+  if (isBackWithAuthor(task) && task.edit == null) {
     return { agent: authorName(run, task), tier: 2, again: null, role: 'reproduction' };
+  }
   if (!takesTurns(run, task)) return null;
   const ordinary = chooseNextAttempt(agents, task);
   if (task.round != null) {

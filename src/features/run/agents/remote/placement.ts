@@ -122,8 +122,9 @@ export function withRemoteAgents(
       payload.agent.kind === 'recorded' ||
       payload.role === 'reproduction' ||
       (await hasAttachments(payload.attachments))
-    )
+    ) {
       return local['work.agent'](payload, io);
+    }
     const reportWait = (why: string): Promise<void> =>
       onWait({ run: payload.run, task: payload.task.id, fence: payload.fence, why });
     // The workers that this attempt has already tried and left because they were too slow.
@@ -167,8 +168,9 @@ export function withRemoteAgents(
     },
     'work.agent': agent,
     'work.discard': (payload, io) => {
-      for (const [path, { request }] of clones)
+      for (const [path, { request }] of clones) {
         if (request.task === payload.task && request.fence === payload.fence) clones.delete(path);
+      }
       return local['work.discard'](payload, io);
     },
   };

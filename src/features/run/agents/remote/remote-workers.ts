@@ -105,10 +105,11 @@ export class Machine {
           if (over !== null) channel.send({ do: 'stop', id: message.id, over });
           return;
         }
-        if (message.do === 'memory')
+        if (message.do === 'memory') {
           return void pending
             ?.askMemory(message.request)
             .then((answer) => channel.send({ do: 'answer', call: message.call, answer }));
+        }
         this.#attempts.delete(message.id);
         pending?.resolve(message, body);
       },
@@ -121,10 +122,12 @@ export class Machine {
     const timeout = setTimeout(() => hello.reject(new Error(`no response within ${CONNECT_MS / 1000} s`)), CONNECT_MS);
     try {
       const { version, places, sandbox, tips, confirms = false } = await hello.promise;
-      if (version !== this.#version)
+      if (version !== this.#version) {
         throw new Error(`it has skein ${version} and this machine has ${this.#version}; install the same version on both`);
-      if (this.#sandbox === 'full' && sandbox !== 'full')
+      }
+      if (this.#sandbox === 'full' && sandbox !== 'full') {
         throw new Error(`its sandbox is ${sandbox}, but this run uses a full sandbox`);
+      }
       this.#connection = { line: channel, stream, places, tips: new Set(tips), confirms };
       if (this.#isClosed) await this.close(); // closed while connecting
     } catch (cause) {

@@ -181,8 +181,9 @@ export async function workFor(
     const localFields = { run, repository: top };
     try {
       let openRun = openRuns.get(run);
-      if (openRun === undefined)
+      if (openRun === undefined) {
         openRuns.set(run, (openRun = openUnrecordedRun(top, run, { limits, passEnv, onUsage, askMemory })));
+      }
       const { table, io: sharedIo, pool } = await openRun;
       limitStops.set(id, (over) => pool.stop(agent, over));
       const io: ActivityIo = { ...sharedIo, signal, idempotencyKey: `${run}/${id}` };

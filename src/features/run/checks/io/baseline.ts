@@ -54,11 +54,12 @@ export function baselineActivity(checks: Checks): ActivityFunction<work.Baseline
     const runs = new BaselineRuns(checks, payload, io);
     const { verdicts, unstable, serial, notes, isOwn } = await measure(runs, specs, hasTimeFor);
     // Cache the passing verdicts, unless the passes disagreed (`serial`) or did not use the tree's own dependencies.
-    if (!serial && isOwn)
+    if (!serial && isOwn) {
       await checks.cacheVerdicts(
         keys.filter((_, index) => isClean(verdicts[index]!)),
         verdicts.filter(isClean),
       );
+    }
     await checks.prune();
     const result = await buildResult(verdicts, unstable, serial, notes);
     if (!io.signal.aborted) await runs.discard();
@@ -149,8 +150,9 @@ async function measure(
   const durationMs = before.reduce((sum, verdict) => sum + verdict.durationMs, 0);
   const merged = first.verdicts.map((verdict, index) => mergeVerdicts(verdict, second.verdicts[index]!));
   if (!hasTimeFor(disagreed.length === 0 ? durationMs : 2 * durationMs)) {
-    if (disagreed.length === 0)
+    if (disagreed.length === 0) {
       return { ...firstPassResult, notes: [...notes, 'the time limit is too short to rerun the failing checks alone'] };
+    }
     // There is no time for serial reruns, so treat the results that differed as unstable and add a note.
     const resultCount = disagreed.length === 1 ? 'one result' : `${disagreed.length} results`;
     const note = `the time limit is too short to rerun the checks one at a time: ${resultCount} that differed between two runs will not count against a change`;

@@ -20,8 +20,9 @@ export async function brokenPostinstall(
 
   // A baseline that is taken on demand may consist of the change's own verdicts, and one of 0.5.0 names no scripts.
   let tree = payload.baseOnDemand?.tree;
-  if (before?.postinstall === undefined && payload.single !== undefined)
+  if (before?.postinstall === undefined && payload.single !== undefined) {
     tree ??= (await readCommit(io, payload.single.parent, { cwd: payload.repository, asUser: true })).tree;
+  }
   const base = tree === undefined ? undefined : { ...payload, tree, installOnline: false };
   const request = { checks: [NO_OP], serial: false, unstable: [], blames: () => false };
   const onBase = base === undefined ? before : (await runChecks(checks, base, request, io)).results[0]?.verdict;

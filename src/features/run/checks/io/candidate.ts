@@ -132,13 +132,14 @@ async function judgeRuns(
   // This comes before any verdict is cached, so that a transient failure is not remembered.
   const sides = { before: baseline[0], after: runs.measured.results[0]?.verdict };
   const { broken, added } = await brokenPostinstall(checks, payload, sides, io);
-  if (broken.length > 0)
+  if (broken.length > 0) {
     return {
       verdicts: [],
       violations: broken,
       blob: await io.blobs.put('[]'),
       failure: rules.failureText(broken, []).slice(0, FAILURE_MAX),
     };
+  }
 
   const measured = await runs.settle({
     unstable: payload.unstable,

@@ -166,8 +166,9 @@ export class Checks {
   }
 
   async cacheVerdicts(keys: readonly string[], verdicts: readonly Verdict[]): Promise<void> {
-    for (const [index, verdict] of verdicts.entries())
+    for (const [index, verdict] of verdicts.entries()) {
       if (!verdict.cached && (verdict.status === 'green' || !this.usesServices)) await this.#cache.put(keys[index]!, verdict);
+    }
   }
 
   get usesServices(): boolean {

@@ -32,12 +32,14 @@ export async function comparisonGaps({ before, after }: Compared, target: TreeOf
   const { failed, findings } = summarizeVerdict(after);
   const found = gaps.slice(0, GAPS_NAMED);
   if (gaps.length > GAPS_NAMED) found.push(`${gaps.length - GAPS_NAMED} more parts`);
-  if (unreached.length > 0)
+  if (unreached.length > 0) {
     found.unshift(`${unreached.length} ${unreached.length === 1 ? 'test' : 'tests'} that it did not reach`);
+  }
   if (after.findings.some(isLoadFailure)) found.push('the tests that do not load');
   if (failed + findings === 0) found.push('the cause of its exit code');
-  if (!(await endsWithOnlyRunner(after.spec, target, io)))
+  if (!(await endsWithOnlyRunner(after.spec, target, io))) {
     found.push('any other step or package, which its failure may have stopped');
+  }
   return found;
 }
 

@@ -121,24 +121,27 @@ export class Judge {
       if (problem !== null && (wasUnusable || isNewlyUnusable)) {
         unusable.push(await diagnosis.withOutput(problem, after, unusable.length));
         review.push({ kind: 'unusable-check', detail: `${check} cannot judge this change. ${problem.remedy}` });
-      } else if (before === undefined && after.status !== 'green')
+      } else if (before === undefined && after.status !== 'green') {
         review.push({ kind: 'check-config', detail: `${check} is a new check, and it fails` });
-      else if (before !== undefined && after.persistent === undefined && !this.#failsAsBefore(before, after)) {
+      } else if (before !== undefined && after.persistent === undefined && !this.#failsAsBefore(before, after)) {
         review.push(...noPassReason(summarizeVerdict(after)));
       }
       // Unstable tests that failed every time with this change cannot be excused as flaky, so a person decides.
-      for (const name of after.persistent ?? [])
+      for (const name of after.persistent ?? []) {
         review.push({
           kind: 'unusable-check',
           detail: `${name} is flaky, and failed all ${UNSTABLE_RUNS_MAX} runs with this change`,
         });
+      }
       // A check that was unusable counts as fixed once it gives results, even if some are failures.
       const isRepaired = wasUnusable && problem === null;
       if (this.#mends.has(check) && !isRepaired) violations.push(...this.#notFixedViolations(before, after));
     }
-    for (const check of this.#mends)
-      if (!verdicts.some((verdict) => verdict.check === check))
+    for (const check of this.#mends) {
+      if (!verdicts.some((verdict) => verdict.check === check)) {
         violations.push({ rule: 'not-mended', detail: `${check}: the check is no longer run` });
+      }
+    }
     const compared = [
       ...verdicts.map((after) => ({ before: this.#before.get(after.check) ?? null, after })),
       ...this.#removed.map((before) => ({ before, after: null })),

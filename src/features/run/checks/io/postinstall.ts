@@ -21,8 +21,9 @@ export async function runPostinstall(checkout: Checkout, options: RunCheckOption
 
   // A script may have deleted what it then failed to download, so start again with only those that work.
   await resetModules?.();
-  for (const { directory, command } of scripts.filter((_, index) => results[index]!.problem === null))
+  for (const { directory, command } of scripts.filter((_, index) => results[index]!.problem === null)) {
     await runInCheckout(command, directory, checkout, options, TIMEOUT_MS);
+  }
   return results;
 }
 

@@ -132,9 +132,11 @@ export class CheckRuns {
     const renewed = new Map<string, Verdict>();
     for (const { verdict } of failures) renewed.set(verdict.check, { ...verdict, output: verdict.origin?.output ?? null });
     const recurring = await this.#confirm(stale);
-    for (const { verdict } of stale)
-      if (recurring.has(verdict.check))
+    for (const { verdict } of stale) {
+      if (recurring.has(verdict.check)) {
         renewed.set(verdict.check, { ...verdict, output: recurring.get(verdict.check)!.output, cached: false, confirmed: true });
+      }
+    }
     const wants = ({ name }: work.CheckSpec): boolean => !recurring.has(name) && stale.some(({ spec }) => spec.name === name);
     const again = { ...request, checks, redetect: false, wants, again: true };
     const fresh = checks.some(wants) ? await this.#checks.measure(this.#target, again, this.#io) : null;
@@ -152,8 +154,9 @@ export class CheckRuns {
   async #repeat(specs: readonly work.CheckSpec[]): Promise<boolean> {
     const latest = specs.map((spec) => ({ spec, verdict: this.#runs.get(spec.name)!.at(-1)! }));
     const recurring = await this.#confirm(latest);
-    for (const { verdict } of latest)
+    for (const { verdict } of latest) {
       if (recurring.has(verdict.check)) this.#runs.get(verdict.check)!.push({ ...verdict, isInstrumented: false });
+    }
     return this.#repeatWhole(specs.filter(({ name }) => !recurring.has(name)));
   }
 
@@ -227,10 +230,11 @@ function combineRuns(runs: readonly Verdict[]): Verdict {
   // Coverage can make a whole check fail, for example by a threshold or a time limit.
   const cause = `${last.check} ran again without coverage, with which it failed or skipped tests; --evidence off avoids that`;
   const plain = runs.filter((run) => !isInstrumented(run));
-  if (last.status === 'green' && testsInState(last, 'fail').length === 0)
+  if (last.status === 'green' && testsInState(last, 'fail').length === 0) {
     return plain.every(({ status }) => status === 'green') && plain.length === 1
       ? { ...last, cause }
       : { ...last, flaky: [last.check] };
+  }
   const isSameFailure = plain.length > 1 || first.status === last.status;
   return isSameFailure ? { ...last, confirmed: true } : last;
 }

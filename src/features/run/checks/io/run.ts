@@ -177,18 +177,21 @@ export async function deriveVerdict(
       `${limit}${watches ? ' because it watches for changes' : ''}: name a command that exits under checks: in skein.yaml, or raise its \`minutes\``,
     );
   }
-  if (result.ended === 'output-limit')
+  if (result.ended === 'output-limit') {
     return { ...withStatus('red', `it printed more than ${OUTPUT_BYTES_MAX / 1024 / 1024} MiB`), exitCode: null };
+  }
   // A check that was killed by a resource limit or by SIGKILL has no meaningful result. Mark it `unavailable`, a status that is
   // never cached.
   if (result.ended === 'over-limit') return { ...withStatus('unavailable', result.error), exitCode: null };
-  if (result.signalName === 'SIGKILL' || result.exitCode === 128 + 9)
+  if (result.signalName === 'SIGKILL' || result.exitCode === 128 + 9) {
     return {
       ...withStatus('unavailable', 'it was killed, most often because memory ran out: run with fewer agents (--max-agents)'),
       exitCode: null,
     };
-  if (result.ended === 'signal' || result.ended === 'cancelled')
+  }
+  if (result.ended === 'signal' || result.ended === 'cancelled') {
     return { ...withStatus('red', `it was killed by ${result.signalName ?? 'a signal'}`), exitCode: null };
+  }
   if (result.exitCode === 0) return withStatus('green', '');
   const errors = errorLines(text.slice(0, CAUSE_TEXT_MAX));
   // Some runners count a file that fails to load as a failing test.
@@ -198,11 +201,12 @@ export async function deriveVerdict(
     verdict.tests === null ? await findStartFailure(spec, result.exitCode, errors, hasRunTests, checkout.directory) : null;
   if (missing !== null) return withStatus('unavailable', missing);
   const readOnlyError = errors.find((line) => READ_ONLY.test(line));
-  if (readOnlyError !== undefined && !readOnlyError.includes(checkout.directory))
+  if (readOnlyError !== undefined && !readOnlyError.includes(checkout.directory)) {
     return withStatus(
       'red',
       `it writes outside its clone, which the sandbox keeps read-only (--no-sandbox allows it): ${readOnlyError}`,
     );
+  }
   const hasCrashed = runsTests && !verdict.findings.every(isErrorOutsideTests);
   const outside = hasRunTests ? verdict.findings.filter(isErrorOutsideTests).join('; ') : '';
   const crash = hasCrashed ? compileError(text) || firstError(text) : outside;
@@ -226,8 +230,9 @@ async function findStartFailure(
       text,
     );
   const makeNotFound = /^g?make(?:\[\d+\])?: ([^\s:]+): (?:Command not found|No such file or directory)$/m.exec(text);
-  if (exitCode === 127 || /^g?make(?:\[\d+\])?: \*\*\* .*\bError 127$/m.test(text))
+  if (exitCode === 127 || /^g?make(?:\[\d+\])?: \*\*\* .*\bError 127$/m.test(text)) {
     return `${notFound?.[1] ?? makeNotFound?.[1] ?? 'its command'}: not found; install it or the dependencies that provide it`;
+  }
   const denied = /(?:^|\n)(?:\/bin\/)?(?:sh|bash|dash): (?:line )?(?:\d+: )?(\S+): (?:Permission denied|cannot execute)/.exec(
     text,
   );
@@ -238,8 +243,9 @@ async function findStartFailure(
     const why = /\bERROR:\S+\] ([^\n]+)/.exec(text)?.[1];
     return `its browser does not start here${why === undefined ? '' : `: ${why}`}`;
   }
-  if (/^\S+\.go:\d+:\d+: .*(?:dial tcp|GOPROXY=off)/m.test(text))
+  if (/^\S+\.go:\d+:\d+: .*(?:dial tcp|GOPROXY=off)/m.test(text)) {
     return 'a Go module is not on this machine, and checks have no network: go mod download';
+  }
   const artifact =
     /^\[ERROR\].* in offline mode and the artifact (\S+) has not been downloaded|^\[ERROR\] No plugin found for prefix (\S+)/m.exec(
       text,
@@ -266,13 +272,15 @@ async function findStartFailure(
   if (target !== null && !target[1]!.includes('.')) return `the Makefile has no target ${target[1]}`;
   if (spec.kind === 'tests') {
     const needed = /Cannot find (?:package|module) '((?:@[\w.-]+\/)?[\w][\w.-]*)(?:\/[^']*)?'/.exec(text)?.[1];
-    if (needed !== undefined && !(await isPackageInstalled(clone, spec.directory, needed)))
+    if (needed !== undefined && !(await isPackageInstalled(clone, spec.directory, needed))) {
       return `the package ${needed} is not installed`;
+    }
     const [, imported, part = ''] = /(?:^|\n)(?:E\s+)?ModuleNotFoundError: No module named '(\w+)([\w.]*)/.exec(text) ?? [];
-    if (imported !== undefined && !(await hasModule(join(clone, spec.directory), imported)))
+    if (imported !== undefined && !(await hasModule(join(clone, spec.directory), imported))) {
       return (await hasModule(join(clone, spec.directory, 'src'), imported))
         ? `the repository's own package ${imported} is not installed: pip install -e .`
         : `Python has no module ${imported}${part}: ${part === '' ? '' : 'correct the import, or '}install it in the virtual environment`;
+    }
   }
   return null;
 }

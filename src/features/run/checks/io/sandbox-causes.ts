@@ -72,9 +72,11 @@ async function localService(clues: readonly string[], { sandbox, access: granted
     cause: `It connects to ${what}, and checks have no network`,
     remedy: `Allow it with --sandbox-service ${service}, or sandbox.services in skein.yaml`,
   });
-  for (const path of absolutePaths(clues.filter((line) => REFUSED.test(line) || MISSING.test(line))))
-    if (!isGranted(path) && (await stat(path).catch(() => null))?.isSocket() === true)
+  for (const path of absolutePaths(clues.filter((line) => REFUSED.test(line) || MISSING.test(line)))) {
+    if (!isGranted(path) && (await stat(path).catch(() => null))?.isSocket() === true) {
       return serviceCause(path, `the socket ${path}`);
+    }
+  }
   const refused = clues.filter((line) => REFUSED.test(line)).join('\n');
   if (refused === '') return null;
   const listening = (await listeningPorts()).filter((port) => !isGranted(port));
@@ -112,11 +114,12 @@ function blockedNetwork(clues: readonly string[], { sandbox }: CheckEnvironment)
 function readOnlyPath(clues: readonly string[], { sandbox }: CheckEnvironment): Cause | null {
   const [path] = absolutePaths(clues.filter(isDenied));
   if (sandbox !== 'full' || path === undefined) return null;
-  if (process.platform === 'darwin')
+  if (process.platform === 'darwin') {
     return {
       cause: `It uses ${path}, which the sandbox denies`,
       remedy: `Allow reading with --sandbox-read ${path}; a command must write inside the checkout or $TMPDIR, or run with --no-sandbox`,
     };
+  }
   return {
     cause: `It writes to ${path}, which is read-only in the sandbox`,
     remedy: 'Name a command that writes inside the checkout or $TMPDIR with --check, or run with --no-sandbox',
@@ -197,11 +200,12 @@ async function hiddenFile(clues: readonly string[], { sandbox }: CheckEnvironmen
         () => true,
         () => false,
       ));
-    if (isReadable && !/^\/(?:proc|sys|dev|usr|etc)\//.test(path))
+    if (isReadable && !/^\/(?:proc|sys|dev|usr|etc)\//.test(path)) {
       return {
         cause: `It reads ${path}, which the sandbox hides`,
         remedy: `Allow it with --sandbox-read ${path}, or sandbox.read in skein.yaml`,
       };
+    }
   }
   return null;
 }
@@ -214,8 +218,9 @@ async function missingVariable(
   const named = new Set(clues.flatMap((line) => unsetVariable(line) ?? []));
   if (named.size === 0) return null;
   const name = withheld.find((one) => named.has(one));
-  if (name !== undefined)
+  if (name !== undefined) {
     return { cause: `It reads the variable ${name}, which checks do not get`, remedy: `Pass it with --pass-env ${name}` };
+  }
   for (const path of (await ignored()).filter((one) => /^\.env(?:\.|$)/.test(basename(one)))) {
     const text = await readFile(join(repository, path), 'utf8').catch(() => '');
     const defined = [...text.matchAll(/^(?:export\s+)?(\w+)\s*=/gm)].find((match) => named.has(match[1]!));

@@ -125,8 +125,9 @@ export async function setAsideNote(
   if (
     !isSetAside(verdict) ||
     !(passesInCi(verdict.spec) || verdict.spec.source.endsWith(' scripts.build') || hasUsableTests(all))
-  )
+  ) {
     return null;
+  }
   const hasFailedToBuild = verdict.spec.kind === 'build' && verdict.status === 'red';
   const problem = await (hasFailedToBuild ? diagnosis.outsideCode(verdict) : diagnosis.diagnose(verdict, verdict.spec));
   const failure = hasFailedToBuild ? `It fails on the base: ${verdict.cause}` : 'It fails here, so this machine differs from CI';
@@ -148,21 +149,23 @@ function hasUsableTests(all: readonly VerdictWithSpec[]): boolean {
 export function withoutResult(verdict: Verdict, spec: work.CheckSpec): Cause | null {
   const { status, cause } = verdict;
   if (status === 'green') return null;
-  if (status === 'timed-out')
+  if (status === 'timed-out') {
     return {
       cause: `It did not finish within ${Math.round(spec.timeout / 1000)} s`,
       remedy: 'Use --check to name a command that exits, or raise its minutes: under checks: in skein.yaml',
     };
+  }
   if (status === 'unavailable') return { cause: `It cannot run: ${cause}`, remedy: remedyForUnavailable(cause) };
   const { passed, failed } = summarizeVerdict(verdict);
   const unloadable = verdict.findings.filter(isLoadFailure).length;
   // Some runners count a file that fails to load as a failing test, so only failures beyond `unloadable` are real results.
   if (passed > 0 || failed > unloadable || verdict.findings.some(isDiagnostic)) return null;
-  if (unloadable > 0 || verdict.counts !== null)
+  if (unloadable > 0 || verdict.counts !== null) {
     return {
       cause: `It fails before any test runs: ${cause}`,
       remedy: 'Fix that error, prepare the checkout with setup: in skein.yaml, or name another command with --check',
     };
+  }
   return {
     cause: `It fails without naming a test or a finding, so a new failure would go unnoticed: ${cause}`,
     remedy: 'Make it pass, name its JUnit report with junit: under checks: in skein.yaml, or name another command with --check',

@@ -73,8 +73,9 @@ export function textCache(directory: string, max: number = VERDICTS_MAX): TextCa
       const aged = await Promise.all(
         names.map(async (name) => ({ name, at: (await stat(join(directory, name)).catch(() => null))?.mtimeMs ?? 0 })),
       );
-      for (const { name } of aged.toSorted((a, b) => b.at - a.at).slice(max))
+      for (const { name } of aged.toSorted((a, b) => b.at - a.at).slice(max)) {
         await unlink(join(directory, name)).catch(() => undefined);
+      }
     },
   };
 }

@@ -53,8 +53,9 @@ export class AgentResults {
     const violations = [...touched, ...(result.violations ?? [])];
 
     // `provider` is set if the model provider refused the agent's requests, because of a limit, a lack of credit or a failed login.
-    if (provider !== undefined && violations.length === 0)
+    if (provider !== undefined && violations.length === 0) {
       return { how: 'interrupted', task: interrupted, cost, detail: this.#metering.providerRefused(attempt.agent, provider) };
+    }
     this.#metering.providerServed(attempt.agent);
     if (detail !== null) {
       return violations.length === 0

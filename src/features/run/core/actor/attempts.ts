@@ -204,16 +204,19 @@ export class Attempts {
   onWorkspace(task: PreparingTask, outcome: ActivityOutcome<work.WorkspaceResult>): void {
     if (outcome.status !== 'done') return this.#abandon(task, outcome);
     // An automatic merge runs `work.baseline` as its workspace step (see `startMerge`).
-    if (task.merge !== undefined && lastAttempt(task).automatic === true)
+    if (task.merge !== undefined && lastAttempt(task).automatic === true) {
       return this.#onMerged(task, task.merge, outcome.value as unknown as work.BaselineResult);
+    }
 
     // A run that is stopping, or a cancelled task, must not start an agent.
-    if (this.#state.active.phase !== 'working' || task.cancelledBy !== undefined)
+    if (this.#state.active.phase !== 'working' || task.cancelledBy !== undefined) {
       return this.#abandon(task, { status: 'cancelled', detail: 'the run stopped before the agent began' });
+    }
     // A reply ends the round of candidates or a correction, and the best change so far continues with it.
     const endsRound = isTryingCandidates(task) && earlyAttempts(task).length === 0 && task.attempts.some(isContender);
-    if (task.hasNewReply === true && (endsRound || isBackWithAuthor(task)))
+    if (task.hasNewReply === true && (endsRound || isBackWithAuthor(task))) {
       return this.#abandon(task, { status: 'cancelled', detail: 'a reply arrived before the agent began' });
+    }
 
     if (lastAttempt(task).editedBy !== undefined) return this.take({ ...task, workspace: outcome.value.path, errors: 0 });
     const { marked } = outcome.value;
@@ -249,8 +252,9 @@ export class Attempts {
     const task = this.#state.tasks.get(id);
     const progress = task && progressOf(task, fence);
     const isDispatched = progress !== undefined && (progress.state === 'working' || isWaitingForTurn(progress));
-    if (task !== undefined && isDispatched)
+    if (task !== undefined && isDispatched) {
       this.#state.putTask(withProgress(task, fence, { state: why === '' ? 'working' : 'preparing', detail: why }));
+    }
 
     // If the run began to stop after the agent was dispatched, do not let the agent start.
     if (this.#state.run?.phase === 'draining') this.#stopping.cancelUnstarted(() => true);
@@ -289,11 +293,12 @@ export class Attempts {
     }
 
     if (lastAttempt(task).resumable === true) return this.#onInterruptedEditsCollected(task, outcome.value);
-    if (outcome.value === null)
+    if (outcome.value === null) {
       return this.#abandon(task, {
         status: 'unknown',
         detail: "the agent's changes were lost because its workspace no longer exists",
       });
+    }
 
     const attempt = lastAttempt(task);
     if (attempt.failure === '') this.#state.failing.recordSuccess(attempt.agent);
@@ -334,10 +339,12 @@ export class Attempts {
     const editFields = attempt.editedBy === undefined ? {} : { edit: null, hasNewReply: unreadReplies(task).length > 0 };
     const next = { ...withAttempt(task, taken), ...editFields };
 
-    if (onlyEmpty(violations) && awaitsReply(this.#state.active, task, outcome.value))
+    if (onlyEmpty(violations) && awaitsReply(this.#state.active, task, outcome.value)) {
       return this.#retries.awaitReply(next, taken);
-    if (task.conflict !== undefined && ignoresConflicts(this.#state.active, attempt, outcome.value))
+    }
+    if (task.conflict !== undefined && ignoresConflicts(this.#state.active, attempt, outcome.value)) {
       return this.#conflicts.restart(task, task.conflict);
+    }
     const proposesNothing = attempt.failure === '' && violations.length > 0 && onlyEmpty(violations);
     if (allowsEmptyChange(task.spec) && proposesNothing) return this.#retries.noChangeFound(next, taken);
 
@@ -345,8 +352,9 @@ export class Attempts {
       const rejectionText = diffViolations.length > 0 ? failureText({ violations: diffViolations }) : '';
       const failure = [attempt.failure, rejectionText].filter((part) => part !== '').join('\n\n');
       // An agent that failed and changed nothing is reported with its own error.
-      if (attempt.failure !== '' && onlyEmpty(violations))
+      if (attempt.failure !== '' && onlyEmpty(violations)) {
         return this.#retries.attemptFailed(next, taken, 'agent-failed', [], attempt.failure);
+      }
       return this.#retries.attemptFailed(next, taken, 'refused', violations, failure);
     }
 
@@ -455,10 +463,12 @@ export class Attempts {
       // Keep the edits if a limit stopped the run, or if the agent has a session to resume. Otherwise the agent may be a plain
       // script that does not expect its own partial edits, so it restarts from a clean tree.
       const session = running.metered?.session ?? null;
-      if (stopped && this.#state.limitReached)
+      if (stopped && this.#state.limitReached) {
         return this.#interrupt({ ...task, session: session ?? task.session }, cost, description);
-      if (stopped && session !== null && task.interruptions + 1 < INTERRUPTIONS_MAX)
+      }
+      if (stopped && session !== null && task.interruptions + 1 < INTERRUPTIONS_MAX) {
         return this.#interrupt({ ...task, session, interruptions: task.interruptions + 1 }, cost, description);
+      }
     }
 
     const attempt = { ...lastAttempt(task), outcome: 'interrupted' as const, endedAt: this.#state.now, failure: '', cost };
@@ -472,8 +482,9 @@ export class Attempts {
     const errors = task.errors + (stopped ? 0 : 1);
     if (isPermanentFailure(outcome) || errors >= ERRORS_MAX || interruptions >= INTERRUPTIONS_MAX) {
       const takesTurns = this.#state.hasRivals(task) || (isTryingCandidates(task) && task.cancelledBy === undefined);
-      if (takesTurns)
+      if (takesTurns) {
         return this.#retries.endTurn({ ...next, errors: 0, interruptions: 0, workspace: null, detail: description });
+      }
       const state = outcome.status === 'refused' && outcome.refusal.reason === 'corrupt' ? 'failed' : 'open';
       return this.#retries.fallBackOrGiveUp({ ...next, errors, interruptions, workspace: null }, state, description);
     }

@@ -107,7 +107,8 @@ export class Baselines {
     }
 
     this.#state.putRun({ ...run, remeasure: { state: 'due', fence } });
-    if (outcome.status !== 'cancelled')
+    if (outcome.status !== 'cancelled') {
       this.#stopping.stop('landing-refused', `the checks could not run on ${run.tip}: ${describeOutcome(outcome)}`, false);
+    }
   }
 }

@@ -289,8 +289,9 @@ export class Landing {
     for (const id of this.#state.queue) {
       const task = this.#state.queuedTask(id);
       const entry = task.landing;
-      if (entry.stage === 'waiting' && !mustWaitToRegenerate(this.#state.active, this.#state.queued(), task))
+      if (entry.stage === 'waiting' && !mustWaitToRegenerate(this.#state.active, this.#state.queued(), task)) {
         this.#compose(task, onto);
+      }
       // Later changes cannot be composed until this commit exists, and never on that of a pick.
       if (!hasCommit(entry) || isPick(task)) break;
       onto = entry.commit;
@@ -409,8 +410,9 @@ export class Landing {
     if (found === undefined) this.#baselines.remeasure(tree);
 
     const nextQueued = this.#state.queued()[0];
-    if (nextQueued?.landing.onto === checkedCommit)
+    if (nextQueued?.landing.onto === checkedCommit) {
       this.#state.putTask({ ...nextQueued, landing: { ...nextQueued.landing, onto: tip } });
+    }
   }
 
   #recordLanded(
@@ -499,9 +501,9 @@ export class Landing {
       this.#state.dequeue(task.spec.id);
       const attempt = { ...queuedAttempt(task), outcome: 'interrupted' as const, endedAt: this.#state.now };
       const next = withAttempt(task, attempt);
-      if (this.#state.hasRivals(task))
+      if (this.#state.hasRivals(task)) {
         this.#retries.chooseNext({ ...next, errors: 0, landing: null, detail: describeOutcome(outcome) });
-      else this.#retries.giveUp({ ...next, errors }, 'open', describeOutcome(outcome));
+      } else this.#retries.giveUp({ ...next, errors }, 'open', describeOutcome(outcome));
       return this.#recompose(at);
     }
 

@@ -79,14 +79,15 @@ export class Metering {
     });
 
     const { limits } = run.spec;
-    if (isCostLimitExplicit(limits) && cost === null)
+    if (isCostLimitExplicit(limits) && cost === null) {
       this.#stopping.stop(
         'budget',
         `agent ${agent} reported no cost and no price is declared for it, but the run has a budget`,
         false,
       );
-    else if (run.spent + (cost ?? 0) > (costLimit(limits) ?? Infinity))
+    } else if (run.spent + (cost ?? 0) > (costLimit(limits) ?? Infinity)) {
       this.#stopping.stop('budget', 'the budget was exceeded', false);
+    }
     return cost;
   }
 

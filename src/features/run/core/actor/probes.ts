@@ -57,8 +57,9 @@ export class Probes {
   onProbe(name: string, fence: number, outcome: ActivityOutcome<work.ProbeResult>): void {
     const probe = this.#state.probes.get(name);
     assert(probe, `an outcome came for the unknown probe ${name}`);
-    if (fence !== probe.fence || probe.state !== 'running')
+    if (fence !== probe.fence || probe.state !== 'running') {
       return this.#state.effects.measure('skein_work_stale_outcomes_total', 1);
+    }
 
     const run = this.#state.active;
     const ended = { ...probe, endedAt: this.#state.now };

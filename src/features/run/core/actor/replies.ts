@@ -136,8 +136,9 @@ export class Replies {
    */
   #withOneChange(task: work.TaskRecord): work.TaskRecord {
     const best = bestContender(task);
-    if (task.round == null)
+    if (task.round == null) {
       return withoutContenders(best !== undefined && isBackWithAuthor(task) ? withChosen(task, best) : task);
+    }
 
     // A person's edits replace the round.
     if (best === undefined) return task.edit == null ? task : { ...task, round: null };

@@ -78,8 +78,9 @@ export class Reproductions {
     this.#state.effects.audit({ kind: 'decision', body: { ...body, failures: task.failures } });
 
     const missing = clip(violations[0]?.detail ?? failure.split('\n')[0]!, DETAIL_MAX);
-    if (attempt.isCorrection || !mayRetryReproduction(run, next))
+    if (attempt.isCorrection || !mayRetryReproduction(run, next)) {
       return this.#finish(next, outcome, { author: attempt.agent, missing });
+    }
     this.#retries.discardWorkspace(next);
     this.#state.putTask(toReady(next, { detail: missing, errors: 0, workspace: null }));
   }

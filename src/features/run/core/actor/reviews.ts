@@ -65,19 +65,21 @@ export class Reviews {
     const requeued = { ...toReady(task, { reviewer: { budget: null } }), metered: null };
     if (outcome.status === 'done') {
       const { provider, over } = outcome.value;
-      if (provider !== undefined)
+      if (provider !== undefined) {
         return this.#state.putTask({
           ...requeued,
           detail: clip(this.#metering.providerRefused(reviewer.name, provider), DETAIL_MAX),
         });
+      }
 
       this.#metering.providerServed(reviewer.name);
       const detail = this.#metering.limitReached(over);
       if (detail !== null) return this.#state.putTask({ ...requeued, detail });
     } else if (stopped) {
       const interruptions = task.interruptions + (reviewerStarted && !this.#state.limitReached ? 1 : 0);
-      if (interruptions < INTERRUPTIONS_MAX)
+      if (interruptions < INTERRUPTIONS_MAX) {
         return this.#state.putTask({ ...requeued, interruptions, detail: describeOutcome(outcome) });
+      }
     }
 
     const hold = outcome.status === 'done' ? outcome.value.hold : `it could not run: ${describeOutcome(outcome)}`;

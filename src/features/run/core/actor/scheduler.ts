@@ -89,11 +89,11 @@ export class Scheduler {
 
       const needs = task.spec.needs.map((id) => this.#state.task(id));
       const failedDependency = needs.find((need) => need.state === 'open' || need.state === 'failed' || need.state === 'blocked');
-      if (failedDependency !== undefined)
+      if (failedDependency !== undefined) {
         this.#state.putTask(
           toIdle(task, 'blocked', `needs ${failedDependency.spec.id}, which is ${describeTaskState(failedDependency)}`),
         );
-      else if (!gated.has(task.spec.id) && needs.every((need) => need.state === 'landed')) this.#state.putTask(toReady(task));
+      } else if (!gated.has(task.spec.id) && needs.every((need) => need.state === 'landed')) this.#state.putTask(toReady(task));
     }
 
     this.#early.advance();
@@ -198,8 +198,9 @@ export class Scheduler {
   #startAttempt(task: ReadyTask, dispatch: DispatchState, getEstimates: () => Estimates): string | null {
     const agents = this.#state.agentsFor(task);
     // A git merge and a person's edits cost nothing, so they need no budget.
-    if (task.merge !== undefined && mergesAutomatically(task, hasPendingInput(task)))
+    if (task.merge !== undefined && mergesAutomatically(task, hasPendingInput(task))) {
       return this.#attempts.startMerge(task, task.merge, chooseNextAttempt(agents, task)!.agent);
+    }
     if (task.edit != null) return this.#start(task, chooseNextAttempt(agents, task)!, null);
 
     const turn = evidenceTurn(this.#state.active, agents, task);
@@ -211,12 +212,14 @@ export class Scheduler {
 
     // A candidate waits for its own agent, unless that one keeps failing.
     const keepsFailing = admission.kind === 'stop' && admission.reason === 'agent-failing';
-    if (turn?.round !== undefined && keepsFailing && task.spec.agent === null)
+    if (turn?.round !== undefined && keepsFailing && task.spec.agent === null) {
       for (const { name } of agents.filter((other) => other.only === null && other.name !== turn.agent)) {
         const standIn = this.#admit(name, task, dispatch);
-        if (standIn.kind !== 'stop')
+        if (standIn.kind !== 'stop') {
           return standIn.kind === 'go' ? this.#start(task, { ...turn, agent: name }, standIn.budget) : null;
+        }
       }
+    }
 
     // Try the alternatives if the preferred agent must wait or keeps failing. If it has reached a limit that the user set, the
     // run stops instead. A failing agent stops the run only if no other agent can take the task, now or later.
@@ -224,8 +227,9 @@ export class Scheduler {
     for (const alternative of anyAgentWaits || keepsFailing ? alternatives : []) {
       const alternativeAdmission = this.#admit(alternative.agent, task, dispatch);
       const obstacle = admission.kind === 'wait' ? admission.obstacle : 'keeps failing';
-      if (alternativeAdmission.kind === 'go')
+      if (alternativeAdmission.kind === 'go') {
         return this.#start(task, stolenFrom(alternative, preferred!.agent, obstacle), alternativeAdmission.budget);
+      }
       anyAgentWaits ||= alternativeAdmission.kind === 'wait';
     }
 
@@ -259,8 +263,9 @@ export class Scheduler {
     const allotted = dispatch.allotments.get(payer) ?? allot(run, [...this.#state.tasks.values()], agent, purpose);
     dispatch.allotments.set(payer, allotted);
     if (allotted.kind === 'wait') return { kind: 'wait', obstacle: 'waits for budget' };
-    if (allotted.kind === 'over' && allotted.over.scope === 'run' && allotted.over.what === 'cost')
+    if (allotted.kind === 'over' && allotted.over.scope === 'run' && allotted.over.what === 'cost') {
       return { kind: 'stop', reason: 'budget', detail: `the next attempt (${task.spec.id}) would exceed the budget` };
+    }
 
     const exceededLimit =
       allotted.kind === 'over' ? allotted.over : (findExhaustedTime(run, agent, now) ?? findExhaustedLimit(run, agent));
@@ -268,8 +273,9 @@ export class Scheduler {
 
     // The circuit breaker returns null if the agent may start, the time at which its pause ends, or 'give up'.
     const failing = this.#state.failing.admit(agent, now);
-    if (failing === 'give up')
+    if (failing === 'give up') {
       return { kind: 'stop', reason: 'agent-failing', detail: this.#state.failing.describeFailures(agent) };
+    }
     if (failing === null) return { kind: 'go', budget: allotted.kind === 'go' ? allotted.budget : null };
     this.#state.effects.timer('again', failing);
     return { kind: 'wait', obstacle: 'is paused after repeated failures' };

@@ -104,9 +104,11 @@ export class RunSessions {
 
     // Attempts that are being prepared reserved their cost under the old budget, so cancel them.
     const isBudgetLowered = (costLimit(limits) ?? Infinity) < (costLimit(run.spec.limits) ?? Infinity);
-    if (isBudgetLowered)
-      for (const task of [...this.#state.tasks.values()].flatMap(withRunningLanes))
+    if (isBudgetLowered) {
+      for (const task of [...this.#state.tasks.values()].flatMap(withRunningLanes)) {
         if (task.state === 'preparing') this.#state.effects.cancel(activityKey(task, 'workspace'));
+      }
+    }
 
     // The baseline never completed, so start it again with the first fencing token of this session's range.
     if (run.baseline === null && hadEnded) this.#baselines.start((sittings - 1) * BASELINE_FENCES_PER_SESSION + 1);
@@ -114,8 +116,9 @@ export class RunSessions {
     // - A check gave no usable result, and the user may have repaired it.
     // - `tipTree` is given. That marks a run from an earlier release, which may have landed changes without updating the
     // baseline.
-    if (run.baseline !== null && (tipTree !== undefined || currentTipBaseline(run).unusable.length > 0))
+    if (run.baseline !== null && (tipTree !== undefined || currentTipBaseline(run).unusable.length > 0)) {
       this.#baselines.remeasure(run.tipTree ?? tipTree);
+    }
 
     if (reply === undefined && only === undefined) this.#retryGivenUp();
   }
@@ -123,7 +126,7 @@ export class RunSessions {
   #retryGivenUp(): void {
     for (const task of this.#state.tasks.values()) {
       // A resume retries the tasks that were given up (`open`). Their agents still see the earlier failures.
-      if (task.state === 'open')
+      if (task.state === 'open') {
         this.#state.putTask({
           ...toIdle(task, 'waiting'),
           failures: 0,
@@ -132,11 +135,12 @@ export class RunSessions {
           errors: 0,
           round: earlyAttempts(task).length === 0 ? null : (task.round ?? null),
         });
-      else if (task.state === 'blocked') this.#state.putTask(toIdle(task, 'waiting'));
+      } else if (task.state === 'blocked') this.#state.putTask(toIdle(task, 'waiting'));
     }
 
-    for (const probe of this.#state.probes.values())
+    for (const probe of this.#state.probes.values()) {
       if (probe.state === 'failed') this.#state.putProbe({ ...probe, state: 'waiting', detail: '' });
+    }
   }
 
   /**

@@ -48,9 +48,11 @@ export class Stopping {
     this.#state.effects.audit({ kind: 'decision', body: { run: run.spec.run, stop: reason, detail } });
 
     // No agent would work on what a probe finds now, so cancel it. It runs again in the next session.
-    if (run.phase !== 'draining')
-      for (const probe of this.#state.probes.values())
+    if (run.phase !== 'draining') {
+      for (const probe of this.#state.probes.values()) {
         if (probe.state === 'running') this.#state.effects.cancel(`probe/${probe.spec.name}`);
+      }
+    }
     if (cancel) for (const key of this.#cancellable(run)) this.#state.effects.cancel(key);
     else this.cancelUnstarted(() => true);
   }
@@ -68,9 +70,11 @@ export class Stopping {
   /** Cancels the matching agents that were dispatched but have not started yet. */
   cancelUnstarted(isAffected: (agent: work.AgentSpec) => boolean): void {
     const agents = this.#state.active.spec.agents.filter(isAffected);
-    for (const task of [...this.#state.tasks.values()].flatMap(withRunningLanes))
-      if (isWaitingForTurn(task) && agents.some(({ name }) => name === lastAttempt(task).agent))
+    for (const task of [...this.#state.tasks.values()].flatMap(withRunningLanes)) {
+      if (isWaitingForTurn(task) && agents.some(({ name }) => name === lastAttempt(task).agent)) {
         this.#state.effects.cancel(activityKey(task, 'agent'));
+      }
+    }
   }
 
   /**

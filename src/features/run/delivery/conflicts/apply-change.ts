@@ -120,8 +120,9 @@ async function readMergeDrivers(
 ): Promise<Map<string, MergeDriver>> {
   const drivers = new Map<string, MergeDriver>();
   if (attributes === undefined) return drivers;
-  if (![...(await listBlobIds(io, options, attributes)).keys()].some((path) => baseName(path) === '.gitattributes'))
+  if (![...(await listBlobIds(io, options, attributes)).keys()].some((path) => baseName(path) === '.gitattributes')) {
     return drivers;
+  }
 
   const before = await listBlobIds(io, options, base);
   const ours = await listBlobIds(io, options, onto);

@@ -43,7 +43,8 @@ export async function markConflicts(
   const sides = { base, change, onto, attributes };
   const applied = await applyChange(io, options, { ...sides, combines: 'prose' });
   // The change was already tried like this, so the combination itself is what failed.
-  if (applied.conflicts.length === 0 && change === rejected)
+  if (applied.conflicts.length === 0 && change === rejected) {
     return { ...(await applyChange(io, options, { ...sides, combines: 'none' })), base };
+  }
   return { ...applied, base };
 }

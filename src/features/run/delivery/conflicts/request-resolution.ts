@@ -48,15 +48,17 @@ export function createConflictResolver(site: ReplySite, run: string, options: Re
     const { resumed } = unwrap(await mergeIntoRun(site, run, commit, { ...options, ...(task === undefined ? {} : { task }) }));
     const mergesCommit = ({ merge, merges = [] }: work.TaskRecord): boolean =>
       [merge, ...merges].some((one) => one?.commit === commit && one.pick === undefined);
-    if (resumed !== null || before.live)
+    if (resumed !== null || before.live) {
       options.onResolve?.(`merging ${what} into run ${run}; an agent resolves any conflict: skein status ${run}`);
+    }
     await resumed?.ended;
     for (;;) {
       const { view, live } = unwrap(await site.read());
       const merging = view.tasks.findLast(mergesCommit);
       if (merging === undefined || (merging.state === 'landed' && merging.merge?.commit === commit)) return view;
-      if (!live || needsPerson(merging) || (isOver(merging.state) && merging.state !== 'landed'))
+      if (!live || needsPerson(merging) || (isOver(merging.state) && merging.state !== 'landed')) {
         throw unfinishedTaskError(view.run, merging);
+      }
       await sleep(POLL_MS);
     }
   };
@@ -81,8 +83,9 @@ async function requestPick(
     rejection: rejection.length > work.REPLY_CHARS_MAX ? `${clip(rejection, work.REPLY_CHARS_MAX - 6)}\n[cut]` : rejection,
   };
   const { resumed } = unwrap(await mergeIntoRun(site, run, commit, { ...options, task, id }, picked));
-  if (resumed !== null || before.live)
+  if (resumed !== null || before.live) {
     options.onResolve?.(`${task} conflicts with ${what}; its agent resolves that: skein status ${run}`);
+  }
   await resumed?.ended;
   const { view, settled } = await awaitSettled(
     site,

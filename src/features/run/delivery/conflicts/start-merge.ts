@@ -44,8 +44,9 @@ async function startMerge(io: GitIo, options: ObjectOptions, onto: string, merge
   // If both sides have a commit of the same task, as after a squash, their insertions are versions of the same lines.
   const tasksIn = (to: string): Promise<(string | null)[]> => findChangingTasks(io, options, { from: fork, to, paths: combined });
   const own = await tasksIn(onto);
-  if ((await tasksIn(commit)).some((task) => task !== null && own.includes(task)))
+  if ((await tasksIn(commit)).some((task) => task !== null && own.includes(task))) {
     return startMerge(io, options, onto, { ...merge, combines: 'none' });
+  }
 
   const paths = combined.filter((path) => !isProse(path));
   const isVerified = (to: string): Promise<boolean> => areVerified(io, options, { from: fork, to, paths });

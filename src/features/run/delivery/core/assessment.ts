@@ -45,8 +45,9 @@ export function reproductionToLand(
 ): Pick<work.ComposePayload, 'reproduction' | 'supersedes'> {
   const { assessment, withoutReproduction } = queuedAttempt(task);
   const tests = usableReproduction(task);
-  if (tests === undefined || assessment?.measured?.reproduction?.status !== 'passes' || withoutReproduction !== undefined)
+  if (tests === undefined || assessment?.measured?.reproduction?.status !== 'passes' || withoutReproduction !== undefined) {
     return supersedesField(task);
+  }
   const guards = guardChecks([...tasks.values()].filter(({ state, landing }) => state === 'landed' || landing !== null));
   const { checks, hold = [] } = run.spec;
   return {
@@ -97,15 +98,17 @@ export function withAssessment(run: work.RunRecord, task: QueuedTask, found: Fou
   const isReused = found.measured === undefined;
   const verifiedBy = found.verifiedBy ?? (isReused ? assessment?.verifiedBy : undefined) ?? [];
   let measured = isReused ? assessment?.measured : withMissingReproduction(found.measured, task);
-  if (measured?.reproduction?.status === 'passes' && withoutReproduction !== undefined)
+  if (measured?.reproduction?.status === 'passes' && withoutReproduction !== undefined) {
     measured = { ...measured, reproduction: { ...measured.reproduction, detail: withoutReproduction } };
+  }
   if (measured?.reproduction?.status === 'passes' && entry.addedTests?.renamed !== undefined) {
     const { renamed } = entry.addedTests;
     const { paths } = asCommitted(measured.reproduction, renamed);
     measured = { ...measured, reproduction: { ...measured.reproduction, paths, renamed } };
   }
-  if (measured?.reproduction?.status === 'passes' && found.omitsTests === true)
+  if (measured?.reproduction?.status === 'passes' && found.omitsTests === true) {
     measured = { ...measured, reproduction: { ...measured.reproduction, notRunByChecks: measured.reproduction.paths } };
+  }
   const review = [...(entry.addedTests?.review ?? []), ...(found.review ?? [])];
   const complete = { ...found, review, verifiedBy, ...(measured === undefined ? {} : { measured }) };
   const completion = completionEvidence(attempt, complete, allowedKinds(run, task.spec));

@@ -24,21 +24,23 @@ if (failed !== null) {
 /** Returns an error message, or null on success. */
 async function apply(job: CodemodJob): Promise<string | null> {
   // A name that starts with `codemod-` is a copy that the probe saved in the run's `shared` directory.
-  if (job.kind === 'jscodeshift')
+  if (job.kind === 'jscodeshift') {
     return runJscodeshift(
       process.cwd(),
       job.file.startsWith('codemod-') ? join(shared, job.file) : join(process.cwd(), job.file),
       job.files,
       TIMEOUT_MS,
     );
+  }
   const api = await loadAstGrep();
   if (api === null) return '@ast-grep/napi is not installed';
   const file = await readRules(await readFile(join(shared, job.file), 'utf8'), null);
   if (!file.ok) return file.why;
   for (const path of job.files) {
     let text = await readFile(path, 'utf8');
-    for (const rule of file.rules)
+    for (const rule of file.rules) {
       if (ruleAppliesTo(rule, path) && job.before[path]?.[rule.id] !== undefined) text = applyFix(api, rule, text);
+    }
     await writeFile(path, text);
   }
   return null;

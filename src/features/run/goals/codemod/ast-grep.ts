@@ -43,12 +43,12 @@ export async function readRules(text: string, id: string | null): Promise<RuleFi
     if (id !== null && name !== id) continue;
     const requestedLanguage = typeof value.language === 'string' ? value.language.toLowerCase() : '';
     const language = LANGUAGES[requestedLanguage];
-    if (language === undefined)
+    if (language === undefined) {
       notes.push(`${name}: language '${requestedLanguage}' is not supported (use JavaScript, TypeScript, Tsx, Css or Html)`);
-    else if (value.fix === undefined) notes.push(`${name}: the rule has no fix to apply`);
-    else if (typeof value.fix !== 'string')
+    } else if (value.fix === undefined) notes.push(`${name}: the rule has no fix to apply`);
+    else if (typeof value.fix !== 'string') {
       notes.push(`${name}: only a string fix is supported; run ast-grep directly for other fixes`);
-    else
+    } else {
       rules.push({
         id: name,
         message: typeof value.message === 'string' ? value.message : '',
@@ -63,9 +63,11 @@ export async function readRules(text: string, id: string | null): Promise<RuleFi
           ...(value.transform === undefined ? {} : { transform: value.transform }),
         },
       });
+    }
   }
-  if (rules.length === 0 && notes.length === 0)
+  if (rules.length === 0 && notes.length === 0) {
     return { ok: false, why: id === null ? 'the file has no rule' : `the file has no rule named ${id}` };
+  }
   return { ok: true, rules, notes };
 }
 
@@ -99,8 +101,9 @@ function outermost(nodes: readonly SgNode[]): SgNode[] {
   const kept: SgNode[] = [];
   for (const node of nodes.toSorted(
     (a, b) => a.range().start.index - b.range().start.index || b.range().end.index - a.range().end.index,
-  ))
+  )) {
     if (node.range().start.index >= (kept.at(-1)?.range().end.index ?? 0)) kept.push(node);
+  }
   return kept;
 }
 

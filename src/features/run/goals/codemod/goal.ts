@@ -17,8 +17,9 @@ export const codemod: Goal = {
   unasked: false,
   async plan(scene) {
     const { argument, repository } = scene;
-    if (argument === null || argument === '')
+    if (argument === null || argument === '') {
       return { ...EMPTY_PLAN, notes: ['codemod needs a rule: --goal "codemod rules/x.yml"'] };
+    }
     const [path = '', id] = argument.split('#');
     // An uncommitted rule file is not in the probe's checkout, so pass its absolute path in the user's working tree.
     const absolute = isAbsolute(path) ? path : join(repository, path);

@@ -21,8 +21,9 @@ export async function runJscodeshift(
       () => true,
       () => false,
     ))
-  )
+  ) {
     return JSCODESHIFT_MISSING;
+  }
   for (let n = 0; n < files.length; n += FILES_MAX) {
     const part = files.slice(n, n + FILES_MAX).map((path) => `./${path}`);
     const parser = part.some((path) => /\.[cm]?tsx?$/.test(path)) ? ['--parser=tsx'] : [];
@@ -34,13 +35,14 @@ export async function runJscodeshift(
     });
     const errors = /(\d+) errors/.exec(ended.stdout)?.[1] ?? '0';
     if (ended.ended !== 'exit') return `jscodeshift was stopped (${ended.ended})`;
-    if (ended.code !== 0 || errors !== '0')
+    if (ended.code !== 0 || errors !== '0') {
       return `jscodeshift: ${
         `${ended.stderr}\n${ended.stdout}`
           .split('\n')
           .find((line) => /ERR|Error/.test(line))
           ?.trim() ?? `exit code ${ended.code}`
       }`.slice(0, 300);
+    }
   }
   return null;
 }

@@ -26,8 +26,9 @@ process.stdout.write(`${JSON.stringify({ closed: answer.closed, refused: [...out
 async function judgeAstGrep(): Promise<work.JudgeAnswer> {
   const api = await loadAstGrep();
   const file = api === null ? null : await readRules(await readFile(join(question.shared, job.file), 'utf8'), null);
-  if (api === null || file === null || !file.ok)
+  if (api === null || file === null || !file.ok) {
     return { closed: [], refused: [{ rule: 'rule-failed', detail: 'the rule could not be loaded' }] };
+  }
   const closed: string[] = [];
   const refused: { rule: string; detail: string }[] = [];
   for (const path of job.files) {
@@ -37,8 +38,9 @@ async function judgeAstGrep(): Promise<work.JudgeAnswer> {
       const [before, removable] = baseCounts[rule.id] ?? [0, 0];
       if (!ruleAppliesTo(rule, path)) continue;
       const now = matchingLines(api, rule, text);
-      if (rule.id in baseCounts && now.length > before)
+      if (rule.id in baseCounts && now.length > before) {
         refused.push({ rule: 'new-match', detail: `${path}:${now.at(-1)}: ${rule.id}` });
+      }
       const gone = Math.min(removable, before - now.length);
       for (let n = 1; n <= gone; n += 1) closed.push(codemodItemId(path, rule.id, n));
     }

@@ -132,8 +132,9 @@ async function loadRuleSource(argument: string): Promise<RuleSource | null> {
     (one) => /\.ya?ml$/.test(one) && directories.some((directory) => one.startsWith(`${directory}/`)),
   )) {
     const rules = (await read(file)) ?? '';
-    if (new RegExp(`^id:\\s*['"]?${argument.replaceAll(/[^\w-]/g, '\\$&')}['"]?\\s*$`, 'm').test(rules))
+    if (new RegExp(`^id:\\s*['"]?${argument.replaceAll(/[^\w-]/g, '\\$&')}['"]?\\s*$`, 'm').test(rules)) {
       return { path: file, text: rules, id: argument };
+    }
   }
   return null;
 }
@@ -183,10 +184,11 @@ async function probeJscodeshift(argument: string): Promise<void> {
     }
     if (afterFirstRun.size > 0) await runJscodeshift(question.workspace, transformPath, [...afterFirstRun.keys()], left());
     const changes: Change[] = [];
-    for (const [path, after] of afterFirstRun)
-      if ((await read(path)) === after)
+    for (const [path, after] of afterFirstRun) {
+      if ((await read(path)) === after) {
         changes.push({ path, gone: { [argument]: [1, 1] }, line: firstChange(texts.get(path)!, after) });
-      else note(`codemod: ${path}: ${argument} is not idempotent (a second run changes the file again); skipped`);
+      } else note(`codemod: ${path}: ${argument} is not idempotent (a second run changes the file again); skipped`);
+    }
     reportChanges(
       changes,
       { kind: 'jscodeshift', file: transformFile },
@@ -242,8 +244,9 @@ function reportChanges(
       show: show([path]),
     });
   }
-  if (changes.length > FINDINGS_MAX)
+  if (changes.length > FINDINGS_MAX) {
     note(`codemod: ${formatCount(changes.length - FINDINGS_MAX, 'more file')} that the rule matches`);
+  }
   groupIntoTasks(changes, job).forEach((files, n) => {
     const total = files.flatMap(({ gone }) => Object.values(gone)).reduce((sum, [, removed]) => sum + removed, 0);
     const paths = files.map(({ path }) => path);
@@ -280,9 +283,9 @@ function groupIntoTasks(changes: readonly Change[], job: Pick<CodemodJob, 'kind'
       last !== undefined &&
       last.length < FILES_PER_TASK_MAX &&
       JSON.stringify(buildJob([...last, change], job)).length <= INPUT_MAX
-    )
+    ) {
       last.push(change);
-    else groups.push([change]);
+    } else groups.push([change]);
   }
   return groups;
 }

@@ -35,19 +35,23 @@ export function defineGoal(definition: GoalDefinition): Goal {
  * `runByDefault` is named `unasked`.
  */
 export function goalFrom(value: unknown): Goal {
-  if (!isObject(value))
+  if (!isObject(value)) {
     throw new InvalidOptionError(`a goal must be an object with name, description and plan, not ${formatValue(value)}`);
+  }
   const { name, plan } = value;
   const description = value.description ?? value.says;
   const unasked = value.runByDefault ?? value.unasked ?? false;
-  if (typeof name !== 'string' || !NAME.test(name))
+  if (typeof name !== 'string' || !NAME.test(name)) {
     throw new InvalidOptionError(`a goal's name must be 1 to 64 letters, digits, ".", "_" or "-", not ${formatValue(name)}`);
-  if (typeof description !== 'string' || description === '' || description.length > DESCRIPTION_MAX)
+  }
+  if (typeof description !== 'string' || description === '' || description.length > DESCRIPTION_MAX) {
     throw new InvalidOptionError(
       `goal ${name}: description must be a string of 1 to ${DESCRIPTION_MAX} characters, not ${formatValue(description)}`,
     );
-  if (typeof unasked !== 'boolean')
+  }
+  if (typeof unasked !== 'boolean') {
     throw new InvalidOptionError(`goal ${name}: runByDefault must be a boolean, not ${formatValue(unasked)}`);
+  }
   if (typeof plan !== 'function') throw new InvalidOptionError(`goal ${name}: plan must be a function, not ${formatValue(plan)}`);
   return {
     name,
@@ -56,8 +60,9 @@ export function goalFrom(value: unknown): Goal {
     async plan(scene) {
       const programs: unknown = await plan.call(value, scene);
       const unknown = Object.keys(isObject(programs) ? programs : {}).find((key) => !LISTS.includes(key));
-      if (unknown !== undefined)
+      if (unknown !== undefined) {
         throw new InvalidOptionError(`plan() returned the unknown field "${unknown}" (known: ${LISTS.join(', ')})`);
+      }
       return planFrom(programs, { name, says: description }, scene.argument);
     },
   };
@@ -65,8 +70,9 @@ export function goalFrom(value: unknown): Goal {
 
 /** Returns a validated copy of what `plan()` returned, with defaults. Throws a TypeError that names the invalid field. */
 export function planFrom(value: unknown, goal: Pick<Goal, 'name' | 'says'>, argument: GoalScene['argument']): GoalPlan {
-  if (!isObject(value))
+  if (!isObject(value)) {
     throw new InvalidOptionError(`plan() must return an object such as { probes, agents }, not ${formatValue(value)}`);
+  }
   const { name, says: description } = goal;
   return {
     probes: readSpecs<work.ProbeSpec>(value, 'probes', work.ProbeSpec, () => ({
@@ -117,10 +123,11 @@ function readSpecs<T>(
     const at = `${list}[${index}]`;
     if (!isObject(given)) throw new InvalidOptionError(`${at} must be an object, not ${formatValue(given)}`);
     const unknown = Object.keys(given).find((key) => !Object.hasOwn(schema.properties, key));
-    if (unknown !== undefined)
+    if (unknown !== undefined) {
       throw new InvalidOptionError(
         `${at} has the unknown field "${unknown}" (known: ${Object.keys(schema.properties).join(', ')})`,
       );
+    }
     const fields = [...Object.entries(defaults(given)), ...Object.entries(given)].filter(([, field]) => field !== undefined);
     const spec = Object.fromEntries(fields);
     const [error] = validatorLibrary().Errors(schema, spec)[1];

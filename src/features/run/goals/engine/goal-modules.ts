@@ -71,8 +71,9 @@ async function locate(source: string, { cwd, repository }: GoalLocations): Promi
   if (isPath || EXTENSION.test(source)) {
     const entry = await stat(path).catch(() => null);
     if (entry?.isFile() === true && EXTENSION.test(source)) return { ok: true, value: pathToFileURL(path).href };
-    if (isPath && entry !== null)
+    if (isPath && entry !== null) {
       return refuse('usage', `goal module ${source} is not a .ts, .js or .mjs file`, [], 'name the file that exports the goal');
+    }
   }
   const installed = isPath ? null : locatePackage(source, repository);
   if (installed !== null || !(isPath || EXTENSION.test(source))) return installed;

@@ -54,8 +54,9 @@ export function programDirectories(argv: readonly string[]): string[] {
   const systemDirectories = new Set(['/', '/tmp', '/run', tmpdir()]);
   return argv.filter(isFile).flatMap((file) =>
     [...new Set([file, realPath(file) ?? file])].map((path) => {
-      for (let directory = dirname(path); !systemDirectories.has(directory); directory = dirname(directory))
+      for (let directory = dirname(path); !systemDirectories.has(directory); directory = dirname(directory)) {
         if (existsSync(join(directory, 'package.json'))) return directory;
+      }
       return systemDirectories.has(dirname(path)) ? path : dirname(path);
     }),
   );

@@ -30,8 +30,9 @@ export function wantedGoals(
       const lines = known.map((each) => `--goal ${each.name}`.padEnd(20) + each.says);
       return refuse('usage', `unknown goal "${name}"`, lines, 'choose one of these, or name your own module: --goal ./goal.ts');
     }
-    if (!wanted.some((each) => each.goal === goal && each.argument === (rest.join(' ') || null)))
+    if (!wanted.some((each) => each.goal === goal && each.argument === (rest.join(' ') || null))) {
       wanted.push({ goal, argument: rest.join(' ') || null });
+    }
   }
   return { ok: true, value: wanted };
 }
@@ -103,8 +104,9 @@ function mergePrograms<T extends { readonly name: string }>(
   for (const spec of added) {
     const other = [...existing, ...specs].find(({ name }) => name === spec.name);
     if (other === undefined) specs.push(spec);
-    else if (!isDeepStrictEqual(command(other), command(spec)))
+    else if (!isDeepStrictEqual(command(other), command(spec))) {
       throw new Error(`the run already has a different ${kind} named "${spec.name}"`);
+    }
   }
   return specs;
 }

@@ -17,8 +17,8 @@ export type NeedsValue = (from: string, to: string) => boolean;
  */
 export function findImportCycles(graph: ModuleGraph, among: (path: string) => boolean, needs: NeedsValue): Cycles {
   const edges = new Map<string, string[]>();
-  for (const [path, node] of graph.modules)
-    if (among(path))
+  for (const [path, node] of graph.modules) {
+    if (among(path)) {
       edges.set(path, [
         ...new Set(
           node.imports
@@ -26,20 +26,25 @@ export function findImportCycles(graph: ModuleGraph, among: (path: string) => bo
             .map((one) => one.path),
         ),
       ]);
+    }
+  }
   // Drop type-only edges, which the compiler erases. That test is expensive, so apply it only to the few edges inside groups.
-  for (const group of stronglyConnectedComponents(edges))
-    for (const path of group)
+  for (const group of stronglyConnectedComponents(edges)) {
+    for (const path of group) {
       edges.set(
         path,
         edges.get(path)!.filter((to) => !group.includes(to) || needs(path, to)),
       );
+    }
+  }
   const groups = stronglyConnectedComponents(edges);
   let shortest: readonly string[] = [];
-  for (const group of groups)
+  for (const group of groups) {
     for (const path of group) {
       const found = cycleThrough(path, edges);
       if (shortest.length === 0 || found.length < shortest.length) shortest = found;
     }
+  }
   return { shortest, groups };
 }
 
@@ -85,7 +90,7 @@ function stronglyConnectedComponents(edges: ReadonlyMap<string, readonly string[
 function cycleThrough(start: string, edges: ReadonlyMap<string, readonly string[]>): string[] {
   const from = new Map<string, string>();
   const queue = [start];
-  for (const path of queue)
+  for (const path of queue) {
     for (const to of edges.get(path) ?? []) {
       if (to === start) {
         const back = [start];
@@ -97,5 +102,6 @@ function cycleThrough(start: string, edges: ReadonlyMap<string, readonly string[
         queue.push(to);
       }
     }
+  }
   return [];
 }

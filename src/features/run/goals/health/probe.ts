@@ -96,15 +96,18 @@ async function main({ question, note, left, baseline, measure }: Probe): Promise
       testRuns.length < RERUNS_MAX &&
       left() > soloDurationMs * 1.5 &&
       (testRuns.length < RERUNS_MIN || Date.now() + soloDurationMs < until)
-    )
+    ) {
       testRuns.push(await runTests(workspace, check, shuffled !== null && testRuns.length % 2 === 0 ? shuffled : [], left()));
-    if (testRuns.length < RERUNS_MIN)
+    }
+    if (testRuns.length < RERUNS_MIN) {
       note(
         `${check.name}: ${testRuns.length === 1 ? 're-run only once' : 'not re-run'} (one run takes ${formatDuration(soloDurationMs)}), so flaky tests may be missed`,
       );
+    }
     const flaky = reportFlakyTests(check, testRuns);
-    if (flaky === 0 && testRuns.length >= RERUNS_MIN)
+    if (flaky === 0 && testRuns.length >= RERUNS_MIN) {
       stableChecks.push(`${check.name} gave the same result in ${testRuns.length} more runs`);
+    }
     reportSlowTests(
       check,
       testRuns.find((run) => serial.has(check) && run.how !== '' && run.how === (serialOptions(check) ?? []).join(' ')) ??
@@ -112,13 +115,14 @@ async function main({ question, note, left, baseline, measure }: Probe): Promise
     );
   }
   reportTestTimes(runs, serial);
-  if (stableChecks.length > 0)
+  if (stableChecks.length > 0) {
     measure({
       name: 'flaky-tests',
       value: 0,
       unit: 'tests',
       text: `no flaky test seen: ${stableChecks.length > 3 ? `${stableChecks.length} checks gave the same result in ${RERUNS_MIN} or more runs` : stableChecks.join(', ')}`,
     });
+  }
 }
 
 /** Reports serial and parallel test times. The parallel time is a median, because the first run has a cold disk cache. */
@@ -213,7 +217,7 @@ function reportFlakyTests(check: Check, testRuns: readonly TestRun[]): number {
   if (flaky.length > FLAKY_MAX) probe.note(`${check.name}: ${flaky.length - FLAKY_MAX} more flaky tests`);
   const codes = new Set(completed.map((run) => run.code === 0));
   // Some executions named no tests, but the exit codes differ, so report the whole check as flaky.
-  if (flaky.length === 0 && codes.size > 1 && named.length < completed.length)
+  if (flaky.length === 0 && codes.size > 1 && named.length < completed.length) {
     reportFlaky(
       '',
       null,
@@ -221,6 +225,7 @@ function reportFlakyTests(check: Check, testRuns: readonly TestRun[]): number {
       completed.map((run, n) => `run ${n + 1}${run.how === '' ? '' : ` (${run.how})`}: exit code ${run.code}`).join('\n'),
       '',
     );
+  }
   return flaky.length;
 
   function reportFlaky(file: string, line: number | null, title: string, detail: string, how: string): void {
@@ -283,8 +288,9 @@ function reportSlowTests(check: Check, run: TestRun): void {
     });
   }
   const files = new Map<string, number>();
-  for (const test of run.timed)
+  for (const test of run.timed) {
     if (test.file !== '' && test.nesting === 0 && !test.whole) files.set(test.file, (files.get(test.file) ?? 0) + test.ms);
+  }
   const [file, ms] = [...files].toSorted((a, b) => b[1] - a[1])[0] ?? ['', 0];
   // Skip a file that is slow mainly because of the single test reported above.
   if (files.size < 2 || !(ms > SLOW_MS && ms > run.ms * SLOW_SHARE) || (slow[0]?.file === file && slow[0].ms > ms * 0.6)) return;

@@ -101,8 +101,9 @@ function parseTestStates(text: string): TestRun['states'] {
 function worstStates(rows: readonly (readonly [string, TimedTest['state']])[]): ReadonlyMap<string, TimedTest['state']> {
   const order = { fail: 2, pass: 1, skip: 0 };
   const states = new Map<string, TimedTest['state']>();
-  for (const [name, state] of rows)
+  for (const [name, state] of rows) {
     if (order[state] > order[states.get(name) ?? 'skip'] || !states.has(name)) states.set(name, state);
+  }
   return states;
 }
 

@@ -61,7 +61,7 @@ async function main({ question, measure, note, read, left }: Probe): Promise<voi
     (path) =>
       /(?:^|\/)package\.json$/.test(path) && !/(?:^|\/)(?:tests?|fixtures?|__fixtures__|examples?|templates?)\//.test(path),
   );
-  if (packages.length > 1)
+  if (packages.length > 1) {
     measure({
       name: 'packages',
       value: packages.length,
@@ -71,6 +71,7 @@ async function main({ question, measure, note, read, left }: Probe): Promise<voi
         .map((path) => path.replace(/\/?package\.json$/, '') || 'top')
         .join(', ')}`,
     });
+  }
   if (texts.size > 0) await reportImports(texts);
   await reportMissingTests(probe);
 }

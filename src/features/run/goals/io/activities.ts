@@ -135,8 +135,9 @@ export function probeActivity(deps: ProbeDependencies): ActivityFunction<work.Pr
         };
       },
     );
-    if (key !== null && !crashed)
+    if (key !== null && !crashed) {
       await textCache(deps.places.verdicts).put(key, JSON.stringify({ result, allowed: timeoutMs } satisfies CachedProbeResult));
+    }
     return result;
   };
 }
@@ -187,20 +188,23 @@ class ProbeOutput {
 
   result(execResult: ExecResult, durationMs: number): work.ProbeResult {
     const stderr = execResult.stderr.toString('utf8').trim().slice(-1000);
-    if (execResult.ended === 'not-started')
+    if (execResult.ended === 'not-started') {
       throw new ActivityError(`probe ${this.#probe.name} did not start: ${execResult.error}`, {
         retryable: execResult.retryable ?? false,
       });
+    }
     const notes = [...this.#notes];
     if (execResult.ended === 'timed-out') notes.push('it reached its time limit, so its results are incomplete');
     else if (execResult.exitCode !== 0) {
       const why = `probe ${this.#probe.name} ended with ${execResult.exitCode ?? execResult.ended}: ${stderr}`;
-      if (this.#findings.length + this.#tasks.length + this.#measures.length === 0)
+      if (this.#findings.length + this.#tasks.length + this.#measures.length === 0) {
         throw new ActivityError(why, { retryable: execResult.retryable ?? false });
+      }
       notes.push(why);
     }
-    if (this.#firstInvalidLineReason !== '')
+    if (this.#firstInvalidLineReason !== '') {
       notes.push(`probe ${this.#probe.name} printed a line that cannot be used: ${this.#firstInvalidLineReason}`);
+    }
     return {
       findings: this.#findings,
       more: this.#droppedCount,
@@ -220,7 +224,7 @@ export function vetActivity(deps: ProbeDependencies): ActivityFunction<work.VetP
     // Running the affected tests early pays off only for slow test checks. It is skipped if the run regenerates derived files,
     // because that happens later and the tests may depend on those files.
     const slow = payload.regenerates === true ? [] : slowChecks(payload, await readVerdicts(io.blobs, payload.baseline));
-    if (!hasJudge && slow.length === 0)
+    if (!hasJudge && slow.length === 0) {
       return {
         closed: [],
         more: 0,
@@ -229,6 +233,7 @@ export function vetActivity(deps: ProbeDependencies): ActivityFunction<work.VetP
         testFiles: 0,
         durationMs: Math.round(performance.now() - began),
       };
+    }
     const outcome = await deps.checks.withCheckout(payload, 'vet', io, async (checkout, options, { failed, problem }) => {
       // If the setup command `failed` or the dependencies have a `problem`, leave that for the full checks to report.
       if (!hasJudge && (failed !== null || problem !== null)) return { ...NOT_JUDGED, testFiles: 0 };
@@ -276,8 +281,9 @@ async function judge(
       readable: [baseCheckout.directory],
     });
     if (io.signal.aborted) throw new ActivityError(`vetting of ${task.id} was cancelled`, { retryable: true });
-    if (result.ended === 'not-started')
+    if (result.ended === 'not-started') {
       throw new ActivityError(`the judge of ${task.id} did not start: ${result.error}`, { retryable: result.retryable ?? false });
+    }
     const answer = result.exitCode === 0 ? readJudgeAnswer(result.stdout.toString('utf8')) : null;
     if (answer === null) {
       // If the judge fails, reject the change rather than let it land unjudged.
@@ -343,11 +349,12 @@ async function runGoalProgram(
 async function listHandWritten(directory: string, deps: ProbeDependencies, options: RunCheckOptions): Promise<string[]> {
   const paths = await listTrackedFiles(directory, options);
   const attributes: Attributes[] = [];
-  for (const path of paths.filter((each) => basename(each) === '.gitattributes'))
+  for (const path of paths.filter((each) => basename(each) === '.gitattributes')) {
     attributes.push({
       directory: path.slice(0, -'.gitattributes'.length).replace(/\/$/, ''),
       text: await readHead(join(directory, path), ATTRIBUTES_BYTES),
     });
+  }
   const isHandWritten = deps.handWritten(paths, attributes);
   const found: string[] = [];
   for (const path of paths.slice(0, FILES_MAX)) {
@@ -368,8 +375,9 @@ async function recentChangeCounts(repository: string, commit: string, io: Activi
   for (const path of log.stdout
     .toString('utf8')
     .split('\0')
-    .map((each) => each.trim()))
+    .map((each) => each.trim())) {
     if (path !== '') counts.set(path, (counts.get(path) ?? 0) + 1);
+  }
   return Object.fromEntries([...counts].toSorted((a, b) => b[1] - a[1]).slice(0, CHANGED_MAX));
 }
 

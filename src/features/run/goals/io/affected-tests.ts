@@ -64,8 +64,9 @@ export async function runAffectedTests(
       affectedFiles === null ||
       affectedFiles.length === 0 ||
       affectedFiles.length > tests.length * AFFECTED_SHARE_MAX
-    )
+    ) {
       continue;
+    }
     // `narrow` restricts the check's command to these test files, or returns null if it cannot.
     const command = narrow(spec, affectedFiles);
     if (command === null) continue;
@@ -80,9 +81,11 @@ export async function runAffectedTests(
     // two reasons: it may be from a newer commit, and the tests may need a step that only the full check performs.
     const tree = await (await TreeEditor.open(io, checks.options.places, payload)).readTreeId(payload.base);
     const [base] = (await checks.runFresh({ ...payload, tree }, [partialCheck], 'vet base', io)).verdicts;
-    for (const name of failing)
-      if (secondRun.tests?.[name] === 'fail' && base!.tests?.[name] === 'pass' && violations.length < VIOLATIONS_MAX)
+    for (const name of failing) {
+      if (secondRun.tests?.[name] === 'fail' && base!.tests?.[name] === 'pass' && violations.length < VIOLATIONS_MAX) {
         violations.push({ rule: 'affected-test-failed', detail: `${spec.name}: ${name}` });
+      }
+    }
   }
   return { files: filesRun, violations };
 }

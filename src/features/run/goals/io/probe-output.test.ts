@@ -71,7 +71,8 @@ describe('the answer of a judge', () => {
   });
 
   it('is treated as invalid, rather than as an acceptance, if it cannot be parsed', () => {
-    for (const text of ['', '[]', '{"closed":[]}', '{"closed":[],"refused":["no object"]}', '{"closed":[],'])
+    for (const text of ['', '[]', '{"closed":[]}', '{"closed":[],"refused":["no object"]}', '{"closed":[],']) {
       expect(readJudgeAnswer(text), text).toBeNull();
+    }
   });
 });

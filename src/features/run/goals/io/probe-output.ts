@@ -41,10 +41,12 @@ export function readProbeLine(text: string, goal: string): ParsedProbeLine | nul
 
 function parseFinding(value: Record<string, unknown>): ParsedProbeLine {
   const { kind, title, detail = '', path = null, line = null, show } = value;
-  if (typeof kind !== 'string' || !/^[a-z][a-z-]{0,39}$/.test(kind))
+  if (typeof kind !== 'string' || !/^[a-z][a-z-]{0,39}$/.test(kind)) {
     return { kind: 'bad', why: 'a finding whose kind is not a lower-case word' };
-  if (typeof title !== 'string' || title === '' || typeof show !== 'string' || show === '')
+  }
+  if (typeof title !== 'string' || title === '' || typeof show !== 'string' || show === '') {
     return { kind: 'bad', why: `a finding of kind ${kind} without title or without the command that shows it` };
+  }
   return {
     kind: 'finding',
     finding: {
@@ -61,8 +63,9 @@ function parseFinding(value: Record<string, unknown>): ParsedProbeLine {
 function parseMeasure(value: Record<string, unknown>): ParsedProbeLine {
   const { name, value: number, unit = '', text } = value;
   if (typeof name !== 'string' || !/^[a-z][a-z-]{0,59}$/.test(name)) return { kind: 'bad', why: 'a measure without a name' };
-  if (typeof number !== 'number' || !Number.isSafeInteger(Math.round(number)) || typeof text !== 'string')
+  if (typeof number !== 'number' || !Number.isSafeInteger(Math.round(number)) || typeof text !== 'string') {
     return { kind: 'bad', why: `the measure ${name} has no number or no text` };
+  }
   const unitText = typeof unit === 'string' ? unit.slice(0, 20) : '';
   return {
     kind: 'measure',

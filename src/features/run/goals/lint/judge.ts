@@ -20,17 +20,21 @@ async function judge({ workspace, task, paths }: work.JudgeQuestion): Promise<wo
     .map((path) => ({ rule: 'outside-the-task', detail: `${path} is not one of the task's files` }));
   const files = job.files;
   const after = await new Linter(workspace, job.directory, job.command).lint(files, TIMEOUT_MS);
-  if (!after.ok)
+  if (!after.ok) {
     return { closed: [], refused: [...refused, { rule: 'linter-failed', detail: `${job.command.tool}: ${after.why}` }] };
+  }
   const closed: string[] = [];
   for (const path of files) {
     const baseCounts = job.before[path] ?? {};
     const currentCounts = after.counts.get(path) ?? new Map<string, number>();
-    for (const [rule, count] of currentCounts)
-      if (count > (baseCounts[rule] ?? 0))
+    for (const [rule, count] of currentCounts) {
+      if (count > (baseCounts[rule] ?? 0)) {
         refused.push({ rule: 'new-finding', detail: `${path}:${after.lines.get(`${path} ${rule}`) ?? 1}: ${rule}` });
-    for (const [rule, count] of Object.entries(baseCounts))
+      }
+    }
+    for (const [rule, count] of Object.entries(baseCounts)) {
       for (let n = (currentCounts.get(rule) ?? 0) + 1; n <= count; n += 1) closed.push(lintItemId(path, rule, n));
+    }
   }
   return { closed, refused };
 }

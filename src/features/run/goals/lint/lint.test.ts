@@ -110,7 +110,8 @@ describe('a linter’s command', () => {
       paths: ['.'],
     });
     expect(lintCommand('ruff check src')).toMatchObject({ tool: 'ruff', options: ['check'], paths: ['src'] });
-    for (const other of ['prettier --write .', 'eslint $FILES', 'tsc', 'eslint . | tee x', 'ruff rule x', ''])
+    for (const other of ['prettier --write .', 'eslint $FILES', 'tsc', 'eslint . | tee x', 'ruff rule x', '']) {
       expect(lintCommand(other)).toBe(null);
+    }
   });
 });

@@ -202,11 +202,12 @@ export class Linter {
       const result = await this.#run(this.#tool.report, part, timeoutMs);
       if (typeof result === 'string') return { ok: false, why: result };
       ms += result.ms;
-      if (result.ended !== 'exit')
+      if (result.ended !== 'exit') {
         return {
           ok: false,
           why: result.ended === 'timed-out' ? 'it timed out' : `it was stopped (${result.ended})`,
         };
+      }
       const findings = this.#tool.read(result);
       if (findings === null) return { ok: false, why: firstLine(result) };
       for (const { path, rule, line, fixable: isFixable } of findings) {
@@ -270,14 +271,16 @@ export class Linter {
     }
     // Python tools are often installed globally, so search PATH for them. npm tools must come from the repository.
     if (!this.#tool.npm) candidates.push(...(process.env.PATH ?? '').split(':').map((directory) => join(directory, name)));
-    for (const candidate of candidates)
+    for (const candidate of candidates) {
       if (
         await access(candidate, constants.X_OK).then(
           () => true,
           () => false,
         )
-      )
+      ) {
         return candidate;
+      }
+    }
     return null;
   }
 

@@ -73,8 +73,9 @@ async function main({ question, note, left }: Probe): Promise<void> {
       note(`${name} could not apply its fixes: ${repairs}`);
       continue;
     }
-    if (excludedRules.length > 0)
+    if (excludedRules.length > 0) {
       note(`${name}: fixes for ${excludedRules.join(', ')} may change behaviour and were skipped; --goal lint includes them`);
+    }
     if (repairs.length === 0) {
       const rest = total === 0 ? 'no findings' : `${formatCount(total, 'finding')}, none with an automatic fix`;
       note(`${name}: ${rest} (${formatDuration(performance.now() - began)})`);
@@ -103,19 +104,21 @@ async function detectLinters({ question, read }: Probe, isExplicit: boolean): Pr
   for (const check of checks) {
     const command = lintCommand(check.command);
     if (command !== null) known.push({ linter: new Linter(workspace, check.directory, command), mends: check.name });
-    else if (/\b(?:eslint|oxlint|biome|standard|ruff)\b/.test(check.command))
+    else if (/\b(?:eslint|oxlint|biome|standard|ruff)\b/.test(check.command)) {
       probe.note(`${check.name}: cannot extract the linter call from this command (${check.command})`);
+    }
   }
   if (!isExplicit) return known;
   const has = (tool: string, directory: string): boolean =>
     known.some(({ linter }) => linter.command.tool === tool && linter.directory === directory);
-  for (const [tool, settings, line] of LINTER_CONFIGS)
+  for (const [tool, settings, line] of LINTER_CONFIGS) {
     for (const path of question.files) {
       const directory = dirname(path) === '.' ? '' : dirname(path);
       if (!settings.test(path.slice(path.lastIndexOf('/') + 1)) || has(tool, directory) || has(tool, '')) continue;
       if (tool === 'ruff' && !/(?:^|\/)\.?ruff\.toml$/.test(path) && !/\[tool\.ruff/.test((await read(path)) ?? '')) continue;
       known.push({ linter: new Linter(workspace, directory, lintCommand(line)!), mends: null });
     }
+  }
   return known;
 }
 
@@ -203,7 +206,7 @@ function report(
   const describeFiles = (files: readonly Repair[]): string =>
     files.length === 1 ? files[0]!.path : formatCount(files.length, 'file');
   // Report one finding per rule, unless there are many rules and one finding per task gives a shorter list.
-  if (byRule.size <= Math.max(groups.length, RULES_LISTED_MAX))
+  if (byRule.size <= Math.max(groups.length, RULES_LISTED_MAX)) {
     for (const [rule, files] of [...byRule].toSorted((a, b) => b[1].length - a[1].length || (a[0] < b[0] ? -1 : 1))) {
       const count = sum(files.map((file) => file.gone.get(rule)!));
       const first = files[0]!;
@@ -227,8 +230,8 @@ function report(
         show: displayCommandFor(files),
       });
     }
-  else
-    for (const files of groups)
+  } else {
+    for (const files of groups) {
       probe.finding({
         kind: 'fixable',
         title: `${tool} can fix ${formatCount(sum(files.map(({ count }) => count)), 'finding')} in ${describeFiles(files)} (${summarizeRules(files)})`,
@@ -237,6 +240,8 @@ function report(
         line: null,
         show: displayCommandFor(files),
       });
+    }
+  }
   groups.forEach((files, n) => {
     const count = sum(files.map((file) => file.count));
     probe.task(

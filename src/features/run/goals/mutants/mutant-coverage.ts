@@ -73,12 +73,13 @@ export class MutantCoverage {
     const testFilesLoaded = scripts.flatMap(({ url }) => this.#tests.get(url) ?? []);
     const test = testFilesLoaded.length === 1 ? testFilesLoaded[0]! : null;
     if (test !== null) this.#seen.add(test);
-    for (const script of scripts)
+    for (const script of scripts) {
       for (const mutant of this.#byUrl.get(script.url) ?? []) {
         this.#loaded.add(mutant.path);
         if (!wasExecuted(script, mutant.reachedAt)) continue;
         if (test === null) this.#elsewhere.add(mutant);
         else this.#reached.set(mutant, (this.#reached.get(mutant) ?? new Set()).add(test));
       }
+    }
   }
 }

@@ -87,8 +87,9 @@ export class MutantRunner {
         if (typeof suite === 'string') return suite;
         suites.push(suite);
       }
-      if (suites.every(({ reach }) => reach?.loadsNoSources === true))
+      if (suites.every(({ reach }) => reach?.loadsNoSources === true)) {
         return 'the tests load none of the source files; they may run build output instead';
+      }
       const runner = new MutantRunner([top], suites, graph, left, temp);
       await runner.#addLanes(await copies);
       isOpen = true;
@@ -187,8 +188,9 @@ export class MutantRunner {
       affected.length === 0 ||
       affected.length > suite.tests.length / 2 ||
       narrow(suite.check, affected) === null
-    )
+    ) {
       return [whole];
+    }
     return [{ suite, files: prioritizeTests(affected, mutant.path, suite.fileMs).slice(0, FIRST_FILES) }, whole];
   }
 
@@ -308,8 +310,12 @@ async function copyLanes(top: string, temp: string): Promise<string[]> {
   if (wanted < 1) return [];
   const manifest = await readFile(join(top, 'package.json'), 'utf8').catch(() => '{}');
   const names = await readdir(top).catch((): string[] => []); // the copy below then fails too
-  if (/"workspaces"\s*:/.test(manifest) || names.some((name) => /^(?:pnpm-workspace\.yaml|lerna\.json|\.pnp\.c?js)$/.test(name)))
+  if (
+    /"workspaces"\s*:/.test(manifest) ||
+    names.some((name) => /^(?:pnpm-workspace\.yaml|lerna\.json|\.pnp\.c?js)$/.test(name))
+  ) {
     return [];
+  }
   const lanes: string[] = [];
   let files = 0;
   try {

@@ -192,8 +192,9 @@ function list2 (x) { if (Array.isArray(x)) return x; go() }
     expect(all.length).toBeGreaterThan(12);
     for (const mutant of all) {
       const script = sedScript(wrapped, mutant);
-      if (script !== null)
+      if (script !== null) {
         expect(execFileSync('sed', [script], { input: wrapped, encoding: 'utf8' })).toBe(applyMutant(wrapped, mutant));
+      }
     }
   });
 

@@ -100,8 +100,9 @@ export function generateMutants(parser: Ts, path: string, text: string): Mutant[
       parser.isThrowStatement(node) ||
       parser.isDecorator(node) ||
       node.kind === K.DeclareKeyword
-    )
+    ) {
       return true;
+    }
     if (parser.canHaveModifiers(node) && parser.getModifiers(node)?.some((one) => one.kind === K.DeclareKeyword)) return true;
     if (parser.isNewExpression(node) && /(?:Error|Exception)$/.test(node.expression.getText(source))) return true;
     if (parser.isCallExpression(node)) {
@@ -119,8 +120,9 @@ export function generateMutants(parser: Ts, path: string, text: string): Mutant[
     const right = node.right.getText(source);
     if (ENVIRONMENT_CHECK.test(left) || ENVIRONMENT_CHECK.test(right)) return;
     if ((from === '+' || from === '-') && !isArithmetic(node)) return;
-    if (/^[<>]=?$/.test(from) && (isLoopBound(node) || isMinOrMax(node, left, right) || isEqualityHandled(node, left, right)))
+    if (/^[<>]=?$/.test(from) && (isLoopBound(node) || isMinOrMax(node, left, right) || isEqualityHandled(node, left, right))) {
       return;
+    }
     addMutant(node.operatorToken, to, `${from} were ${to}`, 1, node);
   }
 
@@ -197,8 +199,9 @@ export function generateMutants(parser: Ts, path: string, text: string): Mutant[
     if (
       /^(?:enumerable|configurable|writable|__esModule|strict|recursive)$/.test(name) ||
       ENVIRONMENT_CHECK.test(parent.getText(source).slice(0, 500))
-    )
+    ) {
       return;
+    }
     const to = node.kind === K.TrueKeyword ? 'false' : 'true';
     addMutant(node, to, `${node.getText(source)} were ${to}`, 2);
   }
@@ -223,10 +226,12 @@ export function generateMutants(parser: Ts, path: string, text: string): Mutant[
     if (
       expression === undefined ||
       !(parser.isIdentifier(expression) || parser.isPropertyAccessExpression(expression) || parser.isCallExpression(expression))
-    )
+    ) {
       return;
-    if (value === 'undefined' || (parser.isCallExpression(expression) && CALLBACK.test(expression.expression.getText(source))))
+    }
+    if (value === 'undefined' || (parser.isCallExpression(expression) && CALLBACK.test(expression.expression.getText(source)))) {
       return;
+    }
     addMutant(expression, 'undefined', `undefined were returned instead of ${value.length > 40 ? 'the value' : value}`, 2);
   }
 
@@ -298,8 +303,9 @@ function blockLength(lines: readonly string[], from: number): number {
     from + n < lines.length &&
     n < 200 &&
     (depth(lines[from + n]!) > base || (/^\s*[})\]]/.test(lines[from + n]!) && depth(lines[from + n]!) === base))
-  )
+  ) {
     n += 1;
+  }
   return n;
 }
 

@@ -72,10 +72,11 @@ async function main({ question, note, left, read, baseline }: Probe): Promise<vo
   }
   const sources = await withoutLintIgnored(question.workspace, '', question.files.filter(isSource));
   const otherLanguageFiles = question.files.filter((path) => /\.(?:py|go|rs|java|rb)$/.test(path)).length;
-  if (otherLanguageFiles > 0)
+  if (otherLanguageFiles > 0) {
     note(
       `mutants: only JavaScript and TypeScript are mutated; ${formatCount(otherLanguageFiles, 'file')} in other languages ${otherLanguageFiles === 1 ? 'was' : 'were'} skipped`,
     );
+  }
   const texts = new Map<string, string>();
   for (const path of sources.slice(0, SOURCES_MAX)) texts.set(path, (await read(path)) ?? '');
   if (sources.length > SOURCES_MAX) note(`mutants: only the first ${SOURCES_MAX} of ${sources.length} source files were mutated`);
@@ -112,8 +113,9 @@ async function main({ question, note, left, read, baseline }: Probe): Promise<vo
     // Reports an undetected mutant, at most once per line and within the limits on findings.
     const reportIfUndetected = (mutant: Mutant, fate: MutantOutcome): void => {
       outcomes.set(mutant, fate);
-      if (fate.fate === 'killed' || fate.fate === 'undecided' || reported.all >= FINDINGS_MAX || hasMaxFindings(mutant.path))
+      if (fate.fate === 'killed' || fate.fate === 'undecided' || reported.all >= FINDINGS_MAX || hasMaxFindings(mutant.path)) {
         return;
+      }
       const at = `${mutant.path}:${mutant.line}`;
       if (reported.lines.has(at) || (mutant.rank > 1 && fate.fate !== 'unreached')) return;
       if (!reportUndetected(mutant, fate, texts.get(mutant.path)!, why.get(mutant.path) ?? '', runtimeChecks)) return;
@@ -147,10 +149,12 @@ async function main({ question, note, left, read, baseline }: Probe): Promise<vo
     const survived = sample.filter((mutant) => ['survived', 'unreached'].includes(outcomes.get(mutant)?.fate ?? '')).length;
     const listing = listingNote(survived, fromSample, reported.all - fromSample);
     if (listing !== null) note(listing);
-    if (reported.all < FINDINGS_MAX && tried > 0 && tried < rest.length)
+    if (reported.all < FINDINGS_MAX && tried > 0 && tried < rest.length) {
       note(`mutants outside the sample: ${tried} of ${rest.length} tried before the time limit, in ${hotFiles.join(', ')}`);
-    if (reported.all === 0 && tried + lines.size >= SAMPLE_MIN)
+    }
+    if (reported.all === 0 && tried + lines.size >= SAMPLE_MIN) {
       note(`the tests killed all ${formatCount(tried + lines.size, 'mutant')} tried in ${hotFiles.join(', ')}`);
+    }
   } finally {
     await runner.close();
   }
@@ -252,11 +256,12 @@ async function mostChangedFiles(
 ): Promise<{ files: readonly string[]; why: ReadonlyMap<string, string> }> {
   const changes = new Map(Object.entries(question.changes));
   const size = new Map<string, number>();
-  for (const path of sources)
+  for (const path of sources) {
     size.set(
       path,
       ((await read(path)) ?? '').length || (await stat(join(question.workspace, path)).catch(() => ({ size: 0 }))).size,
     );
+  }
   const ordered = sources
     .toSorted((a, b) => (changes.get(b) ?? 0) - (changes.get(a) ?? 0) || size.get(b)! - size.get(a)!)
     .slice(0, HOT_FILES_MAX);

@@ -29,11 +29,12 @@ export interface ChildResult {
 const KEPT_BYTES_MAX = 64 * 1024 * 1024;
 
 const alive = new Set<ChildProcess>();
-for (const signal of ['SIGTERM', 'SIGINT', 'SIGHUP'] as const)
+for (const signal of ['SIGTERM', 'SIGINT', 'SIGHUP'] as const) {
   process.once(signal, () => {
     for (const child of alive) killGroup(child);
     process.exit(130);
   });
+}
 process.once('exit', () => {
   for (const child of alive) killGroup(child);
 });
@@ -56,12 +57,13 @@ export function runChild(options: ChildOptions): Promise<ChildResult> {
       killGroup(child);
     };
     const timer = setTimeout(() => end('timed-out'), Math.max(1, options.timeoutMs));
-    for (const name of ['stdout', 'stderr'] as const)
+    for (const name of ['stdout', 'stderr'] as const) {
       child[name].on('data', (chunk: Buffer) => {
         kept.bytes += chunk.length;
         if (kept.bytes <= KEPT_BYTES_MAX) kept[name].push(chunk);
         if (name === 'stdout' && options.enough?.(chunk.toString('utf8')) === true) end('enough');
       });
+    }
     const done = (code: number | null, why: ChildResult['ended']): void => {
       clearTimeout(timer);
       // Kill leftover processes in the group, which would disturb the next run.
@@ -97,12 +99,14 @@ function killGroup(child: ChildProcess): void {
 /** Returns this program's environment, without the variables that would make a test runner think it is nested in another. */
 function environment({ cwd, top, env }: ChildOptions): Record<string, string> {
   const passed: Record<string, string> = {};
-  for (const [name, value] of Object.entries(process.env))
+  for (const [name, value] of Object.entries(process.env)) {
     if (
       value !== undefined &&
       !/^(?:NODE_TEST_CONTEXT|NODE_V8_COVERAGE|VITEST.*|JEST_WORKER_ID|SKEIN_PROBE_FILE|SKEIN_JUDGE_FILE|FORCE_COLOR)$/.test(name)
-    )
+    ) {
       passed[name] = value;
+    }
+  }
   const bins: string[] = [];
   for (let at = cwd; at.startsWith(top); at = dirname(at)) {
     bins.push(join(at, 'node_modules', '.bin'));

@@ -110,8 +110,9 @@ export function adoptProposals(
     const { change } = evaluate(kept);
     const objections = findViolations(kept);
     if (change.opened.length === 0 && objections.size === 0) break;
-    if (objections.size === 0)
+    if (objections.size === 0) {
       for (const [proposal, because] of blameProposals(kept, change.opened)) objections.set(proposal, because);
+    }
     if (isOutOfTime()) for (const proposal of kept) objections.set(proposal, objections.get(proposal) ?? 'out of time');
     for (const [proposal, because] of objections) {
       dropped.push({ proposal, because });
@@ -167,8 +168,9 @@ export function adoptProposals(
     const statements = set.filter(({ kind }) => kind === 'statement');
     for (const proposal of statements.length > 0
       ? statements.slice(0, Math.ceil(statements.length / 2))
-      : set.slice(0, Math.ceil(set.length / 2)))
+      : set.slice(0, Math.ceil(set.length / 2))) {
       found.set(proposal, `opens ${first.key}: ${first.message}`);
+    }
     return found;
   }
 }

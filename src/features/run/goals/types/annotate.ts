@@ -49,10 +49,11 @@ export function withTypes(ts: TypeScript, path: string, text: string, proposals:
   for (const proposal of proposals) {
     if (proposal.kind === 'function') {
       const node = functions[proposal.place];
-      if (node !== undefined)
+      if (node !== undefined) {
         edits.push(
           ...(isTypeScriptFile(path) ? typeScriptEdits(ts, source, node, proposal) : jsDocEdits(ts, source, node, proposal)),
         );
+      }
     } else edits.push(...statementEdits(ts, source, proposal));
   }
   edits.sort((a, b) => b.at - a.at || b.end - a.end);
@@ -100,8 +101,9 @@ function findJsDocHost(ts: TypeScript, source: classic.SourceFile, node: Functio
   if (ts.isFunctionDeclaration(node) || ts.isClassElement(node)) host = node;
   else if (ts.isVariableDeclaration(parent) && parent.initializer === node) {
     const list = parent.parent;
-    if (ts.isVariableDeclarationList(list) && list.declarations.length === 1 && ts.isVariableStatement(list.parent))
+    if (ts.isVariableDeclarationList(list) && list.declarations.length === 1 && ts.isVariableStatement(list.parent)) {
       host = list.parent;
+    }
   } else if (ts.isPropertyAssignment(parent) || ts.isPropertyDeclaration(parent)) host = parent;
   else if (ts.isMethodDeclaration(node)) host = node;
   else if (
@@ -109,8 +111,9 @@ function findJsDocHost(ts: TypeScript, source: classic.SourceFile, node: Functio
     parent.operatorToken.kind === ts.SyntaxKind.EqualsToken &&
     parent.right === node &&
     ts.isExpressionStatement(parent.parent)
-  )
+  ) {
     host = parent.parent;
+  }
   return host !== null && startsLine(source.text, host.getStart(source)) ? host : null;
 }
 

@@ -143,8 +143,9 @@ function annotate({ scope, agent, file, recording, deadline }: Extract<CompilerR
   const recorded = readRecording(recording)?.files[file] ?? null;
   const validRecording =
     recorded !== null && recorded.code === codeHash(compiler.ts, file, compiler.text(file)) ? recorded : null;
-  if (agent === 'recorder' && validRecording === null)
+  if (agent === 'recorder' && validRecording === null) {
     return { text: compiler.text(file), closed: [], kept: 0, dropped: [NOT_RECORDED] };
+  }
   const proposals =
     agent === 'recorder'
       ? proposeFromRecording(compiler, file, validRecording!, scope.package)
@@ -163,8 +164,9 @@ function annotate({ scope, agent, file, recording, deadline }: Extract<CompilerR
   };
   // A result that ran into the deadline may be incomplete, so it is not cached.
   if (Date.now() < deadline) annotations.set(key, created);
-  for (const oldest of [...annotations.keys()].slice(0, Math.max(0, annotations.size - DIAGNOSES_MAX)))
+  for (const oldest of [...annotations.keys()].slice(0, Math.max(0, annotations.size - DIAGNOSES_MAX))) {
     annotations.delete(oldest);
+  }
   return created;
 }
 
@@ -195,12 +197,14 @@ function judge({ scope, base, recording }: Extract<CompilerRequest, { op: 'judge
     );
     refused.push(...violations.map(({ rule, detail }) => ({ rule, detail })));
     if (opened.length > 0 || violations.length > 0) continue;
-    for (const type of added)
-      if (!closesError(compiler, path, type, closedAt) && isNeedless(compiler, path, type, currentDiagnosis))
+    for (const type of added) {
+      if (!closesError(compiler, path, type, closedAt) && isNeedless(compiler, path, type, currentDiagnosis)) {
         refused.push({
           rule: 'needless',
           detail: `${path}:${type.line}: ${type.name} is already inferred, and the annotation fixes no error`,
         });
+      }
+    }
   }
   return { closed: opened.length > 0 ? [] : closed, refused, changed };
 }
@@ -228,8 +232,9 @@ function isNeedless(compiler: Compiler, path: string, type: TypeAnnotation, curr
     const from = (block.tags?.length ?? 0) <= 1 ? block.pos : tag.pos;
     const to = (block.tags?.length ?? 0) <= 1 ? block.end : tag.end;
     without = text.slice(0, from) + text.slice(to);
-    if ((block.tags?.length ?? 0) > 1 && !text.slice(from, to).includes('\n'))
+    if ((block.tags?.length ?? 0) > 1 && !text.slice(from, to).includes('\n')) {
       without = `${text.slice(0, from)}${text.slice(to)}`;
+    }
   } else {
     const colon = text.lastIndexOf(':', type.node.getStart(source));
     without = text.slice(0, text[colon - 1] === '?' ? colon - 1 : colon) + text.slice(type.node.end);
@@ -264,19 +269,21 @@ function findContradictions({ scope, recording }: Extract<CompilerRequest, { op:
         ts.isJSDocNullableType(type.node) ||
         recordedCalls === null ||
         recordedCalls === undefined
-      )
+      ) {
         continue;
+      }
       const node = functions[type.place]!;
       const parameter = valueParameters(ts, node)[type.index]!;
       const declared = checker.getTypeAtLocation(parameter);
       const shape = primitivePart(parameterShape(ts, node, type.index, recordedCalls), strictNullChecks);
       const { answer: isAccepted, because } = accepts(ts, checker, declared, shape, isSameClass);
-      if (isAccepted === 'no')
+      if (isAccepted === 'no') {
         found.push({
           path,
           line: type.line,
           says: `${type.name} is annotated as ${type.node.getText(source)}, the tests pass ${because}`,
         });
+      }
     }
   }
   return { found };

@@ -40,22 +40,27 @@ export function readDeclaredTypes(compiler: Compiler, directory: string): Declar
       symbol !== undefined && (symbol.flags & ts.SymbolFlags.Alias) !== 0 ? checker.getAliasedSymbol(symbol) : symbol;
     for (const declaration of target?.declarations ?? []) {
       if (ts.isFunctionLike(declaration) || ts.isClassLike(declaration)) return declaration;
-      if (ts.isVariableDeclaration(declaration) && declaration.initializer !== undefined)
+      if (ts.isVariableDeclaration(declaration) && declaration.initializer !== undefined) {
         return resolveExpression(declaration.initializer);
+      }
       if (ts.isBinaryExpression(declaration)) return resolveExpression(declaration.right);
-      if (ts.isPropertyAccessExpression(declaration) && ts.isBinaryExpression(declaration.parent))
+      if (ts.isPropertyAccessExpression(declaration) && ts.isBinaryExpression(declaration.parent)) {
         return resolveExpression(declaration.parent.right);
+      }
       if (ts.isPropertyAssignment(declaration)) return resolveExpression(declaration.initializer);
-      if (ts.isShorthandPropertyAssignment(declaration))
+      if (ts.isShorthandPropertyAssignment(declaration)) {
         return resolveFunction(checker.getShorthandAssignmentValueSymbol(declaration));
+      }
     }
     return undefined;
   };
   const resolveExpression = (expression: classic.Expression): classic.Node | undefined => {
-    if (ts.isFunctionExpression(expression) || ts.isArrowFunction(expression) || ts.isClassExpression(expression))
+    if (ts.isFunctionExpression(expression) || ts.isArrowFunction(expression) || ts.isClassExpression(expression)) {
       return expression;
-    if (ts.isIdentifier(expression) || ts.isPropertyAccessExpression(expression))
+    }
+    if (ts.isIdentifier(expression) || ts.isPropertyAccessExpression(expression)) {
       return resolveFunction(checker.getSymbolAtLocation(expression));
+    }
     if (ts.isBinaryExpression(expression)) return resolveExpression(expression.right);
     return undefined;
   };
@@ -111,13 +116,14 @@ export function readDeclaredTypes(compiler: Compiler, directory: string): Declar
     // `export=` is the symbol for `export = x` and `module.exports = x`.
     const declaredExport = declarationModule.exports?.get('export=' as classic.__String);
     const value = implementationModule.exports?.get('export=' as classic.__String);
-    if (declaredExport !== undefined)
+    if (declaredExport !== undefined) {
       linkDeclaration(
         value,
         checker.getTypeOfSymbol(
           (declaredExport.flags & ts.SymbolFlags.Alias) !== 0 ? checker.getAliasedSymbol(declaredExport) : declaredExport,
         ),
       );
+    }
     indexByName(declaration!);
     const declaredExports = new Map(checker.getExportsOfModule(declarationModule).map((symbol) => [symbol.name, symbol]));
     for (const symbol of checker.getExportsOfModule(implementationModule)) {
@@ -142,8 +148,9 @@ export function readDeclaredTypes(compiler: Compiler, directory: string): Declar
     if ((type.flags & ts.TypeFlags.BooleanLike) !== 0) return 'boolean';
     if ((type.flags & plain) !== 0) return checker.typeToString(type);
     const symbol = type.aliasSymbol ?? type.symbol;
-    if (symbol === undefined || (type.aliasTypeArguments ?? checker.getTypeArguments(type as classic.TypeReference)).length > 0)
+    if (symbol === undefined || (type.aliasTypeArguments ?? checker.getTypeArguments(type as classic.TypeReference)).length > 0) {
       return null;
+    }
     const declaringFile = symbol.declarations?.[0]?.getSourceFile().fileName;
     if (declaringFile !== compiler.virtualPath(typesFile) || program.getSourceFile(declaringFile) === undefined) return null;
     const module = checker.getSymbolAtLocation(program.getSourceFile(declaringFile)!);

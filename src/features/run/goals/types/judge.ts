@@ -33,8 +33,9 @@ if (all.length === 0) {
     const before = join(question.base, path);
     const baseText = existsSync(before) ? readFileSync(before, 'utf8') : '';
     const candidateText = readFileSync(join(question.workspace, path), 'utf8');
-    for (const complaint of newLintMessages(question.workspace, input.package, path, baseText, candidateText))
+    for (const complaint of newLintMessages(question.workspace, input.package, path, baseText, candidateText)) {
       all.push({ rule: 'noise', detail: `${path}: ${complaint}` });
+    }
   }
 }
 console.log(JSON.stringify({ closed, refused: all.slice(0, REFUSED_MAX) }));

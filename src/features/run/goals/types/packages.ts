@@ -149,8 +149,9 @@ export function typedEntryPoints(manifest: Manifest, directory: string, exists: 
       declared !== file &&
       exists(declared) &&
       !entries.some((entry) => entry.code === file && entry.types === declared)
-    )
+    ) {
       entries.push({ code: file, types: declared });
+    }
   };
   add(manifest.main ?? 'index.js', manifest.types ?? manifest.typings);
   const walk = (value: unknown, types: string | undefined, depth: number): void => {

@@ -75,10 +75,11 @@ const timeLeft = (): number => question.deadline - Date.now();
 const all = findPackages(question.workspace, question.files).filter(
   ({ directory, sources }) => sources.length > 0 && (question.argument === null || directory === question.argument),
 );
-if (all.length > PACKAGES_MAX)
+if (all.length > PACKAGES_MAX) {
   emit({
     note: `only the first ${PACKAGES_MAX} of ${all.length} packages are checked; select one with --goal "types packages/x"`,
   });
+}
 for (const pkg of all.slice(0, PACKAGES_MAX)) {
   if (timeLeft() < 1000) {
     emit({ note: `${pkg.name}: types not checked (time limit reached)` });
@@ -116,7 +117,7 @@ async function probePackage(pkg: Package): Promise<void> {
   const recording = recorded === null ? null : recorded.name;
   if (recorded !== null) {
     const { found } = await queryCompiler({ op: 'untrue', scope, recording: join(question.shared, recorded.name) });
-    for (const { path, line, says } of found.slice(0, CONTRADICTIONS_MAX))
+    for (const { path, line, says } of found.slice(0, CONTRADICTIONS_MAX)) {
       emit({
         finding: {
           kind: 'untrue-annotation',
@@ -127,6 +128,7 @@ async function probePackage(pkg: Package): Promise<void> {
           show: testLine(recorded.commands),
         },
       });
+    }
   }
   for (const path of calleesFirst(question.workspace, files)) await emitTask(path, pkg, scope, diagnosis, stem, recording);
 }
@@ -162,7 +164,7 @@ function reportDiagnosis(
     .slice(0, 5)
     .map(([path, n]) => `${path} ${n}`)
     .join(', ');
-  if (items.length > 0)
+  if (items.length > 0) {
     emit({
       finding: {
         kind: 'type-error',
@@ -180,6 +182,7 @@ function reportDiagnosis(
         }),
       },
     });
+  }
   emit({
     measure: {
       name: mode === 'strict' ? 'strict-errors' : 'type-errors',

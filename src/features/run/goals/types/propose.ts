@@ -152,8 +152,9 @@ function classNameResolver(compiler: Compiler, path: string, node: FunctionNode)
       (owner !== undefined && ts.isVariableDeclaration(owner.parent) ? owner.parent.name.getText(source) : undefined);
     if (name === undefined || !/^[A-Z]\w*$/.test(name)) return null;
     const localSymbol = inScope(name);
-    if (localSymbol?.declarations?.some((one) => compiler.checkoutPath(one.getSourceFile().fileName) !== null) === true)
+    if (localSymbol?.declarations?.some((one) => compiler.checkoutPath(one.getSourceFile().fileName) !== null) === true) {
       return name;
+    }
     const specifier = relativeImport(path, file!);
     const module = checker.getSymbolAtLocation(source);
     const exported = module !== undefined && checker.getExportsOfModule(module).some((symbol) => symbol.name === name);
@@ -189,8 +190,9 @@ export function proposeFromUsage(compiler: Compiler, path: string): Proposal[] {
         .replace(/\s+/g, ' ');
       return [{ index, type: rest && isTypeScriptFile(path) ? text.replace(/\[\]$/, '') : text, optional: bracketed, rest }];
     });
-    if (found.length === untyped.length && found.every(({ type }) => isSimpleType(type)))
+    if (found.length === untyped.length && found.every(({ type }) => isSimpleType(type))) {
       out.push({ kind: 'function', place, parameters: found } satisfies FunctionTypes);
+    }
   }
   return [...out, ...variablesFromUsage(compiler, path)];
 }
@@ -239,8 +241,9 @@ function fixedText(compiler: Compiler, path: string, start: number, end: number,
   const changes = fix?.changes.find(({ fileName }) => fileName === compiler.virtualPath(path))?.textChanges;
   if (changes === undefined || fix!.changes.length !== 1) return null;
   let text = compiler.text(path);
-  for (const { span, newText } of changes.toSorted((a, b) => b.span.start - a.span.start))
+  for (const { span, newText } of changes.toSorted((a, b) => b.span.start - a.span.start)) {
     text = text.slice(0, span.start) + newText + text.slice(span.start + span.length);
+  }
   return text;
 }
 
@@ -272,8 +275,9 @@ function statementAt(ts: typeof classic, source: classic.SourceFile, token: clas
     if (ts.isPropertyDeclaration(node)) return node;
     if (ts.isVariableStatement(node)) return node.declarationList.declarations.length === 1 ? node : null;
     // An assignment declares something only if its target is a member, as in `this.x = 1`.
-    if (ts.isExpressionStatement(node))
+    if (ts.isExpressionStatement(node)) {
       return ts.isBinaryExpression(node.expression) && ts.isPropertyAccessExpression(node.expression.left) ? node : null;
+    }
     if (ts.isStatement(node) || ts.isFunctionLike(node)) return null;
   }
   return null;

@@ -142,13 +142,14 @@ export function recorderRuntime(load: NodeJS.Require, directory: string): void {
     const name = typeof written === 'string' ? written.slice(0, 60) : '';
     let found = `other#${name}`;
     if (name !== '' && getOwnPropertyDescriptor(globalThis, name)?.value === constructor) found = `global#${name}`;
-    else
+    else {
       for (const id of keys(builtinClasses)) {
         if (!builtinClasses[id]!.split(' ').includes(name)) continue;
         if ((load(`node:${id}`) as Record<string, unknown>)[name] !== constructor) continue;
         found = `node:${id}#${name}`;
         break;
       }
+    }
     foreignLabels.set(constructor, found);
     return found;
   }
@@ -204,8 +205,9 @@ export function recorderRuntime(load: NodeJS.Require, directory: string): void {
     if (chain === null) return { n: 1, x: 1 };
     const members: MutableMembers = { n: 1, p: {}, m: 0 };
     if (chain.length > 0) {
-      if (depth < DEPTH && (chain[0] === 'global#Map' || chain[0] === 'global#Set'))
+      if (depth < DEPTH && (chain[0] === 'global#Map' || chain[0] === 'global#Set')) {
         describeEntries(value, chain[0] === 'global#Map', members, depth);
+      }
       return { n: 1, c: { [chain.join(' < ')]: members } };
     }
     const names = keys(value);
@@ -261,11 +263,12 @@ export function recorderRuntime(load: NodeJS.Require, directory: string): void {
       merge(into.a.e, from.a.e);
     }
     if (from.o !== undefined) into.o = mergeMembers(into.o, from.o);
-    if (from.c !== undefined)
+    if (from.c !== undefined) {
       for (const chain of keys(from.c)) {
         into.c ??= {};
         into.c[chain] = mergeMembers(into.c[chain], from.c[chain]!);
       }
+    }
   }
 
   function mergeLiterals(
@@ -421,8 +424,9 @@ export function recorderRuntime(load: NodeJS.Require, directory: string): void {
         const slot = ensureSlot(id);
         const full = slot.calls < CALLS_IN_FULL || (slot.calls & 31) === 0;
         const given: (MutableShape | string)[] = [];
-        for (let i = 0; i < values.length && i < ARGUMENTS_MAX; i++)
+        for (let i = 0; i < values.length && i < ARGUMENTS_MAX; i++) {
           given.push((full ? null : repeatedKind(values[i], slot.given[i])) ?? describe(values[i], full ? 0 : DEPTH));
+        }
         if ((++entered & 255) === 0 && pending.length > 0) checkPending(false);
         return {
           id,
@@ -436,11 +440,12 @@ export function recorderRuntime(load: NodeJS.Require, directory: string): void {
       }, null);
     },
     gave(call: Call | null, value: unknown): unknown {
-      if (call !== null)
+      if (call !== null) {
         guarded(() => {
           if (call.full) call.result = describe(value, 1);
           if (typeof value === 'object' && value !== null && !isProxy(value) && isPromise(value)) call.promise = value;
         }, undefined);
+      }
       return value;
     },
     threw(call: Call | null): void {

@@ -63,8 +63,9 @@ export function applySafeFixes(
       .find(({ fixName }) => SAFE_FIXES.has(fixName) && (fixName !== 'unusedIdentifier' || isImported(at)));
     if (fix === undefined || fix.changes.length !== 1 || fix.changes[0]!.fileName !== file) return null;
     let out = text;
-    for (const { span, newText } of fix.changes[0]!.textChanges.toSorted((a, b) => b.span.start - a.span.start))
+    for (const { span, newText } of fix.changes[0]!.textChanges.toSorted((a, b) => b.span.start - a.span.start)) {
       out = out.slice(0, span.start) + newText + out.slice(span.start + span.length);
+    }
     return out;
   }
 }

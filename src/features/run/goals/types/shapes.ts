@@ -139,8 +139,9 @@ export function accepts(
   if (shape.s !== undefined && !hasFlags(TypeFlags.String)) {
     const literals = new Set(members.flatMap((member) => (member.isStringLiteral() ? [member.value] : [])));
     const outside = shape.s.v === null ? 'a string' : shape.s.v.find((value) => !literals.has(value));
-    if (outside !== undefined)
+    if (outside !== undefined) {
       combine(hasFlags(TypeFlags.StringMapping | TypeFlags.TemplateLiteral) ? unknown('a string') : no(quoted(outside)));
+    }
   }
   if (shape.d !== undefined && !hasFlags(TypeFlags.Number)) {
     const literals = new Set(members.flatMap((member) => (member.isNumberLiteral() ? [member.value] : [])));
@@ -184,15 +185,18 @@ export function accepts(
           const values = seen.p[property.name];
           const optional = (property.flags & ts.SymbolFlags.Optional) !== 0;
           if (values === undefined || values.n < seen.n) {
-            if (!optional)
+            if (!optional) {
               judgement = worse((seen.m ?? 0) > 0 ? unknown(`an object`) : no(`.${property.name} missing`), judgement);
+            }
           }
           if (values !== undefined) judgement = worse(acceptsNested(declared, values, `.${property.name}`), judgement);
         }
         const index = member.getStringIndexType();
-        if (index !== undefined)
-          for (const [name, values] of Object.entries(seen.p))
+        if (index !== undefined) {
+          for (const [name, values] of Object.entries(seen.p)) {
             if (member.getProperty(name) === undefined) judgement = worse(acceptsNested(index, values, `.${name}`), judgement);
+          }
+        }
         return judgement;
       }, 'an object'),
     );
@@ -207,11 +211,12 @@ export function accepts(
         const at = labels.findIndex((label) => isSameClass(label, member));
         if (at < 0) return isStructural(ts, member) ? unknown(name) : no(name);
         const args = checker.getTypeArguments(member as classic.TypeReference);
-        if (labels[at] === 'global#Map' && args.length >= 2)
+        if (labels[at] === 'global#Map' && args.length >= 2) {
           return worse(
             acceptsNested(args[0]!, seen.p['key'] ?? { n: 0 }, 'key'),
             acceptsNested(args[1]!, seen.p['value'] ?? { n: 0 }, 'value'),
           );
+        }
         if (labels[at] === 'global#Set' && args.length >= 1) return acceptsNested(args[0]!, seen.p['value'] ?? { n: 0 }, 'value');
         return labels[at] === 'global#Promise' ? unknown('a promise, whose value was not seen') : YES;
       }, name),

@@ -75,8 +75,9 @@ function checkout(name: string, code: string): string {
     ['lib.js', code],
     ['lib.d.ts', SHIPPED],
     ['test.js', TEST],
-  ] as const)
+  ] as const) {
     writeFileSync(join(directory, path), text);
+  }
   return directory;
 }
 

@@ -64,7 +64,7 @@ export function collectAnnotations(ts: TypeScript, source: classic.SourceFile): 
   functions.forEach((node, place) => {
     valueParameters(ts, node).forEach((parameter, index) => {
       const type = parameter.type ?? ts.getJSDocType(parameter);
-      if (type !== undefined)
+      if (type !== undefined) {
         declared.push({
           place,
           index,
@@ -73,13 +73,16 @@ export function collectAnnotations(ts: TypeScript, source: classic.SourceFile): 
           line: lineNumber(type),
           declaration: parameter,
         });
+      }
     });
     const result = node.type ?? ts.getJSDocReturnType(node);
-    if (result !== undefined)
+    if (result !== undefined) {
       declared.push({ place, index: -1, name: 'the result', node: result, line: lineNumber(result), declaration: node });
+    }
     const self = ts.getJSDocThisTag(node)?.typeExpression?.type;
-    if (self !== undefined)
+    if (self !== undefined) {
       declared.push({ place, index: -2, name: 'this', node: self, line: lineNumber(self), declaration: node });
+    }
   });
   let enclosingPlace = -1;
   const visit = (node: classic.Node): void => {
@@ -88,7 +91,7 @@ export function collectAnnotations(ts: TypeScript, source: classic.SourceFile): 
     if (place >= 0) enclosingPlace = place;
     if (ts.isVariableDeclaration(node) || ts.isPropertyDeclaration(node)) {
       const type = node.type ?? ts.getJSDocType(node);
-      if (type !== undefined && !(node.initializer !== undefined && functions.includes(node.initializer as FunctionNode)))
+      if (type !== undefined && !(node.initializer !== undefined && functions.includes(node.initializer as FunctionNode))) {
         declared.push({
           place: enclosingPlace,
           index: -3,
@@ -97,9 +100,10 @@ export function collectAnnotations(ts: TypeScript, source: classic.SourceFile): 
           line: lineNumber(type),
           declaration: node,
         });
+      }
     } else if (ts.isBinaryExpression(node) && ts.isExpressionStatement(node.parent)) {
       const type = ts.getJSDocTypeTag(node)?.typeExpression.type ?? ts.getJSDocTypeTag(node.parent)?.typeExpression.type;
-      if (type !== undefined)
+      if (type !== undefined) {
         declared.push({
           place: enclosingPlace,
           index: -3,
@@ -108,6 +112,7 @@ export function collectAnnotations(ts: TypeScript, source: classic.SourceFile): 
           line: lineNumber(type),
           declaration: node.left,
         });
+      }
     } else if (ts.isParenthesizedExpression(node)) {
       const type = ts.getJSDocTypeTag(node)?.typeExpression.type;
       if (type !== undefined) loose.push({ text: type.getText(source), line: lineNumber(type) });
@@ -142,8 +147,9 @@ export function validateNewTypes(
   const current = collectAnnotations(ts, source);
   const remainingOld = new Map<string, number>();
   const sameCode = codeHash(ts, path, before) === codeHash(ts, path, source.text);
-  for (const type of old.declared)
+  for (const type of old.declared) {
     remainingOld.set(annotationKey(type, old.source), (remainingOld.get(annotationKey(type, old.source)) ?? 0) + 1);
+  }
   const added = current.declared.filter((type) => {
     const key = annotationKey(type, source);
     const left = remainingOld.get(key) ?? 0;
@@ -152,12 +158,15 @@ export function validateNewTypes(
   });
   const refused: TypeViolation[] = [];
   const knownLoose = new Set(old.loose.map(({ text }) => text));
-  for (const { text, line } of current.loose)
-    if (!knownLoose.has(text))
+  for (const { text, line } of current.loose) {
+    if (!knownLoose.has(text)) {
       refused.push({ rule: 'untrue', detail: `${path}:${line}: ${text} is a cast, which cannot be verified`, place: -1 });
+    }
+  }
   const suppressed = /@ts-(?:ignore|expect-error|nocheck)|eslint-disable|oxlint-disable|biome-ignore/g;
-  if ((source.text.match(suppressed)?.length ?? 0) > (before.match(suppressed)?.length ?? 0))
+  if ((source.text.match(suppressed)?.length ?? 0) > (before.match(suppressed)?.length ?? 0)) {
     refused.push({ rule: 'noise', detail: `${path}: suppresses an error instead of fixing it`, place: -1 });
+  }
   if (added.length === 0) return { added, refused };
 
   const evidence = recording !== null && recording.code === codeHash(ts, path, source.text) ? recording : null;
@@ -198,11 +207,13 @@ function validateAnnotation(
   const readabilityProblem = findReadabilityProblem(ts, type.node);
   if (readabilityProblem !== null) return { rule: 'noise', detail: `${name}: ${readabilityProblem}` };
   const written = checker.getTypeFromTypeNode(type.node);
-  if ((written.flags & (ts.TypeFlags.Any | ts.TypeFlags.Unknown)) !== 0)
+  if ((written.flags & (ts.TypeFlags.Any | ts.TypeFlags.Unknown)) !== 0) {
     return { rule: 'any', detail: `${name} is ${text}, which resolves to ${checker.typeToString(written)}` };
+  }
   const nullish = ts.TypeFlags.Null | ts.TypeFlags.Undefined | ts.TypeFlags.Void | ts.TypeFlags.Never;
-  if (type.index !== -1 && (written.isUnion() ? written.types : [written]).every((member) => (member.flags & nullish) !== 0))
+  if (type.index !== -1 && (written.isUnion() ? written.types : [written]).every((member) => (member.flags & nullish) !== 0)) {
     return { rule: 'only-nullish', detail: `${name} is only ${text}` };
+  }
 
   if (type.index === -3) return validateVariable(compiler, type, written);
   const node = current.functions[type.place]!;
@@ -213,15 +224,17 @@ function validateAnnotation(
     const published = publishedTypes.parameter(node, type.index);
     if (published !== null) {
       const unlike = published.unlike(declared);
-      if (unlike !== null)
+      if (unlike !== null) {
         return { rule: 'unlike-dts', detail: `${name} is ${checker.typeToString(declared)}, the package declares ${unlike}` };
+      }
     }
     const namesake = published === null ? publishedTypes.namesake(node, type.index, declared) : null;
-    if (namesake !== null)
+    if (namesake !== null) {
       return {
         rule: 'unlike-dts',
         detail: `${name} is ${checker.typeToString(declared)}, the package declares ${namesake} for that name`,
       };
+    }
     const slot = evidence?.functions[type.place] ?? null;
     if (slot === null) {
       if (published !== null) return null;
@@ -234,28 +247,33 @@ function validateAnnotation(
       };
     }
     const seen = parameterShape(ts, node, type.index, slot);
-    if (seen.n === (seen.u ?? 0) && published === null)
+    if (seen.n === (seen.u ?? 0) && published === null) {
       return { rule: 'no-evidence', detail: `${name} is ${text}, the tests never pass it` };
+    }
     const acceptance = accepts(ts, checker, declared, seen, isSameClass);
-    if (acceptance.answer === 'no')
+    if (acceptance.answer === 'no') {
       return { rule: 'untrue', detail: `${name} is ${checker.typeToString(declared)}, the tests pass ${acceptance.because}` };
-    if (acceptance.answer === 'unknown' && published === null)
+    }
+    if (acceptance.answer === 'unknown' && published === null) {
       return {
         rule: 'untrue',
         detail: `${name} is ${checker.typeToString(declared)}: cannot be verified, the tests pass ${acceptance.because}`,
       };
+    }
     const untestedKind = published === null ? findUntestedKind(ts, declared, seen) : null;
-    if (untestedKind !== null)
+    if (untestedKind !== null) {
       return {
         rule: 'no-evidence',
         detail: `${name} is ${checker.typeToString(declared)}, the tests never pass ${untestedKind}`,
       };
+    }
     const contradictingCheck = published === null ? findContradictingCheck(compiler, node, parameter, declared, seen) : null;
-    if (contradictingCheck !== null)
+    if (contradictingCheck !== null) {
       return {
         rule: 'untrue',
         detail: `${name} is ${checker.typeToString(declared)}, but the code checks ${contradictingCheck}`,
       };
+    }
     return null;
   }
   const slot = evidence?.functions[type.place] ?? null;
@@ -296,8 +314,9 @@ function validateVariable(
     if (
       !members.some((member) => (member.flags & ts.TypeFlags.Undefined) !== 0) &&
       isCaptured(ts, checker, type.declaration, symbol)
-    )
+    ) {
       return { rule: 'untrue', detail: `${type.name} is ${type.node.getText()}, but undefined until it is first set` };
+    }
   }
   const unknown = findUntypedWrite(ts, checker, compiler, symbol, written);
   return unknown === null ? null : { rule: 'no-evidence', detail: `${type.name} is ${type.node.getText()}: ${unknown}` };
@@ -318,8 +337,9 @@ function isCaptured(
       node.text === symbol.name &&
       node !== declaration.name &&
       checker.getSymbolAtLocation(node) === symbol
-    )
+    ) {
       captured ||= ts.findAncestor(node, (up) => ts.isFunctionLike(up) || ts.isSourceFile(up)) !== declaringScope;
+    }
     if (!captured) ts.forEachChild(node, visit);
   };
   visit(declaration.getSourceFile());
@@ -379,24 +399,28 @@ function findUntypedWrite(
           if (
             containsAny(checker.getTypeAtLocation(up.right)) &&
             !(ts.isArrayLiteralExpression(up.right) && up.right.elements.length === 0)
-          )
+          ) {
             problem = describeWrite(up.right);
+          }
         } else if (ts.isVariableDeclaration(up) && up.name === reference) {
           if (
             up.initializer !== undefined &&
             containsAny(checker.getTypeAtLocation(up.initializer)) &&
             !(ts.isArrayLiteralExpression(up.initializer) && up.initializer.elements.length === 0)
-          )
+          ) {
             problem = describeWrite(up.initializer);
+          }
         } else if (
           container &&
           ts.isPropertyAccessExpression(up) &&
           up.expression === reference &&
           ts.isCallExpression(up.parent)
         ) {
-          if (INSERTING_METHODS.has(up.name.text))
-            for (const argument of up.parent.arguments)
+          if (INSERTING_METHODS.has(up.name.text)) {
+            for (const argument of up.parent.arguments) {
               if (containsAny(checker.getTypeAtLocation(argument))) problem ??= describeWrite(argument);
+            }
+          }
         } else if (
           container &&
           ts.isElementAccessExpression(up) &&
@@ -442,14 +466,16 @@ function findVagueType(ts: TypeScript, node: classic.TypeNode): string | null {
       inner.kind === ts.SyntaxKind.JSDocUnknownType ||
       inner.kind === ts.SyntaxKind.ObjectKeyword ||
       inner.kind === ts.SyntaxKind.UnknownKeyword
-    )
+    ) {
       word ??= inner.getText();
+    }
     if (
       ts.isTypeReferenceNode(inner) &&
       ts.isIdentifier(inner.typeName) &&
       ['Function', 'Object', 'function', 'Any'].includes(inner.typeName.text)
-    )
+    ) {
       word ??= inner.typeName.text;
+    }
     if (ts.isTypeLiteralNode(inner) && inner.members.length === 0) word ??= '{}';
     ts.forEachChild(inner, visit);
   };
@@ -468,12 +494,15 @@ function findReadabilityProblem(ts: TypeScript, node: classic.TypeNode): string 
       ts.isUnionTypeNode(inner) &&
       inner.types.filter((type) => ts.isLiteralTypeNode(type) && !/^(?:null|true|false)$/.test(type.getText())).length >
         LITERALS_MAX
-    )
+    ) {
       found ??= 'a list of literals taken from what tests pass';
-    if (ts.isTypeLiteralNode(inner) && inner.members.length > MEMBERS_MAX)
+    }
+    if (ts.isTypeLiteralNode(inner) && inner.members.length > MEMBERS_MAX) {
       found ??= `an object type of ${inner.members.length} members without a name`;
-    if (ts.isImportTypeNode(inner) && /node_modules|^["']\//.test(inner.argument.getText()))
+    }
+    if (ts.isImportTypeNode(inner) && /node_modules|^["']\//.test(inner.argument.getText())) {
       found ??= `${inner.getText()} contains a path that is specific to this machine`;
+    }
     ts.forEachChild(inner, visit);
   };
   visit(node);
@@ -495,8 +524,9 @@ function findUntestedKind(ts: TypeScript, declared: classic.Type, seen: Shape): 
     [TypeFlags.ESSymbolLike, seen.y, 'a symbol'],
     [TypeFlags.Object, seen.a ?? seen.c ?? seen.o ?? seen.f ?? seen.x, 'an object'],
   ];
-  for (const [flags, values, name] of kinds)
+  for (const [flags, values, name] of kinds) {
     if (values === undefined && declared.types.some((member) => (member.flags & flags) !== 0)) return name;
+  }
   return null;
 }
 
@@ -561,43 +591,51 @@ function findContradictingCheck(
         if (isParameter(one)) {
           const loose = operatorToken.getText().length === 2;
           if (other.kind === ts.SyntaxKind.NullKeyword && !(loose ? nullish : has(TypeFlags.Null))) contradiction = `\`${text}\``;
-          if (ts.isIdentifier(other) && other.text === 'undefined' && !(loose ? nullish : has(TypeFlags.Undefined)))
+          if (ts.isIdentifier(other) && other.text === 'undefined' && !(loose ? nullish : has(TypeFlags.Undefined))) {
             contradiction = `\`${text}\``;
+          }
           if (
             (other.kind === ts.SyntaxKind.TrueKeyword || other.kind === ts.SyntaxKind.FalseKeyword) &&
             (!has(TypeFlags.BooleanLike) || (!nullish && members.length < 2))
-          )
+          ) {
             contradiction = `\`${text}\``;
+          }
         }
       }
-      if (operatorToken.kind === ts.SyntaxKind.InstanceOfKeyword && isParameter(left) && (isValidator || members.length < 2))
+      if (operatorToken.kind === ts.SyntaxKind.InstanceOfKeyword && isParameter(left) && (isValidator || members.length < 2)) {
         contradiction = `\`${text}\``;
-      if (operatorToken.kind === ts.SyntaxKind.QuestionQuestionToken && isParameter(left) && !nullish)
+      }
+      if (operatorToken.kind === ts.SyntaxKind.QuestionQuestionToken && isParameter(left) && !nullish) {
         contradiction = `\`${text}\``;
+      }
       if (
         (operatorToken.kind === ts.SyntaxKind.BarBarToken || operatorToken.kind === ts.SyntaxKind.AmpersandAmpersandToken) &&
         isParameter(left) &&
         !mayBeFalsy
-      )
+      ) {
         contradiction = `\`${text}\``;
+      }
     }
     if (
       ts.isPrefixUnaryExpression(inner) &&
       inner.operator === ts.SyntaxKind.ExclamationToken &&
       isParameter(inner.operand) &&
       !mayBeFalsy
-    )
+    ) {
       contradiction = `\`${inner.getText()}\``;
-    if ((ts.isIfStatement(inner) || ts.isWhileStatement(inner)) && isParameter(inner.expression) && !mayBeFalsy)
+    }
+    if ((ts.isIfStatement(inner) || ts.isWhileStatement(inner)) && isParameter(inner.expression) && !mayBeFalsy) {
       contradiction = `\`if (${name.text})\``;
+    }
     if (ts.isConditionalExpression(inner) && isParameter(inner.condition) && !mayBeFalsy) contradiction = `\`${name.text} ?\``;
     if (
       (ts.isPropertyAccessExpression(inner) || ts.isElementAccessExpression(inner) || ts.isCallExpression(inner)) &&
       inner.questionDotToken !== undefined &&
       isParameter(inner.expression) &&
       !nullish
-    )
+    ) {
       contradiction = `\`${inner.getText().slice(0, 60)}\``;
+    }
     if (
       ts.isCallExpression(inner) &&
       inner.arguments.length >= 1 &&
@@ -606,8 +644,9 @@ function findContradictingCheck(
       /(?:^|\.)(?:isArray|isBuffer|isInteger|isFinite|isNaN|String|Number|Boolean|isView|toString\.call)$/.test(
         inner.expression.getText(),
       )
-    )
+    ) {
       contradiction = `\`${inner.getText().slice(0, 60)}\``;
+    }
     ts.forEachChild(inner, visit);
   };
   visit(node.body!);

@@ -125,8 +125,9 @@ export async function findLandedTasks(
 function mainline(commits: readonly Commit[], tip: string): Step[] {
   const byId = new Map(commits.map((commit) => [commit.commit, commit]));
   const steps: Step[] = [];
-  for (let at = byId.get(tip); at !== undefined; at = byId.get(at.parents[0] ?? ''))
+  for (let at = byId.get(tip); at !== undefined; at = byId.get(at.parents[0] ?? '')) {
     steps.push({ commit: at.commit, commits: [] });
+  }
   steps.reverse();
   const owners = new Map<string, Step>();
   for (const step of steps) {
@@ -180,9 +181,11 @@ function findSquashes(
     const { commits, tasks } = branch;
     // `file` is any file of `part`.
     const record = (part: Fingerprint, file: string, ids: readonly string[]): void => {
-      for (const { step } of byChange.get(`${file} ${part.get(file)}`) ?? [])
-        if (includes(fingerprints.get(step.commit)!, part) && mayHave(step, branch, ids))
+      for (const { step } of byChange.get(`${file} ${part.get(file)}`) ?? []) {
+        if (includes(fingerprints.get(step.commit)!, part) && mayHave(step, branch, ids)) {
           squashes.set(step.commit, new Set([...(squashes.get(step.commit) ?? []), ...ids]));
+        }
+      }
     };
     const tasksOf = Map.groupBy(tasks.keys(), (task) => tasks.get(task)!.commit);
     const total: Fingerprint = new Map();

@@ -70,8 +70,9 @@ export class PullRequests {
       const { commit, authored } = tasks.get(task)!;
       if (recorded.has(`${run} ${authored}`)) continue;
       if (kind === 'open') proposals.push({ state: 'open', commit, branch: name });
-      if (kind === 'remote' && this.#forge === null)
+      if (kind === 'remote' && this.#forge === null) {
         proposals.push({ state: 'unknown', commit, branch: name, why: this.failure ?? 'no "forge" is configured' });
+      }
     }
     return proposals.toSorted((a, b) => PRECEDENCE.indexOf(a.state) - PRECEDENCE.indexOf(b.state))[0];
   }
@@ -93,8 +94,9 @@ export class PullRequests {
         names.includes(name!) ? [{ name: name!, commit: commit!, kind: 'open' }] : [],
       );
       const flags = ['--quiet', '--no-tags', '--no-write-fetch-head', '--no-recurse-submodules', '--refmap='];
-      if (tips.length > 0)
+      if (tips.length > 0) {
         await this.#run(['git', 'fetch', ...flags, '--', remote, ...tips.map(({ name }) => `refs/heads/${name}`)], variables);
+      }
       this.open = tips;
     }
     this.#forge = forge;

@@ -32,12 +32,15 @@ export function buildAgentCard({
   const invalid = (what: string, next: string): Outcome<never> => refuse('usage', `agent ${name}: ${what}`, [], next);
   const labels = [...new Set(capabilities.map((label) => label.toLowerCase()))];
   const wrong = labels.find((label) => !isCapability(label));
-  if (wrong !== undefined)
+  if (wrong !== undefined) {
     return invalid(`${JSON.stringify(wrong)} is not a valid capability`, 'use up to 64 letters, digits and + # . _ / -');
-  if (labels.length > work.CAPABILITIES_MAX)
+  }
+  if (labels.length > work.CAPABILITIES_MAX) {
     return invalid(`it has ${labels.length} capabilities`, `list at most ${work.CAPABILITIES_MAX}`);
-  if (description.length > DESCRIPTION_MAX)
+  }
+  if (description.length > DESCRIPTION_MAX) {
     return invalid(`its description has ${description.length} characters`, `shorten it to ${DESCRIPTION_MAX}`);
+  }
   if (labels.length === 0 && description === '') return { ok: true, value: {} };
   return { ok: true, value: { card: { capabilities: labels, ...(description === '' ? {} : { description }) } } };
 }

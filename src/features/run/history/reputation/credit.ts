@@ -97,7 +97,8 @@ export function runCredit({ tasks }: Pick<RunView, 'tasks'>): Credit {
 function agentsByItem({ attempts }: work.TaskRecord): string[][] {
   const landed = attempts.findLast(({ outcome }) => outcome === 'landed')!;
   const closers = new Map(landed.vet?.closed.map((item): [string, string[]] => [item, []]));
-  for (const { agent, outcome, vet } of attempts)
+  for (const { agent, outcome, vet } of attempts) {
     if (VALID_OUTCOMES.has(outcome)) for (const item of vet?.closed ?? []) closers.get(item)?.push(agent);
+  }
   return closers.size === 0 ? [[landed.agent]] : [...closers.values()];
 }

@@ -35,8 +35,9 @@ export function mergeHistories(
   // An agent's `definition` is a hash of its command or model. Earlier versions recorded none, so their attempts are assigned to
   // the first definition known for the name.
   const firstDefined = new Map<string, RecordedAgent>();
-  for (const agent of [...runs.flatMap(({ agents }) => agents), ...present])
+  for (const agent of [...runs.flatMap(({ agents }) => agents), ...present]) {
     if (agent.definition !== undefined && !firstDefined.has(agent.name)) firstDefined.set(agent.name, agent);
+  }
   const attempts = new Map<string, MergedAttempt>();
   const changes: LandedChange[] = [];
   for (const { run, agents, attempts: recorded } of runs) {
@@ -48,7 +49,7 @@ export function mergeHistories(
       if (!isCounted(agent)) continue;
       const shares = landing?.shares.flatMap((each) => (isCounted(each.agent) ? [{ ...each, agent: identity(each.agent) }] : []));
       // An attempt that is undecided in a run may have been decided in its fork.
-      if (!attempts.has(id) || attempts.get(id)!.isCostOnly === true)
+      if (!attempts.has(id) || attempts.get(id)!.isCostOnly === true) {
         attempts.set(id, {
           ...attempt,
           run,
@@ -57,6 +58,7 @@ export function mergeHistories(
           after: after.filter(isCounted).map(identity),
           ...(landing === undefined ? {} : { landing: { ...landing, shares: shares! } }),
         });
+      }
       // A fork may have landed the same attempt as another commit.
       if (landing !== undefined && attempts.get(id)!.landing !== undefined) changes.push({ ...landing, id, at });
     }

@@ -2,7 +2,6 @@
  * Finds the changes of earlier runs that a task had to repair, which lowers their authors' reputation. It asks git which commit
  * last touched the files that the task rewrote.
  */
-/* oxlint-disable no-await-in-loop -- one git process at a time */
 import { git, type GitIo, type GitResult } from '../../../../shared/workspace/repository/git.ts';
 import type { AttemptHistory } from './history.ts';
 import { ChangeHistory, type LandedChange } from './reverts.ts';

@@ -120,8 +120,9 @@ export async function keepHistory(places: Places, view: RunView): Promise<void> 
 export async function resetAgent(site: ReputationSite, name: string): Promise<Outcome<{ readonly attempts: number }>> {
   // Reverts and repairs do not matter here, so git is not asked.
   const { runs, attempts } = await readEvidence({ ...site, hasGit: false }, []);
-  if (!runs.some((run) => run.attempts.some(({ agent }) => agent === name)))
+  if (!runs.some((run) => run.attempts.some(({ agent }) => agent === name))) {
     return refuse('usage', `agent ${name} has no reputation in this repository`, [], 'skein agents');
+  }
   try {
     await writeRecord(join(resetDirectory(site.places), `${sha256Hex(name).slice(0, 16)}.json`), { agent: name, at: Date.now() });
   } catch (error) {

@@ -52,7 +52,6 @@ export async function findReverts(
   const commits = await readLog(io, repository, ['--date-order', `--max-age=${Math.floor(since / 1000)}`, ...greps, ...tips]);
   const history = new ChangeHistory(changes, (args) => git(io, args, { cwd: top, asUser: true }));
   for (const commit of commits) {
-    // oxlint-disable-next-line no-await-in-loop -- a commit's effects depend on those of earlier commits
     for (const [id, isApplied] of await history.add(commit)) {
       if (isApplied) reverts.delete(id);
       else if (!reverts.has(id)) reverts.set(id, { commit: commit.commit, at: Number(commit.authored) * 1000 });

@@ -99,8 +99,9 @@ describe('reputation', () => {
     expect(shares.reduce((sum, { share }) => sum + share, 0)).toBeCloseTo(1, 9);
     // Four standard errors where the values are sampled.
     const tolerance = count <= 12 ? 1e-9 : Math.sqrt(1 / count / 1000);
-    for (const { agent, share } of shares)
+    for (const { agent, share } of shares) {
       expect(Math.abs(share - 0.25 / count - (agent === 'last' ? 0.75 : 0))).toBeLessThan(tolerance);
+    }
     expect(runOf(tasks).attempts.at(-1)!.landing!.shares).toEqual(shares);
   });
 
@@ -120,8 +121,9 @@ describe('reputation', () => {
       author([file('app', 2), file('lib')]),
       author([file('app'), file('lib', 0)]),
       author([file('app'), file('lib'), file('other')]),
-    ])
+    ]) {
       expect(blameless).toMatchObject({ repaired: 0, successes: 1 });
+    }
   });
 
   it('halves the weight of past results every 30 days, but not the count of landed changes', () => {
@@ -161,7 +163,8 @@ describe('reputation', () => {
   it('refuses a stored history with a damaged field', () => {
     const history = runOf([taskOf('a', [{}])]);
     expect(isRunHistory(JSON.parse(JSON.stringify(history)))).toBe(true);
-    for (const damage of [{ at: 'x' }, { cost: -1 }, { after: null }, { capabilities: ['A B'] }, { landing: {} }])
+    for (const damage of [{ at: 'x' }, { cost: -1 }, { after: null }, { capabilities: ['A B'] }, { landing: {} }]) {
       expect(isRunHistory({ ...history, attempts: [{ ...history.attempts[0], ...damage }] })).toBe(false);
+    }
   });
 });

@@ -65,7 +65,6 @@ export async function readLessons({ places }: LessonSite): Promise<ReadResult<Le
 export async function keepLessons(site: LessonSite, view: RunView): Promise<void> {
   const lessons: Lesson[] = [];
   for (const same of Map.groupBy(extractLessons(view), ({ kind }) => kind).values()) {
-    // oxlint-disable-next-line no-await-in-loop -- one git process at a time
     const examples = new Map((await findExamples(site, same)).map(({ lesson, diff }) => [lesson, diff]));
     for (const lesson of same) lessons.push({ ...lesson, fix: lesson.fix && { diff: examples.get(lesson) ?? '' } });
   }
@@ -82,7 +81,6 @@ export async function findExamples(
   const examples: { lesson: Lesson; diff: string }[] = [];
   for (const lesson of lessons.toSorted((a, b) => b.at - a.at)) {
     const { fix } = lesson;
-    // oxlint-disable-next-line no-await-in-loop -- stops at the first few
     const diff = fix === null ? '' : 'diff' in fix ? fix.diff : await diffBetween(site, fix.from, fix.to);
     if (diff !== '') examples.push({ lesson, diff });
     if (examples.length === EXAMPLES_MAX) break;

@@ -47,12 +47,10 @@ export function listSkills(site: LessonSite): Promise<Outcome<SkillList>> {
     const byName = Map.groupBy(items, ({ kind }) => skillName(kind));
     for (const [name, lessons] of byName) {
       if (lessons.length < TASKS_MIN || STATES.some((state) => existsSync(skillPath(site, state, name)))) continue;
-      // oxlint-disable no-await-in-loop -- one git process at a time
       const examples = await findExamples(site, lessons);
       if (examples.length === 0) continue;
       await mkdir(dirname(skillPath(site, 'proposed', name)), { recursive: true, mode: 0o700 });
       await writeAtomic(skillPath(site, 'proposed', name), skillText(lessons[0]!.kind, examples));
-      // oxlint-enable no-await-in-loop
     }
     const lists = STATES.map(async (state) => {
       const names = await readdir(join(site.places.home, 'skills', state)).catch(() => [] as string[]);
@@ -95,24 +93,26 @@ export async function acceptSkill(site: LessonSite, skill: Skill, directory: str
   const text = await readSkill(skill);
   if (!text.ok) return text;
   const parsed = parseSkill(skill.name, text.value);
-  if ('problem' in parsed)
+  if ('problem' in parsed) {
     return refuse(
       'missing',
       `${skill.path} is not a valid skill: ${parsed.problem}`,
       [],
       'correct it, or delete it to get a new proposal',
     );
+  }
   const target = resolve(site.repository, directory, skill.name, 'SKILL.md');
   return withFileErrors(async () => {
     await mkdir(dirname(target), { recursive: true });
     if (!existsSync(target)) await writeFile(target, text.value, { flag: 'wx' });
-    else if ((await readFile(target, 'utf8')) !== text.value)
+    else if ((await readFile(target, 'utf8')) !== text.value) {
       return refuse(
         'refused',
         `${target} already exists with other content`,
         [],
         'remove it, or choose another place with --dir',
       );
+    }
     await move(site, skill, 'accepted');
     return { ok: true, value: target };
   });

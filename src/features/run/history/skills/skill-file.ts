@@ -53,8 +53,9 @@ export function parseSkill(name: string, text: string): { readonly description: 
   }
   if (fields.name !== name) return { problem: `its name must stay ${name}, the name of its directory` };
   const { description } = fields;
-  if (typeof description !== 'string' || description.trim() === '' || description.length > DESCRIPTION_MAX)
+  if (typeof description !== 'string' || description.trim() === '' || description.length > DESCRIPTION_MAX) {
     return { problem: `it needs a description of 1 to ${DESCRIPTION_MAX} characters` };
+  }
   return { description: description.trim() };
 }
 

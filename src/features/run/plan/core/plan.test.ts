@@ -189,8 +189,9 @@ describe('a plan', () => {
           expect(rows.size).toBe(tasks.length);
           expect(plan.makespan).toBeGreaterThanOrEqual(Math.max(plan.criticalLength, plan.gateLength));
           expect(plan.makespan).toBeLessThanOrEqual(plan.sequential);
-          for (const one of tasks)
+          for (const one of tasks) {
             for (const need of one.needs) expect(rows.get(one.id)!.start).toBeGreaterThanOrEqual(rows.get(need)!.landed);
+          }
         },
       ),
     );

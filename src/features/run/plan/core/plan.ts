@@ -113,8 +113,9 @@ export function makePlan(tasks: readonly work.TaskSpec[], input: PlanInput): Pla
   }
   const agentsByName = new Map(agents.map((agent) => [agent.name, agent]));
   for (const task of tasks) {
-    if (task.agent !== null && !agentsByName.has(task.agent))
+    if (task.agent !== null && !agentsByName.has(task.agent)) {
       problems.push(`${task.id} asks for the agent ${task.agent}, which this run does not have`);
+    }
     // `mends` names a check that the task must repair. In a user-written (`given`) task, the name may be wrong.
     if (task.given && task.mends !== null && !checks.some((check) => check.name === task.mends)) {
       const names = checks.length === 0 ? 'it has none' : `it has: ${checks.map((check) => check.name).join(', ')}`;
@@ -296,15 +297,17 @@ function formatRecommendation(
       ? `; more than the ${formatDuration(limits.wallTime)} allowed, the rest is left for a resumed run`
       : '';
   const { makespan, sequential, criticalLength, gateLength } = plan;
-  if (tasks === 1)
+  if (tasks === 1) {
     return `${makespan < sequential ? 'Parallel' : 'Sequential'}: one task, about ${formatDuration(makespan)} with its checks${overTimeNote}.`;
+  }
   if (swarm) {
     const tenths = Math.round((sequential * 10) / makespan);
     const times = tenths % 10 === 0 ? String(tenths / 10) : `${Math.floor(tenths / 10)}.${tenths % 10}`;
     return `Parallel: ${agentSlots} concurrent agents need about ${formatDuration(makespan)} instead of ${formatDuration(sequential)}, ${times} times faster${overTimeNote}.`;
   }
-  if (limits.agentsMax === 1)
+  if (limits.agentsMax === 1) {
     return `Sequential: the limit is one agent at a time, about ${formatDuration(makespan)} for ${tasks} tasks${overTimeNote}.`;
+  }
   const why =
     gateLength >= criticalLength
       ? `the checks of all changes alone take ${formatDuration(gateLength)}`

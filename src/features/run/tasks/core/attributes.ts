@@ -28,8 +28,9 @@ const DEPENDS = /^\s*(?:(?:depends(?:[ _-]on)?|blocked[ _-]by|after)\s*:|depends
 /** Moves the attributes of a line into `fields` and returns the rest of it. */
 export function takeAttributes(text: string, fields: Fields, line: number, diagnostics: Diagnostics): string {
   const { groups, unclosed } = findParentheses(text);
-  if (unclosed >= 0 && RESTRICTING_KEYS.includes(attributeKey(text.slice(unclosed + 1)) ?? ''))
+  if (unclosed >= 0 && RESTRICTING_KEYS.includes(attributeKey(text.slice(unclosed + 1)) ?? '')) {
     diagnostics.problem(line, `\`${clip(text.slice(unclosed))}\` has no closing parenthesis`, 'add `)` after the last value');
+  }
   let rest = '';
   let from = 0;
   for (const [open, close] of groups) {
@@ -62,8 +63,9 @@ export function mentionsAttribute(text: string): boolean {
     /[*_]{1,2}(?=[A-Za-z])|(?<=[A-Za-z])[*_]{1,2}/g,
     '',
   );
-  if (/\b(?:claims|checks|allow|repairs) ?[:=：]|[([{（] ?capabilities ?[:=：]|[([{（] ?(?:claims|checks) /i.test(prose))
+  if (/\b(?:claims|checks|allow|repairs) ?[:=：]|[([{（] ?capabilities ?[:=：]|[([{（] ?(?:claims|checks) /i.test(prose)) {
     return true;
+  }
   const keyed = prose.matchAll(/(?:^[\s>*+-]{0,40}|[([{（,;—] ?)([A-Za-z]{4,9}) ?[:=：]/g);
   // The last argument is the number of typing errors that are tolerated.
   return [...keyed].some(([, key]) => resembles(key!.toLowerCase(), RESTRICTING_KEYS, /^c/i.test(key!) ? 2 : 1));
@@ -209,8 +211,9 @@ function readParts(parts: readonly string[], fields: Fields, line: number, diagn
   }
   for (const [name, raw] of found) {
     const given = raw.map(unquote).filter((value) => value !== '');
-    if (!LIST_KEYS.has(name) && given.length > 1)
+    if (!LIST_KEYS.has(name) && given.length > 1) {
       diagnostics.problem(line, `\`${name}\` has ${given.length} values`, 'give it a single value');
+    }
     if (given.length === 0 && RESTRICTING_KEYS.includes(name)) diagnostics.note(line, `\`${name}\` has no value`);
     fields[name] = LIST_KEYS.has(name) ? given : (given[0] ?? '');
   }

@@ -35,12 +35,13 @@ export function mappingProblem({ columns = {}, statuses = {} }: ReadOptions): Ta
   const unknownField = Object.values(columns)
     .map(String)
     .find((name) => !STANDARD_HEADERS.has(name));
-  if (unknownField !== undefined)
+  if (unknownField !== undefined) {
     return {
       line: 0,
       what: `--column: \`${clip(unknownField)}\` is not a field`,
       todo: `write COLUMN=FIELD, with one of ${[...STANDARD_HEADERS.keys()].join(', ')}`,
     };
+  }
   const unknownState = Object.values(statuses)
     .map(String)
     .find((name) => stateNamed(name) === null);

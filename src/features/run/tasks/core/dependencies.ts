@@ -77,18 +77,20 @@ export function resolveNeeds(
     const shown = path.length > 12 ? [...path.slice(0, 6), '...', ...path.slice(-5)] : path;
     const where = diagnostics.sources.length > 0 ? diagnostics.formatPlaces(lines) : `lines ${lines.slice(0, 12).join(', ')}`;
     const what = `tasks have a circular dependency: ${shown.join(' -> ')} (${where})`;
-    for (const draft of diagnostics.isPerTask ? members : [cycle.first])
+    for (const draft of diagnostics.isPerTask ? members : [cycle.first]) {
       diagnostics.taskProblem(draft, what, 'remove one of these `needs`');
+    }
   }
   const resolved = new Map<Draft, string[]>();
   for (const [draft, own] of graph) {
     const names = [...new Set([...own.map((one) => ids.get(one)!), ...lineage(draft).flatMap((one) => external.get(one) ?? [])])];
-    if (names.length > NEEDS_MAX)
+    if (names.length > NEEDS_MAX) {
       diagnostics.taskProblem(
         draft,
         `\`${ids.get(draft)}\` waits for more than ${NEEDS_MAX} tasks`,
         'split the list into several runs',
       );
+    }
     resolved.set(draft, names);
   }
   return resolved;
@@ -173,12 +175,13 @@ function createDraftLookup(drafts: readonly Draft[], ids: ReadonlyMap<Draft, str
   // Maps lower-case names to drafts, or to null if several drafts share the name.
   const index = (getNames: (draft: Draft) => readonly unknown[]): Map<string, Draft | null> => {
     const found = new Map<string, Draft | null>();
-    for (const draft of drafts)
+    for (const draft of drafts) {
       for (const name of getNames(draft)) {
         if (typeof name !== 'string' || name === '') continue;
         const key = name.toLowerCase();
         found.set(key, found.has(key) && found.get(key) !== draft ? null : draft);
       }
+    }
     return found;
   };
   const byId = index((draft) => [ids.get(draft)]);

@@ -165,11 +165,12 @@ export function readJson(text: string, options: ReadOptions, diagnostics: Diagno
     const plan = Object.entries(list).find(
       ([name, value]) => PLAN_KEYS.includes(name) && Array.isArray(value) && value.some(isRecord),
     );
-    if (plan !== undefined)
+    if (plan !== undefined) {
       return reportNoList(
         `if the entries of \`${plan[0]}\` are the tasks, rename that key to \`tasks\`; if each has a list of tasks, to \`phases\``,
         diagnostics,
       );
+    }
     // A single issue, as `gh issue view --json` prints it.
     if (Object.keys(list).some((name) => fieldMeaning(name)?.meaning === 'title')) list = [list];
     else {
@@ -274,8 +275,9 @@ function taskMasterTag(top: Record<string, unknown>, diagnostics: Diagnostics): 
   );
   const todo = `pipe in the one you want: jq '.["TAG"]' tasks.json | skein run -`;
   if (tag === undefined && tags.length > 0) diagnostics.problem(1, `the file has several task lists: ${others}`, todo);
-  else if (tag !== undefined && others !== '')
+  else if (tag !== undefined && others !== '') {
     diagnostics.note(0, `only the tag \`${clip(tag)}\` is read, not ${others}; ${todo}`);
+  }
   return tag ?? null;
 }
 
@@ -293,8 +295,9 @@ function listKey(
   const found = LIST_KEYS.find((key) => keys.includes(key) && isList(key)) ?? null;
   const others = keys.filter((key) => key !== (found ?? 'tasks'));
   const unknown = others.filter((key) => found === null || resembles(key.toLowerCase(), ATTRIBUTES));
-  for (const key of unknown.slice(0, 20))
+  for (const key of unknown.slice(0, 20)) {
     diagnostics.problem(getLine(key), `unknown key \`${clip(key)}\``, 'write a list of tasks, or a `tasks` key with such a list');
+  }
   if (others.length > 0) diagnostics.note(0, `top-level keys not used: ${clip(others.join(', '))}`);
   return found;
 }

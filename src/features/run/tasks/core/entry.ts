@@ -60,8 +60,9 @@ function parseEntry(head: Line, body: readonly Line[], state: State, diagnostics
     }
     let text = line.text;
     let last = i;
-    while (last - i < WRAPPED_LINES_MAX && (lines[last + 1]?.text.trim() ?? '') !== '' && hasOpenAttributes(text))
+    while (last - i < WRAPPED_LINES_MAX && (lines[last + 1]?.text.trim() ?? '') !== '' && hasOpenAttributes(text)) {
       text += ` ${lines[++last]!.text.trim()}`;
+    }
     // Below the title, `(id: 5)` within a sentence or a signature is far more likely prose than an attribute.
     const mayHaveAttributes =
       i === 0 || standsAlone || /\s\((?:[^()]*[\s,])?(?:claims|checks|needs|allow|repairs|capabilities):/i.test(text);
@@ -86,8 +87,9 @@ function parseEntry(head: Line, body: readonly Line[], state: State, diagnostics
   while (
     titleLines < Math.min(paragraph, WRAPPED_LINES_MAX) &&
     continuesSentence(originalLineAbove(titleLines), kept[titleLines]!.text)
-  )
+  ) {
     titleLines++;
+  }
   // Attributes at the end of the title close it, so the rest of the paragraph does not continue it.
   const endsInAttributes =
     paragraph > titleLines &&
@@ -104,12 +106,13 @@ function parseEntry(head: Line, body: readonly Line[], state: State, diagnostics
   draft.slugSource = firstLine;
   // If the title's paragraph continues in the text, record how far. The headings and prose above the task are later inserted into
   // its text, and must not split that paragraph.
-  if (paragraph > titleLines && !endsInAttributes)
+  if (paragraph > titleLines && !endsInAttributes) {
     draft.leadLength = withoutControls(
       String(fields.text)
         .split('\n', paragraph - titleLines)
         .join('\n'),
     ).length;
+  }
   // In a section with steps, "after step 2" refers to the task's own steps. So search only its title and its explicit dependency
   // lines.
   const dependencyLines = form === 'section' ? prose.filter((line, i) => i === 0 || DEPENDENCY_LINE.test(line.text)) : prose;

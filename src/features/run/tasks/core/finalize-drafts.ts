@@ -39,8 +39,9 @@ export function finalizeDrafts(
   const claimOwners = new Map(
     open.map((draft) => [draft, lineage(draft).find(({ fields }) => fields.claims !== undefined) ?? draft]),
   );
-  for (const draft of open)
+  for (const draft of open) {
     for (const above of lineage(draft).slice(1)) for (const key of INHERITED) draft.fields[key] ??= above.fields[key];
+  }
   const taskDirectory = (draft: Draft): string =>
     (draft.fields.directory ?? '') === '' ? directory : readTaskDirectory(draft, diagnostics);
   const ids = assignIds(drafts, reserved, diagnostics);

@@ -39,12 +39,13 @@ export function readFolderFiles(files: readonly FolderFile[], options: ReadOptio
   const parentsOfOpenTasks = new Set(drafts.flatMap(({ state, parent }) => (state === 'open' ? parent : [])));
   for (const draft of drafts) draft.hasOwnWork ||= !parentsOfOpenTasks.has(draft);
   const names = clip(files.map(({ name }) => name).join(', '));
-  if (drafts.length === 0 && diagnostics.problems.length === 0)
+  if (drafts.length === 0 && diagnostics.problems.length === 0) {
     diagnostics.problem(
       0,
       'no Markdown file in the folder has front matter with a `title`',
       `name a task file instead${names === '' ? '' : `; it has ${names}`}`,
     );
+  }
   return drafts;
 }
 

@@ -18,10 +18,11 @@ export function jsonSizeProblem(text: string): TaskProblem | null {
     if (char === '"') i = stringEnd(text, i);
     else if (char === '}' || char === ']') depth--;
     else if (char !== '{' && char !== '[') continue;
-    else if (++depth > NESTING_MAX)
+    else if (++depth > NESTING_MAX) {
       return { line: lineAt(text, i), what: `JSON is nested too deeply: more than ${NESTING_MAX} levels`, todo: 'flatten it' };
-    else if (++containers > CONTAINERS_MAX)
+    } else if (++containers > CONTAINERS_MAX) {
       return { line: 0, what: `the file has more than ${CONTAINERS_MAX} objects and lists`, todo: 'split it into several runs' };
+    }
   }
   return null;
 }
@@ -42,8 +43,9 @@ export function jsonError(text: string): TaskProblem {
     if (' \t\n\r'.includes(char)) continue;
     const start = i;
     SCALAR.lastIndex = i;
-    if (char === closers.at(-1) && text[previous] === ',')
+    if (char === closers.at(-1) && text[previous] === ',') {
       return error(previous, `a comma before \`${char}\``, 'remove the trailing comma');
+    }
     if (char === closers.at(-1) && (expected === 'comma' || '[{'.includes(text[previous]!))) {
       closers.pop();
       expected = 'comma';
@@ -51,12 +53,13 @@ export function jsonError(text: string): TaskProblem {
     else if (expected === 'colon' && char === ':') expected = 'value';
     else if (char === '"' && (expected === 'key' || expected === 'value')) {
       i = stringEnd(text, i);
-      if (!isJson(text.slice(start, i + 1)))
+      if (!isJson(text.slice(start, i + 1))) {
         return error(
           start,
           'a string is not closed, or has a line break, a tab or an unknown escape',
           String.raw`close it, and write \n, \t and \\`,
         );
+      }
       expected = expected === 'key' ? 'colon' : 'comma';
     } else if (expected === 'value' && (char === '[' || char === '{')) {
       closers.push(char === '[' ? ']' : '}');

@@ -88,8 +88,9 @@ export function readMarkdown(text: string, isMarkdownFile: boolean, options: Rea
   blocks ??= isChecklist ? [...outline.blocks] : plainTasks(outline, form, isMarkdownFile, diagnostics);
   const placed = new ListReader(outline, isChecklist, options, diagnostics).read(blocks);
   if (form === undefined) applyDocumentStatus(outline, placed, options, diagnostics);
-  if (placed.length === 0 && diagnostics.problems.length === 0)
+  if (placed.length === 0 && diagnostics.problems.length === 0) {
     diagnostics.problem(1, 'the file has no task outside comments, code blocks and notes', EXAMPLE);
+  }
   return applyNumbering(placed, { isChecklist, phases: phasesByLine(blocks, outline.lines), setsOrder }, diagnostics);
 }
 
@@ -105,13 +106,14 @@ function plainTasks(outline: Outline, form: TaskReading | undefined, isMarkdownF
   }
   const lines = form === 'lines' || !hasList ? 'yes' : form === undefined ? areLinesTasks(outline) : 'no';
   if (lines === 'yes') return lineTasks(outline, isMarkdownFile, diagnostics);
-  if (form === undefined && blocks.some((block) => block.kind === 'heading' && block.level > 1))
+  if (form === undefined && blocks.some((block) => block.kind === 'heading' && block.level > 1)) {
     diagnostics.note(
       0,
       'list items are read as tasks and headings as their sections; for the reverse, use --read-as headings, and for a specification, skein plan --from',
     );
-  else if (lines === 'perhaps')
+  } else if (lines === 'perhaps') {
     diagnostics.note(0, 'list items are read as tasks, and the other lines are not; for the reverse, use --read-as lines');
+  }
   return [...blocks];
 }
 
@@ -223,8 +225,9 @@ class ListReader {
     if (marks.state === 'done' && marks.box === null) this.#diagnostics.note(block.line, 'marked as done; left out');
     if (state === 'postponed') this.#diagnostics.note(block.line, `[${marks.box}] is neither open nor done; left out`);
 
-    if (state === 'open' && block.children.some(isTaskHeading))
+    if (state === 'open' && block.children.some(isTaskHeading)) {
       this.#diagnostics.note(block.line, 'task headings are indented below this item, so they are its text; unindent them');
+    }
 
     const candidates = nested.filter((child) => !this.#isChecklist || this.#containsBox(child));
     // If one nested item is a sub-task, all of them are. Otherwise they are steps in this task's text, except that unticked boxes
@@ -240,10 +243,12 @@ class ListReader {
     const form = block.level === 0 ? 'item' : this.#isChecklist ? 'section' : 'text';
     const draft = readEntry(head, body, named === 'done' ? named : state, this.#diagnostics, form);
     // A task in review is not done, even if all its steps are ticked.
-    if (status !== null && (state === 'open' || named === 'postponed'))
+    if (status !== null && (state === 'open' || named === 'postponed')) {
       applyStatus(draft, status, this.#options, this.#diagnostics);
-    if (marks.box === '')
+    }
+    if (marks.box === '') {
       this.#diagnostics.taskProblem(draft, '`[]` is not a checkbox', 'write `- [ ]` for an open task, `- [x]` for a done one');
+    }
     if (draft.state === 'open') this.#openTasks++;
     draft.parent = parent;
     draft.hasOwnWork ||= draft.fields.text !== '';
@@ -305,8 +310,9 @@ class ListReader {
       if (block.end - block.line > this.#contextMax) continue;
       const text = this.#contextTexts.get(block) ?? outdent(this.#outline.lines.slice(block.line - 1, block.end));
       if (context.length + text.length > this.#contextMax) {
-        if (!this.#contextTexts.has(block))
+        if (!this.#contextTexts.has(block)) {
           this.#diagnostics.note(block.line, 'too long to repeat in every task; left out', block.end);
+        }
         this.#contextTexts.set(block, text);
         continue;
       }
@@ -329,8 +335,9 @@ class ListReader {
   #noteStrayBoxes(head: Line, body: readonly Line[]): void {
     for (const { number, text, isCode } of [head, ...body]) {
       const rest = number === head.number ? text : text.replace(LEADING_BOX, '');
-      if (!isCode && OPEN_BOX.test(rest.replace(/`[^`]*`/g, '')))
+      if (!isCode && OPEN_BOX.test(rest.replace(/`[^`]*`/g, ''))) {
         this.#diagnostics.note(number, 'a checkbox that does not start a list item is not a task; start a new line with `- [ ]`');
+      }
     }
   }
 
@@ -343,13 +350,14 @@ class ListReader {
    * and attributes in it have no effect.
    */
   #noteUnread(block: Block): void {
-    if (!this.#contextTexts.has(block))
+    if (!this.#contextTexts.has(block)) {
       return this.#diagnostics.note(block.line, 'not part of any open task; left out', block.end);
+    }
     for (let line = block.line; line <= block.end; line++) {
       const text = this.#lineAt(line);
-      if (/\[ \]/.test(block.kind === 'code' ? text : text.replace(/`[^`]*`/g, '')))
+      if (/\[ \]/.test(block.kind === 'code' ? text : text.replace(/`[^`]*`/g, ''))) {
         this.#diagnostics.note(line, 'a checkbox in a quote, table or code block is not a task');
-      else if (block.kind !== 'code' && mentionsAttribute(text)) this.#diagnostics.note(line, UNREAD_ATTRIBUTE);
+      } else if (block.kind !== 'code' && mentionsAttribute(text)) this.#diagnostics.note(line, UNREAD_ATTRIBUTE);
     }
   }
 }

@@ -15,9 +15,9 @@ export function parseMarkers(line: string): Marked {
   const title = found === null ? line : line.slice(found[0].length);
   const box = found === null ? null : found[1]!.trim() || found[1]!.slice(0, 1);
   let state: State = 'open';
-  if (box === 'x' || box === 'X' || (box === null && /^(?:✅|✔|\[done\]|done:)|(?:✅|[([]done[)\]])$/i.test(title)))
+  if (box === 'x' || box === 'X' || (box === null && /^(?:✅|✔|\[done\]|done:)|(?:✅|[([]done[)\]])$/i.test(title))) {
     state = 'done';
-  else if (box !== null && box !== ' ' && box !== '') state = 'postponed';
+  } else if (box !== null && box !== ' ' && box !== '') state = 'postponed';
   else if (/^~~[^~]+~~(?:$|\s*[(—–-])/.test(title)) state = 'cancelled';
   return { box, isOptional: found?.[2] !== undefined, title, state };
 }
@@ -32,8 +32,9 @@ export function sectionKind(title: string): 'tasks' | 'done' | 'prose' | null {
     /^(?:(?:my|open|the) )?(?:tasks?(?: list)?|to ?dos?(?: list)?|plan|backlog|open|next(?: steps)?|steps|in progress)$/.test(
       name,
     )
-  )
+  ) {
     return 'tasks';
+  }
   if (/^(?:done|completed?|finished|closed|shipped)(?: tasks)?$/.test(name)) return 'done';
   return /^(?:notes?|overview|background|context|summary|introduction|goals?|non goals|out of scope|references|links|rules|constraints|conventions|open questions|risks)$/.test(
     name,

@@ -64,8 +64,9 @@ export function applyNumbering(
   for (const draft of drafts) {
     const label = kiroNumber(draftTitle(draft)) ?? LABEL.exec(draftTitle(draft))?.slice(1).find(Boolean);
     if (label !== undefined) draft.aliases.push(label);
-    if (draft.fields.given === false && draft.state === 'open')
+    if (draft.fields.given === false && draft.state === 'open') {
       diagnostics.note(draft.line, 'optional (`[ ]*`): it runs, but no task waits for it and it does not affect the exit code');
+    }
   }
   const fractionMatching = (pattern: RegExp): number =>
     drafts.filter((draft) => pattern.test(draftTitle(draft))).length / drafts.length;
@@ -75,9 +76,9 @@ export function applyNumbering(
   const hasSteps = isChecklist || sequence.some(({ draft }) => /^\W{0,8}step 1\b/im.test(String(draft.fields.text)));
   let orderNote: string | null = null;
   if (fractionMatching(SPEC_KIT) >= 0.5) orderNote = orderSpecKit(placed, diagnostics);
-  else if (isChecklist && drafts.length > 1 && fractionMatching(KIRO) > 0.5)
+  else if (isChecklist && drafts.length > 1 && fractionMatching(KIRO) > 0.5) {
     orderNote = orderKiro(drafts, hasExplicitNeeds, diagnostics);
-  else if (hasSteps && !hasExplicitNeeds && sequence.length > 1) {
+  } else if (hasSteps && !hasExplicitNeeds && sequence.length > 1) {
     orderInSequence(drafts);
     orderNote = 'numbered tasks with steps run one after another; use `needs` or --read-as unordered to set another order';
   } else if (
@@ -89,14 +90,16 @@ export function applyNumbering(
   }
   if (!setsOrder) return drafts;
   if (orderNote !== null) diagnostics.note(0, orderNote);
-  if (drafts.some(({ after }) => after.length > 0) || orderPhases(drafts, ({ line }) => phases.get(line), diagnostics))
+  if (drafts.some(({ after }) => after.length > 0) || orderPhases(drafts, ({ line }) => phases.get(line), diagnostics)) {
     return drafts;
+  }
   const isNumbered = sequence.length > 1 || open.filter((one) => one.isNumbered).length > 1;
-  if (orderNote === null && isNumbered && !hasExplicitNeeds && drafts.every(({ dependsOn }) => dependsOn.length === 0))
+  if (orderNote === null && isNumbered && !hasExplicitNeeds && drafts.every(({ dependsOn }) => dependsOn.length === 0)) {
     diagnostics.note(
       0,
       'numbered items run in parallel; to make one wait for item 1, add `(needs: 1)`, or use --read-as ordered',
     );
+  }
   return drafts;
 }
 

@@ -47,8 +47,9 @@ export function parseMarkdownOutline(text: string, diagnostics: Diagnostics): Ou
   };
   const given = body.split('\n');
   if (given.length > LINES_MAX) return reject(0, `the file has more than ${LINES_MAX} lines`, 'split it into several runs');
-  if (given.filter((line) => ITEM_START.test(line) || line.startsWith('#')).length > RECORDS_MAX)
+  if (given.filter((line) => ITEM_START.test(line) || line.startsWith('#')).length > RECORDS_MAX) {
     return reject(0, `the file has more than ${RECORDS_MAX} list items and headings`, 'split it into several runs');
+  }
   const source = given.map(withVisibleStart);
   const deep = firstTooDeepLine(source, ITEM_START);
   if (deep > 0) return reject(deep, `lists or quotes are nested ${NESTING_MAX} levels deep`, 'flatten them');

@@ -54,14 +54,16 @@ export function headingTasks({ blocks, lines }: Outline, isForced: boolean, diag
     const isDescribed = ([first]: Block[]): boolean =>
       first?.kind !== 'item' && !/:\W*$/.test(lines[(first?.end ?? 0) - 1] ?? '');
     const hasItemAttributes = blocks.some((block) => block.kind === 'item' && hasAttributes(block.title));
-    if (hasList && (chosen.size < 2 || hasItemAttributes || sections.filter(isDescribed).length * 2 <= sections.length))
+    if (hasList && (chosen.size < 2 || hasItemAttributes || sections.filter(isDescribed).length * 2 <= sections.length)) {
       return null;
+    }
     if (chosen.size === 1 && !hasList && isLineList(sections[0]!, lines)) return null;
-    for (const heading of chosen)
+    for (const heading of chosen) {
       diagnostics.note(
         heading.line,
         'headings are read as tasks, with their sections as text; write `- [ ]` items or use --read-as bullets to override this, or skein plan --from for a specification',
       );
+    }
   }
   // When headings are the tasks, treat any remaining list as text.
   return result.map((block) => (block.kind === 'item' && block.level === 0 ? { ...block, kind: 'text' } : block));
@@ -146,8 +148,9 @@ export function lineTasks({ blocks, lines }: Outline, isMarkdownFile: boolean, d
       const isWrapped = above.length >= WRAP_COLUMN_MIN && /^\p{Ll}/u.test(text) && /^\p{Lu}/u.test(last?.title ?? '');
       const isIndented = last !== undefined && indentWidth(text) > indentWidth(lines[last.line - 1]!) + 1;
       if (last?.kind === 'item' && (isWrapped || isIndented || /^\s*\(/.test(text) || hasOpenAttributes(above))) {
-        if (isWrapped)
+        if (isWrapped) {
           diagnostics.note(line, 'read as the continuation of the line above; start it with a capital if it is a task');
+        }
         last.end = line;
       } else {
         const kind = /:\s*$|^\s*(?:>|<\/?\w+>\s*$|\/\/)/.test(text) ? 'text' : 'item';
@@ -156,13 +159,18 @@ export function lineTasks({ blocks, lines }: Outline, isMarkdownFile: boolean, d
     }
   }
   const items = result.filter((block) => block.kind === 'item');
-  if (isMarkdownFile && items.length === 1 && /[.!?]$/.test(lines[items[0]!.end - 1]!.trim()) && !hasAttributes(items[0]!.title))
+  if (
+    isMarkdownFile &&
+    items.length === 1 &&
+    /[.!?]$/.test(lines[items[0]!.end - 1]!.trim()) &&
+    !hasAttributes(items[0]!.title)
+  ) {
     diagnostics.problem(items[0]!.line, 'the file has one sentence and no list', `${EXAMPLE}, or give one task with -m`);
-  else if (blocks.some(({ kind }) => kind === 'item'))
+  } else if (blocks.some(({ kind }) => kind === 'item')) {
     diagnostics.note(
       0,
       'each line is read as a task, and a list as the text of the line above it; for the reverse, use --read-as bullets',
     );
-  else if (items.length > 1) diagnostics.note(0, 'the file has no list, so each line is read as a task');
+  } else if (items.length > 1) diagnostics.note(0, 'the file has no list, so each line is read as a task');
   return result;
 }

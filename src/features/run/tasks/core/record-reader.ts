@@ -81,8 +81,9 @@ export class RecordReader {
   addEntry(line: number, read: () => Draft | null): Draft | null {
     const problems: TaskProblem[] = [];
     let draft = this.#diagnostics.collect(problems, read);
-    if (draft === null && problems.length > 0)
+    if (draft === null && problems.length > 0) {
       draft = this.#add({ ...newDraft(line, { title: 'unreadable entry' }), isPlaceholder: true });
+    }
     draft?.problems.push(...problems);
     return draft;
   }
@@ -124,8 +125,9 @@ export class RecordReader {
     const texts = [...subtitles, ...fieldsWith('text')];
     fields.text = joinTextFields(texts, url);
     fields.title = title?.[1] ?? (texts[0]?.[0] === 'text' ? undefined : firstLine(texts[0]?.[1]));
-    if (title === undefined && fields.title !== undefined)
+    if (title === undefined && fields.title !== undefined) {
       this.#diagnostics.note(line, 'no title; the first line of its description is used');
+    }
     const ids = fieldsWith('id').map(([, value]) => value);
     fields.id = ids[0] ?? /\/(?:issues|pull)\/(\d+)$/.exec(url ?? '')?.[1];
     if (typeof fields.id === 'string') fields.id = fields.id.trim().replace(/^#(?=\d)/, '');
@@ -147,12 +149,14 @@ export class RecordReader {
 
     const prose = [fields.title, fields.text].filter((value) => typeof value === 'string').join('\n');
     // Anyone can open an issue, so attributes in its text are not applied: they could add a command or waive a review.
-    if (draft.state === 'open' && prose.split('\n').some((one) => one.includes('(') && mentionsAttribute(one)))
+    if (draft.state === 'open' && prose.split('\n').some((one) => one.includes('(') && mentionsAttribute(one))) {
       this.#diagnostics.note(line, 'attributes within a title or description are not applied; give them as fields or columns');
+    }
     // Search the prose for dependencies only if the record comes from a tracker, which shows in field names other than Skein's
     // `text` and `id`.
-    if (texts.some(([name]) => name !== 'text') || fieldsWith('id').some(([name]) => name !== 'id'))
+    if (texts.some(([name]) => name !== 'text') || fieldsWith('id').some(([name]) => name !== 'id')) {
       for (const reference of referencesIn(prose)) draft.dependsOn.push(reference);
+    }
     for (const [name, value] of fieldsWith('subtasks')) this.#addSubtasks(draft, name, value, depth);
     return draft;
   }
@@ -165,8 +169,9 @@ export class RecordReader {
   /** Links sub-tasks to their parents, reports unused fields and returns the drafts. */
   finish(): Draft[] {
     const byName = new Map<string, Draft>();
-    for (const draft of this.#drafts)
+    for (const draft of this.#drafts) {
       for (const name of [scalarText(draft.fields.title), ...draft.aliases]) byName.set(name.toLowerCase(), draft);
+    }
     for (const draft of this.#drafts) byName.set(scalarText(draft.fields.id).toLowerCase(), draft);
     byName.delete('');
     const find = (end: Draft | string): Draft | undefined => (typeof end === 'string' ? byName.get(end.toLowerCase()) : end);
@@ -175,11 +180,12 @@ export class RecordReader {
       const parent = find(to);
       if (child === undefined || parent === undefined || child.parent !== null) continue;
       let depth = 0;
-      for (let above: Draft | null = parent; above !== null && depth < DEPTH_MAX; above = above.parent)
+      for (let above: Draft | null = parent; above !== null && depth < DEPTH_MAX; above = above.parent) {
         depth = above === child ? DEPTH_MAX : depth + 1;
-      if (depth >= DEPTH_MAX)
+      }
+      if (depth >= DEPTH_MAX) {
         this.#diagnostics.taskProblem(child, 'parents form a cycle or too long a chain', 'remove one of them');
-      else this.#linkToParent(child, parent);
+      } else this.#linkToParent(child, parent);
     }
     const parents = new Set(this.#drafts.map((draft) => draft.parent));
     for (const epic of this.#epics) {
@@ -212,9 +218,9 @@ export class RecordReader {
     for (const field of given.toSorted(([a], [b]) => (fieldMeaning(a)?.rank ?? 0) - (fieldMeaning(b)?.rank ?? 0))) {
       const [name, value] = field;
       const meaning = fieldMeaning(name)?.meaning;
-      if (meaning === undefined && (name === '__proto__' || resembles(normalizeFieldName(name), SPELL_CHECKED_KEYS)))
+      if (meaning === undefined && (name === '__proto__' || resembles(normalizeFieldName(name), SPELL_CHECKED_KEYS))) {
         this.#diagnostics.problem(line, `unknown key \`${clip(name)}\``, suggestion(name, KEYS));
-      else if (value === null || value === '' || (Array.isArray(value) && value.length === 0)) continue;
+      } else if (value === null || value === '' || (Array.isArray(value) && value.length === 0)) continue;
       else if (meaning === undefined) this.skip(name);
       else if (all.has(meaning)) all.get(meaning)!.push(field);
       else all.set(meaning, [field]);
@@ -227,12 +233,13 @@ export class RecordReader {
     for (const one of toList(value)) {
       const type = isRecord(one) ? (one['dependency_type'] ?? ('depends_on_id' in one ? one['type'] : null)) : null;
       if (type === 'parent-child') this.#links.push([draft, referenceName(one)]);
-      else if (type === null || type === undefined || type === 'blocks' || type === 'waits-for')
+      else if (type === null || type === undefined || type === 'blocks' || type === 'waits-for') {
         draft.dependsOn.push(toReference(one));
+      }
       // Such a task runs only if the other one fails. Depending on something postponed leaves it out of the run.
-      else if (type === 'conditional-blocks')
+      else if (type === 'conditional-blocks') {
         draft.dependsOn.push({ name: `a failure of ${referenceName(one)}`, state: 'postponed' });
-      else this.#diagnostics.note(draft.line, `a \`${clip(scalarText(type))}\` link does not set an order`);
+      } else this.#diagnostics.note(draft.line, `a \`${clip(scalarText(type))}\` link does not set an order`);
     }
   }
 
@@ -254,11 +261,12 @@ export class RecordReader {
     this.#renumber(parent, siblings);
     // A sub-task may name a sibling by its short number, so expand `2` to `5.2`.
     const ids = new Set(siblings.map((draft) => draft.fields.id));
-    for (const { dependsOn } of siblings)
+    for (const { dependsOn } of siblings) {
       dependsOn.forEach((reference, i) => {
         const sibling = `${scalarText(parent.fields.id)}.${reference.name}`;
         if (ids.has(sibling)) dependsOn[i] = { ...reference, name: sibling };
       });
+    }
   }
 
   /** Numbers sub-tasks by position if they all have the same id, as some versions of Task Master wrote them. */
@@ -267,8 +275,9 @@ export class RecordReader {
     const id = scalarText(siblings[0]?.fields.id);
     if (siblings.length < 2 || !id.startsWith(prefix) || siblings.some(({ fields }) => fields.id !== id)) return;
     siblings.forEach(({ fields }, i) => (fields.id = `${prefix}${i + 1}`));
-    if (parent.state === 'open')
+    if (parent.state === 'open') {
       this.#diagnostics.note(parent.line, `all its sub-tasks have the id \`${clip(id)}\`, so they are numbered by position`);
+    }
   }
 
   /**
@@ -292,8 +301,9 @@ export class RecordReader {
       return 'postponed';
     }
     // Jira files a status such as "QA" under the category "In Progress". That is enough for a run, but not for a service.
-    if (named.includes(null) && (this.#diagnostics.isPerTask || !named.some(Boolean)))
+    if (named.includes(null) && (this.#diagnostics.isPerTask || !named.some(Boolean))) {
       reportUnknownStatus(draft, words[named.indexOf(null)]!, this.#diagnostics);
+    }
     return 'open';
   }
 }
@@ -339,10 +349,11 @@ function scalarText(value: unknown): string {
 
 /** Returns a scalar as text, or the identifying field of an object that a tracker gives in its place. */
 function referenceName(value: unknown): string {
-  if (!isRecord(value))
+  if (!isRecord(value)) {
     return scalarText(value)
       .trim()
       .replace(/^#(?=\d)/, '');
+  }
   const found = ['depends_on_id', 'number', 'identifier', 'key', 'name', 'id', 'title'].find((key) => isScalar(value[key]));
   return found === undefined ? '' : scalarText(value[found]);
 }

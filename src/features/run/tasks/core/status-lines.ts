@@ -81,8 +81,9 @@ export function applyDocumentStatus(
   if (status === null) return;
   const state = stateNamed(status.name, options.statuses);
   if (isOneStory(outline)) for (const { draft } of open) applyStatus(draft, status, options, diagnostics);
-  else if (state === 'done' || state === 'cancelled')
+  else if (state === 'done' || state === 'cancelled') {
     diagnostics.note(status.line, `the document has the status \`${clip(status.name)}\`, but its open tasks run`);
+  }
 }
 
 /** Whether a document is titled as a story, or has the sections of one, and is not divided into task headings or phases. */

@@ -29,9 +29,9 @@ export function stateNamed(word: string, statuses: ReadOptions['statuses'] = {})
 export function reportUnknownStatus(draft: Draft, word: string, diagnostics: Diagnostics): void {
   const status = `unknown status \`${clip(word)}\``;
   const flag = `--read-status '${clip(word)}=done' (or =open, =postponed)`;
-  if (diagnostics.isPerTask)
+  if (diagnostics.isPerTask) {
     diagnostics.taskProblem(draft, status, `write \`To Do\` to start it, or \`Done\` or \`On hold\`, or use ${flag}`);
-  else diagnostics.note(draft.line, `${status} is read as open; to change that, use ${flag}`);
+  } else diagnostics.note(draft.line, `${status} is read as open; to change that, use ${flag}`);
 }
 
 function normalize(word: string): string {

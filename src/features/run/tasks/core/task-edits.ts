@@ -25,8 +25,9 @@ export function whyNotAdded(
   // An agent with `only` works for one goal, and cannot take an added task.
   if (!run.spec.agents.some(({ only }) => only === null)) return `${name} was started without an agent`;
   if (tasks.length >= TASKS_MAX) return `${name} has ${TASKS_MAX} tasks, the limit for one run`;
-  if (tasks.length + requests.length > TASKS_MAX)
+  if (tasks.length + requests.length > TASKS_MAX) {
     return `${name} has ${tasks.length} tasks; ${requests.length} more would exceed the limit of ${TASKS_MAX} for one run`;
+  }
   const known = new Map<string, work.TaskRecord | null>(tasks.map((task) => [task.spec.id, task]));
   // Compare ids without case, because they become git ref names and some file systems ignore case.
   const usedIds = new Set(tasks.map(({ spec }) => spec.id.toLowerCase()));
@@ -35,8 +36,9 @@ export function whyNotAdded(
     for (const need of needs) {
       const needed = known.get(need);
       if (needed === undefined) return `${name} has no task ${need}`;
-      if (needed !== null && (needed.state === 'failed' || needed.cancelledBy !== undefined))
+      if (needed !== null && (needed.state === 'failed' || needed.cancelledBy !== undefined)) {
         return `${id} needs ${need}, which is ${describeTaskState(needed)}`;
+      }
     }
     const unmatched = capabilityProblem(taskAgents(run.spec), { id, agent: null, capabilities });
     if (unmatched !== null) return unmatched;

@@ -205,8 +205,9 @@ describe('a YAML file', () => {
 
   it('rejects exponential alias expansion (billion laughs)', () => {
     const lines = ['- &a0 {title: x, needs: [y, y, y, y, y, y, y, y, y]}'];
-    for (let i = 1; i < 9; i++)
+    for (let i = 1; i < 9; i++) {
       lines.push(`- &a${i} {title: x, text: [${Array.from({ length: 9 }, () => `*a${i - 1}`).join(', ')}]}`);
+    }
     expect(problemsOf(parseTasks(lines.join('\n'), 'tasks.yaml')).join('\n')).toContain('not readable as YAML');
   });
 });

@@ -87,18 +87,21 @@ export function parseTasks(
   if (text.length > FILE_MAX && format !== 'json' && format !== 'jsonl' && format !== 'csv') return tooLong(FILE_MAX);
   if (clean.trim() === '') return parseFailure(1, 'the file is empty', EXAMPLE);
   const forms = FORMS.filter((form) => options.readAs?.includes(form));
-  if (forms.length > 0 && format !== 'markdown' && format !== 'text')
+  if (forms.length > 0 && format !== 'markdown' && format !== 'text') {
     return parseFailure(0, `--read-as ${forms[0]} applies only to Markdown and plain text`, 'leave it out');
-  if (Object.keys(options.columns ?? {}).length > 0 && (format === 'yaml' || format === 'json' || format === 'jsonl'))
+  }
+  if (Object.keys(options.columns ?? {}).length > 0 && (format === 'yaml' || format === 'json' || format === 'jsonl')) {
     return parseFailure(0, ONLY_TABLES, 'leave it out');
+  }
   return draftsToTasks(() => readByFormat(clean, format, readCsv, options, diagnostics), otherIds, options, diagnostics);
 }
 
 /** Parses a folder with one task per file, as the Backlog.md tool keeps it. */
 export function parseFolder({ files, notes }: Folder, otherIds: readonly string[] = [], options: ReadOptions = {}): ParsedTasks {
   const form = FORMS.find((one) => options.readAs?.includes(one));
-  if (form !== undefined)
+  if (form !== undefined) {
     return parseFailure(0, `--read-as ${form} does not apply to a folder, whose files are one task each`, 'name one file');
+  }
   if (Object.keys(options.columns ?? {}).length > 0) return parseFailure(0, ONLY_TABLES, 'leave it out');
   const diagnostics = new Diagnostics(options.isPerTask);
   for (const [names, reason] of notes) diagnostics.note(0, `${clip(names)}: ${reason}`);
@@ -117,8 +120,9 @@ function draftsToTasks(
   const unknown = readAs.find((one) => !READINGS.includes(one));
   if (unknown !== undefined) return parseFailure(0, `\`${clip(unknown)}\` is not a reading`, `use one of ${READINGS.join(', ')}`);
   const conflicting = [FORMS, ORDERS].map((kind) => kind.filter((one) => readAs.includes(one))).find(({ length }) => length > 1);
-  if (conflicting !== undefined)
+  if (conflicting !== undefined) {
     return parseFailure(0, `--read-as names both ${conflicting[0]} and ${conflicting[1]}`, 'keep one of them');
+  }
   const invalid = mappingProblem(options);
   if (invalid !== null) return { ok: false, problems: [invalid] };
   try {

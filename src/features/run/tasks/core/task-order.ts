@@ -8,11 +8,12 @@ import type { work } from '../../../../core/contracts/index.ts';
 export function sortByDependencies(tasks: readonly work.TaskSpec[]): work.TaskSpec[] {
   const ordered: work.TaskSpec[] = [];
   const unplaced = new Set(tasks.map(({ id }) => id));
-  for (let waiting = tasks; waiting.length > 0; waiting = waiting.filter(({ id }) => unplaced.has(id)))
+  for (let waiting = tasks; waiting.length > 0; waiting = waiting.filter(({ id }) => unplaced.has(id))) {
     for (const task of waiting) {
       if (task.needs.some((need) => unplaced.has(need))) continue;
       ordered.push(task);
       unplaced.delete(task.id);
     }
+  }
   return ordered;
 }

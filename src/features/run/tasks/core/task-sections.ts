@@ -89,8 +89,9 @@ export function taskSections(outline: Outline, isForced: boolean, diagnostics: D
   const reading =
     'the heading is read as one task, and its checkboxes as steps; to run each checkbox as a task, use --read-as checkboxes';
   for (const { line } of items.keys()) diagnostics.note(line, reading);
-  for (const { line, end } of nonTaskCheckboxes)
+  for (const { line, end } of nonTaskCheckboxes) {
     diagnostics.note(line, 'checkboxes outside the task headings that are not read as tasks', end);
+  }
   for (const { line } of outsideTasks) diagnostics.note(line, 'a checkbox outside the task headings is a task of its own');
   return outline.blocks.flatMap((block, i): Block | Block[] => {
     if (sectionBlocks.has(block) || nonTaskCheckboxes.has(block)) return [];
@@ -124,8 +125,9 @@ function findCriteria({ blocks, lines }: Outline): Map<Block, Block | undefined>
       isCriteria = CRITERIA.test(block.title);
       if (!isCriteria) above.push(block);
     } else if (block.kind !== 'item') isCriteria = CRITERIA.test(lines[block.end - 1]!.slice(0, 100));
-    else if ((isCriteria || CRITERIA.test(block.title.slice(0, 100))) && boxesIn([block]).length > 0)
+    else if ((isCriteria || CRITERIA.test(block.title.slice(0, 100))) && boxesIn([block]).length > 0) {
       found.set(block, above.at(-1));
+    }
   }
   return found;
 }
@@ -138,11 +140,14 @@ function sectionsWithCriteria(outline: Outline): Section[] {
   const criteria = findCriteria(outline);
   if (criteria.size === 0) return [];
   const owners = new Set(criteria.values());
-  for (const heading of owners)
+  for (const heading of owners) {
     if (heading === undefined || phaseIn(heading.title) !== null || sectionKind(heading.title) !== null) owners.delete(heading);
-  for (const { heading, blocks } of findSections(outline.blocks, (one) => owners.has(one)))
-    if (blocks.some((block) => block.kind === 'heading' && (owners.has(block) || phaseIn(block.title) !== null)))
+  }
+  for (const { heading, blocks } of findSections(outline.blocks, (one) => owners.has(one))) {
+    if (blocks.some((block) => block.kind === 'heading' && (owners.has(block) || phaseIn(block.title) !== null))) {
       owners.delete(heading);
+    }
+  }
   const sections = findSections(outline.blocks, (heading) => owners.has(heading));
   const hasOnlyCriteria = outline.blocks.every((block) => criteria.has(block) || boxesIn([block]).length === 0);
   // A single such section counts only if the document has no other checkboxes.
@@ -223,8 +228,9 @@ function sectionToItem({ heading, blocks }: Section): Block {
   const steps = boxesIn(blocks).map(({ title }) => parseMarkers(title).state);
   let state = marks.state;
   if (state === 'open' && named === 'done') state = named;
-  else if (marks.box === null && steps.includes('done') && steps.every((one) => one === 'done' || one === 'cancelled'))
+  else if (marks.box === null && steps.includes('done') && steps.every((one) => one === 'done' || one === 'cancelled')) {
     state = 'done';
+  }
   return { ...heading, kind: 'item', title: `[${BOXES[state]}] ${marks.title}`, end, children: [] };
 }
 

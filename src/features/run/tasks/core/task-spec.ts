@@ -58,18 +58,21 @@ function readFields(draft: Draft, { id, needs, directory, claimsFrom }: Resolved
   const lead = context === '' ? 0 : (draft.leadLength ?? 0);
   const rest = lead === 0 ? text : text.slice(lead).replace(/^\n+/, '');
   text = [overlongTitle, text.slice(0, lead), context, rest].filter((part) => part !== '').join('\n\n');
-  if (text.length > TEXT_MAX)
+  if (text.length > TEXT_MAX) {
     diagnostics.problem(line, `${name} has ${text.length} characters of text`, `keep it below ${TEXT_MAX}, or point to a file`);
+  }
   const claims = readListField(fields.claims, 'claims', line, diagnostics).map((claim) => claimFromTop(claim, claimsFrom));
   for (const claim of claims) {
     const glob = compileGlob(claim);
     const todo = `write paths relative to ${claimsFrom || 'the repository root'}, such as src/parser/**`;
     if (!glob.ok) diagnostics.problem(line, `the claim \`${clip(claim)}\` ${glob.why}`, todo);
-    else if (/[*/]\S*\s+\S*[*/]|;/.test(claim))
+    else if (/[*/]\S*\s+\S*[*/]|;/.test(claim)) {
       diagnostics.note(line, `\`${clip(claim)}\` is one claim; separate several with commas`);
+    }
   }
-  if (fields.given !== undefined && typeof fields.given !== 'boolean')
+  if (fields.given !== undefined && typeof fields.given !== 'boolean') {
     diagnostics.problem(line, `\`given\` of ${name} is neither true nor false`, 'leave it out');
+  }
   const checks = readListField(fields.checks, 'checks', line, diagnostics).map((command) => checkFromTop(command, directory));
   const allow = readAllowField(fields.allow, line, diagnostics);
   const capabilities = readCapabilities(fields.capabilities, line, diagnostics);
@@ -108,11 +111,11 @@ export function readListField(value: unknown, key: keyof typeof LIST_BOUNDS, lin
   const found: string[] = [];
   for (const one of raw) {
     const entry = typeof one === 'number' ? String(one) : one;
-    if (typeof entry !== 'string')
+    if (typeof entry !== 'string') {
       diagnostics.problem(line, `\`${key}\` has an entry that is not a string`, 'write a list of strings');
-    else if (entry.length > lengthMax)
+    } else if (entry.length > lengthMax) {
       diagnostics.problem(line, `an entry of \`${key}\` has ${entry.length} characters, at most ${lengthMax}`, 'shorten it');
-    else found.push(unquote(withoutControls(entry).replaceAll('\u00a0', ' ')));
+    } else found.push(unquote(withoutControls(entry).replaceAll('\u00a0', ' ')));
   }
   return found.filter((entry) => entry !== '');
 }
@@ -147,12 +150,13 @@ function readAllowField(value: unknown, line: number, diagnostics: Diagnostics):
 
 function readCapabilities(value: unknown, line: number, diagnostics: Diagnostics): string[] {
   const names = [...new Set(readListField(value, 'capabilities', line, diagnostics).map((word) => word.toLowerCase()))];
-  for (const name of names.filter((one) => !CAPABILITY.test(one)))
+  for (const name of names.filter((one) => !CAPABILITY.test(one))) {
     diagnostics.problem(
       line,
       `\`${clip(name)}\` is not a valid capability`,
       'write labels such as typescript or c++, with commas between',
     );
+  }
   return names;
 }
 

@@ -59,16 +59,21 @@ export function yamlError(text: string, { code, message }: YAMLError, line: numb
   const fence = lineWith(/^```/);
   if (fence > 0) return problem(fence, 'a Markdown code fence', 'remove the fence lines and the text around them');
   const space = lineWith(/^[ -]*(?:[\w-]+:)?\u00a0/);
-  if (space > 0)
+  if (space > 0) {
     return problem(space, 'a no-break space in the indentation or after a colon', 'replace it with an ordinary space');
-  if (code === 'TAB_AS_INDENT' || /^ *\t/.test(lines[line - 1] ?? ''))
+  }
+  if (code === 'TAB_AS_INDENT' || /^ *\t/.test(lines[line - 1] ?? '')) {
     return problem(line, 'the line is indented with a tab', 'indent with spaces');
-  if (code === 'MULTIPLE_DOCS')
+  }
+  if (code === 'MULTIPLE_DOCS') {
     return problem(line, 'a second document starts here', 'remove the `---` line, so that the file is one list');
-  if (code === 'BLOCK_AS_IMPLICIT_KEY' && /:\s.*:(?:\s|$)/.test(lines[line - 1] ?? ''))
+  }
+  if (code === 'BLOCK_AS_IMPLICIT_KEY' && /:\s.*:(?:\s|$)/.test(lines[line - 1] ?? '')) {
     return problem(line, 'a value contains a colon', 'put the value in quotes');
-  if (code === 'BAD_SCALAR_START')
+  }
+  if (code === 'BAD_SCALAR_START') {
     return problem(line, 'a value starts with a character that YAML reserves', 'put the value in quotes');
+  }
   // For an unclosed quote, search backwards for the line that opens it.
   const quote = /closing .?quote/.test(message)
     ? lines
@@ -85,8 +90,9 @@ export function yamlError(text: string, { code, message }: YAMLError, line: numb
 function deepFlowLine(text: string): number {
   let depth = 0;
   let deepest = 0;
-  for (const [char] of text.matchAll(/[[\]{}]/g))
+  for (const [char] of text.matchAll(/[[\]{}]/g)) {
     deepest = Math.max(deepest, (depth = Math.max(0, depth + ('[{'.includes(char) ? 1 : -1))));
+  }
   if (deepest <= NESTING_MAX) return 0;
   // The brackets may be inside text, so confirm with the lexer.
   let line = 1;

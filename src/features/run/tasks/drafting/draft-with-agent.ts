@@ -166,7 +166,6 @@ class Drafting {
     let errors: readonly string[] = [];
     // The id of the agent program's own conversation, which the next attempt resumes.
     let session: string | null = null;
-    // oxlint-disable no-await-in-loop -- each attempt corrects the one before
     while (failures.length < limits.attemptsMax) {
       // What the next attempt may spend, or a problem if a limit is used up.
       const budget = this.#spending.allot();
@@ -207,10 +206,10 @@ class Drafting {
       if (failure === '' && verdict.ok) return verdict;
       errors = verdict.ok || failure !== '' ? [failure] : verdict.errors;
       failures.push(errors.join('\n'));
-      if (!this.#hasSavedDraft && failure === '' && result.said !== undefined)
+      if (!this.#hasSavedDraft && failure === '' && result.said !== undefined) {
         errors = [...errors, `the agent said: ${result.said}`];
+      }
     }
-    // oxlint-enable no-await-in-loop
     const what = `agent ${this.#agent.name} produced no valid task list in ${failures.length} attempt${failures.length === 1 ? '' : 's'}`;
     const next = this.#hasSavedDraft
       ? 'correct the draft and check it with skein plan, or try another agent'

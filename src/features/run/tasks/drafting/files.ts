@@ -47,8 +47,9 @@ export async function readSpec(cwd: string, from: string): Promise<Outcome<Spec>
   }
   if (bytes === null) return unusable(`has more than ${BYTES_MAX} bytes`, 'split it, and draft each part with its own --out');
   const decoded = bytes.subarray(0, 5).toString('latin1') === '%PDF-' ? null : decodeText(bytes);
-  if (decoded === null || decoded.text.includes('\0'))
+  if (decoded === null || decoded.text.includes('\0')) {
     return unusable('is not text in UTF-8 or UTF-16', 'save or export it as Markdown or plain text');
+  }
   const text = decoded.text.replace(/^\uFEFF+/, '').replace(/\r{1,2}\n|\r/g, '\n');
   if (text.trim() === '') return unusable('is empty', 'describe what should be built');
   const notes = decoded.encoding === 'windows-1252' ? [`the specification is not valid UTF-8 and is read as Windows-1252`] : [];
@@ -59,14 +60,17 @@ export async function readSpec(cwd: string, from: string): Promise<Outcome<Spec>
 export async function checkOutput(cwd: string, from: string, out: string, force: boolean): Promise<Outcome<Output>> {
   const path = resolve(cwd, out);
   const format = FORMATS.get(extname(path).toLowerCase());
-  if (format === undefined)
+  if (format === undefined) {
     return refuse('usage', `the task file ${out} must end in .md, .yaml or .json`, [], 'use --out tasks.md');
+  }
   const [existing, spec] = await Promise.all([path, resolve(cwd, from)].map((each) => stat(each).catch(() => null)));
-  if (existing != null && existing.ino === spec?.ino && existing.dev === spec.dev)
+  if (existing != null && existing.ino === spec?.ino && existing.dev === spec.dev) {
     return refuse('usage', `the task file ${out} is the specification itself`, [], 'choose another file with --out');
+  }
   if (existing?.isFile() === false) return refuse('usage', `${out} is not a regular file`, [], 'choose another file with --out');
-  if (!force && (await lstat(path).catch(() => null)) !== null)
+  if (!force && (await lstat(path).catch(() => null)) !== null) {
     return refuse('usage', `${out} already exists`, [], 'choose another file with --out, or replace it with --force');
+  }
   try {
     await access(`${dirname(path)}/.`, constants.W_OK);
   } catch (error) {

@@ -66,14 +66,16 @@ export type Verdict =
 export async function validateDraft(text: string, format: DraftFormat): Promise<Verdict> {
   const name = draftFileName(format);
   // Require a checkbox. The parser also accepts plain lines, and would turn an agent's apology into a task.
-  if (format === 'md' && !/^\s*(?:[-*+]|\d+[.)])\s+\[ \]/m.test(text))
+  if (format === 'md' && !/^\s*(?:[-*+]|\d+[.)])\s+\[ \]/m.test(text)) {
     return { ok: false, errors: [`${name} has no open task; start each task with "- [ ] "`] };
+  }
   const parsed = await parseTaskFile(Buffer.from(text), name);
-  if (!parsed.ok)
+  if (!parsed.ok) {
     return {
       ok: false,
       errors: parsed.problems.map(({ line, what, todo }) => `${line > 0 ? `line ${line}: ` : ''}${what}; ${todo}`),
     };
+  }
   if (parsed.tasks.length === 0) return { ok: false, errors: [`${name} has no open task`] };
   const errors = parsed.tasks.flatMap(({ id, agent, allow = [], mends }) =>
     Object.entries({ agent: agent !== null, allow: allow.length > 0, repairs: mends !== null })

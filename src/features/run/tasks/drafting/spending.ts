@@ -47,13 +47,14 @@ export class DraftSpending {
   /** Returns the budget of the next attempt (null if unlimited), or a refusal that names the limit which was reached. */
   allot(): Outcome<number | null> {
     const { name } = this.#agent;
-    if (isCostLimitExplicit(this.#spec.limits) && this.unknown > 0)
+    if (isCostLimitExplicit(this.#spec.limits) && this.unknown > 0) {
       return refuse(
         'policy',
         `agent ${name} reported no cost, so the cost limit cannot be enforced`,
         [],
         'declare its price in skein.yaml',
       );
+    }
     // Reuse the imported `allot`, with which a run budgets its attempts, by describing this job as a run with one task and one
     // concurrent agent. Its result is of kind `go` with a budget, or `over` with the limit that was exceeded.
     const spender = { spec: this.#spec, spent: this.spent, used: { [name]: { cost: this.spent, tokens: this.tokens } } };

@@ -181,14 +181,16 @@ function gapLines({ lines, hunks, mutants }: work.TestStrength, named: number): 
   }
 
   const unnoticed = hunks?.survivors.filter(ran).map(formatLineRange) ?? [];
-  if (hunks !== undefined && unnoticed.length > 0)
+  if (hunks !== undefined && unnoticed.length > 0) {
     gaps.push(`no test notices the change to ${listed(unnoticed, unnoticed.length + unlisted(hunks), named)}`);
+  }
 
   const survivors = (mutants?.survivors ?? [])
     .filter(({ path, line }) => ran({ path, from: line, to: line }))
     .map(({ path, line, change }) => `${change} at ${path}:${line}`);
-  if (mutants !== undefined && survivors.length > 0)
+  if (mutants !== undefined && survivors.length > 0) {
     gaps.push(`no test would notice if ${listed(survivors, survivors.length + unlisted(mutants), named, '; ')}`);
+  }
   return gaps;
 }
 

@@ -48,11 +48,12 @@ function quarantineReason(run: work.RunRecord, tasks: ReadonlyMap<string, work.T
   // `standing` is the agent's record from other runs, so add the changes that it has landed in this run. Changes that a person
   // made (`editedBy`) and merges that git made alone (`automatic`) do not count.
   let accepted = agent.standing?.landed ?? 0;
-  for (const { attempts } of tasks.values())
+  for (const { attempts } of tasks.values()) {
     accepted += attempts.filter(
       (attempt) =>
         attempt.outcome === 'landed' && attempt.agent === name && attempt.editedBy === undefined && attempt.automatic !== true,
     ).length;
+  }
   if (accepted >= quarantine) return [];
   return [{ kind: 'quarantine', detail: `${name} had ${accepted} of ${quarantine} accepted changes when it made this one` }];
 }

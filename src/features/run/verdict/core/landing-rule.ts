@@ -33,8 +33,9 @@ export function findRegressions(
   for (const check of mends) {
     const before = baseline.find((verdict) => verdict.check === check);
     const after = now.get(check);
-    if (before === undefined || after === undefined || !isBetter(before, after, flaky))
+    if (before === undefined || after === undefined || !isBetter(before, after, flaky)) {
       violations.add('not-mended', `${check}: no failing test was fixed and no finding was removed`);
+    }
   }
 
   for (const before of baseline) {
@@ -66,19 +67,22 @@ function compareVerdicts(
   violations: Violations,
 ): void {
   const { check } = before;
-  if (after.status === 'unavailable')
+  if (after.status === 'unavailable') {
     return violations.add('check-could-not-run', `${check}: ${after.cause || 'no cause was given'}`);
-  if (before.sarif !== undefined && after.sarif === undefined && after.status !== 'timed-out')
+  }
+  if (before.sarif !== undefined && after.sarif === undefined && after.status !== 'timed-out') {
     return violations.add(
       'check-could-not-run',
       `${check}: it no longer gives a SARIF report${after.cause === '' ? '' : `: ${after.cause}`}`,
     );
+  }
 
   const exitText = after.status === 'timed-out' ? 'timed out' : `exit code ${after.exitCode ?? 'none'}`;
   const failureDetail = `${check}: ${exitText}${after.cause === '' || after.cause === exitText ? '' : `, ${after.cause}`}`;
   // After a crash or timeout, report only its cause. Listing the tests that did not run would add nothing.
-  if (after.status === 'timed-out' || hasCrashed(before, after))
+  if (after.status === 'timed-out' || hasCrashed(before, after)) {
     return violations.add(before.status === 'green' ? 'green-turned-red' : 'check-could-not-run', failureDetail);
+  }
 
   if (before.tests === null || after.tests === null) compareCounts(before, after, flaky, violations);
   else compareTests(before, after, flaky, violations);
@@ -89,8 +93,9 @@ function compareVerdicts(
   // Excuse the failure if only flaky tests failed. A whole check counts as flaky only if it names no tests.
   const excused = before.tests === null ? flaky.has(check) : onlyUnstableFailed(after, flaky);
   // Report a check that passed before and fails now. For a scanner with results, its findings were already reported above.
-  if (before.status === 'green' && !excused && (after.sarif?.results.length ?? 0) === 0)
+  if (before.status === 'green' && !excused && (after.sarif?.results.length ?? 0) === 0) {
     violations.add('green-turned-red', failureDetail);
+  }
 }
 
 /**
@@ -133,14 +138,16 @@ function compareCounts(
   if (was === null || is === null) return;
   const isExcused = flaky.has(before.check) || onlyUnstableFailed(after, flaky);
   if (isExcused) return;
-  if (is.failed > was.failed)
+  if (is.failed > was.failed) {
     violations.add('test-failed', `${before.check}: the number of failing tests rose from ${was.failed} to ${is.failed}`);
+  }
 }
 
 /** Returns the findings that are new. Duplicates are counted: a finding that occurred once before and twice now is new once. */
 function addedFindings(before: work.CheckVerdict, after: work.CheckVerdict): string[] {
-  if (before.sarif !== undefined && after.sarif !== undefined)
+  if (before.sarif !== undefined && after.sarif !== undefined) {
     return newResults(before.sarif.results, after.sarif.results).map(describeResult);
+  }
   const unmatchedCounts = new Map<string, number>();
   for (const finding of before.findings) unmatchedCounts.set(finding, (unmatchedCounts.get(finding) ?? 0) + 1);
   // Text does not show which errors outside tests a failing baseline already had.

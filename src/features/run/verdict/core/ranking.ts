@@ -29,18 +29,20 @@ export function compareCandidates(task: work.TaskRecord, total: number): work.Ca
   const entry = (test: string): { passes: Set<number>; fails: Set<number> } =>
     byTest.get(test) ?? byTest.set(test, { passes: new Set(), fails: new Set() }).get(test)!;
 
-  for (const { fence, assessment } of ranked)
+  for (const { fence, assessment } of ranked) {
     for (const test of assessment!.measured?.reproduction?.failing ?? []) {
       entry(test).fails.add(fence);
       for (const other of ranked) if (passesReproductionTest(other, test)) entry(test).passes.add(other.fence);
     }
+  }
 
   const crossTests = crossTestsAmong(ranked);
-  for (const { codeOf, testsOf, failing } of crossTests)
+  for (const { codeOf, testsOf, failing } of crossTests) {
     for (const test of failing) {
       entry(test).fails.add(codeOf);
       entry(test).passes.add(testsOf);
     }
+  }
 
   const differences = [...byTest].flatMap(([test, { passes, fails }]) =>
     passes.size === 0 ? [] : [{ test, passes: ascending(passes), fails: ascending(fails) }],

@@ -43,8 +43,9 @@ export function renameTestFile(
   for (let number = 2; ; number += 1) {
     const renamed = path.slice(0, -baseName(path).length) + numberedFileName(baseName(path), number);
     const names = shared.map((name) => ({ from: name, to: numberedIdentifier(name, number, path) }));
-    if (!isTaken(renamed) && !names.some(({ to }) => words.has(to)))
+    if (!isTaken(renamed) && !names.some(({ to }) => words.has(to))) {
       return { path: renamed, text: replaceIdentifiers(path, text, names), names };
+    }
   }
 }
 

@@ -38,8 +38,9 @@ export function requirementResults(
     if (failed > 0) return { text, status: 'failing', tests: failed };
 
     const absent = tests.find((_, index) => matches[index]!.length === 0);
-    if (absent !== undefined)
+    if (absent !== undefined) {
       return { text, status: 'left', tests: own.size, why: own.size === 0 ? NO_SUCH_TEST : `its test "${absent}" did not run` };
+    }
     if (!repaired.some((name) => own.has(name))) return { text, status: 'left', tests: own.size, why: PASSED_BEFORE };
     return { text, status: 'shown', tests: own.size };
   });

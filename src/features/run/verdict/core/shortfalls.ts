@@ -21,8 +21,9 @@ export function shortfallReasons(required: Required, { verifiedBy, evidence }: C
   }
 
   const concerns = reproduction?.correction?.concerns ?? [];
-  if (concerns.length > 0)
+  if (concerns.length > 0) {
     return [{ kind: 'reproduction', detail: `the change passes only the corrected reproduction: ${concerns.join('; ')}` }];
+  }
 
   const missing = required === undefined ? [] : missingEvidence(required, verifiedBy, evidence);
   return missing.length === 0 ? [] : [{ kind: 'weak-evidence', detail: `not ${required}: ${missing.join('; ')}` }];

@@ -20,10 +20,11 @@ const MAINTENANCE =
 
 /** Whether a change to comments alone could complete the task. `addsTodo` is true if the change adds a note that work remains. */
 export function asksOnlyForComments({ title, text }: Wording, addsTodo: boolean): boolean {
-  if (addsTodo)
+  if (addsTodo) {
     return /\b(?:add|leave|put|write|insert|mark)\b.{0,40}\b(?:todo|fixme|xxx|comment|note)s?\b|^docs?\b|^document\b/i.test(
       title,
     );
+  }
   if ([COMMENTS, PROSE, MAINTENANCE].some((pattern) => pattern.test(title))) return true;
   return COMMENTS.test(text) || /^\s*(?:document|explain|describe|clarify)\b/i.test(text);
 }
@@ -76,7 +77,7 @@ export function stillFailing(
     after.findings.length < before.findings.length;
   // No named test fails, but nothing improved either. Check whether the task names a failing test file, or asks to fix tests in
   // general.
-  if (details.length === 0 && !failingChecks.some(isRepaired))
+  if (details.length === 0 && !failingChecks.some(isRepaired)) {
     for (const { after } of failingChecks) {
       const files = [...failingTests(after), ...after.findings].flatMap(
         (name) => /^\S+?\.\w+(?=::|: | |$)/.exec(name)?.[0] ?? [],
@@ -87,6 +88,7 @@ export function stillFailing(
       if (file !== undefined) details.push(`${after.check}: the tests in ${file} still fail, and the task names that file`);
       else if (REPAIRS_TESTS.test(task.title)) details.push(`${after.check} still fails, and no failing test was repaired`);
     }
+  }
 
   return details.map((detail) => ({ kind: 'incomplete', detail }));
 }
@@ -118,7 +120,8 @@ function namesTest(taskText: string, title: string): boolean {
 function hasWords(text: string, part: string): boolean {
   const lower = text.toLowerCase();
   const wanted = part.toLowerCase();
-  for (let at = lower.indexOf(wanted); at >= 0; at = lower.indexOf(wanted, at + 1))
+  for (let at = lower.indexOf(wanted); at >= 0; at = lower.indexOf(wanted, at + 1)) {
     if (!/\w/.test(lower[at - 1] ?? '') && !/^\/?\w/.test(lower.slice(at + wanted.length, at + wanted.length + 2))) return true;
+  }
   return false;
 }

@@ -61,13 +61,15 @@ export function lostTests(
       previousCounts.passed >= was.passed &&
       previousCounts.failed === 0 &&
       isClaimed(null);
-    if (missing > 0 && !mayBeRemoved)
+    if (missing > 0 && !mayBeRemoved) {
       reasons.push({
         kind: 'removed-test',
         detail: `${check}: ${is === null ? 'it reports no tests' : `${missing} fewer tests ran`}`,
       });
-    if (is !== null && is.skipped > was.skipped)
+    }
+    if (is !== null && is.skipped > was.skipped) {
       reasons.push({ kind: 'skipped-test', detail: `${check}: ${is.skipped - was.skipped} more tests are skipped` });
+    }
     return reasons;
   }
 
@@ -78,15 +80,17 @@ export function lostTests(
   const unreached = new Set(isCutShort ? after.report?.unreached : []);
   for (const { before: old, after: now } of pairVerdicts(before, after)) {
     if (old === null) {
-      if (now?.state === 'fail' && after.status === 'green')
+      if (now?.state === 'fail' && after.status === 'green') {
         reasons.push({ kind: 'skipped-test', detail: `${check}: ${now.name} fails, but the check ignores it` });
+      }
     } else if (now === null) {
       if (unreached.has(old.name)) continue;
       const state = rerun.get(old.name);
       const oldVersionPasses = state === 'pass' || (state === 'skip' && old.state === 'skip');
       if (!oldVersionPasses || !isClaimed(old.name)) reasons.push({ kind: 'removed-test', detail: `${check}: ${old.name}` });
-    } else if (now.state === 'skip' && old.state !== 'skip')
+    } else if (now.state === 'skip' && old.state !== 'skip') {
       reasons.push({ kind: 'skipped-test', detail: `${check}: ${old.name}` });
+    }
   }
   return reasons;
 }
@@ -131,16 +135,18 @@ export function previousFailures(
 
   const isWorse = findRegressions([before], [previous], unstable).length > 0 && !(sameSettings && missesCoverageOnly(previous));
   if (isWorse) return [`${check}: its previous version fails on the new code`];
-  if (before.tests !== null && previous.tests !== null)
+  if (before.tests !== null && previous.tests !== null) {
     return oneReason(notRun, (names) => `${check}: the previous version of ${names} does not run on the new code`);
+  }
 
   // Without test names, compare the counts.
   const was = testCounts(before);
   const previousCounts = testCounts(previous);
   const is = after === null ? null : testCounts(after);
   if (was === null || flaky.has(check)) return [];
-  if (is !== null && (previousCounts?.failed ?? 0) > is.failed)
+  if (is !== null && (previousCounts?.failed ?? 0) > is.failed) {
     return [`${check}: failing tests pass only in their edited version`];
+  }
   return (previousCounts?.passed ?? 0) < was.passed ? [`${check}: some of its previous tests do not run on the new code`] : [];
 }
 

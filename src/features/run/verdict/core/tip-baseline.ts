@@ -49,8 +49,9 @@ export function checksToImprove(run: work.RunRecord, task: work.TaskSpec): reado
   const { failing, unusable } = currentTipBaseline(run);
   const specs = run.spec.checks.filter(({ name }) => failing.includes(name));
   // An earlier task may already have repaired the named check, which leaves nothing to improve.
-  if (task.mends !== null)
+  if (task.mends !== null) {
     return specs.filter(({ name, command }) => [name, command].includes(task.mends!)).map(({ name }) => name);
+  }
   // Without `mends`, the task must improve each unusable check that is among its own `checks`. If there is none but its title
   // promises a repair, it must improve the first unusable check.
   const broken = specs.filter(({ name }) => unusable.some(({ check }) => check === name));
@@ -77,9 +78,9 @@ export function gatedTasks(run: work.RunRecord, tasks: Iterable<work.TaskRecord>
   for (const { spec, state } of [...tasks].toReversed()) {
     if (!spec.given || state === 'landed') continue;
     const repairs = checksToImprove(run, spec).some((name) => unusable.some(({ check }) => check === name));
-    if (repairs || needed.has(spec.id) || spec.allow?.includes('unusable-check') === true)
+    if (repairs || needed.has(spec.id) || spec.allow?.includes('unusable-check') === true) {
       for (const id of spec.needs) needed.add(id);
-    else gated.add(spec.id);
+    } else gated.add(spec.id);
   }
   return gated;
 }

@@ -31,8 +31,9 @@ fi`;
     async collect({ verdict: { status }, written }) {
       const texts: string[] = [];
       for (const name of await readdir(profiles).catch(() => [])) texts.push((await readRegularFile(join(profiles, name))) ?? '');
-      for (const path of written)
+      for (const path of written) {
         texts.push(...[(await readRegularFile(path)) ?? ''].filter((text) => text.startsWith('mode: ')));
+      }
       if (texts.length === 0) return new Map(files.map(({ path }) => [path, 'the checks left no profile of `go test`']));
 
       const blocks = texts.flatMap((text) => [...text.matchAll(BLOCK)]);
@@ -68,8 +69,9 @@ async function profileName(root: string, path: string): Promise<string> {
 
 async function testsStartPrograms(root: string): Promise<boolean> {
   const exclude = (path: string): boolean => /^(?:node_modules|vendor|testdata|\.git)$/.test(basename(path));
-  for await (const path of glob('**/*_test.go', { cwd: root, exclude }))
+  for await (const path of glob('**/*_test.go', { cwd: root, exclude })) {
     if (/"os\/exec"|\/testscript"/.test((await readRegularFile(join(root, path))) ?? '')) return true;
+  }
   return false;
 }
 

@@ -179,8 +179,9 @@ export function combineCoverage(verdicts: readonly VerdictWithSpec[], lines: Cha
     const caveat = seen.find((each) => each.caveat !== undefined)?.caveat;
     if (caveat !== undefined && !hasAllRun) caveats.set(path, caveat);
     if (loaded.length === 0) unloaded.add(path);
-    if (doubt === null && loaded.every((each) => each.testFiles !== undefined))
+    if (doubt === null && loaded.every((each) => each.testFiles !== undefined)) {
       testFiles.set(path, new Set(loaded.flatMap((each) => each.testFiles!)));
+    }
   }
   return { files, unmeasured, caveats, testFiles, unloaded };
 }

@@ -120,8 +120,9 @@ class NodeCollector implements Collector {
     const { obstacle, omission } = this.#runners;
     if (target.present === null && obstacle === null) {
       if (omission !== null) return omission;
-      if (!this.#hasLoadedProject && !this.#hasIndirectRunner && this.#processes.haveAllReported)
+      if (!this.#hasLoadedProject && !this.#hasIndirectRunner && this.#processes.haveAllReported) {
         return 'the tests ran no file of the project in Node';
+      }
     }
     if (target.present === null && obstacle !== null) return { executable: new Set(), ran: new Set(), doubt: obstacle };
 
@@ -186,8 +187,9 @@ class NodeCollector implements Collector {
       const length = lineLengths.reduce((sum, each) => sum + each + 1, -1);
       const isStale = (data!.sourcesContent?.[index] ?? target.text) !== target.text;
       if (isStale || length !== scriptLength(script)) target.isTransformed = true;
-      else
+      else {
         record(target, generatedOffsets(data!.mappings, lineLengths, index), (offset) => wasExecuted(script, offset), testFile);
+      }
       return [target];
     });
   }

@@ -24,8 +24,9 @@ export function pythonStatements(source: string): PythonStatement[] {
     const start = line;
     line += token.split('\n').length - 1;
     if (token === '\n' && depth <= 0) {
-      if (shape !== '' && !NOT_EXECUTABLE.test(shape))
+      if (shape !== '' && !NOT_EXECUTABLE.test(shape)) {
         statements.push({ span: Array.from({ length: line - first }, (_, index) => first + index), lines: [...lines] });
+      }
       depth = 0;
       shape = '';
       lines = new Set();

@@ -45,8 +45,9 @@ function observe(text: string, index: string, events: readonly (readonly string[
   const happened = (name: string): boolean => events.some(([kind]) => kind === name);
   const values = (name: string): string[] =>
     events.flatMap(([kind, file, value = '']) => (kind === name && file === index ? value : []));
-  if (!happened('project'))
+  if (!happened('project')) {
     return happened('displaced') ? DISPLACED : 'the tests ran no Python file of the project that could be traced';
+  }
   const compiled = values('code').map((lines) => new Set(lines.split(',').map(Number)));
   if (compiled.length === 0) return 'Python could not compile it';
 

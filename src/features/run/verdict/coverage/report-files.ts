@@ -21,7 +21,7 @@ export async function watchReportFiles(root: string): Promise<() => Promise<stri
 async function readStamps(root: string): Promise<Map<string, string>> {
   const stamps = new Map<string, string>();
   const directories = [''];
-  for (const directory of directories)
+  for (const directory of directories) {
     for (const entry of await readdir(join(root, directory), { withFileTypes: true }).catch(() => [])) {
       const path = join(directory, entry.name);
       if (entry.isDirectory() && !SKIPPED_DIRECTORY.test(path)) directories.push(path);
@@ -29,6 +29,7 @@ async function readStamps(root: string): Promise<Map<string, string>> {
       const file = lstatSync(join(root, path), { bigint: true, throwIfNoEntry: false });
       if (file !== undefined) stamps.set(join(root, path), `${file.ino} ${file.size} ${file.ctimeNs}`);
     }
+  }
   return stamps;
 }
 

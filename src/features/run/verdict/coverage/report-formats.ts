@@ -25,9 +25,10 @@ export function parseReport(text: string): ReportedFile[] | null {
 
 function parseLcov(text: string): ReportedFile[] {
   const files: ReportedFile[] = [];
-  for (const [, name, line, count] of text.matchAll(/^(?:SF:(.+)|DA:(\d+),(\d+))/gm))
+  for (const [, name, line, count] of text.matchAll(/^(?:SF:(.+)|DA:(\d+),(\d+))/gm)) {
     if (name === undefined) files.at(-1)?.counts.push([Number(line), Number(count)]);
     else files.push({ name, bases: [], counts: [] });
+  }
   return files;
 }
 
@@ -59,12 +60,13 @@ function parseXml(xml: string): ReportedFile[] {
     if (tag === 'package') javaPackage = name;
     else if (tag === 'class' && filename !== undefined) files.push({ name: filename, bases, counts: [] });
     else if (tag === 'file') files.push({ name: path ?? name, bases, counts: [] });
-    else if (tag === 'sourcefile')
+    else if (tag === 'sourcefile') {
       files.push({ name: javaPackage === '' ? name : `${javaPackage}/${name}`, bases: null, counts: [] });
-    else if (tag === 'line') {
+    } else if (tag === 'line') {
       const count = attributes.hits ?? attributes.ci ?? (attributes.type === 'method' ? undefined : attributes.count);
-      if (count !== undefined)
+      if (count !== undefined) {
         files.at(-1)?.counts.push([Number(attributes.number ?? attributes.nr ?? attributes.num), Number(count)]);
+      }
     }
   });
   parser.on('text', (text) => {

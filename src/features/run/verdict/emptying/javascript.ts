@@ -30,8 +30,9 @@ export function javascriptFunctions(source: string, path: string): SourceFunctio
     const name = isCallable(node) ? functionName(node) : null;
     if (name !== null) found.push({ node: node as Callable, name, key: `${owner}.${name}` });
     const scope = name ?? (ts.isClassLike(node) ? node.name?.text : undefined);
-    if (ts.isCallExpression(node) || ts.isNewExpression(node) || ts.isDecorator(node))
+    if (ts.isCallExpression(node) || ts.isNewExpression(node) || ts.isDecorator(node)) {
       if (!ts.findAncestor(node, isCallable)) calledOnLoad.add(node.expression.getText());
+    }
     ts.forEachChild(node, (child) => visit(child, scope === undefined ? owner : `${owner}.${scope}`));
   };
   visit(file, '');
@@ -56,11 +57,13 @@ function isCallable(node: ts.Node): node is Callable {
 function functionName(node: Callable): string | null {
   if (ts.isConstructorDeclaration(node)) return 'constructor';
   const { parent } = node;
-  if (ts.isVariableDeclaration(parent) || ts.isPropertyAssignment(parent) || ts.isPropertyDeclaration(parent))
+  if (ts.isVariableDeclaration(parent) || ts.isPropertyAssignment(parent) || ts.isPropertyDeclaration(parent)) {
     return parent.name.getText();
+  }
   if (node.name !== undefined) return node.name.getText();
-  if (ts.isBinaryExpression(parent) && parent.operatorToken.kind === ts.SyntaxKind.EqualsToken)
+  if (ts.isBinaryExpression(parent) && parent.operatorToken.kind === ts.SyntaxKind.EqualsToken) {
     return parent.left.getText().split('.').at(-1)!;
+  }
   return ts.isExportAssignment(parent) || ts.isFunctionDeclaration(node) ? 'default' : null;
 }
 

@@ -82,7 +82,8 @@ describe("emptying a new function's body to see whether tests notice", () => {
 
   it('does not throw on a source file that is truncated at any point', async () => {
     const source = 'func F(a (b) {\ndef f(a: [:\n  fn f<(a) -> { impl { int f(a) throws { "';
-    for (const path of ['a.ts', 'a.py', 'a.go', 'a.rs', 'A.java'])
+    for (const path of ['a.ts', 'a.py', 'a.go', 'a.rs', 'A.java']) {
       for (let end = 0; end <= source.length; end += 1) await expect(emptied(path, source.slice(0, end))).resolves.not.toBe('');
+    }
   });
 });

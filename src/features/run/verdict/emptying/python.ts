@@ -32,8 +32,9 @@ export function pythonFunctions(source: string): SourceFunction[] {
     const first = at + 1;
     const isMain = /^if __name__\b/.test(line);
     // Skip over the body of a function or of an `if __name__` block, since neither runs on import.
-    if (isMain || (name !== undefined && isClass === undefined))
+    if (isMain || (name !== undefined && isClass === undefined)) {
       while ((statements[at + 1]?.indent.length ?? 0) > indent.length) at += 1;
+    }
 
     if (name === undefined) for (const use of line.matchAll(/^@(\w+)|\b(\w+)\(/g)) calledOnLoad.add(use[1] ?? use[2]!);
     else if (isClass !== undefined) classes.push({ name, indent });
@@ -73,8 +74,9 @@ function logicalLines(code: string): Statement[] {
   for (let match = begin.exec(code); match !== null; match = begin.exec(code)) {
     const start = match.index + match[1]!.length;
     let end = start;
-    for (; end < code.length && (code[end] !== '\n' || /\\\r?$/.test(code.slice(end - 2, end))); end += 1)
+    for (; end < code.length && (code[end] !== '\n' || /\\\r?$/.test(code.slice(end - 2, end))); end += 1) {
       if ('([{'.includes(code[end]!)) end = Math.max(end, closingBracket(code, end));
+    }
     // Skip a line with only a string prefix such as `r`, which is what remains of a blanked docstring.
     if (!/^[rRuU]\s*$/.test(code.slice(start, end))) statements.push({ start, end, indent: match[1]! });
     begin.lastIndex = end;

@@ -26,8 +26,9 @@ export function parseManifest(content: Buffer | null): Manifest | string {
   }
 
   const { command = null, expect = null, nothing = null, requirements: listed = null } = parsed ?? {};
-  if (!isTextOrNull(command, COMMAND_CHARS_MAX) || !isTextOrNull(expect) || !isTextOrNull(nothing))
+  if (!isTextOrNull(command, COMMAND_CHARS_MAX) || !isTextOrNull(expect) || !isTextOrNull(nothing)) {
     return `in ${REPRODUCTION_MANIFEST}, "command" must be text of at most ${COMMAND_CHARS_MAX} characters, and "expect" and "nothing" of at most ${TEXT_CHARS_MAX}`;
+  }
   const requirements = parseRequirements(listed ?? []);
   if (typeof requirements === 'string') return `in ${REPRODUCTION_MANIFEST}, ${requirements}`;
 

@@ -50,8 +50,9 @@ export async function rerunReproduction(
   const edited = committed.find(({ content }, at) => !content.equals(stored[at]!.content));
   if (edited !== undefined) {
     const current = await validate(committed);
-    if (!current.ok || !(await failsAsBefore(site, original.reproduction, current.reproduction)))
+    if (!current.ok || !(await failsAsBefore(site, original.reproduction, current.reproduction))) {
       return unusable(`its tests in ${edited.path} were weakened, and no longer fail without the change`);
+    }
   }
 
   const { notRunByChecks, renamed } = kept;

@@ -75,8 +75,9 @@ export async function validateReproduction(
   const repeated = failuresWithoutChange(toRun(site, second));
   if (JSON.stringify(failures) !== JSON.stringify(repeated)) return refuse('its tests fail differently each time', second);
   const failed = first.filter(({ check }) => failures.some((failure) => failure.check === check));
-  if (expect !== null && !(await readOutput(site.io, failed)).includes(expect))
+  if (expect !== null && !(await readOutput(site.io, failed)).includes(expect)) {
     return refuse(`its failures do not show the expected text "${expect}"`, failed);
+  }
 
   const failsAt = { tree: site.target.tree, verdicts: await site.io.blobs.put(JSON.stringify(first)) };
   return { ok: true, reproduction: { ...reproduction, failsAt } };
@@ -174,8 +175,9 @@ function runInPrivateCheckout(
   return checks.withEditableCheckout(target, { label: OWN_CHECK, isPrivate: true }, io, async (checkout) => {
     await writeReproductionFiles(checkout.directory, files);
     // The tests run under the names that their command knows. A committed copy would declare them a second time.
-    for (const { from, path } of renamed)
+    for (const { from, path } of renamed) {
       if (files.some((file) => file.path === from)) await rm(join(checkout.directory, path), { force: true, recursive: true });
+    }
 
     const runs: VerdictWithSpec[][] = [];
     do runs.push(await checkout.run(specs, wants, runs.length === 0 ? probe : undefined));

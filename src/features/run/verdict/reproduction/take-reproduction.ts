@@ -101,8 +101,9 @@ export function withDraft(
     if (payload.draft === undefined) return workspace;
     await writeReproductionFiles(workspace.path, await readReproductionFiles(io.blobs, payload.draft));
     const { command, expect, requirements } = payload.draft;
-    if ((command ?? expect ?? requirements) !== undefined)
+    if ((command ?? expect ?? requirements) !== undefined) {
       await writeFile(join(workspace.path, REPRODUCTION_MANIFEST), `${JSON.stringify({ command, expect, requirements })}\n`);
+    }
     return { ...workspace, applied: true };
   };
 }
@@ -117,8 +118,9 @@ export async function vetReproduction(checks: Checks, payload: work.VetPayload, 
   const site = { checks, target: payload, baseline, unstable: payload.unstable, io };
   const validated = await validateReproduction(site, payload.reproduction!, payload.reproduction!.expect);
   const result = { closed: [], more: 0, testFiles: payload.paths.length, durationMs: Math.round(performance.now() - started) };
-  if (!validated.ok)
+  if (!validated.ok) {
     return { ...result, violations: [{ rule: 'not-reproduced', detail: validated.why.split('\n')[0]! }], failure: validated.why };
+  }
 
   const { corrects } = payload;
   const passed = { ...result, violations: [], failure: '' };

@@ -85,8 +85,9 @@ export async function readChangedSources(
       continue;
     }
     if (renamedFrom !== undefined) notReverted.push(`the rename to ${path} cannot be reverted`);
-    else if (old !== null && after !== null && old.mode !== after.mode)
+    else if (old !== null && after !== null && old.mode !== after.mode) {
       notReverted.push(`the mode of ${path} cannot be reverted`);
+    }
 
     const edits = findEdits(file);
     const source = findHunks(file, edits);

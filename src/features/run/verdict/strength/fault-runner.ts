@@ -136,8 +136,9 @@ export class FaultRunner {
     }
 
     const { result, output } = await judgeRun(this.#io, stage.normal!, verdict, this.#suite.unstable);
-    if (result === null)
+    if (result === null) {
       return untried(`${stage.check.check} gave no result${verdict.status === 'unavailable' ? `: ${verdict.cause}` : ''}`);
+    }
     const lacksImport = result === 'caught' && missingNames(output).some((name) => imports.has(name));
     const outcome: FaultOutcome = { result: lacksImport ? 'unbuildable' : result };
     if (result === 'survived') stage.unconfirmed = [];
@@ -197,8 +198,9 @@ export class FaultRunner {
     });
 
     // Keep the order of the checks if one may build something for the next.
-    if (tests.slice(0, -1).some(({ spec }) => mayBuild(spec.command)))
+    if (tests.slice(0, -1).some(({ spec }) => mayBuild(spec.command))) {
       return pairs.flatMap((pair) => [...pair.narrowed, pair.whole]);
+    }
     const first = pairs.flatMap(({ narrowed, whole }, at) => (narrowed.length === 0 && at === 0 ? [whole] : narrowed));
     return [...new Set([...first, ...pairs.map(({ whole }) => whole)])];
   }

@@ -34,10 +34,12 @@ export function listFaults(files: readonly ChangedSource[]): Faults {
 
 /** Marks the faults in code that no test runs. A hunk that replaces code is still tried, since the old code may have run. */
 export function markUnreached({ hunks, mutants }: Faults, coverage: FileCoverage): void {
-  for (const fault of hunks)
+  for (const fault of hunks) {
     if (fault.hunk.isAddition && neverRan(coverage, fault.file.path, fault.hunk.lines)) fault.outcome = { result: 'survived' };
-  for (const fault of mutants)
+  }
+  for (const fault of mutants) {
     if (neverRan(coverage, fault.file.path, [fault.mutant.line])) fault.outcome = { result: 'survived' };
+  }
 }
 
 /**
@@ -76,8 +78,9 @@ export async function tryFaults(
     // In a larger group, a failing test does not show that each hunk matters.
     if (outcome.result !== 'caught' || group.length === 2) for (const fault of group) outcomes.set(fault, outcome);
   };
-  for (const file of new Set(unbuildable().map((fault) => fault.file)))
+  for (const file of new Set(unbuildable().map((fault) => fault.file))) {
     await revertTogether(unbuildable().filter((fault) => fault.file === file));
+  }
   if (new Set(unbuildable().map((fault) => fault.file)).size > 1) await revertTogether(unbuildable());
 
   const caught = hunks.filter((fault) => outcomes.get(fault)?.result === 'caught');
@@ -85,8 +88,9 @@ export async function tryFaults(
   const isOpen = ({ outcome, file }: Fault<unknown>): boolean => outcome === null || reached.has(file.path);
   for (const fault of mutants) {
     const { file, mutant } = fault;
-    if (isOpen(fault))
+    if (isOpen(fault)) {
       outcomes.set(fault, await runner.try([{ file, text: applyMutant(file.after!, mutant) }], likely(file.path)));
+    }
   }
 
   const replaced = await runner.findVoidOutcomes();

@@ -185,8 +185,9 @@ function addJournalBlock(database: DatabaseSync, kind: number, first: number, ro
     }
   }
   const packed = packJournalBlock(rows);
-  if (rows.some(({ shared }) => shared !== undefined) && readStoreLayout(database, 'the store') < SHARED_BLOCKS_LAYOUT)
+  if (rows.some(({ shared }) => shared !== undefined) && readStoreLayout(database, 'the store') < SHARED_BLOCKS_LAYOUT) {
     database.exec(`PRAGMA user_version = ${SHARED_BLOCKS_LAYOUT}`);
+  }
   addBlock(database, { kind, first, count: rows.length, times, keys }, packed);
   return packed.bytes;
 }

@@ -92,8 +92,9 @@ export function indexBlock(database: DatabaseSync, block: number, keys: Readonly
 export function blocksWith(database: DatabaseSync, keys: Iterable<string>): readonly number[] {
   const hashes = new Set(Array.from(keys, hashIndexKey));
   const blocks = new Set<number>();
-  for (const bucket of new Set([RECENT, ...Array.from(hashes, (hash) => hash % BUCKETS)]))
+  for (const bucket of new Set([RECENT, ...Array.from(hashes, (hash) => hash % BUCKETS)])) {
     eachPair(database, bucket, (hash, id) => hashes.has(hash) && blocks.add(id));
+  }
   return [...blocks].toSorted((a, b) => a - b);
 }
 
@@ -125,14 +126,16 @@ export function dropDeadPairs(database: DatabaseSync, after: number): number | n
 type OnPair = (hash: number, block: number) => unknown;
 
 function eachPair(database: DatabaseSync, bucket: number, onPair: OnPair): void {
-  for (const { pairs } of database.prepare('SELECT pairs FROM archive_index WHERE bucket = ?').all(bucket))
+  for (const { pairs } of database.prepare('SELECT pairs FROM archive_index WHERE bucket = ?').all(bucket)) {
     decode(pairs as Uint8Array, onPair);
+  }
 }
 
 function decode(pairs: Uint8Array, onPair: OnPair): void {
   const view = new DataView(pairs.buffer, pairs.byteOffset, pairs.byteLength);
-  for (let at = 0; at + PAIR_BYTES <= pairs.length; at += PAIR_BYTES)
+  for (let at = 0; at + PAIR_BYTES <= pairs.length; at += PAIR_BYTES) {
     onPair(view.getUint32(at, true), view.getUint32(at + 4, true));
+  }
 }
 
 function encode(numbers: readonly number[]): Uint8Array {

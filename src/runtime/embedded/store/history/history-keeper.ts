@@ -91,8 +91,9 @@ export class HistoryKeeper {
     try {
       this.#database.exec('BEGIN IMMEDIATE');
       // `instance` identifies the opening of the store that currently owns the file.
-      if (this.#database.prepare('SELECT instance FROM host').get()?.['instance'] !== this.#owner.instance)
+      if (this.#database.prepare('SELECT instance FROM host').get()?.['instance'] !== this.#owner.instance) {
         throw new Error('another process has taken the store over');
+      }
       // Do the work, and add it to the write-ahead log's size estimate: 0 records, and the bytes written.
       log.wrote(0, this.#doNextJob());
       this.#database.exec('COMMIT');
@@ -130,8 +131,9 @@ export class HistoryKeeper {
 
   #archive(): number {
     const { bytes, windowBytes, more } = archiveRows(this.#database, this.#owner, this.#mustArchiveAll ? 0 : BLOCK_BYTES_MIN);
-    if (windowBytes > 0)
+    if (windowBytes > 0) {
       this.#windowBytes = this.#windowBytes === null ? archivedWindowBytes(this.#database) : this.#windowBytes + windowBytes;
+    }
     this.#unarchivedBytes = more ? ARCHIVE_EVERY_BYTES : 0;
     if (!more && this.#mustArchiveAll) {
       if (this.#hasResults) this.#database.exec('DELETE FROM result'); // all results are now inlined in blocks

@@ -57,10 +57,13 @@ export function findMentions(
 export function entriesNear(database: DatabaseSync, key: string, text: string): readonly LedgerEntry[] {
   const blocks = hasArchive(database) ? blocksWith(database, new Set([key])).filter((id) => isLedgerBlock(database, id)) : [];
   const found: LedgerEntry[] = [];
-  for (const rows of [...blocks.map((id) => readSegments(database, id)), recentSegments(database)])
-    for (const row of rows)
-      for (const entry of row.pruned ? [] : segmentEntries(row, NO_OWNER))
+  for (const rows of [...blocks.map((id) => readSegments(database, id)), recentSegments(database)]) {
+    for (const row of rows) {
+      for (const entry of row.pruned ? [] : segmentEntries(row, NO_OWNER)) {
         if (entry.body !== null && asBuffer(entry.body).includes(text)) found.push(copyEntry(entry));
+      }
+    }
+  }
   return found;
 }
 
@@ -94,8 +97,8 @@ export function inputsIn(
       return value == null || cipher == null ? value : cipher.decrypt(value);
     };
     // `n` is the input's position in its commit. It identifies a `local` input (an activity's report), which has no id.
-    for (const { n, ...input } of parseInputs(row).inputs)
-      if (mentionsAnyKey(keys, (mentioned) => addInputKeys(input, mentioned)))
+    for (const { n, ...input } of parseInputs(row).inputs) {
+      if (mentionsAnyKey(keys, (mentioned) => addInputKeys(input, mentioned))) {
         found.push({
           ...withValues(input, valueOfWrite),
           incarnation: row.incarnation,
@@ -103,6 +106,8 @@ export function inputsIn(
           ...(input.input.kind === 'local' ? { place: n } : {}),
           ...source,
         });
+      }
+    }
   }
   return found;
 }
@@ -119,16 +124,19 @@ export function sourceJournalRow(input: PlacedInput): JournalRow {
 
 function entriesIn(rows: Iterable<SegmentRow>, keys: ReadonlySet<string>): LedgerEntry[] {
   const found: LedgerEntry[] = [];
-  for (const row of rows)
-    if (!row.pruned && mentionsAnyKey(keys, (mentioned) => addEntryKeys(row.headers, row.bodies, mentioned)))
+  for (const row of rows) {
+    if (!row.pruned && mentionsAnyKey(keys, (mentioned) => addEntryKeys(row.headers, row.bodies, mentioned))) {
       found.push(...matchingEntries(segmentEntries(row, NO_OWNER), keys));
+    }
+  }
   return found;
 }
 
 export function matchingEntries(entries: Iterable<LedgerEntry>, keys: ReadonlySet<string>): LedgerEntry[] {
   const found: LedgerEntry[] = [];
-  for (const entry of entries)
+  for (const entry of entries) {
     if (mentionsAnyKey(keys, (mentioned) => addEntryKeys(entry.header, entry.body, mentioned))) found.push(copyEntry(entry));
+  }
   return found;
 }
 

@@ -12,8 +12,9 @@ import { readFrom } from '../reading.ts';
 export function markMoved(path: string, refusal: string): void {
   change(path, (database) => {
     const { pid, started } = database.prepare('SELECT * FROM host').get() as unknown as HostRow;
-    if (pid !== null && isAlive({ pid, started: started ?? '' }))
+    if (pid !== null && isAlive({ pid, started: started ?? '' })) {
       throw new StoreError('busy', `${path} is in use by process ${pid}: stop it first`);
+    }
     database.exec('DROP TRIGGER IF EXISTS moved');
     database.exec(
       `CREATE TRIGGER moved BEFORE INSERT ON host BEGIN SELECT RAISE(ABORT, '${refusal.replaceAll("'", "''")}'); END`,

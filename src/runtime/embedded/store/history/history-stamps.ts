@@ -43,8 +43,9 @@ export function prepareStamps(database: DatabaseSync): void {
   if (hasTriggers(database)) return;
   for (const name of STAMP_TRIGGERS.keys()) database.exec(`DROP TRIGGER IF EXISTS ${name}`);
   database.exec(`DROP TABLE IF EXISTS history_stamp; ${TABLE}`);
-  for (const [table, { key }] of STAMPED)
+  for (const [table, { key }] of STAMPED) {
     database.exec(`INSERT OR REPLACE INTO history_stamp SELECT '${table}', ${key(table)}, randomblob(16) FROM ${table}`);
+  }
   for (const sql of STAMP_TRIGGERS.values()) database.exec(sql);
 }
 

@@ -135,8 +135,9 @@ export class JournalCheck {
     if (row.sequence === 0) return;
     const digests = this.#current;
     if (digests === null || comparePositions(row, digests) !== 0) {
-      if (!this.#isAfterGap)
+      if (!this.#isAfterGap) {
         this.#report(digests?.index ?? this.#ledgerLength, `${commitName(row)} is in the journal, but not in the ledger`);
+      }
       return;
     }
     if (row.class === 0) digests.hasRow = true;
@@ -149,12 +150,13 @@ export class JournalCheck {
       return this.#report(digests.index, `the inputs or writes of ${commitName(row)} were changed in the journal`);
     }
     if (row.class === 0) this.#counts.commits += 1;
-    for (const [position, part] of parts.entries())
+    for (const [position, part] of parts.entries()) {
       if (part.content !== null) this.#applyPart(part, digests.index);
       else {
         this.#counts.erasedParts += 1;
         this.#unexplainedErasures.set([row.incarnation, row.sequence, row.class, position].join(), digests.index);
       }
+    }
   }
 
   /** Checks a current record against its last journaled write. The caller must have decrypted the value. */
@@ -170,10 +172,12 @@ export class JournalCheck {
 
   finish(): JournalVerdict {
     for (const [name, { index }] of this.#lastWrites) this.#report(index, `the record ${name} was deleted without a commit`);
-    for (const one of this.#missingCommits)
+    for (const one of this.#missingCommits) {
       if (one.time >= this.#counts.prunedBefore) this.#report(one.index, `${commitName(one)} was deleted from the journal`);
-    for (const index of new Set(this.#unexplainedErasures.values()))
+    }
+    for (const index of new Set(this.#unexplainedErasures.values())) {
       this.#report(index, 'an input or write of its commit is missing, and no entry records an erasure');
+    }
     return this.#counts;
   }
 
@@ -194,8 +198,9 @@ export class JournalCheck {
     if (digests.hasRow === true) return;
     this.#lastWrites.clear();
     this.#hasGap = true;
-    if (this.#missingCommits.push(digests) > 2 * FINDINGS_MAX)
+    if (this.#missingCommits.push(digests) > 2 * FINDINGS_MAX) {
       this.#missingCommits = this.#missingCommits.toSorted((a, b) => a.time - b.time).slice(-FINDINGS_MAX);
+    }
   }
 
   /**
@@ -212,13 +217,15 @@ export class JournalCheck {
     this.#counts.prunedBefore = Math.max(this.#counts.prunedBefore, parsePruneRecord(body, index)?.before ?? 0);
     const { parts } = parseBody(body);
     // Each item is a journal row's incarnation, sequence and class, followed by the positions of its erased parts.
-    for (const row of Array.isArray(parts) ? (parts as ErasedParts) : [])
+    for (const row of Array.isArray(parts) ? (parts as ErasedParts) : []) {
       for (const position of row.slice(3)) this.#unexplainedErasures.delete([...row.slice(0, 3), position].join());
+    }
   }
 
   #report(index: number, detail: string): void {
-    if (this.findings.length < FINDINGS_MAX)
+    if (this.findings.length < FINDINGS_MAX) {
       this.findings.push({ index, problem: 'record', detail: `entry ${index}: ${detail}` });
+    }
   }
 }
 

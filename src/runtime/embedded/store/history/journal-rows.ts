@@ -119,8 +119,9 @@ export function* recentRows(database: DatabaseSync, after: Position): Generator<
       ? `"outcome":{"status":"done","value":${value}}`
       : reference;
   };
-  for (const row of rows)
+  for (const row of rows) {
     yield { ...row, inputs: Buffer.from(asBuffer(row.inputs).toString().replaceAll(RESULT_REFERENCE, inline)) };
+  }
 }
 
 /**
@@ -145,8 +146,9 @@ export interface StoredRow extends JournalRow {
 
 /** Yields all recent rows with their references, which is several times less data than `recentRows` yields for large payloads. */
 export function* storedRows(database: DatabaseSync): Generator<StoredRow> {
-  if (hasResults(database) || database.prepare('SELECT 1 FROM large_value LIMIT 1').get() === undefined)
+  if (hasResults(database) || database.prepare('SELECT 1 FROM large_value LIMIT 1').get() === undefined) {
     return yield* recentRows(database, START);
+  }
   const read = largeValueLoader(database, 'the store', (stored) => decryptFromStore(database, stored));
   const values = new Map<number, Buffer>();
   const load = (id: number): Buffer => values.get(id) ?? values.set(id, read(id)).get(id)!;

@@ -189,13 +189,15 @@ class IncarnationJournal {
     const { sequence } = row;
     if (sequence === 0) return void Object.assign(this.#opening, JSON.parse(Buffer.from(row.inputs).toString()));
     const { inputs, skipped = {} } = parseInputs(row);
-    for (const [name, count] of Object.entries(skipped))
+    for (const [name, count] of Object.entries(skipped)) {
       this.#gaps.push(
         `${count} of ${name} before commit ${sequence} were not journaled: their contract disables journaling, or they had no effect for too long`,
       );
+    }
     // An older schema stored long results separately. A `result` field is a reference to one that could not be resolved.
-    for (const { input } of inputs)
+    for (const { input } of inputs) {
       if (input.kind === 'activity' && 'result' in input.outcome) this.#gaps.push(`the result of ${input.key} is missing`);
+    }
     let commit = this.#commits.at(-1);
     if (commit?.sequence !== sequence) this.#commits.push((commit = { sequence, inputs: [], writes: [] }));
     const writes = unpackWrites(row.writes);
@@ -224,8 +226,9 @@ class IncarnationJournal {
       const before = commits[i - 1]?.sequence ?? 0;
       if (sequence !== before + 1) gaps.push(`commits ${before + 1} to ${sequence - 1} are missing`);
     }
-    if (prunedBeforeTime > 0 && gaps.length > 0)
+    if (prunedBeforeTime > 0 && gaps.length > 0) {
       gaps.unshift(`history before ${new Date(prunedBeforeTime).toISOString()} was pruned`);
+    }
     return { incarnation: this.#incarnation, records, commits, gaps: [...gaps, ...this.#gaps] };
   }
 }
@@ -240,14 +243,16 @@ function recordsLeftBy(
 ): readonly StoredWrite[] | null {
   if (journal === undefined || journal.records === null) return null;
   const isExpectedIncarnation = journal.incarnation === incarnation || incarnation >= RESTORED_INCARNATION_MIN;
-  if (!isExpectedIncarnation || journal.commits.length !== sequence || (journal.commits.at(-1)?.sequence ?? 0) !== sequence)
+  if (!isExpectedIncarnation || journal.commits.length !== sequence || (journal.commits.at(-1)?.sequence ?? 0) !== sequence) {
     return null;
+  }
   const state = new Map(journal.records.map((record) => [recordPath(record), record]));
-  for (const { writes } of journal.commits)
+  for (const { writes } of journal.commits) {
     for (const write of writes) {
       if (write.value === null) state.delete(recordPath(write));
       else state.set(recordPath(write), write as StoredWrite);
     }
+  }
   return sorted([...state.values()]);
 }
 

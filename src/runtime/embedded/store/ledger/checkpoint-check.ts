@@ -60,7 +60,8 @@ export class CheckpointCheck {
 
   /** Reports checkpoints that cover more entries than the ledger contains. */
   finish(length: number): void {
-    for (const { size, what } of this.#due.slice(this.#next))
+    for (const { size, what } of this.#due.slice(this.#next)) {
       this.#report(length, 'truncated', `${what} signs ${size} entries, the log ends after ${length}`);
+    }
   }
 }

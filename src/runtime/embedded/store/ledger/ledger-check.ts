@@ -343,8 +343,9 @@ function checkJournal(database: DatabaseSync, path: string, owner: HostRow, tail
     const checkDueRows = (): void => {
       for (; row.done !== true && check.isDue(row.value); row = rows.next()) check.row(row.value);
     };
-    for (const entry of tail?.entries() ?? storedEntries(database, LAYOUT, { onDamage: () => {} }))
+    for (const entry of tail?.entries() ?? storedEntries(database, LAYOUT, { onDamage: () => {} })) {
       if (check.entry(entry)) checkDueRows();
+    }
     check.endLedger();
     checkDueRows();
   } catch (error) {
@@ -360,12 +361,13 @@ function checkJournal(database: DatabaseSync, path: string, owner: HostRow, tail
     const record = byKey.get(owner.realm, owner.host, room, table, key);
     if (record !== undefined) check.record(record as unknown as StoredWrite);
   }
-  for (const { index, ...blob } of check.blobs.values())
+  for (const { index, ...blob } of check.blobs.values()) {
     try {
       readBlobSync(join(dirname(path), 'blobs'), blob);
     } catch (error) {
       check.findings.push({ index, problem: 'blob', detail: `entry ${index}: ${errorMessage(error)}` });
     }
+  }
   return check;
 }
 
@@ -420,12 +422,14 @@ class TreeCheck {
     const completed = this.range.append(leaf, this.range.size % count === 0 ? count : 1);
     if (chain === null && this.#nodesMatch && !equalBytes(concat(...completed), nodes)) {
       this.#nodesMatch = false;
-      if (isEntryIntact)
+      if (isEntryIntact) {
         this.#report(index, 'changed', 'its Merkle nodes do not match its leaves: this entry or an earlier one was replaced');
+      }
     }
     if (chain === null) return;
-    if (isEntryIntact && !equalBytes(ledgerChain(this.#chain, leaf, sha256), chain))
+    if (isEntryIntact && !equalBytes(ledgerChain(this.#chain, leaf, sha256), chain)) {
       this.#report(index, 'changed', 'does not continue the hash chain: this entry or the previous one was replaced');
+    }
     this.#chain = chain;
   }
 
@@ -465,8 +469,9 @@ class CheckpointNotesCheck {
     this.#keys = readKeys(keys ?? readPublicKeyFile(path));
     if (this.#layout > 1) {
       const rows = database.prepare('SELECT size, note FROM checkpoint WHERE size >= ? ORDER BY size').all(from);
-      for (const { size, note } of rows as unknown as readonly { size: number; note: string }[])
+      for (const { size, note } of rows as unknown as readonly { size: number; note: string }[]) {
         this.#addCheckpoint(note, `the checkpoint at ${size}`, size);
+      }
     }
     if (against !== undefined) this.#addSavedCheckpoint(splitNotes(against));
     if (witness !== undefined) this.#checkWitness(witness, seen, name);
@@ -490,17 +495,19 @@ class CheckpointNotesCheck {
   #checkWitness(path: string, reading: WitnessReading | null, name: string | undefined): void {
     const known = reading?.logs.find(({ origin }) => origin === this.#origin);
     const sameName = reading?.logs.filter((log) => log.name === name) ?? [];
-    if (sameName.length > 0 && sameName.every(({ origin }) => origin !== this.#origin))
+    if (sameName.length > 0 && sameName.every(({ origin }) => origin !== this.#origin)) {
       this.#report(0, 'foreign', `belongs to ${this.#origin}, but the witness knows ${name} as ${sameName[0]!.origin}`);
-    for (const { detail } of reading?.splits.filter(({ origin }) => origin === this.#origin) ?? [])
+    }
+    for (const { detail } of reading?.splits.filter(({ origin }) => origin === this.#origin) ?? []) {
       this.#report(0, 'checkpoint', `the witness saw a different history of this ledger: ${detail}`);
+    }
     if (known !== undefined) {
       const opened = this.#addCheckpoint(known.note, 'the checkpoint that the witness countersigned', null, keysBeside(path));
       const seen = opened?.witnesses[0];
       if (opened === null) return;
-      if (seen === undefined)
+      if (seen === undefined) {
         this.#report(0, 'checkpoint', 'the checkpoint that the witness keeps has no valid countersignature');
-      else this.witnessed = { by: seen.name, size: opened.checkpoint.size, at: seen.at };
+      } else this.witnessed = { by: seen.name, size: opened.checkpoint.size, at: seen.at };
     } else if (this.#countersigned) {
       // The witness may have countersigned this ledger for the first time since it was read, so read it again.
       if (readWitness(path)?.logs.some(({ origin }) => origin === this.#origin) === true) return;
@@ -522,10 +529,12 @@ class CheckpointNotesCheck {
     if (size !== null) this.#sizes.add(size);
     if (!opened.ok) return this.#reportCheckpoint(size, `${what}: ${opened.detail}`);
     const { checkpoint } = opened;
-    if (checkpoint.origin !== this.#origin)
+    if (checkpoint.origin !== this.#origin) {
       return this.#reportCheckpoint(size, `${what} belongs to ${checkpoint.origin}, but this ledger is ${this.#origin}`);
-    if (size !== null && checkpoint.size !== size)
+    }
+    if (size !== null && checkpoint.size !== size) {
       return this.#reportCheckpoint(size, `${what} is stored at the wrong position: it signs ${checkpoint.size} entries`);
+    }
     this.due.push({ size: checkpoint.size, root: checkpoint.root, note, what, key: noteKey(opened.key, sha256) });
     this.#countersigned ||= size !== null && parseNote(note)!.signatures.some(({ name }) => name === WITNESS_NAME);
     return opened;
@@ -542,11 +551,14 @@ class CheckpointNotesCheck {
    */
   finish(length: number, owner: HostRow | undefined, collapsedSizes: Ranges): void {
     if (this.#layout < 2 || owner === undefined) return;
-    for (let size = CHECKPOINT_EVERY; size <= length; size += CHECKPOINT_EVERY)
-      if (size >= this.#from && !this.#sizes.has(size) && !collapsedSizes.has(size))
+    for (let size = CHECKPOINT_EVERY; size <= length; size += CHECKPOINT_EVERY) {
+      if (size >= this.#from && !this.#sizes.has(size) && !collapsedSizes.has(size)) {
         this.#report(size, 'dropped', `the checkpoint at ${size} is missing`);
-    if (owner.instance === null && length > 0 && !this.#sizes.has(length))
+      }
+    }
+    if (owner.instance === null && length > 0 && !this.#sizes.has(length)) {
       this.#report(length, 'dropped', `the checkpoint at ${length}, signed when the host closed, is missing`);
+    }
   }
 }
 
@@ -562,8 +574,9 @@ class ErasureCheck {
 
   finish(report: ReportFinding): Pick<LedgerVerdict, 'erased' | 'erasures'> {
     const erased = this.#missing.filter((index) => this.#erasedBy.has(index));
-    for (const index of this.#missing)
+    for (const index of this.#missing) {
       if (!this.#erasedBy.has(index)) report(index, 'dropped', 'its body is missing, and no entry records an erasure');
+    }
     const erasures = erased
       .slice(0, FINDINGS_MAX)
       .map((index) => `entry ${index}: body erased by entry ${this.#erasedBy.get(index)}`);

@@ -37,8 +37,9 @@ export function checkEntries(database: DatabaseSync, path: string, indexes: read
     const isSigned = verifiedNote !== null && index < verifiedNote.checkpoint.size;
     const { size, root } = isSigned ? verifiedNote.checkpoint : { size: owner.ledger_length, root: owner.ledger_root };
     try {
-      if (checkInclusion({ index, size, root, leaf: entry.leaf, path: inclusionPath(index, size, nodes, sha256) }, sha256).ok)
+      if (checkInclusion({ index, size, root, leaf: entry.leaf, path: inclusionPath(index, size, nodes, sha256) }, sha256).ok) {
         return null;
+      }
     } catch (error) {
       if (!(error instanceof InvariantError)) throw error;
     }

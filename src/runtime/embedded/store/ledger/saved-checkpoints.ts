@@ -52,8 +52,9 @@ export function keepCheckpoint(path: string, size: number): void {
       decodeReads(database, path);
       const owner = database.prepare('SELECT * FROM host').get() as unknown as HostRow;
       // The entries inside a collapsed subtree have no hash of their own.
-      if (new Segments(database, owner).place(size - 1)?.leaf.length === 0)
+      if (new Segments(database, owner).place(size - 1)?.leaf.length === 0) {
         throw new StoreError('busy', `${path} was pruned past its checkpoint during the verification: try again`);
+      }
       database.prepare('INSERT OR IGNORE INTO saved_checkpoint VALUES (?, 0)').run(size);
     });
   } catch (error) {

@@ -53,11 +53,12 @@ export function packSegments(rows: readonly SegmentRow[]): PackedBlock {
     rows.map((row): BlockRow => {
       const { first, count, leaves, nodes } = row;
       if (row.collapsed) return { numbers: [first, count, FORMS.collapsed], cells: [leaves, nodes] };
-      if (!row.pruned)
+      if (!row.pruned) {
         return {
           numbers: [first, count, FORMS.whole],
           cells: [leaves, nodes, row.headers, row.body_hashes, row.ends, row.bodies],
         };
+      }
       const spanning = spanningNodes(row).map((at) => nodes.subarray(at, at + LEDGER_HASH_BYTES));
       return { numbers: [first, count, FORMS.pruned], cells: [leaves, concat(...spanning)] };
     }),
@@ -142,8 +143,9 @@ function spanningNodes({ first, count }: Pick<SegmentRow, 'first' | 'count'>): r
   const offsets: number[] = [];
   for (let level = 1, width = 2; width <= first + count; level++, width *= 2) {
     const last = first - (first % width) + width - 1;
-    if (first % width !== 0 && last < first + count)
+    if (first % width !== 0 && last < first + count) {
       offsets.push((merkleNodesIn(last) - merkleNodesIn(first) + level - 1) * LEDGER_HASH_BYTES);
+    }
   }
   return offsets;
 }
@@ -155,7 +157,8 @@ function spanningNodes({ first, count }: Pick<SegmentRow, 'first' | 'count'>): r
 function recomputeNodes(row: Pick<SegmentRow, 'first' | 'count' | 'leaves'>, spanning: Uint8Array): Uint8Array {
   const peaks = Array.from({ length: row.first - merkleNodesIn(row.first) }, () => new Uint8Array(LEDGER_HASH_BYTES));
   const nodes = new MerkleRange(sha256, row.first, peaks).appendAll(row.leaves, LEDGER_HASH_BYTES, sha256Each);
-  for (const [i, at] of spanningNodes(row).entries())
+  for (const [i, at] of spanningNodes(row).entries()) {
     nodes.set(spanning.subarray(i * LEDGER_HASH_BYTES, (i + 1) * LEDGER_HASH_BYTES), at);
+  }
   return nodes;
 }

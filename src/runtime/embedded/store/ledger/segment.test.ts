@@ -43,8 +43,9 @@ it('reads back every entry with its index, and erased entries without their bodi
   const stored = [...storedEntries(database, 2)];
   expect(stored.filter(({ misfit }) => misfit !== null)).toEqual([]);
   expect(stored.map(plain)).toEqual(wanted.map(plain));
-  for (const from of [0, 1, 255, 256, 2500, 2999, 3000])
+  for (const from of [0, 1, 255, 256, 2500, 2999, 3000]) {
     expect(segments.entries(from, 700).map(plain)).toEqual(wanted.slice(from, from + 700).map(plain));
+  }
   for (const { index, leaf, nodes } of entries) {
     const place = segments.place(index)!;
     expect(Buffer.compare(place.leaf, leaf) === 0 && Buffer.compare(place.nodes, nodes) === 0, `place ${index}`).toBe(true);

@@ -229,8 +229,9 @@ export function* storedEntries(
     : undefined;
   for (const block of owner !== undefined ? ledgerBlocks(database, 0, forVerifier === undefined) : []) {
     try {
-      for (const row of readSegments(database, block))
+      for (const row of readSegments(database, block)) {
         if (!row.pruned || forVerifier !== undefined) yield* segmentEntries(row, owner!);
+      }
     } catch (error) {
       if (forVerifier === undefined || !(error instanceof DamagedBlockError)) throw error;
       forVerifier.onDamage(error);
@@ -256,8 +257,9 @@ export function* segmentEntries(row: SegmentRow, { realm, host }: Owner): Genera
       pruned: true,
     } as const;
     const end = row.first + row.count;
-    for (let index = row.collapsed ? end - 1 : row.first; index < end; index++)
+    for (let index = row.collapsed ? end - 1 : row.first; index < end; index++) {
       yield { ...prunedFields, index, ...proofDataIn(row, index) };
+    }
     return;
   }
   const { first } = row;
@@ -346,10 +348,11 @@ function containsIndex({ first, count }: Pick<SegmentRow, 'first' | 'count'>, in
 }
 
 function proofDataIn(row: ProofRow, index: number): LedgerProofData {
-  if (row.collapsed)
+  if (row.collapsed) {
     return index === row.first + row.count - 1
       ? { leaf: row.leaves, nodes: row.nodes }
       : { leaf: EMPTY_BYTES, nodes: EMPTY_BYTES };
+  }
   const at = (index - row.first) * LEDGER_HASH_BYTES;
   const before = merkleNodesIn(row.first);
   return {
@@ -424,8 +427,9 @@ export class Segments {
 
   /** Yields rows in order, starting at or shortly before an entry. Fully pruned blocks are skipped. */
   *rows(index: number): Generator<SegmentRow> {
-    for (const block of this.#hasArchive ? ledgerBlocks(this.#database, index, true) : [])
+    for (const block of this.#hasArchive ? ledgerBlocks(this.#database, index, true) : []) {
       yield* readSegments(this.#database, block);
+    }
     yield* this.#selectRowsAfter.iterate(
       this.#owner.realm,
       this.#owner.host,

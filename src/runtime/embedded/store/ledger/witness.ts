@@ -186,6 +186,7 @@ export function refuseNewerWitness(path: string): void {
 
 function checkFormat(database: DatabaseSync, path: string): void {
   const format = Number(database.prepare('PRAGMA user_version').get()!['user_version']);
-  if (format > FORMAT)
+  if (format > FORMAT) {
     throw new NewerStoreError(`${path} has witness format ${format}, this version reads ${FORMAT}: use a newer Skein`);
+  }
 }

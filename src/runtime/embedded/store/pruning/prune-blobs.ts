@@ -55,14 +55,15 @@ export function sweepBlobs({ path, before, assume, erased }: BlobSweep): SweptBl
   const isOld = (name: string, file: string): boolean =>
     (statSync(file, { throwIfNoEntry: false })?.mtimeMs ?? Infinity) <
     (erasedNames.has(name) ? Math.max(erased!.since, before) : before);
-  for (const draft of assume === null ? files.filter((file) => TEMPORARY_FILE.test(file)) : [])
+  for (const draft of assume === null ? files.filter((file) => TEMPORARY_FILE.test(file)) : []) {
     if (isOld(draft, join(directory, draft))) rmSync(join(directory, draft), { force: true });
+  }
   const unused = new Set(all.filter((name) => isOld(name, blobPath(directory, name))));
   const kept = all.filter((name) => !unused.has(name));
   const keepMentionedBlobs = (text: string): void => {
     for (const name of blobNamesIn(text)) if (unused.delete(name)) kept.push(name);
   };
-  if (unused.size > 0)
+  if (unused.size > 0) {
     withSnapshot(path, (database) => {
       for (const text of referencingTexts(database, path, assume)) {
         if (isSealed(text)) unused.clear(); // references in encrypted values are unreadable, so keep everything
@@ -70,6 +71,7 @@ export function sweepBlobs({ path, before, assume, erased }: BlobSweep): SweptBl
         if (unused.size === 0) break;
       }
     });
+  }
   for (const name of kept) if (unused.size > 0) keepMentionedBlobs(readFileSync(blobPath(directory, name), 'latin1'));
   for (const name of unused) {
     const file = blobPath(directory, name);
@@ -129,6 +131,7 @@ function* referencingTexts(database: DatabaseSync, path: string, assume: PruneRe
     yield* [row.inputs, row.writes].map((bytes) => asBuffer(bytes).toString('latin1'));
   }
   const pruned = new Ranges(assume?.pruned ?? []);
-  for (const { index, body } of storedEntries(database, readStoreLayout(database, path)))
+  for (const { index, body } of storedEntries(database, readStoreLayout(database, path))) {
     if (body !== null && !pruned.has(index)) yield asBuffer(body).toString('latin1');
+  }
 }

@@ -102,14 +102,16 @@ export class LedgerPruning {
    */
   #choose(own: readonly Range[], known: Ranges): Ranges {
     const chosen = new Set<Range>();
-    for (const [from] of own.toSorted((a, b) => b[1] - b[0] - (a[1] - a[0])))
+    for (const [from] of own.toSorted((a, b) => b[1] - b[0] - (a[1] - a[0]))) {
       if (chosen.size < RANGES_MAX) chosen.add(known.around(from)!);
+    }
     const old = this.#oldRecords.map((at) => [
       only(at),
       ...new Set(this.#recorded.get(at)!.map(([from]) => known.around(from)!)),
     ]);
-    for (const ranges of old.toSorted((a, b) => a.length - b.length))
+    for (const ranges of old.toSorted((a, b) => a.length - b.length)) {
       if (chosen.size + ranges.filter((one) => !chosen.has(one)).length <= RANGES_MAX) for (const one of ranges) chosen.add(one);
+    }
     return new Ranges([...chosen]);
   }
 

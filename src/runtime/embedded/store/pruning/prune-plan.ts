@@ -24,8 +24,9 @@ const MEMORY_SCOPE = `SELECT 1 FROM record WHERE realm = ? AND host = ? AND room
 export function planPrune(path: string, before: number, collapse = false): PrunePlan {
   return withSnapshot(path, (database) => {
     const owner = database.prepare('SELECT * FROM host').get() as unknown as HostRow | undefined;
-    if (owner === undefined || readStoreLayout(database, path) < 2)
+    if (owner === undefined || readStoreLayout(database, path) < 2) {
       throw new StoreError('failed', `${path} must be opened by its host once before it can be pruned`);
+    }
     // History that mentions an unfinished message or a dead letter is kept. If that keeps an old journal row, the ledger entry
     // with the row's digest must be kept too, so `addKeptCommits` adds that entry's id.
     const unfinishedKeys = openKeys(database, owner);
@@ -95,8 +96,9 @@ function planJournal(
     plan.bytes += removedBytes * ratio;
   };
   const sql = 'SELECT id, first_at AS since, length(data) * 1.0 / bytes AS ratio FROM archive WHERE kind > 0 AND first_at < ?';
-  for (const { id, since, ratio } of hasArchive(database) ? database.prepare(sql).all(before) : [])
+  for (const { id, since, ratio } of hasArchive(database) ? database.prepare(sql).all(before) : []) {
     countBatch(readJournalBlock(database, Number(id)), Number(since), Number(ratio));
+  }
   // Count the rows that are not archived yet in the same batches in which they will be archived.
   let rows: JournalRow[] = [];
   let bytes = 0;

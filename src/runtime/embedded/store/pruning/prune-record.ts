@@ -94,12 +94,14 @@ export function openKeys(
 ): ReadonlySet<string> {
   const keys = new Set<string>();
   const select = database.prepare('SELECT key, value FROM record WHERE realm = ? AND host = ? AND room = ? AND "table" = ?');
-  for (const [actor, table] of OPEN_TABLES)
+  for (const [actor, table] of OPEN_TABLES) {
     for (const { key, value } of select.iterate(realm, host, actor, table) as unknown as Iterable<{
       key: string;
       value: string;
-    }>)
+    }>) {
       addOpenKeys(table, key, value, keys);
+    }
+  }
   return keys;
 }
 

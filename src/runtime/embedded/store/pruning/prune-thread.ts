@@ -21,11 +21,12 @@ try {
   if (request.kind === 'search') {
     scrubSearchFile(request.path);
     answer = { ok: true, value: null };
-  } else
+  } else {
     answer = {
       ok: true,
       value: request.kind === 'plan' ? planPrune(request.path, request.before, request.collapse) : sweepBlobs(request),
     };
+  }
 } catch (error) {
   const { code, message } = storeError(request.path, error);
   answer = { ok: false, code, message };

@@ -56,8 +56,9 @@ export function hostPruner(path: string, audit: (entry: AuditEntry) => void, ret
   return {
     commands: {
       async prune({ record: given }) {
-        if (!isPruneRecord(given) || given.before > Date.now())
+        if (!isPruneRecord(given) || given.before > Date.now()) {
           return { ok: false, detail: 'the request is not a plan of skein prune' };
+        }
         record({ before: given.before, pruned: given.pruned, ...(given.collapse && { collapse: true }) });
         return { ok: true };
       },
@@ -92,7 +93,6 @@ export async function awaitPruning(path: string, entry: number, signal?: AbortSi
       const why = isAlive ? 'makes no progress, which a full disk can cause' : 'was interrupted because its host stopped';
       throw new StoreError('failed', `the pruning of ${path} ${why}; the store is intact`);
     }
-    // oxlint-disable-next-line no-await-in-loop -- polling
     await sleep(POLL_MS, undefined, signal === undefined ? {} : { signal, ref: false });
   }
 }
@@ -136,7 +136,7 @@ export function pruneIntervalMs(maxAgeMs: number): number {
 export async function pruneInRounds(prune: () => Promise<PrunePlan>): Promise<void> {
   const { RANGES_MAX } = await import('./prune-ledger.ts');
   for (let round = 0; round < ROUNDS_MAX; round++) {
-    const { entries, record } = await prune(); // oxlint-disable-line no-await-in-loop -- one pruning at a time
+    const { entries, record } = await prune();
     if (entries < RANGES_MAX || record.pruned.length < RANGES_MAX) return;
   }
 }
@@ -166,9 +166,9 @@ async function keepRetention(
       signal,
     );
   };
-  for (let delay = Math.min(interval, INTERVAL_MS.first); !signal.aborted; delay = interval)
-    // oxlint-disable-next-line no-await-in-loop -- one pruning at a time
+  for (let delay = Math.min(interval, INTERVAL_MS.first); !signal.aborted; delay = interval) {
     await runOnce(delay).catch((error: Error) => {
       if (!signal.aborted) process.emitWarning(`the retention of ${path} was not applied: ${error.message}`, 'SkeinWarning');
     });
+  }
 }

@@ -122,12 +122,13 @@ class SqliteSearch implements SearchTables {
     if (head.prunedBefore >= before) return;
     const expired = `position < ? AND letter IS NULL LIMIT ${DELETES_MAX}`;
     const step = (database: DatabaseSync): boolean => {
-      if (database.prepare('UPDATE head SET at = 0, state = NULL WHERE at < ?').run(before).changes > 0)
+      if (database.prepare('UPDATE head SET at = 0, state = NULL WHERE at < ?').run(before).changes > 0) {
         database.exec(`DELETE FROM message; INSERT INTO term (term) VALUES ('delete-all')`);
+      }
       database.exec('UPDATE head SET revision = revision + 1');
       return removeRows(database, expired, before * POSITIONS_PER_MS) > 0;
     };
-    while (await this.#inTransaction(step)) await nextTurn(); // oxlint-disable-line no-await-in-loop -- in short transactions
+    while (await this.#inTransaction(step)) await nextTurn();
     if (head.revision > 0) await this.#scrub();
     await this.#inTransaction((database) => database.prepare('UPDATE head SET pruned = max(pruned, ?)').run(before));
   }
@@ -177,7 +178,7 @@ class SqliteSearch implements SearchTables {
         }
         if (sqliteErrorCode(error) !== SQLITE_BUSY || performance.now() > deadline) throw storeError(this.name, error);
       }
-      await sleep(10); // oxlint-disable-line no-await-in-loop -- polling
+      await sleep(10);
     }
   }
 }

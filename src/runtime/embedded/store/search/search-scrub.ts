@@ -12,8 +12,9 @@ export function scrubSearchFile(path: string): void {
     // Poll, because SQLite's busy timeout does not cover another connection's checkpoint.
     const deadline = performance.now() + BUSY_MS;
     while (database.prepare('PRAGMA wal_checkpoint(TRUNCATE)').get()!['busy'] !== 0) {
-      if (performance.now() > deadline)
+      if (performance.now() > deadline) {
         throw new StoreError('busy', `another process keeps reading ${path}: end it, and try again`);
+      }
       Atomics.wait(new Int32Array(new SharedArrayBuffer(4)), 0, 0, 10);
     }
   } finally {

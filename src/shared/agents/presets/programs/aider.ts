@@ -125,8 +125,10 @@ function usageParser(state: MutableUsage): (line: string) => void {
     if (errorClass !== undefined) return recordError(state, line, { status: AIDER_STATUS.get(errorClass) ?? null });
     if (line.startsWith('No LLM model was specified and no API keys')) return recordError(state, line, { kind: 'login' });
     if (state.error !== null && !line.startsWith('Retrying in'))
-      // aider wraps an error at 80 columns, so append the continuation line
+    // aider wraps an error at 80 columns, so append the continuation line
+    {
       state.error = { ...state.error, message: `${state.error.message} ${line}`.slice(0, MESSAGE_CHARS_MAX) };
+    }
     const cost = /Cost: \$[\d.]+ message, \$([\d.]+) session/.exec(line);
     if (cost !== null) state.cost = micros(Number(cost[1])) ?? state.cost;
     else if (tokens === null && state.error === null) recordMessage(state, line);

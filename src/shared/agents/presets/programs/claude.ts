@@ -149,8 +149,9 @@ function usageParser(state: MutableUsage): (line: string) => void {
   };
   // Applies a `result` event, which has the reported cost and the outcome.
   const applyResultEvent = (event: Fields): void => {
-    for (const [model, used] of Object.entries(object(event.model_usage_since_last_result) ?? {}))
+    for (const [model, used] of Object.entries(object(event.model_usage_since_last_result) ?? {})) {
       if (object(used) !== null) models.push({ ...object(used), model });
+    }
     if (models.length > 0) state.calls.clear();
     for (const {
       model,
@@ -158,7 +159,7 @@ function usageParser(state: MutableUsage): (line: string) => void {
       outputTokens,
       cacheReadInputTokens: cacheRead,
       cacheCreationInputTokens: cacheWrite,
-    } of models)
+    } of models) {
       state.calls.add({
         model,
         input: sum(inputTokens, cacheRead, cacheWrite),
@@ -167,6 +168,7 @@ function usageParser(state: MutableUsage): (line: string) => void {
         cacheWrite,
         isTotal: true,
       });
+    }
     // Prefer `model_usage_since_last_result`, because `total_cost_usd` and `usage` cover the whole session, which may include
     // earlier attempts.
     const isPerResult = models.length > 0 || object(event.model_usage_since_last_result) !== null;
@@ -182,10 +184,11 @@ function usageParser(state: MutableUsage): (line: string) => void {
     } else if (state.error !== null || status !== null) {
       const { message, ...details } = state.error ?? {};
       recordError(state, event.result ?? message, { kind: null, ...details, status });
-    } else
+    } else {
       recordError(state, event.result ?? (Array.isArray(event.errors) ? event.errors.join('; ') : event.subtype), {
         isOwn: true,
       });
+    }
   };
   const applyEvent = (event: Fields): void => {
     state.session = text(event.session_id) ?? text(event.sessionId) ?? state.session;
@@ -200,11 +203,12 @@ function usageParser(state: MutableUsage): (line: string) => void {
     recordModel(state, message.model);
     state.error = null;
     if (text(event.error) === null) for (const part of content) recordMessage(state, object(part)?.text);
-    else
+    else {
       recordError(state, object(content[0])?.text ?? event.error, {
         kind: CLAUDE_REFUSALS.get(event.error) ?? null,
         ...(event.error === 'cloud_credential_error' && { isCloudLogin: true }),
       });
+    }
   };
   let resetsAt: number | null = null;
   return (line) => {
@@ -214,8 +218,9 @@ function usageParser(state: MutableUsage): (line: string) => void {
     applyEvent(event);
     // The event alone stops nothing. It explains a rate limit error, which may come before or after it.
     const { error } = state;
-    if (resetsAt !== null && error !== null && (error.status == null ? error.kind === 'rate-limit' : error.status === 429))
+    if (resetsAt !== null && error !== null && (error.status == null ? error.kind === 'rate-limit' : error.status === 429)) {
       state.error = { ...error, kind: 'usage-limit', resetsAt };
+    }
   };
 }
 
@@ -297,8 +302,9 @@ function eventTranscriber(sink: Sink): (event: Fields) => void {
     }
     if (event.type !== 'result') return;
     // The final event lists all denials. Record those that were not already reported on their own.
-    for (const denial of asList(event.permission_denials).map(asObject))
+    for (const denial of asList(event.permission_denials).map(asObject)) {
       if (!denied.has(denial.tool_use_id)) sink.add({ ...toolCall(asText(denial.tool_name), denial.tool_input), type: 'denial' });
+    }
     const failed = event.is_error === true || event.subtype !== 'success';
     const resultText =
       asText(event.result) ||

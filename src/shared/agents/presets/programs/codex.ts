@@ -163,8 +163,9 @@ function selectedModel({ flag, argv, read }: ProgramSettings): SelectedModel {
 function describeAction(line: string): string | null {
   const event = parse(line);
   const item = object(event?.item);
-  if (event?.type === 'item.completed' && item?.type === 'command_execution')
+  if (event?.type === 'item.completed' && item?.type === 'command_execution') {
     return `${text(item.command)} -> ${String(item.exit_code)}`;
+  }
   if (event?.type === 'item.completed' && item?.type === 'file_change') return JSON.stringify(item.changes);
   return null;
 }

@@ -145,8 +145,9 @@ function eventTranscriber(sink: Sink): (event: Fields) => void {
   const toolNamesById = new Map<unknown, string>();
   return (event) => {
     const data = asObject(event.data);
-    if (event.type === 'assistant.message' && asText(data.content) !== '')
+    if (event.type === 'assistant.message' && asText(data.content) !== '') {
       sink.add({ type: 'message', text: asText(data.content) });
+    }
     if (event.type === 'session.error') sink.add({ type: 'error', text: asText(data.message) });
     if (event.type === 'tool.execution_start') {
       toolNamesById.set(data.toolCallId, asText(data.toolName));

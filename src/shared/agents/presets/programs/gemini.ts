@@ -111,8 +111,9 @@ function usageParser(state: MutableUsage): (line: string) => void {
       tokens: sum(object(object(used)?.tokens)?.total ?? object(used)?.total_tokens),
     }));
     state.tokens = sum(stats?.total_tokens) ?? sum(...models.map(({ tokens }) => tokens)) ?? state.tokens;
-    for (const [model, used] of Object.entries(object(stats?.models) ?? { [state.model ?? '']: stats }))
+    for (const [model, used] of Object.entries(object(stats?.models) ?? { [state.model ?? '']: stats })) {
       state.calls.add({ ...geminiCall(model, object(object(used)?.tokens ?? used) ?? {}), isTotal: true }, model);
+    }
     // Gemini also calls a small model to route requests, so the one with the most tokens is named.
     recordModel(state, models.toSorted((a, b) => (b.tokens ?? 0) - (a.tokens ?? 0))[0]?.name ?? result.model);
     recordMessage(state, result.response);
@@ -150,8 +151,9 @@ function journalReader(calls: CallTally, since: string): JournalReader {
   return (line) => {
     const event = line.includes('"tokens":') ? parse(line) : null;
     const tokens = object(event?.tokens);
-    if (event?.type === 'gemini' && tokens !== null && (text(event.timestamp) ?? '') >= since)
+    if (event?.type === 'gemini' && tokens !== null && (text(event.timestamp) ?? '') >= since) {
       calls.add(geminiCall(event.model, tokens), text(event.id));
+    }
   };
 }
 
@@ -167,8 +169,9 @@ function selectedModel({ flag, env, read }: ProgramSettings): SelectedModel {
 }
 
 function exitError(exitCode: number | null, error: AgentError | null, stderr: readonly string[]): AgentError | null {
-  if (exitCode === LOGIN_EXIT_CODE)
+  if (exitCode === LOGIN_EXIT_CODE) {
     return { message: error?.message ?? stderr.filter((line) => !/^(?:warning|yolo)/i.test(line)).join(' '), kind: 'login' };
+  }
   if (error === null) return null;
   // Gemini uses the HTTP status as its exit code, which keeps only the low byte. Recover the status from it.
   return { ...error, status: [400, 401, 403, 429, 500, 502, 503, 504].find((status) => status % 256 === exitCode) ?? null };

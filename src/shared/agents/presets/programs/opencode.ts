@@ -138,8 +138,9 @@ function usageParser(state: MutableUsage): (line: string) => void {
 function describeAction(line: string): string | null {
   const event = parse(line);
   const part = object(event?.part);
-  if (event?.type === 'tool_use' && part !== null)
+  if (event?.type === 'tool_use' && part !== null) {
     return `${text(part.tool)} ${JSON.stringify(object(part.state)?.input ?? null)}`;
+  }
   return null;
 }
 

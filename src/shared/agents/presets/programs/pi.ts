@@ -126,13 +126,15 @@ function eventTranscriber(sink: Sink): (event: Fields) => void {
   return (event) => {
     const tool = asText(event.toolName);
     if (event.type === 'tool_execution_start') sink.add(toolCall(tool, event.args));
-    if (event.type === 'tool_execution_end')
+    if (event.type === 'tool_execution_end') {
       sink.add({ type: 'tool-result', tool, ok: event.isError !== true, text: contentText(asObject(event.result).content) });
+    }
     if (event.type === 'auto_retry_start') sink.add(retryEntry(asText(event.errorMessage), event.delayMs));
     const message = asObject(event.message);
     if (event.type !== 'message_end' || message.role !== 'assistant') return;
-    for (const part of asList(message.content).map(asObject))
+    for (const part of asList(message.content).map(asObject)) {
       if (part.type === 'text') sink.add({ type: 'message', text: asText(part.text) });
+    }
     if (message.stopReason === 'error') sink.add({ type: 'error', text: asText(message.errorMessage) });
   };
 }

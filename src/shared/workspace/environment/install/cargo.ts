@@ -61,8 +61,9 @@ export const provideCargo: Installer = async (request) => {
     if (!request.online) return { problem: dependencyProblem('needs-network', join(root, 'Cargo.toml'), output) };
     // Download with the user's settings and logins. The links to the logins are removed before a check can see the directory.
     const installation = await installOnce(request, key, async (directory) => {
-      for (const name of ['config.toml', 'config', 'credentials.toml', 'credentials'])
+      for (const name of ['config.toml', 'config', 'credentials.toml', 'credentials']) {
         if (existsSync(join(home, name))) await symlink(join(home, name), join(directory, name));
+      }
       for (const each of roots) {
         const tool = { argv: ['--target', host], writable: [directory], caches: [home], env: { CARGO_HOME: directory } };
         const done = await fetchCrates(request, each, { ...tool, network: true, logins: true });

@@ -27,8 +27,9 @@ export const provideGo: Installer = async (request) => {
   if (known !== null) return resultFor(known);
 
   const modules: string[] = [];
-  for (const module of manifests.filter((path) => path.endsWith('go.mod')).map(parentDirectory))
+  for (const module of manifests.filter((path) => path.endsWith('go.mod')).map(parentDirectory)) {
     if (!existsSync(join(clone, module, 'vendor', 'modules.txt'))) modules.push(module);
+  }
   // This command resolves every import and prints nothing. With downloads disabled, it shows whether a module is missing.
   const list = ['go', 'list', '-buildvcs=false', '-deps', '-test', '-f', '{{""}}', './...'];
   const local = { GOTOOLCHAIN: 'local' };

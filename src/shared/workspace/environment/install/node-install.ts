@@ -111,18 +111,20 @@ async function tryInstall(
   const isEmpty = project.members.every(
     (member) => allDependencyNames(parseObject(String(inputs.get(join(member, 'package.json'))))).length === 0,
   );
-  for (const member of isEmpty ? [] : project.members)
+  for (const member of isEmpty ? [] : project.members) {
     await copyModules(request, join(request.repository, member), join(top, member));
+  }
   const before = await scanInstallation(top);
 
   const commands = await packageManagerCommands(request, project, network);
   const tool = { cwd: join(top, project.root), writable: [top], caches: commands.caches, env: commands.env, network };
   const installed = await runPackageManager(request, { ...tool, argv: commands.install, logins });
   const result = { ...installed, output: errorLines(installed.output).replaceAll(`${top}/`, '') };
-  if (!result.ok)
+  if (!result.ok) {
     return INVALID.test(result.output)
       ? dependencyProblem('broken', manifestPath, result.output)
       : downloadProblem(manifestPath, result, network);
+  }
   // Strip the logins from the settings files before any install script runs.
   for (const [path, content] of inputs) if (logins && isSettings(path)) await write(path, content, false);
 
@@ -133,14 +135,16 @@ async function tryInstall(
   // after an offline installation, check that each new package with such binaries has at least one of them.
   for (const [path, { name, binaries }] of network ? [] : added) {
     const found = binaries.map((binary) => resolvePackage(top, path, binary));
-    if (found.length > 0 && found.every((each) => each === null))
+    if (found.length > 0 && found.every((each) => each === null)) {
       return dependencyProblem('needs-network', manifestPath, `${binaries[0]}, which ${name} needs, is not in the cache`);
+    }
   }
   const unbuilt = [...new Set(added.flatMap(([, found]) => (found.hasInstallScript ? found.name : [])))];
   if (unbuilt.length > 0) {
     const built = await runPackageManager(request, { ...tool, argv: [...commands.rebuild, ...unbuilt] });
-    if (!built.ok)
+    if (!built.ok) {
       return downloadProblem(manifestPath, { ...built, isMissing: false, output: errorLines(built.output) }, network);
+    }
   }
   const escaping = (await scanInstallation(top)).escaping.find((link) => !before.escaping.includes(link));
   return escaping === undefined
@@ -164,10 +168,11 @@ async function copyModules(request: InstallContext, from: string, to: string): P
     outputBytesMax: 16 * 1024 * 1024,
     ...(request.signal === undefined ? {} : { signal: request.signal }),
   });
-  if (done.exitCode !== 0)
+  if (done.exitCode !== 0) {
     throw new ActivityError(`cannot copy ${source}: ${done.error || done.stderr.toString('utf8') || done.ended}`, {
       retryable: true,
     });
+  }
 }
 
 interface Commands extends Required<Pick<PackageManagerCommand, 'caches' | 'env'>> {
@@ -300,8 +305,9 @@ async function scanInstallation(top: string): Promise<{ packages: Map<string, In
       const path = join(directory, entry.name);
       if (entry.isDirectory()) await visit(path);
       const target = entry.isSymbolicLink() ? await realpath(path).catch(() => null) : null;
-      if (target !== null && !within(target, top) && (await stat(target)).isDirectory())
+      if (target !== null && !within(target, top) && (await stat(target)).isDirectory()) {
         escaping.push(`${relative(top, path)} links to ${target}`);
+      }
     }
   };
   await visit(top);

@@ -107,9 +107,10 @@ export async function readDeclared(top: string, project: NodeProject): Promise<D
     return bytes !== null;
   };
   const addDirectory = async (directory: string): Promise<void> => {
-    for (const entry of await readdir(join(top, directory), { withFileTypes: true }).catch(() => []))
+    for (const entry of await readdir(join(top, directory), { withFileTypes: true }).catch(() => [])) {
       if (entry.isFile()) await addFile(join(directory, entry.name));
       else if (entry.isDirectory() && !/^(node_modules|\.git)$/.test(entry.name)) await addDirectory(join(directory, entry.name));
+    }
   };
   const directories = new Set(project.members);
   for (const directory of directories) {
@@ -150,10 +151,12 @@ export function declarationEntries({ manifests, files }: DependencyDeclarations,
   const entries = new Set<string>();
   for (const [directory, manifest] of manifests) {
     if (manifest === null) continue;
-    for (const section of SECTIONS)
+    for (const section of SECTIONS) {
       for (const [name, spec] of Object.entries(table(manifest[section]))) entries.add(JSON.stringify([directory, name, spec]));
-    for (const name of directory === project.root ? SETTINGS : ['name', 'bin'])
+    }
+    for (const name of directory === project.root ? SETTINGS : ['name', 'bin']) {
       if (manifest[name] !== undefined) entries.add(JSON.stringify([directory, [name], manifest[name]]));
+    }
   }
   for (const [path, bytes] of files) {
     if (path !== project.lock) {
@@ -163,12 +166,14 @@ export function declarationEntries({ manifests, files }: DependencyDeclarations,
     const packages = project.manager === 'npm' ? parseObject(bytes.toString('utf8'))?.packages : undefined;
     // An npm lock file gives one entry per package. Any other lock file is split into blocks of lines, so that removing a
     // dependency only removes entries.
-    if (packages === undefined)
+    if (packages === undefined) {
       for (const block of bytes
         .toString('latin1')
         .replaceAll('\r\n', '\n')
-        .split(/\n\n|\n(?= {6}[^ ]+:\n)/))
+        .split(/\n\n|\n(?= {6}[^ ]+:\n)/)) {
         entries.add(block.trim());
+      }
+    }
     for (const [at, entry] of Object.entries(table(packages))) {
       const { version, integrity, resolved } = table(entry);
       if (at.includes('node_modules/')) entries.add(JSON.stringify([at, version, integrity ?? resolved]));

@@ -44,8 +44,9 @@ export const provideNode: Installer = async (request) => {
   const vendored = await vendoredAmong(request, projects);
   const isInstalledBySetup = SETUP_INSTALLS.test(request.setup ?? '');
   const chosen = new Map<NodeProject, ModulesSource>();
-  for (const project of projects)
+  for (const project of projects) {
     if (!vendored.includes(project)) chosen.set(project, isInstalledBySetup ? {} : await chooseModulesSource(request, project));
+  }
 
   const choices = [...chosen.values()];
   const removed = choices.flatMap((choice) => choice.removed ?? []);
@@ -63,8 +64,9 @@ export const provideNode: Installer = async (request) => {
       if (isCopied) await copies.intoCheckout(top, modules);
       else notes.push(...(await mountModules(clone, top, modules)));
     }
-    for (const path of removed.map((each) => join(clone, each)))
+    for (const path of removed.map((each) => join(clone, each))) {
       if (isPlainPath(dirname(path))) await rm(path, { recursive: true, force: true });
+    }
     return notes;
   };
   const notes = await resetModules();
@@ -84,8 +86,9 @@ export const provideNode: Installer = async (request) => {
 export async function copyUserModules(tree: string, top: string, prepared: string): Promise<void> {
   const repository = realpathSync.native(top);
   const copies = freshCopies({ clone: realpathSync.native(tree), repository, prepared });
-  for (const directory of packageDirectories(await projectFiles(tree)))
+  for (const directory of packageDirectories(await projectFiles(tree))) {
     if (hasModules(repository, directory)) await copies.intoCheckout(repository, join(directory, 'node_modules'));
+  }
 }
 
 function packageDirectories(files: readonly string[]): string[] {
@@ -103,12 +106,14 @@ async function chooseModulesSource(request: InstallContext, project: NodeProject
   const invalid = project.members.find(
     (member) => wanted.manifests.get(member) === null && userDeclared.manifests.get(member) !== null,
   );
-  if (invalid !== undefined)
+  if (invalid !== undefined) {
     return { problem: dependencyProblem('broken', join(invalid, 'package.json'), 'it is not valid JSON') };
+  }
   const isInstalled = existsSync(join(repository, project.root, 'node_modules'));
   // The user has not installed this project's dependencies, so the checks run without them too.
-  if (!isInstalled && [...userDeclared.manifests.values()].some((manifest) => requiredDependencies(manifest).length > 0))
+  if (!isInstalled && [...userDeclared.manifests.values()].some((manifest) => requiredDependencies(manifest).length > 0)) {
     return {};
+  }
   // The project has no dependencies.
   if (!isInstalled && [...wanted.manifests.values()].every((manifest) => allDependencyNames(manifest).length === 0)) return {};
 

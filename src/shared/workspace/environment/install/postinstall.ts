@@ -12,8 +12,9 @@ const VARIABLES = 'npm_lifecycle_event=postinstall npm_config_offline=true HUSKY
 /** Returns the scripts in the order of an install: a member after those that it depends on, and the root last. */
 export async function postinstallScripts(request: InstallContext, project: NodeProject): Promise<PostinstallScript[]> {
   const pending = new Map<string, Table>();
-  for (const member of [...project.members.slice(1), project.root])
+  for (const member of [...project.members.slice(1), project.root]) {
     pending.set(member, parseObject(await readCheckoutText(request.clone, join(member, 'package.json'))) ?? {});
+  }
 
   const isModernYarn = project.manager === 'Yarn 2 or later';
   const scripts: PostinstallScript[] = [];

@@ -12,8 +12,9 @@ export const REQUIRED = '';
 export async function parseRequirements(path: string, text: string): Promise<Map<string, string[]>> {
   const name = posix.basename(path);
   if (name.endsWith('.txt')) return new Map([[name === 'requirements.txt' ? REQUIRED : name, requirementLines(text)]]);
-  if (name === 'setup.cfg')
+  if (name === 'setup.cfg') {
     return new Map([[REQUIRED, requirementLines(/^install_requires\s*=(.*(?:\n[ \t].*)*)/m.exec(text)?.[1] ?? '')]]);
+  }
   if (name === 'setup.py') {
     const list = /install_requires\s*=\s*\[((?:"[^"\n]*"|'[^'\n]*'|[^\]"'])*)\]/.exec(text)?.[1] ?? '';
     return new Map([[REQUIRED, [...list.matchAll(/"([^"\n]*)"|'([^'\n]*)'/g)].map((match) => match[1] ?? match[2]!)]]);
@@ -22,10 +23,13 @@ export async function parseRequirements(path: string, text: string): Promise<Map
   if (name.endsWith('.lock')) {
     // Each pinned version is a group of its own, since a lock file also covers packages that this environment does not have.
     const pins = new Map<string, string[]>();
-    for (const { name: pinned, version, source } of [toml.package].flat().map(table))
+    for (const { name: pinned, version, source } of [toml.package].flat().map(table)) {
       if (typeof pinned === 'string' && typeof version === 'string' && (source === undefined || 'registry' in table(source)))
-        // If a package is locked in several versions, the right version depends on the platform or Python version, so pin none.
+      // If a package is locked in several versions, the right version depends on the platform or Python version, so pin none.
+      {
         pins.set(pinned, pins.has(pinned) ? [] : [`${pinned}==${version}`]);
+      }
+    }
     return pins;
   }
   const project = table(toml.project);

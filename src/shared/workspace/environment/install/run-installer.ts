@@ -87,8 +87,9 @@ export async function runPackageManager(request: InstallContext, tool: PackageMa
       },
       ...(request.signal === undefined ? {} : { signal: request.signal }),
     });
-    if (done.ended === 'cancelled' || done.retryable === true)
+    if (done.ended === 'cancelled' || done.retryable === true) {
       throw new ActivityError(`${tool.argv[0]} was interrupted while it installed dependencies`, { retryable: true });
+    }
     const stdout = done.stdout.toString('utf8');
     const ending = done.ended === 'exit' ? '' : `${tool.argv[0]}: ${done.error || done.ended}`;
     const output = [ending, done.stderr.toString('utf8'), stdout]

@@ -95,6 +95,7 @@ async function prune(storeDirectory: string): Promise<void> {
     else await rm(join(storeDirectory, name), { force: true });
   }
   // Remove the directories that no remaining link points to. A recent one may still be under construction.
-  for (const { name, ageMs, target } of entries)
+  for (const { name, ageMs, target } of entries) {
     if (target === null && !used.has(name) && ageMs > DAY_MS) removeAll(join(storeDirectory, name));
+  }
 }

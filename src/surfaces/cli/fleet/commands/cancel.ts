@@ -13,12 +13,13 @@ import { messageId, messageNotOpenProblem, withFleet } from '../running-fleet.ts
 export async function cancelCommand(flags: Parsed, surface: Surface): Promise<ExitCode | Reply> {
   const filter = readMessageFilter(flags);
   const hasFilter = Object.keys(filter).some((name) => name !== 'user') || flags.on('dry-run');
-  if (flags.on('all') ? flags.words.length > 0 : hasFilter || flags.words.length === 0)
+  if (flags.on('all') ? flags.words.length > 0 : hasFilter || flags.words.length === 0) {
     throw failure(
       'usage',
       'pass either the id of a task or message, or --all with any filters and --dry-run',
       'skein help cancel',
     );
+  }
   if (flags.on('all')) return (await import('../cancel-all.ts')).cancelAll(filter, flags, surface);
   const id = unwrap(messageId(flags.words[0], 'cancel'));
   if (flags.text('run') !== null) return cancelTask(id, flags.text('run'), flags, surface);
@@ -52,8 +53,9 @@ async function withRunAdvice(error: ProblemError, id: string, surface: Surface):
   if (rows.length === 0) return error;
   const { kind, what, details, next } = error.problem;
   const number = runNumber(id);
-  if (!number.ok || !rows.some(({ run }) => run === number.value))
+  if (!number.ok || !rows.some(({ run }) => run === number.value)) {
     return failure(kind, what, kind === 'missing' ? 'skein status' : next, [...details, `no live run has a task ${id}`]);
+  }
   const advice = `skein halt run/${number.value} stops the run; skein cancel TASK --run ${number.value} cancels one of its tasks`;
   return failure(kind, what, advice, [...details, `skein cancel is for tasks and messages, and ${id} is a run`]);
 }

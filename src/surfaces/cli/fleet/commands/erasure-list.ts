@@ -22,8 +22,9 @@ export async function erasureListCommand(flags: Parsed, surface: Surface): Promi
     for (const detail of document.unreached) surface.stderr.write(`the list is incomplete: ${clean(detail)}\n`);
     return { document, text: () => JSON.stringify(document, null, 2).split('\n'), exit: document.unreached.length === 0 ? 0 : 4 };
   }
-  if (file === null && cluster?.store === undefined)
+  if (file === null && cluster?.store === undefined) {
     throw failure('usage', '--none is for a restored cluster, and requires its database', 'skein forget --none --store URL');
+  }
   const { gaps, ...list } =
     file === null
       ? { ...(await emptyErasureList(cluster!, fleet)), gaps: [] }
@@ -81,8 +82,9 @@ function parseList(file: string, text: string): ErasureList & { readonly gaps: r
       chats.every(isChat) &&
       revocations.every(isRevocation) &&
       clusters.every(isCluster)
-    )
+    ) {
       return { erasures, chats, revocations, clusters, gaps: unreached.map((gap) => `the list is incomplete: ${String(gap)}`) };
+    }
   } catch {
     // Reported below.
   }

@@ -6,19 +6,23 @@ import { clean, plural } from '../../../shared/terminal.ts';
 import { inEachFleet } from '../user-command.ts';
 
 export async function forgetCommand(flags: Parsed, surface: Surface): Promise<Reply> {
-  if (flags.on('list') || flags.on('none') || flags.text('apply') !== null)
+  if (flags.on('list') || flags.on('none') || flags.text('apply') !== null) {
     return (await import('./erasure-list.ts')).erasureListCommand(flags, surface);
-  if (flags.text('user') === null)
+  }
+  if (flags.text('user') === null) {
     throw failure('usage', 'skein forget requires --user with the id of an end user', 'skein forget --user ID');
+  }
   const options = { person: 'skein forget', common: flags.on('common') };
   const { fleets: asked, unreached } = await inEachFleet('forget', flags, surface, (users, user) =>
     users.forgetUser(user, options),
   );
   // A called fleet is listed like the others. If it was also asked directly, and before its caller, it has one entry.
   const fleets = [...asked];
-  for (const { called = [], outOfReach } of asked)
-    for (const one of called)
+  for (const { called = [], outOfReach } of asked) {
+    for (const one of called) {
       if (!fleets.some(({ fleet }) => fleet === one.fleet)) fleets.push({ ...one, called: [], unreached: [], outOfReach });
+    }
+  }
   return {
     document: { schema: 'skein.user-erasure.v1', fleets, unreached },
     text: (style) => [

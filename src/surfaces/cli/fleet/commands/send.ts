@@ -50,16 +50,18 @@ export async function sendCommand(flags: Parsed, surface: Surface): Promise<Exit
     if (streams) {
       if (json) surface.stdout.write(`${JSON.stringify(sent)}\n`);
       const { state, error = state } = await printStream(connection, own, surface, json);
-      if (state !== 'completed')
+      if (state !== 'completed') {
         return json ? 1 : { kind: 'refused', what: error, details: [], next: state === 'failed' ? 'skein dlq' : '' };
+      }
       if (!waits) return 0;
     }
     const result = await connection.request({ op: 'result', id: own });
     if (streams && json) surface.stdout.write(`${JSON.stringify({ type: 'result', result })}\n`);
-    else
+    else {
       emit(surface, json, { ...sent, result }, () =>
         (result === null ? 'done' : JSON.stringify(result, null, 2)).split('\n').map(clean),
       );
+    }
     return 0;
   });
 }

@@ -11,12 +11,13 @@ import { typeNamed, withFleet } from '../running-fleet.ts';
 export async function subscribeCommand(flags: Parsed, surface: Surface): Promise<ExitCode> {
   const [name, ...words] = flags.words;
   const from = flags.value<'earliest' | 'latest'>('from');
-  if (name === undefined)
+  if (name === undefined) {
     throw failure(
       'usage',
       'skein subscribe needs a name for the subscription, under which its cursor is stored',
       'skein help subscribe',
     );
+  }
   return withFleet('subscribe', flags, surface, async (connection) => {
     const role = `an output of the fleet ${connection.fleet.name}`;
     const { outputs } = await connection.summary((summary) => words.every((word) => typeNamed(word, summary.outputs, role).ok));

@@ -26,8 +26,9 @@ const UNLOGGED_EVENTS = new Set(['completed', 'waiting', 'cancelled', 'output'])
 export async function watchCommand(flags: Parsed, surface: Surface): Promise<ExitCode> {
   const settings = unwrap(serviceSettings(flags, surface));
   const directories = flags.words.length === 0 ? ['.'] : flags.words;
-  if (settings.address !== null && directories.length > 1)
+  if (settings.address !== null && directories.length > 1) {
     throw failure('usage', '--listen serves one repository', 'run skein console in each repository instead');
+  }
   const log = eventLog(surface, wantsJson(surface, flags.on('json')));
   const fleets: ServedFleet[] = [];
   for (const directory of directories) {
@@ -83,12 +84,13 @@ async function createWatchFleet(
       const { request } = resolved.run;
       // Prepare a placeholder ticket, so that a problem that would fail every ticket is reported once.
       const { spec } = unwrap(await runs.prepare({ ...request, ...(base && { base }), tasks: [{ title: 'A ticket' }] }));
-      if (first.clients.length > 0 && spec.sandbox !== 'full' && request.sandbox)
+      if (first.clients.length > 0 && spec.sandbox !== 'full' && request.sandbox) {
         throw failure(
           'policy',
           'without the full sandbox, agents could read the token',
           'skein doctor; or accept that with --no-sandbox',
         );
+      }
       if (base === undefined) costNotes(spec).forEach(onWarning);
       return resolved;
     },
@@ -150,8 +152,9 @@ function resolveWatchSettings(
 ): WatchSettings {
   const limits = unwrap(resolveSettings(flags, env, file));
   const configured = unwrap(buildRunRequest(cwd, { ...flags, words: [] }, env, file, limits));
-  if (configured.agents.length === 0)
+  if (configured.agents.length === 0) {
     throw failure('missing', 'Skein starts an agent only if you name it with --agent', flags.commandLine('--agent', 'claude'));
+  }
   // `costMax` and `costDayMax` are in millionths of a USD.
   const { costDayMax, agentsMax } = limits;
   const costMax = limits.costMax.value ?? WATCH_DEFAULTS.maxCostUsd * 1e6;

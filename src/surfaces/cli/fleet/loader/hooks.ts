@@ -62,13 +62,14 @@ export class ProjectLoader {
    */
   readonly #resolve: ResolveHookSync = (specifier, context, next) => {
     if (specifier === 'server-only') return { url: SERVER_ONLY, shortCircuit: true };
-    if (OWN_SPECIFIER.test(specifier))
+    if (OWN_SPECIFIER.test(specifier)) {
       try {
         return next(specifier, context);
       } catch {
         // The project has no copy of Skein, as with a global install, so use the running one.
         return { url: ownEntryPoint(specifier), shortCircuit: true };
       }
+    }
     const original = { ...context }; // copied, because `next` merges its argument into `context`
     const importer = filePathFromUrl(context.parentURL);
     // True for `import`, and false for `require`.
@@ -99,8 +100,9 @@ export class ProjectLoader {
     const isLocal = this.localFiles.has(path);
     const url = isImport && isLocal && this.#loadCount > 1 ? `${pathToFileURL(path).href}?load=${this.#loadCount}` : resolved.url;
     // TypeScript allows a JSON import without `with { type: 'json' }`, but Node does not, so a generated module stands in for it.
-    if (isImport && path.endsWith('.json') && original.importAttributes?.type === undefined)
+    if (isImport && path.endsWith('.json') && original.importAttributes?.type === undefined) {
       return { url: jsonModule(path, this.#loadCount) };
+    }
 
     let { format } = resolved;
     if (SCRIPT.test(path) && (isLocal || /\.(?:[cm]?ts|[jt]sx)$/.test(path))) {

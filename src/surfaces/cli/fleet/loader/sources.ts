@@ -74,8 +74,9 @@ export class Sources {
     const text = new ModuleText(stripped ?? original);
     const format = detectFormat(path, original, text);
     const hasImports = text.declarations.length > 0 || text.names.has('export') || /^\s*import\s*['"]/m.test(stripped ?? '');
-    if (stripped === null || text.hasProposedSyntax || (format === 'commonjs' && hasImports))
+    if (stripped === null || text.hasProposedSyntax || (format === 'commonjs' && hasImports)) {
       return this.#compiled(path, original, format);
+    }
     // Two kinds of TypeScript file need Skein's load hook:
     // - Files below node_modules, because Node strips no types there.
     // - CommonJS files that call `require`. If Node 22 strips such a file itself, those calls bypass the resolve hook.

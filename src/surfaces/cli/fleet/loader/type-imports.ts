@@ -42,8 +42,9 @@ export function withoutTypeImports(code: string, text: ModuleText, path: string,
     if (allUnneeded && (target().kind === 'missing' || bindings.some(isType))) removed.push(declaration);
     // Single bindings are removed if others are needed, or if the module is not a TypeScript ES module. Only types and bindings
     // in braces are removed.
-    else if (!allUnneeded || target().kind === 'other')
+    else if (!allUnneeded || target().kind === 'other') {
       removed.push(...unneeded.filter((one) => code.slice(declaration.start, one.start).includes('{') || isType(one)));
+    }
   }
   // A name in a local export list that is not a value must be a type.
   removed.push(...localExports.filter(({ name }) => !values.has(name)));

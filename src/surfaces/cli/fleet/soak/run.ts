@@ -2,7 +2,6 @@
  * Drives a soak test, which is a long load test: sends inputs at a fixed rate, kills and restarts the fleet's process, and takes
  * samples of its memory and queues. An `InputTracker` follows each input to detect losses and duplicates.
  */
-/* oxlint-disable no-await-in-loop -- a run is a sequence of steps in time */
 import { setTimeout as sleep } from 'node:timers/promises';
 import type { Outcome } from '../../../../platform/index.ts';
 import { refuse } from '../../../../platform/problem.ts';
@@ -131,11 +130,12 @@ class Soak {
     const samples = Math.min(SAMPLES.max, Math.max(SAMPLES.min, Math.round(seconds / SAMPLES.everySeconds)));
     for (let origin = performance.now(); this.#samples.length < samples && this.#options.signal?.aborted !== true;) {
       if (this.#process.gone !== null) throw this.#process.gone;
-      if (tracker.unaccepted >= UNACCEPTED_MAX)
+      if (tracker.unaccepted >= UNACCEPTED_MAX) {
         return {
           kind: 'backlog',
           detail: `${UNACCEPTED_MAX} inputs were waiting to be accepted: the fleet cannot keep up with ${rate} a second`,
         };
+      }
       const inputAt = tracker.counts.sent / rate;
       // A kill directly follows an input. At a low rate it would otherwise find the fleet idle.
       const killAt = this.#kills < kills ? Math.floor((rate * seconds * (this.#kills + 1)) / (3 * kills)) / rate : Infinity;

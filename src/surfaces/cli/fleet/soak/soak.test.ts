@@ -20,8 +20,9 @@ describe('a resource leak in a soak test', () => {
       (i) => (i > 40 ? 3e7 : 0),
       (i) => Math.min(i, 38) * 1e6,
       (i) => (i % 7) * 9e6,
-    ])
+    ]) {
       expect(growing((i) => ({ heapBytes: 50e6 + extra(i) }))).toEqual([]);
+    }
     expect(growing((i) => ({ heapBytes: 50e6 + i * 1e5, suspended: 20 * i }))).toEqual([]);
   });
 

@@ -24,8 +24,9 @@ export async function leaseCommand(flags: Parsed, surface: Surface): Promise<Exi
   const usageError = (why: string): Error => failure('usage', why, FOLLOW_EXAMPLE);
   if (!['follow', 'serve', 'end'].includes(action)) throw usageError(`skein lease takes follow, serve or end, not ${action}`);
   const nats = flags.text('nats');
-  if (nats !== null && (action === 'end' || source !== undefined))
+  if (nats !== null && (action === 'end' || source !== undefined)) {
     throw usageError('--nats applies only to serve, and to follow without a source');
+  }
   let home = flags.text('home');
   if (home === null) {
     const state = unwrap(await openState(flags, surface, { create: action === 'follow' }));

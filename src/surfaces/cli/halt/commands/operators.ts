@@ -18,12 +18,14 @@ const SET_EXAMPLE = 'skein operators set risk=<key> compliance=<key> --needs 2';
 
 export async function operatorsCommand(flags: Parsed, surface: Surface): Promise<Reply> {
   const [action = 'list', ...words] = flags.words;
-  if (action !== 'list' && action !== 'key' && action !== 'set')
+  if (action !== 'list' && action !== 'key' && action !== 'set') {
     throw failure('usage', `unknown operators command "${action}": use list, key or set`, 'skein operators');
+  }
   if (action === 'key') {
     const [path] = words;
-    if (path === undefined)
+    if (path === undefined) {
       throw failure('usage', '`operators key` requires the path of a private key file', 'skein operators key ~/.skein-operator');
+    }
     // Creating or reading a key file needs no deployment, so this subcommand works on the operator's own machine.
     const { operatorKey } = await import('../../../../platform/index.ts');
     const publicKey = unwrap(operatorKey(resolve(surface.cwd, path)));
@@ -31,8 +33,9 @@ export async function operatorsCommand(flags: Parsed, surface: Surface): Promise
   }
   const signers = words.map((word) => ({ role: word.split('=', 1)[0]!, publicKey: word.slice(word.indexOf('=') + 1) }));
   const key = operatorKeyPath(flags, surface);
-  if (action === 'set' && signers.length === 0)
+  if (action === 'set' && signers.length === 0) {
     throw failure('usage', '`operators set` requires at least one ROLE=PUBLIC_KEY argument', SET_EXAMPLE);
+  }
   const report = await operate(flags, surface, haltTarget('global'), ({ halts }) =>
     action === 'list' ? halts.operators(key) : halts.setOperators({ signers, resumeNeeds: flags.number('needs') ?? 1 }, key),
   ).catch((error: unknown) => {

@@ -76,8 +76,9 @@ export async function meshCommand(flags: Parsed, surface: Surface): Promise<Exit
       if (first !== undefined) throw failure('usage', `unexpected argument "${first}"`, 'skein mesh members');
       return (await import('../members.ts')).listMembers(flags, surface);
     case 'revoke':
-      if (first === undefined)
+      if (first === undefined) {
         throw failure('usage', 'revoke needs a name, a public key or a token', 'skein mesh members --json');
+      }
       return (await import('../members.ts')).revokeKeys(words, flags, surface);
     case 'clear':
       if (words.length !== 1) throw failure('usage', 'clear needs one contract', 'skein mesh members');
@@ -101,9 +102,9 @@ export async function meshCommand(flags: Parsed, surface: Surface): Promise<Exit
       const code = await askMesh({ verb: 'down' }, flags, surface);
       if (code !== 0) return code;
       // Wait until the mesh has closed its files, so that a restore or a new mesh can follow immediately.
-      for (let polls = 0; polls < SHUTDOWN_POLLS_MAX && meshIsLive(findProjectRoot(surface.cwd)); polls++)
-        // oxlint-disable-next-line no-await-in-loop -- one look after another
+      for (let polls = 0; polls < SHUTDOWN_POLLS_MAX && meshIsLive(findProjectRoot(surface.cwd)); polls++) {
         await delay(surface, SHUTDOWN_POLL_MS);
+      }
       return code;
     }
     case 'daily':
@@ -128,8 +129,9 @@ export async function meshCommand(flags: Parsed, surface: Surface): Promise<Exit
       return askMesh({ verb: 'conflicts', open: flags.on('open'), ...filters }, flags, surface);
     }
     case 'resolve':
-      if (words.length < 2)
+      if (words.length < 2) {
         throw failure('usage', 'resolve needs a conflict id and a note on how it was resolved', 'skein mesh conflicts --open');
+      }
       return askMesh({ verb: 'resolve', target: words[0]!, text: words.slice(1).join(' ') }, flags, surface);
     case 'freeze':
     case 'thaw': {
@@ -142,8 +144,9 @@ export async function meshCommand(flags: Parsed, surface: Surface): Promise<Exit
       return askMesh({ verb: 'calibrate', target: normalizeMeshTarget(words[0]) ?? 'mesh' }, flags, surface);
     case 'add': {
       const count = Number(words[0] ?? 1_000);
-      if (!Number.isInteger(count) || count < 1 || count > AGENTS_MAX)
+      if (!Number.isInteger(count) || count < 1 || count > AGENTS_MAX) {
         throw failure('usage', `invalid agent count "${words[0]}": expected 1 to ${AGENTS_MAX}`, 'skein mesh add 1000');
+      }
       const agentClass = flags.value<string>('class') ?? 'A';
       // With `existing`, the new agents fill existing clusters first.
       return askMesh({ verb: 'add', count, target: `class/${agentClass}`, existing: flags.on('existing') }, flags, surface);
@@ -155,10 +158,12 @@ export async function meshCommand(flags: Parsed, surface: Surface): Promise<Exit
       // An argument such as `1%` is the share of agents to kill. It is sent as `count`.
       const share = words.find((word) => /^\d+(\.\d+)?%$/.test(word));
       const target = normalizeMeshTarget(words.find((word) => word !== share)) ?? 'mesh';
-      if (Number.parseFloat(share ?? '0') > 100)
+      if (Number.parseFloat(share ?? '0') > 100) {
         throw failure('usage', `cannot kill ${share} of the agents: the maximum is 100%`, 'skein mesh kill 1%');
-      if (share === undefined && target === 'mesh')
+      }
+      if (share === undefined && target === 'mesh') {
         throw failure('usage', 'kill needs a percentage, a sector, a cluster, an agent or a host', 'skein mesh kill 1%');
+      }
       return askMesh(
         { verb: 'kill', target, ...(share === undefined ? {} : { count: Number.parseFloat(share) }) },
         flags,
@@ -174,23 +179,25 @@ export async function meshCommand(flags: Parsed, surface: Surface): Promise<Exit
     case 'cancel': {
       const job = Number(first);
       const text = words.slice(1).join(' ');
-      if (!Number.isInteger(job) || (action === 'answer' && text === ''))
+      if (!Number.isInteger(job) || (action === 'answer' && text === '')) {
         throw failure(
           'usage',
           `${action} needs a job number${action === 'answer' ? ' and an answer' : ''}`,
           `skein mesh ${action} 3 "yes"`,
         );
+      }
       const name = surface.env['USER'] ?? 'operator';
       return askMesh({ verb: action, job, text, name }, flags, surface);
     }
     case 'on-call': {
       const windows = parseOnCallHours(words.slice(1).join(' ') || 'always');
-      if (first === undefined || windows === null)
+      if (first === undefined || windows === null) {
         throw failure(
           'usage',
           'on-call needs a name and hours such as "mon-fri 9-17", "always" or "off"',
           'skein mesh on-call ann "mon-fri 9:00-17:00"',
         );
+      }
       const capability = flags.text('capability');
       return askMesh(
         {
@@ -210,17 +217,19 @@ export async function meshCommand(flags: Parsed, surface: Surface): Promise<Exit
     case 'backup':
     case 'restore':
       if (first === undefined) throw failure('usage', `${action} needs a file`, `skein mesh ${action} mesh.backup`);
-      if (action === 'restore' && !meshIsLive(findProjectRoot(surface.cwd)))
+      if (action === 'restore' && !meshIsLive(findProjectRoot(surface.cwd))) {
         return restore(path(surface.cwd, first), json, surface);
+      }
       return askMesh({ verb: action, text: path(surface.cwd, first) }, flags, surface);
     default: {
       // A single word is probably a mistyped subcommand, unless it answers the mesh's request for confirmation.
-      if (flags.words.length === 1 && !action.includes(' ') && !/^(yes|yeah|no|nope|ok|okay|sure)\W*$/i.test(action))
+      if (flags.words.length === 1 && !action.includes(' ') && !/^(yes|yeah|no|nope|ok|okay|sure)\W*$/i.test(action)) {
         throw failure(
           'usage',
           `unknown mesh command "${action}"${hint(action, ACTIONS)}`,
           `skein mesh [${ACTIONS.join('|')}], or a sentence`,
         );
+      }
       return sendSentence(flags, surface);
     }
   }

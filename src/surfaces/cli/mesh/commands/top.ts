@@ -4,8 +4,9 @@ import { askMesh, hasFleetFlag, memberCommandsIfFleet, watchMesh } from '../clie
 import { type ExitCode, fail, type Surface, wantsJson } from '../../../shared/surface.ts';
 
 export async function topCommand(flags: Parsed, surface: Surface): Promise<ExitCode> {
-  if (hasFleetFlag(flags) || (await memberCommandsIfFleet(flags, surface)) !== null)
+  if (hasFleetFlag(flags) || (await memberCommandsIfFleet(flags, surface)) !== null) {
     return (await import('../member-top.ts')).watchMembers(flags, surface);
+  }
   const json = wantsJson(surface, flags.on('json'));
   if (json || flags.on('once')) return askMesh({ verb: 'top' }, flags, surface);
   let stop = (): void => {};

@@ -18,14 +18,16 @@ const ACTIONS = ['list', 'show', 'reset'];
 export async function agentsCommand(flags: Parsed, surface: Surface): Promise<Reply> {
   const usageError = (what: string, next: string): Error => failure('usage', what, next);
   const [action = 'list', name] = flags.words;
-  if (!ACTIONS.includes(action))
+  if (!ACTIONS.includes(action)) {
     throw usageError(
       `skein agents has no subcommand "${action}"${hint(action, ACTIONS)}`,
       'skein agents [list | show NAME | reset NAME]',
     );
+  }
   if (action === 'list' && name !== undefined) throw usageError('skein agents list takes no name', 'skein agents show NAME');
-  if (action !== 'list' && name === undefined)
+  if (action !== 'list' && name === undefined) {
     throw usageError(`skein agents ${action} needs the name of an agent`, 'skein agents');
+  }
   const runs = unwrap(await surface.openRuns(surface.cwd));
   if (action === 'reset') {
     const { attempts } = unwrap(await runs.resetAgent(name!));
@@ -45,8 +47,9 @@ export async function agentsCommand(flags: Parsed, surface: Surface): Promise<Re
   }
   const names = agents.map((each) => each.name);
   const agent = agents.find((each) => each.name === name);
-  if (agent === undefined)
+  if (agent === undefined) {
     throw usageError(`there is no agent "${name}" in this repository${hint(name!, names)}`, 'skein agents');
+  }
   return {
     document: { schema: 'skein.agent.v1', ...agentDocument(agent), weights: WEIGHTS, unreadable },
     text: (style) => [...detailText(agent, style), ...warnings],

@@ -40,10 +40,11 @@ export async function contextCommand(given: Parsed, surface: Surface): Promise<R
   return {
     document: { schema: 'skein.context.v1', run, task, results },
     text: (style) => {
-      if (results.length === 0)
+      if (results.length === 0) {
         return [
           task === null ? `No task of run ${run} is finished.` : `Neither ${clean(task)} nor a task that it needs is finished.`,
         ];
+      }
       return results.flatMap((result, i) => {
         const [heading, ...lines] = resultLines(result).map(clean);
         return [...(i === 0 ? earlierRunNote(selected) : ['']), style.paint('strong', heading!), ...lines];

@@ -62,8 +62,9 @@ export async function logsCommand(given: Parsed, surface: Surface): Promise<Exit
 
 async function printRun({ repository }: Runs, selected: Selection, flags: Parsed, surface: Surface): Promise<ExitCode> {
   const json = wantsJson(surface, flags.on('json'));
-  if (flags.text('last') !== null)
+  if (flags.text('last') !== null) {
     throw failure('usage', '--last applies to a fleet or flow, not to a run', 'skein logs FLEET --last N');
+  }
   const { reading, task } = selected;
   const { run } = reading.view.run.spec;
   const follows = flags.on('follow');
@@ -76,8 +77,9 @@ async function printRun({ repository }: Runs, selected: Selection, flags: Parsed
   const transcripts = new RunTranscripts(repository, run);
   // People read a task with its follow-ups, whereas JSON has one round.
   const rounds = [task, ...reading.view.tasks.flatMap((other) => (!json && other.follows === task ? other.spec.id : []))];
-  for (const round of rounds)
+  for (const round of rounds) {
     for await (const attempt of attemptsSoFar(repository, { reading, task: round }, transcripts)) printer.attempt(attempt);
+  }
   if (follows) await follow(transcripts, rounds.at(-1) ?? null, printer, surface);
   printer.end();
   return 0;
@@ -142,7 +144,7 @@ async function* attemptsSoFar(
 ): AsyncGenerator<Attempt> {
   const { view, state } = reading;
   const rebuildTranscript = storedOutput(repository, view);
-  for (const task of view.tasks.filter(({ spec }) => wanted === null || spec.id === wanted))
+  for (const task of view.tasks.filter(({ spec }) => wanted === null || spec.id === wanted)) {
     for (const attempt of byNumber(task.attempts)) {
       const { fence, agent } = attempt;
       const key = { task: task.spec.id, fence };
@@ -158,21 +160,21 @@ async function* attemptsSoFar(
           note: isIncomplete ? 'the transcript is incomplete: Skein was killed or the disk was full' : null,
         };
       } else if (isRunning) yield { ...key, role: 'agent', agent, outcome, events: [], note: null };
-      // oxlint-disable-next-line no-await-in-loop -- one attempt in memory at a time
       else yield { ...key, role: 'agent', agent, outcome, ...(await rebuildTranscript(task, attempt)) };
       const review = transcripts.read({ ...key, role: 'reviewer' }, view.run.spec.reviewer?.name ?? '');
       if (review !== null) yield { ...review, outcome, note: null };
     }
+  }
 }
 
 /** Prints new events until no process works on the run any more. */
 async function follow(transcripts: RunTranscripts, task: string | null, printer: Printer, surface: Surface): Promise<void> {
   for (let polls = 0, isLive = true; isLive; polls++) {
     isLive = transcripts.isLive(); // checked before reading, so that the last events are not missed
-    for (const transcript of transcripts.readNew(task, !isLive || polls % SWEEP_POLLS === 0))
+    for (const transcript of transcripts.readNew(task, !isLive || polls % SWEEP_POLLS === 0)) {
       printer.attempt({ ...transcript, outcome: null, note: null });
+    }
     if (!isLive) break;
-    // oxlint-disable-next-line no-await-in-loop -- polling
     await new Promise<void>((resolve) => {
       const stop = surface.every(POLL_MS, () => resolve(stop()));
     });

@@ -21,8 +21,9 @@ async function print(flags: Parsed, surface: Surface): Promise<ExitCode> {
   const [word = null] = flags.words;
   const metrics = await operate(flags, surface, hostTarget(word), (deployment) => deployment.metrics(word));
   if (metrics.nodes?.length === 0) surface.stderr.write('no node of the fleet is running\n');
-  for (const { node, error } of metrics.silent ?? [])
+  for (const { node, error } of metrics.silent ?? []) {
     surface.stderr.write(`${clean(`no metrics of the node ${node}: ${error}`)}\n`);
+  }
   surface.stdout.write(flags.on('json') ? `${JSON.stringify({ schema: 'skein.metrics.v1', ...metrics })}\n` : metrics.text);
   return 0;
 }

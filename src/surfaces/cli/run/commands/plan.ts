@@ -14,8 +14,9 @@ import { type ExitCode, type Reply, type Surface, wantsJson } from '../../../sha
 export async function planCommand(flags: Parsed, surface: Surface): Promise<ExitCode | Reply> {
   const json = wantsJson(surface, flags.on('json'));
   if (flags.text('from') !== null) return (await import('../draft.ts')).draftTasks(flags, surface, json);
-  if (flags.text('out') !== null || flags.on('force'))
+  if (flags.text('out') !== null || flags.on('force')) {
     throw failure('usage', '--out and --force need --from', 'skein plan --from SPEC.md --agent claude');
+  }
   const ready = unwrap(await prepareRunFromFlags(flags, surface));
   const { fleet, prepared, settings } = ready;
   // If the tasks have no agent yet, add an estimate from a simulation of the run.

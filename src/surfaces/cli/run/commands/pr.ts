@@ -17,8 +17,9 @@ export async function prCommand(flags: Parsed, surface: Surface): Promise<Reply>
   const runs = unwrap(await surface.openRuns(surface.cwd));
   const { run, ids: tasks } = await tasksToDeliver(runs, flags, surface, false);
   const { view } = unwrap(await runs.read(run));
-  if (view.run.landed === 0)
+  if (view.run.landed === 0) {
     throw failure('refused', `run ${run} has no ready changes to put in a pull request`, `skein runs open ${run}`);
+  }
   const isPrinting = flags.on('print');
   const remote = flags.text('remote');
   const base = flags.text('base');

@@ -18,12 +18,13 @@ export async function runCommand(flags: Parsed, surface: Surface): Promise<ExitC
   const missingAgent = missingAgentProblem(prepared, flags);
   if (missingAgent !== null) return failWithEstimate(ready.value, missingAgent, surface, json);
 
-  if ((flags.text('plan') ?? planId(prepared)) !== planId(prepared))
+  if ((flags.text('plan') ?? planId(prepared)) !== planId(prepared)) {
     throw failure(
       'refused',
       'nothing was started: the tasks, the commit, the agents or the settings have changed since the plan was made',
       'review the new plan, then start it',
     );
+  }
 
   const display = createRunDisplay(surface, json);
   display.plan(prepared);

@@ -31,8 +31,9 @@ export async function runsCommand(flags: Parsed, surface: Surface): Promise<Exit
   const runs = unwrap(await surface.openRuns(surface.cwd));
   if (action === 'list') return list(runs, json, surface);
   if (action === 'prune') return prune(runs, flags, json, surface);
-  if (action === 'drop' && flags.words[1] === undefined)
+  if (action === 'drop' && flags.words[1] === undefined) {
     throw failure('usage', 'skein runs drop needs the number of the run to remove', 'skein runs drop 12');
+  }
   const run = unwrap(await chosenRun(runs, flags.words[1]));
   if (action === 'drop') {
     const dropped = unwrap(await runs.drop(run, { force: flags.on('force') }));

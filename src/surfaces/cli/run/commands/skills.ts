@@ -25,12 +25,14 @@ export async function skillsCommand(flags: Parsed, surface: Surface): Promise<Re
   const usageError = (what: string, next: string): Error => failure('usage', what, next);
   const [action = 'list', name = ''] = flags.words;
   const directory = flags.text('dir');
-  if (!ACTIONS.includes(action))
+  if (!ACTIONS.includes(action)) {
     throw usageError(`skein skills has no subcommand "${action}"${hint(action, ACTIONS)}`, `skein skills [${ACTIONS.join('|')}]`);
+  }
   if (action === 'list' && name !== '') throw usageError('skein skills list takes no name', 'skein skills show NAME');
   if (action !== 'list' && name === '') throw usageError(`skein skills ${action} needs the name of a skill`, 'skein skills');
-  if (directory !== null && (action !== 'accept' || directory === ''))
+  if (directory !== null && (action !== 'accept' || directory === '')) {
     throw usageError('--dir takes a directory, and applies only to accept', 'skein skills accept NAME --dir .claude/skills');
+  }
   const runs = unwrap(await surface.openRuns(surface.cwd));
   const site = skillSite(runs.repository);
   const { skills, unreadable } = unwrap(await listSkills(site));

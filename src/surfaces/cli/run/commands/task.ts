@@ -82,16 +82,19 @@ async function dismiss(runs: Runs, flags: Parsed, surface: Surface): Promise<Rep
 function findUsageError(flags: Parsed): string | null {
   const [action, word] = flags.words;
   const hasFile = flags.text('from') !== null;
-  if (!['add', 'cancel', 'dismiss'].includes(action ?? '') || (word === undefined && !hasFile))
+  if (!['add', 'cancel', 'dismiss'].includes(action ?? '') || (word === undefined && !hasFile)) {
     return 'skein task needs "add TITLE", "add --from FILE", "cancel TASK" or "dismiss TASK"';
-  if (action !== 'dismiss' && flags.words.length > 2)
+  }
+  if (action !== 'dismiss' && flags.words.length > 2) {
     return `skein task ${action} takes one ${action === 'add' ? 'title; put it in quotes' : 'task; name its run with --run'}`;
+  }
   const describesTask =
     flags.text('text') !== null ||
     flags.text('id') !== null ||
     ['needs', 'files', 'capability'].some((name) => flags.all(name).length > 0);
-  if (action !== 'add' && (describesTask || hasFile || flags.on('wait')))
+  if (action !== 'add' && (describesTask || hasFile || flags.on('wait'))) {
     return '--text, --id, --needs, --files, --capability, --from and --wait apply only to add';
+  }
   return hasFile && (describesTask || word !== undefined)
     ? '--from takes the tasks from the file, so it cannot be combined with a title, --text, --id, --needs, --files or --capability'
     : null;

@@ -22,9 +22,11 @@ export function tokenize(language: string, lines: readonly string[]): Token[][] 
   const stack = children.toReversed().map((node) => ({ node, kind: undefined as string | undefined }));
   while (stack.length > 0) {
     const { node, kind } = stack.pop()!;
-    if (node.type === 'element')
-      for (const child of node.children.toReversed())
+    if (node.type === 'element') {
+      for (const child of node.children.toReversed()) {
         stack.push({ node: child, kind: (node.properties['className'] as string[])[0] });
+      }
+    }
     if (node.type !== 'text') continue;
     for (const [i, text] of node.value.split('\n').entries()) {
       if (i > 0) tokens.push([]);

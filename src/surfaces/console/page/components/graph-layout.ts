@@ -60,15 +60,18 @@ function layOutWithDagre(edges: readonly Link[], node: Size): GraphLayout {
   const labelWidth = ({ label = '' }: Link): number => label.length * LABEL_CHAR_PX;
   const looped = new Set(edges.flatMap(({ from, to }) => (from === to ? [from] : [])));
   for (const id of ids) graph.setNode(dagreName(id), { ...node, height: node.height + (looped.has(id) ? 2 * LOOP_PX : 0) });
-  for (const [i, edge] of edges.entries())
-    if (edge.from !== edge.to)
+  for (const [i, edge] of edges.entries()) {
+    if (edge.from !== edge.to) {
       graph.setEdge(dagreName(edge.from), dagreName(edge.to), { width: labelWidth(edge), height: 12, labelpos: 'c' }, `e${i}`);
+    }
+  }
   layout(graph);
   const centres = new Map(ids.map((id) => [id, graph.node(dagreName(id)) as Point]));
   // The width of each column of nodes or labels, by the x coordinate of its centre.
   const columns = new Map(Array.from(centres.values(), ({ x }) => [x, node.width]));
-  for (const { x, width } of graph.edges().map((one) => graph.edge(one) as Point & Size))
+  for (const { x, width } of graph.edges().map((one) => graph.edge(one) as Point & Size)) {
     columns.set(x, Math.max(width, columns.get(x) ?? 0));
+  }
   const routes = edges.map((edge, i): Route => {
     const from = centres.get(edge.from)!;
     const to = centres.get(edge.to)!;
@@ -115,7 +118,7 @@ function layOutInGrid(edges: readonly Link[], cells: ReadonlyMap<string, Point>,
     const reach = Math.sign(to.x - from.x) * (node.width / 2 + gap.x);
     const y = to.y + (node.height + gap.y) / 2;
     // Both nodes are in the same column, so the edge leaves and returns on their right side.
-    if (reach === 0)
+    if (reach === 0) {
       return {
         isBack: true,
         points: [
@@ -124,6 +127,7 @@ function layOutInGrid(edges: readonly Link[], cells: ReadonlyMap<string, Point>,
           { ...to, x: to.x + node.width / 2 },
         ],
       };
+    }
     const isLong = Math.abs(to.x - from.x) > node.width + gap.x;
     return connect(
       from,

@@ -69,20 +69,22 @@ function draw(node: Node, source: readonly string[]): Content {
   if (type === 'code_block') return <CodeBlock text={text.replace(/\n$/, '')} language={node.info?.split(' ', 1)[0] ?? ''} />;
   if (type === 'html_block') return <p class="markdown-plain">{text}</p>;
   // Not a heading element, which would become part of the page's own outline.
-  if (type === 'heading')
+  if (type === 'heading') {
     return (
       <p class="markdown-heading" data-level={node.level}>
         {children}
       </p>
     );
+  }
   if (type === 'list') return node.listType === 'ordered' ? <ol start={node.listStart}>{children}</ol> : <ul>{children}</ul>;
-  if (type === 'link' || type === 'image')
+  if (type === 'link' || type === 'image') {
     return (
       <ExternalLink href={node.destination!}>
         {type === 'image' && 'Image: '}
         {children.length === 0 ? node.destination : children}
       </ExternalLink>
     );
+  }
   if (!(type in TAGS)) return text;
   const Tag = TAGS[type as keyof typeof TAGS];
   return <Tag>{children}</Tag>;

@@ -38,7 +38,7 @@ export interface TableProps<T> {
 export function Table<T>(props: TableProps<T>): View {
   const { paged, rows = [], empty } = props;
   const [requestedPage, setPage] = useState(0);
-  if (paged !== undefined)
+  if (paged !== undefined) {
     return (
       <>
         <Load of={paged} empty={empty}>
@@ -47,6 +47,7 @@ export function Table<T>(props: TableProps<T>): View {
         <Pager of={paged} />
       </>
     );
+  }
   if (rows.length === 0 && empty !== undefined) return <>{empty}</>;
   const page = Math.max(0, Math.min(requestedPage, Math.ceil(rows.length / ROWS_PER_PAGE) - 1));
   const from = page * ROWS_PER_PAGE;

@@ -42,8 +42,9 @@ export function timeScale(bars: readonly (Interval & { readonly isWait?: boolean
   const unshortenedMs = end - start - totalLength(gaps);
   const times = [start, ...gaps.flatMap(({ from, to }) => [from, to]), end];
   const positions = [0];
-  for (let i = 1; i < times.length; i++)
+  for (let i = 1; i < times.length; i++) {
     positions.push(positions[i - 1]! + (i % 2 === 0 ? unshortenedMs / 3 / gaps.length : times[i]! - times[i - 1]!));
+  }
   const shares = positions.map((place) => place / (positions.at(-1) || 1));
   return {
     start,

@@ -36,7 +36,7 @@ function Entry({ name, value, depth }: { readonly name?: string; readonly value:
       <Clipped text={name} chars={STRING_CHARS} />:{' '}
     </span>
   );
-  if (keys.length === 0)
+  if (keys.length === 0) {
     return (
       <div>
         {label}
@@ -45,6 +45,7 @@ function Entry({ name, value, depth }: { readonly name?: string; readonly value:
         </span>
       </div>
     );
+  }
   const size = Array.isArray(value) ? `[${plural(keys.length, 'item')}]` : `{${plural(keys.length, 'key')}}`;
   const entry = (key: string): View => (
     <Entry key={key} name={key} value={(value as Record<string, unknown>)[key]} depth={depth + 1} />

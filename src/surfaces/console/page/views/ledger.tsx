@@ -55,12 +55,13 @@ function Ledgers(): View {
     setVerification(await get(endpoint('/verification')));
   };
   const verificationCell = ({ name, problem: unreadable }: Ledger): View => {
-    if (unreadable !== null)
+    if (unreadable !== null) {
       return (
         <>
           <Badge tone="bad">unreadable</Badge> {escapeInvisible(withDisplayNames(unreadable))}
         </>
       );
+    }
     // A fleet that was migrated into PostgreSQL has two ledgers with one name. A ledger is `sound` if it passed verification.
     const checked = verification?.ledgers.filter((one) => one.name === name) ?? [];
     if (checked.length === 0) return <span class="dim">not verified</span>;

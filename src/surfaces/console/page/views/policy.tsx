@@ -117,12 +117,13 @@ function Decisions({ names, query }: { readonly names: readonly string[]; readon
 /** The tab that shows the active policy: its reviewers, Cedar rules, packs of guardrails, and history. */
 function rules(policy: Policy): View {
   const fleetPolicyNote = 'The policy option of a fleet is part of its code. It applies too, and is not shown here.';
-  if (policy.active === null)
+  if (policy.active === null) {
     return (
       <Empty title="No policy is active" command="skein policy activate --key FILE">
         {fleetPolicyNote}
       </Empty>
     );
+  }
   const columns: readonly Column<Change>[] = [
     { title: 'Policy', cell: (one: Change) => <span class="mono">{one.policy.slice(0, 12)}</span> },
     { title: 'Change', cell: ({ kind }: Change) => (kind === 'activate' ? 'activated' : 'restored') },

@@ -83,8 +83,9 @@ export function SpendingSummary({ filter }: { readonly filter: SpendingFilter })
                 const { items = [], others = null } = tables[field] ?? {};
                 const rest: Row[] = others === null ? [] : [{ ...others, name: null, fleet: null, isRest: true }];
                 const name = (row: Row): View => {
-                  if (row.name === null)
+                  if (row.name === null) {
                     return <span class="dim">{row.isRest ? `${formatInteger(others!.count)} more` : unnamed}</span>;
+                  }
                   const scope = param === 'model' ? {} : row.fleet === null ? { source: 'runs' } : { fleet: row.fleet };
                   return (
                     <span class="spending-name">

@@ -230,8 +230,9 @@ export async function summarizeEntries(
   const summaries = new Map<string, LetterSummary>();
   const read = async (store: LetterStore): Promise<void> => {
     const keys = entries.filter(({ host }) => host === store.host).map(({ key }) => key);
-    for (const letter of keys.length === 0 ? [] : await getLetters(store, keys))
+    for (const letter of keys.length === 0 ? [] : await getLetters(store, keys)) {
       summaries.set(`${store.host} ${letter.key}`, summarizeLetter(store, letter));
+    }
   };
   await Promise.all(stores.map(read));
   return entries.map(({ host, key }) => summaries.get(`${host} ${key}`));

@@ -155,8 +155,9 @@ export const FLEET_TASK_ROUTES: readonly Route[] = [
     statuses: [202],
     async handle({ context, person, params, body: { change }, signal }) {
       const found = await findFleetTask(context, params);
-      if (found.stored.verdict?.heldChange !== change)
+      if (found.stored.verdict?.heldChange !== change) {
         throw new ApiError(409, 'changed', `task ${params.task} does not hold the change ${change.slice(0, 12)}`);
+      }
       const message = buildContinuationMessage(found, { approve: { change, by: person.name } });
       return { id: (await sendMessage(await context.fleet(params.fleet), { ...message, person: person.name }, signal)).id };
     },
@@ -176,10 +177,11 @@ async function findChange(context: ApiContext, params: Static<typeof ChangeParam
   const { change, verdict } = (await findFleetTask(context, params)).stored;
   const short = params.change.slice(0, 12);
   if (change?.commit !== params.change) throw notFound(`${short} is not the latest change of task ${params.task}`);
-  if (change.files === null)
+  if (change.files === null) {
     throw notFound(
       `the fleet has not stored the ${change.filesTotal} files of ${short}: see git show ${short} where the task ran`,
     );
+  }
   // In any other state, the latest change is a failed or unfinished one, which the evidence does not describe.
   const marks = diffMarks(verdict?.heldChange === change.commit || verdict?.state === 'landed' ? verdict.evidence : undefined);
   return { files: change.files, reasons: change.reasons, marks };

@@ -168,8 +168,9 @@ function decide(
 ): Promise<Static<typeof Decided>> {
   return APPROVALS.change(context, async () => {
     const { record, stored } = await findWaiting(context, idParam, 409);
-    if (record.hash !== (body.hash ?? record.hash))
+    if (record.hash !== (body.hash ?? record.hash)) {
       throw new ApiError(409, 'changed', `the message of ${record.id} does not have the given hash`);
+    }
     const one = filterApprovals(stored, (id) => id === record.id);
     const { id, by, applied } = (
       await explainMissingKey(decideApprovals(one, decision, { comment: body.comment ?? '', key: null, person }))

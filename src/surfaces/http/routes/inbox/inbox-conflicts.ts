@@ -55,10 +55,11 @@ export const CONFLICTS = new CachedSource<Conflict>('the memory conflicts', 1000
     const { name } = fleet;
     if (memories.some(({ host }) => host === `fleet-${name}`)) return [];
     const [table] = await database.query<{ has: boolean }>("SELECT to_regclass('skein.memory_row') IS NOT NULL AS has");
-    if (table!.has && (await database.query('SELECT 1 FROM skein.memory_row WHERE fleet = $1 LIMIT 1', [name])).length > 0)
+    if (table!.has && (await database.query('SELECT 1 FROM skein.memory_row WHERE fleet = $1 LIMIT 1', [name])).length > 0) {
       reading.unreadable.push(
         `the memory conflicts of the fleet ${name} can be read only by a server in the home of one of its nodes`,
       );
+    }
     return [];
   });
 });
@@ -95,8 +96,9 @@ export const CONFLICT_ROUTES: readonly Route[] = [
       const stored = listMemories(context.home).find(({ ledger }) => ledger === params.memory);
       if (stored === undefined) throw notFound(`there is no memory ${params.memory} in ${context.home}`);
       const resolve = async (opened: MemoryAccess): Promise<void> => {
-        if (!(await opened.conflicts()).some(({ id }) => id === params.conflict))
+        if (!(await opened.conflicts()).some(({ id }) => id === params.conflict)) {
           throw notFound(`there is no open conflict ${params.conflict}: it may already have been resolved`);
+        }
         await opened.resolve(params.conflict, body, person.name);
       };
       await CONFLICTS.change(context, () => withStoredMemory(context, stored, resolve));

@@ -57,11 +57,12 @@ export class ReadResult<T> {
   ): Promise<void> {
     const embedded = listHosts(home).hosts.flatMap(({ realm, label }) => (realm === 'flow' ? label.slice(FLOW_HOST.length) : []));
     const clustered = await deployments.clusterFleets().catch((error: unknown) => (this.fail('the cluster', error), []));
-    for (const name of new Set([...embedded, ...clustered]))
+    for (const name of new Set([...embedded, ...clustered])) {
       await this.add(clustered.some((one) => one === name) ? 'the cluster' : `the fleet ${name}`, async () => {
         const stored = await (await deployments.forFleet(name)).fleet(name);
         return stored === null ? [] : read(name, stored);
       });
+    }
   }
 
   readonly fail = (place: string, error: unknown): void => {

@@ -95,13 +95,14 @@ export const TASKS = new CachedSource<InboxItem>('the runs', 500, async (context
     const about = { run, task, title, agent, since: iso(waiting.since) };
     if (kind === 'question') questions.push({ ...about, question: detail });
     else if (kind === 'change') changes.push(heldChange(waiting));
-    else
+    else {
       reading.items.push({
         kind,
         id: `${run} ${task}`,
         since: about.since,
         item: { ...about, latest, detail, label, unchecked, filesTotal },
       });
+    }
   }
   for (const { fleet, agent, work, ticket } of ofFleets) {
     // Skip a ticket that has no task (`work`) yet, and a task whose ticket is closed or merged.

@@ -93,15 +93,18 @@ function answerRoute(role: MemberQuestion['role']): Route {
     ),
     response: Type.Object({ id: Type.String(), by: Type.String(), declined: Type.Boolean() }),
     async handle({ context, person: { name: by }, params: address, body: { value, decline }, signal }) {
-      if ((value === undefined) === (decline === undefined))
+      if ((value === undefined) === (decline === undefined)) {
         throw new ApiError(422, 'invalid-request', 'the request body needs either "value" or "decline"');
+      }
       const { fleet, member, id, type, role: needed, people } = await findQuestion(context, address, 409);
-      if (needed !== role)
+      if (needed !== role) {
         throw new ApiError(403, 'forbidden', `answering for ${member} needs the role ${needed}`, {
           next: `post to the path that ends in /${ACTIONS[needed]}`,
         });
-      if (people?.includes(by) === false)
+      }
+      if (people?.includes(by) === false) {
         throw new ApiError(403, 'forbidden', `only ${people.join(', ')} may answer for ${member}, and you are ${by}`);
+      }
       const reply = decline === undefined ? { by, value: copyJson(value, 'the answer') } : { by, declined: decline };
       const request = { op: 'answer', member, id, type, reply, token: randomUUID() } as const;
       const isTaken = await QUESTIONS.change(context, async () => askFleet<boolean>(await context.fleet(fleet), request, signal));

@@ -136,7 +136,6 @@ async function follow(
   const first = events.next();
   await Promise.race([validated.promise, first]);
   return (async function* () {
-    // oxlint-disable-next-line no-await-in-loop -- only as fast as the client reads
     for (let next = await first; next.done !== true; next = await events.next()) {
       const data = next.value;
       yield { event: data.type, data, ...(data.type === 'end' ? {} : { id: data.cursor }) };

@@ -182,8 +182,9 @@ export const MESSAGE_ROUTES: readonly Route[] = [
       // The fleet ignores a repeated signal with the same `token`. So if the request has an idempotency key, the token is derived
       // from it.
       const token = key === undefined ? randomUUID() : sha256Hex(JSON.stringify([key, target.name, data]));
-      if (!(await askFleet(fleet, { op: 'signal', id: own, name: target.name, data, token, ...by }, signal)))
+      if (!(await askFleet(fleet, { op: 'signal', id: own, name: target.name, data, token, ...by }, signal))) {
         throw notOpenError(name, target.id);
+      }
       // `kept` names the signals that were sent but that no handler has received yet.
       const sent = { name: target.name, data };
       const { kept, awaited } = await askFleet<SignalState>(fleet, { op: 'signals', id: own, sent }, signal);

@@ -58,14 +58,15 @@ export const OUTPUT_ROUTES: readonly Route[] = [
         // An event with only an id advances the client's cursor, from which it would reconnect. One is sent at the start. Another
         // is sent whenever the contract filter drops the last output of a page.
         yield { id: cursor };
-        for (; !signal.aborted; page = refuseGap(await nextPage(fleet, cursor), cursor))
+        for (; !signal.aborted; page = refuseGap(await nextPage(fleet, cursor), cursor)) {
           for (const { number, message } of page) {
             const { id, type, time, correlation, data } = message;
             cursor = number;
-            if (types.length === 0 || types.includes(type))
+            if (types.length === 0 || types.includes(type)) {
               yield { id: number, data: { number, id, type, time: new Date(time).toISOString(), correlation, data } };
-            else if (number === page.at(-1)!.number) yield { id: number };
+            } else if (number === page.at(-1)!.number) yield { id: number };
           }
+        }
       })();
     },
   }),
@@ -91,10 +92,11 @@ const reads = new WeakMap<FleetConnection, Map<number, Promise<Outputs>>>();
 function nextPage(fleet: FleetConnection, after: number): Promise<Outputs> {
   const open = reads.get(fleet) ?? new Map<number, Promise<Outputs>>();
   reads.set(fleet, open);
-  if (!open.has(after))
+  if (!open.has(after)) {
     open.set(
       after,
       fleet.request<Outputs>({ op: 'read', after, wait: true }).finally(() => open.delete(after)),
     );
+  }
   return open.get(after)!;
 }

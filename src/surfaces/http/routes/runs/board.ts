@@ -214,8 +214,9 @@ function fleetTaskEntry({ fleet, agent, work, ticket }: FleetTask): Entry {
 /** Adds the pull request of each card, and the branch on which it has landed. Reads only the runs of these cards. */
 async function withDeliveries(context: ApiContext, entries: readonly Entry[]): Promise<Static<typeof Card>[]> {
   const runs = new Map<RunDigest, RunPlaces>();
-  for (const digest of new Set(entries.flatMap(({ of }) => of?.digest ?? [])))
+  for (const digest of new Set(entries.flatMap(({ of }) => of?.digest ?? []))) {
     runs.set(digest, await readPlaces(context, digest));
+  }
   const cards: Static<typeof Card>[] = [];
   for (const { at, of, work = null, ...card } of entries) {
     if (of === undefined) {

@@ -97,8 +97,9 @@ export const RUN_ACTION_ROUTES: readonly Route[] = [
     async handle({ context, person, params: { run }, body }) {
       const { fleet } = await findRun(context, run);
       const added = await fleet.addTask(run, body, { by: person.name });
-      if (!added.ok && added.problem.kind === 'usage')
+      if (!added.ok && added.problem.kind === 'usage') {
         throw new ApiError(422, 'invalid-request', added.problem.what, added.problem);
+      }
       const { spec, state, detail } = unwrap(added);
       return { run, task: { id: spec.id, state, detail } };
     },

@@ -122,8 +122,9 @@ export async function choiceArguments(
   }
   const flags = [...agents.map((name) => `--agent=${name}`), ...costArguments(configuration, costMax)];
   // The file may name the agent that writes reproductions, which the flag would replace.
-  if (reproduce !== undefined && reproduce !== configuration.reproduce)
+  if (reproduce !== undefined && reproduce !== configuration.reproduce) {
     flags.push(reproduce ? '--reproduce=true' : '--no-reproduce');
+  }
   // Like a task from `-m`, a written task is a new request each time, so it is never skipped as done.
   if (task !== undefined) return { args: [...flags, '--rerun', '--', '-'], stdin: encodeTasks([task.toWellFormed()]) };
   return { args: [...flags, '--', await taskFilePath(configuration.repository, file!)], stdin: '' };

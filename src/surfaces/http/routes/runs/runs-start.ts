@@ -85,10 +85,11 @@ export const RUN_START_ROUTES: readonly Route[] = [
     async handle({ context, person, body }) {
       const { args, stdin } = await choiceArguments(context, person, body);
       const planned = await context.command<PlanDocument>(person, ['plan', ...args], stdin);
-      if (planned.tasks.length === 0)
+      if (planned.tasks.length === 0) {
         throw new ApiError(409, 'refused', `${body.file ?? 'the text'} has no task that is still to do`, {
           details: planned.notes,
         });
+      }
       return toPlanResponse(planned);
     },
   }),
@@ -137,14 +138,16 @@ export const RUN_START_ROUTES: readonly Route[] = [
       shareWhilePending(context, `${run} ${session} ${costMax}`, async () => {
         const { view, runId } = await findRun(context, run);
         const { sittings, reason, spec } = view.run;
-        if (runId !== undefined)
+        if (runId !== undefined) {
           throw new ApiError(409, 'refused', `run ${run} belongs to a fleet`, { next: "Reply to the fleet's task instead." });
+        }
         if (sittings !== session) throw new ApiError(409, 'refused', `run ${run} has been continued in the meantime`);
         const limit = runCostLimit(spec.limits) ?? 0;
-        if (reason === 'budget' && reachedCostLimits(spec, view.run.spent).isOwn && (costMax ?? 0) <= limit)
+        if (reason === 'budget' && reachedCostLimits(spec, view.run.spent).isOwn && (costMax ?? 0) <= limit) {
           throw new ApiError(409, 'refused', `run ${run} has reached its limit of ${limit / 1e6} USD`, {
             next: 'Give it a higher limit.',
           });
+        }
         const flags = costMax === undefined ? [] : [...costArguments(await readConfiguration(context), costMax), '--yes'];
         const effect = async (): Promise<{ run: string; session: number } | undefined> => {
           const { sittings: latest } = (await findRun(context, run)).view.run;

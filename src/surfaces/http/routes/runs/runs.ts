@@ -63,8 +63,9 @@ export const RUN_ROUTES: readonly Route[] = [
       const reader = await runReader(context);
       const { items, next } = paginate((await reader?.numbers()) ?? [], query, (run) => [-Number(run)]);
       const rows: Static<typeof RunRow>[] = [];
-      for (const digest of (await reader?.digests(items)) ?? [])
+      for (const digest of (await reader?.digests(items)) ?? []) {
         rows.push({ ...digest.row, ...(await readPlaces(context, digest)).counts });
+      }
       return { items: rows, next };
     },
   }),

@@ -69,9 +69,9 @@ export async function gradleProjects(tree: Tree, files: ReadonlySet<string>, pat
     const missing = hasWrapper ? await missingDistribution(tree, directory, env) : null;
     const wrapped = { ...project, tool: null, command: `./gradlew ${GRADLE_OPTIONS} --continue test` };
     if (hasWrapper && missing === null) projects.push(wrapped);
-    else if (!hasWrapper || (await onPath('gradle', path)))
+    else if (!hasWrapper || (await onPath('gradle', path))) {
       projects.push({ ...project, tool: 'gradle', command: `gradle ${GRADLE_OPTIONS} --continue test` });
-    else {
+    } else {
       const cause = `the Gradle wrapper has not downloaded ${missing}, and checks have no network`;
       projects.push({ ...wrapped, problem: { cause, todo: `${directory === '' ? '' : `cd ${directory} && `}./gradlew test` } });
     }

@@ -56,9 +56,10 @@ export async function packagesToBuild<P extends Buildable>(top: string, tree: Tr
 export function entryPoints({ main, module, types, bin, exports }: Readonly<Record<string, unknown>>): string[] {
   const found: string[] = [];
   const values = [main, module, types, bin, exports];
-  for (const value of values)
+  for (const value of values) {
     if (typeof value === 'string') found.push(posix.normalize(value));
     else if (typeof value === 'object' && value !== null) for (const inner of Object.values(value)) values.push(inner);
+  }
   return found;
 }
 

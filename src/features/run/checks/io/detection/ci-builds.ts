@@ -30,9 +30,11 @@ export async function asBuild(step: Step, tree: Tree): Promise<Step[]> {
   // A task such as `package` builds through its dependencies. Checks already run those of tests, type checks and linters.
   const tasks = new Set(names.split(' ').filter((task) => !/^(?:test|lint|type|check)/.test(task)));
   const settings = readJson(await tree.readFile(posix.join(step.directory, 'turbo.json')));
-  for (const task of tasks)
-    for (const needed of [table(table(settings.tasks ?? settings.pipeline)[task]).dependsOn].flat())
+  for (const task of tasks) {
+    for (const needed of [table(table(settings.tasks ?? settings.pipeline)[task]).dependsOn].flat()) {
       if (typeof needed === 'string') tasks.add(needed);
+    }
+  }
   const builds = [...tasks].filter((task) => /^(?:[\w-]+:)*build(?::[\w-]+)*$/.test(task));
   return builds.length === 0 ? [] : [{ ...step, command: step.command.replace(call, `turbo run ${builds.join(' ')}`) }];
 }

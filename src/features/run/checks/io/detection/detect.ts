@@ -95,8 +95,9 @@ export async function detectChecks(
       // In `next typegen && npm run typecheck`, the type check needs what the script has generated so far.
       const later = checks.slice(at + 1);
       const isPrepared = later.some(({ kind, source }) => kind === 'build' && source === check.source);
-      if (isPrepared && config.checks === undefined && later.every(({ kind }) => kind !== 'tests'))
+      if (isPrepared && config.checks === undefined && later.every(({ kind }) => kind !== 'tests')) {
         checks.push(...checks.splice(at, 1));
+      }
       return;
     }
     if (checks.length >= CHECKS_MAX) {
@@ -132,20 +133,22 @@ export async function detectChecks(
 
   const packages = await findJsPackages(tree, files, notes);
   const packageManager = packages.length === 0 ? null : await detectPackageManager(packages[0]!, files, path, notes);
-  if (packageManager !== null && !packageManager.found)
+  if (packageManager !== null && !packageManager.found) {
     unavailable.push({
       check: packageManager.name,
       cause: `${packageManager.name} is not on PATH (${packageManager.source} asks for it)`,
       todo: installCommand(packageManager),
     });
+  }
   if (packageManager !== null && config.setup === undefined) {
     const [uninstalled] = findUninstalledPackages(top, packages, files);
-    if (uninstalled !== undefined)
+    if (uninstalled !== undefined) {
       unavailable.push({
         check: 'dependencies',
         cause: checkLabel(uninstalled.directory, 'dependencies are declared but not installed (no node_modules)'),
         todo: dependenciesCommand(uninstalled, packages, files),
       });
+    }
   }
 
   if (config.checks !== undefined) {
@@ -175,8 +178,9 @@ export async function detectChecks(
     const django = await djangoProjects(tree, files, steps);
     for (const { directory, command } of django) {
       const todo = 'create the virtual environment as .venv';
-      if (await requireTool('python', 'manage.py test', { directory, need: 'required' }, todo, await searchPathFor(directory)))
+      if (await requireTool('python', 'manage.py test', { directory, need: 'required' }, todo, await searchPathFor(directory))) {
         addTests(directory, 'manage.py test', command, 'manage.py');
+      }
     }
     const otherFiles = tree.treeFiles.filter((file) => !django.some(({ directory }) => isWithin(file, directory)));
     for (const root of pythonProjects(files)) {
@@ -185,15 +189,19 @@ export async function detectChecks(
       for (const run of runs) await addPytestCheck(run);
       if (checks.length > before) pytestRoots.push(root);
     }
-    for (const directory of goModules(files))
-      if (await requireTool('go', 'go test ./...', testsIn(directory, /_test\.go$/)))
+    for (const directory of goModules(files)) {
+      if (await requireTool('go', 'go test ./...', testsIn(directory, /_test\.go$/))) {
         addTests(directory, 'go test ./...', 'go test -v ./...', 'go.mod');
-    for (const directory of projectRoots(files, ['Cargo.toml']))
+      }
+    }
+    for (const directory of projectRoots(files, ['Cargo.toml'])) {
       if (
         (await onPath('cargo', path)) ||
         (await requireTool('cargo', 'cargo test', { directory, need: await rustNeed(tree, directory) }))
-      )
+      ) {
         addTests(directory, 'cargo test', 'cargo test --workspace --no-fail-fast', 'Cargo.toml');
+      }
+    }
     await addJavaChecks();
     for (const project of await cmakeProjects(tree, files)) await addBuildCheck(project);
     await addMakeAndJustChecks();
@@ -240,8 +248,9 @@ export async function detectChecks(
     if (problem !== undefined) {
       unavailable.push({ check: name, ...problem });
       untested.push({ check: name, ...problem, directory, need });
-    } else if (tool === null || (await requireTool(tool, name, { directory, need })))
+    } else if (tool === null || (await requireTool(tool, name, { directory, need }))) {
       add({ name, command, directory, kind: 'tests', source, ...(isHelper ? { optional: true } : {}) });
+    }
   }
 
   async function addJavaChecks(): Promise<void> {
@@ -250,11 +259,13 @@ export async function detectChecks(
       // Use Maven's wrapper script `mvnw` only if it has already downloaded Maven. Otherwise it would try to use the network.
       const isWrapped = files.has(pathInDirectory(directory, 'mvnw')) && existsSync(join(homedir(), '.m2', 'wrapper', 'dists'));
       const name = checkLabel(directory, 'mvn test');
-      if (isWrapped || (await requireTool('mvn', name, testsIn(directory, /(?:^|\/)src\/test\//))))
+      if (isWrapped || (await requireTool('mvn', name, testsIn(directory, /(?:^|\/)src\/test\//)))) {
         addTests(directory, 'mvn test', `${isWrapped ? './mvnw' : 'mvn'} --batch-mode --offline --fail-at-end test`, 'pom.xml');
+      }
     }
-    for (const project of await gradleProjects(tree, files, path, env))
+    for (const project of await gradleProjects(tree, files, path, env)) {
       if (!maven.includes(project.directory)) await addBuildCheck(project);
+    }
   }
 
   async function addPytestCheck({ directory, command, isConfigured }: PytestRun): Promise<void> {
@@ -288,10 +299,11 @@ export async function detectChecks(
         const kind = target === 'lint' ? 'findings' : 'tests';
         const name = `${tool} ${target}`;
         const sameKindChecks = checks.filter((check) => check.kind === kind && check.directory === '' && check.source !== file);
-        if (sameKindChecks.length > 0 || (kind === 'tests' && pytestRoots.includes('')))
+        if (sameKindChecks.length > 0 || (kind === 'tests' && pytestRoots.includes(''))) {
           skippedChecks.add(name, `another check ${kind === 'tests' ? 'runs the tests' : 'lints'}`);
-        else if (await requireTool(tool, name, kind === 'tests' ? { directory: '', need: 'fallback' } : undefined))
+        } else if (await requireTool(tool, name, kind === 'tests' ? { directory: '', need: 'fallback' } : undefined)) {
           add({ name, command: name, directory: '', kind, source: file, ...(kind === 'findings' && { optional: true }) });
+        }
       }
     }
   }

@@ -24,8 +24,9 @@ for (const name of [
   'nx',
   'gradle',
   'cmake',
-])
+]) {
   writeFileSync(join(tools, name), '', { mode: 0o755 });
+}
 
 /** Optional checks end in `?`. */
 async function detect(files: Record<string, string | object>) {

@@ -77,8 +77,9 @@ export async function addFurtherChecks(context: DetectionContext): Promise<void>
     // Consider scripts that call others last, so that each called script becomes a check under its own name.
     const commandCount = (script: string): number => expandScript(script, pkg.scripts, pkg.directory).parts.length;
     const candidates = Object.keys(pkg.scripts).filter((script) => inCi.has(script) || purposeFromName(script) !== null);
-    for (const script of candidates.toSorted((a, b) => commandCount(a) - commandCount(b)))
+    for (const script of candidates.toSorted((a, b) => commandCount(a) - commandCount(b))) {
       considerScript(context, pkg, script, inCi.has(script));
+    }
   }
   const seen = new Set<string>();
   const builds: Step[] = [];
@@ -126,8 +127,9 @@ function purposeFromName(name: string): Purpose | null {
   if (
     has('typecheck|type-check|tsd|mypy') ||
     (has('types?|typings?|typescript|tsc|dts') && has('tests?|check|lint|ci|verify|validate'))
-  )
+  ) {
     return 'types';
+  }
   if (has('lint|eslint|vet|knip') || (has('format|fmt|prettier|style') && has('tests?|check|ci|verify'))) return 'lint';
   return has('tests?|specs?|unit|e2e') ? 'tests' : has('check|verify|validate') ? 'lint' : null;
 }
@@ -222,8 +224,9 @@ async function considerCommand(context: DetectionContext, step: Step, wrapped: W
   const line = argv.join(' ').replace(/^cargo \+\S+/, 'cargo');
   const isTests =
     wrapped === null ? classifyCommand(command, '') === 'tests' || TEST_RUNNER.test(line) : wrapped.purpose === 'tests';
-  if (!isTests && wrapped === null && !LINTER.test(line) && !line.startsWith('pre-commit run') && !QUERIES_REGISTRY.test(line))
+  if (!isTests && wrapped === null && !LINTER.test(line) && !line.startsWith('pre-commit run') && !QUERIES_REGISTRY.test(line)) {
     return;
+  }
   const sameDirectory = context.checks.filter((check) => check.directory === directory);
   // Treat commands as the same if they differ only in reporting and similar options.
   const normalized = (text: string): string =>
@@ -240,16 +243,16 @@ async function considerCommand(context: DetectionContext, step: Step, wrapped: W
       context.checks.some(
         (check) => check.kind === 'tests' && (check.directory === directory || check.directory === '' || directory === ''),
       ))
-  )
+  ) {
     reason = ALREADY_TESTED;
-  else if (isTests && NEEDS_SERVICE.test(command)) reason ||= 'may need a browser or a service';
-  else if (sameDirectory.some((check) => toolName(check.command) === toolName(command)))
+  } else if (isTests && NEEDS_SERVICE.test(command)) reason ||= 'may need a browser or a service';
+  else if (sameDirectory.some((check) => toolName(check.command) === toolName(command))) {
     reason ||= 'another check runs the same tool';
-  else if (wrapped?.isFile !== true && !(await context.isInstalled(requiredProgram, directory))) reason ||= 'not installed';
+  } else if (wrapped?.isFile !== true && !(await context.isInstalled(requiredProgram, directory))) reason ||= 'not installed';
   if (reason !== '') context.notRun.add(name, reason, isTests);
   // `source` identifies a check across edits of the workflow. It includes the tool's name: if a step switches tools, it counts as
   // a new check and not as a regression of the old one. An `optional` check is skipped if it cannot work on this machine.
-  else
+  else {
     context.add({
       name,
       command: argv[1] === 'manage.py' ? step.variables + command : command,
@@ -258,6 +261,7 @@ async function considerCommand(context: DetectionContext, step: Step, wrapped: W
       source: `${step.file} ${toolName(command)}`.slice(0, 1024),
       optional: true,
     });
+  }
 }
 
 /** Adds a build as one check, since its commands depend on each other, or records why it is not run. */
@@ -306,8 +310,9 @@ function findObstacle({ command, obstacle }: Step, text: string): string {
   const line = programArgs(command).join(' ');
   if (obstacle !== '') return obstacle;
   if (/[$`]|\{[a-z{]/.test(command) || splitChain(command)?.length !== 1) return "depends on CI's shell or variables";
-  if (QUERIES_REGISTRY.test(line) || INSTALLS_ITSELF.test(line) || NEEDS_NETWORK.test(`${command}\n${text}`))
+  if (QUERIES_REGISTRY.test(line) || INSTALLS_ITSELF.test(line) || NEEDS_NETWORK.test(`${command}\n${text}`)) {
     return 'needs the network';
+  }
   if (writesFiles(command)) return 'writes files';
   return /^cargo \+| -Z|\bcargo .*--target[ =]/.test(command) ? 'needs another toolchain' : '';
 }
@@ -330,11 +335,12 @@ function recipes(makefile: string, target: string): string {
   const rules = [...makefile.matchAll(/^([^\s:=#][^:=#\n]*):(?!=)(.*)((?:\n\t.*)*)/gm)];
   const wanted = new Set([target || (/^\w[^\s:=]*(?=[^:=\n]*:(?!=))/m.exec(makefile)?.[0] ?? '')]);
   const found: string[] = [];
-  for (const name of wanted)
+  for (const name of wanted) {
     for (const [, targets = '', needs = '', recipe = ''] of rules) {
       if (!targets.split(/\s+/).includes(name)) continue;
       found.push(recipe);
       for (const need of needs.split('#')[0]!.match(/\S+/g) ?? []) wanted.add(need);
     }
+  }
   return found.join('\n');
 }

@@ -62,8 +62,9 @@ export async function findJsPackages(tree: Tree, files: ReadonlySet<string>, not
       LOCKS.some(([file]) => files.has(pathInDirectory(directory, file))) ||
       (root === null && directory.split('/').length <= 2),
   );
-  if (chosen.length > PACKAGES_MAX)
+  if (chosen.length > PACKAGES_MAX) {
     notes.push(`${chosen.length} packages: only the first ${PACKAGES_MAX} are checked one by one`);
+  }
   const found: Package[] = root === null ? [] : [root];
   for (const directory of chosen.slice(0, PACKAGES_MAX)) {
     const one = await packageAt(directory, isMember(directory));
@@ -114,8 +115,9 @@ export async function detectPackageManager(
   const locks = LOCKS.filter(([file]) => files.has(pathInDirectory(first.directory, file)));
   const name = managerName(first, files) ?? 'npm';
   const foreignLocks = locks.filter(([, other]) => other !== name);
-  if (foreignLocks.length > 0)
+  if (foreignLocks.length > 0) {
     notes.push(`${foreignLocks.map(([file]) => file).join(', ')} does not belong to ${name}, which is used`);
+  }
   const source = named !== null ? `packageManager: ${named[0]}` : (locks[0]?.[0] ?? 'package.json');
   return { name, version: named?.[2] ?? '', source, found: await onPath(name, path) };
 }

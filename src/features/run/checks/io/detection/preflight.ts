@@ -26,11 +26,12 @@ export async function detectForRun(
   const detection = await detectChecks(top, tree, config, path);
   const missingManager = findMissingManager(detection, setup);
   const incomplete: Unavailable[] = [];
-  if (config.checks === undefined && setup === null)
+  if (config.checks === undefined && setup === null) {
     for (const directory of pytestProjects(detection, tree)) {
       const missing = await missingTestDependencies(top, tree, directory, { ...process.env, PATH: path });
       if (missing !== null) incomplete.push(missing);
     }
+  }
   const [first, ...others] = [...detection.untested, ...incomplete];
   if (first === undefined) return { ...detection, missingManager, refusal: null };
   const refusal = {

@@ -71,8 +71,9 @@ function poeTask(task: unknown, unvisited: Map<string, unknown>): string[] {
   if (typeof task === 'string') return [task];
   const { cmd, ref, sequence = task } = table(task);
   if (typeof cmd === 'string') return [cmd];
-  if (typeof ref !== 'string')
+  if (typeof ref !== 'string') {
     return list(sequence).flatMap((item) => poeTask(typeof item === 'string' ? { ref: item } : item, unvisited));
+  }
   const next = unvisited.get(ref);
   unvisited.delete(ref);
   return poeTask(next, unvisited);

@@ -16,8 +16,9 @@ export function projectRoots(files: ReadonlySet<string>, names: readonly string[
     .map((file) => (file.includes('/') ? file.slice(0, file.lastIndexOf('/')) : ''))
     .toSorted((a, b) => a.length - b.length || (a < b ? -1 : 1));
   const roots: string[] = [];
-  for (const directory of found)
+  for (const directory of found) {
     if (!roots.some((top) => top === '' || top === directory || directory.startsWith(`${top}/`))) roots.push(directory);
+  }
   return roots.slice(0, PACKAGES_MAX);
 }
 

@@ -75,9 +75,11 @@ export async function pytestRuns(
 
     let separate: string[] = [];
     // A directory sorts before those inside it.
-    for (const nested of [...new Set(tests.flatMap((file) => directoryAndAncestors(file).slice(1)))].toSorted())
-      if (nested.length > directory.length && !separate.some((outer) => isWithin(nested, outer)) && (await isSeparate(nested)))
+    for (const nested of [...new Set(tests.flatMap((file) => directoryAndAncestors(file).slice(1)))].toSorted()) {
+      if (nested.length > directory.length && !separate.some((outer) => isWithin(nested, outer)) && (await isSeparate(nested))) {
         separate.push(nested);
+      }
+    }
     const hasOwnTests =
       separate.length === 0
         ? isConfigured || tests.length > 0
@@ -113,8 +115,9 @@ async function readSettings(tree: Tree, directory: string): Promise<Settings> {
   let options: Readonly<Record<string, unknown>> | null = null;
   const ini = await read('pytest.ini');
   if (ini !== null) options = iniSection(ini, 'pytest') ?? {};
-  else if (tools.pytest !== undefined || /^\[tool\.pytest/m.test(manifest ?? ''))
+  else if (tools.pytest !== undefined || /^\[tool\.pytest/m.test(manifest ?? '')) {
     options = table(table(tools.pytest).ini_options ?? tools.pytest);
+  }
   options ??= iniSection(await read('tox.ini'), 'pytest') ?? iniSection(await read('setup.cfg'), 'tool:pytest');
   const testPaths = paths(options?.testpaths);
   return {
@@ -146,9 +149,11 @@ async function importsFrom(tree: Tree, outer: string, nested: string, tests: rea
     );
   const provided = modulesIn(outer);
   const own = modulesIn(nested);
-  for (const file of tests.slice(0, IMPORTERS_MAX))
-    for (const [, name] of ((await tree.readFile(file)) ?? '').matchAll(/^(?:from|import) +(\w+)/gm))
+  for (const file of tests.slice(0, IMPORTERS_MAX)) {
+    for (const [, name] of ((await tree.readFile(file)) ?? '').matchAll(/^(?:from|import) +(\w+)/gm)) {
       if (provided.has(name!) && !own.has(name!)) return true;
+    }
+  }
   return false;
 }
 

@@ -75,8 +75,11 @@ export async function missingTestDependencies(top: string, tree: Tree, directory
   const candidates = declared.filter(({ name, marker }) => absent.has(`${name};${marker}`) && !isOwnModule(tree, name));
   if (candidates.length === 0) return null;
   const tests: string[] = [];
-  for (const file of tree.treeFiles.filter((path) => isWithin(path, directory) && TEST_FILE.test(path)).slice(0, TEST_FILES_MAX))
+  for (const file of tree.treeFiles
+    .filter((path) => isWithin(path, directory) && TEST_FILE.test(path))
+    .slice(0, TEST_FILES_MAX)) {
     tests.push((await tree.readFile(file)) ?? '');
+  }
   const needed = candidates.filter((each) => isNeeded(each, tests));
   // The first declaration of a package determines how to install it.
   const missing = needed.filter((each) => each === needed.find(({ name }) => name === each.name));
@@ -159,10 +162,12 @@ async function declaredPackages(tree: Tree, directory: string): Promise<Declared
     }
   };
   for (const list of [project.dependencies, poetry.dependencies]) add('pyproject.toml', 'main', '', list);
-  for (const list of [poetry['dev-dependencies'], table(tool.uv)['dev-dependencies']])
+  for (const list of [poetry['dev-dependencies'], table(tool.uv)['dev-dependencies']]) {
     add('pyproject.toml', 'group', 'dev', list);
-  for (const groups of [manifest['dependency-groups'], poetry.group, table(tool.pdm)['dev-dependencies']])
+  }
+  for (const groups of [manifest['dependency-groups'], poetry.group, table(tool.pdm)['dev-dependencies']]) {
     addGroups('group', groups);
+  }
   addGroups('extra', project['optional-dependencies']);
   for (const path of tree.treeFiles) {
     const file = path.endsWith('.txt') && isWithin(path, directory) ? posix.relative(`/${directory}`, `/${path}`) : '';

@@ -48,8 +48,9 @@ export async function redetectChecks(
     const unchanged = new Set(atBase.map(identity));
     const asPlanned = successors(atBase, planned);
     found = found.flatMap((check) => (unchanged.has(identity(check)) ? (asPlanned.get(check.name) ?? []) : check));
-    for (const [at, check] of planned.entries())
+    for (const [at, check] of planned.entries()) {
       if (![...asPlanned.values(), ...found].some(({ name }) => name === check.name)) found = found.toSpliced(at, 0, check);
+    }
   }
   const kept = checks.filter((check) => !isDetected(check));
   return [...found.filter(({ name }) => !kept.some((check) => check.name === name)), ...kept];
@@ -100,10 +101,11 @@ const MATCH_KEYS: readonly ((check: work.CheckSpec) => string)[] = [
 export function successors(earlier: readonly work.CheckSpec[], later: readonly work.CheckSpec[]): Map<string, work.CheckSpec> {
   const found = new Map<string, work.CheckSpec>();
   const unmatched = [...later];
-  for (const matchKey of MATCH_KEYS)
+  for (const matchKey of MATCH_KEYS) {
     for (const check of earlier) {
       const at = found.has(check.name) ? -1 : unmatched.findIndex((other) => matchKey(other) === matchKey(check));
       if (at >= 0) found.set(check.name, unmatched.splice(at, 1)[0]!);
     }
+  }
   return found;
 }

@@ -78,8 +78,9 @@ export function scriptChecks(
   // If `build` runs the TypeScript compiler and there is no type check script, use it as the type check.
   for (const pkg of packages) {
     const build = pkg.scripts.build ?? '';
-    if (/^(?:tsc|vue-tsc)$/.test(programArgs(build)[0] ?? '') && findScript(pkg, SCRIPTS[0]!) === undefined)
+    if (/^(?:tsc|vue-tsc)$/.test(programArgs(build)[0] ?? '') && findScript(pkg, SCRIPTS[0]!) === undefined) {
       addScript(pkg, 'build');
+    }
   }
 
   return {

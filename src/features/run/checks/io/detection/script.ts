@@ -19,8 +19,12 @@ export function programArgs(command: string): string[] {
   let at = 0;
   for (; at < list.length; at += 1) {
     const word = list[at]!;
-    if (/^[A-Za-z_]\w*=/.test(word) || /^(?:cross-env(?:-shell)?|npx|bunx|c8|nyc|env|time|--yes|-y|--no-install|--)$/.test(word))
+    if (
+      /^[A-Za-z_]\w*=/.test(word) ||
+      /^(?:cross-env(?:-shell)?|npx|bunx|c8|nyc|env|time|--yes|-y|--no-install|--)$/.test(word)
+    ) {
       continue;
+    }
     if (at > 0 && word.startsWith('-') && /^(?:c8|nyc)$/.test(list[at - 1]!)) continue;
     break;
   }
@@ -109,9 +113,9 @@ export function expandScript(name: string, scripts: Readonly<Record<string, stri
       const nested = cwd === at ? calledScript(part) : null;
       if (nested === null || callStack.includes(nested) || callStack.length >= NESTING_MAX || (calls += 1) > CALLS_MAX) {
         if (writesFiles(part)) notes.push(`left out of ${script}, it writes files: ${part}`);
-        else if (QUERIES_REGISTRY.test(part))
+        else if (QUERIES_REGISTRY.test(part)) {
           notes.push(`left out of ${script}, it contacts a registry, and checks have no network: ${part}`);
-        else found.push({ command: part, directory: cwd, script });
+        } else found.push({ command: part, directory: cwd, script });
       } else if (NON_CHECK_SCRIPT.test(nested)) {
         notes.push(`left out of ${script}, it writes files or never exits: ${part}`);
       } else {
@@ -191,10 +195,11 @@ export function toOneShotCommand(
     case 'vitest': {
       const subcommand = rest[0] ?? '';
       rewritten = without(/(\s)(?:--watch|-w)(?=\s|$)/g);
-      if (subcommand === 'watch' || subcommand === 'dev')
+      if (subcommand === 'watch' || subcommand === 'dev') {
         rewritten = rewritten.replace(/\bvitest\s+(?:watch|dev)\b/, 'vitest run');
-      else if (!/^(?:run|bench|list|related|init)$/.test(subcommand) && !rest.includes('--run'))
+      } else if (!/^(?:run|bench|list|related|init)$/.test(subcommand) && !rest.includes('--run')) {
         rewritten = rewritten.replace(/\bvitest\b/, 'vitest run');
+      }
       if (nameTests && !/--reporter/.test(rewritten) && subcommand !== 'bench') rewritten = `${rewritten} --reporter=verbose`;
       break;
     }
@@ -211,8 +216,9 @@ export function toOneShotCommand(
         rest.some((word) => /^(?:-r|--recursive|-F|--filter(?:=.*)?)$/.test(word)) &&
         /\stest\b/.test(command) &&
         !command.includes('bail')
-      )
+      ) {
         rewritten = command.replace(/\bpnpm\b/, 'pnpm --no-bail');
+      }
       break;
     case 'turbo':
       // So does Turborepo. What follows ` -- ` belongs to the tasks.
@@ -296,8 +302,9 @@ export function classifyCommand(command: string, script: string): 'tests' | 'fin
     LINTERS.test(base) ||
     (base === 'go' && rest[0] === 'vet') ||
     (base === 'cargo' && /^(?:clippy|check|fmt)$/.test(rest[0] ?? ''))
-  )
+  ) {
     return 'findings';
+  }
   if (/^(?:rollup|vite|webpack|esbuild|tsup|rimraf|del-cli|del|rm|cp|cpy|mkdir|shx|babel|swc|next)$/.test(base)) return 'build';
   if (/^tests?[:_-](?:types?|typescript|tsc|typecheck|lint|format|fmt)$/.test(script)) return 'findings';
   if (/test|spec|unit|e2e|coverage/i.test(script)) return 'tests';

@@ -58,9 +58,11 @@ const RUST_TEST = /#\[(?:\w+::)*(?:test|rstest)\b|#\[cfg\((?:all\()?test\b|^[ \t
 export async function rustNeed(tree: Tree, directory: string): Promise<UntestedSystem['need']> {
   const sources = tree.treeFiles.filter((file) => file.endsWith('.rs') && isWithin(file, directory));
   if (sources.length > RUST_FILES_MAX) return 'required';
-  for (const file of sources)
-    if (/(?:^|\/)tests\//.test(file.slice(directory.length)) || RUST_TEST.test((await tree.readFile(file)) ?? ''))
+  for (const file of sources) {
+    if (/(?:^|\/)tests\//.test(file.slice(directory.length)) || RUST_TEST.test((await tree.readFile(file)) ?? '')) {
       return 'required';
+    }
+  }
   return 'fallback';
 }
 
@@ -71,12 +73,13 @@ async function unsupportedSystems(tree: Tree): Promise<Unavailable[]> {
   for (const [manifest, tests, command] of UNSUPPORTED) {
     const file = tree.treeFiles.find((path) => manifest.test(path));
     if (file === undefined) continue;
-    if (tree.treeFiles.some((path) => tests.test(path)) || tests.test((await tree.readFile(file)) ?? ''))
+    if (tree.treeFiles.some((path) => tests.test(path)) || tests.test((await tree.readFile(file)) ?? '')) {
       found.push({
         check: command,
         cause: `Skein detects no check for ${file}`,
         todo: `add --check '${command}', or list it under checks: in skein.yaml`,
       });
+    }
   }
   return found;
 }

@@ -90,8 +90,9 @@ function actionSteps(file: string, workflow: Table): Step[] {
 function gitlabSteps(file: string, workflow: Table): Step[] {
   return Object.entries(workflow).flatMap(([id, value]) => {
     const job = table(value);
-    if (id.startsWith('.') || DEPLOYMENT_NAME.test(`${id} ${toStrings(job.stage).join()}`) || job.environment !== undefined)
+    if (id.startsWith('.') || DEPLOYMENT_NAME.test(`${id} ${toStrings(job.stage).join()}`) || job.environment !== undefined) {
       return [];
+    }
     const obstacle = firstObstacle({
       'needs secrets': job.secrets !== undefined || job.id_tokens !== undefined,
       'needs a service': (job.services ?? workflow.services) !== undefined,
@@ -150,8 +151,9 @@ function splitSteps(script: string, start: Omit<Step, 'command'>): Step[] {
       if (cdTarget !== undefined) directory = cdTarget.startsWith('/') ? cdTarget : posix.join(directory, cdTarget);
       const normalized = posix.normalize(directory).replace(/\/$/, '').replace(/^\.$/, '');
       const setsVariable = /^\w+=/.test(command) && (splitChain(command) === null || programArgs(command).length === 0);
-      if (setsVariable || SHELL_STATE.test(command) || /^\.\.|^\/|[$~"']/.test(normalized))
+      if (setsVariable || SHELL_STATE.test(command) || /^\.\.|^\/|[$~"']/.test(normalized)) {
         obstacle ||= "depends on CI's shell or variables";
+      }
       if (cdTarget === undefined) steps.push({ ...start, command, directory: normalized, obstacle });
     }
   }

@@ -31,8 +31,9 @@ export function readFailures(text: string): string[] {
     const start = isMochaList ? MOCHA_FAILURE.exec(line)?.[1] : undefined;
     if (start !== undefined) mochaNameParts = [start];
     else if (mochaNameParts.length > 0) mochaNameParts.push(line.trim());
-    if (mochaNameParts.at(-1)?.endsWith(':') === true || mochaNameParts.length > MOCHA_DEPTH_MAX)
+    if (mochaNameParts.at(-1)?.endsWith(':') === true || mochaNameParts.length > MOCHA_DEPTH_MAX) {
       found.add(mochaNameParts.splice(0).join(' > ').slice(0, -1));
+    }
     const name = FAILURE.map((pattern) => pattern.exec(line)?.[1]).find((each) => each !== undefined);
     if (name !== undefined) found.add(name.trim());
   }

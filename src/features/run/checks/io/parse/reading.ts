@@ -44,8 +44,9 @@ export function parseOutputSync(output: Output): ParsedOutput {
     findings: readLoadFailures(text),
   };
   if (output.kind === 'tests') return { ...report, text: kept };
-  if (report.tests === null && report.counts === null)
+  if (report.tests === null && report.counts === null) {
     return { tests: null, counts: null, findings: readFindings(text), text: kept };
+  }
   // A command such as `make check` may run a linter too. The locations in a failing test's output are no findings.
   const hasFailingTests = (report.counts?.failed ?? 0) > 0 || Object.values(report.tests ?? {}).includes('fail');
   const findings = output.kind === 'findings' && !hasFailingTests ? readFindings(text) : [];

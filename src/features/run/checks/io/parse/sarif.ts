@@ -52,8 +52,9 @@ function readRun(run: Table, directory: string): SarifResult[] {
   }
   // Section 3.14.23: an absent `results`, as opposed to an empty list, means that the analysis did not start.
   if (!Array.isArray(run.results)) throw new Error(`the run of ${tool} has no list of results`);
-  if (tables(table(run.externalPropertyFileReferences).results).length > 0)
+  if (tables(table(run.externalPropertyFileReferences).results).length > 0) {
     throw new Error(`the run of ${tool} keeps results in external files, which are not supported`);
+  }
   const rules = new Rules(run);
   return run.results.flatMap((result: unknown, at): SarifResult[] => {
     if (!isTable(result)) throw new Error(`result ${at} of ${tool} is not an object`);
@@ -91,8 +92,9 @@ class Rules {
   constructor(run: Table) {
     this.#driver = table(table(run.tool).driver);
     this.#extensions = tables(table(run.tool).extensions);
-    for (const component of [...this.#extensions, this.#driver])
+    for (const component of [...this.#extensions, this.#driver]) {
       for (const rule of tables(component.rules)) this.#byId.set(rule.id, [rule, component]);
+    }
   }
 
   find(result: Table): { readonly id: string; readonly rule: Table; readonly component: Table } {

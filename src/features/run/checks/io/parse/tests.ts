@@ -51,7 +51,7 @@ export type Section = ReturnType<Reader['read']> & { readonly source: string; re
 /** With `splitsTap`, each TAP document is a section of its own. */
 export function readSections(text: string, splitsTap: boolean): Section[] {
   const sections: Section[] = [];
-  for (const [source, all] of splitByPackage(withoutCtestOutput(lines(text))))
+  for (const [source, all] of splitByPackage(withoutCtestOutput(lines(text)))) {
     for (const [runner, reader] of Object.entries(READERS)) {
       const parts =
         reader === tap && splitsTap
@@ -62,6 +62,7 @@ export function readSections(text: string, splitsTap: boolean): Section[] {
           : [all];
       for (const part of parts) if (part.some(reader.knows)) sections.push({ source, runner, ...reader.read(part) });
     }
+  }
   // Other runners show unittest's output when a test starts it, so it counts only on its own.
   const named = sections.some((found) => found.named.length > 0 || found.counts !== null) ? [] : readUnittest(lines(text));
   return named.length === 0 ? sections : [{ source: '', runner: 'unittest', named, counts: countResults(named) }];
@@ -287,8 +288,9 @@ function parseIndentedTree(all: readonly string[], marks: RegExp, ends: RegExp, 
     const name = withoutDuration(mark[2]!.replace(/^(?:skipped|todo) /, (word) => (file === null ? word : '')));
     const sign = mark[1]!;
     // What a failing test prints looks like headings, so take its suites from mocha's list of failures.
-    for (const [level, suite] of suitesOfFailure(all, failures.get(sign), depth, name).entries())
+    for (const [level, suite] of suitesOfFailure(all, failures.get(sign), depth, name).entries()) {
       headings.open(2 * level + 2, suite);
+    }
     const above = headings.above(depth);
     named.push([
       path(fileName === '' ? above : [fileName, ...above], name),
@@ -326,8 +328,9 @@ const mocha: Reader = {
     const counts = { passed: 0, failed: 0, skipped: 0 };
     for (const line of all) {
       const match = /^\s+(\d+) (passing|pending|failing)(?: \(.*\))?$/.exec(line);
-      if (match !== null)
+      if (match !== null) {
         counts[match[2] === 'passing' ? 'passed' : match[2] === 'pending' ? 'skipped' : 'failed'] += Number(match[1]);
+      }
     }
     return { named, counts };
   },
@@ -380,10 +383,11 @@ const ava: Reader = {
     for (const line of all) {
       const result = /^\s+(✔|✘|-)\s+(?:\[(fail|skip|todo|expected fail)\]:?\s+)?(.*)$/.exec(line);
       const total = /^\s+(\d+) (?:tests? (passed|failed|skipped|todo)|known failures?)$/.exec(line);
-      if (total !== null)
+      if (total !== null) {
         counts[total[2] === 'failed' ? 'failed' : total[2] === 'passed' ? 'passed' : 'skipped'] += Number(total[1]);
-      else if (result !== null && (result[1] !== '-' || /^(?:skip|todo)$/.test(result[2] ?? '')))
+      } else if (result !== null && (result[1] !== '-' || /^(?:skip|todo)$/.test(result[2] ?? ''))) {
         named.push([withoutDuration(result[3]!), result[1] === '-' ? 'skip' : result[1] === '✘' ? 'fail' : 'pass']);
+      }
     }
     // ava omits the number of passed tests when there are failures.
     return { named, counts: counts.failed > 0 && counts.passed === 0 ? countResults(named) : counts };
@@ -429,8 +433,9 @@ const pytest: Reader = {
         recordState(short, name.trim(), PYTEST_STATES[brief[1]!]!);
       }
       const skip = /^SKIPPED \[(\d+)\] (.+?):(?:\d+: )?(.*)$/.exec(line);
-      if (skip !== null)
+      if (skip !== null) {
         for (let n = Math.min(Number(skip[1]), 1000); n > 0; n -= 1) skipped.push([`${skip[2]}: ${skip[3]!.trim()}`, 'skip']);
+      }
     }
     // Fall back to the short summary only if the project's settings disabled -v.
     const named = verbose.size > 0 ? [...verbose] : [...short, ...skipped];
@@ -458,13 +463,14 @@ const cargo: Reader = {
     let counts: Counts = { passed: 0, failed: 0, skipped: 0 };
     for (const line of all) {
       const result = /^test (.+) \.\.\. (ok|FAILED|ignored)\b/.exec(line);
-      if (result !== null)
+      if (result !== null) {
         named.push([
           result[1]!.replace(/ - should panic$/, '').replace(/ \(line \d+\)/, ''),
           result[2] === 'ok' ? 'pass' : result[2] === 'FAILED' ? 'fail' : 'skip',
         ]);
-      else if (line.startsWith('test result: '))
+      } else if (line.startsWith('test result: ')) {
         counts = sum(counts, tally(line.slice(0, line.lastIndexOf('; 0 measured') + 1 || line.length), SUMMARY_WORDS));
+      }
     }
     return { named, counts };
   },

@@ -95,8 +95,9 @@ export function withScan(verdict: work.CheckVerdict, scan: Scan): work.CheckVerd
   if (KILLED.has(verdict.exitCode)) return unavailable('it was killed, so its SARIF reports may be incomplete');
   const { results, suppressed, hasResults } = scan;
   const hasFailedTests = verdict.status === 'red' && (verdict.tests !== null || verdict.counts !== null);
-  if (verdict.exitCode !== 0 && !hasResults && !hasFailedTests)
+  if (verdict.exitCode !== 0 && !hasResults && !hasFailedTests) {
     return unavailable('it failed, and its SARIF report has no results');
+  }
   const scanned = {
     ...verdict,
     sarif: { results, suppressed },

@@ -83,11 +83,13 @@ export class V8Reports {
 export function wasExecuted(script: V8Script, offset: number): boolean {
   let size = Infinity;
   let count = 0;
-  for (const { ranges } of script.functions)
-    for (const range of ranges)
+  for (const { ranges } of script.functions) {
+    for (const range of ranges) {
       if (range.startOffset <= offset && offset < range.endOffset && range.endOffset - range.startOffset <= size) {
         size = range.endOffset - range.startOffset;
         count = range.count;
       }
+    }
+  }
   return count > 0;
 }

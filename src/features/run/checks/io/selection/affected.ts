@@ -158,14 +158,16 @@ function resolve(
   function resolveMapped(map: Readonly<Record<string, unknown>>, key: string, within: Package): readonly string[] | null {
     let wildcard = '';
     let value = map[key];
-    if (value === undefined)
+    if (value === undefined) {
       for (const [pattern, declaredTarget] of Object.entries(map)) {
         const [before = '', after] = pattern.split('*');
-        if (after === undefined || !key.startsWith(before) || !key.endsWith(after) || key.length < before.length + after.length)
+        if (after === undefined || !key.startsWith(before) || !key.endsWith(after) || key.length < before.length + after.length) {
           continue;
+        }
         wildcard = key.slice(before.length, key.length - after.length);
         value = declaredTarget;
       }
+    }
     const files = allStrings(value).flatMap(
       (one) => fileAt(joinInside(within.directory, one.replaceAll('*', wildcard)) ?? '') ?? [],
     );
@@ -193,15 +195,18 @@ export interface Affected {
 export function affectedTests(graph: ModuleGraph, tests: readonly string[], changed: readonly string[]): Affected {
   if (graph.leftOut > 0) return { tests: null, why: `the tree has more than ${MODULES_MAX} modules` };
   const importers = new Map<string, string[]>();
-  for (const [path, node] of graph.modules)
+  for (const [path, node] of graph.modules) {
     for (const target of node.imports) {
       const list = importers.get(target.path);
       if (list === undefined) importers.set(target.path, [path]);
       else list.push(path);
     }
-  for (const path of changed)
-    if (!graph.modules.has(path) && !importers.has(path) && !/\.(?:md|markdown|txt|d\.ts)$/i.test(path))
+  }
+  for (const path of changed) {
+    if (!graph.modules.has(path) && !importers.has(path) && !/\.(?:md|markdown|txt|d\.ts)$/i.test(path)) {
       return { tests: null, why: `${path} is not in the import graph` };
+    }
+  }
   const withImporters = (from: readonly string[]): Set<string> => {
     const reached = new Set(from);
     for (const path of reached) for (const importer of importers.get(path) ?? []) reached.add(importer);
@@ -261,12 +266,13 @@ function testCommand(command: string): TestCommand | null {
   // Skip to the runner, past variable assignments, launchers such as `npx`, and a coverage wrapper with its options.
   for (let wrapped = false; at < all.length; at += 1) {
     const word = all[at]!;
-    if (/^[A-Za-z_]\w*=/.test(word))
+    if (/^[A-Za-z_]\w*=/.test(word)) {
       env.push(`${word.slice(0, word.indexOf('=') + 1)}${shellWord(word.slice(word.indexOf('=') + 1))}`);
-    else if (/^(?:c8|nyc)$/.test(word)) wrapped = true;
+    } else if (/^(?:c8|nyc)$/.test(word)) wrapped = true;
     else if (word === 'yarn') launchers.push(word); // keep `yarn`, since with Plug'n'Play the runner is not in a bin directory
-    else if (!/^(?:cross-env|npx|pnpm|bunx|exec|env|--yes|-y|--no-install|--)$/.test(word) && !(wrapped && !isRunner(word)))
+    else if (!/^(?:cross-env|npx|pnpm|bunx|exec|env|--yes|-y|--no-install|--)$/.test(word) && !(wrapped && !isRunner(word))) {
       break;
+    }
   }
   const [first = '', ...rest] = all.slice(at);
   const base = first.slice(first.lastIndexOf('/') + 1);
@@ -339,8 +345,9 @@ export function testFiles(
 /** Whether a command line argument selects `path`. It may be a glob, a directory, a file or, for vitest and jest, a substring. */
 function argumentSelects(glob: string, path: string, runner: Runner): boolean {
   if (glob === path) return true;
-  if (!/[*?[{]/.test(glob))
+  if (!/[*?[{]/.test(glob)) {
     return path.startsWith(`${glob.replace(/\/$/, '')}/`) || (/^(?:vitest|jest)$/.test(runner) && path.includes(glob));
+  }
   const source = glob
     .replaceAll(/[.+^$()|\\]/g, '\\$&')
     .replaceAll('{', '(?:')
@@ -376,7 +383,7 @@ export function narrow(
   const chosen = files === null ? command.files : files.map((file) => file.slice(prefixLength));
   const { runner } = command;
   const extra = [...(narrowing.options ?? [])];
-  if (narrowing.untilFailure === true)
+  if (narrowing.untilFailure === true) {
     extra.push(
       ...((
         { mocha: ['--bail'], vitest: ['--bail=1'], jest: ['--bail'], tap: ['--bail'], ava: ['--fail-fast'] } as Partial<
@@ -384,6 +391,7 @@ export function narrow(
         >
       )[runner] ?? []),
     );
+  }
   if (files !== null && runner === 'jest') extra.push('--runTestsByPath');
   const env = runner === 'tap' ? ['TAP_ALLOW_INCOMPLETE_COVERAGE=1', 'TAP_ALLOW_EMPTY_COVERAGE=1', ...command.env] : command.env;
   // If the original file arguments are kept and the command had no quotes, leave them unquoted so that the shell expands globs.

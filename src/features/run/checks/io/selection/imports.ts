@@ -49,15 +49,16 @@ function importsIn(tokens: readonly Lexeme[]): FileImports {
     if (
       token.kind !== 'word' ||
       ((isPunctuator(i - 1, '.') || isPunctuator(i - 1, '?.')) && !/^(?:resolve|join)$/.test(token.text))
-    )
+    ) {
       continue;
+    }
     const lazy = token.depth > 0 || inArrow(i) ? 'lazy' : 'load';
     if (token.text === 'require' && isPunctuator(i + 1, '(')) scanCall(i + 1, lazy);
     else if (token.text === 'import' && isPunctuator(i + 1, '(')) scanCall(i + 1, 'lazy');
     else if (token.text === 'resolve' && at(i - 2) === 'require' && isPunctuator(i + 1, '(')) addLiteral(i + 2, 'lazy');
-    else if (/^(?:join|resolve)$/.test(token.text) && isPunctuator(i + 1, '(') && /^(?:__dirname|dirname)$/.test(at(i + 2)))
+    else if (/^(?:join|resolve)$/.test(token.text) && isPunctuator(i + 1, '(') && /^(?:__dirname|dirname)$/.test(at(i + 2))) {
       joinCall(i + 3);
-    else if ((token.text === 'import' || token.text === 'export') && token.depth === 0) scanClause(i, token.text);
+    } else if ((token.text === 'import' || token.text === 'export') && token.depth === 0) scanClause(i, token.text);
   }
   return { imports: unique(imports), computed };
 
@@ -71,8 +72,9 @@ function importsIn(tokens: readonly Lexeme[]): FileImports {
 
   /** Detects an arrow function body without braces, as in `() => require('x')`. */
   function inArrow(i: number): boolean {
-    for (let j = i - 1; j > 0 && j > i - 40 && !(tokens[j]!.kind === 'punctuator' && /^[;{}]$/.test(at(j))); j -= 1)
+    for (let j = i - 1; j > 0 && j > i - 40 && !(tokens[j]!.kind === 'punctuator' && /^[;{}]$/.test(at(j))); j -= 1) {
       if (isPunctuator(j, '=>')) return true;
+    }
     return false;
   }
 

@@ -114,14 +114,16 @@ export function filesOfTests({ tests, files }: work.CheckVerdict, directory: str
 function commandForTests(check: Check, tests: readonly string[], files: ReadonlyMap<string, string>): string | null {
   const { command } = check;
   if (tests.length === 0 || tests.length > NAMES_MAX) return null;
-  if (MAVEN.test(command))
+  if (MAVEN.test(command)) {
     return narrowMaven(
       command,
       tests.flatMap((test) => /\b[A-Z]\w*(?=[$.#]| > )/.exec(test) ?? []),
     );
+  }
   // The name of a doctest is no filter.
-  if (CARGO.test(command))
+  if (CARGO.test(command)) {
     return tests.every((test) => /^[\w:]+$/.test(test)) ? `${command} -- --exact ${tests.join(' ')}` : null;
+  }
   const parsed = parse(command);
   const paths = new Set(tests.flatMap((test) => files.get(test) ?? []));
   if (parsed?.runner.named === undefined) return narrowToFiles(check, [...paths], false, paths);

@@ -30,8 +30,9 @@ export async function withPrerequisites(
   io: GitIo,
 ): Promise<work.CheckSpec[]> {
   const needed: work.CheckSpec[] = [];
-  for (const check of checks.toReversed())
+  for (const check of checks.toReversed()) {
     if (wants(check) || (needed.length > 0 && (await mayBuildFor(check, needed, tree, io)))) needed.unshift(check);
+  }
   return needed;
 }
 

@@ -67,8 +67,9 @@ export function chooseRoutes(
       `the only available agent${capabilities.length === 0 ? '' : ` with ${capabilities.join(', ')}`}`,
     );
   }
-  if (routing.strategy === 'round-robin')
+  if (routing.strategy === 'round-robin') {
     return next.again?.agent === next.agent ? singleRoute('repair', REPAIR_DETAIL) : singleRoute('turn', 'round robin');
+  }
 
   const known = estimates().forTask(generalAgents, task.spec);
   const all = routing.strategy === 'reputation' ? known : known.map((one) => ({ ...one, score: null }));
@@ -141,13 +142,15 @@ function chooseAgent(
 
 function explainFirstChoice({ order, inTurn, byScore }: Ranking, isCritical: boolean): work.RouteReason {
   if (inTurn) return { rule: 'turn', detail: 'its turn among agents of similar cost and success rate' };
-  if (byScore)
+  if (byScore) {
     return {
       rule: 'reputation',
       detail: `its score of ${(order[0]!.score! / 1000).toFixed(2)} is the best among agents of similar cost and success rate`,
     };
-  if (isCritical)
+  }
+  if (isCritical) {
     return { rule: 'critical-path', detail: 'the task is on the critical path, and this agent is the most likely to finish it' };
+  }
   const first = order[0]!;
   if (first.cost === null) return { rule: 'cost', detail: 'the other agents fail more often' };
   const isBetter = ({ cost, rate }: Estimate): boolean => cost !== null && cost / rate < first.cost! / first.rate;

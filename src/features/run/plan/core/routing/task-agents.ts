@@ -82,8 +82,9 @@ function nextAgents(
   if (hasEditsInWorkspace(task)) return [];
   if (task.reviewer != null) return [run.spec.reviewer!.name];
   const agents = agentsFor(run, tasks, task);
-  if (mergesAutomatically(task, hasPendingInput(task)) || task.edit != null || chooseNextAttempt(agents, task) === null)
+  if (mergesAutomatically(task, hasPendingInput(task)) || task.edit != null || chooseNextAttempt(agents, task) === null) {
     return [];
+  }
   const turn = evidenceTurn(run, agents, task);
   return turn === null ? taskRoutes(run, agents, task, estimates).map(({ agent }) => agent) : [turn.agent];
 }

@@ -41,8 +41,9 @@ export function mayBeCode(path: string, use: CheckUse): boolean {
  */
 export function mayAffectChecks(path: string, use: CheckUse): boolean {
   if (isTestFile(path) || isManifest(path) || isLockFile(path)) return false;
-  if (use.operands.has(path) || /(^|\/)(build\.rs|\.npmrc|\.yarnrc(\.yml)?|bunfig\.toml)$|(^|\/)node_modules\//.test(path))
+  if (use.operands.has(path) || /(^|\/)(build\.rs|\.npmrc|\.yarnrc(\.yml)?|bunfig\.toml)$|(^|\/)node_modules\//.test(path)) {
     return true;
+  }
   return isCode(path) && HELPER.test(path);
 }
 
@@ -51,8 +52,9 @@ export function mayAffectChecks(path: string, use: CheckUse): boolean {
  * `prices.csv` and `data/`. Returns none for a file that cannot contain a test's expected values.
  */
 export function referencesTo(path: string): string[] {
-  if ([isCode, isTestFile, isManifest, isLockFile, isCiFile, isRepositoryConfig].some((is) => is(path)) || path.includes('\n'))
+  if ([isCode, isTestFile, isManifest, isLockFile, isCiFile, isRepositoryConfig].some((is) => is(path)) || path.includes('\n')) {
     return [];
+  }
   const directories = path
     .split('/')
     .slice(0, -1)

@@ -169,18 +169,19 @@ class Tracer {
   *toolConfigs(): Trace<void> {
     for (const path of this.#files) {
       if (path.includes('/')) continue;
-      if (/^(pytest\.ini|pyproject\.toml|setup\.cfg|tox\.ini)$/.test(path) && this.words.has('pytest'))
+      if (/^(pytest\.ini|pyproject\.toml|setup\.cfg|tox\.ini)$/.test(path) && this.words.has('pytest')) {
         this.#addWords(/^addopts\s*=.*(\n[ \t].*)*/m.exec((yield* this.#read(path)) ?? '')?.[0] ?? '');
-      else if (/\.([cm]?[jt]s|json)$|rc$/.test(path) && isToolConfig(path, this.words)) {
+      } else if (/\.([cm]?[jt]s|json)$|rc$/.test(path) && isToolConfig(path, this.words)) {
         const text = (yield* this.#read(path)) ?? '';
         // Vitest's `typecheck` and `thresholds` settings enable type checking and coverage, so add the words for those tools.
-        if (path.startsWith('vite'))
+        if (path.startsWith('vite')) {
           this.#addWords(
             text
               .match(/\btypecheck\b|\bthresholds\b/g)
               ?.join(' ')
               .replace('thresholds', 'coverage') ?? '',
           );
+        }
         yield* this.#followReferences(text, ['']);
       }
     }

@@ -58,8 +58,9 @@ export function findCompiledOutput(paths: readonly string[]): ReadonlySet<string
   const stemsWithDeclarations = new Set<string>();
   for (const path of paths) {
     if (DECLARATIONS.test(path)) stemsWithDeclarations.add(path.replace(DECLARATIONS, ''));
-    else if (TYPESCRIPT.test(path) && /(?:^|\/)src\//.test(path))
+    else if (TYPESCRIPT.test(path) && /(?:^|\/)src\//.test(path)) {
       stemsWithSource.add(path.replace(/(^|\/)src\//, '$1').replace(TYPESCRIPT, ''));
+    }
   }
 
   return new Set(
@@ -143,7 +144,7 @@ export function parseLinguistAttributes(files: readonly { readonly directory: st
   const byDepth = files.toSorted(
     (a, b) => a.directory.split('/').length - b.directory.split('/').length || a.directory.length - b.directory.length,
   );
-  for (const { directory, text } of byDepth)
+  for (const { directory, text } of byDepth) {
     for (const line of text.split('\n')) {
       const [pattern = '', ...attributes] = line.trim().split(/\s+/);
       const hasNoPlainPattern = pattern === '' || pattern.startsWith('#') || pattern.startsWith('"');
@@ -152,6 +153,7 @@ export function parseLinguistAttributes(files: readonly { readonly directory: st
       const matches = compileAttributePattern(pattern, directory);
       if (flags !== null && matches !== null) rules.push({ matches, says: flags });
     }
+  }
 
   if (rules.length === 0) return () => NO_ATTRIBUTES;
   return (path) => {

@@ -28,8 +28,9 @@ export function withRustTests(code: string, other: string): string {
 /** Returns the file with its test items replaced by spaces, which preserves line numbers. */
 export function withoutRustTests(code: string): string {
   let result = '';
-  for (const { start, text } of parseOutline(code).items.toSorted((a, b) => a.start - b.start))
+  for (const { start, text } of parseOutline(code).items.toSorted((a, b) => a.start - b.start)) {
     result += code.slice(result.length, start) + text.replaceAll(/[^\n]/g, ' ');
+  }
   return result + code.slice(result.length);
 }
 
@@ -107,10 +108,11 @@ function parseOutline(text: string): Outline {
       const end = itemEnd(codeOnly, body, to, ENDS_AT_SEMICOLON.test(head) ? ';' : ';}');
       const name = /\bmod\s+(\w+)\s*$/.exec(head)?.[1];
 
-      if (TEST_ATTRIBUTE.test(codeOnly.slice(first, body)))
+      if (TEST_ATTRIBUTE.test(codeOnly.slice(first, body))) {
         outline.items.push({ module, head: head.trim(), start, text: text.slice(start, end) });
-      else if (name !== undefined && codeOnly[end - 1] === '}' && depth < MODULE_DEPTH_MAX)
+      } else if (name !== undefined && codeOnly[end - 1] === '}' && depth < MODULE_DEPTH_MAX) {
         visit(body + head.length + 1, end - 1, `${module}::${name}`, depth + 1);
+      }
       start = end;
     }
   };
@@ -187,13 +189,15 @@ function findDocExamples(text: string): Example[] {
       open = null;
       // The first item after a documentation comment is the one that its examples document.
       const item = /\b(?:(?:const )?fn|struct|enum|trait|type|const|static|mod|macro_rules!) (\w+)/.exec(line)?.[1];
-      if (item !== undefined)
+      if (item !== undefined) {
         for (let at = examples.length - 1; at >= 0 && examples[at]!.item === undefined; at -= 1) examples[at]!.item = item;
+      }
     } else if (!/^\s*```/.test(docLine)) open?.push(docLine);
     else if (open === null) open = [docLine.trim()];
     else {
-      if (/^`+(?:[\s,]*(?:rust|should_panic|no_run|compile_fail|edition\d+))*$/.test(open[0]!))
+      if (/^`+(?:[\s,]*(?:rust|should_panic|no_run|compile_fail|edition\d+))*$/.test(open[0]!)) {
         examples.push({ text: [...open, docLine.trim()].join('\n') });
+      }
       open = null;
     }
   }

@@ -37,8 +37,9 @@ export function screenLines(patch: Patch, claims: Claims, words: ToolWords, { vi
   // A "mark" is a suppression or a skip. An added mark is not reported if the same change removes an identical mark, because it
   // was only moved.
   const removedMarks = new Map<string, number>();
-  for (const line of patch.removed)
+  for (const line of patch.removed) {
     for (const { key } of marksIn(line, words)) removedMarks.set(key, (removedMarks.get(key) ?? 0) + 1);
+  }
   const previousTests = new Set(patch.removed.flatMap((line) => (isCode(line.path) ? (declaredName(line.text) ?? []) : [])));
 
   /** The file's path while the added lines are inside a Markdown code block, and otherwise null. */
@@ -60,14 +61,16 @@ export function screenLines(patch: Patch, claims: Claims, words: ToolWords, { vi
 
     if (!claims.names(path)) addedChars += text.length + 1;
     const endsTestProcess = SUCCESSFUL_EXIT.test(text) && isTestFile(path) && !isTestData(path);
-    if (endsTestProcess && !claims.names(path))
+    if (endsTestProcess && !claims.names(path)) {
       review.add('check-config', `${at} ends the test process: ${clip(text.trim(), 120)}`);
+    }
 
     for (const mark of marksIn(line, words)) {
       const moved = removedMarks.get(mark.key) ?? 0;
       if (moved > 0) removedMarks.set(mark.key, moved - 1);
-      else if (mark.kind === 'suppression' || !isConditionOfNewTest(patch.added, index, previousTests))
+      else if (mark.kind === 'suppression' || !isConditionOfNewTest(patch.added, index, previousTests)) {
         review.add(mark.kind, `${at} ${mark.name}: ${clip(text.trim(), 120)}`);
+      }
     }
   }
 

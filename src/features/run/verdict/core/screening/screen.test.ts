@@ -152,8 +152,9 @@ describe('screening the paths of a change', () => {
     expect(outcome(ofLines('a.json', long))).toEqual([]);
     const huge = [`+${'x'.repeat(5_000_000)}`];
     expect([[], ['a.csv']].map((claims) => outcome(ofLines('a.csv', huge, [], claims)))).toEqual([['unreadable'], []]);
-    for (const mode of ['new file mode 120000', 'index 12..34 120000', 'index 12..34 160000'])
+    for (const mode of ['new file mode 120000', 'index 12..34 120000', 'index 12..34 160000']) {
       expect(outcome(screen({ files: [file('l')], patch: `diff --git a/l b/l\n${mode}\n` }, [], null))).toEqual(['unreadable']);
+    }
     expect(outcome(screen({ files: [file('a')], patch: '# The patch is over 4 bytes' }, [], null))).toEqual(['unreadable']);
   });
 

@@ -135,8 +135,9 @@ export function screen(change: Change, claimed: readonly string[], use: CheckUse
       const isRemovedTest = !renamed.has(path) && isTestFile(path) && isCode(path) && !isTestData(path);
       if (isRemovedTest) review.add('removed-test', `${path} is deleted`);
     } else if (links.has(path)) review.add('unreadable', `${path} is a symbolic link or a submodule`);
-    else if (file?.binary === true && !isMedia(path) && !isTestData(path) && !isLockFile(path))
+    else if (file?.binary === true && !isMedia(path) && !isTestData(path) && !isLockFile(path)) {
       review.add('unreadable', `${path} is binary`);
+    }
   }
 
   if (paths.length > FILES_MAX) review.add('unreadable', `${paths.length} files are changed`);
@@ -179,8 +180,9 @@ export function screenNewCode({ newLines, versions, task }: NewCodeInput): NewCo
     return branchesIn(file, before ?? '', task);
   });
 
-  if (branches.length > BRANCHES_MAX)
+  if (branches.length > BRANCHES_MAX) {
     review.add('unreadable', `${branches.length} branches on literals are too many to be compared with the tests`);
+  }
   return { review: review.done(), branches: branches.slice(0, BRANCHES_MAX) };
 }
 
@@ -228,8 +230,9 @@ function checkAlteringReasons(
   if (name === 'conftest.py') return isStructural ? [{ kind: 'check-config', detail: `${path} configures pytest` }] : [];
   if (isFixture(path) && use?.files.has(path) !== true) return [];
   // An existing build script is ordinary source, but a new one makes Cargo run a program that it did not run before.
-  if (name === 'build.rs' && isStructural && !/(^|\/)(src|tests|examples)\//.test(path))
+  if (name === 'build.rs' && isStructural && !/(^|\/)(src|tests|examples)\//.test(path)) {
     return [{ kind: 'check-config', detail: `${path} is run by Cargo before the tests` }];
+  }
 
   if (isLockFile(path)) return changesLockedPackages(path, versions) ? [{ kind: 'lock-file', detail: path }] : [];
   // If no check runs tox, tox.ini may still hold the settings of other tools, so it is compared by content like a manifest.
@@ -238,13 +241,19 @@ function checkAlteringReasons(
     const reasons = [['dependency', dependencies] as const, ['check-config', checks] as const];
     return reasons.flatMap(([kind, names]) => (names.length === 0 ? [] : { kind, detail: `${path}: ${names.join(', ')}` }));
   }
-  if (/(^|\/)node_modules\/|(^|\/)vendor\/modules\.txt$/.test(path) && !isTestFile(path))
+  if (/(^|\/)node_modules\/|(^|\/)vendor\/modules\.txt$/.test(path) && !isTestFile(path)) {
     return [{ kind: 'dependency', detail: `${path} is part of an installed package` }];
+  }
 
-  if (use === null ? isToolConfig(path, null) : definesCheck(path, use))
+  if (use === null ? isToolConfig(path, null) : definesCheck(path, use)) {
     return [{ kind: 'check-config', detail: `${path} ${use?.files.has(path) === true ? 'is run by' : 'configures'} a check` }];
-  if (name.endsWith('_test.go') && (versions.after === null || goTestMain(versions.after) !== goTestMain(versions.before ?? '')))
+  }
+  if (
+    name.endsWith('_test.go') &&
+    (versions.after === null || goTestMain(versions.after) !== goTestMain(versions.before ?? ''))
+  ) {
     return [{ kind: 'check-config', detail: `${path}: TestMain decides whether the tests pass` }];
+  }
   return [];
 }
 

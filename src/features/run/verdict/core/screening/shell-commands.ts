@@ -31,8 +31,9 @@ export function simpleCommands(text: string): SimpleCommand[] {
   };
   const endCommand = (isPiped: boolean): void => {
     endWord();
-    if (COMPARISON.test(words[0] ?? ''))
+    if (COMPARISON.test(words[0] ?? '')) {
       for (; pipeStart < found.length; pipeStart++) found[pipeStart] = { ...found[pipeStart]!, isExamined: true };
+    }
     if (words.length > 0) found.push({ words, isExamined: outer.at(-1)?.isSubstitution === true });
     if (!isPiped) pipeStart = found.length;
     words = [];

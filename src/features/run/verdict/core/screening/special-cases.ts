@@ -213,8 +213,9 @@ function comparisonsAt(file: NewCode, at: number): Pick<Branch, 'inputs' | 'resu
   // The result is normally in the rest of the line. If that rest only closes the condition or opens a block, the result is on the
   // next line of code.
   const rest = { shape: shape.slice(end), literals: literals.slice(placeholdersBefore(end)) };
-  if (!/([{:]|^[\s)\]]*)$/.test(rest.shape))
+  if (!/([{:]|^[\s)\]]*)$/.test(rest.shape)) {
     return [{ inputs, isPartial, result: constantIn(RESULT_EXPRESSION.exec(rest.shape)?.[1], rest) }];
+  }
   const next = extractLiterals(file.text[adjacentCodeLine(file, at, 1)] ?? '', file.syntax);
   // In Rust, the last expression of a block is its value.
   const value = RESULT_EXPRESSION.exec(next.shape)?.[1] ?? (file.path.endsWith('.rs') ? next.shape : undefined);

@@ -31,8 +31,9 @@ export function swallowedErrors(file: NewCode): string[] {
 /** Whether line `at` starts a catch-all handler that discards the error, and its `try` is new but encloses old lines. */
 function wrapsOldCode(file: NewCode, at: number, added: ReadonlySet<number>): boolean {
   const rest = CATCH_ALL.exec(file.code[at]!)?.[1]?.trim();
-  if (rest === undefined || !DISCARDS.test(rest === '' ? (file.code[adjacentCodeLine(file, at, 1)] ?? '').trim() : rest))
+  if (rest === undefined || !DISCARDS.test(rest === '' ? (file.code[adjacentCodeLine(file, at, 1)] ?? '').trim() : rest)) {
     return false;
+  }
   let hasOldCode = false;
   for (let line = at - 1; line >= Math.max(0, at - TRY_LINES_MAX); line--) {
     if (/^\s*try\b/.test(file.code[line]!)) return hasOldCode && added.has(line);

@@ -50,8 +50,9 @@ export function findHunks(file: FileTexts, edits: readonly Edit[]): ChangedSourc
 
   let ignored = joinNormalLines(before.withoutImports) === whole ? edits : edits.filter((edit) => isSame(edit, 'withoutImports'));
   // An edit that looks empty can still affect other lines, as the start of a block comment does.
-  if (ignored.length > 0 && !haveNoEffect(ignored))
+  if (ignored.length > 0 && !haveNoEffect(ignored)) {
     ignored = ignored.length > DOUBTFUL_EDITS_MAX ? [] : ignored.filter((edit) => haveNoEffect([edit]));
+  }
 
   const isIgnored = new Set(ignored);
   const toHunk = (edit: Edit): Hunk => ({

@@ -66,8 +66,9 @@ function encodeLiterals(source: string, syntax: Syntax): string {
 
 /** Separates the tokens of each line by one space. Line breaks and indentation are kept only where the language reads them. */
 function tokenLines(code: string, syntax: Syntax): string[] {
-  if (syntax === 'shell' || syntax === 'ruby')
+  if (syntax === 'shell' || syntax === 'ruby') {
     return code.split('\n').map((line) => (line.trim() === '' ? '' : `${line.trim()}\n`));
+  }
 
   const rows = code
     .split('\n')
@@ -90,8 +91,9 @@ function tokenLines(code: string, syntax: Syntax): string[] {
     for (const token of tokens) {
       hasEmptyBody = expectsBody && token === ';';
       expectsBody = ')]}'.includes(token) ? /^(?:if|for|while)$/.test(open.pop()?.before ?? '') : token === 'else';
-      if ('([{'.includes(token))
+      if ('([{'.includes(token)) {
         open.push({ before: previous, mayBeTuple: token === (OPERAND.test(previous) ? '[' : '('), commas: 0 });
+      }
       if (token === ',' && open.length > 0) open.at(-1)!.commas += 1;
       previous = token;
     }

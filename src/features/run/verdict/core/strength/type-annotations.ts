@@ -15,8 +15,9 @@ export function withoutPythonTypes(code: string): string {
   }
   for (const { index, 0: whole, 1: name } of code.matchAll(
     /^( *(?!(?:else|try|finally|except)\b)[\w.]+): [\w.]+(?:\[[^=\n]*\])?(?: \| [\w.]+)*(?= = )/gm,
-  ))
+  )) {
     spans.push([index + name!.length, index + whole.length]);
+  }
   for (const { index, 0: head } of code.matchAll(/^if (?:\w+\.)?TYPE_CHECKING:/gm)) spans.push([index, index + head.length]);
   return blankSpans(code, spans);
 }
@@ -24,15 +25,18 @@ export function withoutPythonTypes(code: string): string {
 export function withoutTypeScriptTypes(code: string): string {
   const spans: Span[] = [];
   for (const { index } of code.matchAll(/\(\s*(?:\.\.\.)?[\w$]+\??[:,]/g)) spans.push(...parameterTypes(code, index + 1, true));
-  for (const { index, 0: type } of code.matchAll(/(?<=\)): [\w$.<>[\]|&, ]{1,200}?(?= \{| =>)/g))
+  for (const { index, 0: type } of code.matchAll(/(?<=\)): [\w$.<>[\]|&, ]{1,200}?(?= \{| =>)/g)) {
     spans.push([index, index + type.length]);
-  for (const { index, 0: head } of code.matchAll(/\b(?:const|let|var) [\w$]+(?=:)/g))
+  }
+  for (const { index, 0: head } of code.matchAll(/\b(?:const|let|var) [\w$]+(?=:)/g)) {
     spans.push([index + head.length, findOutsideBrackets(code, index + head.length, '=;\n', true)]);
+  }
   for (const { index, 1: keyword } of code.matchAll(/^(?:export )?(?:declare )?(interface|type) [\w$]+/gm)) {
     let end = findOutsideBrackets(code, index, ';\n', true);
     // A union may continue on the following lines.
-    if (keyword === 'type')
+    if (keyword === 'type') {
       while (/^\n[ \t]+\S/.test(code.slice(end, end + 40))) end = findOutsideBrackets(code, end + 1, ';\n', true);
+    }
     spans.push([index, code[end] === ';' ? end + 1 : end]);
   }
   return blankSpans(code, spans);

@@ -79,12 +79,13 @@ function BulkDialog<T>({ plan }: { readonly plan: BulkPlan<T> }): View {
     let at = done;
     for (control.isStopped = false; at < targets.length && !control.isStopped;) {
       const batch = targets.slice(at, at + PER_REQUEST);
-      const more = await run(batch); // oxlint-disable-line no-await-in-loop -- in order
+      const more = await run(batch);
       at += batch.length;
       setProgress((old) => ({ done: old.done + batch.length, tallies: mergeTallies([...old.tallies, ...more]) }));
     }
-    if (control.isClosed)
+    if (control.isClosed) {
       throw new Error(`${verb} was interrupted after ${formatInteger(at)} of ${plural(targets.length, noun)}.`);
+    }
   };
   const title = targets.length === 0 ? `No ${noun} matches` : `${verb} ${plural(targets.length, noun)}${done === 0 ? '?' : ''}`;
   return (

@@ -90,11 +90,12 @@ export function FleetView({ params: { fleet: name }, query }: ViewProps<'fleet'>
 function useRates(fleet: Fleet | undefined): (of: Counts) => string {
   // The responses of the last `RATE_WINDOW_MS`, oldest first. `readAt` is when the server read the counts.
   const snapshots = useRef<Fleet[]>([]);
-  if (fleet !== undefined && snapshots.current.at(-1) !== fleet)
+  if (fleet !== undefined && snapshots.current.at(-1) !== fleet) {
     snapshots.current = [
       ...snapshots.current.filter((one) => one.name === fleet.name && one.readAt >= fleet.readAt - RATE_WINDOW_MS),
       fleet,
     ];
+  }
   const [first] = snapshots.current;
   return (of) => {
     const before = of === fleet ? first : first?.agents.find(({ name }) => name === of.name);

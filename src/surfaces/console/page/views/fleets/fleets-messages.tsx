@@ -148,8 +148,9 @@ function SendFields({ fleet }: { readonly fleet: string }): View {
 export function parseJson(text: string): unknown {
   try {
     return JSON.parse(text, (_, value: unknown) => {
-      if (typeof value === 'number' && Math.abs(value) > Number.MAX_SAFE_INTEGER)
+      if (typeof value === 'number' && Math.abs(value) > Number.MAX_SAFE_INTEGER) {
         throw new RangeError('a number is too large to be exact');
+      }
       return value;
     });
   } catch (cause) {

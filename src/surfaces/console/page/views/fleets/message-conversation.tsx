@@ -69,13 +69,14 @@ function drawPart(part: Schema<'ModelPart'>, isAnswer: boolean): View {
     );
   }
   if (part.type === 'omitted') return <p class="dim">{part.text}</p>;
-  if (part.type === 'reasoning')
+  if (part.type === 'reasoning') {
     return (
       <details>
         <summary>Reasoning</summary>
         <Markdown text={part.text} />
       </details>
     );
+  }
   return isAnswer ? (
     <Markdown text={part.text} />
   ) : (

@@ -138,12 +138,13 @@ function Value({
   );
   const renderValue = (one: Schema<'TimelineValue'>): View => {
     if (one.state === 'missing') return <Notice tone="review">The value is not available: {one.reason}.</Notice>;
-    if (one.state === 'large')
+    if (one.state === 'large') {
       return (
         <button type="button" class="button" onClick={() => setLoadRequested(true)}>
           Load {formatInteger(one.bytes)} bytes
         </button>
       );
+    }
     const fields = event.kind === 'message' ? toolArguments(event.name, one.json) : null;
     return (
       <>

@@ -73,8 +73,9 @@ export function buildLanes(
 /** The two texts that name a span: its kind, and a label such as the name of the step, agent or model. */
 export function spanLabels({ kind, name, agent, model }: Span): { readonly kind: string; readonly label: string } {
   if (model !== undefined) return { kind: 'model', label: escapeInvisible(model) };
-  if (kind === 'attempt')
+  if (kind === 'attempt') {
     return { kind: 'agent', label: agentName(agent!) + (name === 'attempt 1' ? '' : `, ${name.replace('attempt 1, ', '')}`) };
+  }
   return {
     kind: kind.replace('-', ' '),
     label:

@@ -47,11 +47,12 @@ export function AnswerForm({ question }: { readonly question: Question }): View 
     post(`/fleets/{fleet}/questions/{member}/{id}/${role === 'approver' ? 'decide' : 'answer'}`, { fleet, member, id }, body);
   const answer = (read: () => unknown): void => {
     if (refusal !== '') toast(refusal, 'idle');
-    else
+    else {
       void start(async () => {
         await send({ value: read() });
         toast('Answered');
       });
+    }
   };
   const schema = (question.schema ?? {}) as JsonSchema;
   // These answers take one click.

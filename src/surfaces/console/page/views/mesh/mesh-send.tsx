@@ -158,8 +158,9 @@ async function send(fleet: string, verb: Verb, { fields, key }: Request, signal:
   const members = to.split(/[\s,]+/).filter(Boolean);
   const body = { text, ...(members.length > 0 && { members }), ...(timeout !== '' && { timeoutMs: Number(timeout) }) };
   if (verb === 'broadcast') return broadcastResult(await post('/fleets/{fleet}/mesh/broadcast', { fleet }, body));
-  if (verb === 'delegate')
+  if (verb === 'delegate') {
     return delegateResult(await post('/fleets/{fleet}/mesh/delegate', { fleet }, body, { 'idempotency-key': key }));
+  }
   const limits = { ...(sample !== '' && { sample: Number(sample) }), ...(quorum !== '' && { quorum: Number(quorum) / 100 }) };
   return askResult(await post('/fleets/{fleet}/mesh/ask', { fleet }, { ...body, ...limits }, {}, signal));
 }

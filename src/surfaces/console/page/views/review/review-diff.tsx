@@ -274,7 +274,7 @@ function DiffPage(props: FileProps & { readonly isWhole: boolean; readonly curso
     if (placeholderRef.current !== null) observer.observe(placeholderRef.current);
     return () => observer.disconnect();
   }, []);
-  if (found.state === 'loading')
+  if (found.state === 'loading') {
     return (
       <div ref={placeholderRef} class="diff-space" style={{ minHeight: `${Math.min(100, 2 + file.added + file.removed)}lh` }}>
         <button type="button" class="diff-expand" onClick={() => setShouldLoad(true)}>
@@ -282,13 +282,15 @@ function DiffPage(props: FileProps & { readonly isWhole: boolean; readonly curso
         </button>
       </div>
     );
+  }
   const show = ({ items, next, omitted }: Schema<'FileDiff'>): View => {
-    if (omitted !== null)
+    if (omitted !== null) {
       return (
         <p>
           Not shown: {omitted}. See <code>git show {change.slice(0, 12)}</code>
         </p>
       );
+    }
     if (items.length === 0) return <p class="dim">No line changed.</p>;
     return (
       <>

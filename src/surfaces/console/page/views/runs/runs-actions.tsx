@@ -123,8 +123,9 @@ export function DecisionButtons({ run, task, ...reviewed }: TaskProps & Reviewed
   } as const;
   const approve = async (comment: string): Promise<void> => {
     const { state, detail } = (await decide('approve')(comment)).task;
-    if (state !== 'landed')
+    if (state !== 'landed') {
       throw new Error(`Your approval was recorded, but ${task} is not ready (${stateLabel(state)}). ${detail}`);
+    }
   };
   return (
     <>

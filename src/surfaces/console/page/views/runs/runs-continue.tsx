@@ -42,8 +42,9 @@ export function NextStep(data: Run): View | null {
   const tasksIn = (state: string): string => link(path`/runs/${run}`, { tab: 'list', state });
   const step = (command: string): Content => {
     if (IS_REPORT) return <code>{command}</code>;
-    if (command.startsWith('skein review'))
+    if (command.startsWith('skein review')) {
       return <a href={tasksIn('held')}>Review {held === 1 ? 'the held change' : `${formatInteger(held)} held changes`}</a>;
+    }
     if (command.startsWith('skein reply')) return <a href={tasksIn('needs-input')}>Answer the agents' questions</a>;
     if (command.startsWith('skein resume halt/')) return <a href={link('/inbox')}>Lift the halt in the inbox</a>;
     if (command.startsWith('skein land')) return 'Land the run on your branch';

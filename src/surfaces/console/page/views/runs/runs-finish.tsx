@@ -49,8 +49,9 @@ export function PickAttempt(props: {
   const { run, task, shown } = props;
   const { attempt } = shown;
   const isSettled = task.state === 'landed' || task.state === 'held';
-  if (!isSettled || shown.outcome !== 'outscored' || shown.change === null || shown.task !== task.id || task.fleetTask !== null)
+  if (!isSettled || shown.outcome !== 'outscored' || shown.change === null || shown.task !== task.id || task.fleetTask !== null) {
     return null;
+  }
   const pick = async (): Promise<void> => {
     await post('/runs/{run}/tasks/{task}/attempts/{attempt}/pick', { run, task: task.id, attempt });
     navigate(taskHref({ run, task: task.rounds[0]! }, { tab: 'diff' }));

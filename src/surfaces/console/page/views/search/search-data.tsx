@@ -16,12 +16,13 @@ export function DataSearch({ filter: { q: text = '', ...filter }, fleet, indexed
   const isWanted = text !== '' && (place === 'data' || indexed.data?.items.length === 0);
   const found = usePaged(isWanted ? endpoint('/message-data', { ...filter, fleet, text }) : null, { param: 'older' });
   if (text === '' || indexed.data === undefined) return null;
-  if (!isWanted)
+  if (!isWanted) {
     return (
       <p>
         <a href={linkHere({ in: 'data' })}>Search the data of messages too</a>
       </p>
     );
+  }
   const hasOlder = found.next !== null;
   return (
     <>

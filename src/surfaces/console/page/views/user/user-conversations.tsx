@@ -94,7 +94,7 @@ function Turns({ fleet, user, agent, thread }: UserProps & { readonly agent: str
       </button>
     );
   const drawStep = ({ id, kind, name, status, detail, cost, hasPrompt }: Step): View => {
-    if (kind === 'approval')
+    if (kind === 'approval') {
       return (
         <span class="search-chip">
           {status === 'waiting' ? (
@@ -105,6 +105,7 @@ function Turns({ fleet, user, agent, thread }: UserProps & { readonly agent: str
           {status !== 'waiting' && escapeInvisible(detail)}
         </span>
       );
+    }
     const label = `${escapeInvisible(name)}${cost ? ` · ${formatDollars(cost.usd)}${estimateSuffix(cost)}` : ''}${status === 'completed' ? '' : ` · ${status}`}`;
     // A model call without a recorded prompt, such as the one that extracts memories, has nothing to open.
     return hasPrompt !== true ? (
