@@ -120,16 +120,12 @@ it('a restore that is killed at any step is atomic and can be repeated', async (
         const now = git(there, 'for-each-ref', 'refs/skein', 'refs/heads/skein');
         const left = readdirSync(there).filter((name) => name === '.skein.restore');
         if (runs.length > 0) {
-          expect(n).toEqual(n);
-          expect(when).toEqual(when);
-          expect(now).toEqual(refs);
-          expect(left).toEqual([]);
-          expect((await skein(there, ['verify', '--all'])).status).toBe(0);
+          expect(now, `n ${n}, when ${when}`).toEqual(refs);
+          expect(left, `n ${n}, when ${when}`).toEqual([]);
+          expect((await skein(there, ['verify', '--all'])).status, `n ${n}, when ${when}`).toBe(0);
           seen.all += 1;
         } else {
-          expect(n).toEqual(n);
-          expect(when).toEqual(when);
-          expect(now).toBe('');
+          expect(now, `n ${n}, when ${when}`).toBe('');
           const { halts } = (await skein(there, ['halt', '--list'])).document;
           expect(halts.length, 'what was here is here').toBe(withWork ? 1 : 0);
           seen.nothing += 1;

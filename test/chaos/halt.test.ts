@@ -209,9 +209,8 @@ describe.skipIf(!readdirSync('/').includes('proc'))('a halt of a real run (Linux
       const halt = register.halt('global');
       const met = await starting.ended;
       const { phase, what } = met.document;
-      expect(n).toEqual(n);
-      expect(met.code).toBe(3);
-      expect(phase ?? what).toEqual(phase === undefined ? 'everything is HALTED: nothing can start' : 'stopped');
+      expect(met.code, `n ${n}`).toBe(3);
+      expect(phase ?? what, `n ${n}`).toEqual(phase === undefined ? 'everything is HALTED: nothing can start' : 'stopped');
       if (phase !== undefined) expect(met.document.landed).toBe(0);
       expect(leftoverProcesses(top)).toEqual([]);
       register.resume(halt);

@@ -12,7 +12,7 @@ import type { Effects } from '../../src/features/flow/core/tables.ts';
 import { askMemory } from '../../src/features/memory/ask.ts';
 import { type Askable, askHostActor, type AsyncHandlers, dispatchRequest } from '../../src/platform/ask.ts';
 
-declare function accept<Expected>(value: Expected): void;
+declare function accept<Expected>(value: Expected): Expected;
 
 export async function actorQueries(host: Askable): Promise<void> {
   await askMemory(host, { ask: 'federations' });

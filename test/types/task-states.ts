@@ -5,7 +5,7 @@ import { isQueued, isReviewing } from '../../src/features/run/core/records.ts';
 import type { HeldTask, QueuedTask, ReadyTask, Task, VettingTask } from '../../src/features/run/core/task-states.ts';
 import { toLanded, toReady, toTaking, toVetting } from '../../src/features/run/core/task-transitions.ts';
 
-declare function read<T>(value: T): void;
+declare function read<T>(value: T): T;
 
 export function stateHasItsOwnFields(task: Task): void {
   read<work.TaskRecord>(task);

@@ -124,7 +124,6 @@ interface Job {
 // oxlint-disable-next-line typescript/no-extraneous-class -- it lets a subclass add a private field to any object
 class Identity {
   constructor(target: object) {
-    // oxlint-disable-next-line no-constructor-return -- see above
     return target;
   }
 }

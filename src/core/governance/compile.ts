@@ -90,7 +90,7 @@ export function compilePolicies(policies: readonly PolicySource[], actions: read
   ].join('\n');
   // Safe, because the source consists only of this file's templates and numeric indexes. A test checks that no policy text
   // reaches it.
-  // oxlint-disable-next-line no-new-func, typescript/no-implied-eval
+  // oxlint-disable-next-line typescript/no-implied-eval
   const instantiate = new Function('operators', 'constants', source) as (
     operators: typeof OPERATORS,
     constants: readonly unknown[],

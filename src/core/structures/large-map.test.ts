@@ -22,9 +22,8 @@ describe('a large map', () => {
         }
         same &&= large.size === plain.size && large.get(key) === plain.get(key) && large.has(key) === plain.has(key);
         if (!same) {
-          expect(step).toEqual(step);
-          expect(large.size).toEqual(plain.size);
-          expect(large.get(key)).toEqual(plain.get(key));
+          expect(large.size, `step ${step}`).toEqual(plain.size);
+          expect(large.get(key), `step ${step}`).toEqual(plain.get(key));
         }
       }
       expect(plain.size).toBeGreaterThan(8000);

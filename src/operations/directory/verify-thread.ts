@@ -6,5 +6,4 @@ import { openRuns } from '../repo/open.ts';
 
 const { home, against } = workerData as { readonly home: string; readonly against: string | null };
 const opened = await openRuns(home, { home });
-// oxlint-disable-next-line unicorn/require-post-message-target-origin -- a thread's port has no origin
 parentPort!.postMessage(opened.ok ? await opened.value.verifyAll(against) : opened);

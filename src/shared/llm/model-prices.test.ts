@@ -79,7 +79,6 @@ test("agrees with the pricing library's own calculation for models served by the
   for (const model of known) {
     const usage = { input_tokens: 300_000, output_tokens: 100, cache_read_tokens: 100_000, cache_write_tokens: 2000 };
     const { usd } = priceCall({ model, tokens: { ...tokens, input: 300_000 } });
-    expect(model).toEqual(model);
-    expect(usd).toEqual(expect.closeTo(calcPrice(usage, model).total_price, 9));
+    expect(usd, `model ${model}`).toEqual(expect.closeTo(calcPrice(usage, model).total_price, 9));
   }
 });

@@ -237,10 +237,8 @@ describe('a retried dead letter', () => {
       world.pass(50);
       const opens = closed === 'none' || (closed === 'verify' && out);
       const went = out ? world.sent.some(({ type }) => type === Risky.type) : b.handled.length > 0;
-      expect(closed).toEqual(closed);
-      expect(out).toEqual(out);
-      expect(went).toEqual(opens);
-      expect(b.letters().length).toEqual(opens ? 0 : 1);
+      expect(went, `closed ${closed}, out ${out}`).toEqual(opens);
+      expect(b.letters().length, `closed ${closed}, out ${out}`).toEqual(opens ? 0 : 1);
     });
     fc.assert(property, { numRuns: 30, seed: 3 });
   });

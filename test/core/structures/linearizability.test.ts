@@ -17,8 +17,7 @@ describe('the linearizability checker', () => {
     expect(files).toContain('c50-bad.txt');
     for (const file of files) {
       const found = checkLinearizability(keyValue, kvHistory(file));
-      expect(file).toEqual(file);
-      expect(found.verdict).toEqual(file.includes('-ok') ? 'ok' : 'violation');
+      expect(found.verdict, `file ${file}`).toEqual(file.includes('-ok') ? 'ok' : 'violation');
       if (file === 'c50-bad.txt' && found.verdict === 'violation') {
         expect(found.violation.prefix.length).toBeLessThan(50); // of 2,024 operations
         expect(explainViolation(found.violation)).toContain('not linearizable at 3: 23 operations, and no order explains');

@@ -74,8 +74,7 @@ test("a poll notices changes that GitLab's list endpoints omit, such as edited c
   for (const [name, change] of Object.entries(changes)) {
     tickets.forEach(change);
     const after = await poll();
-    expect(name).toEqual(name);
-    expect(after.filter((version) => !before.includes(version)).length).toBe(2);
+    expect(after.filter((version) => !before.includes(version)).length, `name ${name}`).toBe(2);
     before = after;
   }
   project.push('main', { 'other.txt': '' });

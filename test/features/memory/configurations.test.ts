@@ -131,7 +131,7 @@ describe('a federation of agents', () => {
     const secret = await ann.learn({ text: 'ask zoe@example.org for the key' });
     await ann.share([secret], ben.agent, { transform: { personal: true } });
     const [offer] = await until(async () => (await ben.offers()).length > 0 && ben.offers());
-    await ben.accept(offer!, 300);
+    await ben.accept(offer, 300);
     expect(findByText(ben, 'ask [redacted] for the key')).toMatchObject({
       status: 'reported',
       authority: 300,

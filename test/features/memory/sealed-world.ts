@@ -4,7 +4,6 @@
  */
 import { memory } from '../../../src/core/contracts/index.ts';
 import { seededRandom } from '../../../src/core/kernel/index.ts';
-import type { ReplicaProblem } from '../../../src/features/memory/core/index.ts';
 import { MemoryNet } from '../../fixtures/memory-net.ts';
 
 const AGENTS = ['ann', 'ben', 'cid', 'buoy'] as const;
@@ -74,7 +73,7 @@ export function sealedWorld(seed: string, planted: keyof typeof PLANTED | null =
     if (counts && !texts(0).includes(text)) return `${text} was acknowledged and is lost`;
   }
   for (const host of net.hosts) {
-    const [trouble] = host.room.query({ ask: 'troubles' }) as readonly ReplicaProblem[];
+    const [trouble] = host.room.query({ ask: 'troubles' });
     if (trouble !== undefined) return `${trouble.who} is accused: ${trouble.what}`;
   }
   if (texts(RELAY) !== '') return `the relay reads ${texts(RELAY)}`;

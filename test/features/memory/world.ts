@@ -4,7 +4,7 @@
  */
 import { memory } from '../../../src/core/contracts/index.ts';
 import { seededRandom } from '../../../src/core/kernel/index.ts';
-import type { MemoryConfig, ReplicaProblem } from '../../../src/features/memory/core/index.ts';
+import type { MemoryConfig } from '../../../src/features/memory/core/index.ts';
 import { MemoryNet } from '../../fixtures/memory-net.ts';
 
 /** Defects put in on purpose, each with the property that has to notice. */
@@ -118,7 +118,7 @@ export function memoryWorld(
       }
     }
     for (const host of net.hosts) {
-      const [trouble] = host.room.query({ ask: 'troubles' }) as readonly ReplicaProblem[];
+      const [trouble] = host.room.query({ ask: 'troubles' });
       if (trouble !== undefined) return { property: 'accused', detail: `${trouble.who} ${trouble.what}` };
     }
     const shared = net.hosts.map((host) =>

@@ -83,7 +83,7 @@ it('an agent may observe others, but needs the `act` capability to make them act
         world.layout.root,
         'agent:mesh/17',
       );
-      world.after(8_000, () => answers.push(world.room().query({ ask: 'result', operation }) as mesh.Result));
+      world.after(8_000, () => answers.push(world.room().query({ ask: 'result', operation })));
     };
     world.after(12_000, () => ask('looks', 'observe'));
     world.after(12_001, () => ask('acts', 'act'));

@@ -20,7 +20,7 @@
  */
 import { MeshWorld } from '../../../src/compat/mesh/simulation/world.ts';
 import { mesh } from '../../../src/core/contracts/index.ts';
-import type { ConflictPage, Incident, MeshStatus, SectorStatus } from '../../../src/compat/mesh/core/index.ts';
+import type { ConflictPage, Incident, SectorStatus } from '../../../src/compat/mesh/core/index.ts';
 import { NO_FAULTS, Simulation, withoutAmbient } from '../../../src/runtime/simulation/index.ts';
 
 export function runScenario(story: string): { readonly text: string; readonly violations: readonly string[] } {
@@ -197,7 +197,7 @@ class Teller {
   #result(operation: string, at: string | undefined): readonly string[] {
     const world = this.#world!;
     for (let waited = 0; waited < 120; waited += 0.1) {
-      const result = world.room(at).query({ ask: 'result', operation }) as mesh.Result | null;
+      const result = world.room(at).query({ ask: 'result', operation });
       if (result !== null) return resultText(result);
       this.#run(100);
     }
@@ -222,7 +222,7 @@ class Teller {
           silentRegions,
           aloneSince,
           escalated,
-        } = room.query({ ask: 'status' }) as MeshStatus;
+        } = room.query({ ask: 'status' });
         return [
           `${active + degraded} of ${agents} agents up, ${healthySectors} of ${sectors} sectors healthy, mode ${mode}`,
           ...restrictions.map((each) => `  ${each}`),
@@ -255,7 +255,8 @@ class Teller {
             .map(({ failure, where, agents, done }) => `region/${i} ${failure} ${where} (${agents}): ${done}`),
         );
       case 'escalated':
-        return (room.query({ ask: 'escalated' }) as readonly mesh.Escalated[])
+        return room
+          .query({ ask: 'escalated' })
           .toReversed()
           .map(({ priority, subject, reason }) => `priority ${priority} ${subject}: ${reason}`);
       default:

@@ -132,8 +132,7 @@ describe('halt', () => {
     ];
     for (const command of commands) {
       const printed = await text(...command.split(' '));
-      expect(command).toEqual(command);
-      expect(printed).toEqual(expect.stringContaining('fleet/desk'));
+      expect(printed, `command ${command}`).toEqual(expect.stringContaining('fleet/desk'));
       expect(printed).not.toContain('host/');
     }
   });

@@ -258,6 +258,7 @@ export class FleetRouter {
     for (const partition of [home, ...this.#link.all.filter((other) => other !== home)]) {
       const ask = <Op extends keyof PartitionRequests>(asked: PartitionRequest<Op>) =>
         partition === home ? this.#link.requestUntilAnswered(partition, asked) : this.#link.request(partition, asked);
+      // oxlint-disable-next-line typescript/no-unnecessary-boolean-literal-compare -- an older node does not know the query
       if (isCrossRegionSignal && (await askFlow(partitionActors(ask), { ask: 'takes-signal', id })) === false) continue;
       if (await ask(request)) return true;
     }

@@ -57,7 +57,10 @@ async function note(
   node: NodeData,
   { erasure, phase, learned = [] }: Omit<NodeTask<'note'>, 'do'>,
 ): Promise<string[] | undefined> {
-  if (phase === 'end') return void endErasure(node.directory, erasure);
+  if (phase === 'end') {
+    endErasure(node.directory, erasure);
+    return undefined;
+  }
   if (phase === 'withdraw') return void (await Promise.all((node.senders ?? []).map((one) => one.withdraw(erasure.user))));
   if (phase === 'blobs') {
     return (await Promise.all((node.userBlobs ?? []).map((one) => one.collectForErasure(erasure.user)))).flat();

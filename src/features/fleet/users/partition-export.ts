@@ -107,7 +107,7 @@ class Collector {
     const stored = parseRecordValue(STEP_TABLE, value);
     const step = this.#sharedValues.restoreReadably(item, index, stored);
     if (step !== stored) this.#results.set(resultName(item, stored), getField(step, 'value'));
-    this.#writes.set(`${table}/${key}`, { ...write, value: JSON.stringify(step) });
+    this.#writes.set(`${write.table}/${key}`, { ...write, value: JSON.stringify(step) });
   }
 
   /** Loads the blobs of the collected records, and separates the messages from the rest. */

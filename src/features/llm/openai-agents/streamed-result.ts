@@ -40,7 +40,6 @@ export class RunEvents {
     }
     result._revealFinalOutput();
     result._done();
-    /* oxlint-enable no-underscore-dangle */
     // A pipe must get the text before `completed` resolves, or what the handler prints next comes first.
     const completed = (): Promise<void> => this.#scope.ctx.busy(setImmediate());
     return Object.defineProperty(result, 'completed', { get: completed });

@@ -92,9 +92,8 @@ describe('an encrypted federation', () => {
       join(3);
       learn(1, 'limpet');
       net.run(8000);
-      expect(sealed).toEqual(sealed);
-      expect(texts(3)).toEqual(sealed === 'all' ? ['kelp', 'limpet'] : ['limpet']);
-      expect(texts(0)).toEqual(['kelp', 'limpet']);
+      expect(texts(3), `sealed ${sealed}`).toEqual(sealed === 'all' ? ['kelp', 'limpet'] : ['limpet']);
+      expect(texts(0), `sealed ${sealed}`).toEqual(['kelp', 'limpet']);
     }
   });
 

@@ -6,7 +6,6 @@ import { base64 } from '../../../core/kernel/index.ts';
 import { makeEnvelope } from '../../../core/protocol/index.ts';
 import { Compaction } from './log/compaction.ts';
 import { ByteWriter } from './log/byte-codec.ts';
-import type { ReplicaProblem } from './sync/replicas.ts';
 
 const scope = 'agent/ann';
 
@@ -16,7 +15,7 @@ function hosts(count: number, operations: number) {
   const net = new MemoryNet(count, (n) => ({ syncEvery: 1000, quota: quota(n === count - 1 ? 1e9 : operations) }));
   const replicas = net.hosts.map((_, n) => net.replica(n));
   for (const host of net.hosts) host.say(host.address, memory.ReplicateIntent, { scope, replicas });
-  const troubles = (n: number) => net.hosts[n]!.room.query({ ask: 'troubles' }) as readonly ReplicaProblem[];
+  const troubles = (n: number) => net.hosts[n]!.room.query({ ask: 'troubles' });
   const learn = (n: number, text: string) => net.hosts[n]!.say('ann', memory.LearnIntent, { text });
   return { net, troubles, learn };
 }

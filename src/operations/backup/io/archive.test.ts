@@ -113,8 +113,7 @@ describe('a path in a backup', () => {
       'memory/shared.secret',
       'witness/host.key',
     ]) {
-      expect(secret).toEqual(secret);
-      expect(partKind(secret)).toBe('secret');
+      expect(partKind(secret), `secret ${secret}`).toBe('secret');
     }
     for (const hostile of [
       '../x',
@@ -128,8 +127,7 @@ describe('a path in a backup', () => {
       'hosts/x/store.db',
       'config',
     ]) {
-      expect(hostile).toEqual(hostile);
-      expect(partKind(hostile)).toBeNull();
+      expect(partKind(hostile), `hostile ${hostile}`).toBeNull();
     }
   });
 });

@@ -178,16 +178,13 @@ describe("an agent's request for permission to use a tool", () => {
         return decidePermission(call, OPTIONS, { workspace, temp: join(top, 'temp'), isSandboxed }).denial === null;
       });
     for (const path of ['a.js', '..a', join(workspace, 'new/folder/a.js'), join(top, 'temp/a')]) {
-      expect(path).toEqual(path);
-      expect(allowed('edit', path)).toEqual([true, true]);
+      expect(allowed('edit', path), `path ${path}`).toEqual([true, true]);
     }
     for (const path of ['../a', join(top, 'tree2/a'), 'link/a', 'link/../a', 'new/../link/a', 'dangling', '.git/config', 'a\0']) {
-      expect(path).toEqual(path);
-      expect(allowed('edit', path)).toEqual([false, false]);
+      expect(allowed('edit', path), `path ${path}`).toEqual([false, false]);
     }
     for (const kind of ['execute', 'fetch', 'other', 'edit'] as const) {
-      expect(kind).toEqual(kind);
-      expect(allowed(kind)).toEqual([false, true]);
+      expect(allowed(kind), `kind ${kind}`).toEqual([false, true]);
     }
     expect(allowed('read', 'a.js')).toEqual([true, true]);
     expect(allowed('read', '../a')).toEqual([false, true]);

@@ -6,5 +6,4 @@ import { inspectReplicas } from './memory-inspection.ts';
 
 const { home, fleet } = workerData as { readonly home: string; readonly fleet: string };
 const verdicts = (await inspectReplicas(home, fleet)).map(({ name, verdict }) => ({ name, ...verdict }));
-// oxlint-disable-next-line unicorn/require-post-message-target-origin -- a thread's port has no origin
 parentPort!.postMessage(verdicts);

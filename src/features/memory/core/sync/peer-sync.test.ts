@@ -39,7 +39,7 @@ function pass(all: readonly MemoryHost[], ms: number, cut: (from: MemoryHost, to
   return carried;
 }
 
-const peers = (host: MemoryHost): readonly PeerState[] => host.room.query({ ask: 'peers' }) as readonly PeerState[];
+const peers = (host: MemoryHost): readonly PeerState[] => host.room.query({ ask: 'peers' });
 
 describe('hosts that hold the same scope', () => {
   it('replicate a new memory promptly, also after a network partition', () => {

@@ -30,7 +30,7 @@ export function compareCandidates(task: work.TaskRecord, total: number): work.Ca
     byTest.get(test) ?? byTest.set(test, { passes: new Set(), fails: new Set() }).get(test)!;
 
   for (const { fence, assessment } of ranked) {
-    for (const test of assessment!.measured?.reproduction?.failing ?? []) {
+    for (const test of assessment.measured?.reproduction?.failing ?? []) {
       entry(test).fails.add(fence);
       for (const other of ranked) if (passesReproductionTest(other, test)) entry(test).passes.add(other.fence);
     }

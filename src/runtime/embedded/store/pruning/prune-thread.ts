@@ -31,5 +31,4 @@ try {
   const { code, message } = storeError(request.path, error);
   answer = { ok: false, code, message };
 }
-// oxlint-disable-next-line unicorn/require-post-message-target-origin -- a worker's port has no origin
 parentPort!.postMessage(answer);

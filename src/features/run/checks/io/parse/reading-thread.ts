@@ -3,6 +3,5 @@ import { parentPort } from 'node:worker_threads';
 import { type Output, parseOutputSync } from './reading.ts';
 
 parentPort?.on('message', ({ id, output }: { id: number; output: Output }) => {
-  // oxlint-disable-next-line unicorn/require-post-message-target-origin -- a thread, not a window
   parentPort?.postMessage({ id, reading: parseOutputSync(output) });
 });

@@ -76,7 +76,6 @@ export function parseOutput(output: Output): Promise<ParsedOutput> {
     waiting.set(lastId, { output, resolve });
     thread ??= start();
     thread.ref(); // keep the process alive until the result arrives
-    // oxlint-disable-next-line unicorn/require-post-message-target-origin -- a thread, not a window
     thread.postMessage({ id: lastId, output });
   });
 }
