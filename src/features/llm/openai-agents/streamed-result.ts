@@ -33,7 +33,6 @@ export class RunEvents {
   async finish(lastSegment: StreamedResult): Promise<StreamedResult> {
     const result = new (sdk().StreamedRunResult)({ state: lastSegment.state }) as StreamedResult & SdkInternals;
     result.maxTurns = lastSegment.maxTurns;
-    /* oxlint-disable no-underscore-dangle -- the SDK has no public way to fill a result; events keep their order */
     for (const event of this.#events) {
       if (this.#waitsForGuardrail) await this.#onEvent?.(event);
       result._addItem(event);
