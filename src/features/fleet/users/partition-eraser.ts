@@ -72,7 +72,8 @@ export async function performTask<Name extends keyof PartitionTasks>(
   writer: PartitionWriter,
   task: QuestionOf<PartitionTasks, Name, 'do'>,
 ): Promise<AnswerTo<PartitionTasks, Name>> {
-  const readFields = async () => (await storedOutline(store))?.users ?? {};
+  let outline: ReturnType<typeof storedOutline> | undefined;
+  const readFields = async () => (await (outline ??= storedOutline(store)))?.users ?? {};
   const eraserFor = async (subject: Subject): Promise<PartitionEraser> =>
     new PartitionEraser(store, writer, subject, new UserData(store, subject, await readFields()));
 

@@ -33,6 +33,7 @@ export class RunEvents {
   async finish(lastSegment: StreamedResult): Promise<StreamedResult> {
     const result = new (sdk().StreamedRunResult)({ state: lastSegment.state }) as StreamedResult & SdkInternals;
     result.maxTurns = lastSegment.maxTurns;
+    // The SDK has no public way to fill a result.
     for (const event of this.#events) {
       if (this.#waitsForGuardrail) await this.#onEvent?.(event);
       result._addItem(event);
