@@ -21,6 +21,6 @@ export type { ReviewKind } from '../protocol/runs/run-options.ts';
 export const WORK_ROOM = 'work';
 /**
  * The version of the run's decision logic, written to the ledger when a session starts. A ledger without it used version 1. Raise
- * it when the same inputs lead to different decisions.
+ * it, once per release, when the same inputs lead to different records, activities, messages or ledger entries.
  */
 export const RULES_VERSION = 7;

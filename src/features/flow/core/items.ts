@@ -68,7 +68,7 @@ export class ItemRecord {
   agent = '';
   type = '';
   correlation = '' as Id;
-  /** The item's position in the order of arrival of all items. `at` is its arrival time. */
+  /** The item's position in the order of arrival of all items. `at` is when it arrived or its delay ended, in host time. */
   order = 0;
   at: Millis = 0;
   /** The message's ordering key, as `readLane` returns it. */

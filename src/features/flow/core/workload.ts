@@ -88,6 +88,7 @@ export interface FlowActorOptions extends FlowPlan {
 export class Workload implements Lifecycle {
   readonly options: FlowActorOptions;
   readonly contracts: ReadonlyMap<string, Contract>;
+  /** Each agent's queue, by its name. */
   readonly lines: ReadonlyMap<string, AgentQueue>;
   readonly consumers: ReturnType<typeof consumersByAgent>;
   readonly items: Items;

@@ -1,6 +1,7 @@
 /**
  * Narrowed types over the stored `TaskRecord`, which say which fields a task has in each state. They exist only at compile time:
- * a stored record may still carry a field of an earlier state, which its type hides.
+ * a stored record may still carry a field of an earlier state, which its type hides. A new field is readable in every state
+ * unless `BaseTask` omits it, and transitions copy it until one removes it.
  */
 import type { work } from '../../../core/contracts/index.ts';
 

@@ -37,7 +37,7 @@ const NO_COUNTS: Counts = { done: 0, failed: 0, given_up: 0, p50: null, p95: nul
 
 export interface AgentStatus extends Counts {
   readonly name: string;
-  /** Messages in its queue. */
+  /** Messages in its queue that are neither running nor suspended. */
   readonly waiting: number;
   readonly running: number;
   /** Handlers that wait for a timer, a signal, a call or a budget, and messages that are delayed or wait for a limit of their key. */
