@@ -2,6 +2,7 @@
 import { execFileSync } from 'node:child_process';
 import { globSync, readFileSync, writeFileSync } from 'node:fs';
 import { dirname, join } from 'node:path';
+import { buildSync } from 'esbuild';
 import { expect, it } from 'vitest';
 import { loadedFiles } from '../../tools/bench/loaded-files.ts';
 import { publicEntries } from '../../tools/build/entries.ts';
@@ -61,4 +62,9 @@ it('loads at most 100 files for each common command', { timeout: 180_000 }, asyn
   for (const args of [run, ['check', '--check', 'true'], ['status'], ['verify']]) {
     expect(loadedFiles([BIN, ...args], top, { ...environment(top), ...COMPILED }).length, args[0]).toBeLessThanOrEqual(100);
   }
+});
+
+it.for(['skein/client', 'skein/member', 'skein/decide'])('lets an application bundle %s for a browser', (name) => {
+  const stdin = { contents: `export * from '${name}';`, resolveDir: import.meta.dirname };
+  expect(() => buildSync({ stdin, bundle: true, write: false, platform: 'browser', format: 'esm' })).not.toThrow();
 });

@@ -33,7 +33,8 @@ export async function writeBundle(): Promise<string[]> {
   const entries = [...publicEntries(), ...programEntries(), ...bridgedEntries()];
   const input: InputOptions = {
     input: Object.fromEntries(entries.map((entry) => [entry, `src/${entry}.ts`])),
-    platform: 'node',
+    platform: 'neutral', // for `node`, the bundler's helpers import `node:module`, and browsers load them too
+    resolve: { conditionNames: ['node'], mainFields: ['main'] },
     tsconfig: false,
     transform: { target: 'node22.18' },
     external: isExternal,
@@ -41,7 +42,7 @@ export async function writeBundle(): Promise<string[]> {
     optimization: { inlineConst: false },
     checks: { pluginTimings: false, ineffectiveDynamicImport: false },
     preserveEntrySignatures: 'allow-extension',
-    plugins: [moduleUrls, registeredValidator, sharedFormats],
+    plugins: [moduleUrls, registeredValidator, requiredBuiltIns, sharedFormats],
     onLog: (level, log, print) => print(level === 'warn' ? 'error' : level, log),
   };
   const bundle = await rolldown(input);
@@ -92,6 +93,15 @@ const registeredValidator: Plugin = {
   transform: {
     filter: { code: { include: 'validatorLibrary', exclude: 'function validatorLibrary' } },
     handler: (code) => ({ code: `${code}\nimport ${JSON.stringify(REGISTERS_VALIDATOR)};`, map: null }),
+  },
+};
+
+/** `yaml` is CommonJS, and a chunk has no `require`. Every line keeps its number. */
+const requiredBuiltIns: Plugin = {
+  name: 'required-built-ins',
+  transform: {
+    filter: { id: /\/node_modules\/yaml\// },
+    handler: (code) => ({ code: code.replaceAll(/require(?=\('\w+'\))/g, 'process.getBuiltinModule'), map: null }),
   },
 };
 

@@ -11,7 +11,8 @@ const planning = [...start, 'operations/repo/open', 'features/run/plan/prepare',
 export const COMMON: Workloads = {
   start,
   // Browsers and edge runtimes load these, so their chunks must hold nothing that needs Node.
-  portable: ['entry/{client,member}', 'features/decide/core/index'],
+  client: ['entry/client'],
+  portable: ['entry/member', 'features/decide/core/index'],
   supervisor: ['runtime/embedded/supervisor/main'],
   threads: ['runtime/embedded/store/commit-thread', 'features/run/verdict/pure-functions'],
   status: [
