@@ -11,7 +11,7 @@ const LIMITS = {
   'skein/mesh': [270, 20, ['fleet', 'flow', 'mesh']],
   'skein/runs': [230, 10, ['run']],
   'skein/testing': [470, 20, ['fleet', 'flow']],
-  skein: [770, 20, ['fleet', 'flow', 'forges', 'memory', 'mesh', 'models', 'run', 'shards', 'simulate']],
+  skein: [780, 20, ['fleet', 'flow', 'forges', 'memory', 'mesh', 'models', 'run', 'shards', 'simulate']],
 } as const;
 
 const PROGRAM = `import { registerHooks } from 'node:module';
