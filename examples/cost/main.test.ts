@@ -13,7 +13,8 @@ describe('npm run start:cost', { timeout: 600_000 }, () => {
 
   function expectSavings(PATH: string, label: string) {
     const main = fileURLToPath(new URL('main.ts', import.meta.url));
-    const env = { PATH, HOME: mkdtempSync(join(root, 'home-')), TMPDIR: root };
+    const { NODE_COMPILE_CACHE } = process.env;
+    const env = { PATH, NODE_COMPILE_CACHE, HOME: mkdtempSync(join(root, 'home-')), TMPDIR: root };
     const { status, stdout, stderr } = spawnSync(process.execPath, [main], {
       env,
       encoding: 'utf8',

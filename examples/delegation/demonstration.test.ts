@@ -25,9 +25,10 @@ interface Summary {
 
 describe('the demo scripts, with an empty HOME', () => {
   const root = temporaryDirectory('demo-test');
+  const { PATH, NODE_COMPILE_CACHE } = process.env;
   const start = (script: string, env = {}) =>
     spawnSync(process.execPath, [fileURLToPath(new URL(script, import.meta.url))], {
-      env: { PATH: process.env.PATH, HOME: mkdtempSync(join(root, 'home-')), TMPDIR: root, LC_ALL: 'C.UTF-8', ...env },
+      env: { PATH, NODE_COMPILE_CACHE, HOME: mkdtempSync(join(root, 'home-')), TMPDIR: root, LC_ALL: 'C.UTF-8', ...env },
       encoding: 'utf8',
     });
 

@@ -77,12 +77,9 @@ export async function installPacked(): Promise<Installed> {
   };
 }
 
-/** Builds this working tree, and puts its tarball into a directory. Returns the tarball's name. */
+/** Packs this working tree into a directory, with the bundle that the global set-up built. Returns the tarball's name. */
 export async function packInto(directory: string): Promise<string> {
-  const source = snapshot(join(temporaryDirectory('packed'), 'source'));
-  symlinkSync(join(HERE, 'node_modules'), join(source, 'node_modules'));
-  await npm(source, ['run', 'prepack']);
-  const [{ filename }] = JSON.parse(await npm(source, ['pack', '--json', '--ignore-scripts', '--pack-destination', directory]));
+  const [{ filename }] = JSON.parse(await npm(HERE, ['pack', '--json', '--ignore-scripts', '--pack-destination', directory]));
   return filename;
 }
 

@@ -26,6 +26,8 @@ const SCHEMAS = readdirSync(new URL('../../schema/', import.meta.url))
   .toSorted();
 const SCHEMA = JSON.parse(readFileSync(new URL('../../schema/run-summary.v1.json', import.meta.url), 'utf8')) as TSchema;
 const TSC = fileURLToPath(new URL('../../node_modules/.bin/tsc', import.meta.url));
+/** Each of the compiler's threads would evaluate the libraries' types again. */
+const CHEAP_TSC_FLAGS = ['--singleThreaded', '--skipDefaultLibCheck'];
 const TYPES = fileURLToPath(new URL('../../node_modules/@types', import.meta.url));
 const MODULES = fileURLToPath(new URL('../../node_modules', import.meta.url));
 const PNPM = '10.18.0';
@@ -172,9 +174,7 @@ it('lets a program define its own typed actors and messages, as the reference sh
   const [, source = ''] = /```ts tally\.ts\n([^]*?)```/.exec(page) ?? [];
   writeFileSync(join(skein.app, 'tally.mts'), source);
   const terms = ['--strict', '--target', 'es2023', '--module', 'nodenext', '--types', 'node', '--typeRoots', TYPES];
-  // Each of the compiler's threads would evaluate the libraries' types again.
-  const cheaply = ['--singleThreaded', '--skipDefaultLibCheck'];
-  execFileSync(TSC, ['--ignoreConfig', ...terms, ...cheaply, 'tally.mts'], { cwd: skein.app, encoding: 'utf8' });
+  execFileSync(TSC, ['--ignoreConfig', ...terms, ...CHEAP_TSC_FLAGS, 'tally.mts'], { cwd: skein.app, encoding: 'utf8' });
   const runTally = (): string => execFileSync(process.execPath, ['tally.mjs'], { cwd: skein.app, encoding: 'utf8' });
   expect(runTally()).toBe('2\n');
   expect(runTally()).toBe('2\n');
@@ -215,7 +215,10 @@ describe('in the project of an application', () => {
     const { exports } = JSON.parse(readFileSync(join(skein.package, 'package.json'), 'utf8'));
     const entries = Object.values(exports).flatMap(({ types }) => (types === undefined ? [] : join(skein.package, types)));
     const terms = ['--strict', '--noEmit', '--target', 'es2024', '--module', 'nodenext', '--typeRoots', TYPES, '--types', 'node'];
-    const { stdout, status } = spawnSync(TSC, ['--ignoreConfig', ...terms, ...entries], { cwd, encoding: 'utf8' });
+    const { stdout, status } = spawnSync(TSC, ['--ignoreConfig', ...terms, ...CHEAP_TSC_FLAGS, ...entries], {
+      cwd,
+      encoding: 'utf8',
+    });
     const isOwn = (line: string) => line.includes('skein/dist/') && !/Cannot find module '[^.]/.test(line); // optional peers
     expect(status !== null).toBe(true);
     expect(stdout.split('\n').filter(isOwn)).toEqual([]);

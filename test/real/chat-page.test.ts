@@ -11,7 +11,7 @@ import { modelServer, shop } from '../features/llm/model-server.ts';
 import { executable, openBrowser } from '../fixtures/browser.ts';
 import { BIN } from '../support/cli.ts';
 
-const POLLING = { timeout: 60_000, interval: 10 };
+const POLLING = { timeout: 60_000, interval: 100 };
 const CHECKOUT = join(import.meta.dirname, '../..');
 const CHAT_MODEL = join(process.env.SKEIN_TEST_MODELS ?? '', 'chat/model.gguf');
 const hasModel = existsSync(CHAT_MODEL) && spawnSync('llama-server', ['--version']).error === undefined;

@@ -81,6 +81,9 @@ describe.skipIf(!hasManagers)(
       git(top, 'add', '-A');
       git(top, 'commit', '-qm', 'lock');
       expect(existsSync(join(top, '.venv'))).toBe(false);
+      const python = sh(`${run} python -c 'import sys; print(sys.executable)'`).trim();
+      // Checks and agents write no bytecode, so without this each of them would compile pytest again.
+      sh(`"${python}" -c 'import pytest'`);
       // The agent first breaks the code, and reports what its own tests say about that.
       const agent = `sh:if [ -z "$SKEIN_FAILURE" ]; then sed -i.old s/sum/max/ src/till/__init__.py; rm src/till/*.old
   pytest -q | grep -c '^FAILED' > seen.txt; ${run} pytest -q | grep -c '^FAILED' >> seen.txt; else git checkout src; fi; true`;
@@ -103,7 +106,7 @@ describe.skipIf(!hasManagers)(
         tasks: [{ attempts: [{ violations: [{ rule: 'test-failed' }, { rule: 'green-turned-red' }] }] }],
       });
 
-      sh(`uv pip uninstall --python "$(${run} python -c 'import sys; print(sys.executable)')" pytest-mock`);
+      sh(`uv pip uninstall --python "${python}" pytest-mock`);
       const incomplete = await skein(top, ['run', '-m', 'Edit', ...breaks], env).ended;
       expect(incomplete.code).toBe(4);
       expect(incomplete.document).toMatchObject({ what: expect.stringContaining('lacks pytest-mock'), next: manager.install });
