@@ -1,12 +1,13 @@
 /** Mistakes with queries and tables that must not compile, each after its correct form. `tsc -b` checks this file; nothing runs it. */
 import { dispatchQuery } from '../../src/core/kernel/queries.ts';
 import type { StoredRecord } from '../../src/core/ports/index.ts';
-import { isRecordOf } from '../../src/core/ports/tables.ts';
+import { isRecordOf, recordValue } from '../../src/core/ports/tables.ts';
 import { isRowOf, type KeyRow } from '../../src/features/fleet/keys/key-rows.ts';
 import type { PartitionLink } from '../../src/features/fleet/partition/link.ts';
 import type { Holder, NodeTasks, PartitionTasks } from '../../src/features/fleet/users/types.ts';
 import { askFlow } from '../../src/features/flow/ask.ts';
 import type { FlowQueries } from '../../src/features/flow/core/index.ts';
+import { ATTRIBUTE_TABLE, THREAD_INDEX_TABLE, VIEW_TABLE } from '../../src/features/flow/core/reports/views.ts';
 import { RANGE_TABLE } from '../../src/features/flow/core/retention/output-range.ts';
 import type { Effects } from '../../src/features/flow/core/tables.ts';
 import { askMemory } from '../../src/features/memory/ask.ts';
@@ -69,6 +70,15 @@ export function tables(out: Effects, record: StoredRecord, row: KeyRow): void {
   if (isRecordOf(RANGE_TABLE, record)) accept<number>(record.value.last);
   // @ts-expect-error -- a field of another table
   if (isRecordOf(RANGE_TABLE, record)) accept(record.value.agent);
+
+  out.put(ATTRIBUTE_TABLE, 'key', true);
+  // @ts-expect-error -- a value of another index in the same table
+  out.put(THREAD_INDEX_TABLE, 'key', true);
+
+  const view = recordValue(VIEW_TABLE, record.value);
+  if (typeof view !== 'string') accept<number>(view.time);
+  // @ts-expect-error -- the record may be a status
+  accept(view.time);
 
   if (isRowOf('name', row)) accept(row[1]?.since);
   // @ts-expect-error -- a field of another kind of row

@@ -13,7 +13,7 @@
  * the *scaling loop*, which starts and retires shards according to load. `closed` makes a schema reject unknown fields.
  */
 import type { Static } from 'typebox';
-import type { Json } from '../kernel/index.ts';
+import type { Json, Millis } from '../kernel/index.ts';
 import type { Contract } from '../protocol/index.ts';
 import { builtInContract } from '../protocol/schemas/contract.ts';
 import { Type } from '../protocol/schemas/schema.ts';
@@ -342,17 +342,57 @@ export type NeedEnd =
   | { readonly status: 'failed'; readonly detail: string; readonly code?: FailureCode };
 
 /** The table of this shard's own open and finished requests, from which callers read the results. */
-export const NEED_TABLE = 'need';
+export const NEED_TABLE: TableOf<'need', NeedRecord> = 'need';
+
+/**
+ * The stored form of a request. `asked` is the request as the program made it, `at` is when it began, and `until` is its
+ * deadline.
+ */
+export interface NeedRecord {
+  readonly asked: Asked;
+  readonly at: Millis;
+  readonly until: Millis;
+  /** The number of calls for offers that did not lead to a result. */
+  readonly rounds: number;
+  readonly fence: number;
+  readonly holder: string | null;
+  /** The latest failed assignments, for the error message. */
+  readonly tried: readonly { readonly shard: string; readonly why: string }[];
+  /** The outcome, or null while the request is open. */
+  readonly end: NeedEnd | null;
+}
 
 /** Table with one `ShardRecord`, by which commands list shards that are not running. */
-export const SHARD_TABLE = 'shard';
+export const SHARD_TABLE: TableOf<'shard', ShardRecord> = 'shard';
 export type ShardRecord = Pick<ShardView, 'name' | 'kind' | 'scope' | 'capabilities' | 'role' | 'origin'>;
 
 /** Table of the requests that this shard holds for others. */
-export const DUTY_TABLE = 'duty';
+export const DUTY_TABLE: TableOf<'duty', Duty> = 'duty';
+
+/** An accepted request. `from` is the requester's address, and `until` is the deadline. */
+export interface Duty {
+  readonly from: string;
+  readonly fence: number;
+  readonly capability: string;
+  readonly urgency: Urgency;
+  /** The id of the entity that the request works on, if any. Handlers for the same entity run one at a time. */
+  readonly entity: string | null;
+  readonly input: string;
+  readonly until: Millis;
+  /** The number of times that the handler was started. It is the activity's fencing token, which is separate from `fence`. */
+  readonly runs: number;
+  readonly crashes: number;
+  readonly running: boolean;
+  readonly correlation?: string;
+  readonly caller?: string;
+  /** When the request arrived. */
+  readonly at?: Millis;
+  /** Set if the requester has cancelled it. It still occupies a slot until the handler has stopped. */
+  readonly cancelled?: true;
+}
 
 /** A table that has one record once the shard has shut down cleanly. */
-export const ENDED_TABLE = 'ended';
+export const ENDED_TABLE: TableOf<'ended', Millis> = 'ended';
 
 /** The table with one `EntityRecord` for each shared entity. */
 export const ENTITY_TABLE: TableOf<'entity', EntityRecord> = 'entity';

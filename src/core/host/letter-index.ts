@@ -4,9 +4,11 @@
  */
 import { host } from '../contracts/index.ts';
 import { type Json, sha256Hex } from '../kernel/index.ts';
+import { type TableOf, recordValue } from '../ports/tables.ts';
 import type { Envelope } from '../protocol/index.ts';
 import { type Batch, HOST_RECORD_VERSION } from './batch.ts';
 
+const TABLE: TableOf<'dead-index', host.DeadIndexState | Entry> = host.DEAD_INDEX_TABLE;
 export const INVALID_RECORDS_MAX = 4096;
 const INVALID_CHARS_MAX = 64 * 1024 * 1024;
 
@@ -34,8 +36,9 @@ export class LetterIndex {
   }
 
   load(key: string, value: Json): void {
-    if (key === host.DEAD_INDEX_STATE) this.#state = value as unknown as host.DeadIndexState;
-    else this.#remember(key, value as Entry);
+    const stored = recordValue(TABLE, value);
+    if ('invalidDropped' in stored) this.#state = stored;
+    else this.#remember(key, stored);
   }
 
   /** Call after entries were added in the order of their keys instead of their age. */
@@ -54,7 +57,7 @@ export class LetterIndex {
     const entry = toEntry(letter, chars);
     if (entry === null) return;
     this.#remember(letter.key, entry);
-    batch.put(host.HOST_ACTOR, HOST_RECORD_VERSION, host.DEAD_INDEX_TABLE, letter.key, entry as Json);
+    batch.put(host.HOST_ACTOR, HOST_RECORD_VERSION, TABLE, letter.key, entry as Json);
   }
 
   remove(key: string, batch: Batch): void {
@@ -64,7 +67,7 @@ export class LetterIndex {
     if (this.#invalid.delete(key)) this.#invalidChars -= entry.invalid!.chars;
     const others = this.#revocable.get(entry.revocable ?? '');
     if (others?.delete(key) === true && others.size === 0) this.#revocable.delete(entry.revocable!);
-    batch.put(host.HOST_ACTOR, HOST_RECORD_VERSION, host.DEAD_INDEX_TABLE, key, null);
+    batch.put(host.HOST_ACTOR, HOST_RECORD_VERSION, TABLE, key, null);
   }
 
   tries(key: string): Entry['tries'] {
@@ -89,7 +92,7 @@ export class LetterIndex {
 
   #saveState(state: host.DeadIndexState, batch: Batch): void {
     this.#state = state;
-    batch.put(host.HOST_ACTOR, HOST_RECORD_VERSION, host.DEAD_INDEX_TABLE, host.DEAD_INDEX_STATE, { ...state });
+    batch.put(host.HOST_ACTOR, HOST_RECORD_VERSION, TABLE, host.DEAD_INDEX_STATE, { ...state });
   }
 
   #remember(key: string, entry: Entry): void {

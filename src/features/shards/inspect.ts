@@ -116,8 +116,9 @@ function countUpdates({ records }: StoreReading): number {
  * store open, or null. Returns null for a stopped helper, which is a shard with an `origin`.
  */
 async function readShard(home: string, { realm, host, owner, records }: StoreReading): Promise<ShardReading | null> {
-  const rows = (name: string): unknown[] => records.flatMap(({ table, value }) => (table === name ? [JSON.parse(value)] : []));
-  const [stored] = rows(fleet.SHARD_TABLE) as fleet.ShardRecord[];
+  const rows = <Table extends string>(name: Table) =>
+    records.filter(({ table }) => table === name).map(({ value }) => parseRecordValue(name, value));
+  const [stored] = rows(fleet.SHARD_TABLE);
   const { name = host, kind = 'domain', scope = {}, capabilities = [], role, origin }: Partial<fleet.ShardRecord> = stored ?? {};
   if (origin !== undefined && owner === null) return null;
   const answer = owner === null ? null : await askHost(storePath(home, host), { verb: 'shard-status' });
@@ -135,7 +136,7 @@ async function readShard(home: string, { realm, host, owner, records }: StoreRea
     role: role ?? null,
     capabilities,
     activeTasks: live?.activeTasks ?? rows(fleet.DUTY_TABLE).length,
-    openRequests: live?.open ?? rows(fleet.NEED_TABLE).filter((need) => (need as { readonly end: unknown }).end === null).length,
+    openRequests: live?.open ?? rows(fleet.NEED_TABLE).filter(({ end }) => end === null).length,
     load: live?.load ?? null,
     completed: live?.completed ?? null,
     failed: live?.failed ?? null,

@@ -4,6 +4,7 @@
  */
 import { fleet } from '../../core/contracts/index.ts';
 import type { RecordWrite } from '../../core/ports/index.ts';
+import { parseRecordValue } from '../../core/ports/tables.ts';
 import type { NeedFailureCode } from './types.ts';
 
 export type RequestEnd =
@@ -34,7 +35,7 @@ export class Outcomes {
     for (const { room, table, key, value } of writes) {
       if (room !== fleet.FLEET_ACTOR || table !== fleet.NEED_TABLE) continue;
       if (value === null) this.#outcomes.delete(key);
-      else this.#set(key, (JSON.parse(value) as { readonly end: fleet.NeedEnd | null }).end);
+      else this.#set(key, parseRecordValue(fleet.NEED_TABLE, value).end);
     }
   }
 

@@ -11,6 +11,7 @@ import { setTimeout as after } from 'node:timers/promises';
 import { fleet } from '../../core/contracts/index.ts';
 import { CancelledError, MessageFailedError, errorMessage, PayloadTooLargeError } from '../../core/kernel/index.ts';
 import type { RecordWrite, Register, Registered } from '../../core/ports/index.ts';
+import { parseRecordValue } from '../../core/ports/tables.ts';
 import { ActivityError, InterruptedError } from '../../runtime/embedded/activity.ts';
 import type { Activation } from './activation.ts';
 import { underClaim } from './claims.ts';
@@ -47,7 +48,7 @@ export interface WorkContext {
 export function abortCancelled(writes: readonly RecordWrite[], running: WorkContext['running']): void {
   for (const { table, key, value } of writes) {
     const handler = table === fleet.DUTY_TABLE ? running.get(key) : undefined;
-    if (handler === undefined || value === null || !('cancelled' in (JSON.parse(value) as object))) continue;
+    if (handler === undefined || value === null || !('cancelled' in parseRecordValue(fleet.DUTY_TABLE, value))) continue;
     handler.abort(new CancelledError('the requester cancelled the request'));
   }
 }

@@ -1,10 +1,12 @@
 /** The actor that stores how far each named subscription has consumed a fleet's output log. */
 import type { Millis } from '../../../core/kernel/index.ts';
 import type { Context, Actor, ActorInput, StoredRecord } from '../../../core/ports/index.ts';
+import { type TableOf, recordValue } from '../../../core/ports/tables.ts';
 import { type Contract, defineContract, Type } from '../../../core/protocol/index.ts';
 import type { FleetEffects } from './tables.ts';
 
 export const CURSOR_ACTOR = 'subscriptions';
+const CURSOR_TABLE: TableOf<'cursor', number> = 'cursor';
 const CURSORS_MAX = 1_024; // bounded, because every cursor is loaded when the fleet opens
 
 /**
@@ -34,7 +36,7 @@ export class CursorActor implements Actor<ActorInput, string, number | null> {
   readonly #cursors = new Map<string, number>();
 
   load(records: Iterable<StoredRecord>, _now: Millis, _out: FleetEffects): void {
-    for (const { key, value } of records) this.#cursors.set(key, value as number);
+    for (const { key, value } of records) this.#cursors.set(key, recordValue(CURSOR_TABLE, value));
   }
 
   handle(input: ActorInput, _context: Context, out: FleetEffects): void {
@@ -46,7 +48,7 @@ export class CursorActor implements Actor<ActorInput, string, number | null> {
     }
     const cursor = how === 'set' ? after : Math.max(after, before ?? 0);
     this.#cursors.set(name, cursor);
-    out.put('cursor', name, cursor);
+    out.put(CURSOR_TABLE, name, cursor);
   }
 
   query(name: string): number | null {

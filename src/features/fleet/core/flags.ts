@@ -1,11 +1,12 @@
 /** The actor that stores the feature flags that were set, and records each change in the ledger. */
 import type { Millis } from '../../../core/kernel/index.ts';
 import type { Context, Actor, ActorInput, StoredRecord } from '../../../core/ports/index.ts';
+import { type TableOf, recordValue } from '../../../core/ports/tables.ts';
 import { type Contract, defineContract, Type } from '../../../core/protocol/index.ts';
 import type { FleetEffects } from './tables.ts';
 
 export const FLAG_ACTOR = 'flags';
-export const FLAG_TABLE = 'flag';
+export const FLAG_TABLE: TableOf<'flag', FlagSetting> = 'flag';
 
 /** A value that replaces the default of a flag. */
 export type FlagSetting = {
@@ -44,7 +45,7 @@ export class FlagActor implements Actor<ActorInput, unknown, readonly (readonly 
   readonly #settings = new Map<string, FlagSetting>();
 
   load(records: Iterable<StoredRecord>, _now: Millis, _out: FleetEffects): void {
-    for (const { key, value } of records) this.#settings.set(key, value as FlagSetting);
+    for (const { key, value } of records) this.#settings.set(key, recordValue(FLAG_TABLE, value));
   }
 
   handle(input: ActorInput, { now }: Context, out: FleetEffects): void {

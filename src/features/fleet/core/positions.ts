@@ -1,10 +1,12 @@
 /** The actor that stores how far each source of a fleet has read. In a cluster it runs in the first partition. */
 import type { Millis } from '../../../core/kernel/index.ts';
 import type { Context, Actor, ActorInput, StoredRecord } from '../../../core/ports/index.ts';
+import { type TableOf, recordValue } from '../../../core/ports/tables.ts';
 import { type Contract, defineContract, Type } from '../../../core/protocol/index.ts';
 import type { FleetEffects } from './tables.ts';
 
 export const POSITION_ACTOR = 'positions';
+const POSITION_TABLE: TableOf<'position', SourcePosition> = 'position';
 
 /** How far a source has read one partition of a topic. A stream and another fleet's outputs have only the partition 0. */
 export type SourcePosition = {
@@ -67,7 +69,7 @@ export class PositionActor implements Actor<ActorInput, string, readonly SourceP
   readonly #positions = new Map<string, SourcePosition>();
 
   load(records: Iterable<StoredRecord>, _now: Millis, _out: FleetEffects): void {
-    for (const { key, value } of records) this.#positions.set(key, value as SourcePosition);
+    for (const { key, value } of records) this.#positions.set(key, recordValue(POSITION_TABLE, value));
   }
 
   handle(input: ActorInput, context: Context, out: FleetEffects): void {
@@ -79,7 +81,7 @@ export class PositionActor implements Actor<ActorInput, string, readonly SourceP
       const before = this.#positions.get(key);
       if (before !== undefined && (position.epoch - before.epoch || position.next - before.next) < 0) continue;
       this.#positions.set(key, position);
-      out.put('position', key, position);
+      out.put(POSITION_TABLE, key, position);
     }
   }
 

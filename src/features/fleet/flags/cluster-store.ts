@@ -2,10 +2,11 @@
  * Stores feature flags in a cluster. Changes go to the fleet's first partition. Reads go straight to the database, so handlers do
  * not depend on the node that owns that partition.
  */
+import { recordValue } from '../../../core/ports/tables.ts';
 import { retryDuringOutage } from '../../../runtime/postgres/index.ts';
 import type { ClusterNode } from '../cluster/types.ts';
 import { readPartitions } from '../cluster/control/stored.ts';
-import { FLAG_ACTOR, FLAG_TABLE, type FlagSetting } from '../core/index.ts';
+import { FLAG_ACTOR, FLAG_TABLE } from '../core/index.ts';
 import type { PartitionLink } from '../partition/link.ts';
 import type { FlagSettings, FlagStore } from './store.ts';
 
@@ -19,7 +20,7 @@ export function clusterFlags(node: ClusterNode, link: PartitionLink): FlagStore 
   };
   const query = async (): Promise<FlagSettings> => {
     const [partition] = await retryDuringOutage(() => readPartitions(mainDatabaseLink, FLAG_ACTOR, [FLAG_TABLE], 1), link.closed);
-    return new Map(partition?.records.map(({ key, value }) => [key, value as FlagSetting]));
+    return new Map(partition?.records.map(({ key, value }) => [key, recordValue(FLAG_TABLE, value)]));
   };
   return { read: coalesce(query), change: (change, token) => link.request(0, { op: 'flag', change, token }) };
 }

@@ -244,10 +244,9 @@ export class Facts {
       } else if (table === flow.PAYLOAD_TABLE) this.#addMessage(place, read() as Json, key.slice(0, -33));
       else if (table === flow.ITEM_TABLE && this.ids.has(key.slice(-32))) {
         this.#addItem(key.slice(-32), read() as flow.ItemRecord);
-      }
-      // A key of three segments is `<message id>/<agent>/status`.
-      else if (table === flow.VIEW_TABLE && key.split('/').length === 3 && this.ids.has(key.slice(0, 32))) {
-        this.published.set(key.slice(0, 32), { ...this.published.get(key.slice(0, 32)), status: read() as string });
+      } else if (table === flow.VIEW_TABLE && this.ids.has(key.slice(0, 32))) {
+        const status = recordValue(flow.VIEW_TABLE, read() as Json);
+        if (typeof status === 'string') this.published.set(key.slice(0, 32), { ...this.published.get(key.slice(0, 32)), status });
       } else if (table === flow.OUTPUT_TABLE || table === flow.OUTBOUND_TABLE) {
         const { message, agent } = read() as { readonly message?: Json; readonly agent?: string };
         if (message !== undefined) this.#addMessage(place, message, agent);

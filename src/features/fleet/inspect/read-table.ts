@@ -2,6 +2,7 @@
  * Reads a stored table of the flow actor (the engine that runs a fleet's agents) in pages, so that a large one does not block the
  * event loop.
  */
+import type { TableOf } from '../../../core/ports/index.ts';
 import { recordPages } from '../../../runtime/embedded/pages.ts';
 import { FLOW_ACTOR } from '../../flow/core/plan.ts';
 import type { PartitionReader } from './source.ts';
@@ -11,7 +12,7 @@ const PAGE_RECORDS = 2000;
 /** Returns the values by key, in key order. It stops after the page that reaches `recordsMax`. */
 export async function readTable<T>(
   partition: PartitionReader,
-  table: string,
+  table: TableOf<string, T>,
   prefix = '',
   recordsMax: number = Infinity,
 ): Promise<Map<string, T>> {

@@ -69,26 +69,22 @@ async function readChanges(
   only: string | undefined,
 ): Promise<{ readonly changes: flow.Sample[]; readonly since: number }> {
   // Read the samples before the current counters, so that no sample is newer than the counters.
-  const stored = await readTable<flow.Sample>(
-    partition,
-    flow.SAMPLE_TABLE,
-    only === undefined ? `${range}/` : `${range}/${only}/`,
-  );
+  const stored = await readTable(partition, flow.SAMPLE_TABLE, only === undefined ? `${range}/` : `${range}/${only}/`);
   const counts = await readTable<flow.Counts>(partition, 'count');
-  const accounts = await readTable<flow.Account>(partition, flow.BUDGET_TABLE);
-  const heads = await readTable<unknown>(partition, flow.SERIES_TABLE);
-  const seriesHead = (agent: string): flow.SeriesHead | undefined => heads.get(agent) as flow.SeriesHead | undefined;
+  const accounts = await readTable(partition, flow.BUDGET_TABLE);
+  const series = [...(await readTable(partition, flow.SERIES_TABLE))];
+  const heads = new Map(series.flatMap(([key, value]) => ('latency' in value ? [[key, value] as const] : [])));
+  const recent = new Map(series.flatMap(([key, value]) => ('latency' in value ? [] : [[key, value] as const])));
   const changes = [...Map.groupBy(stored, ([key]) => key.split('/')[1]!)].flatMap(([agent, records]) => {
     const samples = records.map(([, sample]) => sample).toSorted((a, b) => a.at - b.at);
-    // An agent's current latency histogram is the sum of two records: the agent's main record in `heads`, and a smaller one with
-    // the recent additions.
-    const latency = [...seriesHead(agent)!.latency, ...(heads.get(`${agent}/recent`) as flow.Histogram)];
+    // An agent's current latency histogram is that of its latest sample plus the recent additions.
+    const latency = [...heads.get(agent)!.latency, ...recent.get(`${agent}/recent`)!];
     const current = { ...samples.at(-1)!, ...counts.get(agent), ...accounts.get(agent)?.total, latency };
     return samples.map((sample, index) => difference(samples[index + 1] ?? current, sample));
   });
   // `WHOLE` is the key of the fleet's end-to-end counters, not an agent.
   const agents = [...counts.keys()].filter((name) => name !== flow.WHOLE && !flow.isSystemAgent(name) && name === (only ?? name));
-  return { changes, since: Math.max(0, ...agents.map((name) => (heads.has(name) ? (seriesHead(name)!.since ?? 0) : now))) };
+  return { changes, since: Math.max(0, ...agents.map((name) => (heads.has(name) ? (heads.get(name)!.since ?? 0) : now))) };
 }
 
 function difference(after: flow.Sample, before: flow.Sample): flow.Sample {

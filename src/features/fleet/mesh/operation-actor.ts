@@ -3,7 +3,8 @@
  * decision, result) is written once, with a ledger entry. The oldest operations are evicted.
  */
 import type { Json, Millis } from '../../../core/kernel/index.ts';
-import type { Context, Effects, Actor, ActorInput, StoredRecord } from '../../../core/ports/index.ts';
+import type { Context, Actor, ActorInput, StoredRecord } from '../../../core/ports/index.ts';
+import { type TableEffects, type TableOf, recordValue } from '../../../core/ports/tables.ts';
 import { type Contract, defineContract, Type } from '../../../core/protocol/index.ts';
 
 export const OPERATION_ACTOR = 'operations';
@@ -16,7 +17,7 @@ export const PART_TABLE = 'part';
 export const SECTOR_KEY = 'sector';
 /** Starts the keys in `PART_TABLE` of the current values. They are overwritten or deleted, and never evicted. */
 export const VALUE_PREFIX = 'current/';
-const INDEX_TABLE = 'index';
+const INDEX_TABLE: TableOf<'index', Indexed> = 'index';
 const OPERATIONS_MAX = 10_000; // bounded, because every operation has an index record that is loaded when the store opens
 
 /** A request to store `record` as one part of the operation `id`, and to append `entry` to the ledger. */
@@ -43,15 +44,15 @@ export class OperationActor implements Actor {
   readonly #index = new Map<string, Indexed>();
   #order = 0;
 
-  load(records: Iterable<StoredRecord>, _now: Millis, _out: Effects): void {
-    const all = [...records].map(({ key, value }) => [key, value as Indexed] as const);
+  load(records: Iterable<StoredRecord>, _now: Millis, _out: TableEffects): void {
+    const all = [...records].map(({ key, value }) => [key, recordValue(INDEX_TABLE, value)] as const);
     for (const [id, indexed] of all.toSorted((a, b) => a[1].order - b[1].order)) {
       this.#index.set(id, indexed);
       this.#order = indexed.order;
     }
   }
 
-  handle(input: ActorInput, _context: Context, out: Effects): void {
+  handle(input: ActorInput, _context: Context, out: TableEffects): void {
     if (input.kind !== 'message') return;
     const { id, part, record, entry } = input.envelope.data as PartWrite;
     if (part === VALUE_PREFIX) return out.put(PART_TABLE, VALUE_PREFIX + id, record as Json);

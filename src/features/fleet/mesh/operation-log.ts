@@ -6,6 +6,7 @@
 import { existsSync } from 'node:fs';
 import { join } from 'node:path';
 import { type Json, sha256Hex, SkeinError } from '../../../core/kernel/index.ts';
+import { type TableOf, recordValue } from '../../../core/ports/tables.ts';
 import { hostId } from '../../../platform/host-address.ts';
 import { openHost } from '../../../platform/open-host.ts';
 import { fileBlobs } from '../../../runtime/embedded/index.ts';
@@ -22,6 +23,7 @@ const SECTOR_DESCRIPTION = "the mesh's quarantines";
 const VALUE_DESCRIPTION = 'a current value of the mesh';
 
 type ValueRow = { readonly since: number | null; readonly action: Json };
+const VALUE_TABLE: TableOf<'part', ValueRow> = PART_TABLE; // its keys under `VALUE_PREFIX`
 
 export interface OperationLog extends Pick<MeshLink, 'store' | 'storeSector' | 'values'> {
   loadSector(): Promise<SectorRecord | null>;
@@ -38,14 +40,19 @@ export async function openOperationLog({ name, retention }: FleetDefinition, hom
   // This host starts no effects, so it needs no policy.
   const host = await openHost({ home, realm: OPERATION_REALM, name, rooms, peers: 'none', policy: null, ...retentionOption });
   const blobs = fileBlobs(join(home, 'hosts', hostId(OPERATION_REALM, name), 'blobs'));
-  const readRow = async (key: string): Promise<ValueRow | undefined> =>
-    (await host.read(OPERATION_ACTOR, { table: PART_TABLE, keys: [VALUE_PREFIX + key] }))[0]?.value as ValueRow | undefined;
+  const readRow = async (key: string): Promise<ValueRow | undefined> => {
+    const [row] = await host.read(OPERATION_ACTOR, { table: VALUE_TABLE, keys: [VALUE_PREFIX + key] });
+    return row && recordValue(VALUE_TABLE, row.value);
+  };
   const writeRow = async (id: string, record: ValueRow | null): Promise<void> =>
     void (await host.say(StorePart, { id, part: VALUE_PREFIX, record, entry: null }, { priority: 0 }));
   const values: ValueStore = {
     async list() {
-      const rows = await host.read(OPERATION_ACTOR, { table: PART_TABLE, prefix: VALUE_PREFIX, limit: VALUES_MAX });
-      return rows.map(({ key, value }) => ({ key: key.slice(VALUE_PREFIX.length), since: (value as ValueRow).since }));
+      const rows = await host.read(OPERATION_ACTOR, { table: VALUE_TABLE, prefix: VALUE_PREFIX, limit: VALUES_MAX });
+      return rows.map(({ key, value }) => ({
+        key: key.slice(VALUE_PREFIX.length),
+        since: recordValue(VALUE_TABLE, value).since,
+      }));
     },
     async read(key) {
       const row = await readRow(key);

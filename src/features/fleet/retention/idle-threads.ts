@@ -7,9 +7,10 @@ import {
   hashStateOwner,
   STATE_TABLE,
   statePrefix,
+  THREAD_INDEX_TABLE,
   VIEW_TABLE,
 } from '../../flow/core/index.ts';
-import { threadOwner, type ThreadPlace, threadPrefix } from '../../flow/core/threads.ts';
+import { threadOwner, threadPrefix } from '../../flow/core/threads.ts';
 import { scanRecords } from '../users/user-data.ts';
 import { readState } from '../../flow/storage/state-text.ts';
 import { getField, isId } from '../../../core/kernel/index.ts';
@@ -32,7 +33,7 @@ export async function* threadViews(store: ErasableStore, owner: string): AsyncGe
     : scanRecords(store, [FLOW_ACTOR, ATTRIBUTE_TABLE], attributePrefix('chat', pageKey))) {
     if (key.endsWith(`/${agent}`)) yield* unlessInThread(store, viewKey(key));
   }
-  for await (const { key } of scanRecords(store, [FLOW_ACTOR, ATTRIBUTE_TABLE], threadPrefix(hashStateOwner(owner)))) {
+  for await (const { key } of scanRecords(store, [FLOW_ACTOR, THREAD_INDEX_TABLE], threadPrefix(hashStateOwner(owner)))) {
     yield viewKey(key);
   }
 }
@@ -46,9 +47,9 @@ async function* unlessInThread(store: ErasableStore, key: string): AsyncGenerato
 /** Yields the owners of the threads that have no state, because none of their turns has completed. */
 export async function* statelessThreads(store: ErasableStore): AsyncGenerator<readonly [owner: string, parts: number]> {
   for (let after = 'thread/'; ;) {
-    const [first] = await store.records({ room: FLOW_ACTOR, table: ATTRIBUTE_TABLE, prefix: 'thread/', after, limit: 1 });
+    const [first] = await store.records({ room: FLOW_ACTOR, table: THREAD_INDEX_TABLE, prefix: 'thread/', after, limit: 1 });
     if (first === undefined) return;
-    const owner = threadOwner(first.key.split('/').at(-1)!, (JSON.parse(first.value) as ThreadPlace).key);
+    const owner = threadOwner(first.key.split('/').at(-1)!, parseRecordValue(THREAD_INDEX_TABLE, first.value).key);
     const state = await store.records({ room: FLOW_ACTOR, table: STATE_TABLE, prefix: statePrefix(owner), limit: 1 });
     if (state.length === 0) yield [owner, 0];
     after = `${threadPrefix(hashStateOwner(owner))}~`;

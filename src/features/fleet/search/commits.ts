@@ -6,18 +6,11 @@ import { orderingKeyOfLane } from '../../flow/core/partitions/layout.ts';
 import { DEAD_TABLE, type DeadLetter, HOST_ACTOR } from '../../../core/contracts/host.ts';
 import { type Json, errorMessage, splitScopedKey } from '../../../core/kernel/index.ts';
 import { StoreError } from '../../../core/ports/store.ts';
+import { recordValue } from '../../../core/ports/tables.ts';
 import type { Envelope } from '../../../core/protocol/index.ts';
 import { type JournalRow, parseInputs } from '../../../runtime/embedded/store/history/journal-rows.ts';
 import { unpackWritesTo } from '../../../runtime/embedded/store/packing.ts';
-import {
-  type EndedView,
-  FLOW_ACTOR,
-  type FlowMessage,
-  ITEM_TABLE,
-  type ItemRecord,
-  STATUS_SUFFIX,
-  VIEW_TABLE,
-} from '../../flow/core/index.ts';
+import { type EndedView, FLOW_ACTOR, type FlowMessage, ITEM_TABLE, type ItemRecord, VIEW_TABLE } from '../../flow/core/index.ts';
 import { toMessageRow } from '../inspect/rows.ts';
 import type { Entry } from './entry.ts';
 
@@ -67,15 +60,14 @@ function readCommit(rows: readonly JournalRow[], decrypt: (text: string) => stri
   }
   for (const { room, table, key, value } of rows.flatMap((row) => unpackWritesTo(TABLES, row.writes))) {
     if (room !== (table === DEAD_TABLE ? HOST_ACTOR : FLOW_ACTOR)) continue;
-    const record: unknown = value === null ? null : JSON.parse(decrypt(value));
-    if (table === DEAD_TABLE) commit.letters.push([key, record as DeadLetter | null]);
+    const record = value === null ? null : (JSON.parse(decrypt(value)) as Json);
+    if (table === DEAD_TABLE) commit.letters.push([key, record === null ? null : recordValue(DEAD_TABLE, record)]);
     else if (table === ITEM_TABLE) {
-      commit.items.push([key, record === null ? null : itemEntry(key, record as Json, idempotencyKeys)]);
-    }
-    // A view's key is `<message id>/<agent>`, with an id of 32 characters. Swap the parts to get the item key. Keys with
-    // `STATUS_SUFFIX` hold a status instead, and are skipped.
-    else if (record !== null && !key.slice(33).endsWith(STATUS_SUFFIX)) {
-      commit.views.set(`${key.slice(33)}/${key.slice(0, 32)}`, record as EndedView);
+      commit.items.push([key, record === null ? null : itemEntry(key, record, idempotencyKeys)]);
+    } else if (record !== null) {
+      const view = recordValue(VIEW_TABLE, record);
+      // A view's key is `<message id>/<agent>`, with an id of 32 characters. Swap the parts to get the item key.
+      if (typeof view !== 'string') commit.views.set(`${key.slice(33)}/${key.slice(0, 32)}`, view);
     }
   }
   return commit;

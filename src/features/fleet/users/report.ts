@@ -1,8 +1,9 @@
 /** Turns the stored data of a user's export into plain sections that the user can read. */
 import type { DeadLetter } from '../../../core/contracts/host.ts';
 import { canonicalJson, getField, isPlainObject, type Json } from '../../../core/kernel/index.ts';
+import { recordValue } from '../../../core/ports/tables.ts';
 import { CALLBACK_STEP } from '../../flow/client/callbacks.ts';
-import { CALLBACK_PREFIX, type EndedView, type Ending, isSystemAgent, type StepEntry } from '../../flow/core/index.ts';
+import { CALLBACK_PREFIX, type Ending, isSystemAgent, type StepEntry, VIEW_TABLE } from '../../flow/core/index.ts';
 import { readableValue } from '../../flow/storage/values.ts';
 import type { MessageOutcome, UserReport } from './report-types.ts';
 import type { ExportedRecord, UserExport, ExportedSignal } from './types.ts';
@@ -64,8 +65,8 @@ function describeMessages({ messages, records }: Stored): UserReport['messages']
   const results = byMessage('result', 0);
   // The turns of a chat outlive the history that has their messages. Their streams have both the question and the answer.
   const known = new Set<string>(messages.map(({ id }) => id));
-  const turns = [...byMessage('view', 0)].flatMap(([id, views]) => {
-    const view = views.find(({ value }) => isPlainObject(value))?.value as EndedView | undefined;
+  const turns = [...byMessage(VIEW_TABLE, 0)].flatMap(([id, views]) => {
+    const view = views.map(({ value }) => recordValue(VIEW_TABLE, value)).find((value) => typeof value !== 'string');
     return view === undefined || known.has(id) || !chunks.has(id) ? [] : [{ id, time: view.time, type: view.type, data: null }];
   });
   return [...turns.toSorted((a, b) => a.time - b.time), ...messages]

@@ -11,6 +11,7 @@ import { fleet as shards } from '../../../core/contracts/index.ts';
 import { HOST_TABLES } from '../../../core/host/tables.ts';
 import type { Json } from '../../../core/kernel/index.ts';
 import type { RecordWrite, StoredWrite, TableName } from '../../../core/ports/index.ts';
+import { parseRecordValue } from '../../../core/ports/tables.ts';
 import { userHash } from '../../../core/protocol/user-key.ts';
 import { hostId } from '../../../platform/host-address.ts';
 import { asBuffer } from '../../../runtime/embedded/crypto/stream-key.ts';
@@ -49,11 +50,6 @@ interface ShardWriter {
   readonly isRunning: boolean;
   redact(redaction: Redaction): Promise<unknown>;
   dropLetter(key: string): Promise<unknown>;
-}
-
-interface Need {
-  readonly asked: shards.Asked;
-  readonly end: shards.NeedEnd | null;
 }
 
 /** Erases the user's requests from the fleet's shard, and returns notes on what remains. `user` is the hash of their id. */
@@ -128,7 +124,7 @@ async function eraseRequests(
     removeFiles(value);
     await (table === DEAD_TABLE
       ? writer.dropLetter(key)
-      : writer.redact({ key, record: withoutData(JSON.parse(value) as Need) }));
+      : writer.redact({ key, record: withoutData(parseRecordValue(shards.NEED_TABLE, value)) }));
   }
   const erased: number[] = [];
   for await (const page of store.entries(mentions)) {
@@ -184,11 +180,11 @@ function ownedTables(actor: string, tables: Readonly<Record<string, { readonly o
 }
 
 function isOpen({ table, value }: StoredWrite): boolean {
-  return table === shards.NEED_TABLE ? (JSON.parse(value) as Need).end === null : table !== DEAD_TABLE;
+  return table === shards.NEED_TABLE ? parseRecordValue(shards.NEED_TABLE, value).end === null : table !== DEAD_TABLE;
 }
 
 /** The record stays, so that a shard which still works on a cancelled request is told to stop. */
-function withoutData({ end, ...need }: Need): Json {
+function withoutData({ end, ...need }: shards.NeedRecord): shards.NeedRecord {
   const { caller: _caller, ...asked } = need.asked;
   const code = end?.status === 'failed' && end.code === 'cancelled' ? 'cancelled' : 'rejected';
   return { ...need, asked, tried: [], end: { status: 'failed', code, detail: 'the request was erased with its user' } };

@@ -6,7 +6,6 @@
 import type { Json } from '../../../core/kernel/index.ts';
 import { userHash } from '../../../core/protocol/user-key.ts';
 import { pickMetadata } from '../../../core/structures/message-metadata.ts';
-import { recordValue } from '../../../core/ports/tables.ts';
 import {
   ATTRIBUTE_TABLE,
   attributePrefix,
@@ -29,20 +28,20 @@ import { askFlow } from '../ask.ts';
  */
 export async function readParts(port: FlowPort, id: string, user?: string): Promise<MessagePart[]> {
   const open = await askFlow(port, { ask: 'parts', id });
-  const byAgent = async (table: string): Promise<Map<string, Json>> =>
-    new Map((await readAll(port, table, `${id}/`)).map(({ key, value }) => [key.slice(id.length + 1), value]));
+  const byAgent = async <Table extends string>(table: Table) =>
+    new Map((await readAll(port, table, `${id}/`)).map(({ key, value }) => [key.slice(id.length + 1), value] as const));
   const [views, results] = await Promise.all([byAgent(VIEW_TABLE), byAgent(RESULT_TABLE)]);
   const parts = new Map<string, MessagePart>();
   const add = (agent: string, fields: Omit<MessagePart, 'id' | 'agent'>, view: Partial<EndedView> = {}): void => {
     const { name, checksum, attributes, batches } = view;
-    const status = views.get(agent + STATUS_SUFFIX) as string | undefined;
+    const status = views.get(agent + STATUS_SUFFIX);
     const viewFields = {
       name,
       checksum,
       ...pickMetadata(view),
       attributes: { ...attributes },
       batches,
-      status: JSON.parse(status ?? 'null') as Json,
+      status: typeof status === 'string' ? (JSON.parse(status) as Json) : null,
     };
     parts.set(agent, { id, agent, ...fields, ...viewFields });
   };
@@ -60,13 +59,9 @@ export async function readParts(port: FlowPort, id: string, user?: string): Prom
     partition: remote,
     user: owner ?? undefined,
   });
-  for (const [agent, value] of results) {
-    const result = recordValue(RESULT_TABLE, value);
-    add(agent, { ...endedFields(result), type: result.type ?? null });
-  }
-  for (const [agent, value] of views) {
-    const view = value as unknown as EndedView;
-    if (agent.includes('/')) continue;
+  for (const [agent, result] of results) add(agent, { ...endedFields(result), type: result.type ?? null });
+  for (const [agent, view] of views) {
+    if (typeof view === 'string') continue;
     // A completed turn of Skein 0.4.0 is kept without a `thread`.
     const isExpired = view.name !== undefined && results.size === 0 && (view.thread !== undefined || view.error === undefined);
     add(agent, { ...endedFields(view), type: view.type, ...(isExpired && { isExpired }) }, view);
@@ -80,7 +75,7 @@ export async function readParts(port: FlowPort, id: string, user?: string): Prom
   const isUserKnown =
     open.length > 0 ||
     all.some((part) => part.user !== undefined) ||
-    [...views.values()].some((view) => (view as Partial<EndedView>).user === null);
+    [...views.values()].some((view) => typeof view !== 'string' && view.user === null);
   return !isUserKnown && (await isIndexedUnder(port, id, user)) ? all.map((part) => ({ ...part, user })) : [];
 }
 

@@ -172,7 +172,7 @@ export class FlowActor implements ColdActor<QuestionOf<FlowQueries>, AnswerTo<Fl
       else if (isRecordOf(SIGNAL_TABLE, record)) work.waits.loadSignal(record.value, now, out);
       else if (isRecordOf(COUNT_TABLE, record)) work.counters.load(key, record.value);
       else if (table === 'outline') outline = record.value;
-      else if (table === SERIES_TABLE) work.series.load(key, record.value);
+      else if (isRecordOf(SERIES_TABLE, record)) work.series.load(key, record.value);
       else if (isRecordOf(SPENDING_HEAD_TABLE, record)) work.spending.load(record.value);
       else if (isRecordOf(RELEASE_TABLE, record)) releases.set(key, record.value);
       else if (table === RATE_TABLE) rates.set(key, record.value);

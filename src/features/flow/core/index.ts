@@ -102,16 +102,7 @@ export type { PartitionOptions } from './partitions/partition.ts';
 export { burstSize, RATE_TABLE, type RateLimit } from './limits/rate.ts';
 export { computeAllowance, KEY_BUDGET_TABLE, type KeyAccount } from './limits/key-budget.ts';
 export { INSTANCE_TABLE, KEY_RATE_TABLE } from './limits/key-limits.ts';
-export {
-  type Histogram,
-  latencySketch,
-  type Sample,
-  SAMPLE_TABLE,
-  SERIES_RANGES,
-  SERIES_TABLE,
-  type SeriesHead,
-  type SeriesRange,
-} from './reports/series.ts';
+export { latencySketch, type Sample, SAMPLE_TABLE, SERIES_RANGES, SERIES_TABLE, type SeriesRange } from './reports/series.ts';
 export {
   dayPrefix,
   SPENDING_HEAD_TABLE,
@@ -226,6 +217,7 @@ export {
   parseChunkKey,
   STATUS_SUFFIX,
   type StreamEntry,
+  THREAD_INDEX_TABLE,
   VIEW_TABLE,
 } from './reports/views.ts';
 export type { Origin } from './input-options.ts';
@@ -237,7 +229,6 @@ export {
   threadMode,
   threadOwner,
   threadPrefix,
-  type ThreadPlace,
   type Threaded,
   userThreadsPrefix,
 } from './threads.ts';

@@ -2,6 +2,7 @@
  * Answers a `ThreadQuery` from the records of one flow. Skein 0.4.0 did not index threads: their messages are found by the attribute
  * `chat` and by the ids in the state, and a user's threads by the user index.
  */
+import { recordValue } from '../../../core/ports/tables.ts';
 import { userHash } from '../../../core/protocol/user-key.ts';
 import {
   ATTRIBUTE_TABLE,
@@ -11,11 +12,12 @@ import {
   hashStateOwner,
   STATE_TABLE,
   statePrefix,
+  THREAD_INDEX_TABLE,
   USER_TABLE,
   userPrefix,
   writersPrefix,
 } from '../core/index.ts';
-import { threadOwner, type ThreadPlace, threadPrefix, userThreadsPrefix } from '../core/threads.ts';
+import { threadOwner, threadPrefix, userThreadsPrefix } from '../core/threads.ts';
 import { isIndexedUnder, readParts } from '../client/message-parts.ts';
 import { loadPayload } from './payloads.ts';
 import { type FlowPort, readAll } from '../port.ts';
@@ -47,10 +49,10 @@ export class ThreadReader {
     const prefix = userThreadsPrefix(agent, user);
     const threads = new Map<string, ListedThread>();
     for (let after = prefix; ;) {
-      const [newest] = await port.read(FLOW_ACTOR, { table: ATTRIBUTE_TABLE, prefix, after, limit: 1 });
+      const [newest] = await port.read(FLOW_ACTOR, { table: THREAD_INDEX_TABLE, prefix, after, limit: 1 });
       if (newest === undefined) break;
       const owner = newest.key.slice(prefix.length).split('/')[0]!;
-      const { name, at } = newest.value as ThreadPlace;
+      const { name, at } = recordValue(THREAD_INDEX_TABLE, newest.value);
       threads.set(owner, { name, at });
       after = `${prefix}${owner}/~`;
     }
@@ -86,13 +88,13 @@ export class ThreadReader {
     const [writers, links, index, attributed] = await Promise.all([
       port.read(FLOW_ACTOR, { table: USER_TABLE, prefix: writersPrefix(ownerHash), limit: 2 }),
       port.read(FLOW_ACTOR, { table: USER_TABLE, keys: [ownLink] }),
-      readAll(port, ATTRIBUTE_TABLE, threadPrefix(ownerHash)),
+      readAll(port, THREAD_INDEX_TABLE, threadPrefix(ownerHash)),
       this.#byAttribute(key),
     ]);
     const isShared = writers.some((writer) => writer.key !== ownLink);
     const all = links.length === 0 ? [] : await this.#entries(owner);
     const entries = hasAllEntries === true ? all : all.filter(({ isKept }) => isKept !== true);
-    const indexed = new Map(index.map((record) => [record.key.split('/').at(-2)!, (record.value as ThreadPlace).at]));
+    const indexed = new Map(index.map((record) => [record.key.split('/').at(-2)!, record.value.at]));
     const older = new Map([...all.flatMap(({ id, isKept }) => (isKept === true ? [] : [[id, 0] as const])), ...attributed]);
     const places = [...[...older].filter(([id]) => !indexed.has(id)), ...indexed].toSorted((a, b) => a[1] - b[1]);
     const describe = async ([id, at]: readonly [string, number]): Promise<ThreadMessage[]> => {

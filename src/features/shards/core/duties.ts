@@ -11,35 +11,14 @@
  *   this shard retires or is paused ──▶ HANDOFF, which returns the request to the requester
  */
 import { fleet } from '../../../core/contracts/index.ts';
-import type { Id, Json, Millis } from '../../../core/kernel/index.ts';
+import type { Id, Millis } from '../../../core/kernel/index.ts';
 import type { ActivityOutcome, StoredRecord } from '../../../core/ports/index.ts';
+import { recordValue } from '../../../core/ports/tables.ts';
 import { accessDenial, type AccessRules } from './access.ts';
 import type { Turn } from './turn.ts';
 
 const CRASHES_MAX = 3; // a request fails after this many host crashes during its handler, since it may be their cause
 const DETAIL_CHARS_MAX = 4000;
-
-/** An accepted request. `from` is the requester's address, and `until` is the deadline. */
-interface Duty {
-  readonly from: string;
-  readonly fence: number;
-  readonly capability: string;
-  readonly urgency: fleet.Urgency;
-  /** The id of the entity that the request works on, if any. Handlers for the same entity run one at a time. */
-  readonly entity: string | null;
-  readonly input: string;
-  readonly until: Millis;
-  /** The number of times that the handler was started. It is the activity's fencing token, which is separate from `fence`. */
-  readonly runs: number;
-  readonly crashes: number;
-  readonly running: boolean;
-  readonly correlation?: string;
-  readonly caller?: string;
-  /** When the request arrived. */
-  readonly at?: Millis;
-  /** Set if the requester has cancelled it. It still occupies a slot until the handler has stopped. */
-  readonly cancelled?: true;
-}
 
 export interface DutiesOptions {
   /** This shard's address. */
@@ -75,7 +54,7 @@ const DEFAULT_TIMEOUT_MS = 600_000; // the timeout of a request that specifies n
 
 export class Duties {
   readonly #options: DutiesOptions;
-  readonly #duties = new Map<string, Duty>();
+  readonly #duties = new Map<string, fleet.Duty>();
   #isRetiring = false;
   #completed = 0;
   #failed = 0;
@@ -86,7 +65,7 @@ export class Duties {
   }
 
   load(records: readonly StoredRecord[]): void {
-    for (const { key, value } of records) this.#duties.set(key, value as unknown as Duty);
+    for (const { key, value } of records) this.#duties.set(key, recordValue(TABLE, value));
   }
 
   /**
@@ -262,7 +241,7 @@ export class Duties {
     return this.#duties.size >= fleet.HELD_MAX ? `it already has ${fleet.HELD_MAX} requests` : null;
   }
 
-  #handBack(id: string, { from, fence, capability }: Duty, turn: Turn): void {
+  #handBack(id: string, { from, fence, capability }: fleet.Duty, turn: Turn): void {
     const data = {
       sender: shardActorAddress(this.#options.me),
       recipient: from,
@@ -274,7 +253,7 @@ export class Duties {
     this.#remove(id, turn);
   }
 
-  #end(id: string, duty: Duty, result: OutcomeFields, turn: Turn): void {
+  #end(id: string, duty: fleet.Duty, result: OutcomeFields, turn: Turn): void {
     if (result.status === 'failed') this.#failed += 1;
     if (result.status === 'done') {
       this.#completed += 1;
@@ -289,14 +268,14 @@ export class Duties {
     this.#duties.delete(id);
   }
 
-  #answer(id: string, { from, fence }: Pick<Duty, 'from' | 'fence'>, result: OutcomeFields, { out }: Turn): void {
+  #answer(id: string, { from, fence }: Pick<fleet.Duty, 'from' | 'fence'>, result: OutcomeFields, { out }: Turn): void {
     const data = { sender: shardActorAddress(this.#options.me), request_id: id, fence, ...result };
     out.send({ contract: fleet.OutcomeEvent, data, audience: from, subject: id, correlation: id as Id });
   }
 
-  #put(id: string, duty: Duty, { out }: Turn): void {
+  #put(id: string, duty: fleet.Duty, { out }: Turn): void {
     this.#duties.set(id, duty);
-    out.put(TABLE, id, duty as unknown as Json);
+    out.put(TABLE, id, duty);
   }
 }
 

@@ -19,7 +19,7 @@
  * The `beat` timer drives all periodic work. It fires every `beatMs` (the "full rate"), and less often while the shard is idle.
  */
 import { fleet } from '../../../core/contracts/index.ts';
-import type { Json, Millis } from '../../../core/kernel/index.ts';
+import type { Millis } from '../../../core/kernel/index.ts';
 import type { Context, Draft, Actor, ActorInput, AuditEntry, LocalInput, StoredRecord } from '../../../core/ports/index.ts';
 import type { Contract, Envelope } from '../../../core/protocol/index.ts';
 import { Fence } from '../../../core/structures/lease.ts';
@@ -70,7 +70,7 @@ export interface FleetActorOptions {
 /** Part of an end user's erasure: it replaces the record of the ended request `key`, or appends an entry to the ledger. */
 export interface Redaction {
   readonly key: string;
-  readonly record?: Json;
+  readonly record?: fleet.NeedRecord;
   readonly entry?: AuditEntry;
 }
 

@@ -15,8 +15,9 @@
  * not stored. After a restart every lease starts anew, so a restart never shortens a lease.
  */
 import { fleet } from '../../../core/contracts/index.ts';
-import { type Id, type Json, type Millis, sha256Hex } from '../../../core/kernel/index.ts';
+import { type Id, type Millis, sha256Hex } from '../../../core/kernel/index.ts';
 import type { Draft, StoredRecord } from '../../../core/ports/index.ts';
+import { recordValue } from '../../../core/ports/tables.ts';
 import { acquireLease, NO_LEASE, renewLease, type LeaseRecord } from '../../../core/structures/lease.ts';
 import { nextRetry } from '../../../core/structures/retry.ts';
 import { traceFields } from './duties.ts';
@@ -36,26 +37,8 @@ const FIRST_LEASES = 3;
 /** The message priority of a call for offers, by urgency. */
 const PRIORITY_BY_URGENCY: Record<fleet.Urgency, 0 | 1 | 2> = { critical: 0, high: 0, medium: 1, low: 2 };
 
-/**
- * The stored form of a request. `asked` is the request as the program made it, `at` is when it began, and `until` is its
- * deadline.
- */
-export interface NeedRecord {
-  readonly asked: fleet.Asked;
-  readonly at: Millis;
-  readonly until: Millis;
-  /** The number of calls for offers that did not lead to a result. */
-  readonly rounds: number;
-  readonly fence: number;
-  readonly holder: string | null;
-  /** The latest failed assignments, for the error message. */
-  readonly tried: readonly { readonly shard: string; readonly why: string }[];
-  /** The outcome, or null while the request is open. */
-  readonly end: fleet.NeedEnd | null;
-}
-
 interface OpenNeed {
-  record: NeedRecord;
+  record: fleet.NeedRecord;
   lease: LeaseRecord;
   /** This round's offers: each offering shard's load in thousandths, by address. Null while no round is in progress. */
   offers: Map<string, number> | null;
@@ -95,7 +78,7 @@ export class Needs {
   load(records: readonly StoredRecord[], { now, out }: Pick<Turn, 'now' | 'out'>): void {
     const ended: { readonly key: string; readonly at: Millis }[] = [];
     for (const { key, value } of records) {
-      const record = value as unknown as NeedRecord;
+      const record = recordValue(fleet.NEED_TABLE, value);
       if (record.end?.status === 'failed' && record.end.code === 'cancelled') this.#cancelled.add(key);
       if (record.end !== null) ended.push({ key, at: record.at });
       else {
@@ -289,7 +272,7 @@ export class Needs {
     return FIRST_LEASES * this.#options.timing.leaseMs;
   }
 
-  #begin(id: string, record: NeedRecord, turn: Turn): void {
+  #begin(id: string, record: fleet.NeedRecord, turn: Turn): void {
     const open: OpenNeed = {
       record,
       lease: { ...NO_LEASE, token: record.fence },
@@ -494,7 +477,7 @@ export class Needs {
     }
   }
 
-  #describeFailure(record: NeedRecord): string {
+  #describeFailure(record: fleet.NeedRecord): string {
     const { asked: request, rounds } = record;
     const all = this.#options.roster.all();
     const capable = all.filter(({ view }) => canDo(view, request.need_type)).map(({ view }) => view.name);
@@ -507,13 +490,13 @@ export class Needs {
     return `no shard completed ${request.need_type} by round ${rounds + 1}; ${handlers}${why === '' ? '' : `; ${why}`}; ${next}`;
   }
 
-  #put(id: string, open: OpenNeed, change: Partial<NeedRecord>, { out }: Turn): void {
+  #put(id: string, open: OpenNeed, change: Partial<fleet.NeedRecord>, { out }: Turn): void {
     open.record = { ...open.record, ...change };
-    out.put(fleet.NEED_TABLE, id, open.record as unknown as Json);
+    out.put(fleet.NEED_TABLE, id, open.record);
   }
 }
 
-function formatAttempts({ tried }: NeedRecord): string {
+function formatAttempts({ tried }: fleet.NeedRecord): string {
   return tried.map(({ shard, why }) => `${shard} ${why}`).join('; ');
 }
 

@@ -3,7 +3,8 @@
  * durable totals. So it is enough to store a sample of those totals before their first change in each interval, and a reader
  * subtracts one sample from the next. Each time range is a ring buffer of records, so storage is bounded.
  */
-import type { Json, Millis } from '../../../../core/kernel/index.ts';
+import type { Millis } from '../../../../core/kernel/index.ts';
+import type { TableOf } from '../../../../core/ports/index.ts';
 import { QuantileSketch } from '../../../../core/structures/quantile.ts';
 import { type Amount, ZERO } from '../limits/budgets.ts';
 import { isSystemAgent, WHOLE } from '../plan.ts';
@@ -11,9 +12,9 @@ import type { Counters } from './status.ts';
 import type { Effects } from '../tables.ts';
 
 /** Has a `Sample` under `<range>/<agent>/<slot>`. Its records stay on disk. */
-export const SAMPLE_TABLE = 'sample';
+export const SAMPLE_TABLE: TableOf<'sample', Sample> = 'sample';
 /** Has a `SeriesHead` under `<agent>`, and the `Histogram` of the latencies since the latest sample under `<agent>/recent`. */
-export const SERIES_TABLE = 'series';
+export const SERIES_TABLE: TableOf<'series', SeriesHead | Histogram> = 'series';
 
 const MINUTE = 60_000;
 const EAGER_SAVES = 8; // the first latencies of a minute are stored one by one
@@ -68,10 +69,9 @@ export class Series {
     this.#counters = counters;
   }
 
-  load(key: string, value: Json): void {
-    const [agent, recent] = key.split('/');
-    if (recent === undefined) this.#heads.set(agent!, value as unknown as SeriesHead);
-    else this.#recent.set(agent!, latencySketch(value as unknown as Histogram));
+  load(key: string, value: SeriesHead | Histogram): void {
+    if ('latency' in value) this.#heads.set(key, value);
+    else this.#recent.set(key.split('/')[0]!, latencySketch(value));
   }
 
   /** Stores a sample if a new interval has begun. Call it before one of the agent's totals changes. */
@@ -87,7 +87,7 @@ export class Series {
     const sample: Sample = { at: now, done, failed, given_up, ...this.spentBy(agent), latency };
     for (const [range, { intervalMs, slots }] of Object.entries(SERIES_RANGES)) {
       if (isNewInterval(intervalMs)) {
-        out.put(SAMPLE_TABLE, `${range}/${agent}/${Math.floor(now / intervalMs) % slots}`, sample as unknown as Json);
+        out.put(SAMPLE_TABLE, `${range}/${agent}/${Math.floor(now / intervalMs) % slots}`, sample);
       }
     }
     const head = { ...(previousHead ?? (done + failed + given_up > 0 ? { since: now } : {})), at: now, latency };

@@ -7,23 +7,26 @@
  * item has ended, for as long as results are. An item that uses none of these features has no view.
  */
 import { canonicalJson, getField, type Json, sha256Hex } from '../../../../core/kernel/index.ts';
+import type { TableOf } from '../../../../core/ports/index.ts';
 import type { Attributes } from '../input-options.ts';
 import type { Item, Items, View } from '../items.ts';
 import type { Ending, StreamWrite } from '../handlers/steps.ts';
 import { userHash } from '../../../../core/protocol/user-key.ts';
-import { THREAD_NAME, threadIndexKeys } from '../threads.ts';
+import { THREAD_NAME, threadIndexKeys, type ThreadPlace } from '../threads.ts';
 import { anonymousUser } from '../users.ts';
 import type { Effects } from '../tables.ts';
 
 /** Has an `EndedView` under `<id>/<agent>`, and the status as JSON text under `<id>/<agent>/status`. */
-export const VIEW_TABLE = 'view';
+export const VIEW_TABLE: TableOf<'view', EndedView | string> = 'view';
 /** Has each batch of a stream under `<item key>/<number>`, as a stored payload of JSON text. */
 export const CHUNK_TABLE = 'chunk';
 /**
  * The index for `find`. Its keys are `<hash of name and value>/<inverted time>/<id>/<agent>`, so that the newest message comes
  * first.
  */
-export const ATTRIBUTE_TABLE = 'attribute';
+export const ATTRIBUTE_TABLE: TableOf<'attribute', true> = 'attribute';
+/** The indexes of threads, which share that table. `threadIndexKeys` builds their keys. */
+export const THREAD_INDEX_TABLE: TableOf<'attribute', ThreadPlace> = 'attribute';
 
 export const STATUS_SUFFIX = '/status';
 export const ATTRIBUTES_MAX = 64;
@@ -112,7 +115,7 @@ export function addToThread(item: Item, items: Items, out: Effects): void {
   const thread = { key, name: typeof name === 'string' ? name : key, user: userHash(user), at, order };
   record.view = { time: message?.time ?? at, ...record.view, thread };
   items.save(item);
-  for (const indexKey of threadIndexKeys(item.key, thread)) out.put(ATTRIBUTE_TABLE, indexKey, thread);
+  for (const indexKey of threadIndexKeys(item.key, thread)) out.put(THREAD_INDEX_TABLE, indexKey, thread);
 }
 
 /** Indexes the chosen id of a user's message. Its own id cannot be derived from that alone. */
@@ -140,7 +143,7 @@ export function storeEndedView({ key, record }: Item, { error }: Ending, isOffer
     ...(remote === undefined ? {} : { remote }),
     ...(error && { error }),
   };
-  out.put(VIEW_TABLE, viewKey(key), ended as unknown as Json);
+  out.put(VIEW_TABLE, viewKey(key), ended);
 }
 
 /** Deletes a view and up to `limit` batches of its stream. Returns what is left, or null. */
@@ -150,7 +153,7 @@ export function deleteView(expired: ExpiredView, limit: number, out: Effects): E
   out.put(VIEW_TABLE, viewKey(item) + STATUS_SUFFIX, null);
   for (const key of indexKeys(item, expired)) out.put(ATTRIBUTE_TABLE, key, null);
   for (const key of expired.thread === undefined ? [] : threadIndexKeys(item, expired.thread)) {
-    out.put(ATTRIBUTE_TABLE, key, null);
+    out.put(THREAD_INDEX_TABLE, key, null);
   }
   const left = Math.max(0, batches - limit);
   for (let number = batches; number > left; number--) out.put(CHUNK_TABLE, chunkKey(item, number), null);

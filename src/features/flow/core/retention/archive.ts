@@ -22,7 +22,7 @@ export const RESULT_TABLE: TableOf<'result', ResultRecord> = 'result';
  * An index by age, for expiry. Each key starts with a time. For a result, the rest of the key is its key in `RESULT_TABLE`, and
  * the value is `true`, or names the item that started its message (`parent`). For a view, the value is an `ExpiredView`.
  */
-export const RESULT_AGE_TABLE = 'result-age';
+export const RESULT_AGE_TABLE: TableOf<'result-age', true | { readonly parent: string } | ExpiredView> = 'result-age';
 /** By the key of a result that is kept for its parent: its key in `RESULT_AGE_TABLE`. */
 export const RESULT_HOLD_TABLE: TableOf<'result-hold', string> = 'result-hold';
 /** The prefix of the reads that end such a hold. */
@@ -176,7 +176,7 @@ export class Archive {
   dropView(view: ExpiredView, now: Millis, out: ColdEffects): void {
     const left = deleteView(view, 0, out);
     if (left === null) return;
-    out.put(RESULT_AGE_TABLE, `${'0'.repeat(TIME_DIGITS)}view/${view.item}`, left as unknown as Json);
+    out.put(RESULT_AGE_TABLE, `${'0'.repeat(TIME_DIGITS)}view/${view.item}`, left);
     this.#isSweeping = true;
     out.timer(EXPIRY, now);
   }
@@ -206,9 +206,11 @@ export class Archive {
     let deletesLeft = BATCH_DELETES_MAX;
     for (const { key, value } of records) {
       const at = Number(key.slice(0, TIME_DIGITS));
-      if (!isDropped(at, value) && at + this.#keepResultsMs > now) return this.#sweepAfter(at, now, out);
-      const { parent } = value as { readonly parent?: string };
-      const view = value === true || parent !== undefined ? null : (value as unknown as ExpiredView);
+      const entry = recordValue(RESULT_AGE_TABLE, value);
+      const view = entry !== true && 'item' in entry ? entry : null;
+      const parent = entry !== true && 'parent' in entry ? entry.parent : undefined;
+      const isDropped = at === 0 && view !== null && view.attributes === undefined; // by `dropView`, and so due at once
+      if (!isDropped && at + this.#keepResultsMs > now) return this.#sweepAfter(at, now, out);
       const resultKey = key.slice(TIME_DIGITS);
       if (parent !== undefined && mayContinue(parent)) indexResult(resultKey, now + PARENT_CHECK_MS, parent, out);
       else if (view === null) {
@@ -216,7 +218,7 @@ export class Archive {
         if (parent !== undefined) out.put(RESULT_HOLD_TABLE, resultKey, null);
       }
       // Delete the index record. If a view is too large to delete at once, store what `deleteView` has left of it instead.
-      out.put(RESULT_AGE_TABLE, key, (view === null || isKept(view) ? null : deleteView(view, deletesLeft, out)) as Json);
+      out.put(RESULT_AGE_TABLE, key, view === null || isKept(view) ? null : deleteView(view, deletesLeft, out));
       if ((deletesLeft -= view?.batches ?? 0) <= 0) break;
     }
     if (this.#isSweeping) this.readExpired(out);
@@ -255,10 +257,4 @@ function indexResult(key: string, time: Millis, parent: string | undefined, out:
   const ageKey = String(time).padStart(TIME_DIGITS, '0') + key;
   out.put(RESULT_AGE_TABLE, ageKey, parent === undefined ? true : { parent });
   if (parent !== undefined) out.put(RESULT_HOLD_TABLE, key, ageKey);
-}
-
-/** Whether a record of `RESULT_AGE_TABLE` is from `dropView`, and so is due whatever `keepResultsMs` is. */
-function isDropped(at: number, value: Json): boolean {
-  const { item, attributes } = value as Partial<ExpiredView>;
-  return at === 0 && item !== undefined && attributes === undefined;
 }

@@ -100,13 +100,7 @@ export class Expiry {
   }
 
   read({ key, records }: RecordsInput, now: Millis, out: ColdEffects): void {
-    if (key.startsWith(TURN_READ)) {
-      return this.#dropViews(
-        records.filter((record) => !isCompletedForUser(record)),
-        now,
-        out,
-      );
-    }
+    if (key.startsWith(TURN_READ)) return this.#dropViews(records, now, out, isCompletedForUser);
     if (key.startsWith(VIEWS_READ)) return this.#dropViews(records, now, out);
     const { index, idleStates = [], views = [] } = this.#requests.get(key)!;
     this.#requests.delete(key);
@@ -152,9 +146,11 @@ export class Expiry {
     }
   }
 
-  #dropViews(records: readonly StoredRecord[], now: Millis, out: ColdEffects): void {
+  #dropViews(records: readonly StoredRecord[], now: Millis, out: ColdEffects, isKept?: (view: EndedView) => boolean): void {
     for (const { key, value } of records) {
-      this.#work.archive.dropView({ ...(value as unknown as EndedView), item: key.split('/').toReversed().join('/') }, now, out);
+      const view = recordValue(VIEW_TABLE, value);
+      if (typeof view === 'string' || isKept?.(view) === true) continue;
+      this.#work.archive.dropView({ ...view, item: key.split('/').toReversed().join('/') }, now, out);
     }
   }
 
@@ -168,7 +164,6 @@ export class Expiry {
   }
 }
 
-function isCompletedForUser({ value }: StoredRecord): boolean {
-  const { user, error, remote } = value as unknown as EndedView;
+function isCompletedForUser({ user, error, remote }: EndedView): boolean {
   return typeof user === 'string' && !user.startsWith(anonymousUser('')) && error === undefined && remote === undefined;
 }
