@@ -7,7 +7,7 @@
  * schema defines these groups. An action whose input lacks a limited field is denied.
  */
 import { decimal } from './extensions.ts';
-import type { Millis } from '../kernel/index.ts';
+import { isRecord, type Millis } from '../kernel/index.ts';
 import { decimalText, EvaluationError } from './values.ts';
 
 const SYMBOLS_MAX = 1_000; // the most instruments in one pack
@@ -74,7 +74,7 @@ const SECTIONS = new Set(['daily_limits', 'per_symbol', 'checks', 'hedging', 'al
 /** Validates a pack. `toml` is the parsed file, with dates as strings. */
 export function readPack(toml: unknown): PackResult {
   const problems: string[] = [];
-  if (!isTable(toml)) return { ok: false, problems: ['a pack must be a TOML table'] };
+  if (!isRecord(toml)) return { ok: false, problems: ['a pack must be a TOML table'] };
   const limits: PackLimit[] = [];
   const settings: Record<string, string | boolean> = {};
   const { name, owner, review_cadence_days: days, last_review: reviewed } = toml;
@@ -108,13 +108,13 @@ export function readPack(toml: unknown): PackResult {
 
   for (const [key, value] of Object.entries(toml)) {
     if (TOP_LEVEL_KEYS.has(key)) continue;
-    if (!SECTIONS.has(key) || !isTable(value)) {
+    if (!SECTIONS.has(key) || !isRecord(value)) {
       problems.push(`${key} is not a known key and would not be enforced: correct or remove it`);
     } else if (key !== 'per_symbol') for (const [inner, each] of Object.entries(value)) readKey(key, inner, each, null);
     else {
       if (Object.keys(value).length > SYMBOLS_MAX) problems.push(`per_symbol has more than ${SYMBOLS_MAX} symbols`);
       for (const [symbol, table] of Object.entries(value)) {
-        if (!isTable(table) || !/^[A-Z0-9_./-]{1,20}$/.test(symbol)) {
+        if (!isRecord(table) || !/^[A-Z0-9_./-]{1,20}$/.test(symbol)) {
           problems.push(`per_symbol.${symbol} must be a table with a valid symbol name`);
         } else for (const [inner, each] of Object.entries(table)) readKey(key, inner, each, symbol);
       }
@@ -162,10 +162,6 @@ export function reviewDue(pack: GuardrailPack): Millis {
 export function canonicalPack(pack: GuardrailPack): unknown {
   const limits = pack.limits.map((each) => ({ ...each, max: decimalText(each.max) })).toSorted((a, b) => (a.id < b.id ? -1 : 1));
   return { ...pack, limits };
-}
-
-function isTable(value: unknown): value is Readonly<Record<string, unknown>> {
-  return typeof value === 'object' && value !== null && !Array.isArray(value);
 }
 
 function isInteger(value: unknown): value is number {

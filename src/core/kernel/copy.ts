@@ -56,6 +56,11 @@ export function isPlainObject(value: unknown): value is Record<string, unknown> 
   return prototype === Object.prototype || prototype === null || Object.getPrototypeOf(prototype) === null;
 }
 
+/** Whether the value is an object of any class, other than an array. */
+export function isRecord(value: unknown): value is Record<string, unknown> {
+  return typeof value === 'object' && value !== null && !Array.isArray(value);
+}
+
 const SUGGESTED_CONVERSIONS: Readonly<Record<string, string>> = {
   Date: 'toISOString()',
   Map: 'Object.fromEntries()',

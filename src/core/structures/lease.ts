@@ -3,21 +3,17 @@
  * and supplies all times from its own clock, preferably a monotonic one. For hosts that compete through the coordination store
  * without a common clock, see `lease-contender.ts`.
  *
- *   acquire ──▶ held ──renew──▶ held
- *                │  └──hand over──▶ held by another, with the next token
- *                └──release──▶ free immediately
- *
  * A lease ends at `expiresAt`. For a further `graceMs`, only the last holder may acquire it, which gives a slow holder time to
  * stop.
  *
- * The token increases with every acquisition and handover and is never reused. Writers present their token, and the protected
+ * The token increases with every acquisition and is never reused. Writers present their token, and the protected
  * resource rejects any below the highest that it has seen (`Fence`). See Gray and Cheriton, Leases, 1989, and Kleppmann, How to
  * do distributed locking, 2016.
  */
 import { assert } from '../kernel/index.ts';
 
 export interface LeaseRecord {
-  /** Null if the lease was released or never acquired. */
+  /** Null if the lease was never acquired. */
   readonly holder: string | null;
   readonly token: number;
   readonly expiresAt: number;
@@ -30,11 +26,6 @@ export type LeaseChange =
   | { readonly ok: false; readonly reason: 'expired' | 'not-holder'; readonly token: number; readonly agoMs: number };
 
 export const NO_LEASE: LeaseRecord = { holder: null, token: 0, expiresAt: 0 };
-
-/** Returns the current holder, or null if the lease is free or `now` has reached `expiresAt`. */
-export function leaseHolder(record: LeaseRecord, now: number): string | null {
-  return now < record.expiresAt ? record.holder : null;
-}
 
 /** Acquires the lease under a new token. The current holder may acquire it again, and also gets a new token. */
 export function acquireLease(record: LeaseRecord, claimant: string, now: number, ttlMs: number, graceMs = 0): LeaseChange {
@@ -56,22 +47,6 @@ export function renewLease(record: LeaseRecord, claimant: string, token: number,
     ok: true,
     record: { ...record, expiresAt: Math.max(record.expiresAt, heldRecord(claimant, token, now, ttlMs).expiresAt) },
   };
-}
-
-/** Transfers the lease to `to` immediately. No grace period is needed, because the holder confirms that it has stopped. */
-export function handOverLease(
-  record: LeaseRecord,
-  claimant: string,
-  token: number,
-  to: string,
-  now: number,
-  ttlMs: number,
-): LeaseChange {
-  return checkHolder(record, claimant, token, now) ?? { ok: true, record: heldRecord(to, token + 1, now, ttlMs) };
-}
-
-export function releaseLease(record: LeaseRecord, claimant: string, token: number, now: number): LeaseChange {
-  return checkHolder(record, claimant, token, now) ?? { ok: true, record: { holder: null, token, expiresAt: now } };
 }
 
 /** The fencing check of a protected resource: rejects any token below the highest that it has seen. */

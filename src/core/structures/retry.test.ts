@@ -1,7 +1,7 @@
 import * as fc from 'fast-check';
 import { describe, expect, it } from 'vitest';
 import { seededRandom } from '../kernel/index.ts';
-import { type FailedTry, fullJitter, nextRetry, RetryBudget } from './retry.ts';
+import { type FailedTry, fullJitter, nextRetry } from './retry.ts';
 
 const POLICY = { baseMs: 100, capMs: 1_000, triesMax: 5 };
 const FAILURE: FailedTry = { failures: 1, now: 0, deadline: Infinity, retryAfterMs: null };
@@ -40,18 +40,15 @@ describe('retries', () => {
     expect(waits()).toEqual(waits());
   });
 
-  it('stop at the attempt limit, the deadline or the budget, and report which', () => {
+  it('stop at the attempt limit or the deadline, and report which', () => {
     const random = seededRandom('ends');
     expect(nextRetry(POLICY, { ...FAILURE, failures: 5 }, random)).toEqual({ ok: false, reason: 'tries' });
     const atOnce = { ...POLICY, baseMs: 0 };
     expect(nextRetry(atOnce, { ...FAILURE, now: 6, deadline: 7 }, random)).toEqual({ ok: true, at: 6, waitMs: 0 });
     expect(nextRetry(atOnce, { ...FAILURE, now: 7, deadline: 7 }, random)).toEqual({ ok: false, reason: 'deadline' });
-    const empty = new RetryBudget(100, 1);
-    empty.take();
-    expect(nextRetry(POLICY, FAILURE, random, empty)).toEqual({ ok: false, reason: 'budget' });
   });
 
-  it('respect the requested delay, and spend no budget if it reaches the deadline', () => {
+  it('respect the requested delay and the deadline', () => {
     fc.assert(
       fc.property(
         fc.nat(2_000),
@@ -59,27 +56,14 @@ describe('retries', () => {
         fc.integer({ min: 1, max: 4 }),
         fc.string(),
         (after, deadline, failures, seed) => {
-          const budget = new RetryBudget(0, 1);
-          const retry = nextRetry(POLICY, { failures, now: 50, deadline, retryAfterMs: after }, seededRandom(seed), budget);
+          const retry = nextRetry(POLICY, { failures, now: 50, deadline, retryAfterMs: after }, seededRandom(seed));
           if (retry.ok) {
             expect(retry.at).toBe(50 + retry.waitMs);
             expect(retry.waitMs).toBeGreaterThanOrEqual(after);
             expect(retry.at).toBeLessThan(deadline);
           }
-          expect(budget.take()).toBe(!retry.ok);
         },
       ),
     );
-  });
-
-  it('are limited to a tenth of the calls when everything fails', () => {
-    const budget = new RetryBudget(100, 10);
-    let retries = 0;
-    for (let call = 0; call < 10_000; call++) {
-      budget.recordCall();
-      for (let attempt = 1; attempt < 5 && budget.take(); attempt++) retries += 1;
-    }
-    expect(retries).toBeGreaterThanOrEqual(1_000);
-    expect(retries).toBeLessThanOrEqual(1_010);
   });
 });

@@ -1,7 +1,7 @@
 /**
  * Decides whether and when to retry. Exponential backoff with full jitter spreads out callers that failed together. Retries are
- * limited by an attempt count, a deadline and an optional shared budget. The caller supplies the time and the randomness. See
- * Brooker, "Exponential Backoff And Jitter", 2015, and Google's Site Reliability Engineering, chapter 21, for retry budgets.
+ * limited by an attempt count and a deadline. The caller supplies the time and the randomness. See Brooker, "Exponential Backoff
+ * And Jitter", 2015.
  */
 import { assert, type Random } from '../kernel/index.ts';
 
@@ -16,7 +16,7 @@ export interface RetryPolicy {
 
 export type Retry =
   | { readonly ok: true; readonly at: number; readonly waitMs: number }
-  | { readonly ok: false; readonly reason: 'tries' | 'deadline' | 'budget' };
+  | { readonly ok: false; readonly reason: 'tries' | 'deadline' };
 
 export interface FailedTry {
   /** The number of failed attempts, including this one. At least 1. */
@@ -28,14 +28,13 @@ export interface FailedTry {
   readonly retryAfterMs: number | null;
 }
 
-export function nextRetry(policy: RetryPolicy, failure: FailedTry, random: Random, budget: RetryBudget | null = null): Retry {
+export function nextRetry(policy: RetryPolicy, failure: FailedTry, random: Random): Retry {
   const { failures, now, deadline, retryAfterMs } = failure;
   assert(failures >= 1, `a retry after ${failures} failures`);
   if (failures >= policy.triesMax) return { ok: false, reason: 'tries' };
   const unit = policy.hasFloor === true ? (1 + random.unit()) / 2 : random.unit();
   const waitMs = (retryAfterMs ?? 0) + fullJitter(failures - 1, policy.baseMs, policy.capMs, unit);
   if (now + waitMs >= deadline) return { ok: false, reason: 'deadline' };
-  if (budget !== null && !budget.take()) return { ok: false, reason: 'budget' };
   return { ok: true, at: now + waitMs, waitMs };
 }
 
@@ -52,37 +51,4 @@ export function backoffMs(failures: number, baseMs: number, capMs: number): numb
   let ms = Math.min(capMs, baseMs);
   for (let i = 0; i < failures && ms < capMs; i++) ms = Math.min(capMs, ms * 2);
   return ms;
-}
-
-/**
- * Limits retries to a fraction of the calls to one destination, so that an outage raises the load by that fraction instead of
- * multiplying it. Each first attempt earns credit and each retry spends it. Credit does not accrue with time.
- */
-export class RetryBudget {
-  readonly #permille: number;
-  readonly #creditMax: number;
-  #credit: number;
-
-  /**
-   * Allows `permille` retries per thousand calls in the long run. At most `burst` retries can be saved up, and the budget starts
-   * full.
-   */
-  constructor(permille: number, burst: number) {
-    assert(permille >= 0 && burst >= 1, `a budget of ${permille} in a thousand, ${burst} at once`);
-    this.#permille = permille;
-    this.#creditMax = burst * 1000;
-    this.#credit = this.#creditMax;
-  }
-
-  /** Records a first attempt, which earns credit. */
-  recordCall(): void {
-    this.#credit = Math.min(this.#creditMax, this.#credit + this.#permille);
-  }
-
-  /** Spends the credit for one retry. Returns false if there is not enough. Credit is counted in thousandths of a retry. */
-  take(): boolean {
-    if (this.#credit < 1000) return false;
-    this.#credit -= 1000;
-    return true;
-  }
 }

@@ -114,7 +114,6 @@ export {
   openSigners,
 } from './approvals/approval-store.ts';
 export {
-  type ClusterServices,
   type FlowClient,
   inputContracts,
   acceptInput,
@@ -198,7 +197,7 @@ export { openStream } from './streams/stream-reader.ts';
 export { openSigner, type Operator } from './approvals/signer.ts';
 export type { SpendDetails, SpendingRecord } from './core/index.ts';
 export type { lettersByAgent } from './inspection/inspect.ts';
-export type { A_PRICE, CallUsage, ModelPricing, describeReport, modelSpend, spendDetails } from './definition/usage.ts';
+export type { A_PRICE, describeReport, modelSpend, spendDetails } from './definition/usage.ts';
 export type { CallEstimator } from './spending/call-estimates.ts';
 export type { currentObserver, ObservedCalls, unobserved, UsageAccount } from './spending/observed-calls.ts';
 export type { agentsUsage } from './spending/openai-agents-calls.ts';
@@ -218,14 +217,7 @@ export {
   formatDay,
 } from './streams/model-messages.ts';
 export { userMemoryHooks } from './operations/user-memory-hooks.ts';
-export {
-  failRunningStep,
-  noteStepInput,
-  reserveInStep,
-  hasReportedSpend,
-  hasRefusedOperation,
-  runningStep,
-} from './operations/step-runner.ts';
+export { failRunningStep, noteStepInput, reserveInStep, hasRefusedOperation, runningStep } from './operations/step-runner.ts';
 export { Withdrawal } from './streams/publisher.ts';
 export type {
   ActCounts,

@@ -104,7 +104,7 @@ export { runsThatUsed } from './agents/context/pending-memories.ts';
 export { forgetRuns, rememberRuns } from './history/run-memory.ts';
 export { reproductionPatch } from './history/reproduction-patch.ts';
 export { storedOutput } from './history/stored-output.ts';
-export { lastEvents, RunTranscripts, type Transcript, type TranscriptEvent } from './history/transcripts.ts';
+export { RunTranscripts, type Transcript, type TranscriptEvent } from './history/transcripts.ts';
 export type { Goal, GoalPack, GoalPlan, GoalScene } from './goals/engine/goal-types.ts';
 export { checkChange } from './change-check/check-change.ts';
 export { resolveChange } from './change-check/resolve-change.ts';
@@ -124,12 +124,10 @@ export { publishRun } from './delivery/publish-run.ts';
 export { publishTasks, tasksToPublish } from './delivery/publish-tasks.ts';
 export { type Resolver, createConflictResolver, resolveApproved } from './delivery/conflicts/request-resolution.ts';
 export {
-  completionEvidence,
   differenceLines,
   escapeMarkdown,
   type EvidenceDetail,
   assessedEvidence,
-  evidenceLabel,
   evidenceLines,
   evidenceMarkdown,
   fenced,
@@ -139,7 +137,6 @@ export {
   shortfallReasons,
   uncheckedLines,
   unusableOutputLines,
-  reproductionPaths,
   fileListText,
   listedRequirements,
   isLockFile,
@@ -159,7 +156,6 @@ export { DRAFT_PREFIX, draftWithAgent } from './tasks/drafting/draft-with-agent.
 export { checkOutput, readSpec } from './tasks/drafting/files.ts';
 export { agentSandboxProblem } from './workspace/agent-sandbox.ts';
 export { type ListedTasks, listTasks, type ReadingOptions } from './tasks/list-tasks.ts';
-export { readTasks } from './tasks/read-tasks.ts';
 export { withoutPosition } from './tasks/core/identity.ts';
 export { tokenFiles } from '../../shared/workspace/environment/credentials.ts';
 export { earlierField } from './core/results.ts';

@@ -1,5 +1,5 @@
 /** Backup and restore of a state directory. */
 export { isRestoring } from './restoring.ts';
-export type { ArchiveSink, ArchiveSource, ArchiveStorage } from './io/index.ts';
+export type { ArchiveSink, ArchiveStorage } from './io/index.ts';
 export { backUp, type BackupOptions, type BackupReport } from './backup.ts';
 export { restore, type RestoreOptions, type RestoreReport } from './restore.ts';

@@ -3,6 +3,7 @@
  * recognized by its fields. An entry with `letter` is about a dead letter. An entry with `fence` is about an attempt at a task of
  * a run, and `fence` is the attempt's number.
  */
+import { isRecord } from '../../core/kernel/copy.ts';
 import { formatFlowDecision } from './flow-text.ts';
 
 type Body = Readonly<Record<string, unknown>>;
@@ -49,7 +50,7 @@ export function formatEntry(kind: string, body: Body | null): string {
   const attemptText = isAttempt ? formatAttempt(kind, body) : null;
   if (attemptText !== null) return `attempt ${String(body.fence)} ${attemptText}`;
   // Leave out nested objects. They are configuration, which `skein status` shows.
-  return formatFields(Object.entries(body).filter(([name, value]) => !HIDDEN_FIELDS.has(name) && !isObject(value)));
+  return formatFields(Object.entries(body).filter(([name, value]) => !HIDDEN_FIELDS.has(name) && !isRecord(value)));
 }
 
 /** The field `done` records what an operator did with a dead letter. This maps its less obvious values to readable text. */
@@ -89,7 +90,7 @@ export function formatAttempt(kind: string, body: Body): string | null {
 
 function formatReasons(reasons: readonly unknown[]): string {
   const texts = reasons.map((reason) =>
-    isObject(reason) && typeof reason.kind === 'string' && typeof reason.detail === 'string'
+    isRecord(reason) && typeof reason.kind === 'string' && typeof reason.detail === 'string'
       ? `${reason.detail} (${reason.kind})`
       : formatValue(reason),
   );
@@ -116,9 +117,5 @@ function formatFields(fields: readonly (readonly [string, unknown])[]): string {
 
 function formatValue(value: unknown): string {
   if (Array.isArray(value)) return value.length === 0 ? 'none' : `(${value.map(formatValue).join('; ')})`;
-  return isObject(value) ? formatFields(Object.entries(value)) : String(value);
-}
-
-function isObject(value: unknown): value is Body {
-  return typeof value === 'object' && value !== null && !Array.isArray(value);
+  return isRecord(value) ? formatFields(Object.entries(value)) : String(value);
 }

@@ -32,7 +32,6 @@ export { cacheHome, cloneHome, type Places, repositoryPlaces, socketHome, witnes
 export { readProcessIdentity, isAlive, ownIdentity, type ProcessIdentity, temporaryName } from './process-identity.ts';
 export {
   type LedgerVerdict,
-  readDeadLetterEntry,
   readLedger,
   readStore,
   queryStore,

@@ -21,9 +21,7 @@ export { checkoutLayer, externalLinkTargets, moduleLayers } from './environment/
 export { copyUserModules } from './environment/install/node.ts';
 export { currentCopies, needsCopies } from './environment/private-copies.ts';
 export {
-  createsEnvironment,
   forgetPythonEnvironments,
-  IN_PROJECT,
   directoryAndAncestors,
   projectManager,
   pythonEnvironment,

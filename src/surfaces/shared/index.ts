@@ -12,7 +12,7 @@ export {
   CheckDocument,
   type RehearsalDocument,
 } from './schema.ts';
-export { evidenceDocument, EvidenceJson } from './evidence-schema.ts';
+export { evidenceDocument } from './evidence-schema.ts';
 export {
   type Surface,
   type Terminal,
@@ -140,16 +140,7 @@ export {
 } from './summary-text.ts';
 export { titleBeside } from './titles.ts';
 export { attemptCountText, attemptName, attemptRole, byNumber, isRejected, newlySentBack } from './attempt-text.ts';
-export {
-  attemptMarks,
-  withoutShifted,
-  type DiffMark,
-  diffMarks,
-  type LineMark,
-  lineMark,
-  markLegend,
-  shownCommit,
-} from './diff-marks.ts';
+export { attemptMarks, withoutShifted, type DiffMark, diffMarks, type LineMark, markLegend, shownCommit } from './diff-marks.ts';
 export { evidenceStepText, isHeldForReproduction, taskEvidenceLines } from './summary-text.ts';
 export { attemptEvidenceLines, attemptLabel, fleetTaskLabel, type Labelled, taskLabel } from './task-evidence.ts';
 export { changeNotes, combinedNotes, conflictNotes, conflictText, PENDING_TESTS_NOTE } from './change-notes.ts';

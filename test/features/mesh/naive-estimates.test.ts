@@ -11,7 +11,6 @@ import {
   LATE_JOIN,
   leadSketch,
   defaultClassCounts,
-  oneWayMs,
   Operation,
   planArrival,
   Registry,
@@ -46,13 +45,6 @@ test('estimates forward and reverse delays separately', () => {
   for (let i = 0; i < 60; i++) estimator.observe({ ...seen, forwardMs: 90, reverseMs: 12, serviceMs: 10, totalMs: 100 });
   expect(estimator.registry.forwardMs[0]).toBeCloseTo(90, 0);
   expect(estimator.registry.reverseMs[0]).toBeCloseTo(12, 0);
-});
-
-test('corrects a one-way delay by the clock offset, or drops it if the offset is too uncertain', () => {
-  const [sent, received] = [1_000, 960]; // 40 ms later on a clock that is 80 behind
-  expect(received - sent).toBe(-40);
-  expect(oneWayMs(sent, received, { offsetMs: -80, boundMs: 2 })).toBe(40);
-  expect(oneWayMs(sent, received, { offsetMs: -80, boundMs: 12 })).toBeNull();
 });
 
 test('includes the error of an asymmetric round trip in the clock bound', () => {

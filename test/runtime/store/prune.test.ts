@@ -16,7 +16,7 @@ import { HistoryKeeper } from '../../../src/runtime/embedded/store/history/histo
 import { fromHistory, SqliteHistory } from '../../../src/runtime/embedded/store/history/history.ts';
 import { PendingInputs, readJournal } from '../../../src/runtime/embedded/store/history/journal.ts';
 import { verifyLedger } from '../../../src/runtime/embedded/store/ledger/ledger-check.ts';
-import { readDeadLetterEntry } from '../../../src/runtime/embedded/store/ledger/ledger-page.ts';
+import { deadLetterEntries } from '../../../src/runtime/embedded/store/ledger/ledger-page.ts';
 import { ledgerWriter, Packet } from '../../../src/runtime/embedded/store/packing.ts';
 import { Partition } from '../../../src/runtime/embedded/store/partition.ts';
 import { proveEntry } from '../../../src/runtime/embedded/store/ledger/proof.ts';
@@ -299,7 +299,7 @@ describe('pruning', () => {
     finish();
     expect(await mentions(idOf(4))).toEqual([1, 3]);
     expect(await mentions(idOf(5))).toEqual([0, 0]);
-    expect(readDeadLetterEntry(path, 'timer/"x"')).toMatchObject({ sha256: 'a' });
+    expect(deadLetterEntries(path)('timer/"x"')).toMatchObject({ sha256: 'a' });
     commit(
       [],
       records.map((one) => ({ ...one, value: null })),

@@ -1,6 +1,6 @@
 import { describe, expect, it } from 'vitest';
 import type { RunView } from '../../../src/entry/index.ts';
-import { keepTranscript, lastEvents, takeTranscript } from '../../../src/features/run/history/transcripts.ts';
+import { keepTranscript, RunTranscripts, takeTranscript } from '../../../src/features/run/history/transcripts.ts';
 import type { work } from '../../../src/core/contracts/index.ts';
 import { type TranscriptEntry, transcriptPath } from '../../../src/shared/agents/transcript/events.ts';
 import { TranscriptWriter } from '../../../src/shared/agents/transcript/writer.ts';
@@ -107,10 +107,8 @@ describe('skein logs', () => {
     const [worker, home] = [twoAgents(), repositoryWith(view([]))];
     const payload = { run: RUN, task: { id: 'Parser' }, fence: 1 } as work.AgentPayload;
     keepTranscript({ ...payload, repository: home.repository }, takeTranscript({ ...payload, repository: worker.repository }));
-    expect(lastEvents(home.repository, RUN, { task: 'Parser', fence: 1 }, 2).map(({ type }) => type)).toEqual([
-      'tool-result',
-      'denial',
-    ]);
+    const events = new RunTranscripts(home.repository, RUN).watch({ task: 'Parser', fence: 1 })();
+    expect(events.slice(-2).map(({ type }) => type)).toEqual(['tool-result', 'denial']);
   });
 });
 

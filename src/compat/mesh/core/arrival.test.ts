@@ -4,10 +4,8 @@ import {
   type ArrivalPlan,
   clusterSketch,
   feasibleMs,
-  feasibleShare,
   LATE_JOIN,
   leadSketch,
-  ownTarget,
   planArrival,
   SEND,
   SUBSTITUTED,
@@ -63,8 +61,8 @@ test('the plan gives slow agents a later target time, replaces offline ones and 
   const plan = planned(estimator, { target: 1_200 });
   expect([...plan.fate]).toEqual([SEND, SEND, SUBSTITUTED, SEND, LATE_JOIN, LATE_JOIN, LATE_JOIN, LATE_JOIN]);
   expect([...plan.counts]).toEqual([3, 1, 4, 0]);
-  expect(ownTarget(plan, 4)).toBeGreaterThan(1_200);
-  expect(ownTarget(plan, 0)).toBe(1_200);
+  expect(plan.now + plan.sendInMs[4]! + plan.leadMs[4]!).toBeGreaterThan(1_200);
+  expect(plan.target).toBe(1_200);
   expect(plan.counts.reduce((sum, count) => sum + count)).toBe(plan.invited.length);
   expect(planned(estimator, { target: 1_200, hedge: false }).counts[ABSTAIN]).toBe(1);
 });
@@ -87,8 +85,6 @@ test("merges clusters' lead-time histograms to estimate how long a given share o
   expect([...left.entries()].length * 4).toBeLessThanOrEqual(256);
   left.merge(right);
   expect(feasibleMs(left, 0.5)! / 280).toBeCloseTo(1, 1); // 28 of the left and 2 of the right are within 280
-  expect(feasibleShare(left, 310)).toBeGreaterThan(0.5);
-  expect(feasibleShare(left, 5)).toBe(0);
   expect(feasibleMs(leadSketch(), 0.5)).toBeNull();
 });
 

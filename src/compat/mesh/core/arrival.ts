@@ -133,18 +133,6 @@ export function feasibleMs(sketch: QuantileSketch, share: number): number | null
   return sketch.quantile(Math.round(share * 1_000_000));
 }
 
-/** Returns the share of the agents that are ready within `leadMs`. This is the inverse of `feasibleMs`. */
-export function feasibleShare(sketch: QuantileSketch, leadMs: number): number {
-  let low = 0;
-  let high = 1_000_000;
-  while (low < high) {
-    const middle = Math.ceil((low + high) / 2);
-    if (sketch.quantile(middle)! <= leadMs) low = middle;
-    else high = middle - 1;
-  }
-  return low / 1_000_000;
-}
-
 export function planArrival(estimator: Estimator, request: ArrivalRequest): PlanResult {
   const { registry } = estimator;
   const { now, windowMs, treeMs = 0, units, tau, hedge = true, policy = HOLD_POLICY } = request;
@@ -242,11 +230,6 @@ export function planArrival(estimator: Estimator, request: ArrivalRequest): Plan
     ok: true,
     plan: { now, target: targetTime, windowMs, invited, fate, leadMs, sendInMs, standby, hedgeInMs, order, counts },
   };
-}
-
-/** Returns the slot's commit time. That is T, except for a late joiner, which commits when it can and counts as not ready. */
-export function ownTarget(plan: ArrivalPlan, slot: number): number {
-  return plan.fate[slot] === LATE_JOIN ? plan.now + plan.sendInMs[slot]! + plan.leadMs[slot]! : plan.target;
 }
 
 /**

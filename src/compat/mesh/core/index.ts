@@ -14,7 +14,7 @@ export { AgentActor, type AgentModel, type SimulatedWork } from './agent-actor.t
 export { HORIZON_MS, LATE_JOIN, leadSketch, planArrival, SUBSTITUTED, hedgeWinner } from './arrival.ts';
 /** Circuit breakers, agent classes, clock offsets and the conflict log. */
 export { CLASS_COUNTS, CLASSES, HUMAN, BASELINE_SERVICE_MS } from '../../../features/mesh/core/classes.ts';
-export { ClockBound, DRIFT_PPM, oneWayMs } from '../../../features/mesh/core/clock-bound.ts';
+export { ClockBound, DRIFT_PPM } from '../../../features/mesh/core/clock-bound.ts';
 export { type ConflictPage, type ConflictRecord, type ConflictType, STRATEGY } from '../../../features/mesh/core/conflicts.ts';
 export {
   JOB_ACTIVITY,
@@ -46,6 +46,6 @@ export { type Incident, INCIDENTS_MAX } from './recovery.ts';
 export { criticalTau, Estimator, type Observation, TAUS } from './estimator.ts';
 export { Operation } from './operation.ts';
 export { decideBeforeT, trinaryQuorum } from '../../../features/mesh/core/quorum.ts';
-export { Registry, type RouteResult } from './registry.ts';
+export { Registry } from './registry.ts';
 export { AGENTS_MAX, defaultClassCounts, type Shape, SHAPE, Topology } from '../../../features/mesh/core/topology.ts';
 export { MODULE_FAULT } from './operator-actions.ts';

@@ -12,15 +12,13 @@ import type { Json, Random } from '../../../core/kernel/index.ts';
 import type { Effects } from '../../../core/ports/index.ts';
 import { nextRetry, type RetryPolicy } from '../../../core/structures/index.ts';
 
-export const FAILURE_CLASSES = [
-  'TRANSIENT_NETWORK',
-  'AGENT_CRASH',
-  'IMPEDANCE_SPIKE',
-  'CONTEXT_CORRUPTION',
-  'BYZANTINE_BEHAVIOR',
-  'CASCADE_FAILURE',
-] as const;
-export type FailureClass = (typeof FAILURE_CLASSES)[number];
+export type FailureClass =
+  | 'TRANSIENT_NETWORK'
+  | 'AGENT_CRASH'
+  | 'IMPEDANCE_SPIKE'
+  | 'CONTEXT_CORRUPTION'
+  | 'BYZANTINE_BEHAVIOR'
+  | 'CASCADE_FAILURE';
 
 /** A failure and the response to it (`done`), for operators to read. */
 export interface Incident {

@@ -18,8 +18,9 @@ import { socketHome } from '../../../runtime/embedded/places.ts';
 import type { Memory } from '../client/client.ts';
 import { unlockClusterKey } from '../cluster-key.ts';
 import { MemoryRefused } from '../errors.ts';
-import { memoryAddress, hostIdFromAddress, resolvePassphrase } from '../names.ts';
+import { resolvePassphrase } from '../names.ts';
 import type { MemoryOptions } from '../options.ts';
+import { memoryStorePath } from '../remote.ts';
 import type { FrameSink, Route, StreamBus } from './stream-bus.ts';
 import { FramedStream } from './stream-framing.ts';
 
@@ -139,7 +140,7 @@ async function serveFrames(opened: Memory, path: string, route: Route): Promise<
 
 /** Returns access to the memory in the program that has it open, or null if no program serves it. */
 export async function findServed(options: MemoryOptions): Promise<ServedMemory | null> {
-  const store = storePath(options);
+  const store = memoryStorePath(options);
   await unlockClusterKey(options);
   const proof = passphraseProof(resolvePassphrase(options));
   // Asking for the region also shows whether any program serves the memory.
@@ -167,10 +168,6 @@ export async function findServed(options: MemoryOptions): Promise<ServedMemory |
       };
     },
   };
-}
-
-function storePath(options: MemoryOptions): string {
-  return join(options.home, 'hosts', hostIdFromAddress(memoryAddress(options)), 'store.db');
 }
 
 /** Listens on a private socket, passes its path to `invite`, and returns the first connection. */

@@ -1,6 +1,6 @@
 import fc from 'fast-check';
 import { expect, test } from 'vitest';
-import { BOUND_MIN_MS, ClockBound, oneWayMs } from './clock-bound.ts';
+import { BOUND_MIN_MS, ClockBound } from './clock-bound.ts';
 
 const exchange = (at: number, forward: number, reverse: number, offset: number, held = 1) => ({
   sent: at,
@@ -63,12 +63,4 @@ test('an agent that claims zero clock error gets the minimum error bound, or the
   expect(liar.withClaim(0, 21)).toMatchObject({ offsetMs: 400, boundMs: 10 });
   expect(liar.withClaim(Number.NaN, 21)!.boundMs).toBe(10);
   expect(new ClockBound().withClaim(0, 21)).toBeNull();
-});
-
-test('measures one-way delay from known clock offsets instead of halving the round trip', () => {
-  const clock = { offsetMs: 40, boundMs: 1 };
-  expect(oneWayMs(1_000, 1_000 + 90 + 40, clock)).toBeCloseTo(90);
-  // The difference of two clocks is no delay: negative, or within the bound, and then it is dropped.
-  expect(oneWayMs(1_000, 1_020, clock)).toBeNull();
-  expect(oneWayMs(1_000, 1_043, clock)).toBeNull();
 });

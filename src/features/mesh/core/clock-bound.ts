@@ -26,8 +26,6 @@ export const DRIFT_PPM = 200; // the drift of an uncorrected quartz clock; a syn
 const SAMPLES_KEPT = 8; // recent exchanges: 40 s of history at one every 5 s
 /** The smallest bound, since software cannot read a clock more precisely. It also applies to a claimed bound of 0. */
 export const BOUND_MIN_MS = 0.05;
-/** A one-way delay sample is used only if the clock's error bound is at most a quarter of it. */
-const ONE_WAY_BOUND_SHARE = 0.25;
 
 interface Sample {
   readonly at: number;
@@ -77,10 +75,4 @@ export class ClockBound {
     const refuted = Math.abs(measured.offsetMs) > measured.boundMs + claimedMs;
     return refuted ? measured : { offsetMs: 0, boundMs: Math.max(BOUND_MIN_MS, claimedMs) };
   }
-}
-
-/** Returns a message's one-way delay from a local send time and a remote receive time, or null if the offset is too uncertain. */
-export function oneWayMs(sent: number, received: number, clock: ClockEstimate): number | null {
-  const delay = received - clock.offsetMs - sent;
-  return delay > 0 && clock.boundMs <= ONE_WAY_BOUND_SHARE * delay ? delay : null;
 }

@@ -26,7 +26,7 @@ export type {
   PRIOR_UNIT_SHARE,
   payloadUnits,
 } from './classes.ts';
-export type { ClockBound, ClockEstimate, DRIFT_PPM, oneWayMs } from './clock-bound.ts';
+export type { ClockBound, ClockEstimate, DRIFT_PPM } from './clock-bound.ts';
 export type { ConflictLog, ConflictPage, ConflictQuery, ConflictRecord, STRATEGY } from './conflicts.ts';
 export type { Mode, RESTRICTIONS, allowedIn, modeForActiveShare } from './modes.ts';
 export type { clampLog, quantileStep } from './quantiles.ts';

@@ -4,6 +4,7 @@
  */
 import type { Static, TSchema } from 'typebox';
 import { isMap as isMapNode, LineCounter, parseDocument, type YAMLError } from 'yaml';
+import { isRecord } from '../../../core/kernel/copy.ts';
 import type { Outcome, Problem } from '../../../platform/index.ts';
 import { CANDIDATES_MAX, EVIDENCE_DEPTHS, REQUIRED_LABELS } from '../../../core/protocol/runs/evidence-options.ts';
 import { HALT_SCOPES } from '../../../core/protocol/halts/halt-order.ts';
@@ -415,10 +416,6 @@ interface Finding {
 
 const KINDS = ['preset', 'command', 'model'] as const;
 
-function isMap(candidate: unknown): candidate is Record<string, unknown> {
-  return typeof candidate === 'object' && candidate !== null && !Array.isArray(candidate);
-}
-
 /**
  * Returns up to 20 problems, at most one per path. Hand-written checks run first, because their messages are more helpful than
  * the schema validator's.
@@ -437,12 +434,12 @@ function findProblems(value: unknown): Finding[] {
     add(path, `${path.join('.')} ${describeSchemaError(schema, error)}`);
   };
   const reportUnknownKeys = (candidate: unknown, path: string[], known: readonly string[]): void => {
-    if (!isMap(candidate)) return;
+    if (!isRecord(candidate)) return;
     for (const key of Object.keys(candidate)) {
       if (!known.includes(key)) add([...path, key], `unknown key "${key}"${hint(key, known)} (known: ${known.join(', ')})`);
     }
   };
-  if (!isMap(value)) {
+  if (!isRecord(value)) {
     return [{ path: [], message: `the file must be a mapping with the keys ${Object.keys(SkeinFile.properties).join(', ')}` }];
   }
   reportUnknownKeys(value, [], Object.keys(SkeinFile.properties));
@@ -466,7 +463,7 @@ function findProblems(value: unknown): Finding[] {
       }
     }
   }
-  if (isMap(value.watch) && ![undefined, true, false, 'approved'].some((one) => one === (value.watch as typeof value).merge)) {
+  if (isRecord(value.watch) && ![undefined, true, false, 'approved'].some((one) => one === (value.watch as typeof value).merge)) {
     add(['watch', 'merge'], 'watch.merge must be true, false or approved');
   }
   if (![undefined, false, ...EVIDENCE_DEPTHS].some((one) => one === value.evidence)) {
@@ -478,31 +475,31 @@ function findProblems(value: unknown): Finding[] {
   if (value.reproduce === '' || !['undefined', 'boolean', 'string'].includes(typeof value.reproduce)) {
     add(['reproduce'], 'reproduce must be true, false or an agent, such as codex');
   }
-  if (value.regenerate !== undefined && !isMap(value.regenerate)) {
+  if (value.regenerate !== undefined && !isRecord(value.regenerate)) {
     add(['regenerate'], 'regenerate must be a mapping with the keys command and paths');
   }
-  if (isMap(value.limits)) {
+  if (isRecord(value.limits)) {
     reportUnknownKeys(value.limits.run, ['limits', 'run'], Object.keys(RunAmounts.properties));
     reportUnknownKeys(value.limits.each, ['limits', 'each'], Object.keys(EachAmounts.properties));
   }
-  if (isMap(value.agents)) {
+  if (isRecord(value.agents)) {
     for (const [name, agent] of Object.entries(value.agents)) {
       const path = ['agents', name];
       if (!new RegExp(AGENT_NAME).test(name)) {
         add(path, `"${name}" is not a valid agent name: use up to 64 letters, digits, - and _, starting with a letter`);
       }
-      const kinds = isMap(agent) ? KINDS.filter((kind) => Object.hasOwn(agent, kind)) : [];
+      const kinds = isRecord(agent) ? KINDS.filter((kind) => Object.hasOwn(agent, kind)) : [];
       if (kinds.length !== 1) {
         add(path, `agent ${name} needs exactly one of preset:, command: and model:`);
         continue;
       }
       const schema = AGENTS[kinds[0]!];
       reportUnknownKeys(agent, path, Object.keys(schema.properties));
-      if (isMap(agent)) reportUnknownKeys(agent.limits, [...path, 'limits'], Object.keys(AgentAmounts.properties));
-      if (isMap(agent) && kinds[0] !== 'command') {
+      if (isRecord(agent)) reportUnknownKeys(agent.limits, [...path, 'limits'], Object.keys(AgentAmounts.properties));
+      if (isRecord(agent) && kinds[0] !== 'command') {
         reportUnknownKeys(agent.price, [...path, 'price'], Object.keys(ListPrice.properties));
       }
-      if (isMap(agent) && kinds[0] === 'model') {
+      if (isRecord(agent) && kinds[0] === 'model') {
         reportUnknownKeys(agent.context, [...path, 'context'], Object.keys(AGENTS.model.properties.context.properties));
       }
       // Validate against the schema of this kind of agent. Validating against the union of all kinds would only report that the
@@ -515,7 +512,7 @@ function findProblems(value: unknown): Finding[] {
       reportUnknownKeys(check, ['checks', String(i)], Object.keys(CheckEntry.properties));
       // A check is a string or a mapping. Validate a mapping against `CheckEntry`, because the union would report that it must be
       // a string.
-      if (isMap(check)) {
+      if (isRecord(check)) {
         for (const error of validatorLibrary().Errors(CheckEntry, check)[1]) {
           addSchemaError(['checks', String(i)], CheckEntry, error);
         }

@@ -133,15 +133,6 @@ export class RunTranscripts {
   }
 }
 
-/**
- * The last `count` events of an attempt, oldest first; none when it has no readable transcript.
- * @example lastEvents(repository, '3', { task: 'parser', fence: 1 }, 20).filter(({ type }) => type === 'denial')
- */
-export function lastEvents(repository: string, run: string, key: TranscriptKey, count: number): readonly TranscriptEvent[] {
-  const events = new RunTranscripts(repository, run).watch(key)();
-  return events.slice(Math.max(0, events.length - count));
-}
-
 /** Called on a remote worker. Removes the attempt's transcript and returns its bytes, to be sent to the run's machine. */
 export function takeTranscript({ repository, run, task, fence, role }: work.AgentPayload): Buffer {
   const path = transcriptPath(repositoryPlaces(repository), run, { task: task.id, fence, role });

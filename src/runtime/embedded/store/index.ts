@@ -7,7 +7,7 @@ export { sha256 } from '../crypto/sha256.ts';
 export { committedAt, readStoreStatus, queryStore, readFrom, readStore, type StoreReading } from './reading.ts';
 export { storeError } from './database.ts';
 export { SqliteStore, type SqliteStoreOptions } from './sqlite-store.ts';
-export { readDeadLetterEntry, readLedger } from './ledger/ledger-page.ts';
+export { readLedger } from './ledger/ledger-page.ts';
 export { keysBeside, verifySignature } from './ledger/host-key.ts';
 export { readWitness, WITNESS_NAME, WitnessFile } from './ledger/witness.ts';
 export { renewStore } from './renewal.ts';

@@ -2,7 +2,7 @@
  * Backs up Skein's own refs, with all reachable objects, to a `git bundle` file, and restores them. A restore imports the objects
  * before it sets any ref, so an interruption leaves only unreferenced objects that git's gc removes.
  */
-import { DURABLE, git, gitOk, type GitIo, type GitOptions, repositoryAt } from './git.ts';
+import { commonDirOptions, DURABLE, git, type GitIo, gitOk, repositoryAt } from './git.ts';
 import { workingTreesOnBranch } from './refs.ts';
 
 const OWN_REF_PREFIXES = ['refs/heads/skein/', 'refs/skein/'] as const;
@@ -11,12 +11,6 @@ export const RESTORING_REF = 'refs/skein/restoring';
 
 /** Maps ref names to object ids. */
 export type Refs = Map<string, string>;
-
-/** Returns the options for running git in the git directory that all working trees of the repository at `top` share. */
-async function commonDirOptions(io: GitIo, top: string): Promise<GitOptions> {
-  const { commonDir } = await repositoryAt(io, top);
-  return { cwd: commonDir, gitDir: commonDir };
-}
 
 /** Returns one of `refs` that is checked out in some working tree, or null. Moving such a branch would change the user's work. */
 export async function findCheckedOutRef(io: GitIo, top: string, refs: readonly string[]): Promise<string | null> {

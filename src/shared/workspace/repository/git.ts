@@ -239,6 +239,12 @@ export async function repositoryAt(io: GitIo, top: string): Promise<Repository> 
   return found;
 }
 
+/** Returns the options for running git in the git directory that all working trees of the repository at `top` share. */
+export async function commonDirOptions(io: GitIo, top: string): Promise<GitOptions> {
+  const { commonDir } = await repositoryAt(io, top);
+  return { cwd: commonDir, gitDir: commonDir };
+}
+
 /** Returns the object directory and all its alternates, recursively, so that a clone of a clone still finds its objects. */
 export function objectDirectories(objects: string): readonly string[] {
   const seen: string[] = [];

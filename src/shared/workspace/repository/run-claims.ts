@@ -6,7 +6,7 @@
 import { existsSync, mkdirSync, readdirSync, readFileSync, rmSync } from 'node:fs';
 import { join } from 'node:path';
 import { syncPathSync, writeAtomicSync } from '../../../runtime/embedded/atomic-file.ts';
-import { git, type GitIo, type GitOptions, repositoryAt } from './git.ts';
+import { commonDirOptions, git, type GitIo, repositoryAt } from './git.ts';
 import { baseRef, runBranchRef } from './names.ts';
 import { readRef } from './refs.ts';
 
@@ -46,11 +46,6 @@ export function copyTombstones(from: string, to: string): void {
   for (const run of removedRuns(from)) {
     if (readTombstone(to, run) === null) writeTombstone(to, run, readTombstone(from, run) ?? '');
   }
-}
-
-async function commonDirOptions(io: GitIo, top: string): Promise<GitOptions> {
-  const { commonDir } = await repositoryAt(io, top);
-  return { cwd: commonDir, gitDir: commonDir };
 }
 
 export async function claimedRuns(io: GitIo, top: string): Promise<readonly string[]> {

@@ -12,11 +12,10 @@ import type { Outcome } from '../../../platform/index.ts';
 import { type Parsed, usage } from '../../shared/flags.ts';
 import type { ExitCode, Surface } from '../../shared/surface.ts';
 import { clean, symbol } from '../../shared/terminal.ts';
-import { memoryOpenOptions } from './group.ts';
 import { readStatement } from './learn.ts';
 import { done, MEMORY_ID, invalidMemoryId } from './outcomes.ts';
 import type { PrintResult } from './output.ts';
-import { refuseIfOpen, type Target, withMemory } from './targets.ts';
+import { memoryOpenOptions, refuseIfOpen, type Target, withMemory } from './targets.ts';
 
 interface Context {
   readonly words: readonly string[];

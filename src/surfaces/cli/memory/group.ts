@@ -6,7 +6,6 @@
 import {
   type ConsensusGroup,
   groupProblem,
-  type MemoryOptions,
   memoryTargets,
   openMemory,
   readCard,
@@ -18,7 +17,7 @@ import type { ExitCode } from '../../shared/surface.ts';
 import { symbol } from '../../shared/terminal.ts';
 import { done } from './outcomes.ts';
 import type { PrintResult } from './output.ts';
-import { refuseIfOpen, type Target, withMemory } from './targets.ts';
+import { memoryOpenOptions, refuseIfOpen, type Target, withMemory } from './targets.ts';
 
 const PROTOCOLS: readonly ConsensusGroup['protocol'][] = ['raft', 'paxos', 'pbft'];
 const HOST_NAME = /^\w[\w.-]{0,31}$/;
@@ -80,12 +79,4 @@ export async function group(
       style.paint('dim', 'keep each member running with skein memory vote, then use skein memory learn --consensus'),
     ]),
   );
-}
-
-/**
- * The options for opening a store. An unencrypted named store gets an empty passphrase. Otherwise a passphrase from the
- * environment would encrypt it.
- */
-export function memoryOpenOptions({ options, stored }: Target): MemoryOptions {
-  return options.host !== undefined && stored?.isEncrypted === false ? { ...options, passphrase: '' } : options;
 }

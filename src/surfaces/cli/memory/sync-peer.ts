@@ -6,7 +6,7 @@ import { shellWord } from '../../../core/kernel/index.ts';
 import { isFleetMemory, selectWritableMemories } from '../../../operations/memory/targets.ts';
 import type { Outcome } from '../../../platform/index.ts';
 import { usage } from '../../shared/flags.ts';
-import type { Target } from './targets.ts';
+import { memoryOpenOptions, type Target } from './targets.ts';
 
 /**
  * Finds the memory store to sync with in `directory`, which may be a project or a state directory. `own` is the local store.
@@ -41,16 +41,8 @@ export async function findSyncPeer(
     targets.find((one) => one.options.host === own.host && !isSelf(one)) ??
     targets.find(({ options }) => options.host === undefined) ??
     (fleets.length === 1 ? fleets[0] : targets.length === 1 ? targets[0] : undefined);
-  if (target !== undefined) return { ok: true, value: { options: openOptions(target), isNew: false } };
+  if (target !== undefined) return { ok: true, value: { options: memoryOpenOptions(target), isNew: false } };
   const hosts = targets.map(({ options }) => options.host!);
   const serve = `skein memory serve --home ${shellWord(home)} --host ${shellWord(hosts[0]!)}`;
   return usage(`${home} has several memories: ${hosts.join(', ')}`, `skein memory sync ${shellWord(serve)}`);
-}
-
-/**
- * An unencrypted named store gets an empty passphrase. A real one would encrypt the store, and the program that owns it may not
- * know that passphrase.
- */
-function openOptions({ options, stored }: Target): MemoryOptions {
-  return options.host !== undefined && stored?.isEncrypted === false ? { ...options, passphrase: '' } : options;
 }

@@ -3,7 +3,7 @@
  * memory open.
  */
 import { join } from 'node:path';
-import { MemoryRefused, type MemoryTarget as Target } from '../../../features/memory/index.ts';
+import { type MemoryOptions, MemoryRefused, type MemoryTarget as Target } from '../../../features/memory/index.ts';
 import { isServed } from '../../../operations/memory/targets.ts';
 
 export { type MemoryTarget as Target, withMemory } from '../../../features/memory/index.ts';
@@ -18,4 +18,12 @@ export function openError({ options, stored }: Target, action: string): MemoryRe
     'unavailable',
     `skein memory ${action} needs exclusive access, but process ${stored?.pid} has the memory ${name} open: stop that program first`,
   );
+}
+
+/**
+ * An unencrypted named store gets an empty passphrase. A real one would encrypt the store, and the program that owns it may not
+ * know that passphrase.
+ */
+export function memoryOpenOptions({ options, stored }: Target): MemoryOptions {
+  return options.host !== undefined && stored?.isEncrypted === false ? { ...options, passphrase: '' } : options;
 }

@@ -475,6 +475,6 @@ export class Scope {
   }
 }
 
-function logKey({ author, epoch }: LogName): string {
+export function logKey({ author, epoch }: LogName): string {
   return `${hex(author)}/${epoch}`;
 }

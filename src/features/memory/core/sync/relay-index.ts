@@ -18,7 +18,7 @@ import { ByteReader, ByteWriter } from '../log/byte-codec.ts';
 import { type Log, readSegment, type Segment, writeSegment } from '../log/log.ts';
 import { KINDS, type LogName, OperationReader } from '../log/operation.ts';
 import type { RelayTurn } from './relay.ts';
-import type { Scope } from '../scopes/scope.ts';
+import { logKey, type Scope } from '../scopes/scope.ts';
 import { mergeSnapshot, readSnapshot, Snapshot } from '../log/snapshot.ts';
 
 export const SEGMENT = 1;
@@ -308,8 +308,4 @@ function rowBytes(kind: number, name: string, content: Uint8Array): Uint8Array {
   to.varint(name.length);
   to.raw(utf8(name));
   return concat(to.toBytes(), content);
-}
-
-function logKey({ author, epoch }: LogName): string {
-  return `${hex(author)}/${epoch}`;
 }

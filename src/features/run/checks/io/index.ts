@@ -11,7 +11,6 @@ export { shimPrograms } from './events/shims.ts';
 export { type ChangedFile, type FileVersion, TreeEditor } from './mixed-trees.ts';
 export { affectedTests, type ModuleGraph, moduleGraph, narrow, plain, readTests, runnerOf, testFiles } from './for-programs.ts';
 export { isStatic, withPrerequisites } from './selection/static-checks.ts';
-export { scanImports } from './selection/imports.ts';
 export { grepTree } from './tree-search.ts';
 export { filesOfTests, loadedTestFiles, narrowToFiles, narrowToTests, stopAtFirstFailure } from './selection/narrow-tests.ts';
 export { isWithin } from './detection/projects.ts';

@@ -2,6 +2,7 @@
  * Parses the output of goal programs: a probe's JSON lines and a judge's answer. The programs may be third-party, so every field
  * is validated and size-limited. Invalid output is reported with a reason rather than repaired.
  */
+import { isRecord } from '../../../../core/kernel/copy.ts';
 import { work } from '../../../../core/contracts/index.ts';
 
 const TITLE_MAX = 500;
@@ -26,16 +27,16 @@ export function readProbeLine(text: string, goal: string): ParsedProbeLine | nul
   const line = parseJsonObject(text);
   if (line === null) return { kind: 'bad', why: `not a JSON object: ${text.slice(0, 100)}` };
   if (typeof line.note === 'string') return { kind: 'note', note: line.note.slice(0, DETAIL_MAX) };
-  if (isObject(line.progress)) {
+  if (isRecord(line.progress)) {
     const { done, of } = line.progress;
     const isCount = (value: unknown): value is number => Number.isSafeInteger(value) && (value as number) >= 0;
     return isCount(done) && isCount(of)
       ? { kind: 'progress', done, of }
       : { kind: 'bad', why: 'a progress line without `done` and `of`' };
   }
-  if (isObject(line.finding)) return parseFinding(line.finding);
-  if (isObject(line.measure)) return parseMeasure(line.measure);
-  if (isObject(line.task)) return parseTask(line.task, goal);
+  if (isRecord(line.finding)) return parseFinding(line.finding);
+  if (isRecord(line.measure)) return parseMeasure(line.measure);
+  if (isRecord(line.task)) return parseTask(line.task, goal);
   return { kind: 'bad', why: `neither finding, task, measure nor note: ${text.slice(0, 100)}` };
 }
 
@@ -103,7 +104,7 @@ export function readJudgeAnswer(output: string): (work.JudgeAnswer & { readonly 
   if (answer === null || !Array.isArray(answer.closed) || !Array.isArray(answer.refused)) return null;
   const closed = [...new Set(answer.closed.filter((item) => typeof item === 'string').map((item) => item.slice(0, ITEM_MAX)))];
   const refused = answer.refused
-    .filter(isObject)
+    .filter(isRecord)
     .slice(0, REFUSED_MAX)
     .map(({ rule, detail }) => ({ rule: String(rule).slice(0, 60), detail: String(detail).slice(0, DETAIL_MAX) }));
   if (refused.length === 0 && answer.refused.length > 0) return null; // an unreadable rejection must not count as approval
@@ -113,14 +114,10 @@ export function readJudgeAnswer(output: string): (work.JudgeAnswer & { readonly 
 function parseJsonObject(text: string): Record<string, unknown> | null {
   try {
     const value: unknown = JSON.parse(text);
-    return isObject(value) ? value : null;
+    return isRecord(value) ? value : null;
   } catch {
     return null;
   }
-}
-
-function isObject(value: unknown): value is Record<string, unknown> {
-  return typeof value === 'object' && value !== null && !Array.isArray(value);
 }
 
 function oneLine(text: string): string {

@@ -1,7 +1,7 @@
 import * as fc from 'fast-check';
 import { describe, expect, it } from 'vitest';
 import { work } from '../../../../core/contracts/index.ts';
-import { type ParsedTasks, parseTasks, taskFromMessage, tasksFromMessages } from './task-file.ts';
+import { type ParsedTasks, parseTasks, tasksFromMessages } from './task-file.ts';
 import { tiered } from '../../../../../test/seeds.ts';
 
 function tasksOf(text: string, fileName = 'tasks.md'): work.TaskSpec[] {
@@ -349,12 +349,12 @@ describe('the size limits of a task file', () => {
 
 describe('a task given as a message', () => {
   it('becomes exactly one task', () => {
-    expect(taskFromMessage('fix #12\n\nIt fails on Mondays.')).toEqual({
+    expect(tasksFromMessages(['fix #12\n\nIt fails on Mondays.'])).toEqual({
       ok: true,
       tasks: [spec({ id: 'fix-12', title: 'fix #12', text: 'It fails on Mondays.' })],
       notes: [],
     });
-    expect(problemsOf(taskFromMessage('  '))[0]).toContain("describe the task: -m 'fix #12'");
+    expect(problemsOf(tasksFromMessages(['  ']))[0]).toContain("describe the task: -m 'fix #12'");
   });
 
   it('can depend on other such tasks', () => {

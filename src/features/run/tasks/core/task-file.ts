@@ -148,14 +148,9 @@ function normalizeText(text: string): string {
   return withoutEscapes(text.replace(/^\uFEFF+/, '').replace(/\r{1,2}\n|\r/g, '\n'));
 }
 
-/** Parses one task from the command line, such as `fix #12`. It may have attributes in parentheses, as in a checklist. */
-export function taskFromMessage(text: string): ParsedTasks {
-  return tasksFromMessages([text]);
-}
-
 /**
- * Parses several messages as one list. They may depend on each other and on the tasks in `otherIds`. The `line` of a problem is
- * the position of its message.
+ * Parses messages from the command line, such as `fix #12`, as one list. They may have attributes in parentheses, and may depend
+ * on each other and on the tasks in `otherIds`. The `line` of a problem is the position of its message.
  */
 export function tasksFromMessages(texts: readonly string[], otherIds: readonly string[] = [], directory = ''): ParsedTasks {
   const diagnostics = new Diagnostics();

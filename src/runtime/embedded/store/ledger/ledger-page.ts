@@ -65,11 +65,6 @@ export function deadLetterEntries(path: string): (letter: string) => LedgerLine[
   };
 }
 
-/** Returns the body of the latest ledger entry that records the hash of this dead letter, or null. Throws `StoreError`. */
-export function readDeadLetterEntry(path: string, letter: string): LedgerLine['body'] {
-  return deadLetterEntries(path)(letter);
-}
-
 function toLedgerLine({ index, header, leaf, body }: LedgerEntry): LedgerLine[] {
   const kind = NAMES.get(header[1] ?? 0);
   if (kind === undefined || header.length < 24) return []; // a damaged entry

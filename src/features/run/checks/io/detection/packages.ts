@@ -1,6 +1,7 @@
 /** Finds a repository's JavaScript packages and determines their package manager, for check detection. */
 import { existsSync } from 'node:fs';
 import { join } from 'node:path';
+import { isRecord } from '../../../../../core/kernel/copy.ts';
 import { shellWord } from '../../../../../core/kernel/shell-quote.ts';
 import { splitChain, splitWords } from '../../../../../shared/agents/split-words.ts';
 import { table, type Table } from '../../../../../shared/workspace/environment/install/files.ts';
@@ -161,5 +162,3 @@ function managerName({ packageManager, directory }: Package, files: ReadonlySet<
 }
 
 const isText = (value: unknown): value is string => typeof value === 'string';
-const isRecord = (value: unknown): value is Record<string, unknown> =>
-  typeof value === 'object' && value !== null && !Array.isArray(value);

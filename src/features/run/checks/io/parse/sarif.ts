@@ -3,6 +3,7 @@
  * refer to that standard. A "run" here is one execution of a scanner.
  */
 import { posix } from 'node:path';
+import { isRecord } from '../../../../../core/kernel/copy.ts';
 
 export type SarifLevel = 'none' | 'note' | 'warning' | 'error';
 
@@ -31,7 +32,7 @@ const BASES_MAX = 32;
  */
 export function readSarif(text: string, directory: string): SarifResult[] {
   const log: unknown = JSON.parse(text);
-  if (!isTable(log)) throw new Error('it is not a JSON object');
+  if (!isRecord(log)) throw new Error('it is not a JSON object');
   if (log.version !== '2.1.0') throw new Error(`its version is ${JSON.stringify(log.version) ?? 'missing'}, not "2.1.0"`);
   if (!Array.isArray(log.runs) || log.runs.length === 0) throw new Error('it has no runs');
   return log.runs.flatMap((run: unknown) => readRun(table(run), directory));
@@ -57,7 +58,7 @@ function readRun(run: Table, directory: string): SarifResult[] {
   }
   const rules = new Rules(run);
   return run.results.flatMap((result: unknown, at): SarifResult[] => {
-    if (!isTable(result)) throw new Error(`result ${at} of ${tool} is not an object`);
+    if (!isRecord(result)) throw new Error(`result ${at} of ${tool} is not an object`);
     // `absent` marks a result of an earlier scan that no longer occurs.
     if (result.baselineState === 'absent') return [];
     const { id, rule, component } = rules.find(result);
@@ -172,12 +173,11 @@ function decodePercent(uri: string): string {
 }
 
 /** Lenient accessors for the log: `table`, `tables` and `string` return an empty value if the input has another type. */
-const isTable = (value: unknown): value is Table => typeof value === 'object' && value !== null && !Array.isArray(value);
-const table = (value: unknown): Table => (isTable(value) ? value : {});
+const table = (value: unknown): Table => (isRecord(value) ? value : {});
 const tables = (value: unknown): Table[] => (Array.isArray(value) ? value.map(table) : []);
 const string = (value: unknown): string | undefined => (typeof value === 'string' ? value : undefined);
 
 function element(list: unknown, index: unknown): Table | undefined {
   const found: unknown = Array.isArray(list) && typeof index === 'number' ? list[index] : undefined;
-  return isTable(found) ? found : undefined;
+  return isRecord(found) ? found : undefined;
 }
