@@ -216,7 +216,7 @@ describe.skipIf(!hasCluster)('with PostgreSQL and NATS, the database restore gua
     expect((await start(restored, { home: place.home })).reason).toContain(APPLY);
   });
 
-  it('treats a database failover as a restore only on a new node that did not observe it', async () => {
+  it('lets existing nodes continue after a failover, but makes a new node wait until erasures are reapplied', async () => {
     const place = await ownServer();
     const timeline = () => place.postgres.program('psql', place.store, '-XAtc', 'SELECT timeline FROM skein.erasure_origin');
     const running = await place.open(desk());

@@ -120,7 +120,7 @@ function sharedCases(newTopic, servers) {
     ['latest', 'its own'],
     ['latest', 'the default'],
   ])(
-    'replays from its original start (the %s record) after a restore that predates its first connection, with %s name',
+    'rereads every record since its first start when the fleet has lost its stored position (from: %s, with %s name)',
     async (from, name) => {
       const topic = await newTopic();
       const source = { ...topic.source, ...(name === 'the default' && { name: undefined }), from };

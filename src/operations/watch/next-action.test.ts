@@ -475,7 +475,7 @@ test.for([
   ['description before the first round', editedDescription, null, false],
   ['description after the first round', editedDescription, description, true],
 ])(
-  "an edited %s that is withheld from the agent is reported once, in a comment or the ticket's status",
+  "when an untrusted user edits a ticket's %s, the watcher posts at most one notice that it withholds the text",
   async ([, ticket, task, isPosted]) => {
     const first = await decide({ ticket, state: { task } });
     const report = { is: 'post', posts: [{ place: 'ticket' }], handles: { remarks: [expect.stringMatching(/\/withheld$/)] } };

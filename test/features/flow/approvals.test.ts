@@ -148,7 +148,7 @@ describe('a message that needs approval', { timeout: 60_000 }, () => {
   });
 
   it.each(['open', 'gated'])(
-    'is held until approved if an agent emits it as an output of a contract with the risk "%s"',
+    'is emitted by an agent, but appears in the outputs only after it is approved (contract risk: %s)',
     async (risk) => {
       const { home, start, request } = shop();
       const Payout = defineContract('shop.intent.payout.v1', shape, { risk });

@@ -248,7 +248,7 @@ describe('a flow', () => {
     expect(other.first!.actual).toEqual(expect.stringContaining('"n":9'));
   });
 
-  it.each([1, 1000, 100_000])('replays a state of %i characters as a value, whatever the order of its keys', async (chars) => {
+  it.each([1, 1000, 100_000])('reports changed state values on replay, but not reordered keys (%i characters)', async (chars) => {
     const keep = (make: (n: number, text: string) => object) =>
       agent('keep', { inputs: [Asked], outputs: [Billed] }, ({ n }, ctx) => ctx.remember(make(n, 'x'.repeat(chars)) as never));
     const flow = await open({ agents: [keep((n, text) => ({ n, text }))] });

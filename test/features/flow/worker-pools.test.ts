@@ -156,11 +156,11 @@ it('parallel steps whose closures capture only the same client object replay in 
   expect(await interrupted(sampling, charges['a number'], 'a suspension')).toEqual(receipts(3));
 });
 
-it('a worker pool fails on replay if it dequeues items between two I/O operations', async () => {
+it('a resumed handler fails with NonDeterminismError if I/O timing decides which worker of its pool takes an item', async () => {
   expect(await interrupted(pool(3, 'between'), charges['a number'], 'a suspension')).toMatch(SWAPPED);
 });
 
-it("a worker pool fails on replay if one worker takes another's last item", async () => {
+it('a resumed handler fails with NonDeterminismError if a different worker of its pool now takes the last item', async () => {
   let runs = 0;
   const oneWorker = (io, each) => {
     const lucky = runs++ % 2;

@@ -267,15 +267,18 @@ describe('GitLab', () => {
     expect(await forge.enqueue!(item.iid, head)).toBeNull();
   });
 
-  it.each(['', '/', '.git'])('makes git add .git to a remote that ends with "%s", and to no other', async (end) => {
-    const bare = `${gitlab.url}${PREFIX}/${PATH}`;
-    const env = { SKEIN_FORGE_URL: gitlab.url + PREFIX, GITLAB_TOKEN: gitlab.token('bot') };
-    const variables = await (await openForge({ kind: 'gitlab', remoteUrl: bare + end, env })).gitEnvironment();
-    const options = { cwd: project.directory, env: { PATH: process.env.PATH, ...variables }, encoding: 'utf8' } as const;
-    const resolve = (url: string) => execFileSync('git', ['ls-remote', '--get-url', url], options).trim();
-    expect(resolve(bare + end).replace(/\/$/, '')).toBe(`${bare}.git`);
-    for (const rest of ['.git', '-docs', 's.git', '2']) expect(resolve(bare + rest)).toBe(bare + rest);
-  });
+  it.each(['', '/', '.git'])(
+    'points git at the .git URL of the project, and leaves similar URLs alone (suffix "%s")',
+    async (end) => {
+      const bare = `${gitlab.url}${PREFIX}/${PATH}`;
+      const env = { SKEIN_FORGE_URL: gitlab.url + PREFIX, GITLAB_TOKEN: gitlab.token('bot') };
+      const variables = await (await openForge({ kind: 'gitlab', remoteUrl: bare + end, env })).gitEnvironment();
+      const options = { cwd: project.directory, env: { PATH: process.env.PATH, ...variables }, encoding: 'utf8' } as const;
+      const resolve = (url: string) => execFileSync('git', ['ls-remote', '--get-url', url], options).trim();
+      expect(resolve(bare + end).replace(/\/$/, '')).toBe(`${bare}.git`);
+      for (const rest of ['.git', '-docs', 's.git', '2']) expect(resolve(bare + rest)).toBe(bare + rest);
+    },
+  );
 
   it('gives a line comment its hunk, and a thread only to comments that are in one', async () => {
     const lines = Array.from({ length: 30 }, (_, i) => `line ${i + 1}\n`);

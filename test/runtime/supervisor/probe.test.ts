@@ -57,7 +57,7 @@ describe.skipIf((await detectSandbox()).mode !== 'full')('a confined program (fu
     ['a hidden directory is readable', ({ hidden }) => ({ hidden: hidden!.slice(0, 1) })],
     ['paths outside the workspace are writable', ({ writable }) => ({ writable: [dirname(writable[0]!)] })],
     ['shares the network of the machine', () => ({ network: true })],
-  ])('is diagnosed with the fault "%s"', async ([reason, change]) => {
+  ])('reports how a misconfigured sandbox leaks, and nothing for a correct one: "%s"', async ([reason, change]) => {
     expect(await probed(faulty(change))).toBe(reason);
   });
 

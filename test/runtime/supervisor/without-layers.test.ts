@@ -6,7 +6,7 @@ import { detectSandbox, sandboxed } from '../../../src/runtime/embedded/supervis
 import { temporaryDirectory } from '../../support/temporary.ts';
 
 describe.skipIf((await detectSandbox()).mode !== 'full')('a confined program (full) without overlays', () => {
-  it('writes to a throwaway copy of a small protected directory, while large ones and would-be overlays are read-only', async () => {
+  it('cannot change protected directories: writes to a small one are discarded, and writes to the others fail', async () => {
     const base = temporaryDirectory('no-layers', '/var/tmp');
     const [small, large, layer] = ['small', 'large', 'layer'].map((name) => join(base, name)) as [string, string, string];
     for (const directory of [small, large, layer]) {

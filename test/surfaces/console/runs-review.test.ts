@@ -109,7 +109,7 @@ describe.skipIf(noChromium)('with Chromium, a review', { timeout: 240_000 }, () 
     await ui.checkScreen('runs-markdown');
   });
 
-  it('shows a ticket on the board, with the pull request that follows an answer', async () => {
+  it('lists a ticket with a question under "Needs you", and shows its pull request once the user has answered', async () => {
     const watched = scene();
     const local = new LocalForge(watched.origin, () => ({ name: 'ci', state: 'passed', summary: '', url: '' }));
     const id = local.open('owner', 'Name the product');

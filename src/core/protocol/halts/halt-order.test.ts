@@ -97,7 +97,7 @@ describe('halt and resume orders', () => {
     expect(log.admit({ order: halt(2, 'global'), signatures: [signed!] }, AT)).toMatchObject({ reason: 'bad-signature' });
   });
 
-  it('a resume needs m signers with different roles before the first signature expires', () => {
+  it('a resume needs a quorum of signers with different roles before the first signature expires', () => {
     const log = halted();
     expect(log.admit(one(resume(2, 1)), AT)).toBe(null);
     expect(log.admit(by(resume(3, 1), ['compliance', risk]), AT)).toBe(null); // the same person in another role
@@ -200,7 +200,7 @@ describe('halt and resume orders', () => {
     expect(log.stage(['run/1'])).toEqual({ share: 100, names: null });
   });
 
-  it('ramps up once for several resumed halts, and lifting a freeze skips no stage', () => {
+  it('after two halts are resumed, work returns in one ramp of 10, 50 and 100 %, even if a freeze is lifted meanwhile', () => {
     const log = halted();
     const orders = [halt(2), resume(3, 1), resume(4, 2), halt(5, 'run/1', 'FROZEN'), { ...resume(6, 5), share: 100 }];
     for (const order of orders) expect(log.admit(both(order), AT)).toBe(null);

@@ -54,7 +54,7 @@ it.each([
   ['a reviewer', { spent: 4 * USD }, { attempts: [] }],
   ['a change that is still queued', { spent: 4 * USD }, { attempts: [{ cost: 4 * USD, endedAt: null }] }],
   ['an agent whose run was killed', { endedAt: null }, { state: 'working', metered: { cost: 4 * USD }, attempts: [] }],
-])('counts the cost of %s for one day', async (_what, run, task) => {
+])('the cost of %s reduces the daily budget of other runs for 24 hours, and not afterwards', async (_what, run, task) => {
   const after = (hours: number) => {
     const at = Date.now() - hours * HOUR;
     const seen = { run: { ...view(5).run, endedAt: at, deadline: at, ...run }, tasks: [task] } as unknown as RunView;
@@ -77,7 +77,7 @@ it("counts the spending of a deleted run and the run's own earlier spending", as
   expect(await share('2', null, 10, again)).toBe(1);
 });
 
-it('never delays a run whose agents are free', () => {
+it('the daily budget never delays a run whose agents cost nothing', () => {
   const agents = (...prices: (number | null)[]) =>
     prices.map((attemptPrice) => ({ attemptPrice })) as Parameters<typeof isFree>[0];
   expect(isFree(agents(0, 0))).toBe(true);

@@ -95,7 +95,7 @@ test('an agent that is started holding the machine-wide refresh lock is the only
   expect(contend([running, starting])).toEqual([starting]);
 });
 
-test("idle agents let the user's own CLI session take the login refresh lock, and cannot take it meanwhile", () => {
+test("while the user's own CLI holds the lock for refreshing a shared login, no agent can acquire it", () => {
   const { real, start } = machine(0);
   const views = [start(), start()];
   poll(2);
