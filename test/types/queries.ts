@@ -12,6 +12,8 @@ import { RANGE_TABLE } from '../../src/features/flow/core/retention/output-range
 import type { Effects } from '../../src/features/flow/core/tables.ts';
 import { askMemory } from '../../src/features/memory/ask.ts';
 import { type Askable, askHostActor, type AsyncHandlers, dispatchRequest } from '../../src/platform/ask.ts';
+import type { FleetConnection } from '../../src/features/fleet/client/connection.ts';
+import type { ReadThreads } from '../../src/features/flow/storage/thread-queries.ts';
 
 declare function accept<Expected>(value: Expected): Expected;
 
@@ -40,6 +42,17 @@ export async function partitionRequests(link: PartitionLink): Promise<void> {
   await link.request(0, { op: 'settle' });
   // @ts-expect-error -- a wrong answer type
   accept<string>(await link.request(0, { op: 'settled' }));
+}
+
+export async function fleetRequests(fleet: FleetConnection, readThreads: ReadThreads): Promise<void> {
+  accept<boolean>(await fleet.request({ op: 'cancel', id: 'a' }));
+  // @ts-expect-error -- a wrong answer type
+  accept<string>(await fleet.request({ op: 'cancel', id: 'a' }));
+
+  const threads = await readThreads({ read: 'list', agent: 'a', user: 'u' });
+  accept<number>(threads.length);
+  // @ts-expect-error -- a field of another answer
+  accept(threads.messages);
 }
 
 export async function erasureTasks(partition: Holder<PartitionTasks>, node: Holder<NodeTasks>): Promise<void> {

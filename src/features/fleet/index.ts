@@ -34,8 +34,8 @@ export { rotateKeys } from './cluster/security/keyring.ts';
 export { createToken, listMembers, revokeNode, unlockFleet } from './cluster/security/members.ts';
 export { dismissLosses, readLosses } from './cluster/lost-commits.ts';
 export { askNodes, readClusterStatus, readOutlines, type ClusterStatus } from './cluster/control/status.ts';
-export { decodeError, type FleetRequest, type FleetSummary, type SignalState } from './client/wire.ts';
-export { CONTRACT_ROLES, type ListedContract } from './catalog/contract-list.ts';
+export { decodeError, type FleetRequest, type FleetRequests, type FleetResult, type FleetSummary } from './client/wire.ts';
+export { CONTRACT_ROLES } from './catalog/contract-list.ts';
 export { ResultWaiters } from './client/results.ts';
 export type { ActOptions, ActResult, FleetMesh, MeshMember, RevokedKey } from './mesh/types.ts';
 export type {
@@ -77,7 +77,6 @@ export type { FleetTask, FleetTasks, UserRecords } from './users/types.ts';
 export { isLive, readRoster } from './cluster/roster.ts';
 export { gatherThrough } from './mesh/gather/gather-client.ts';
 export type { PeopleListener } from './mesh/gather/gather-method.ts';
-export type { Assignment } from './mesh/gather/delegations.ts';
 export { isFinal } from './inspect/rows.ts';
 export { findMessages, matchLetters } from './search/messages.ts';
 export type { MessageFilter } from './search/filter.ts';

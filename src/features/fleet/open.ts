@@ -14,7 +14,7 @@ import { userView } from '../flow/client/user-view.ts';
 import type { BackendContext } from './backend.ts';
 import { CLUSTER_RULES } from './cluster/options.ts';
 import { embeddedBackend } from './embedded/embedded-backend.ts';
-import { answerFlags, flagControl } from './flags/control.ts';
+import { flagControl, flagHandlers } from './flags/control.ts';
 import { type FleetInstance, openOrHandOver } from './handover.ts';
 import { MeshService } from './mesh/service.ts';
 import { stateDirectory } from './names.ts';
@@ -100,7 +100,7 @@ async function startInstance(
     const fleet: RunningFleet = {
       ...started.methods,
       ...(hasTopics && (await (await import('./topics/start.ts')).startTopics(context, started))),
-      ...flagControl((request) => answerFlags(definition.flags, started.flags, request)),
+      ...flagControl(flagHandlers(definition.flags, started.flags)),
       forUser: (id) => userView(fleet, id),
       name,
       home,

@@ -4,8 +4,8 @@ import { withTimeLimit } from '../../features/fleet/client/abort.ts';
 import type { FleetConnection } from '../../features/fleet/client/connection.ts';
 import { remoteAccess } from '../../features/fleet/client/remote-access.ts';
 import { ResultWaiters } from '../../features/fleet/client/results.ts';
-import type { FleetRequest, FleetSummary } from '../../features/fleet/client/wire.ts';
-import type { DeliveryOptions, Receipt, SendOptions } from '../../features/flow/index.ts';
+import type { FleetRequest, FleetRequests, FleetResult, FleetSummary } from '../../features/fleet/client/wire.ts';
+import type { DeliveryOptions, SendOptions } from '../../features/flow/index.ts';
 import type { MessageAccess } from '../../features/flow/client/message-access.ts';
 import { type DescribesForUser, type MessageMethods, messageMethods } from '../../features/flow/client/message-methods.ts';
 import { copyJson, TimeoutError } from '../../core/kernel/index.ts';
@@ -44,13 +44,17 @@ export function idempotencyKeyHeader(headers: { readonly 'idempotency-key'?: str
  * Sends a request to a fleet with a timeout. Without one, a request could wait indefinitely while the fleet's queue is full or
  * while no node holds the partition that it needs.
  */
-export function askFleet<T>(fleet: FleetConnection, request: FleetRequest, signal: AbortSignal): Promise<T> {
+export function askFleet<Op extends keyof FleetRequests>(
+  fleet: FleetConnection,
+  request: FleetRequest<Op>,
+  signal: AbortSignal,
+): Promise<FleetResult<Op>> {
   const what = `the fleet ${fleet.fleet.name} has not answered within ${REQUEST_TIMEOUT_MS / 1000} s; the request may still take effect`;
   return withTimeLimit(
     REQUEST_TIMEOUT_MS,
     () => new TimeoutError(what),
     signal,
-    (limited) => fleet.request<T>(request, limited),
+    (limited) => fleet.request<Op>(request, limited),
   );
 }
 
@@ -114,7 +118,7 @@ export async function sendMessage(
 ): Promise<{ readonly id: string; readonly type: string }> {
   const type = await resolveContractType(fleet, 'accepts', contract);
   const request = { op: 'send', type, data: copyJson(data, type), token: randomUUID(), ...more } as const;
-  const { id, conflict } = await askFleet<Receipt>(fleet, key === undefined ? request : { ...request, key }, signal);
+  const { id, conflict } = await askFleet(fleet, key === undefined ? request : { ...request, key }, signal);
   if (conflict !== true) return { id, type };
   throw new ApiError(
     422,

@@ -494,7 +494,7 @@ describe.skipIf(!hasCluster)('with PostgreSQL and NATS, a user token', () => {
     for (let at = 0; at + 32 <= bytes.length; at++) {
       const guess = { secret: async () => bytes.subarray(at, at + 32), erasures: async () => [] };
       const tokens = new UserTokens({ definition: { name: 'desk' }, directory: cluster.directory, cluster: guess });
-      expect(await tokens.answer({ op: 'check-token', token })).toBe('invalid');
+      expect(await tokens.handlers['check-token']({ token })).toBe('invalid');
     }
     expect(readdirSync(cluster.homeOf('b'), { recursive: true }).filter((name) => name.endsWith('user-tokens.key'))).toEqual([]);
   });

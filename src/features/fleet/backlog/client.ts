@@ -71,7 +71,7 @@ export async function connectQueueing(address: FleetAddress, reconnectMs: number
     async send(original, { field, user, mayQueue }) {
       const request = withChosenId(original, field, user);
       const now = Date.now();
-      if (!mayQueue) return connection.request<Receipt>(request);
+      if (!mayQueue) return connection.request(request);
       const { op: _op, token: _token, afterBacklog: _after, delayMs, ...rest } = request;
       // A delay becomes an absolute time, because it counts from now and not from when the fleet starts.
       const message = delayMs ? { ...rest, at: now + delayMs } : rest;
@@ -80,7 +80,7 @@ export async function connectQueueing(address: FleetAddress, reconnectMs: number
       acceptSendOptions(options, false);
       acceptPayload(data, type);
       try {
-        return await noRetryConnection.request<Receipt>(request);
+        return await noRetryConnection.request(request);
       } catch (error) {
         if (!(error instanceof ClosedError)) throw error;
       }

@@ -6,7 +6,7 @@ import { CancelledError, InvalidOptionError, type Json, SkeinError } from '../..
 import type { ControlAnswer, ControlRequest } from '../../../runtime/embedded/index.ts';
 import { findRecipient, signalSender } from '../../flow/client/chosen-ids.ts';
 import { ANSWER_PREFIX } from '../../flow/core/index.ts';
-import type { Flow, FlowOutput, OnBehalf } from '../../flow/index.ts';
+import type { Flow, OnBehalf, Receipt } from '../../flow/index.ts';
 import type { MessageAccess } from '../../flow/client/message-access.ts';
 import { pickDeliveryOptions } from '../../flow/client/send-options.ts';
 import { decodeValue } from '../../flow/storage/values.ts';
@@ -14,18 +14,26 @@ import { askFlow } from '../../flow/ask.ts';
 import { listContracts } from '../catalog/contract-list.ts';
 import { REQUEST_ENDED, unlessAborted } from './abort.ts';
 import type { SendWithChosenId } from '../backlog/send.ts';
-import { answerFlags } from '../flags/control.ts';
+import { flagHandlers } from '../flags/control.ts';
 import { findShardSupport } from '../compose.ts';
 import type { FlagStore } from '../flags/store.ts';
 import type { MeshService } from '../mesh/service.ts';
 import { AccessServer } from './remote-access.ts';
 import { endedResults, resolveMessageId } from './results.ts';
 import { socketRequest } from './socket-request.ts';
-import type { OutputLog } from '../subscriptions.ts';
+import type { LoggedOutput, OutputLog } from '../subscriptions.ts';
 import type { FleetDefinition } from '../types.ts';
 import { Jobs } from '../users/jobs.ts';
-import { type AnswerToken, type UserService, withSignalContract } from '../users/methods.ts';
-import { encodeError, type FleetAnswer, type FleetRequest, type FleetSummary, type SendRequest } from './wire.ts';
+import { type ServedTokens, type UserService, withSignalContract } from '../users/methods.ts';
+import {
+  encodeError,
+  type FleetAnswer,
+  type FleetRequest,
+  type FleetRequests,
+  type FleetSummary,
+  type SendRequest,
+} from './wire.ts';
+import { type AsyncHandlers, dispatchRequest } from '../../../platform/ask.ts';
 
 // A request that takes longer than this is answered with `pending`, well before the client times out, and the client repeats it.
 const ANSWER_MS = 2_000;
@@ -43,7 +51,7 @@ interface ServedFlow extends Pick<Flow, 'host' | 'status' | 'approvals' | 'send'
   cancel(id: string, by: OnBehalf): Promise<boolean>;
   readonly access: MessageAccess;
   readonly sendAfterBacklog: SendWithChosenId;
-  readonly answerToken: AnswerToken;
+  readonly answerToken: ServedTokens;
 }
 
 export class CommandServer {
@@ -58,7 +66,7 @@ export class CommandServer {
   readonly #jobs = new Jobs();
   readonly #node: Pick<FleetSummary, 'node'>;
   /** Sends that are waiting for room in a queue, by token. A repeated request joins the first instead of queueing behind it. */
-  readonly #sending = new Map<string, Promise<unknown>>();
+  readonly #sending = new Map<string, Promise<Receipt>>();
 
   constructor(
     definition: FleetDefinition,
@@ -103,79 +111,48 @@ export class CommandServer {
   async #perform(request: FleetRequest, untilAnswered: () => AbortSignal): Promise<unknown> {
     const flow = await this.#flow;
     const log = this.#outputLog;
-    switch (request.op) {
-      case 'describe':
-        return this.#summary();
-      case 'message':
-        return (await this.#messages).answer(request);
-      case 'contracts':
-        return listContracts(this.#definition);
-      case 'results':
-        return endedResults(flow, request.ids, request.wait);
-      case 'status':
-        return flow.status();
-      case 'approvals':
-        return (await flow.approvals()).map(({ id, reason, correlation }) => ({ id, reason, correlation }));
-      case 'send':
-        return this.#send(flow, request);
-      case 'result':
-        return flow.result(request.id, { signal: untilAnswered() });
-      case 'answer':
-        return (await import('../mesh/gather/person-answers.ts')).deliverAnswer(this.#definition.agents, flow.access, request);
-      case 'signal':
-        if (request.name.startsWith(ANSWER_PREFIX)) {
+    const handlers: AsyncHandlers<FleetRequests> = {
+      describe: () => this.#summary(),
+      message: async (asked) => (await this.#messages).answer(asked),
+      contracts: () => listContracts(this.#definition),
+      results: ({ ids, wait }) => endedResults(flow, ids, wait),
+      status: () => flow.status(),
+      approvals: async () => (await flow.approvals()).map(({ id, reason, correlation }) => ({ id, reason, correlation })),
+      send: (asked) => this.#send(flow, asked),
+      result: ({ id }) => flow.result(id, { signal: untilAnswered() }),
+      answer: async (asked) =>
+        (await import('../mesh/gather/person-answers.ts')).deliverAnswer(this.#definition.agents, flow.access, asked),
+      signal: (asked) => {
+        if (asked.name.startsWith(ANSWER_PREFIX)) {
           throw new SkeinError('denied', "a person's answer cannot be sent as a signal: answer in the console's inbox");
         }
-        return withSignalContract(
-          flow,
-          request.name,
-          request.userField,
-          flow.signal(
-            request.id,
-            request.name,
-            request.isEncoded === true ? decodeValue(request.data as Json) : request.data,
-            request.token,
-            request,
-          ),
-        );
-      case 'signals':
-        return askFlow(flow.host, { ask: 'signals', id: await this.#recipient(flow, request) });
-      case 'cancel':
-        return flow.cancel(request.id, request);
-      case 'forget-user':
-        return this.#jobs.answer(request, () =>
-          request.task === undefined
-            ? flow.forgetUser(request.user, { person: request.person, common: request.common === true })
-            : flow.performUserTask(request.task),
-        );
-      case 'export-user':
-        return this.#jobs.answer(request, () => flow.exportUser(request.user));
-      case 'create-token':
-      case 'create-member-token':
-      case 'check-token':
-      case 'user-memories':
-        return flow.answerToken(request);
-      // This case and the next two serve a named subscription to the fleet's outputs.
-      case 'start':
-        return log.start(request.name, request.from);
-      case 'read':
-        return limitPageSize(await log.read(request.after, request.wait));
-      case 'acknowledge':
-        return log.acknowledge(request.name, request.number);
-      // The fleet's feature flags.
-      case 'flags':
-      case 'flag':
-        return answerFlags(this.#definition.flags, this.#flags, request);
-      case 'mesh':
-      case 'mesh-2':
-      case 'gather':
-      case 'assignment':
-        return this.#mesh.answer(request);
-      case 'delegate':
-        return unlessAborted(this.#mesh.answer(request), untilAnswered());
-      default:
-        throw new SkeinError('unsupported', 'the fleet runs a version of Skein that does not support this request');
-    }
+        const data = asked.isEncoded === true ? decodeValue(asked.data as Json) : asked.data;
+        return withSignalContract(flow, asked.name, asked.userField, flow.signal(asked.id, asked.name, data, asked.token, asked));
+      },
+      signals: async (asked) => askFlow(flow.host, { ask: 'signals', id: await this.#recipient(flow, asked) }),
+      cancel: (asked) => flow.cancel(asked.id, asked),
+      'forget-user': ({ task, user, person, common, ...job }) =>
+        this.#jobs.answer(job, () =>
+          task === undefined ? flow.forgetUser(user, { person, common: common === true }) : flow.performUserTask(task),
+        ),
+      'export-user': (asked) => this.#jobs.answer(asked, () => flow.exportUser(asked.user)),
+      'create-token': ({ options }) => flow.answerToken({ op: 'create-token', options }),
+      'create-member-token': ({ options }) => flow.answerToken({ op: 'create-member-token', options }),
+      'check-token': ({ token }) => flow.answerToken({ op: 'check-token', token }),
+      'user-memories': (asked) => flow.answerToken({ ...asked, op: 'user-memories' }),
+      start: ({ name, from }) => log.start(name, from),
+      read: async ({ after, wait }) => limitPageSize(await log.read(after, wait)),
+      acknowledge: ({ name, number }) => log.acknowledge(name, number),
+      mesh: (asked) => this.#mesh.answer(asked),
+      'mesh-2': (asked) => this.#mesh.answer(asked),
+      gather: (asked) => this.#mesh.answer(asked),
+      assignment: ({ key }) => this.#mesh.assignment(key),
+      delegate: (asked) => unlessAborted(this.#mesh.answer(asked), untilAnswered()),
+      ...flagHandlers(this.#definition.flags, this.#flags),
+    };
+    return dispatchRequest<FleetRequests, keyof FleetRequests>(request.op, request, handlers, () => {
+      throw new SkeinError('unsupported', 'the fleet runs a version of Skein that does not support this request');
+    });
   }
 
   #summary(): FleetSummary {
@@ -185,7 +162,7 @@ export class CommandServer {
     return { name, pid: process.pid, ...this.#node, accepts, actions, outputs: outputs.map(({ type }) => type) };
   }
 
-  async #recipient({ access }: ServedFlow, { id, sent }: Extract<FleetRequest, { op: 'signals' }>): Promise<string> {
+  async #recipient({ access }: ServedFlow, { id, sent }: Parameters<FleetRequests['signals']>[0]): Promise<string> {
     const sender = sent && signalSender(sent.name, sent.data, [...this.#definition.inputs, ...this.#definition.offers]);
     const byName = access.byName?.bind(access);
     if (sender === undefined || byName === undefined) return resolveMessageId(access, id);
@@ -196,8 +173,8 @@ export class CommandServer {
     return own ?? resolveMessageId(access, id);
   }
 
-  #send(flow: ServedFlow, { op: _op, token, afterBacklog, ...message }: SendRequest): Promise<unknown> {
-    const send = (): Promise<unknown> =>
+  #send(flow: ServedFlow, { op: _op, token, afterBacklog, ...message }: SendRequest): Promise<Receipt> {
+    const send = (): Promise<Receipt> =>
       afterBacklog === true ? flow.sendAfterBacklog(message) : this.#sendNow(flow, message, token);
     const known = this.#sending.get(token);
     if (known !== undefined) return known;
@@ -211,7 +188,7 @@ export class CommandServer {
     return sending;
   }
 
-  #sendNow(flow: ServedFlow, request: Omit<SendRequest, 'op' | 'token'>, token: string): Promise<unknown> {
+  #sendNow(flow: ServedFlow, request: Omit<SendRequest, 'op' | 'token'>, token: string): Promise<Receipt> {
     // The default `traceparent` is empty, so that the message does not join this process's active trace, which is not the
     // client's.
     const { type, data, key, id, person, user, isUserFixed, traceparent = '', tracestate } = request;
@@ -242,7 +219,7 @@ export class CommandServer {
   }
 }
 
-function limitPageSize(page: readonly FlowOutput[]): readonly FlowOutput[] {
+function limitPageSize(page: readonly LoggedOutput[]): readonly LoggedOutput[] {
   let chars = 0;
   const overflowIndex = page.findIndex((output) => (chars += JSON.stringify(output).length) > PAGE_CHARS);
   return overflowIndex === -1 ? page : page.slice(0, Math.max(1, overflowIndex));

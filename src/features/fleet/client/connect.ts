@@ -114,14 +114,17 @@ export function createFleetClient(
       ...toSendOptions(options),
     };
     const receipt = await (queueing?.send(request, { ...readFields(contract, data, request), mayQueue }) ??
-      connection.request<Receipt>(request));
+      connection.request(request));
     if (receipt.conflict === true) warnOfConflict(type, receipt.id);
     return receipt;
   };
   const client: FleetClient = {
     name: connection.fleet.name,
     mesh: createMeshClient(connection),
-    ...flagControl((request) => connection.request(request)),
+    ...flagControl({
+      flags: () => connection.request({ op: 'flags' }),
+      flag: (fields) => connection.request({ op: 'flag', ...fields }),
+    }),
     ...messageMethods(access, async (file) => (await import('../../flow/approvals/signer.ts')).openSigner(file, home)),
     ...remoteUsers((request) => connection.request(request)),
     ...tokenMethods((request) => connection.request(request)),
@@ -139,7 +142,7 @@ export function createFleetClient(
       checkOptions('result', callOptions, { timeoutMs: is.integer(0, TIMER_MS_MAX), signal: aSignal });
       const deadline = callOptions.timeoutMs === undefined ? undefined : AbortSignal.timeout(callOptions.timeoutMs);
       const signal = AbortSignal.any([callOptions.signal, deadline].filter((one) => one !== undefined));
-      return connection.request<never>({ op: 'result', id }, signal).catch((error: unknown) => {
+      return (connection.request({ op: 'result', id }, signal) as Promise<never>).catch((error: unknown) => {
         throw error === deadline?.reason
           ? new TimeoutError(`message ${id} has not ended within ${callOptions.timeoutMs} ms`)
           : error;
@@ -159,7 +162,7 @@ export function createFleetClient(
           ? { name: signal, data: encodeValue(data ?? null, `the signal ${signal}`), isEncoded: true as const }
           : { name: signal.type, data: signal.parse(data), ...(signal.user !== undefined && { userField: signal.user }) };
       const user = by.user ?? (typeof signal === 'string' ? undefined : namedUser(signal, sent.data));
-      return connection.request<boolean>({ op: 'signal', id, ...sent, token: key, user, isUserFixed: by.isUserFixed });
+      return connection.request({ op: 'signal', id, ...sent, token: key, user, isUserFixed: by.isUserFixed });
     },
     async cancel(id) {
       checkArgument('cancel', 'id', id, aMessageId);

@@ -17,7 +17,14 @@ import { partitionDirectory } from '../names.ts';
 import type { PartitionReply } from '../partition/requests.ts';
 import { askSocket } from './socket-request.ts';
 import type { OutputLog } from '../subscriptions.ts';
-import { decodeError, type FleetAnswer, type FleetRequest, type FleetSummary } from './wire.ts';
+import {
+  decodeError,
+  type FleetAnswer,
+  type FleetRequest,
+  type FleetRequests,
+  type FleetResult,
+  type FleetSummary,
+} from './wire.ts';
 
 const RETRY_MS = 100;
 const EXCHANGES_MAX = 8; // concurrent requests of each kind; the socket serves 64 connections in total
@@ -94,10 +101,10 @@ export class FleetConnection {
    * Sends a request. Rejects with the fleet's error, with the reason of `signal`, or with `ClosedError` if the fleet stays
    * unreachable.
    */
-  async request<T>(request: FleetRequest, signal?: AbortSignal): Promise<T> {
+  async request<Op extends keyof FleetRequests>(request: FleetRequest<Op>, signal?: AbortSignal): Promise<FleetResult<Op>> {
     const outcome = await this.outcome(request, signal);
     if ('error' in outcome) throw decodeError(outcome.error);
-    return outcome.value as T;
+    return outcome.value as FleetResult<Op>;
   }
 
   /** Like `request`, but returns the fleet's error instead of rejecting with it. */
@@ -158,15 +165,13 @@ export class FleetConnection {
         const outcome = await this.outcome({ op: 'start', name, ...(from === undefined ? {} : { from }) });
         if ('error' in outcome) throw decodeError(outcome.error);
         origin = 'server' in outcome ? { server: outcome.server } : {};
-        return outcome.value as number;
+        return outcome.value as FleetResult<'start'>;
       },
       read: (after, wait, signal) =>
-        this.request<Awaited<ReturnType<OutputLog['read']>>>({ op: 'read', after, wait, ...origin }, signal).catch(
-          (error: unknown) => {
-            if (signal?.aborted !== true) throw error;
-            return [];
-          },
-        ),
+        this.request({ op: 'read', after, wait, ...origin }, signal).catch((error: unknown) => {
+          if (signal?.aborted !== true) throw error;
+          return [];
+        }),
       acknowledge: (name, number) => this.request({ op: 'acknowledge', name, number, ...origin }),
     };
   }

@@ -1,7 +1,7 @@
 /** Sends messages to a running fleet and follows them, for the MCP and A2A servers. It stores nothing, and cannot approve. */
 import { randomUUID } from 'node:crypto';
 import { copyJson, SkeinError, TimeoutError } from '../../../core/kernel/index.ts';
-import type { ApprovalRequest, Receipt } from '../../flow/index.ts';
+import type { ApprovalRequest } from '../../flow/index.ts';
 import type { FleetConnection } from './connection.ts';
 import type { ListedContract } from '../catalog/contract-list.ts';
 import { ResultWaiters } from './results.ts';
@@ -46,7 +46,7 @@ export class MessageClient {
 
   /** `sender` is the name that the ledger records. */
   static async open(connection: FleetConnection, sender: string): Promise<MessageClient> {
-    return new MessageClient(connection, sender, await connection.request<ListedContract[]>({ op: 'contracts' }));
+    return new MessageClient(connection, sender, await connection.request({ op: 'contracts' }));
   }
 
   private constructor(connection: FleetConnection, person: string, all: readonly ListedContract[]) {
@@ -75,7 +75,7 @@ export class MessageClient {
       ...this.#sender,
     } as const;
     const timeout = AbortSignal.timeout(SEND_MS);
-    const { id, conflict } = await this.#connection.request<Receipt>(request, timeout).catch((error: unknown) => {
+    const { id, conflict } = await this.#connection.request(request, timeout).catch((error: unknown) => {
       const what = `the fleet ${this.fleet} has not accepted the message within ${SEND_MS / 1000} s, but may still do so`;
       throw timeout.aborted ? new TimeoutError(what) : error;
     });
@@ -118,7 +118,7 @@ export class MessageClient {
   /** Reads the pending approvals. Concurrent callers share one request. */
   #readApprovals(): Promise<readonly PendingRequest[]> {
     return (this.#approvalsRequest ??= this.#connection
-      .request<PendingRequest[]>({ op: 'approvals' })
+      .request({ op: 'approvals' })
       .finally(() => (this.#approvalsRequest = null)));
   }
 }

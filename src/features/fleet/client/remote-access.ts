@@ -16,6 +16,7 @@ import {
 } from '../../flow/client/message-access.ts';
 import { takeBatch, isTransientPartitionError, type PartitionReply } from '../partition/requests.ts';
 import { decodeError, encodeError } from './wire.ts';
+import type { Asker } from '../../../platform/ask.ts';
 
 const POLL_MS = 1_000;
 const POLLS_MAX = 3;
@@ -26,13 +27,18 @@ const POLLS_MAX = 3;
  */
 type Pages = (readonly [index: number, page: PartitionReply<StreamPage>])[];
 
-type Request = <T>(request: AccessRequest) => Promise<T>;
+type AccessRequests = { read(request: Extract<AccessRequest, { method: 'read' }>): Pages } & {
+  [Name in SingleRequest]: (request: { op: 'message'; args: readonly unknown[] }) => Awaited<ReturnType<MessageAccess[Name]>>;
+};
+
+type Request = Asker<AccessRequests, 'method'>;
 
 const FORWARDED_METHODS: readonly SingleRequest[] = ['parts', 'search', 'threads', 'deliver', 'approvals', 'decide'];
 
-export function remoteAccess(request: Request): MessageAccess {
+export function remoteAccess(send: (request: AccessRequest) => Promise<unknown>): MessageAccess {
+  const request = send as Request;
   const polls = new StreamPolls(request);
-  const forwarded = FORWARDED_METHODS.map((method) => [method, (...args: unknown[]) => request({ op: 'message', method, args })]);
+  const forwarded = FORWARDED_METHODS.map((method) => [method, (...args: unknown[]) => send({ op: 'message', method, args })]);
   return {
     ...(Object.fromEntries(forwarded) as Pick<MessageAccess, SingleRequest>),
     // In JSON, a missing user would become null.
@@ -144,7 +150,7 @@ class StreamPolls {
     this.#polls.set(poll, reads);
     try {
       const cursors = reads.map(({ cursor }) => cursor);
-      for (const [index, page] of await this.#request<Pages>({ op: 'message', method: 'read', poll, cursors, replaces })) {
+      for (const [index, page] of await this.#request({ op: 'message', method: 'read', poll, cursors, replaces })) {
         settle(reads[index]!, page);
       }
     } catch (thrown) {

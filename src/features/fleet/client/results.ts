@@ -77,7 +77,7 @@ export class ResultWaiters {
     const wait = (): Promise<PartitionReply | null> =>
       this.#connection.isDirect ? this.#awaitAlone(id, waitMs, signal) : this.#await(id, waitMs, signal);
     const awaited = waitMs > 0 && !signal.aborted ? await wait() : null;
-    return awaited ?? (await this.#connection.request<Ended>({ op: 'results', ids: [id], wait: false }, signal))[0]?.[1] ?? null;
+    return awaited ?? (await this.#connection.request({ op: 'results', ids: [id], wait: false }, signal))[0]?.[1] ?? null;
   }
 
   async #awaitAlone(id: string, waitMs: number, signal: AbortSignal): Promise<PartitionReply | null> {
@@ -120,7 +120,7 @@ export class ResultWaiters {
     this.#polls += 1;
     let ended = new Map<string, PartitionReply>();
     try {
-      ended = new Map(await this.#connection.request<Ended>({ op: 'results', ids, wait: true }));
+      ended = new Map(await this.#connection.request({ op: 'results', ids, wait: true }));
       for (const id of ids) {
         if (ended.has(id)) for (const { resolve } of this.#waiters.get(id) ?? []) resolve(ended.get(id)!);
         else if (this.#waiters.has(id)) this.#queuedIds.add(id);

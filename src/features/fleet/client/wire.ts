@@ -3,6 +3,7 @@
  * `fleet`, and the encoding of errors.
  */
 import {
+  type AnswerTo,
   CancelledError,
   ClosedError,
   InvalidDataError,
@@ -12,64 +13,80 @@ import {
   OverloadedError,
   PAYLOAD_BYTES_MAX,
   PayloadTooLargeError,
+  type QuestionOf,
   SkeinError,
   TimeoutError,
 } from '../../../core/kernel/index.ts';
 import type { AccessRequest } from '../../flow/client/message-access.ts';
 import type { OnBehalf, SendOptions } from '../../flow/client/send-options.ts';
-import type { FlagRequest } from '../flags/control.ts';
+import type { FlagRequests } from '../flags/control.ts';
 import type { MeshRequest } from '../mesh/requests.ts';
-import type { AssignmentRequest, DelegateRequest } from '../mesh/gather/delegation-wire.ts';
+import type { DelegateRequest } from '../mesh/gather/delegation-wire.ts';
 import type { GatherWireRequest } from '../mesh/gather/gather-wire.ts';
 import type { AnswerRequest } from '../mesh/gather/person-answers.ts';
-import type { UserRequest } from '../users/jobs.ts';
-import type { TokenRequest } from '../users/token-types.ts';
-
-export type { SignalState } from '../../flow/core/handlers/steps.ts';
+import type { Slice, UserRequest } from '../users/jobs.ts';
+import type { TokenRequests } from '../users/token-types.ts';
+import type { SignalState } from '../../flow/core/handlers/steps.ts';
+import type { FlowStatus } from '../../flow/core/index.ts';
+import type { ApprovalRequest, Receipt } from '../../flow/index.ts';
+import type { ListedContract } from '../catalog/contract-list.ts';
+import type { Assignment } from '../mesh/gather/delegations.ts';
+import type { PartitionReply } from '../partition/requests.ts';
+import type { LoggedOutput } from '../subscriptions.ts';
 
 /** A larger request does not fit the socket. It is passed as a file in `REQUEST_FOLDER`. */
 export const INLINE_BYTES_MAX = 60_000;
 
 /**
- * A request from a client to a fleet. Every request is safe to repeat: if the caller gives no idempotency key, the fleet
+ * The requests of a client to a fleet. Every request is safe to repeat: if the caller gives no idempotency key, the fleet
  * recognizes a repeat by its `token`.
  *
  * Three operations serve a subscription to the fleet's numbered outputs. `start` opens the subscription `name`, `read` fetches
  * the outputs after a number, and `acknowledge` stores the subscription's position.
  */
-export type FleetRequest =
-  | AccessRequest
-  | UserRequest
-  | TokenRequest
-  | MeshRequest
-  | DelegateRequest
-  | AssignmentRequest
-  | AnswerRequest
-  | FlagRequest
-  | GatherWireRequest
+export interface FleetRequests extends TokenRequests, FlagRequests {
   /** With `allNodes`, a client of a cluster combines the answers of all live nodes. A node itself ignores the field. */
-  | { readonly op: 'describe'; readonly allNodes?: true }
-  | { readonly op: 'contracts' | 'status' | 'approvals' }
-  | { readonly op: 'results'; readonly ids: readonly string[]; readonly wait: boolean }
-  | SendRequest
-  | { readonly op: 'result'; readonly id: string }
+  describe(request: { allNodes?: true }): FleetSummary;
+  contracts(): ListedContract[];
+  status(): FlowStatus;
+  approvals(): Pick<ApprovalRequest, 'id' | 'reason' | 'correlation'>[];
+  /** `AccessRequests` declares the answer to each method. */
+  message(request: AccessRequest): unknown;
+  send(request: SendRequest): Receipt;
+  result(request: { id: string }): unknown;
+  results(request: { ids: readonly string[]; wait: boolean }): (readonly [id: string, outcome: PartitionReply])[];
+  signal(request: SignalRequest): boolean;
   /** With `sent`, `id` means the message that this signal has reached. */
-  | { readonly op: 'signals'; readonly id: string; readonly sent?: { readonly name: string; readonly data: unknown } }
-  | ({ readonly op: 'cancel'; readonly id: string } & OnBehalf)
-  | ({
-      readonly op: 'signal';
-      /** Set if `data` is not plain JSON but was serialized by `encodeValue`, so that the fleet must decode it. */
-      readonly isEncoded?: true;
-      /** The field that names the user in the signal's contract. */
-      readonly userField?: string;
-      readonly id: string;
-      readonly name: string;
-      readonly data: unknown;
-      readonly token: string;
-    } & OnBehalf)
-  | { readonly op: 'start'; readonly name: string; readonly from?: 'earliest' | 'latest' }
-  | { readonly op: 'read'; readonly after: number; readonly wait: boolean }
-  | { readonly op: 'acknowledge'; readonly name: string; readonly number: number };
+  signals(request: { id: string; sent?: { readonly name: string; readonly data: unknown } }): SignalState;
+  answer(request: AnswerRequest): boolean;
+  cancel(request: { id: string } & OnBehalf): boolean;
+  'forget-user'(request: UserRequest): Slice;
+  'export-user'(request: UserRequest): Slice;
+  start(request: { name: string; from?: 'earliest' | 'latest' }): number;
+  read(request: { after: number; wait: boolean }): readonly LoggedOutput[];
+  acknowledge(request: { name: string; number: number }): void;
+  mesh(request: MeshRequest): unknown;
+  'mesh-2'(request: MeshRequest): unknown;
+  gather(request: GatherWireRequest): unknown;
+  delegate(request: DelegateRequest): unknown;
+  /** Who got the task with this key. The answer is null until a member is chosen. */
+  assignment(request: { key: string }): Assignment | null;
+}
+
+export type FleetRequest<Op extends keyof FleetRequests = keyof FleetRequests> = QuestionOf<FleetRequests, Op, 'op'>;
+
+export type FleetResult<Op extends keyof FleetRequests> = AnswerTo<FleetRequests, Op>;
+
+interface SignalRequest extends OnBehalf {
+  /** Set if `data` is not plain JSON but was serialized by `encodeValue`, so that the fleet must decode it. */
+  readonly isEncoded?: true;
+  /** The field that names the user in the signal's contract. */
+  readonly userField?: string;
+  readonly id: string;
+  readonly name: string;
+  readonly data: unknown;
+  readonly token: string;
+}
 
 export interface SendRequest extends SendOptions {
   readonly op: 'send';

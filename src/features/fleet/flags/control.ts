@@ -6,6 +6,7 @@ import { aFlagValue, flagValueRule, type FeatureFlag, type FlagValue } from '../
 import type { FlagChange, FlagSetting } from '../core/index.ts';
 import { declaredFlag, acceptsSetting, checkedFlagName } from './read.ts';
 import type { FlagStore } from './store.ts';
+import type { AsyncHandlers } from '../../../platform/ask.ts';
 
 /** A feature flag and what it is set to. */
 export interface FlagStatus extends FeatureFlag {
@@ -35,15 +36,18 @@ export interface FlagControl {
   resetFlag(flag: FeatureFlag | string, options?: Omit<SetFlagOptions, 'percent'>): Promise<void>;
 }
 
-export type FlagRequest = { readonly op: 'flags' } | { readonly op: 'flag'; readonly change: FlagChange; readonly token: string };
+export interface FlagRequests {
+  flags(): readonly FlagStatus[];
+  flag(request: { change: FlagChange; token: string }): unknown;
+}
 
-export function flagControl(request: (asked: FlagRequest) => Promise<unknown>): FlagControl {
+export function flagControl(fleet: AsyncHandlers<FlagRequests>): FlagControl {
   const change = async (flag: string, value: FlagValue | null, options: SetFlagOptions): Promise<void> => {
     const { percent = 100, reason = '', by = loginName() } = options;
-    await request({ op: 'flag', change: { flag, value, percent, reason, by }, token: randomUUID() });
+    await fleet.flag({ change: { flag, value, percent, reason, by }, token: randomUUID() });
   };
   return {
-    flags: () => request({ op: 'flags' }) as Promise<readonly FlagStatus[]>,
+    flags: async () => fleet.flags({}),
     async setFlag(flag, value, options = {}) {
       checkArgument('setFlag', 'value', value, aFlagValue);
       checkOptions<SetFlagOptions>('setFlag', options, { percent: is.number(0, 100), ...AUTHOR_RULES });
@@ -57,21 +61,25 @@ export function flagControl(request: (asked: FlagRequest) => Promise<unknown>): 
 }
 
 /** Handles a flag request in the fleet's process, where the fleet's own definition decides which values a flag accepts. */
-export async function answerFlags(flags: readonly FeatureFlag[], store: FlagStore, request: FlagRequest): Promise<unknown> {
-  if (request.op === 'flag') {
-    const flag = declaredFlag('setFlag', flags, request.change.flag);
-    checkArgument(`flag ${flag.name}`, 'value', request.change.value, is.nullable(flagValueRule(flag)));
-    return store.change(request.change, request.token);
-  }
-  const settings = await store.read();
-  return flags.map((flag): FlagStatus => {
-    const setting = settings.get(flag.name);
-    return {
-      ...flag,
-      setting: setting === undefined ? null : { ...setting },
-      ignored: setting !== undefined && !acceptsSetting(flag, setting),
-    };
-  });
+export function flagHandlers(flags: readonly FeatureFlag[], store: FlagStore): AsyncHandlers<FlagRequests> {
+  return {
+    flag(request) {
+      const flag = declaredFlag('setFlag', flags, request.change.flag);
+      checkArgument(`flag ${flag.name}`, 'value', request.change.value, is.nullable(flagValueRule(flag)));
+      return store.change(request.change, request.token);
+    },
+    async flags() {
+      const settings = await store.read();
+      return flags.map((flag): FlagStatus => {
+        const setting = settings.get(flag.name);
+        return {
+          ...flag,
+          setting: setting === undefined ? null : { ...setting },
+          ignored: setting !== undefined && !acceptsSetting(flag, setting),
+        };
+      });
+    },
+  };
 }
 
 function aStringOfLength(min: number, max: number): OptionRule {

@@ -18,8 +18,8 @@ import { acceptPayload } from '../../flow/storage/payloads.ts';
 import type { FleetEvent } from '../types.ts';
 import { meshFromTransport } from './api.ts';
 import type { MeshRequest } from './requests.ts';
-import type { AssignmentRequest, DelegateRequest } from './gather/delegation-wire.ts';
-import type { Delegations } from './gather/delegations.ts';
+import type { DelegateRequest } from './gather/delegation-wire.ts';
+import type { Assignment, Delegations } from './gather/delegations.ts';
 import { FleetGathers, type FleetGathersOptions } from './gather/gather.ts';
 import type { GatherWireRequest } from './gather/gather-wire.ts';
 import { writeLine } from './members/lines.ts';
@@ -107,12 +107,8 @@ export class MeshService implements HandlerMesh {
   }
 
   /** Handles one request. `isHandler` marks the request of a handler, which the flow has already checked against the budgets. */
-  async answer(
-    incoming: MeshRequest | GatherWireRequest | DelegateRequest | AssignmentRequest,
-    isHandler = false,
-  ): Promise<unknown> {
+  async answer(incoming: MeshRequest | GatherWireRequest | DelegateRequest, isHandler = false): Promise<unknown> {
     if (incoming.op === 'gather') return this.#gathers.answer(incoming);
-    if (incoming.op === 'assignment') return (await this.#openDelegations()).assignment(incoming.key);
     if (incoming.op === 'delegate') return (await this.#openDelegations()).answer(incoming);
     if (incoming.do === 'cancel' && incoming.id.startsWith(TASK_PREFIX)) {
       return (await this.#openDelegations()).cancel(incoming.id);
@@ -159,6 +155,10 @@ export class MeshService implements HandlerMesh {
       trace,
       node.act({ ...request, payload: this.#validatePayload(action, request.payload) }, local),
     );
+  }
+
+  async assignment(key: string): Promise<Assignment | null> {
+    return (await this.#openDelegations()).assignment(key);
   }
 
   /** Runs the action, cascade or gather that a handler has requested. */
@@ -270,7 +270,7 @@ export class MeshService implements HandlerMesh {
 
   /** `open` has set `#answerToken` before any connection or request arrives. */
   readonly #checkMemberToken = async (token: string): Promise<MemberTokenCheck> =>
-    (await this.#answerToken!({ op: 'check-member-token', token })) as MemberTokenCheck;
+    this.#answerToken!({ op: 'check-member-token', token });
 
   readonly #warn = (detail: string): void => {
     const { onEvent } = this.#options;

@@ -10,7 +10,7 @@
 import { isId, SkeinError } from '../../../core/kernel/index.ts';
 import { findByChosenId, hasExpired, type IdLookup } from '../../flow/client/chosen-ids.ts';
 import { approvalId, type Layout, hashToPartition } from '../../flow/core/index.ts';
-import type { MessageAccess, MessagePart, AccessRequest } from '../../flow/client/message-access.ts';
+import type { MessageAccess, MessagePart } from '../../flow/client/message-access.ts';
 import { idStem } from '../../flow/client/reused-ids.ts';
 import { deriveMessageId } from '../../flow/client/send-options.ts';
 import { notUpgraded } from '../../flow/client/user-addresses.ts';
@@ -30,11 +30,8 @@ export function clusterAccess(
   const opened: MessageAccess[] = [];
   // A stream read waits for as long as a partition has no owner. Other requests time out.
   const partitionAccess = (partition: number): MessageAccess =>
-    (opened[partition] ??= remoteAccess(
-      <T>(request: AccessRequest) =>
-        (request.method === 'read'
-          ? link.requestUntilAnswered(partition, request)
-          : link.request(partition, request)) as Promise<T>,
+    (opened[partition] ??= remoteAccess((request) =>
+      request.method === 'read' ? link.requestUntilAnswered(partition, request) : link.request(partition, request),
     ));
   const partsAt = async (partition: number, id: string, user?: string, isLatest = false): Promise<MessagePart[]> =>
     // A partition also matches `id` against sender-chosen names. Drop those matches, since `byName` handles names.

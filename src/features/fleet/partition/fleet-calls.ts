@@ -6,13 +6,12 @@ import { setTimeout as sleep } from 'node:timers/promises';
 import { CancelledError, SkeinError } from '../../../core/kernel/index.ts';
 import { activeTrace } from '../../../platform/tracing/spans.ts';
 import { InterruptedError } from '../../../runtime/embedded/index.ts';
-import type { Receipt } from '../../flow/index.ts';
 import { NonRetryableError } from '../../flow/index.ts';
 import type { ClusterLink } from '../cluster/types.ts';
 import { shardName } from '../names.ts';
 import type { Caller } from '../memory/context-methods.ts';
 import type { RemoteCalls } from '../calls/remote-calls.ts';
-import type { FleetAnswer, FleetRequest } from '../client/wire.ts';
+import type { FleetAnswer, FleetRequest, FleetRequests, FleetResult } from '../client/wire.ts';
 
 // How long to wait for a fleet that offers the contract, since fleets that are deployed together start in any order.
 const FIND_MS = 20_000;
@@ -69,13 +68,13 @@ export class FleetCalls {
     } as const;
     let id: string | undefined;
     try {
-      ({ id } = await this.#request<Receipt>(fleet, send, signal));
+      ({ id } = await this.#request(fleet, send, signal));
       return { result: await this.#request(fleet, { op: 'result', id }, signal), by: shardName(fleet) };
     } catch (error) {
       if (caller.signal.reason instanceof CancelledError) {
         const cancelTimeout = AbortSignal.timeout(CANCEL_MS);
         // The first send may have arrived, so repeat it to learn the id.
-        id ??= (await this.#request<Receipt>(fleet, send, cancelTimeout)).id;
+        id ??= (await this.#request(fleet, send, cancelTimeout)).id;
         await this.#request(fleet, { op: 'cancel', id }, cancelTimeout);
       }
       throw error;
@@ -93,12 +92,16 @@ export class FleetCalls {
   }
 
   /** Sends a request, and retries while the fleet has no node that answers: until `signal` aborts, or else briefly. */
-  async #request<T>(fleet: string, request: FleetRequest, given: AbortSignal | null): Promise<T> {
+  async #request<Op extends keyof FleetRequests>(
+    fleet: string,
+    request: FleetRequest<Op>,
+    given: AbortSignal | null,
+  ): Promise<FleetResult<Op>> {
     for (let failures = 0; ;) {
       const signal = given ?? AbortSignal.timeout(CANCEL_MS);
       signal.throwIfAborted();
       const answer = await this.#exchange(fleet, request, signal);
-      if (answer !== null && 'value' in answer) return answer.value as T;
+      if (answer !== null && 'value' in answer) return answer.value as FleetResult<Op>;
       if (answer !== null && 'pending' in answer) continue;
       if (given === null && (failures += 1) > BRIEF_RETRIES) throw new SkeinError('unreachable', 'none of its nodes answers');
       if (answer !== null && !['closed', 'unreachable', 'overloaded'].includes(answer.error.code)) {

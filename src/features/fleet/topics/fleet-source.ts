@@ -27,7 +27,7 @@ export async function readFleet({ fleet, contract, from }: FleetTopic, session: 
     throw new InvalidOptionError(`${contract.type} is not an output of the fleet ${fleet}; add it to "outputs" in fleet()`);
   }
   const stored = positions.get(0);
-  const range = async (): Promise<FlowStatus['outputs']> => (await connection.request<FlowStatus>({ op: 'status' })).outputs;
+  const range = async (): Promise<FlowStatus['outputs']> => (await connection.request({ op: 'status' })).outputs;
   let cursor = await log.start(name, undefined);
   const markName = `skein-start-${sha256Hex(name).slice(0, 24)}`;
   let mark = decodeMark(await log.start(markName, undefined));

@@ -16,7 +16,7 @@ import type { FleetDefinition } from '../types.ts';
 import type { UserRequest } from './jobs.ts';
 import type { NodeData } from './node-data.ts';
 import { acceptMemberTokenOptions, acceptTokenOptions } from './token-options.ts';
-import type { MemberToken, MemberTokenRequest, TokenRequest, UserToken, UserTokenMethods } from './token-types.ts';
+import type { LocalTokenRequests, TokenRequests, UserTokenMethods } from './token-types.ts';
 import type { TokenSource, UserTokens } from './tokens.ts';
 import type {
   ErasureNotes,
@@ -30,6 +30,7 @@ import type {
   FleetTasks,
 } from './types.ts';
 import type { ThreadDeletion } from '../../flow/storage/thread-queries.ts';
+import { type Asker, dispatchRequest } from '../../../platform/ask.ts';
 
 /** The methods as a server offers them. `person` names the person who asked, for the ledger. */
 export type ServedUsers = Pick<UserMethods, 'exportUser'> & {
@@ -154,23 +155,22 @@ export async function askRemoteFleet<Name extends keyof FleetTasks>(
   return (await import('./jobs.ts')).runJob((job) => request({ op: 'forget-user', user: '', task, ...job }));
 }
 
-export type AnswerToken = (request: TokenRequest) => Promise<unknown>;
-
-export type ServedTokens = (request: TokenRequest | MemberTokenRequest) => Promise<unknown>;
+export type ServedTokens = Asker<LocalTokenRequests, 'op'>;
 
 /** The fleet's side of user tokens and member tokens. */
 export function serveTokens(source: TokenSource): ServedTokens {
   let tokens: Promise<UserTokens> | undefined;
-  return async (request) =>
-    (await (tokens ??= import('./tokens.ts').then((code) => new code.UserTokens(source)))).answer(request);
+  return async <Op extends keyof LocalTokenRequests>(request: QuestionOf<LocalTokenRequests, Op, 'op'>) => {
+    const { handlers } = await (tokens ??= import('./tokens.ts').then((code) => new code.UserTokens(source)));
+    return dispatchRequest<LocalTokenRequests, Op>(request.op, request, handlers);
+  };
 }
 
-export function tokenMethods(request: AnswerToken): UserTokenMethods {
+export function tokenMethods(send: (request: QuestionOf<TokenRequests, keyof TokenRequests, 'op'>) => unknown): UserTokenMethods {
+  const request = send as Asker<TokenRequests, 'op'>;
   return {
-    createUserToken: async (options) =>
-      (await request({ op: 'create-token', options: acceptTokenOptions(options) })) as UserToken,
-    createMemberToken: async (options) =>
-      (await request({ op: 'create-member-token', options: acceptMemberTokenOptions(options) })) as MemberToken,
+    createUserToken: async (options) => request({ op: 'create-token', options: acceptTokenOptions(options) }),
+    createMemberToken: async (options) => request({ op: 'create-member-token', options: acceptMemberTokenOptions(options) }),
   };
 }
 

@@ -71,9 +71,8 @@ export interface MemberTokenCheck {
 }
 
 /** Made only within the fleet's process, because the answer holds a secret. */
-export interface MemberTokenRequest {
-  readonly op: 'check-member-token';
-  readonly token: string;
+export interface LocalTokenRequests extends TokenRequests {
+  'check-member-token'(request: { token: string }): MemberTokenCheck;
 }
 
 /** Creates tokens for end users and remote members. */
@@ -106,11 +105,12 @@ export interface UserGrant {
 }
 
 /** `check-token` is answered with a `UserGrant`, `'expired'` or `'invalid'`. */
-export type TokenRequest =
-  | { readonly op: 'create-token'; readonly options: UserTokenOptions }
-  | { readonly op: 'create-member-token'; readonly options: MemberTokenOptions }
-  | { readonly op: 'check-token'; readonly token: string }
-  | ({ readonly op: 'user-memories'; readonly user: string } & MemoryQuery);
+export interface TokenRequests {
+  'create-token'(request: { options: UserTokenOptions }): UserToken;
+  'create-member-token'(request: { options: MemberTokenOptions }): MemberToken;
+  'check-token'(request: { token: string }): UserGrant | 'expired' | 'invalid';
+  'user-memories'(request: { user: string } & MemoryQuery): MemoryPage;
+}
 
 /** Selects some of a user's own memories. */
 export interface MemoryQuery {

@@ -19,15 +19,15 @@ import type {
   MemberToken,
   MemberTokenCheck,
   MemberTokenOptions,
-  MemberTokenRequest,
+  LocalTokenRequests,
   MemoryPage,
   MemoryQuery,
-  TokenRequest,
   UserGrant,
   UserToken,
   UserTokenOptions,
 } from './token-types.ts';
 import type { ErasureNote } from './types.ts';
+import type { AsyncHandlers } from '../../../platform/ask.ts';
 
 const KEY_FILE = 'user-tokens.key';
 const KEY_BYTES = 32;
@@ -73,12 +73,13 @@ export class UserTokens {
     this.#source = source;
   }
 
-  answer(request: TokenRequest | MemberTokenRequest): Promise<unknown> {
-    if (request.op === 'create-member-token') return this.#createForMembers(request.options);
-    if (request.op === 'check-member-token') return this.#checkForMembers(request.token);
-    if (request.op === 'user-memories') return this.#memories(request.user, request);
-    return request.op === 'create-token' ? this.#create(request.options) : this.#check(request.token);
-  }
+  readonly handlers: AsyncHandlers<LocalTokenRequests> = {
+    'create-token': ({ options }) => this.#create(options),
+    'check-token': ({ token }) => this.#check(token),
+    'create-member-token': ({ options }) => this.#createForMembers(options),
+    'check-member-token': ({ token }) => this.#checkForMembers(token),
+    'user-memories': (query) => this.#memories(query.user, query),
+  };
 
   async #create(options: UserTokenOptions): Promise<UserToken> {
     const { definition } = this.#source;

@@ -100,7 +100,7 @@ export function limitToUser(access: MessageAccess, user: string | undefined): Me
 }
 
 /** The methods that need only one request and one reply when they are called from another process. */
-export type SingleRequest = Exclude<keyof MessageAccess, 'read'>;
+export type SingleRequest = Exclude<keyof MessageAccess, 'read' | 'byName'>;
 
 /**
  * A call from another process. A `read` is a long poll, and `poll` is its id. `replaces` names an earlier poll: the new poll

@@ -1,27 +1,25 @@
 /** The questions that a chat asks about its threads (see `core/threads.ts`), and their answers. */
-import type { Attributes } from '../core/input-options.ts';
+import type { Attributes, StreamEntry } from '../core/index.ts';
 import { createHash } from 'node:crypto';
+import type { QuestionOf } from '../../../core/kernel/index.ts';
+import type { Asker } from '../../../platform/ask.ts';
 
 const SLICE_CHARS = 2_000_000;
 
 /** `user` is a `userKey`, and `key` an ordering key. */
-export type ThreadQuery = { readonly agent: string } & (
-  | { readonly read: 'list'; readonly user: string }
+export interface ThreadQueries {
+  list(query: { agent: string; user: string }): ListedThread[];
   /** With `isBrief`, the answer has only the first message. Without `hasAllEntries`, it has no entry that `isKept`. */
-  | {
-      readonly read: 'thread';
-      readonly key: string;
-      readonly user: string;
-      readonly hasAllEntries?: boolean;
-      readonly isBrief?: boolean;
-    }
-  | { readonly read: 'stream'; readonly key: string; readonly id: string }
-);
+  thread(query: { agent: string; key: string; user: string; hasAllEntries?: boolean; isBrief?: boolean }): Thread;
+  stream(query: { agent: string; key: string; id: string }): StreamEntry[];
+}
+
+export type ThreadQuery = QuestionOf<ThreadQueries, keyof ThreadQueries, 'read'>;
 
 /** A range of an answer's JSON text, with the length and the hash of the whole. */
 export type ThreadSlice = Readonly<{ text: string; length: number; hash: string }>;
 
-export type ReadThreads = <T>(query: ThreadQuery) => Promise<T>;
+export type ReadThreads = Asker<ThreadQueries, 'read'>;
 
 export type ListedThread = Readonly<{ name: string; at: number }>;
 

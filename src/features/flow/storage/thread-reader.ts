@@ -16,13 +16,15 @@ import {
   USER_TABLE,
   userPrefix,
   writersPrefix,
+  type StreamEntry,
 } from '../core/index.ts';
 import { threadOwner, threadPrefix, userThreadsPrefix } from '../core/threads.ts';
 import { isIndexedUnder, readParts } from '../client/message-parts.ts';
 import { loadPayload } from './payloads.ts';
 import { type FlowPort, readAll } from '../port.ts';
 import { readState } from './state-text.ts';
-import type { ListedThread, Thread, ThreadEntry, ThreadMessage, ThreadQuery } from './thread-queries.ts';
+import type { ListedThread, Thread, ThreadEntry, ThreadMessage, ThreadQueries, ThreadQuery } from './thread-queries.ts';
+import { dispatchRequest } from '../../../platform/ask.ts';
 
 const PAGE = 64;
 const TIME_MAX = 2 ** 48;
@@ -36,12 +38,18 @@ export class ThreadReader {
     this.#port = port;
   }
 
-  async answer(query: ThreadQuery): Promise<unknown> {
-    if (query.read === 'list') return this.#list(query.agent, query.user);
-    if (query.read === 'thread') return this.#thread(query);
-    const batches = await readAll(this.#port, CHUNK_TABLE, `${query.agent}/${query.id}/`);
+  answer(query: ThreadQuery): Promise<unknown> {
+    return dispatchRequest<ThreadQueries, keyof ThreadQueries>(query.read, query, {
+      list: ({ agent, user }) => this.#list(agent, user),
+      thread: (fields) => this.#thread(fields),
+      stream: ({ agent, id }) => this.#stream(agent, id),
+    });
+  }
+
+  async #stream(agent: string, id: string): Promise<StreamEntry[]> {
+    const batches = await readAll(this.#port, CHUNK_TABLE, `${agent}/${id}/`);
     const texts = await Promise.all(batches.map(({ value }) => loadPayload(this.#port.blobs, value, 'a chunk')));
-    return texts.flatMap((text) => JSON.parse(text as string) as unknown[]);
+    return texts.flatMap((text) => JSON.parse(text as string) as StreamEntry[]);
   }
 
   async #list(agent: string, user: string): Promise<ListedThread[]> {
@@ -80,7 +88,7 @@ export class ThreadReader {
     return keys;
   }
 
-  async #thread({ agent, key, user, hasAllEntries, isBrief }: Extract<ThreadQuery, { read: 'thread' }>): Promise<Thread> {
+  async #thread({ agent, key, user, hasAllEntries, isBrief }: Parameters<ThreadQueries['thread']>[0]): Promise<Thread> {
     const port = this.#port;
     const owner = threadOwner(agent, key);
     const ownerHash = hashStateOwner(owner);

@@ -2,7 +2,6 @@
 import { checkArgument, checkOptions, InvalidDataError, is, isId, sha256Hex, SkeinError } from '../../../core/kernel/index.ts';
 import { userHash, userKey } from '../../../core/protocol/user-key.ts';
 import { threadOwner } from '../../flow/core/threads.ts';
-import type { ListedThread } from '../../flow/storage/thread-queries.ts';
 import { aChatAgent, aFleet, type ChatFleet, Conversation, type ServedChat, toServedChat } from './conversation.ts';
 import type { StoredMessage } from './earlier-turns.ts';
 import { joinTexts } from './model-view.ts';
@@ -103,7 +102,7 @@ async function listChats(
   });
   if (fleet.readThreads === undefined) throw unsupported('list');
   const { limit = LIST_LIMIT, cursor = '~' } = options;
-  const found = await fleet.readThreads<ListedThread[]>({ read: 'list', agent: served.contract.name, user: userKey(user) });
+  const found = await fleet.readThreads({ read: 'list', agent: served.contract.name, user: userKey(user) });
   // A chat may have two threads, of which the newer counts.
   const times = new Map(found.toSorted((a, b) => a.at - b.at).map(({ name, at }) => [name, at]));
   const remaining = Array.from(times, ([id, updatedAt]) => ({

@@ -172,7 +172,7 @@ export class Conversation {
     const user = userKey(this.#user);
     const read = async (key: string): Promise<OwnThread> => {
       const query = { read: 'thread', agent: this.#contract.name, key, user, ...options } as const;
-      const thread = await this.fleet.readThreads?.<Thread<Turn>>(query).catch(undefinedIfUnsupported);
+      const thread = (await this.fleet.readThreads?.(query).catch(undefinedIfUnsupported)) as Thread<Turn> | undefined;
       if (thread !== undefined) return { ...thread, key, turns: ownTurns(thread, userTag(key, user), this.#mayHaveSummary) };
       // The fleet runs an earlier release, or is an application's wrapper with only the public methods.
       const messages: ThreadMessage[] = [];

@@ -1,6 +1,5 @@
 /** Changes to a chat's earlier turns, in its handler: importing them, copying them from a shared chat, and removing them. */
 import type { AgentContext } from '../../flow/definition/context.ts';
-import type { StreamEntry } from '../../flow/core/index.ts';
 import { hasMarker } from '../../flow/execution/run-hooks.ts';
 import { runThreads, type Thread } from '../../flow/storage/thread-queries.ts';
 import type { ChatMessage } from './message.ts';
@@ -51,9 +50,9 @@ export async function adoptTurns<Item>(
   const threads = runThreads.get(ctx.message);
   const address = { agent: ctx.runtime.name, key: name };
   const user = ctx.message.user!;
-  const reading = threads?.read<Thread<Turn<Item>>>({ read: 'thread', ...address, user, hasAllEntries: true });
+  const reading = threads?.read({ read: 'thread', ...address, user, hasAllEntries: true });
   const thread = reading && (await ctx.busy(reading.catch(undefinedIfUnsupported)));
-  const own = thread === undefined ? [] : ownTurns(thread, userTag(name, user), mayHaveSummary);
+  const own = thread === undefined ? [] : ownTurns(thread as Thread<Turn<Item>>, userTag(name, user), mayHaveSummary);
   const fresh = own.slice(own.findLastIndex(({ id }) => id === stored.at(-1)?.adopted) + 1);
   if ((fresh.length === 0 && !hasMarker(ctx, ADOPTION)) || !ctx.patched(ADOPTION)) return [];
   return ctx.step('earlier turns', async () => {
@@ -61,7 +60,7 @@ export async function adoptTurns<Item>(
     for (const turn of fresh) {
       const { id } = turn;
       const message = thread!.messages.find((found) => found.id === id);
-      const entries = message && (await threads!.read<StreamEntry[]>({ read: 'stream', ...address, id }));
+      const entries = message && (await threads!.read({ read: 'stream', ...address, id }));
       const inState = fromItems(turn);
       const state: EndState = message?.state === 'completed' ? 'completed' : 'failed';
       const page = entries === undefined ? inState : toPageTurn(id, questionId(turn), decodeTurn(entries, state));

@@ -1,7 +1,6 @@
 /** The option `onMessage` of a chat agent: hands the messages of a turn to the application, as its page shows them. */
 import { errorMessage } from '../../../core/kernel/index.ts';
 import type { AgentContext } from '../../flow/definition/context.ts';
-import type { StreamEntry } from '../../flow/core/index.ts';
 import { hasMarker } from '../../flow/execution/run-hooks.ts';
 import { runThreads } from '../../flow/storage/thread-queries.ts';
 import type { StoredMessage } from './earlier-turns.ts';
@@ -69,12 +68,7 @@ export class FinishedMessages {
     const threads = runThreads.get(message);
     if (threads === undefined) return;
     await threads.flush();
-    const entries = await threads.read<StreamEntry[]>({
-      read: 'stream',
-      agent: runtime.name,
-      key: this.#message.chat,
-      id: message.id,
-    });
+    const entries = await threads.read({ read: 'stream', agent: runtime.name, key: this.#message.chat, id: message.id });
     const [answer] = toPageTurn(message.id, '', { ...decodeTurn(entries, state), question: undefined }).messages;
     if (answer !== undefined) await this.#deliver(answer, state);
   }

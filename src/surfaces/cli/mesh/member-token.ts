@@ -1,5 +1,4 @@
 /** `skein mesh token`, which creates a token for remote members. */
-import type { MemberToken } from '../../../features/fleet/index.ts';
 import { ProblemError } from '../../../platform/problem.ts';
 import type { Pair } from '../../shared/flag-types.ts';
 import { type Parsed, usage } from '../../shared/flags.ts';
@@ -24,7 +23,7 @@ export function createMemberToken(flags: Parsed, surface: Surface): Promise<Exit
     leaseMs: flags.number('lease') ?? undefined,
   };
   return withFleet('mesh', flags, surface, async (connection, json) => {
-    const created = await connection.request<MemberToken>({ op: 'create-member-token', options });
+    const created = await connection.request({ op: 'create-member-token', options });
     emit(surface, json, { schema: 'skein.mesh-token.v1', fleet: connection.fleet.name, ...created }, () => [
       created.token,
       `expires at ${new Date(created.expiresAt).toISOString()}`,

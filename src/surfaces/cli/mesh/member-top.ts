@@ -52,8 +52,8 @@ export function watchMembers(flags: Parsed, surface: Surface): Promise<ExitCode>
 
 async function readSnapshot(connection: FleetConnection, surface: Surface, signal?: AbortSignal): Promise<Snapshot> {
   const [health, { agents, budget }] = await Promise.all([
-    connection.request<MeshHealth>({ op: 'mesh', do: 'status' }, signal),
-    connection.request<FlowStatus>({ op: 'status' }, signal),
+    connection.request({ op: 'mesh', do: 'status' }, signal) as Promise<MeshHealth>,
+    connection.request({ op: 'status' }, signal),
   ]);
   return { fleet: connection.fleet.name, at: surface.now(), health, agents, budget };
 }

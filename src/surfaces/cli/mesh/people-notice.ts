@@ -1,7 +1,6 @@
 /** Tells the operator on standard error that a command waits for people, who may take much longer than programs. */
 import { formatDuration } from '../../../core/kernel/index.ts';
 import type { FleetConnection } from '../../../features/fleet/index.ts';
-import type { Assignment } from '../../../features/fleet/mesh/gather/delegations.ts';
 import type { PeopleListener } from '../../../features/fleet/mesh/gather/gather-method.ts';
 import { Broadcast } from '../../../features/flow/definition/member-rules.ts';
 import type { Surface } from '../../shared/surface.ts';
@@ -22,7 +21,7 @@ export function announceAssignee(surface: Surface, connection: FleetConnection, 
   const ask = async (): Promise<void> => {
     isAsking = true;
     // The task's own request reports the errors.
-    const assignment = await connection.request<Assignment | null>({ op: 'assignment', key }, done.signal).catch(() => null);
+    const assignment = await connection.request({ op: 'assignment', key }, done.signal).catch(() => null);
     isAsking = false;
     if (assignment === null || done.signal.aborted) return;
     stop();

@@ -1,7 +1,6 @@
 /** `skein shards spawn` and `retire` for the shards of a fleet: each adds or retires one instance. */
 import { randomUUID } from 'node:crypto';
 import type { FleetConnection, ScaleOutcome } from '../../../features/fleet/index.ts';
-import type { Receipt } from '../../../features/flow/index.ts';
 import type { FleetShardReading } from '../../../operations/fleet-shards.ts';
 import { failure } from '../../../platform/problem.ts';
 import type { Parsed } from '../../shared/flags.ts';
@@ -47,9 +46,9 @@ export function scaleShard(
   if (!['running', 'degraded', 'over budget'].includes(state)) throw refuse(`it is ${state}`, 'skein status');
   const decide = async (connection: FleetConnection): Promise<ScaleOutcome> => {
     const data = { do: action, reason };
-    const { id } = await connection.request<Receipt>({ op: 'send', type: instances.command, data, token: randomUUID() });
+    const { id } = await connection.request({ op: 'send', type: instances.command, data, token: randomUUID() });
     const deadline = AbortSignal.timeout(DECISION_MS);
-    return connection.request<ScaleOutcome>({ op: 'result', id }, deadline).catch((error: unknown) => {
+    return (connection.request({ op: 'result', id }, deadline) as Promise<ScaleOutcome>).catch((error: unknown) => {
       throw error === deadline.reason
         ? refuse('the request is still queued, and may take effect later', `skein explain ${id}`)
         : error;

@@ -7,7 +7,7 @@
  */
 import { createMeshClient } from '../../../features/fleet/client/connect.ts';
 import { Type } from '../../../core/protocol/index.ts';
-import type { MemberToken, MeshMember } from '../../../features/fleet/index.ts';
+import type { MeshMember } from '../../../features/fleet/index.ts';
 import {
   askFleet,
   ContractName,
@@ -73,7 +73,7 @@ export const MEMBER_ROUTES: readonly Route[] = [
       grantExpiresAt: Type.Optional(Type.Integer({ description: 'Present if grantMs was given' })),
     }),
     handle: async ({ context, params, body, signal }) =>
-      askFleet<MemberToken>(await context.fleet(params.fleet), { op: 'create-member-token', options: body }, signal),
+      askFleet(await context.fleet(params.fleet), { op: 'create-member-token', options: body }, signal),
   }),
   route({
     id: 'listMembers',

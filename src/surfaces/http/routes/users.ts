@@ -4,7 +4,6 @@
  */
 import { Type } from '../../../core/protocol/index.ts';
 import { remoteUsers, type ServedUsers } from '../../../features/fleet/users/methods.ts';
-import type { UserToken } from '../../../features/fleet/index.ts';
 import { listUsers } from '../../../operations/index.ts';
 import { hideLogins } from '../../shared/surface.ts';
 import { askFleet, ContractName, FleetParams } from '../fleet-requests.ts';
@@ -130,7 +129,7 @@ export const USER_ROUTES: readonly Route[] = [
     async handle({ context, params, body, signal, authorize }) {
       // Otherwise an operator could approve through a token what they may not approve themselves.
       if ((body.confirms ?? []).length > 0) await authorize('approver');
-      return askFleet<UserToken>(await context.fleet(params.fleet), { op: 'create-token', options: body }, signal);
+      return askFleet(await context.fleet(params.fleet), { op: 'create-token', options: body }, signal);
     },
   }),
 ];

@@ -3,7 +3,6 @@
  * `forUser`. They accept only the fields that they name, and check the message's contract first.
  */
 import type { TObject, TSchema } from 'typebox';
-import type { MemoryPage } from '../../../features/fleet/index.ts';
 import { COMMENT_CHARS_MAX, type MessageInfo, type StreamEvent } from '../../../features/flow/index.ts';
 import { SkeinError } from '../../../core/kernel/index.ts';
 import { Type } from '../../../core/protocol/index.ts';
@@ -102,11 +101,7 @@ export const USER_TOKEN_ROUTES: readonly Route[] = [
     }),
     response: Page(Type.Object({ id: Type.String(), text: Type.String(), createdAt: Type.String(), updatedAt: Type.String() })),
     handle: async ({ context, person, params, query, signal }) =>
-      askFleet<MemoryPage>(
-        await context.fleet(params.fleet),
-        { ...query, op: 'user-memories', user: person.grant!.user },
-        signal,
-      ),
+      askFleet(await context.fleet(params.fleet), { ...query, op: 'user-memories', user: person.grant!.user }, signal),
   }),
 ];
 

@@ -10,12 +10,6 @@ export interface DelegateRequest extends JobRequest {
   readonly task: Task;
 }
 
-/** Asks who got the task with this key. The answer is null until a member is chosen. */
-export interface AssignmentRequest {
-  readonly op: 'assignment';
-  readonly key: string;
-}
-
 export interface Task {
   readonly key: string;
   readonly text: string;

@@ -32,8 +32,8 @@ export async function sendCommand(flags: Parsed, surface: Surface): Promise<Exit
     const user = flagUser(flags);
     const sender = user === undefined ? {} : ({ user, isUserFixed: true } as const);
     const request = { op: 'send', type: type.value, data, token: randomUUID(), ...options, ...sender } as const;
-    const { id, conflict, queued } = await (queueing?.send(request, { user, mayQueue: true }) ??
-      connection.request<ClientReceipt>(request));
+    const { id, conflict, queued }: ClientReceipt = await (queueing?.send(request, { user, mayQueue: true }) ??
+      connection.request(request));
     if (conflict === true) {
       const [name, flag] = options.id === undefined ? ['idempotency key', '--key'] : ['id', '--id'];
       const what = `nothing was sent: message ${id} has the same ${name}, but different data`;

@@ -1,6 +1,5 @@
 /** `skein signal`: answers a `ctx.waitForSignal` in a running fleet, or shows what a message waits for. */
 import { randomUUID } from 'node:crypto';
-import type { SignalState } from '../../../../features/fleet/client/wire.ts';
 import { failure, unwrap } from '../../../../platform/problem.ts';
 import type { Parsed } from '../../../shared/flags.ts';
 import { hint } from '../../../shared/nearest.ts';
@@ -28,7 +27,7 @@ export async function signalCommand(flags: Parsed, surface: Surface): Promise<Ex
     const isOpen = await connection.request({ op: 'signal', id: own, name, data, token: flags.text('key') ?? randomUUID() });
     if (isOpen !== true) return messageNotOpenProblem(id, fleet);
     // `kept` has the signals that no handler has received yet, and `awaited` those that handlers wait for.
-    const { kept, awaited } = await connection.request<SignalState>({ op: 'signals', id: own, sent: { name, data } });
+    const { kept, awaited } = await connection.request({ op: 'signals', id: own, sent: { name, data } });
     const warning = kept.includes(name) ? notAwaitedWarning(name, awaited) : null;
     const document = { schema: 'skein.signalled.v1', fleet, id, name, received: warning === null, awaited };
     emit(surface, json, document, () => [`stored the signal ${clean(name)} for ${clean(id)}`]);

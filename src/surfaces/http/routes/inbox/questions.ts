@@ -107,7 +107,7 @@ function answerRoute(role: MemberQuestion['role']): Route {
       }
       const reply = decline === undefined ? { by, value: copyJson(value, 'the answer') } : { by, declined: decline };
       const request = { op: 'answer', member, id, type, reply, token: randomUUID() } as const;
-      const isTaken = await QUESTIONS.change(context, async () => askFleet<boolean>(await context.fleet(fleet), request, signal));
+      const isTaken = await QUESTIONS.change(context, async () => askFleet(await context.fleet(fleet), request, signal));
       if (!isTaken) throw notOpenError(id, 409);
       return { id, by, declined: decline !== undefined };
     },

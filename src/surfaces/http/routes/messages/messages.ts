@@ -2,8 +2,8 @@
 import { randomUUID } from 'node:crypto';
 import type { Static } from 'typebox';
 import type { FleetConnection } from '../../../../features/fleet/client/connection.ts';
-import { CONTRACT_ROLES, type ListedContract } from '../../../../features/fleet/catalog/contract-list.ts';
-import { decodeError, type SignalState } from '../../../../features/fleet/client/wire.ts';
+import { CONTRACT_ROLES } from '../../../../features/fleet/catalog/contract-list.ts';
+import { decodeError } from '../../../../features/fleet/client/wire.ts';
 import type { Attributes, DeliveryOptions } from '../../../../features/flow/index.ts';
 import { findOwnMessage, requireOwnMessage } from '../../../../features/flow/client/user-view.ts';
 import { copyJson, PAYLOAD_BYTES_MAX, sha256Hex, SkeinError } from '../../../../core/kernel/index.ts';
@@ -88,11 +88,7 @@ export const MESSAGE_ROUTES: readonly Route[] = [
       }),
     ),
     handle: async ({ context, params, query, signal }) =>
-      paginate(
-        await askFleet<ListedContract[]>(await context.fleet(params.fleet), { op: 'contracts' }, signal),
-        query,
-        ({ type }) => [type],
-      ),
+      paginate(await askFleet(await context.fleet(params.fleet), { op: 'contracts' }, signal), query, ({ type }) => [type]),
   }),
   route({
     id: 'sendMessage',
@@ -187,7 +183,7 @@ export const MESSAGE_ROUTES: readonly Route[] = [
       }
       // `kept` names the signals that were sent but that no handler has received yet.
       const sent = { name: target.name, data };
-      const { kept, awaited } = await askFleet<SignalState>(fleet, { op: 'signals', id: own, sent }, signal);
+      const { kept, awaited } = await askFleet(fleet, { op: 'signals', id: own, sent }, signal);
       return { received: !kept.includes(target.name), awaited };
     },
   }),

@@ -44,8 +44,7 @@ export const OUTPUT_ROUTES: readonly Route[] = [
         (query.contract ?? []).map((typeOrName) => resolveContractType(fleet, 'outputs', typeOrName)),
       );
       const lastEventId = headers['last-event-id'];
-      const storedRange = async (): Promise<FlowStatus['outputs']> =>
-        (await askFleet<FlowStatus>(fleet, { op: 'status' }, signal)).outputs;
+      const storedRange = async (): Promise<FlowStatus['outputs']> => (await askFleet(fleet, { op: 'status' }, signal)).outputs;
       // The stream starts after the first of these that applies:
       // - the output in the `Last-Event-ID` header;
       // - the output in the `after` parameter, where 0 means from the oldest one stored;
@@ -53,7 +52,7 @@ export const OUTPUT_ROUTES: readonly Route[] = [
       let cursor =
         lastEventId ??
         (query.after === 0 ? Math.max(0, (await storedRange()).first - 1) : (query.after ?? (await storedRange()).last));
-      let page = refuseGap(await askFleet<Outputs>(fleet, { op: 'read', after: cursor, wait: false }, signal), cursor);
+      let page = refuseGap(await askFleet(fleet, { op: 'read', after: cursor, wait: false }, signal), cursor);
       return (async function* () {
         // An event with only an id advances the client's cursor, from which it would reconnect. One is sent at the start. Another
         // is sent whenever the contract filter drops the last output of a page.
@@ -95,7 +94,7 @@ function nextPage(fleet: FleetConnection, after: number): Promise<Outputs> {
   if (!open.has(after)) {
     open.set(
       after,
-      fleet.request<Outputs>({ op: 'read', after, wait: true }).finally(() => open.delete(after)),
+      fleet.request({ op: 'read', after, wait: true }).finally(() => open.delete(after)),
     );
   }
   return open.get(after)!;
