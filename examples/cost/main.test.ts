@@ -1,5 +1,5 @@
 import { spawnSync } from 'node:child_process';
-import { existsSync, mkdtempSync, readdirSync, symlinkSync } from 'node:fs';
+import { existsSync, readdirSync, symlinkSync } from 'node:fs';
 import { delimiter, join } from 'node:path';
 import { fileURLToPath } from 'node:url';
 import { describe, expect, it } from 'vitest';
@@ -14,7 +14,7 @@ describe('npm run start:cost', { timeout: 600_000 }, () => {
   function expectSavings(PATH: string, label: string) {
     const main = fileURLToPath(new URL('main.ts', import.meta.url));
     const { NODE_COMPILE_CACHE } = process.env;
-    const env = { PATH, NODE_COMPILE_CACHE, HOME: mkdtempSync(join(root, 'home-')), TMPDIR: root };
+    const env = { PATH, NODE_COMPILE_CACHE, HOME: temporaryDirectory('home', root), TMPDIR: root };
     const { status, stdout, stderr } = spawnSync(process.execPath, [main], {
       env,
       encoding: 'utf8',
@@ -35,7 +35,7 @@ describe('npm run start:cost', { timeout: 600_000 }, () => {
 
   function hideLlama(directory: string) {
     if (!existsSync(join(directory, 'llama-server'))) return directory;
-    const links = mkdtempSync(join(root, 'bin-'));
+    const links = temporaryDirectory('bin', root);
     for (const name of readdirSync(directory)) if (name !== 'llama-server') symlinkSync(join(directory, name), join(links, name));
     return links;
   }

@@ -1,6 +1,5 @@
 import { execFileSync, spawnSync } from 'node:child_process';
-import { mkdtempSync, rmSync } from 'node:fs';
-import { join } from 'node:path';
+import { rmSync } from 'node:fs';
 import { fileURLToPath } from 'node:url';
 import { afterAll, beforeAll, describe, expect, it } from 'vitest';
 import { main, processSurface, type Terminal } from 'skein/cli';
@@ -28,7 +27,7 @@ describe('the demo scripts, with an empty HOME', () => {
   const { PATH, NODE_COMPILE_CACHE } = process.env;
   const start = (script: string, env = {}) =>
     spawnSync(process.execPath, [fileURLToPath(new URL(script, import.meta.url))], {
-      env: { PATH, NODE_COMPILE_CACHE, HOME: mkdtempSync(join(root, 'home-')), TMPDIR: root, LC_ALL: 'C.UTF-8', ...env },
+      env: { PATH, NODE_COMPILE_CACHE, HOME: temporaryDirectory('home', root), TMPDIR: root, LC_ALL: 'C.UTF-8', ...env },
       encoding: 'utf8',
     });
 

@@ -14,8 +14,7 @@
  */
 import { execFile, spawn } from 'node:child_process';
 import { once } from 'node:events';
-import { mkdirSync, mkdtempSync, realpathSync, rmSync, symlinkSync, writeFileSync } from 'node:fs';
-import { tmpdir } from 'node:os';
+import { mkdirSync, rmSync, symlinkSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { createInterface } from 'node:readline';
 import { fileURLToPath } from 'node:url';
@@ -27,6 +26,7 @@ import { hasNats, NatsServer } from '../runtime/nats/server.ts';
 import { hasPostgres, PostgresServer } from '../runtime/postgres/server.ts';
 import { BIN } from '../support/cli.ts';
 import { until } from '../support/poll.ts';
+import { temporaryDirectory } from '../support/temporary.ts';
 
 const CHECKOUT = fileURLToPath(new URL('../..', import.meta.url));
 export const SKEIN = [BIN];
@@ -58,7 +58,7 @@ export function useCluster() {
 
 export class TestCluster {
   /** A project in which `skein` is importable. */
-  readonly directory = realpathSync(mkdtempSync(join(tmpdir(), 'skein-cluster-')));
+  readonly directory = temporaryDirectory('cluster');
   /** The events of the nodes in this process. */
   readonly events = [];
   readonly settings;

@@ -1,17 +1,18 @@
 /** Runs program.ts in a scratch directory that is also its home and its temporary directory. */
 import { spawnSync } from 'node:child_process';
-import { mkdirSync, mkdtempSync, rmSync } from 'node:fs';
+import { mkdirSync, rmSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { scaled, SEED } from '../seeds.ts';
 import type { Report } from './program.ts';
+import { temporaryDirectory } from '../support/temporary.ts';
 
 const CALLS = scaled(8, 200);
 const OWN_MOUNTS = ['unshare', ...(process.getuid?.() === 0 ? [] : ['-r']), '-m', '--propagation', 'private'];
 const SMALL_DISK = [...OWN_MOUNTS, 'sh', '-c', 'mount -t tmpfs -o size=16m skein-test disk && exec "$@"', 'sh'];
 
 function inScratch([program, ...args]: readonly string[]) {
-  const cwd = mkdtempSync(join(tmpdir(), 'skein-api-'));
+  const cwd = temporaryDirectory('api');
   for (const name of ['.skein', 'disk']) mkdirSync(join(cwd, name));
   const { PATH, NODE_COMPILE_CACHE } = process.env;
   const env = { PATH, NODE_COMPILE_CACHE, HOME: cwd, TMPDIR: cwd, GIT_CEILING_DIRECTORIES: tmpdir() };

@@ -1,13 +1,14 @@
 /** A real Gitea on loopback, with SQLite and everything switched off that would contact another host. */
 import { execFile, spawn, spawnSync } from 'node:child_process';
 import { once } from 'node:events';
-import { chmodSync, mkdirSync, mkdtempSync, readFileSync, rmSync, writeFileSync } from 'node:fs';
+import { chmodSync, mkdirSync, readFileSync, rmSync, writeFileSync } from 'node:fs';
 import { type AddressInfo, connect, createServer } from 'node:net';
 import { userInfo } from 'node:os';
 import { join } from 'node:path';
 import { setTimeout as delay } from 'node:timers/promises';
 import { promisify } from 'node:util';
 import type { IsolatedMachine } from './isolated-machine.ts';
+import { temporaryDirectory } from '../support/temporary.ts';
 
 /** For `it.skipIf(!hasGitea)`. Begin the title with "with Gitea", which test/allowed-skips.txt lists. */
 export const hasGitea: boolean = spawnSync('sh', ['-c', 'command -v gitea']).status === 0;
@@ -166,7 +167,7 @@ export class GiteaRepository {
 
 /** `settings` are further lines of app.ini. @example await using gitea = await startGitea(); */
 export async function startGitea(settings = ''): Promise<Gitea> {
-  const top = mkdtempSync('/var/tmp/skein-gitea-');
+  const top = temporaryDirectory('gitea', '/var/tmp');
   const probe = createServer().listen(0, '127.0.0.1');
   await once(probe, 'listening');
   const { port } = probe.address() as AddressInfo;

@@ -5,13 +5,14 @@
  */
 import { execFileSync, spawn, spawnSync } from 'node:child_process';
 import { once } from 'node:events';
-import { chmodSync, mkdirSync, mkdtempSync, rmSync, symlinkSync, writeFileSync } from 'node:fs';
+import { chmodSync, mkdirSync, rmSync, symlinkSync, writeFileSync } from 'node:fs';
 import { dirname, join } from 'node:path';
 import { text } from 'node:stream/consumers';
 import { AGENTS_BIN, areAgentsInstalled } from './install-agents.ts';
 import { ScriptedModel } from './scripted-model.ts';
 import { type Account, loginFile } from './token-endpoint.ts';
 import { BIN } from '../support/cli.ts';
+import { temporaryDirectory } from '../support/temporary.ts';
 
 /** For `it.skipIf(!hasClaude)`, in a test that needs no other agent program. */
 export const hasClaude: boolean =
@@ -115,7 +116,7 @@ export async function isolatedMachine(options: {
   readonly logins?: Readonly<Partial<Record<Account, number>>>;
 }): Promise<IsolatedMachine> {
   const uid = String(options.uid ?? 0);
-  const top = mkdtempSync('/var/tmp/skein-real-'); // the sandbox hides /tmp
+  const top = temporaryDirectory('real', '/var/tmp'); // the sandbox hides /tmp
   const [home, repository, bin] = [join(top, 'home'), join(top, 'repository'), join(top, 'bin')];
   const logins = Object.entries(options.logins ?? {}).map(([account, expiresAt]) => loginFile(account as Account, expiresAt));
   writeFiles(home, { ...HOME_FILES, ...(logins.length === 0 ? {} : SUBSCRIPTION_FILES), ...options.homeFiles });

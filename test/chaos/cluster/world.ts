@@ -1,5 +1,5 @@
 /** Everything that a fault test runs: the network, PostgreSQL, NATS, the nodes and the clients. */
-import { appendFileSync, chmodSync, cpSync, mkdtempSync, readdirSync, readFileSync, realpathSync, rmSync } from 'node:fs';
+import { appendFileSync, chmodSync, cpSync, mkdtempSync, readdirSync, readFileSync, rmSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { setTimeout as sleep } from 'node:timers/promises';
@@ -7,6 +7,7 @@ import { Databases } from './databases.ts';
 import { History, now } from './history.ts';
 import { Network } from './network.ts';
 import { BIN, FROM_SOURCE, SOURCE_BIN } from '../../support/cli.ts';
+import { temporaryDirectory } from '../../support/temporary.ts';
 
 export const LEASE_MS = 4000;
 export const PARTITIONS = 6;
@@ -14,7 +15,7 @@ export const PARTITIONS = 6;
 const PATIENCE_MS = Number(process.env.SKEIN_CHAOS_PATIENCE_MS ?? 180_000);
 
 export class World {
-  readonly directory = realpathSync(mkdtempSync(join(tmpdir(), 'skein-faults-')));
+  readonly directory = temporaryDirectory('faults');
   readonly history = new History(join(this.directory, 'history.log'));
   readonly network = new Network();
   readonly databases = new Databases(this.network, join(this.directory, 'postgres'), (...args) => this.until(...args));

@@ -1,5 +1,3 @@
-import { mkdtempSync } from 'node:fs';
-import { join } from 'node:path';
 import { describe, expect, it } from 'vitest';
 import { seededRandom } from '../../../src/core/kernel/index.ts';
 import { openHost } from '../../../src/platform/open-host.ts';
@@ -88,7 +86,7 @@ describe.each([{}, { passphrase: 'correct horse' }])('a host on SQLite with %j',
         out.put('done', 'x', { price: 19.99 });
       },
     });
-    const home = mkdtempSync(join(directory, 'home-'));
+    const home = temporaryDirectory('home', directory);
     const open = (version: number) =>
       openHost({ realm: 'test', name: 'a', home, peers: 'none', rooms: [actorFactory(version)], ...options });
     const first = await open(2);

@@ -1,9 +1,9 @@
 /** Searches files for a text in every encoding that Skein writes. Use a rare word of eight or more letters as the text. */
-import { copyFileSync, mkdtempSync, readdirSync, readFileSync, rmSync } from 'node:fs';
-import { tmpdir } from 'node:os';
+import { copyFileSync, readdirSync, readFileSync, rmSync } from 'node:fs';
 import { join } from 'node:path';
 import { DatabaseSync } from 'node:sqlite';
 import { zstdDecompressSync } from 'node:zlib';
+import { temporaryDirectory } from '../../support/temporary.ts';
 
 const ZSTD_MAGIC = Buffer.from([0x28, 0xb5, 0x2f, 0xfd]);
 const SQLITE_MAGIC = 'SQLite format 3\0';
@@ -76,7 +76,7 @@ function unlessRemoved<T>(read: () => T): T | null {
 
 /** In the file, a long value is split across pages, and FTS5 stores only what a term does not share with the one before it. */
 function cellsOf(path: string): Buffer[] {
-  const directory = mkdtempSync(join(tmpdir(), 'skein-scan-')); // opening the original would create files beside it
+  const directory = temporaryDirectory('scan'); // opening the original would create files beside it
   const copy = join(directory, 'copy.db');
   for (const suffix of ['', '-wal']) unlessRemoved(() => copyFileSync(path + suffix, copy + suffix));
   const database = new DatabaseSync(copy);

@@ -2,9 +2,9 @@
  * Judges what `skein watch` did on a team's repository. It uses none of Skein's code or state: only git, Gitea's API, the agent's
  * record of its calls, Skein's log, and the times of the kills and of Skein's requests.
  */
-import { mkdtempSync } from 'node:fs';
 import { join } from 'node:path';
 import { BASES, branchOf, CHAT, INSTRUCTIONS, INTRUDER, NEW_CHECK, type Site } from './site.ts';
+import { temporaryDirectory } from '../../support/temporary.ts';
 
 export interface Observations {
   readonly kills: readonly number[];
@@ -78,7 +78,7 @@ function roundsOf(statuses) {
 async function failingBases({ git, run, project, pushes }: Site): Promise<string[]> {
   const found = [];
   for (const { to: commit } of pushes().filter(({ branch }) => BASES.includes(branch))) {
-    const directory = mkdtempSync(join(project.directory, '../check-'));
+    const directory = temporaryDirectory('check', join(project.directory, '..'));
     await git('archive', '--output', join(directory, 'tree.tar'), commit);
     await run(directory, 'tar', '-xf', 'tree.tar');
     if ((await run(directory, 'sh', '-ec', `sh check.sh; ${NEW_CHECK}`).catch(() => null)) === null) {

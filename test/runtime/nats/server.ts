@@ -1,11 +1,11 @@
 /** A NATS server of a test's own: on a free port of this machine, with a store that goes with it. */
 import { type ChildProcess, spawn, spawnSync } from 'node:child_process';
 import { once } from 'node:events';
-import { mkdtempSync, rmSync, writeFileSync } from 'node:fs';
+import { rmSync, writeFileSync } from 'node:fs';
 import { type AddressInfo, connect, createServer } from 'node:net';
-import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { setTimeout as after } from 'node:timers/promises';
+import { temporaryDirectory } from '../../support/temporary.ts';
 
 export const TOKEN = 'a-token-of-tests';
 export const hasNats: boolean = spawnSync('nats-server', ['--version']).status === 0;
@@ -39,7 +39,7 @@ export class NatsServer {
 
   /** `settings`: lines of its configuration file. */
   static async configured(settings: string): Promise<NatsServer> {
-    const server = new NatsServer(await freePort(), mkdtempSync(join(tmpdir(), 'skein-nats-')), settings);
+    const server = new NatsServer(await freePort(), temporaryDirectory('nats'), settings);
     await server.run();
     return server;
   }

@@ -1,11 +1,11 @@
 /** A PostgreSQL server of a test's own, on a free loopback port. */
 import { execFile, execFileSync } from 'node:child_process';
-import { chownSync, existsSync, mkdtempSync, readdirSync, rmSync, writeFileSync } from 'node:fs';
-import { tmpdir } from 'node:os';
+import { chownSync, existsSync, readdirSync, rmSync, writeFileSync } from 'node:fs';
 import { delimiter, join } from 'node:path';
 import { promisify } from 'node:util';
 import { afterAll, beforeAll } from 'vitest';
 import { freePort } from '../nats/server.ts';
+import { temporaryDirectory } from '../../support/temporary.ts';
 
 export const PASSWORD = 'a-password-of-tests';
 
@@ -21,7 +21,7 @@ function serverUser() {
 }
 
 export class PostgresServer {
-  readonly directory = mkdtempSync(join(tmpdir(), 'skein-postgres-'));
+  readonly directory = temporaryDirectory('postgres');
   readonly data = join(this.directory, 'data');
   readonly user = serverUser();
   port = 0;

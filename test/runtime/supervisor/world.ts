@@ -1,12 +1,12 @@
 /** A directory, a host to kill and a look at what still runs, for the tests of the warden. */
 import { type ChildProcess, execFileSync, spawn } from 'node:child_process';
-import { mkdirSync, mkdtempSync, realpathSync, rmSync } from 'node:fs';
+import { mkdirSync, rmSync } from 'node:fs';
 import { connect } from 'node:net';
-import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { fileURLToPath } from 'node:url';
 import type { ExecOptions, Sandbox } from '../../../src/runtime/embedded/index.ts';
 import type { HostRequest } from './host.ts';
+import { temporaryDirectory } from '../../support/temporary.ts';
 
 export interface World {
   readonly home: string;
@@ -25,7 +25,7 @@ export function uniqueSleepSeconds(): string {
 }
 
 export function world(name = 'plain'): World {
-  const home = realpathSync(mkdtempSync(join(tmpdir(), 'skein-warden-')));
+  const home = temporaryDirectory('warden');
   const cwd = join(home, name);
   mkdirSync(cwd);
   return {

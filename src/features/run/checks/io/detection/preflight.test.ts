@@ -1,5 +1,5 @@
 import { execFileSync, spawnSync } from 'node:child_process';
-import { mkdirSync, mkdtempSync, readdirSync, writeFileSync } from 'node:fs';
+import { mkdirSync, readdirSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { beforeAll, describe, expect, it } from 'vitest';
 import { temporaryDirectory } from '../../../../../../test/support/temporary.ts';
@@ -17,7 +17,7 @@ interface Options {
 }
 
 function detect(files: Record<string, string>, { tools = [], config = {}, setup, top = home }: Options = {}) {
-  const bin = mkdtempSync(join(home, 'bin-'));
+  const bin = temporaryDirectory('bin', home);
   for (const name of tools) writeFileSync(join(bin, name), '', { mode: 0o755 });
   const tree = { treeFiles: Object.keys(files), readFile: async (path: string) => files[path] ?? null };
   return detectForRun(top, tree, config, setup ?? null, top === home ? bin : process.env.PATH!);
