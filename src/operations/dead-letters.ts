@@ -2,9 +2,10 @@
  * Operations on dead letters (messages that could not be processed): finding one, planning its retry, and retrying or dropping
  * many.
  */
-import { DEAD_INDEX_STATE, DEAD_INDEX_TABLE, DEAD_TABLE, type DeadIndexState, type DeadLetter } from '../core/contracts/host.ts';
+import { DEAD_INDEX_STATE, DEAD_INDEX_TABLE, DEAD_TABLE, type DeadLetter } from '../core/contracts/host.ts';
 import { type Json, errorMessage } from '../core/kernel/index.ts';
 import type { LetterPosition, LetterTally, RecordQuery } from '../core/ports/index.ts';
+import { recordValue } from '../core/ports/tables.ts';
 import type { FleetSource, RetryPlan } from '../features/fleet/index.ts';
 import type { DeadLetterDone, Outcome } from '../platform/index.ts';
 import { failure } from '../platform/problem.ts';
@@ -92,13 +93,13 @@ export function letterPages(store: LetterStore): AsyncIterable<readonly DeadLett
 
 /** Returns the letters that exist among up to 1,000 keys. */
 export async function getLetters(store: LetterStore, keys: readonly string[]): Promise<readonly DeadLetter[]> {
-  return (await store.read({ table: DEAD_TABLE, keys })) as unknown as DeadLetter[];
+  return (await store.read({ table: DEAD_TABLE, keys })).map((value) => recordValue(DEAD_TABLE, value));
 }
 
 /** How many invalid records the store has ever dropped to make space for newer ones. */
 export async function countDroppedInvalid(store: LetterStore): Promise<number> {
-  const [state] = await store.read({ table: DEAD_INDEX_TABLE, keys: [DEAD_INDEX_STATE] });
-  return (state as unknown as DeadIndexState | undefined)?.invalidDropped ?? 0;
+  const values = await store.read({ table: DEAD_INDEX_TABLE, keys: [DEAD_INDEX_STATE] });
+  return values.map((value) => recordValue(DEAD_INDEX_TABLE, value)).find((one) => 'invalidDropped' in one)?.invalidDropped ?? 0;
 }
 
 /**

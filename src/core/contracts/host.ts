@@ -131,14 +131,23 @@ export const DEAD_TABLE: TableOf<'dead', DeadLetter> = 'dead';
 /** The number of dead letters in a full page. */
 export const LETTERS_PAGE = 100;
 /** The host's index of dead letters, by their keys. The key `DEAD_INDEX_STATE` has a `DeadIndexState`. */
-export const DEAD_INDEX_TABLE = 'dead-index';
+export const DEAD_INDEX_TABLE: TableOf<'dead-index', DeadIndexState | DeadIndexEntry> = 'dead-index';
 export const DEAD_INDEX_STATE = 'state';
 export interface DeadIndexState {
   /** How many invalid records were ever dropped to make space for newer ones. */
   readonly invalidDropped: number;
 }
+/** A letter has at most one of these fields. */
+export interface DeadIndexEntry {
+  /** An invalid record: its size, and when it failed. */
+  readonly invalid?: { readonly chars: number; readonly at: number };
+  /** An outgoing message that its sender can withdraw: the `revocationName`. */
+  readonly revocable?: string;
+  /** A timer: its failures so far, because the same timer can fail again after a restart. */
+  readonly tries?: Pick<DeadLetter, 'history' | 'triesTotal'>;
+}
 /** Has a `DeadMark` under the key of each letter that was retried or dropped while its host was stopped. */
-export const DEAD_MARK_TABLE = 'dead-mark';
+export const DEAD_MARK_TABLE: TableOf<'dead-mark', DeadMark> = 'dead-mark';
 /** `retry`: the letter has the field `retry`. Otherwise the letter is deleted, and its actor has yet to release what it kept. */
 export type DeadMark = 'retry' | { readonly room: string; readonly message: MessageRoute };
 /** The fields of a message from which its actor can tell which of its records the message needs. */

@@ -19,7 +19,6 @@ export {
   DEAD_TABLE,
   DEAD_INDEX_STATE,
   DEAD_INDEX_TABLE,
-  type DeadIndexState,
   LETTERS_PAGE,
   type MessageRoute,
   type DeadLetter,

@@ -20,6 +20,7 @@ import { host } from '../contracts/index.ts';
 import { canonicalJson, type Json, type Millis, HighChurnMap, sha256Hex } from '../kernel/index.ts';
 import { READ_RECORDS_MAX } from '../ports/cold-records.ts';
 import type { StoredWrite, StoreQuery } from '../ports/index.ts';
+import { type TableOf, recordValue } from '../ports/tables.ts';
 import { hashKey, type KeySecret } from '../structures/key-table.ts';
 import { type Batch, HOST_RECORD_VERSION } from './batch.ts';
 import type { HostTable } from './tables.ts';
@@ -29,12 +30,12 @@ import { isUnexpired, Lookup, Slot } from './key-lookup.ts';
 /** The tolerated difference between the clocks of two hosts. */
 export const SKEW: Millis = 2000;
 export const KEYS_TABLE = 'seen';
-export const KEYS_STATE_TABLE = 'seen-state';
+export const KEYS_STATE_TABLE: TableOf<'seen-state', State> = 'seen-state';
 /**
  * The table of an older storage format (before store layout 4), in which all keys were loaded at startup. Its records are
  * converted after loading.
  */
-export const LEGACY_KEYS_TABLE = 'dedupe';
+export const LEGACY_KEYS_TABLE: TableOf<'dedupe', { key: string; until: Millis; result?: string; agent?: string }> = 'dedupe';
 const KEEP_MIN: Millis = 24 * 60 * 60 * 1000;
 // Four sweeps in a key's shortest lifetime, so a key is deleted at most 6 h after it expires.
 const SWEEP_EVERY: Millis = KEEP_MIN / 4;
@@ -88,12 +89,12 @@ export class Dedupe {
 
   /** Must be called before `loadLegacy`. */
   loadState(value: Json): void {
-    this.#state = value as unknown as State;
+    this.#state = recordValue(KEYS_STATE_TABLE, value);
     this.#hasOlderKeys = true;
   }
 
   loadLegacy(record: string, value: Json, now: Millis, batch: Batch): void {
-    const { key, until, result = null, agent = null } = value as { key: string; until: Millis; result?: string; agent?: string };
+    const { key, until, result = null, agent = null } = recordValue(LEGACY_KEYS_TABLE, value);
     this.#hasOlderKeys = true;
     const state = this.#ensureState(until, batch);
     if (!key.startsWith('["') && until > state.bareUntil) this.#saveState({ ...state, bareUntil: until }, batch);

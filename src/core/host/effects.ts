@@ -25,7 +25,7 @@ export const ACTIVITIES_MAX = 4096; // running or waiting to start; a further ac
 const TABLE = 'activity';
 
 /** An intent as it is stored. */
-type StoredIntent = ActivityRequest & { readonly cancelled?: true };
+export type StoredIntent = ActivityRequest & { readonly cancelled?: true };
 
 const UNKNOWN: ActivityOutcome = {
   status: 'unknown',

@@ -17,6 +17,7 @@ import { host as own } from '../contracts/index.ts';
 import { assert, type Id, type IdSource, idSource, type Json, type Millis, type Random, seededRandom } from '../kernel/index.ts';
 import type { ColdActorInput, Commit, LocalInput, Actor, StoredWrite, StoreError, TableName } from '../ports/index.ts';
 import { READ_RECORDS_MAX } from '../ports/cold-records.ts';
+import { type TableOf, recordValue } from '../ports/tables.ts';
 import type { Envelope, Refusal } from '../protocol/index.ts';
 import { ActorSlot } from './actor-slot.ts';
 import { Admission } from './admission.ts';
@@ -26,7 +27,7 @@ import type { Commits } from './commits.ts';
 import { DeadLetters, LETTERS } from './dead-letters.ts';
 import { Dedupe, KEYS_STATE_TABLE, KEYS_TABLE, LEGACY_KEYS_TABLE, type OnRecords } from './dedupe.ts';
 import { Delivery } from './delivery.ts';
-import type { EffectAdapter } from './effects.ts';
+import type { EffectAdapter, StoredIntent } from './effects.ts';
 import { type FailureCounts, FAILURES_MAX } from './failure-counts.ts';
 import type { HaltReader } from './halt-reader.ts';
 import { HostActor } from './host-actor.ts';
@@ -42,6 +43,9 @@ import { actorRandom } from './replay.ts';
 import { Timers } from './timers.ts';
 
 const HOST = own.HOST_ACTOR;
+const AGENT_TABLE: TableOf<'agent', number> = 'agent';
+const OUTBOX_TABLE: TableOf<'outbox', Envelope> = 'outbox';
+const ACTIVITY_TABLE: TableOf<'activity', StoredIntent> = 'activity';
 
 /** The parts of a host that survive a reload, which replaces one incarnation with the next. */
 export interface HostParts {
@@ -265,24 +269,15 @@ export class Incarnation {
 
   #loadHostRecord({ table, key, value: text }: StoredWrite, now: Millis, batch: Batch): void {
     const value = JSON.parse(text) as Json;
-    switch (table) {
-      case 'key':
-        return void this.keyFacts.add(key);
-      case 'agent':
-        return this.admission.agents.set(key, value as number);
-      case LEGACY_KEYS_TABLE:
-        return this.dedupe.loadLegacy(key, value, now, batch);
-      case 'outbox':
-        return void this.urgent.push(this.#delivery.load(key, value as unknown as Envelope));
-      case own.DEAD_INDEX_TABLE:
-        return this.letters.index.load(key, value);
-      case own.DEAD_MARK_TABLE:
-        return this.letterRecovery.loadMark(key, value as own.DeadMark);
-      case 'activity':
-        return this.#parts.effects.recover(value as never, (flight) => this.#findOutcomeFailure(flight), batch);
-      default:
-        this.peers.outbox.load(table, key, value, text.length);
-    }
+    if (table === 'key') this.keyFacts.add(key);
+    else if (table === AGENT_TABLE) this.admission.agents.set(key, recordValue(AGENT_TABLE, value));
+    else if (table === LEGACY_KEYS_TABLE) this.dedupe.loadLegacy(key, value, now, batch);
+    else if (table === OUTBOX_TABLE) this.urgent.push(this.#delivery.load(key, recordValue(OUTBOX_TABLE, value)));
+    else if (table === own.DEAD_INDEX_TABLE) this.letters.index.load(key, value);
+    else if (table === own.DEAD_MARK_TABLE) this.letterRecovery.loadMark(key, recordValue(own.DEAD_MARK_TABLE, value));
+    else if (table === ACTIVITY_TABLE) {
+      this.#parts.effects.recover(recordValue(ACTIVITY_TABLE, value), (flight) => this.#findOutcomeFailure(flight), batch);
+    } else this.peers.outbox.load(table, key, value, text.length);
   }
 
   /** If an activity's outcome keeps making its actor throw, the actor gets this refusal instead. */

@@ -4,28 +4,17 @@
  */
 import { host } from '../contracts/index.ts';
 import { type Json, sha256Hex } from '../kernel/index.ts';
-import { type TableOf, recordValue } from '../ports/tables.ts';
+import { recordValue } from '../ports/tables.ts';
 import type { Envelope } from '../protocol/index.ts';
 import { type Batch, HOST_RECORD_VERSION } from './batch.ts';
 
-const TABLE: TableOf<'dead-index', host.DeadIndexState | Entry> = host.DEAD_INDEX_TABLE;
 export const INVALID_RECORDS_MAX = 4096;
 const INVALID_CHARS_MAX = 64 * 1024 * 1024;
-
-/** A letter has at most one of these fields. */
-interface Entry {
-  /** An invalid record: its size, and when it failed. */
-  readonly invalid?: { readonly chars: number; readonly at: number };
-  /** An outgoing message that its sender can withdraw: the `revocationName`. */
-  readonly revocable?: string;
-  /** A timer: its failures so far, because the same timer can fail again after a restart. */
-  readonly tries?: Pick<host.DeadLetter, 'history' | 'triesTotal'>;
-}
 
 export class LetterIndex {
   /** Null for a store whose letters were written by a release without this index, or that never had a letter. */
   #state: host.DeadIndexState | null = null;
-  readonly #entries = new Map<string, Entry>();
+  readonly #entries = new Map<string, host.DeadIndexEntry>();
   /** The keys of the invalid records, oldest first. */
   #invalid = new Set<string>();
   #invalidChars = 0;
@@ -36,7 +25,7 @@ export class LetterIndex {
   }
 
   load(key: string, value: Json): void {
-    const stored = recordValue(TABLE, value);
+    const stored = recordValue(host.DEAD_INDEX_TABLE, value);
     if ('invalidDropped' in stored) this.#state = stored;
     else this.#remember(key, stored);
   }
@@ -57,7 +46,7 @@ export class LetterIndex {
     const entry = toEntry(letter, chars);
     if (entry === null) return;
     this.#remember(letter.key, entry);
-    batch.put(host.HOST_ACTOR, HOST_RECORD_VERSION, TABLE, letter.key, entry as Json);
+    batch.put(host.HOST_ACTOR, HOST_RECORD_VERSION, host.DEAD_INDEX_TABLE, letter.key, entry as Json);
   }
 
   remove(key: string, batch: Batch): void {
@@ -67,10 +56,10 @@ export class LetterIndex {
     if (this.#invalid.delete(key)) this.#invalidChars -= entry.invalid!.chars;
     const others = this.#revocable.get(entry.revocable ?? '');
     if (others?.delete(key) === true && others.size === 0) this.#revocable.delete(entry.revocable!);
-    batch.put(host.HOST_ACTOR, HOST_RECORD_VERSION, TABLE, key, null);
+    batch.put(host.HOST_ACTOR, HOST_RECORD_VERSION, host.DEAD_INDEX_TABLE, key, null);
   }
 
-  tries(key: string): Entry['tries'] {
+  tries(key: string): host.DeadIndexEntry['tries'] {
     return this.#entries.get(key)?.tries;
   }
 
@@ -92,10 +81,10 @@ export class LetterIndex {
 
   #saveState(state: host.DeadIndexState, batch: Batch): void {
     this.#state = state;
-    batch.put(host.HOST_ACTOR, HOST_RECORD_VERSION, TABLE, host.DEAD_INDEX_STATE, { ...state });
+    batch.put(host.HOST_ACTOR, HOST_RECORD_VERSION, host.DEAD_INDEX_TABLE, host.DEAD_INDEX_STATE, { ...state });
   }
 
-  #remember(key: string, entry: Entry): void {
+  #remember(key: string, entry: host.DeadIndexEntry): void {
     const { invalid, revocable } = entry;
     this.#entries.set(key, entry);
     if (invalid !== undefined) this.#invalid.add(key);
@@ -104,7 +93,7 @@ export class LetterIndex {
   }
 }
 
-function toEntry(letter: host.DeadLetter, chars: number): Entry | null {
+function toEntry(letter: host.DeadLetter, chars: number): host.DeadIndexEntry | null {
   const { kind, room, bytes, at, history, triesTotal } = letter;
   if (host.isInvalidRecord(letter)) return { invalid: { chars, at } };
   if (kind === 'timer') return { tries: { history, triesTotal } };

@@ -12,6 +12,7 @@
  */
 import { host } from '../contracts/index.ts';
 import { canonicalJson, type Json, type Millis, HighChurnMap } from '../kernel/index.ts';
+import { type TableOf, recordValue } from '../ports/tables.ts';
 import { isRetryable, type Refusal } from '../protocol/index.ts';
 import { fullJitter } from '../structures/retry.ts';
 import { type Batch, HOST_RECORD_VERSION } from './batch.ts';
@@ -30,8 +31,9 @@ export const PEER_BYTES_MAX: number = 4 * 1024 * 1024;
 const ACK_WAIT: Millis = 1000;
 const WAIT_BASE: Millis = 1000;
 const WAIT_MAX: Millis = 60_000;
-const TABLE = 'peer-outbox';
-const TRIES_TABLE = 'peer-tries'; // separate from the message, so that a redelivery does not rewrite it
+const TABLE: TableOf<'peer-outbox', Omit<Pending, Transient>> = 'peer-outbox';
+/** Separate from the message, so that a redelivery does not rewrite it. */
+const TRIES_TABLE: TableOf<'peer-tries', Pick<Pending, 'redeliveries' | 'history'>> = 'peer-tries';
 
 const NO_ACTORS: ReadonlySet<string> = new Set();
 
@@ -101,19 +103,13 @@ export class Outbox {
 
   load(table: string, key: string, value: Json, chars: number): void {
     if (table === TABLE) {
-      const stored = value as unknown as Omit<Pending, Transient>;
+      const stored = recordValue(TABLE, value);
       // `dependsOn` is cleared, because the commit that the message depended on is durable, or this record would not exist.
-      this.#add({
-        ...stored,
-        envelope: { ...stored.envelope, dependsOn: 0 },
-        bytes: chars,
-        redeliveries: 0,
-        timer: null,
-        withheld: null,
-      });
+      const envelope = { ...stored.envelope, dependsOn: 0 };
+      this.#add({ ...stored, envelope, bytes: chars, redeliveries: 0, timer: null, withheld: null });
     } else if (table === TRIES_TABLE) {
       const pending = this.#pending.get(key);
-      if (pending !== undefined) Object.assign(pending, value as unknown as Pick<Pending, 'redeliveries' | 'history'>);
+      if (pending !== undefined) Object.assign(pending, recordValue(TRIES_TABLE, value));
     }
   }
 

@@ -74,7 +74,7 @@ export {
   type HistoryDone,
   type PruneRecord,
 } from './history.ts';
-export { eachRecord, type KeyedValue, type RecordSource } from './record-source.ts';
+export { eachRecord, getRecord, type KeyedValue, type RecordSource } from './record-source.ts';
 export {
   NO_TRACE,
   packTrace,
@@ -88,4 +88,4 @@ export {
 export { ForgeError } from './forge-error.ts';
 export type { LetterPosition, LetterTally } from './cold-records.ts';
 export type { DeclaredTable, MessageTable, RecordOf, TableEffects, TableOf, UnownedTable, UserTable } from './tables.ts';
-export type { isRecordOf, parseRecordValue, recordValue } from './tables.ts';
+export type { isRecordOf, parseRecordValue, recordValue, TableValue } from './tables.ts';

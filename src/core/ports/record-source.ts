@@ -1,6 +1,6 @@
 /** Synchronous reads of one actor's committed records, for data that is too large to keep in memory. */
 import type { Json } from '../kernel/index.ts';
-import type { RecordOf } from './tables.ts';
+import type { RecordOf, TableValue } from './tables.ts';
 
 const PAGE = 256;
 
@@ -18,6 +18,10 @@ export interface RecordSource {
     table: string,
     range: { readonly prefix?: string; readonly after?: string; readonly limit: number },
   ): readonly KeyedValue[];
+}
+
+export function getRecord<Table extends string>(source: RecordSource, table: Table, key: string): TableValue<Table> | null {
+  return source.get(table, key) as TableValue<Table> | null;
 }
 
 /** All records of a table whose keys start with `prefix`, in key order, with one page in memory at a time. */

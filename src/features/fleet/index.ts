@@ -3,7 +3,7 @@ export { describeFleetApi } from './catalog/asyncapi.ts';
 export { isFleet } from './brand.ts';
 export { connectFleet } from './client/connect-fleet.ts';
 export { createFleetClient, type FleetClient, createMeshClient } from './client/connect.ts';
-export type { FleetServices } from './types.ts';
+export type { FleetServices, FleetDefinition, FleetEvent, OpenFleetOptions, RunningFleet } from './types.ts';
 export { checkCluster, type CheckClusterOptions, type ClusterCheck, describeErasureWait } from './cluster/checks.ts';
 export { checkCommit } from './cluster/commit-check.ts';
 export { type ClusterClient, connectCluster, type ConnectClusterOptions, openDatabase } from './cluster/client.ts';
@@ -20,7 +20,6 @@ export { aFleetName, partitionDirectory } from './names.ts';
 export { type Caller, fleetMemories } from './memory/context-methods.ts';
 export { ClockReport } from './schedules/schedules.ts';
 export { consume, type LoggedOutput } from './subscriptions.ts';
-export type { FleetDefinition, FleetEvent, OpenFleetOptions, RunningFleet } from './types.ts';
 export { compareUnderFaults, type Comparison, generateInputs, type SimulatedInput } from './testing/compare.ts';
 export { askPartition, readClusterApprovals, commandPartition } from './cluster/control/approvals.ts';
 export { ClusterHaltLog } from './cluster/control/halt-log.ts';
@@ -51,9 +50,9 @@ export type { dailyChecks, meshKpis } from './mesh/reports.ts';
 export { joinMesh } from './mesh/members/join.ts';
 export { LINE_BYTES_MAX } from './mesh/members/lines.ts';
 export { findMemberSocket, listMemberFleets } from './mesh/members/socket.ts';
-export { fleetOfMemberToken } from './users/tokens.ts';
+export { fleetOfMemberToken, fleetOfUserToken } from './users/tokens.ts';
 export { isFunctionId, isTokenId } from './keys/token-ids.ts';
-export type { MemberToken, MemberTokenOptions } from './users/token-types.ts';
+export type { MemberTokenOptions, UserGrant } from './users/token-types.ts';
 export { checkRegion, describeMissingUrl, readRegions, type Region } from './cluster/regions/registry.ts';
 export { findStoredFleet, storedFleets } from './cluster/settings.ts';
 export {
@@ -73,7 +72,7 @@ export {
 export { addPendingChats, createErasureLog, mergeRevocations, readLog } from './cluster/users/erasure-log.ts';
 export { markErasuresApplied, refuseUnerasedData } from './cluster/users/restore-notice.ts';
 export { runJob } from './users/jobs.ts';
-export type { FleetTask, FleetTasks, UserRecords } from './users/types.ts';
+export type { FleetTask, FleetTasks, UserRecords, ChatNote, RevocationNote } from './users/types.ts';
 export { isLive, readRoster } from './cluster/roster.ts';
 export { gatherThrough } from './mesh/gather/gather-client.ts';
 export type { PeopleListener } from './mesh/gather/gather-method.ts';
@@ -109,9 +108,8 @@ export { matchesAnswer, type SentMessage, withSignaturesOf } from './inspect/pro
 export { proveShard } from './inspect/proof-shard.ts';
 export { formatNote, noteId, readDeletedChats, readErasures } from './users/erasure-file.ts';
 export { readLocalRevocations } from './users/revocations.ts';
-export type { ChatNote, RevocationNote } from './users/types.ts';
 export type { UserReport } from './users/report-types.ts';
-export type { ProvedFact } from './inspect/proof-check.ts';
+export { type ProvedFact, checkMessageProof } from './inspect/proof-check.ts';
 export { askRemoteFleet, remoteUsers, type ServedUsers } from './users/methods.ts';
 export {
   askEmbeddedFleet,
@@ -120,9 +118,6 @@ export {
   repeatStoppedErasures,
   withStoppedFleet,
 } from './users/stopped.ts';
-export type { MemoryPage, UserGrant, UserToken } from './users/token-types.ts';
-export { fleetOfUserToken } from './users/tokens.ts';
-export { checkMessageProof } from './inspect/proof-check.ts';
 export { type OpenQuestion, readQuestions } from './inspect/questions.ts';
 export { type AgentState, listStates, readInstances } from './inspect/states.ts';
 export { answerSentence, type MeshConversation } from './mesh/sentences.ts';

@@ -139,11 +139,10 @@ export {
   operationsAhead,
   type adapters,
 } from './execution/run-log.ts';
-export { currentBranch } from './inference.ts';
+export { currentBranch, keepAwaited } from './inference.ts';
 export { findRethrown } from './execution/caught-failures.ts';
 export { isNumbered, type LoggedOperation } from './core/index.ts';
 export { type FlowHalt, readFlowHalt } from './inspection/halt-state.ts';
-export { keepAwaited } from './inference.ts';
 export { type AddressedContract, aName } from './operations/operations.ts';
 export { aTimeout, newId, resultWithin } from './client/real-time.ts';
 export type { Acting, ActingOptions, ActionContext, ActionHandlers } from './definition/actions.ts';

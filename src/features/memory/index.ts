@@ -12,8 +12,8 @@ export type { ForgetUserOptions, UserMemoryErasure } from './users/user-memories
 export { openMemory } from './open.ts';
 export { type Sharing, sharing } from './sync/sharing.ts';
 export { dropScope, forgetMemory, rekeyMemory, committedRecords } from './maintenance.ts';
-export { isOtherAgentsScope, personAgent } from './names.ts';
-export { type Embeddings, type EmbeddingsOptions, aReranker } from './embedding-options.ts';
+export { isOtherAgentsScope, personAgent, resolvePassphrase } from './names.ts';
+export { type Embeddings, type EmbeddingsOptions, aReranker, anEmbeddings, loadLocalModels } from './embedding-options.ts';
 export type { EmbeddingModel, EmbeddingStatus } from './io/index.ts';
 export { MemoryRefused, refuseUndefinedUser } from './errors.ts';
 export type { MemoryOptions } from './options.ts';
@@ -34,8 +34,7 @@ export {
   MemoryImportError,
 } from './transfer/import.ts';
 export { hostNames, listMemories, type StoredMemory } from './list-memories.ts';
-export { anEmbeddings, loadLocalModels } from './embedding-options.ts';
-export { type Cipher, openValue, sealValue, passphraseCipher } from './shared/cipher.ts';
+export { type Cipher, openValue, sealValue, passphraseCipher, clusterMemoryCipher } from './shared/cipher.ts';
 export type { SharedRows } from './shared/rows.ts';
 export { type PendingLearnRequest, pendingDirectory, pendingFiles } from './pending-learns.ts';
 export { type MemoryTarget, memoryTargets, searchedScopes, unsearchedScopeGaps, withMemory } from './targets.ts';
@@ -51,7 +50,5 @@ export type {
 export { byPriority, isCurrent, withHistory } from './users/user-facts.ts';
 export { isScopeOfUser, scopeOfUserHash } from './core/sharing/access.ts';
 export { addClusterKey, readClusterKey, unlockClusterKey, writeClusterKey } from './cluster-key.ts';
-export { resolvePassphrase } from './names.ts';
 export { inspectStoredMemory, type MemoryInspection, type MemoryVerdict, verifyStoredMemory } from './storage/verify.ts';
 export { inspectSharedRows, type SharedContents } from './shared/verify.ts';
-export { clusterMemoryCipher } from './shared/cipher.ts';

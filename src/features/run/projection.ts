@@ -4,12 +4,18 @@
  */
 import type { RecordWrite } from '../../core/ports/index.ts';
 import { StoreError } from '../../core/ports/store.ts';
+import { type TableOf, type TableValue, recordValue } from '../../core/ports/tables.ts';
+import type { Json } from '../../core/kernel/index.ts';
 import * as work from '../../core/contracts/work.ts';
 import { withRunningLanes } from './core/lanes.ts';
 import type { RunCost, RunView } from './types.ts';
 import { modelFlag } from '../../shared/agents/cost/model-flag.ts';
 
 export { attemptsInOrder, progressOf, withRunningLanes } from './core/lanes.ts';
+
+const RUN_TABLE: TableOf<'run', work.RunRecord> = 'run';
+const TASK_TABLE: TableOf<'task', work.TaskRecord> = 'task';
+const PROBE_TABLE: TableOf<'probe', work.ProbeRecord> = 'probe';
 
 export class RunProjection {
   #run: work.RunRecord | null = null;
@@ -28,10 +34,9 @@ export class RunProjection {
     for (const write of writes) {
       if (write.room !== work.WORK_ROOM) continue;
       this.changes += 1;
-      const record = write.value === null ? null : parseRecord(write.table, write.key, write.value);
-      if (write.table === 'run') this.#run = record as work.RunRecord | null;
-      else if (write.table === 'probe') put(this.#probes, write.key, record as work.ProbeRecord | null);
-      else put(this.#tasks, write.key, record as work.TaskRecord | null);
+      if (write.table === RUN_TABLE) this.#run = parseRecord(RUN_TABLE, write);
+      else if (write.table === PROBE_TABLE) put(this.#probes, write.key, parseRecord(PROBE_TABLE, write));
+      else put(this.#tasks, write.key, parseRecord(TASK_TABLE, write));
     }
   }
 
@@ -116,11 +121,12 @@ function put<T>(rows: Map<string, T>, key: string, record: T | null): void {
  * Parses a stored record. The file could contain anything, so a value that does not match its table and key is reported as
  * corrupt.
  */
-function parseRecord(table: string, key: string, value: string): unknown {
+function parseRecord<Table extends string>(declared: Table, { table, key, value }: RecordWrite): TableValue<Table> | null {
+  if (value === null) return null;
   try {
-    const record = JSON.parse(value) as Partial<work.TaskRecord> & { readonly spec: Record<string, unknown> };
+    const record = JSON.parse(value) as { readonly spec: Record<string, Json>; readonly attempts: Json };
     const { id, run, name } = record.spec;
-    if ((id ?? run ?? name) === key && (table !== 'task' || Array.isArray(record.attempts))) return record;
+    if ((id ?? run ?? name) === key && (table !== 'task' || Array.isArray(record.attempts))) return recordValue(declared, record);
   } catch {
     // reported as corrupt below
   }

@@ -11,7 +11,7 @@ import { boundedKey, isId, type Json, splitScopedKey } from '../../../core/kerne
 import { DEAD_TABLE, type DeadLetter, HOST_ACTOR, letterMessageId } from '../../../core/contracts/host.ts';
 import type { MentionsPage, PlacedInput } from '../../../core/ports/history.ts';
 import { handlerRequests, type LedgerEntry, type ActivityOutcome } from '../../../core/ports/index.ts';
-import { recordValue } from '../../../core/ports/tables.ts';
+import { recordValue, type TableValue, parseRecordValue } from '../../../core/ports/tables.ts';
 import type { Envelope } from '../../../core/protocol/index.ts';
 import { decodeLedgerHeader } from '../../../core/protocol/ledger.ts';
 import { fromHistory } from '../../../runtime/embedded/store/history/history.ts';
@@ -228,28 +228,24 @@ export class Facts {
   #addWrites(place: CommitPosition, journalInput: PlacedInput): void {
     for (const { room, table, key, value } of commitWrites(journalInput)) {
       if (value === null) continue;
-      const read = (): unknown => JSON.parse(place.partition.decrypt(value));
-      if (room === HOST_ACTOR && table === DEAD_TABLE) this.#addLetter(place, read() as DeadLetter);
+      const read = <Table extends string>(from: Table): TableValue<Table> =>
+        parseRecordValue(from, place.partition.decrypt(value));
+      if (room === HOST_ACTOR && table === DEAD_TABLE) this.#addLetter(place, read(DEAD_TABLE));
       if (room !== flow.FLOW_ACTOR) continue;
       if (table === flow.STEP_TABLE) {
         const [item, index] = flow.parseStepKey(key);
         if (!this.ids.has(item.slice(-32)) || this.steps.has(commitScopedKey(place, key))) continue;
-        this.steps.set(commitScopedKey(place, key), {
-          ...this.#withCommitTime(place),
-          item,
-          index,
-          step: read() as flow.StepEntry,
-        });
+        this.steps.set(commitScopedKey(place, key), { ...this.#withCommitTime(place), item, index, step: read(flow.STEP_TABLE) });
         this.#chars += value.length;
-      } else if (table === flow.PAYLOAD_TABLE) this.#addMessage(place, read() as Json, key.slice(0, -33));
+      } else if (table === flow.PAYLOAD_TABLE) this.#addMessage(place, read(flow.PAYLOAD_TABLE), key.slice(0, -33));
       else if (table === flow.ITEM_TABLE && this.ids.has(key.slice(-32))) {
-        this.#addItem(key.slice(-32), read() as flow.ItemRecord);
+        this.#addItem(key.slice(-32), read(flow.ITEM_TABLE));
       } else if (table === flow.VIEW_TABLE && this.ids.has(key.slice(0, 32))) {
-        const status = recordValue(flow.VIEW_TABLE, read() as Json);
+        const status = read(flow.VIEW_TABLE);
         if (typeof status === 'string') this.published.set(key.slice(0, 32), { ...this.published.get(key.slice(0, 32)), status });
       } else if (table === flow.OUTPUT_TABLE || table === flow.OUTBOUND_TABLE) {
-        const { message, agent } = read() as { readonly message?: Json; readonly agent?: string };
-        if (message !== undefined) this.#addMessage(place, message, agent);
+        const sent = table === flow.OUTPUT_TABLE ? read(flow.OUTPUT_TABLE) : read(flow.OUTBOUND_TABLE);
+        if ('message' in sent) this.#addMessage(place, sent.message as unknown as Json, 'agent' in sent ? sent.agent : undefined);
       }
     }
   }

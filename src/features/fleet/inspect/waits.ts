@@ -205,7 +205,7 @@ class WaitReader {
     // A `resumed` item continues an attempt that has already started, so the rate limit does not apply.
     if (rateLimit === undefined || record.wait === 'resumed') return { kind: 'queue', reason: `Queued for ${agent}${aheadNote}` };
     // A cluster does not store when the agent last started a message, so assume now.
-    const last = (await readTable<{ readonly at: number }>(partition, flow.RATE_TABLE, agent)).get(agent)?.at ?? this.#fleet.now;
+    const last = (await readTable(partition, flow.RATE_TABLE, agent)).get(agent)?.at ?? this.#fleet.now;
     const until = this.#ifFuture(last + ((ahead + 1) * rateLimit.perMs) / rateLimit.max);
     return { kind: 'rate-limit', until, reason: `Waits for the rate limit of ${agent}, ${formatRate(rateLimit)}${aheadNote}` };
   }

@@ -24,6 +24,8 @@ const VALUE_DESCRIPTION = 'a current value of the mesh';
 
 type ValueRow = { readonly since: number | null; readonly action: Json };
 const VALUE_TABLE: TableOf<'part', ValueRow> = PART_TABLE; // its keys under `VALUE_PREFIX`
+/** The other records of `PART_TABLE`, with their payloads loaded. */
+type Parts = OperationRecords & { readonly [SECTOR_KEY]?: SectorRecord };
 
 export interface OperationLog extends Pick<MeshLink, 'store' | 'storeSector' | 'values'> {
   loadSector(): Promise<SectorRecord | null>;
@@ -40,6 +42,11 @@ export async function openOperationLog({ name, retention }: FleetDefinition, hom
   // This host starts no effects, so it needs no policy.
   const host = await openHost({ home, realm: OPERATION_REALM, name, rooms, peers: 'none', policy: null, ...retentionOption });
   const blobs = fileBlobs(join(home, 'hosts', hostId(OPERATION_REALM, name), 'blobs'));
+  const readParts = async (keys: string[], description: string): Promise<Parts> => {
+    const found = await host.read(OPERATION_ACTOR, { table: PART_TABLE, keys });
+    const parts = found.map(async ({ key, value }) => [key.split('/')[0], await loadPayload(blobs, value, description)]);
+    return Object.fromEntries(await Promise.all(parts)) as Parts;
+  };
   const readRow = async (key: string): Promise<ValueRow | undefined> => {
     const [row] = await host.read(OPERATION_ACTOR, { table: VALUE_TABLE, keys: [VALUE_PREFIX + key] });
     return row && recordValue(VALUE_TABLE, row.value);
@@ -84,12 +91,8 @@ export async function openOperationLog({ name, retention }: FleetDefinition, hom
         const once = part === 'begin' ? { idempotencyKey: sha256Hex(id) } : {};
         await host.say(StorePart, { id, part, record, entry: ledgerEntry(id, part, records) }, { priority: 0, ...once });
       }
-      const found = await host.read(OPERATION_ACTOR, { table: PART_TABLE, keys: OPERATION_PARTS.map((part) => `${part}/${id}`) });
-      const parts = found.map(async ({ key, value }) => [
-        key.slice(0, key.indexOf('/')),
-        await loadPayload(blobs, value, description),
-      ]);
-      const stored = Object.fromEntries(await Promise.all(parts)) as OperationRecords;
+      const keys = OPERATION_PARTS.map((part) => `${part}/${id}`);
+      const stored = await readParts(keys, description);
       if (records.begin === undefined || stored.begin !== undefined) return stored;
       throw new SkeinError(
         'conflict',
@@ -100,12 +103,7 @@ export async function openOperationLog({ name, retention }: FleetDefinition, hom
       const record = await storePayload(blobs, JSON.parse(JSON.stringify(sector)) as Json, SECTOR_DESCRIPTION);
       await host.say(StorePart, { id: '', part: SECTOR_KEY, record, entry }, { priority: 0 });
     },
-    async loadSector() {
-      const [found] = await host.read(OPERATION_ACTOR, { table: PART_TABLE, keys: [SECTOR_KEY] });
-      return found === undefined
-        ? null
-        : ((await loadPayload(blobs, found.value, SECTOR_DESCRIPTION)) as unknown as SectorRecord);
-    },
+    loadSector: async () => (await readParts([SECTOR_KEY], SECTOR_DESCRIPTION))[SECTOR_KEY] ?? null,
     close: () => host.close(),
   };
 }

@@ -1,9 +1,9 @@
 /** Turns the stored data of a user's export into plain sections that the user can read. */
-import type { DeadLetter } from '../../../core/contracts/host.ts';
+import { DEAD_TABLE } from '../../../core/contracts/host.ts';
 import { canonicalJson, getField, isPlainObject, type Json } from '../../../core/kernel/index.ts';
-import { recordValue } from '../../../core/ports/tables.ts';
+import { recordValue, type TableValue } from '../../../core/ports/tables.ts';
 import { CALLBACK_STEP } from '../../flow/client/callbacks.ts';
-import { CALLBACK_PREFIX, type Ending, isSystemAgent, type StepEntry, VIEW_TABLE } from '../../flow/core/index.ts';
+import * as flow from '../../flow/core/index.ts';
 import { readableValue } from '../../flow/storage/values.ts';
 import type { MessageOutcome, UserReport } from './report-types.ts';
 import type { ExportedRecord, UserExport, ExportedSignal } from './types.ts';
@@ -14,7 +14,8 @@ type Fields = Readonly<Record<string, Json | undefined>>;
 const MODEL_STEPS: ReadonlySet<string> = new Set(['model', 'embedding', 'image']);
 
 export function buildReport(stored: Stored, signals: readonly ExportedSignal[]): UserReport {
-  const values = <T>(table: string): T[] => (stored.records[table] ?? []).map(({ value }) => value as T);
+  const values = <Table extends string>(table: Table): TableValue<Table>[] =>
+    (stored.records[table] ?? []).map(({ value }) => recordValue(table, value));
   const entries = stored.entries as unknown as readonly { readonly time: number; readonly body: Fields }[];
   const usages = entries.flatMap(({ body }) => ('said' in body || 'gave_up' in body || 'caller' in body ? [body['usage']] : []));
   const total = (field: string): number => usages.reduce<number>((sum, one) => sum + Number(getField(one, field) ?? 0), 0);
@@ -23,7 +24,7 @@ export function buildReport(stored: Stored, signals: readonly ExportedSignal[]):
     signals: distinctSignals(signals).map(({ time, message, name, data }) => ({
       time: time === null ? null : iso(time),
       message,
-      name: name.startsWith(CALLBACK_PREFIX) ? 'callback' : name,
+      name: name.startsWith(flow.CALLBACK_PREFIX) ? 'callback' : name,
       data: readableValue(data) as Json,
     })),
     searches: (stored.inputs as readonly Fields[]).flatMap(({ do: action, name, key, input }) =>
@@ -31,12 +32,8 @@ export function buildReport(stored: Stored, signals: readonly ExportedSignal[]):
         ? [{ message: (key as string).slice(-32), query: parseText(input) }]
         : [],
     ),
-    outputs: values<{ message: Stored['messages'][number] }>('output').map(({ message: { time, type, data } }) => ({
-      time: iso(time),
-      type,
-      data,
-    })),
-    failures: values<DeadLetter>('dead').map(({ at, type, detail }) => ({ time: iso(at), type, error: detail })),
+    outputs: values(flow.OUTPUT_TABLE).map(({ message: { time, type, data } }) => ({ time: iso(time), type, data })),
+    failures: values(DEAD_TABLE).map(({ at, type, detail }) => ({ time: iso(at), type, error: detail })),
     states: stored.states.map(({ key, value }) => ({ agent: key.split('/')[0]!, value: readableValue(value) as Json })),
     memories: stored.memories.map(({ at, text, status, tags }) => ({ time: iso(at), text, status, tags })),
     approvals: entries.flatMap(({ time, body: { approval_id: id, message, decision = 'requested', comment } }) =>
@@ -65,8 +62,8 @@ function describeMessages({ messages, records }: Stored): UserReport['messages']
   const results = byMessage('result', 0);
   // The turns of a chat outlive the history that has their messages. Their streams have both the question and the answer.
   const known = new Set<string>(messages.map(({ id }) => id));
-  const turns = [...byMessage(VIEW_TABLE, 0)].flatMap(([id, views]) => {
-    const view = views.map(({ value }) => recordValue(VIEW_TABLE, value)).find((value) => typeof value !== 'string');
+  const turns = [...byMessage(flow.VIEW_TABLE, 0)].flatMap(([id, views]) => {
+    const view = views.map(({ value }) => recordValue(flow.VIEW_TABLE, value)).find((value) => typeof value !== 'string');
     return view === undefined || known.has(id) || !chunks.has(id) ? [] : [{ id, time: view.time, type: view.type, data: null }];
   });
   return [...turns.toSorted((a, b) => a.time - b.time), ...messages]
@@ -76,7 +73,7 @@ function describeMessages({ messages, records }: Stored): UserReport['messages']
         steps: (steps.get(id) ?? []).flatMap(describeStep),
         // An entry of a stream's batch is the position of its operation, followed by the chunk if it has one.
         stream: (chunks.get(id) ?? []).flatMap(({ value }) => (parseText(value) as Json[][]).flatMap((entry) => entry.slice(1))),
-        answers: (results.get(id) ?? []).map(({ value }) => describeEnding(value as Ending)),
+        answers: (results.get(id) ?? []).map(({ value }) => describeEnding(recordValue(flow.RESULT_TABLE, value))),
       };
       return {
         id,
@@ -89,9 +86,9 @@ function describeMessages({ messages, records }: Stored): UserReport['messages']
 }
 
 function describeStep({ key, value }: ExportedRecord): (MessageOutcome & { readonly name: string })[] {
-  const step = value as unknown as StepEntry;
+  const step = recordValue(flow.STEP_TABLE, value);
   if (step.is === 'part') return [{ name: 'callAll', ...describeEnding(step) }];
-  if (step.is !== 'ended' || isSystemAgent(key.split('/')[0]!) || (step.kind !== 'step' && step.kind !== 'call')) return [];
+  if (step.is !== 'ended' || flow.isSystemAgent(key.split('/')[0]!) || (step.kind !== 'step' && step.kind !== 'call')) return [];
   if (step.kind === 'call') return [{ name: step.name, ...describeEnding(step) }];
   // These two store only a secret and the ids of memories.
   if (step.name === CALLBACK_STEP || step.name === 'recall') return [];
@@ -107,7 +104,7 @@ function withoutHeaders(outcome: MessageOutcome): MessageOutcome {
   return { result: { ...(outcome.result as object), response: metadata as Json } };
 }
 
-function describeEnding({ value = null, error }: Ending): MessageOutcome {
+function describeEnding({ value = null, error }: flow.Ending): MessageOutcome {
   return error === undefined ? { result: readableValue(value) as Json } : { error: error.message };
 }
 

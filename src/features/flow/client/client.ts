@@ -21,7 +21,7 @@ import {
 } from '../../../core/kernel/index.ts';
 import { InvalidOptionError, errorMessage, type OptionRule, HighChurnMap, SkeinError } from '../../../core/kernel/index.ts';
 import type { RecordWrite } from '../../../core/ports/index.ts';
-import { recordValue } from '../../../core/ports/tables.ts';
+import { recordValue, parseRecordValue } from '../../../core/ports/tables.ts';
 import { aContract, referencedBlob, type Contract, isContract } from '../../../core/protocol/index.ts';
 import { askHostActor } from '../../../platform/ask.ts';
 import { Admission, type WaitingSends } from './admission.ts';
@@ -324,7 +324,7 @@ export class FlowClient {
       const key = outputKey(Math.min(OUTPUT_NUMBER_MAX, Math.max(0, Math.floor(after))));
       const records = await this.#port.read(FLOW_ACTOR, { table: OUTPUT_TABLE, prefix: '', after: key, limit });
       const outputs: NumberedOutput[] = [];
-      for (const { value } of records) outputs.push(await this.#loadOutput(value as unknown as NumberedOutput));
+      for (const { value } of records) outputs.push(await this.#loadOutput(recordValue(OUTPUT_TABLE, value)));
       return outputs;
     });
   }
@@ -485,7 +485,7 @@ export class FlowClient {
   #deliver(text: string): void {
     const onOutput = this.#onOutput;
     if (onOutput === undefined) return;
-    const output = JSON.parse(text) as NumberedOutput;
+    const output = parseRecordValue(OUTPUT_TABLE, text);
     if (this.#outputs.isIdle && referencedBlob(output.message.data) === null) return onOutput(output);
     this.#outputs
       .add(async () => onOutput(await this.#loadOutput(output)))

@@ -60,9 +60,9 @@ export { COLD_KEY_TABLE, COLD_RETAINED_TABLE, itemMessageId, RETAINED_TABLE, typ
 export { isSharedResult, SharedValuesByItem } from './handlers/shared-values.ts';
 export { type EndedEntry, type LoggedOperation, StepLog } from './handlers/step-log.ts';
 export { type ReleaseDecision, decideRelease, type Release, fleetStep, fleetVerdict, sumTallies } from './canary.ts';
-export { type Advance, AdvanceIntent } from './canary-releases.ts';
+export { type Advance, AdvanceIntent, RELEASE_TABLE } from './canary-releases.ts';
 export { listNames } from './reports/leftovers.ts';
-export type { Leftovers, MessageRequest } from './handlers/steps.ts';
+export type { Leftovers, MessageRequest, SignalState } from './handlers/steps.ts';
 export { EVENT_TABLE, type FlowEvent } from './reports/events.ts';
 export { type FlowQueries, FlowActor } from './flow-actor.ts';
 export { ITEM_TABLE, type ItemRecord, decodeMessageRecord, PAYLOAD_TABLE } from './items.ts';
@@ -139,7 +139,7 @@ export {
   userPrefix,
   writersPrefix,
 } from './retention/user-index.ts';
-export { userFromSession, withUser } from './users.ts';
+export { userFromSession, withUser, namedUser } from './users.ts';
 export { isExpirable, OUTPUT_MARKS_KEY, stateUseKey, SWEPT_KEY } from './retention/expiry.ts';
 export type { ExpiryRequest } from './retention/expiry-request.ts';
 export {
@@ -189,7 +189,7 @@ export {
   type StreamWrite,
 } from './handlers/steps.ts';
 export type { FlowActorOptions } from './workload.ts';
-export type { PersonAccess } from './plan.ts';
+export { type PersonAccess, namesUsers } from './plan.ts';
 export {
   ANSWER_PREFIX,
   CALLBACK_PREFIX,
@@ -198,13 +198,10 @@ export {
   type Wait as StoredWait,
   WAIT_TABLE,
 } from './handlers/waits.ts';
-export { namesUsers } from './plan.ts';
 export { NAME_ATTRIBUTE } from './reports/views.ts';
-export { namedUser } from './users.ts';
 export { receiptAnswer, isReceiptForOther } from './receipt.ts';
-export type { SignalState } from './handlers/steps.ts';
 export { personSession } from './person.ts';
-export { type Attributes, type InputOptions, encodeInputOptions } from './input-options.ts';
+export { type Attributes, type InputOptions, encodeInputOptions, type Origin } from './input-options.ts';
 export type { FLOW_TABLES } from './tables.ts';
 export type { OpenPart } from './reports/open-parts.ts';
 export {
@@ -220,7 +217,6 @@ export {
   THREAD_INDEX_TABLE,
   VIEW_TABLE,
 } from './reports/views.ts';
-export type { Origin } from './input-options.ts';
 export type { InstancePool, PoolHost, PoolTurn } from './instances.ts';
 export {
   hasThreads,
@@ -233,4 +229,3 @@ export {
   userThreadsPrefix,
 } from './threads.ts';
 export { anonymousUser } from './users.ts';
-export { RELEASE_TABLE } from './canary-releases.ts';

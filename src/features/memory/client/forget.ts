@@ -6,6 +6,7 @@
 import { setTimeout as sleep } from 'node:timers/promises';
 import type { memory } from '../../../core/contracts/index.ts';
 import { checkArgument, is } from '../../../core/kernel/index.ts';
+import { getRecord } from '../../../core/ports/record-source.ts';
 import { ERASURE_TABLE, type ErasureReport, type KeptMemory } from '../core/entries/erasures.ts';
 import type { MemoryRecords } from '../records.ts';
 import { removeProposals, type PendingLearnRequest } from '../pending-learns.ts';
@@ -92,7 +93,7 @@ export async function forgetMemories(
 
 /** Reads the report of an erasure. It is complete once `Memory.settled` has resolved. */
 export function erasureReport(records: MemoryRecords, id: string): ErasureReport {
-  return (records.get(ERASURE_TABLE, id) as ErasureReport | null | undefined) ?? { copies: 0, kept: [], recipients: [] };
+  return getRecord(records, ERASURE_TABLE, id) ?? { copies: 0, kept: [], recipients: [] };
 }
 
 /**

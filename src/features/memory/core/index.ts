@@ -16,6 +16,7 @@ export {
   userScopeFor,
   scopeOfUserHash,
   type ScopeSettings,
+  SCOPE_TABLE,
   parseRequester,
   resolveScopeName,
   baseScopeName,
@@ -35,7 +36,7 @@ export { answerRequest, requestWholeLogs, compareHeads, frontier, headCells, app
 export { stateBytes } from './log/checkpoint.ts';
 export { ERASURE_TABLE, type ErasureReport, type KeptMemory } from './entries/erasures.ts';
 export { YJS } from './entries/entry-derivation.ts';
-export { CONFLICT_ACTIVITY, isMergedFact } from './entries/conflict-resolution.ts';
+export { CONFLICT_ACTIVITY, CONFLICT_TABLE, isMergedFact } from './entries/conflict-resolution.ts';
 export { type ConflictRules, factKey, rulesProblem } from './entries/conflicts.ts';
 export { DISCOVER_ACTIVITY } from './sharing/federations.ts';
 export { COORDINATION_ACTIVITY, type CoordinationRequest } from './actor-part.ts';

@@ -21,6 +21,7 @@ import { isLinkScope } from '../../../core/protocol/user-key.ts';
 import { assert, concat, fromHex, hex, type Json, type Millis, utf8 } from '../../../core/kernel/index.ts';
 import { type AnswerTo, type QuestionOf, dispatchQuery } from '../../../core/kernel/queries.ts';
 import type { Context, Draft, Effects, Gate, RecordSource, Actor, ActorInput, StoredRecord } from '../../../core/ports/index.ts';
+import { getRecord } from '../../../core/ports/record-source.ts';
 import type { Contract, Crypto, Envelope, KeyPair } from '../../../core/protocol/index.ts';
 import {
   DEFAULT_SCOPE_SETTINGS,
@@ -446,7 +447,7 @@ function withVerifiedClaims(watched: readonly memory.EngramRecord[], stored: Rec
   const entries = new Map(watched.map((each) => [each.id, each]));
   for (const { relation, object } of watched) {
     if (!isVerification(relation) || object === null || entries.has(object)) continue;
-    const claim = stored.get(memory.ENGRAM_TABLE, object) as unknown as memory.EngramRecord | null;
+    const claim = getRecord(stored, memory.ENGRAM_TABLE, object);
     if (claim !== null) entries.set(object, claim);
   }
   return [...entries.values()];

@@ -9,8 +9,9 @@ import { join } from 'node:path';
 import { hex, errorMessage } from '../../../core/kernel/index.ts';
 import { warn } from '../../../platform/callbacks.ts';
 import type { RecordSource, Register } from '../../../core/ports/index.ts';
+import { getRecord } from '../../../core/ports/record-source.ts';
+import { SCOPE_TABLE } from '../core/sharing/access.ts';
 import type { Memory } from '../client/client.ts';
-import type { ScopeSettings } from '../core/index.ts';
 import { MemoryRefused } from '../errors.ts';
 import { hostIdFromAddress } from '../names.ts';
 import type { MemoryOptions } from '../options.ts';
@@ -61,7 +62,7 @@ export async function followInstances(
 
   const announce = async (): Promise<void> => {
     const authors = scopes.map((scope) => {
-      const { replicas = [], authors: others = [] } = (records.get('scope', scope) ?? {}) as Partial<ScopeSettings>;
+      const { replicas = [], authors: others = [] } = getRecord(records, SCOPE_TABLE, scope) ?? {};
       return [...new Set([...replicas.map(({ key }) => key), ...others])].toSorted();
     });
     const value = JSON.stringify({ ...own, authors } satisfies Announcement);

@@ -4,9 +4,10 @@
  */
 import type { memory } from '../../../core/contracts/index.ts';
 import { TimeoutError } from '../../../core/kernel/index.ts';
+import { getRecord } from '../../../core/ports/record-source.ts';
 import type { Contract } from '../../../core/protocol/index.ts';
 import { askHostActor } from '../../../platform/ask.ts';
-import type { ScopeSettings } from '../core/index.ts';
+import { type ScopeSettings, SCOPE_TABLE } from '../core/sharing/access.ts';
 import { MemoryRefused } from '../errors.ts';
 import type { MemoryRecords } from '../records.ts';
 import { ANSWER_MS } from '../client/requests.ts';
@@ -37,7 +38,7 @@ export function buildAddReplicaRequest(
       `${scope} is restricted to region ${requiredRegion}, but this host is in ${ownRegion ?? 'no region'}`,
     );
   }
-  const settings = (records.get('scope', scope) ?? {}) as unknown as Partial<ScopeSettings>;
+  const settings: Partial<ScopeSettings> = getRecord(records, SCOPE_TABLE, scope) ?? {};
   const { replicas = [], authors: known = [] } = settings;
   const all = [...new Set([...known, ...authors])];
   const isPeer = replicas.some(({ host }) => host === address);
@@ -55,7 +56,7 @@ export async function waitForMembership(records: MemoryRecords, federation: stri
   // After the federation has admitted the agent, the membership record still has to arrive by sync. Until then the federation's
   // scope can be neither read nor written.
   for (const until = Date.now() + ANSWER_MS; ;) {
-    const { members } = (records.get('scope', `collective/${federation}`) ?? {}) as unknown as Partial<ScopeSettings>;
+    const { members } = getRecord(records, SCOPE_TABLE, `collective/${federation}`) ?? {};
     if (members?.some((one) => one.agent === agent && one.host === host) === true) return;
     if (Date.now() > until) {
       throw new TimeoutError(`${federation} admitted ${agent}, but its membership did not arrive within ${ANSWER_MS / 1000} s`);

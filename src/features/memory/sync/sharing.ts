@@ -6,7 +6,8 @@
  * - `collective/…` and `control/…`: a federation's memories and its membership.
  * - `universal`: visible to all.
  */
-import { baseScopeName, type ScopeSettings } from '../core/sharing/access.ts';
+import { parseRecordValue } from '../../../core/ports/tables.ts';
+import { baseScopeName, type ScopeSettings, SCOPE_TABLE } from '../core/sharing/access.ts';
 import { checkedMemoryOptions, type MemoryOptions } from '../options.ts';
 import { operatingAgent, isOtherAgentsScope } from '../names.ts';
 import { committedRecords } from '../maintenance.ts';
@@ -42,7 +43,7 @@ export function sharing(given: MemoryOptions): Sharing {
   const options = checkedMemoryOptions(given, 'sharing');
   const settings = new Map<string, ScopeSettings>();
   for (const { table, key, value } of committedRecords(options)) {
-    if (table === 'scope') settings.set(key, JSON.parse(value) as ScopeSettings);
+    if (table === SCOPE_TABLE) settings.set(key, parseRecordValue(SCOPE_TABLE, value));
   }
   return ({ address, agent }) => {
     const isPeerHost = ({ host: each }: { readonly host: string }): boolean => each === address;

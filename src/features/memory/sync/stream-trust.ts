@@ -1,7 +1,8 @@
 /** Decides which peers a memory sync over a stream accepts. */
+import { parseRecordValue } from '../../../core/ports/tables.ts';
+import { SCOPE_TABLE } from '../core/sharing/access.ts';
 import { Socket } from 'node:net';
 import { readCard } from './card.ts';
-import type { ScopeSettings } from '../core/index.ts';
 import { committedRecords } from '../maintenance.ts';
 import type { MemoryOptions } from '../options.ts';
 import type { ByteStream } from './stream-framing.ts';
@@ -27,8 +28,8 @@ export async function trustedPeers(
   if (trust !== undefined) return trust === 'any' ? undefined : trust.map((card) => readCard(card)!);
   if (!(await isFromNetwork(stream))) return undefined;
   return [...committedRecords(options)].flatMap(({ table, value }) => {
-    if (table !== 'scope') return [];
-    const { replicas, members } = JSON.parse(value) as ScopeSettings;
+    if (table !== SCOPE_TABLE) return [];
+    const { replicas, members } = parseRecordValue(SCOPE_TABLE, value);
     return [...replicas, ...(members ?? [])].map(({ key }) => ({ key }));
   });
 }

@@ -7,9 +7,10 @@
  */
 import { memory } from '../../../core/contracts/index.ts';
 import { checkArgument, ClosedError, is } from '../../../core/kernel/index.ts';
-import { eachRecord } from '../../../core/ports/record-source.ts';
+import { eachRecord, getRecord } from '../../../core/ports/record-source.ts';
 import type { Contract } from '../../../core/protocol/index.ts';
 import { recordValue } from '../../../core/ports/tables.ts';
+import { CONFLICT_TABLE } from '../core/entries/conflict-resolution.ts';
 import {
   DEFAULT_SCOPE_SETTINGS,
   isHashedInstance,
@@ -17,7 +18,7 @@ import {
   parseRequester,
   resolveScopeName,
   baseScopeName,
-  type ScopeSettings,
+  SCOPE_TABLE,
 } from '../core/sharing/access.ts';
 import { REPLACES } from '../core/consensus/group.ts';
 import { MemoryRefused } from '../errors.ts';
@@ -148,7 +149,7 @@ export class TransferStore {
       throw new MemoryRefused('not-found', `there is no scope ${name} here; the scopes are ${all.join(', ') || 'none'}`);
     });
     const withholdingReason = async (scope: string): Promise<string | null> => {
-      const settings = { ...DEFAULT_SCOPE_SETTINGS, ...(this.#records.get('scope', scope) as Partial<ScopeSettings> | null) };
+      const settings = { ...DEFAULT_SCOPE_SETTINGS, ...getRecord(this.#records, SCOPE_TABLE, scope) };
       if (wanted === undefined) {
         const instance = scope.slice(scope.lastIndexOf('/') + 1);
         if (!mayRead({ ...requester, instance }, scope, settings)) return 'private to other agents';
@@ -306,8 +307,8 @@ export class TransferStore {
    */
   #revisedFacts(): ReadonlySet<string> {
     const ids = new Set<string>();
-    for (const { value } of eachRecord(this.#records, 'conflict')) {
-      const { sides } = value as unknown as memory.Conflict;
+    for (const { value } of eachRecord(this.#records, CONFLICT_TABLE)) {
+      const { sides } = value;
       if (sides.every(({ id }) => id === sides[0]!.id)) ids.add(sides[0]!.id);
     }
     return ids;

@@ -5,6 +5,10 @@
  */
 import type { mesh } from '../../../core/contracts/index.ts';
 import { assert, type Json, type Millis } from '../../../core/kernel/index.ts';
+import { type TableOf, recordValue } from '../../../core/ports/tables.ts';
+
+const CONFLICT_TABLE: TableOf<'conflict', ConflictRecord> = 'conflict';
+const SETTLED_TABLE: TableOf<'settled', ConflictResolution> = 'settled';
 
 export type ConflictType = mesh.Conflict['type'];
 
@@ -89,8 +93,8 @@ export class ConflictLog {
   readonly #open = new Map<string, ConflictRecord>();
 
   load(table: string, value: Json): void {
-    if (table === 'settled') return this.#settle(value as unknown as ConflictResolution);
-    const record = value as unknown as ConflictRecord;
+    if (table === SETTLED_TABLE) return this.#settle(recordValue(SETTLED_TABLE, value));
+    const record = recordValue(CONFLICT_TABLE, value);
     this.#records.push(record);
     this.#open.set(record.id, record);
   }

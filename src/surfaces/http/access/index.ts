@@ -22,7 +22,7 @@ import { readTransport, type Transport, type TransportOptions } from './transpor
 
 const NEEDS_TLS = 'pass --public-url, with --https-cert and --https-key unless a TLS proxy is in front';
 
-export interface AccessOptions extends TransportOptions {
+interface AccessOptions extends TransportOptions {
   readonly home: string;
   readonly env: Readonly<Record<string, string | undefined>>;
   /** The address that the server listens on. */

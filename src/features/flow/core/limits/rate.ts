@@ -2,10 +2,12 @@
  * The rate limit of one agent of a flow, using the generic cell rate algorithm (GCRA). Its state is stored, so that a restart
  * does not grant a new burst.
  */
-import type { Json, Millis } from '../../../../core/kernel/index.ts';
+import type { Millis } from '../../../../core/kernel/index.ts';
+import type { TableOf } from '../../../../core/ports/tables.ts';
 import { GcraTable } from '../../../../core/structures/gcra.ts';
 
-export const RATE_TABLE = 'rate';
+export const RATE_TABLE: TableOf<'rate', RateRecord> = 'rate';
+export type RateRecord = { readonly at: Millis; readonly left: number };
 
 /** How often an agent may start an attempt. */
 export interface RateLimit {
@@ -28,10 +30,10 @@ export class RateAllowance {
   readonly #origin: Millis;
 
   /** `stored` is an earlier result of `record`, or undefined. */
-  constructor(limit: RateLimit, now: Millis, stored: Json | undefined) {
+  constructor(limit: RateLimit, now: Millis, stored: RateRecord | undefined) {
     const { max, perMs } = limit;
     const burst = burstSize(limit);
-    const { at, left } = (stored ?? { at: now, left: burst }) as { readonly at: Millis; readonly left: number };
+    const { at, left } = stored ?? { at: now, left: burst };
     this.#origin = Math.min(at, now);
     this.#table = new GcraTable(1, [{ count: max, perMs, burst }], this.#origin);
     if (left < burst) this.#table.take(0, this.#origin, burst - left);
@@ -42,7 +44,7 @@ export class RateAllowance {
     return this.#table.take(0, Math.max(now, this.#origin));
   }
 
-  record(now: Millis): Json {
+  record(now: Millis): RateRecord {
     return { at: now, left: Math.max(0, this.#table.left(0, Math.max(now, this.#origin))) };
   }
 }

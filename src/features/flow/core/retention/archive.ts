@@ -16,7 +16,7 @@ import { deleteView, type ExpiredView } from '../reports/views.ts';
 import type { ColdEffects } from '../tables.ts';
 import { NO_OUTPUTS, type OutputRange, RANGE_TABLE } from './output-range.ts';
 
-export const OUTPUT_TABLE = 'output';
+export const OUTPUT_TABLE: TableOf<'output', NumberedOutput> = 'output';
 export const RESULT_TABLE: TableOf<'result', ResultRecord> = 'result';
 /**
  * An index by age, for expiry. Each key starts with a time. For a result, the rest of the key is its key in `RESULT_TABLE`, and
@@ -107,13 +107,13 @@ export class Archive {
   migrate(key: string, output: Json, out: ColdEffects): void {
     const last = Number(key);
     out.put('said', key, null);
-    out.put(OUTPUT_TABLE, key, output);
+    out.put(OUTPUT_TABLE, key, recordValue(OUTPUT_TABLE, output));
     this.#setRange(this.#range.last === 0 ? last : this.#range.first, last, out);
   }
 
   publish(message: FlowMessage, out: ColdEffects): void {
     const number = this.#range.last + 1;
-    out.put(OUTPUT_TABLE, outputKey(number), { number, message } as unknown as Json);
+    out.put(OUTPUT_TABLE, outputKey(number), { number, message });
     this.#trim(number, out);
   }
 

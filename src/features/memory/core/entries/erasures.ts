@@ -27,7 +27,7 @@ import type { WriteResult } from '../log/writer.ts';
 /** Pending erasure tasks, keyed by memory id and task kind. */
 const TASK_TABLE: TableOf<'doomed', Requester> = 'doomed';
 /** The `ErasureReport` of each requested erasure, by memory id. It is kept long enough for the caller to read it. */
-export const ERASURE_TABLE = 'erasure';
+export const ERASURE_TABLE: TableOf<'erasure', ErasureReport> = 'erasure';
 const REPORT_TTL_MS: Millis = 3_600_000;
 const KEPT_MAX = 400; // the most unerased memories that a report lists, so that it stays below the size limit of a record
 const TASK_TIMER = 'engram/erase ';

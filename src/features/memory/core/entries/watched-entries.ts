@@ -4,7 +4,7 @@
  */
 import { memory } from '../../../../core/contracts/index.ts';
 import type { Effects } from '../../../../core/ports/index.ts';
-import { eachRecord, type RecordSource } from '../../../../core/ports/record-source.ts';
+import { eachRecord, type RecordSource, getRecord } from '../../../../core/ports/record-source.ts';
 
 export const WATCHED_TABLE = 'watched';
 
@@ -21,7 +21,7 @@ export class WatchedEntries {
   read(stored: RecordSource, out: Out): readonly memory.EngramRecord[] {
     const entries: memory.EngramRecord[] = [];
     for (const id of this.#ids) {
-      const entry = stored.get(memory.ENGRAM_TABLE, id) as unknown as memory.EngramRecord | null;
+      const entry = getRecord(stored, memory.ENGRAM_TABLE, id);
       if (entry === null) this.remove(id, out);
       else entries.push(entry);
     }

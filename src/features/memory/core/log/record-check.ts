@@ -6,11 +6,12 @@
  * some setting could produce.
  */
 import { memory } from '../../../../core/contracts/index.ts';
-import { equalJson, hex, type Json } from '../../../../core/kernel/index.ts';
+import { equalJson, hex } from '../../../../core/kernel/index.ts';
 import type { StoredRecord } from '../../../../core/ports/index.ts';
+import { type TableValue, recordValue } from '../../../../core/ports/tables.ts';
 import type { Crypto } from '../../../../core/protocol/index.ts';
 import { compareStamps, HybridClock } from '../../../../core/structures/index.ts';
-import { baseScopeName, DEFAULT_SCOPE_SETTINGS, type ScopeSettings, validOperationCount } from '../sharing/access.ts';
+import { baseScopeName, DEFAULT_SCOPE_SETTINGS, validOperationCount, SCOPE_TABLE } from '../sharing/access.ts';
 import { Backlog } from '../entries/backlog.ts';
 import { byKey } from '../scopes/cold-source.ts';
 import { type DerivationRules, type DerivedEntry, deriveEntry, fitToRecord, formatEntryId } from '../entries/entry-derivation.ts';
@@ -68,12 +69,13 @@ export function checkRecords(
   boxes: KeyBoxes | null,
 ): RecordsChecked {
   const tables = groupBy(records, ({ table }) => table);
-  const read = <T>(table: string): Map<string, T> => new Map(tables.get(table)?.map(({ key, value }) => [key, value as T]));
-  const allSettings = read<ScopeSettings>('scope');
-  const summaries = read<ScopeSummary>(SUMMARY_TABLE);
-  const marks = read<Json>(BACKLOG_MARK_TABLE);
-  const generations = read<number>(GENERATION_TABLE);
-  const entries = read<memory.EngramRecord>(memory.ENGRAM_TABLE);
+  const read = <Table extends string>(table: Table): Map<string, TableValue<Table>> =>
+    new Map(tables.get(table)?.map(({ key, value }) => [key, recordValue(table, value)]));
+  const allSettings = read(SCOPE_TABLE);
+  const summaries = read(SUMMARY_TABLE);
+  const marks = read(BACKLOG_MARK_TABLE);
+  const generations = read(GENERATION_TABLE);
+  const entries = read(memory.ENGRAM_TABLE);
   const keyEntries = [...entries.values()].filter(({ relation }) => relation === GROUP_KEY);
   const replaced = new Set([...entries.values()].flatMap((entry) => replacedIds(entry)));
   const logs = groupBy((tables.get('log') ?? []).toSorted(byKey), ({ key }) => key.slice(0, 16));

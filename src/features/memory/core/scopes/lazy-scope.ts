@@ -6,7 +6,7 @@
  * temporary, otherwise empty replica of the scope. A tail writes one new log, and is dropped when that log is full.
  */
 import type { Json } from '../../../../core/kernel/index.ts';
-import { eachRecord, type KeyedValue, type RecordSource } from '../../../../core/ports/record-source.ts';
+import { eachRecord, type KeyedValue, type RecordSource, getRecord } from '../../../../core/ports/record-source.ts';
 import { byKey } from './cold-source.ts';
 import { type ScopeSummary, SUMMARY_TABLE, summaryWithLogs } from './scope-summary.ts';
 import type { PutLog } from '../log/log-storage.ts';
@@ -83,7 +83,7 @@ export class LazyScope {
   }
 
   #forgetCommitted(): void {
-    const committed = this.#stored.get(SUMMARY_TABLE, this.summary.scope) as unknown as ScopeSummary | null;
+    const committed = getRecord(this.#stored, SUMMARY_TABLE, this.summary.scope);
     for (const [key, { operations }] of this.#written) if (operations <= (committed?.operations ?? 0)) this.#written.delete(key);
   }
 }

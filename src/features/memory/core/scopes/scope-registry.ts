@@ -18,7 +18,7 @@ import { memory as contract } from '../../../../core/contracts/index.ts';
 import { assert, concat, equalJson, hex, type Json, type Millis, utf8 } from '../../../../core/kernel/index.ts';
 import type { Effects, StoredRecord } from '../../../../core/ports/index.ts';
 import { type TableOf, type TableEffects, isRecordOf } from '../../../../core/ports/tables.ts';
-import { eachRecord, type RecordSource } from '../../../../core/ports/record-source.ts';
+import { eachRecord, type RecordSource, getRecord } from '../../../../core/ports/record-source.ts';
 import type { Crypto, KeyPair } from '../../../../core/protocol/index.ts';
 import { HybridClock } from '../../../../core/structures/hybrid-clock.ts';
 import {
@@ -449,7 +449,7 @@ export class ScopeRegistry {
 
   #lazyScope(name: string, mark?: Json): LazyScope | undefined {
     if (this.#dormant.has(name) && !this.#lazy.has(name)) {
-      const summary = this.#stored.get(SUMMARY_TABLE, name) as unknown as ScopeSummary | null;
+      const summary = getRecord(this.#stored, SUMMARY_TABLE, name);
       if (summary !== null) this.#summaries.set(name, summary);
       this.#lazy.set(name, new LazyScope(summary ?? emptySummary(name), this.#stored, mark));
     }
@@ -527,10 +527,7 @@ export class ScopeRegistry {
   #correctPeriods(scope: EntryScope, { engrams, opened }: EntryChanges): boolean {
     const status = (entry: memory.EngramRecord | null): string =>
       JSON.stringify([entry?.validFrom, entry?.validTo, entry?.archived, entry?.values]);
-    const wrong = engrams.filter(
-      (entry) =>
-        status(entry) !== status(this.#stored.get(contract.ENGRAM_TABLE, entry.id) as unknown as memory.EngramRecord | null),
-    );
+    const wrong = engrams.filter((entry) => status(entry) !== status(getRecord(this.#stored, contract.ENGRAM_TABLE, entry.id)));
     for (const { id } of wrong) scope.invalidate(id);
     this.#dirty.add(scope);
     this.#unreported.push({ scope, engrams: [], gone: [], opened, closed: [], moved: false, whole: true });

@@ -8,13 +8,14 @@
  */
 import { memory } from '../../../../core/contracts/index.ts';
 import { base64, fromBase64, hex, type Json, type Millis } from '../../../../core/kernel/index.ts';
+import { type TableOf, recordValue } from '../../../../core/ports/tables.ts';
 import { mayHold } from '../sharing/access.ts';
 import type { Data, MessageTurn, Turn } from '../actor-part.ts';
 import type { Quota, Scope } from '../scopes/scope.ts';
 import type { ScopeRegistry } from '../scopes/scope-registry.ts';
 import { mergeSnapshot, PART_BYTES, readSnapshot, Snapshot } from '../log/snapshot.ts';
 
-export const SNAPSHOT_TABLE = 'snapshot';
+export const SNAPSHOT_TABLE: TableOf<'snapshot', StoredPart> = 'snapshot';
 const TICK: Millis = 2000; // the timer interval, and the shortest timeout for a part
 const WAIT_MAX: Millis = 16_000;
 const PEER_TIMEOUT_MS: Millis = 30_000; // the timeout for a silent peer, and the delay before a rejected snapshot is fetched again
@@ -116,7 +117,7 @@ export class SnapshotTransfers {
 
   /** Restores a record of `SNAPSHOT_TABLE`. Records must be passed in key order. */
   load(value: Json): void {
-    const { scope, peer, part, bytes } = value as unknown as StoredPart;
+    const { scope, peer, part, bytes } = recordValue(SNAPSHOT_TABLE, value);
     const download = this.#downloads.get(scope) ?? this.#begin(peer, scope, 1);
     download.parts.push(fromBase64(bytes) ?? new Uint8Array(0));
     download.stored = part + 1;

@@ -8,6 +8,7 @@ import { setImmediate as nextTurn } from 'node:timers/promises';
 import { memory } from '../../../../core/contracts/index.ts';
 import type { RecordSource, RecordWrite, Store } from '../../../../core/ports/index.ts';
 import { recordValue, parseRecordValue } from '../../../../core/ports/tables.ts';
+import { getRecord } from '../../../../core/ports/record-source.ts';
 import { NewerFormatError } from '../../../../runtime/embedded/format-version.ts';
 import { deleteIndexFile, IndexFile } from './index-file.ts';
 import { type Follower, trackPosition } from './store-position.ts';
@@ -70,7 +71,7 @@ export class MemoryIndex implements Follower {
 
   /** Reads a memory's committed record. */
   readRecord(id: string): memory.EngramRecord | null {
-    const record = this.#options.records.get(memory.ENGRAM_TABLE, id) as unknown as memory.EngramRecord | null;
+    const record = getRecord(this.#options.records, memory.ENGRAM_TABLE, id);
     if (record === null && this.#file?.idsBetween(id.slice(0, -1), id).includes(id) === true) this.#options.onMissing?.(id);
     return record;
   }

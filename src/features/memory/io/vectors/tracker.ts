@@ -11,6 +11,7 @@ import { setImmediate } from 'node:timers/promises';
 import { memory } from '../../../../core/contracts/index.ts';
 import type { RecordSource, RecordWrite } from '../../../../core/ports/index.ts';
 import { recordValue } from '../../../../core/ports/tables.ts';
+import { getRecord } from '../../../../core/ports/record-source.ts';
 import type { SegmentKeys } from '../../../../runtime/embedded/index.ts';
 import type { Follower } from '../recall/store-position.ts';
 import { type Chunked, embeddingChunks } from './chunks.ts';
@@ -102,7 +103,7 @@ export class VectorTracker implements Follower {
   }
 
   read(id: string): Chunked | null {
-    return embeddingChunks(this.#options.records.get(memory.ENGRAM_TABLE, id) as unknown as memory.EngramRecord | null);
+    return embeddingChunks(getRecord(this.#options.records, memory.ENGRAM_TABLE, id));
   }
 
   /** Removes the bytes of deleted vectors from the file. If that fails, it deletes the file. */
