@@ -1,4 +1,4 @@
-/** Replays recorded conversations as concurrent model agents send them, with the agent's own probe and slot requests. */
+/** Replays recorded conversations as concurrent model agents send them, with the agent's own probe and labels. */
 import { type LlamaServer, sumTokens, type Tokens } from '../../examples/cost/llama-server.ts';
 import type { ChatRequest } from '../../examples/cost/record-run.ts';
 import { Seats, SlotCache } from '../../src/shared/agents/model/slot-cache.ts';
@@ -16,8 +16,7 @@ export async function replayAgents(
   tasks: readonly (readonly ChatRequest[])[],
   { agents, overlaps, shares }: Schedule,
 ): Promise<Tokens> {
-  const model = 'tiny.gguf';
-  const slots = (await probeServer(server.url, model))?.slots;
+  const slots = (await probeServer(server.url, 'tiny.gguf'))?.slots;
   if (slots === undefined) throw new Error('the server reports no slots');
   const seats = new Seats();
   const waiting = [...tasks];
@@ -25,18 +24,28 @@ export async function replayAgents(
   let turn: Promise<void> = Promise.resolve();
 
   const send = async (request: ChatRequest, cache: SlotCache | null): Promise<void> => {
-    const tokens = await server.count([{ ...request, ...(await cache?.before()) }]);
-    await cache?.after({ input: tokens.sent, cacheRead: tokens.sent - tokens.processed });
+    const tokens = await server.count([cache === null ? request : arrange(request, cache)]);
+    cache?.observe({ input: tokens.sent, cacheRead: tokens.sent - tokens.processed });
     counts.push(tokens);
   };
   const work = async (): Promise<void> => {
     for (let task = waiting.shift(); task !== undefined; task = waiting.shift()) {
       const seat = seats.take();
-      const cache = shares ? new SlotCache({ baseUrl: server.url, model, slots }, seat) : null;
+      const cache = shares ? new SlotCache(slots, seat, sharedPrefix(task[0]!)) : null;
       for (const request of task) await (overlaps ? send(request, cache) : (turn = turn.then(() => send(request, cache))));
       seats.release(seat);
     }
   };
   await Promise.all(Array.from({ length: agents }, work));
   return sumTokens(counts);
+}
+
+function arrange(request: ChatRequest, cache: SlotCache): ChatRequest {
+  const [system, ...conversation] = request.messages;
+  const { instructions, messages } = cache.arrange(system!.content!, conversation);
+  return { ...request, messages: [{ role: 'system', content: instructions }, ...messages] };
+}
+
+function sharedPrefix({ messages: [system] }: ChatRequest): string {
+  return system!.content!.split('\n\n').slice(1).join('\n\n');
 }

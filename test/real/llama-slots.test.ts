@@ -17,21 +17,26 @@ function conversation(task) {
 }
 
 describe.skipIf(!hasLlamaServer())('a shared prefix on llama-server', { timeout: 300_000 }, () => {
-  it.each([
-    { flags: '', tasks: 4, agents: 4, ratio: 1.1 },
-    { flags: '', tasks: 12, agents: 4, ratio: 0.6 },
-    { flags: '', tasks: 4, agents: 1, ratio: 0.6 },
-    { flags: '--parallel 4', tasks: 4, agents: 4, ratio: 1.1 },
-    { flags: '--parallel 1', tasks: 4, agents: 4, ratio: 1.1 },
-    { flags: '--parallel 1 --slot-prompt-similarity 0', tasks: 4, agents: 4, ratio: 0.6 },
-  ])(
-    'lets $agents agents with $tasks tasks process at most $ratio times the tokens of unshared prompts (flags: $flags)',
-    async ({ flags, tasks, agents, ratio }) => {
+  it.each(
+    [
+      { flags: '', tasks: 4, agents: 4, ratio: 1.1 },
+      { flags: '', tasks: 4, agents: 4, ratio: 1.1, overlaps: true },
+      { flags: '', tasks: 6, agents: 6, ratio: 1.1, overlaps: true },
+      { flags: '--parallel 1 --cache-ram 0', tasks: 4, agents: 4, ratio: 1 },
+      { flags: '', tasks: 12, agents: 4, ratio: 0.6 },
+      { flags: '', tasks: 4, agents: 1, ratio: 0.6 },
+      { flags: '--parallel 4', tasks: 4, agents: 4, ratio: 1.1 },
+      { flags: '--parallel 1', tasks: 4, agents: 4, ratio: 1.1 },
+      { flags: '--parallel 1 --slot-prompt-similarity 0', tasks: 4, agents: 4, ratio: 0.6 },
+    ].map((row) => ({ overlaps: false, ...row })),
+  )(
+    'lets $agents agents with $tasks tasks process at most $ratio times the unshared tokens (flags: $flags, overlap: $overlaps)',
+    async ({ flags, tasks, agents, ratio, overlaps }) => {
       const measure = async (shares) => {
         const all = Array.from({ length: tasks }, (_, task) =>
           conversation(task).map((request) => (shares ? request : withoutSharing(request))),
         );
-        const replay = (server) => replayAgents(server, all, { agents, shares, overlaps: false });
+        const replay = (server) => replayAgents(server, all, { agents, shares, overlaps });
         return (await withLlamaServer(flags.split(' ').filter(Boolean), replay)).processed;
       };
       expect((await measure(true)) / (await measure(false))).toBeLessThan(ratio);

@@ -7,4 +7,4 @@ export type { ExtractFactsOptions, ExtractedFacts, KnownFact, extractFacts, toTr
 export type { findSdk, installedSdk } from './installed-sdk.ts';
 export type { Cost, ModelSource, TokenCounts, TokenRates, hasListPrice, priceCall } from './model-prices.ts';
 export type { modelSource } from './model-source.ts';
-export type { commonFacts, probeServer, ServerFacts, serverRoot } from './server-probe.ts';
+export type { commonFacts, probeServer, ServerFacts } from './server-probe.ts';

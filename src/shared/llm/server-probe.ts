@@ -56,7 +56,7 @@ export function commonFacts(servers: readonly (ServerFacts | null)[]): ServerFac
 }
 
 /** A server's own routes lie beside `/v1`. */
-export function serverRoot(baseUrl: string): string {
+function serverRoot(baseUrl: string): string {
   return baseUrl.replace(/(?:\/v1)?\/?$/, '');
 }
 

@@ -96,12 +96,11 @@ async function runAttempt(): Promise<string> {
   return outcome.ok ? '' : outcome.why;
 }
 
-function slotCache({ baseUrl, name, server, context }: Model): SlotCache | undefined {
-  const { seat, key, prefix } = job;
+function slotCache({ server, context }: Model): SlotCache | undefined {
+  const { seat, prefix } = job;
   const sharesPrefix = prefix !== '' && context?.cache !== 'none';
-  if (!sharesPrefix || baseUrl === null || server?.slots === undefined || seat === undefined) return undefined;
-  const headers = { ...job.headers, ...(key && { authorization: `Bearer ${key}` }) };
-  return new SlotCache({ baseUrl, model: name, slots: server.slots, headers }, seat);
+  if (!sharesPrefix || server?.slots === undefined || seat === undefined) return undefined;
+  return new SlotCache(server.slots, seat, prefix);
 }
 
 async function sendCommand(socket: string, command: Command): Promise<ToolOutput> {

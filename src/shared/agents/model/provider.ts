@@ -75,10 +75,10 @@ export async function connectModel(model: Model, key: string, project: string, a
   };
 
   const askOnce = async (request: ModelRequest, hints: CacheHints): Promise<ModelResponse> => {
-    const slot = await attempt?.slots?.before(request.signal);
-    const constrained = usesSchema ? toSchemaRequest(request) : null;
-    const answer = await send(constrained?.request ?? request, hints, { ...slot, ...constrained?.fields });
-    if (answer.ok && answer.tokens !== null) await attempt?.slots?.after(answer.tokens, request.signal);
+    const arranged = { ...request, ...attempt?.slots?.arrange(request.instructions, request.messages) };
+    const constrained = usesSchema ? toSchemaRequest(arranged) : null;
+    const answer = await send(constrained?.request ?? arranged, hints, constrained?.fields ?? {});
+    if (answer.ok && answer.tokens !== null) attempt?.slots?.observe(answer.tokens);
     return constrained === null ? answer : fromSchemaResponse(answer);
   };
 

@@ -1,104 +1,85 @@
 /**
  * Keeps conversations with a shared prefix from overwriting each other in llama.cpp's cache. The server gives a request the idle
- * slot that resembles it most, and saves that slot to its RAM cache only if more than half would be lost. Two requests prevent that:
- *
- * - A *flush*, one character for each slot, moves all idle conversations to the RAM cache, where each request finds its own.
- * - Loading a cache entry consumes it. A conversation that has none is therefore *pinned* to a slot once, which skips the cache.
+ * slot that resembles it most, and saves that slot only if more than half would be lost. Concurrent attempts therefore put
+ * different labels before the prefix. An attempt that follows another one takes over its label, and so its cached prefix.
  */
-import { serverRoot } from '../../llm/server-probe.ts';
+import { randomUUID } from 'node:crypto';
 
 /** An attempt's place among those that this process runs against one server. */
 export interface Seat {
-  readonly index: number;
-  /** Whether another attempt was running when this one began. */
-  readonly hasPeers: boolean;
-  /** Whether an earlier attempt has left a cache entry that this one can take over. */
-  readonly isWarm: boolean;
+  /** Random, because other runs and workers may use the same server. */
+  readonly label: string;
+  /** The first seat begins without its label, so that successive runs share the prefix. */
+  readonly isFirst: boolean;
 }
 
 export class Seats {
-  readonly #isBusy: boolean[] = [];
+  readonly #all: Seat[] = [];
+  readonly #taken = new Set<Seat>();
 
   take(): Seat {
-    const free = this.#isBusy.indexOf(false);
-    const seat = { index: free < 0 ? this.#isBusy.length : free, hasPeers: this.#isBusy.includes(true), isWarm: free >= 0 };
-    this.#isBusy[seat.index] = true;
+    let seat = this.#all.find((known) => !this.#taken.has(known));
+    if (seat === undefined) {
+      seat = { label: `Session ${randomUUID().slice(0, 6)}`, isFirst: this.#all.length === 0 };
+      this.#all.push(seat);
+    }
+    this.#taken.add(seat);
     return seat;
   }
 
-  release({ index }: Seat): void {
-    this.#isBusy[index] = false;
+  release(seat: Seat): void {
+    this.#taken.delete(seat);
   }
 }
 
-export interface SlotServer {
-  readonly baseUrl: string;
-  readonly model: string;
-  readonly slots: number;
-  readonly headers?: Readonly<Record<string, string>>;
+interface Message {
+  readonly content: unknown;
 }
 
 /** The end of a prompt, which opens the model's turn, may differ in the next request. */
 const TURN_TOKENS_MAX = 12;
+/** Consecutive losses that are not explained by other attempts starting or taking their labels. */
+const LASTING_LOSSES = 3;
 
 export class SlotCache {
-  readonly #server: SlotServer;
   readonly #seat: Seat;
-  /** `useless`: the server has no RAM cache that holds this conversation. */
-  #flushing: 'off' | 'on' | 'useless';
-  #pins: boolean;
-  #wasLost = false;
+  readonly #prefix: string;
+  /** `evicted`: the server has no room for a prefix for each label. */
+  #state: 'unlabelled' | 'labelled' | 'evicted';
+  #losses = 0;
   /** The size of the shortest prompt, which every later one begins with. */
   #taskTokens: number | null = null;
 
-  /** A single slot may already be saved before every request, so flushing there waits until a conversation is lost. */
-  constructor(server: SlotServer, seat: Seat) {
-    this.#server = server;
+  /** A single slot may be set to be saved before every request, so the label waits there until a conversation is lost. */
+  constructor(slots: number, seat: Seat, prefix: string) {
     this.#seat = seat;
-    this.#flushing = seat.hasPeers && server.slots > 1 ? 'on' : 'off';
-    this.#pins = this.#flushing === 'on' && !seat.isWarm;
+    this.#prefix = prefix;
+    this.#state = slots > 1 && !seat.isFirst ? 'labelled' : 'unlabelled';
   }
 
-  /** Returns the fields to add to the next request. */
-  async before(signal?: AbortSignal): Promise<{ readonly id_slot?: number }> {
-    const idle = await this.#flush(signal);
-    const slot = idle[this.#seat.index % idle.length];
-    return this.#pins && slot !== undefined ? { id_slot: slot } : {};
+  /** A labelled prefix moves to the task, because many templates put the tools after the instructions, where they stay shared. */
+  arrange<M extends Message>(instructions: string, messages: readonly M[]): { instructions: string; messages: readonly M[] } {
+    const [task, ...rest] = messages;
+    const movesPrefix = this.#state === 'labelled' && instructions.endsWith(this.#prefix);
+    if (!movesPrefix || typeof task?.content !== 'string') return { instructions, messages };
+
+    const content = [this.#seat.label, this.#prefix, task.content].join('\n\n');
+    return { instructions: instructions.slice(0, -this.#prefix.length).trimEnd(), messages: [{ ...task, content }, ...rest] };
   }
 
-  /** Takes the token counts of a response. Flushes again, because an attempt that began alone does not. */
-  async after({ input, cacheRead = 0 }: { input: number; cacheRead?: number }, signal?: AbortSignal): Promise<void> {
-    const isLost = !this.#pins && this.#taskTokens !== null && cacheRead < this.#taskTokens - TURN_TOKENS_MAX;
-    const hasPrefix = cacheRead > TURN_TOKENS_MAX;
+  /** Takes the token counts of a response. */
+  observe({ input, cacheRead = 0 }: { input: number; cacheRead?: number }): void {
+    const isLost = this.#taskTokens !== null && cacheRead < this.#taskTokens - TURN_TOKENS_MAX;
     this.#taskTokens = Math.min(this.#taskTokens ?? input, input);
+    this.#losses = isLost ? this.#losses + 1 : 0;
 
-    // One loss while flushing means that entries have changed hands. Any other means that there are too few, except that the
-    // first attempt can take over the entry that it paid for.
-    const takesOver = this.#flushing === 'off' && hasPrefix && !this.#seat.hasPeers;
-    this.#pins = isLost && hasPrefix && !takesOver && (this.#flushing === 'off' || this.#wasLost);
-    if (isLost && hasPrefix && this.#flushing === 'off') this.#flushing = 'on';
-    if (isLost && !hasPrefix && this.#wasLost) this.#flushing = 'useless';
-    this.#wasLost = isLost && !takesOver;
-
-    await this.#flush(signal);
-  }
-
-  /** Returns the slots that are now empty. A failure costs only cache hits. */
-  async #flush(signal: AbortSignal | undefined): Promise<number[]> {
-    if (this.#flushing !== 'on') return [];
-    const { baseUrl, model, slots, headers } = this.#server;
-    try {
-      const response = await fetch(`${serverRoot(baseUrl)}/completion`, {
-        method: 'POST',
-        headers: { ...headers, 'content-type': 'application/json', connection: 'close' },
-        body: JSON.stringify({ model, prompt: Array.from({ length: slots }, () => '.'), n_predict: 1, temperature: 0 }),
-        redirect: 'error',
-        signal: signal ?? null,
-      });
-      const results = [await response.json()].flat() as { readonly id_slot?: number }[];
-      return [...new Set(results.flatMap((result) => result.id_slot ?? []))].toSorted((a, b) => a - b);
-    } catch {
-      return [];
+    const isLasting = this.#losses >= LASTING_LOSSES;
+    const isOverwritten = isLost && cacheRead > this.#taskTokens / 2;
+    if (this.#state === 'labelled' && isLasting) {
+      this.#state = 'evicted';
+    } else if (this.#state === 'unlabelled' && isOverwritten && (isLasting || !this.#seat.isFirst)) {
+      this.#state = 'labelled';
+      this.#losses = 0;
     }
   }
 }

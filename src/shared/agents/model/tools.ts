@@ -51,6 +51,7 @@ type Tools = Readonly<Record<string, Tool>>;
 const RESULT_CHARS_MAX = 24_000; // about 6,000 tokens
 const ENTRIES_MAX = 500;
 const SEARCHED_MAX = 20_000; // files per search
+const REMOVED_FILES_NAMED = 5;
 const SHELL_SECONDS = 120;
 
 const closed = { additionalProperties: false } as const;
@@ -192,13 +193,13 @@ function commandTools({ root, checks, checksOmitted = 0, runCommand, hasShell }:
       const { ok, text } = await runCommand(command);
       if (!ok) failures.push(failure(`${command.command} failed:\n${text}`));
     }
-    await removeCheckOutput(root, filesBefore, runCommand);
+    const removed = formatRemoved(await removeCheckOutput(root, filesBefore, runCommand));
 
     const passed = checksOmitted === 0 ? 'all of them pass' : `the listed checks pass; ${checksOmitted} more were not run`;
-    if (failures.length === 0) return success(passed);
+    if (failures.length === 0) return success(passed + removed);
     const reports = failures.map((output) => limit(output, charsMax / failures.length).text);
     if (failures.length < checks.length) reports.push('The other listed checks pass.');
-    return failure(reports.join('\n\n'));
+    return failure(reports.join('\n\n') + removed);
   });
   const shell = defineTool(
     `Runs a command with sh in the repository root, without network. It is stopped after ${SHELL_SECONDS} seconds by default.`,
@@ -219,13 +220,22 @@ function listFiles(root: string): Set<string> {
 }
 
 /** Reports and logs would otherwise join the change. Ignored files stay, because they make the next build faster. */
-async function removeCheckOutput(root: string, filesBefore: ReadonlySet<string>, runCommand: RunCommand): Promise<void> {
+async function removeCheckOutput(root: string, filesBefore: ReadonlySet<string>, runCommand: RunCommand): Promise<string[]> {
   const created = [...listFiles(root)].filter((file) => !filesBefore.has(file));
-  if (created.length === 0) return;
+  if (created.length === 0) return [];
 
   const { text } = await runCommand({ command: 'git ls-files -z --others --exclude-standard', directory: '' });
   const untracked = new Set(text.split('\0'));
-  for (const file of created) if (untracked.has(file)) rmSync(resolveInside(root, file));
+  const removed = created.filter((file) => untracked.has(file));
+  for (const file of removed) rmSync(resolveInside(root, file));
+  return removed;
+}
+
+/** The model may have wanted one of the files, such as a new snapshot. */
+function formatRemoved(files: readonly string[]): string {
+  if (files.length === 0) return '';
+  const more = files.length > REMOVED_FILES_NAMED ? ` and ${files.length - REMOVED_FILES_NAMED} more` : '';
+  return `\n[deleted what the checks created: ${files.slice(0, REMOVED_FILES_NAMED).join(', ')}${more}]`;
 }
 
 /** Creates a tool that validates its arguments, and returns errors as results. */

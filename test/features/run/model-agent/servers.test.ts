@@ -6,6 +6,7 @@ import { describe, expect, it, onTestFinished } from 'vitest';
 import { detectSandbox } from '../../../../src/runtime/embedded/index.ts';
 import { probeServer } from '../../../../src/shared/llm/server-probe.ts';
 import { scratchProject } from '../../../manual/examples.ts';
+import { until } from '../../../support/poll.ts';
 import { clone } from '../elsewhere.ts';
 import { skein, runInProcess } from '../process.ts';
 import { git, repository } from '../repositories.ts';
@@ -52,6 +53,22 @@ function project(server, settings = {}) {
 }
 const TASK = ['-m', 'Add a.txt', '--agent', 'local', '--check', 'true'];
 const WRITE = { path: 'a.txt', text: 'a' };
+
+it('labels the repository map of the second of two concurrent agents on llama.cpp', { timeout: 120_000 }, async () => {
+  const whenBothHaveAsked = async (...args) => {
+    await until(() => server.sent.length >= 2);
+    return repliesWith('Nothing to do.')(...args);
+  };
+  const server = await serve(llama(32_768, true), whenBothHaveAsked, whenBothHaveAsked);
+  await skein(project(server), ['run', ...TASK, '-m', 'Add b.txt', '--max-agents', '2', '--max-attempts', '1']).ended;
+
+  const [labelled, first] = server.sent
+    .map(({ body }) => body.messages)
+    .toSorted((a, b) => a[0].content.length - b[0].content.length);
+  expect(first[0].content).toContain('readme.md');
+  expect(labelled[0].content).not.toContain('readme.md');
+  expect(labelled[1].content).toMatch(/^Session \w{6}\n\n.*readme\.md.*Add [ab]\.txt/s);
+});
 
 describe('the model server probe', { timeout: 120_000 }, () => {
   it.each([
@@ -176,7 +193,9 @@ describe.skipIf((await detectSandbox()).mode !== 'full')(
       const server = await serve({}, calls(['write', WRITE], ['check', {}]), repliesWith('Added.'));
       const top = project(server);
       await skein(top, ['run', ...TASK, '--check', 'mkdir out && date > "out/test report.xml"']).ended;
-      expect(server.sent[1].body.messages.at(-1).content).toBe('all of them pass');
+      expect(server.sent[1].body.messages.at(-1).content).toBe(
+        'all of them pass\n[deleted what the checks created: out/test report.xml]',
+      );
       expect(git(top, 'diff', '--name-only', 'HEAD', 'skein/1')).toBe('a.txt');
     });
 
