@@ -21,7 +21,7 @@ import type { AccessRequest } from '../../flow/client/message-access.ts';
 import type { OnBehalf, SendOptions } from '../../flow/client/send-options.ts';
 import type { FlagRequests } from '../flags/control.ts';
 import type { MeshRequest } from '../mesh/requests.ts';
-import type { DelegateRequest } from '../mesh/gather/delegation-wire.ts';
+import type { Assignment, DelegateRequest } from '../mesh/gather/delegation-wire.ts';
 import type { GatherWireRequest } from '../mesh/gather/gather-wire.ts';
 import type { AnswerRequest } from '../mesh/gather/person-answers.ts';
 import type { Slice, UserRequest } from '../users/jobs.ts';
@@ -30,8 +30,6 @@ import type { SignalState } from '../../flow/core/handlers/steps.ts';
 import type { FlowStatus } from '../../flow/core/index.ts';
 import type { ApprovalRequest, Receipt } from '../../flow/index.ts';
 import type { ListedContract } from '../catalog/contract-list.ts';
-import type { Assignment } from '../mesh/gather/delegations.ts';
-import type { PartitionReply } from '../partition/requests.ts';
 import type { LoggedOutput } from '../subscriptions.ts';
 
 /** A larger request does not fit the socket. It is passed as a file in `REQUEST_FOLDER`. */
@@ -54,7 +52,7 @@ export interface FleetRequests extends TokenRequests, FlagRequests {
   message(request: AccessRequest): unknown;
   send(request: SendRequest): Receipt;
   result(request: { id: string }): unknown;
-  results(request: { ids: readonly string[]; wait: boolean }): (readonly [id: string, outcome: PartitionReply])[];
+  results(request: { ids: readonly string[]; wait: boolean }): (readonly [id: string, outcome: Exclude<FleetAnswer, { pending: true }>])[];
   signal(request: SignalRequest): boolean;
   /** With `sent`, `id` means the message that this signal has reached. */
   signals(request: { id: string; sent?: { readonly name: string; readonly data: unknown } }): SignalState;

@@ -2,12 +2,20 @@
 import type { TraceContext } from '../../../../core/ports/index.ts';
 import type { GatherChoice, GatherOptions } from '../../../../platform/gather-types.ts';
 import type { JobRequest } from '../../users/jobs.ts';
+import type { MeshDelegateResult } from '../verb-types.ts';
 
 /** A client repeats this request until it has the whole result. */
 export interface DelegateRequest extends JobRequest {
   readonly op: 'delegate';
   readonly wait: true;
   readonly task: Task;
+}
+
+/** Who got a task first. `session` is that of the node which runs the task, and null in an embedded fleet. */
+export interface Assignment extends Pick<MeshDelegateResult, 'id' | 'member' | 'node'> {
+  readonly session: string | null;
+  readonly deadline: number;
+  readonly isPerson?: true;
 }
 
 export interface Task {

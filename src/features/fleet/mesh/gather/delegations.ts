@@ -22,7 +22,7 @@ import type { ActResult, BeginRecord, OperationRecords } from '../../../mesh/cor
 import type { ClusterNode } from '../../cluster/types.ts';
 import { TASK_PREFIX } from '../../names.ts';
 import { Jobs } from '../../users/jobs.ts';
-import type { DelegateRequest, Task } from './delegation-wire.ts';
+import type { Assignment, DelegateRequest, Task } from './delegation-wire.ts';
 import type { FleetGathers } from './gather.ts';
 import { memberKey } from './gather-choice.ts';
 import type { MemberFailure, MeshDelegateResult } from '../verb-types.ts';
@@ -32,13 +32,6 @@ const POLL_MS = 250;
 const CANCEL_MS = 5_000;
 /** How long after a task's time limit another node still waits for its result to be stored. */
 const RESULT_GRACE_MS = 30_000;
-
-/** Who got a task first. `session` is that of the node which runs the task, and null in an embedded fleet. */
-export interface Assignment extends Pick<MeshDelegateResult, 'id' | 'member' | 'node'> {
-  readonly session: string | null;
-  readonly deadline: number;
-  readonly isPerson?: true;
-}
 
 /**
  * A task's parts are those of an action without members, so that every release can record, recover and prune them. The ledger gets
