@@ -19,7 +19,7 @@ export const COMMON: Workloads = {
     ...start,
     'surfaces/cli/{run/commands/status,run/status-text,home/status,home/spending}',
     'operations/{directory/hosts,directory/status,repo/open,repo/task-list,spending-sources}',
-    'features/{fleet/inspect/spending,run/history/spending,run/history/task-change}',
+    'features/{fleet/inspect/spending,run/history/spending,run/history/task-change,run/plan/swarm}',
     'shared/workspace/repository/open',
     'surfaces/cli/halt/commands/halt',
   ],

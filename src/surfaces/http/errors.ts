@@ -1,5 +1,4 @@
 /** Converts errors to HTTP responses in the form of RFC 9457 problem details. */
-import { STATUS_CODES } from 'node:http';
 import type { Static } from 'typebox';
 import { SkeinError } from '../../core/kernel/index.ts';
 import type { Outcome, Problem } from '../../platform/index.ts';
@@ -27,7 +26,8 @@ export class ApiError extends Error {
   constructor(status: number, code: string, detail: string, more: Partial<Pick<Problem, 'details' | 'next'>> = {}) {
     super(detail);
     const { details = [], next = '' } = more;
-    const title = STATUS_CODES[status] ?? 'Error';
+    // An import of node:http would load all of undici in every run.
+    const title = process.getBuiltinModule('node:http').STATUS_CODES[status] ?? 'Error';
     this.problem = { status, title, detail: hideLogins(detail), code, details: details.map(hideLogins), next };
   }
 }

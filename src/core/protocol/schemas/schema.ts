@@ -32,8 +32,9 @@ type Schema = Readonly<Record<string, unknown>>;
  * own.
  */
 function withMarker(schema: Schema, mark: '~kind' | '~optional', value: unknown): Schema {
-  const marks = { [mark]: { value, writable: true, configurable: true } };
-  return Object.defineProperties({}, { ...Object.getOwnPropertyDescriptors(schema), ...marks });
+  // Copying descriptors is slow, and only a finished schema has markers to keep.
+  const copy = mark === '~kind' ? { ...schema } : Object.defineProperties({}, Object.getOwnPropertyDescriptors(schema));
+  return Object.defineProperty(copy, mark, { value, enumerable: false, writable: true, configurable: true });
 }
 
 const scalarBuilder =
