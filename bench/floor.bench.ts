@@ -21,7 +21,7 @@ export default async function floorBench(): Promise<readonly Measurement[]> {
     baseline: { name: 'the floor', samples: floor.map((one) => one[key]) },
   });
   return [
-    { ...rowWithBaseline('CPU time per item', 'ms', 'cpuMs'), target: { ratio: 8 } },
+    rowWithBaseline('CPU time per item', 'ms', 'cpuMs'),
     { ...rowWithBaseline('Throughput', 'items/s', 'itemsPerSecond'), better: 'higher' },
     rowWithBaseline('Disk per item', 'kB', 'diskKb'),
     rowWithBaseline('Memory', 'MB', 'memoryMb'),

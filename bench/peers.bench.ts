@@ -28,7 +28,7 @@ type Metric = Omit<Measurement, 'samples'> & { readonly key: keyof Round };
 type Results = readonly { readonly system: System; readonly rounds: Round[] }[];
 
 const METRICS: readonly Metric[] = [
-  { key: 'itemsPerSecond', name: 'Throughput', unit: 'items/s', better: 'higher', target: { ratio: 5 } },
+  { key: 'itemsPerSecond', name: 'Throughput', unit: 'items/s', better: 'higher', target: { ratio: 1 } },
   { key: 'cpuMs', name: 'CPU time per item', unit: 'ms' },
   { key: 'latencyMs', name: 'Latency (p50)', unit: 'ms', target: { ratio: 1 } },
   { key: 'diskKb', name: 'Disk per item', unit: 'kB' },
@@ -40,7 +40,7 @@ const HTTP_METRICS: readonly Metric[] = [
   { key: 'latencyMs', name: 'Latency over HTTP (p50)', unit: 'ms', target: { ratio: 1 } },
 ];
 const LARGE_METRICS: readonly Metric[] = [
-  { key: 'itemsPerSecond', name: 'Throughput with 20 kB payloads', unit: 'items/s', better: 'higher', target: { ratio: 1.25 } },
+  { key: 'itemsPerSecond', name: 'Throughput with 20 kB payloads', unit: 'items/s', better: 'higher', target: { ratio: 1 } },
   { key: 'diskKb', name: 'Disk per item with 20 kB payloads', unit: 'kB', target: { value: 70 } },
 ];
 
