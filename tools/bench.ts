@@ -1,7 +1,7 @@
 /**
  * `npm run bench -- [--record] [name...]` runs bench/<name>.bench.ts and prints its table. Each benchmark gets a process of its own,
- * so that one does not warm up or load another. `--record` also writes the table into its page. Exits with 1 when a
- * benchmark fails or misses a target. A benchmark's default export returns its measurements.
+ * so that one does not warm up or load another. `--record` also writes the table into its page, without the targets. Exits with 1
+ * when a benchmark fails or misses a target. A benchmark's default export returns its measurements.
  */
 import { spawn } from 'node:child_process';
 import { globSync, readdirSync, readFileSync, writeFileSync } from 'node:fs';
@@ -9,7 +9,7 @@ import { cpus, totalmem } from 'node:os';
 import { join } from 'node:path';
 import { fileURLToPath, pathToFileURL } from 'node:url';
 import { parseArgs } from 'node:util';
-import { checkMeasurements, type Measurement, missesTarget, table } from './bench/measurement.ts';
+import { checkMeasurements, type Measurement, missesTarget, table, tableWithoutTargets } from './bench/measurement.ts';
 
 const SUFFIX = '.bench.ts';
 const PAGES = ['docs/performance.md', 'docs/benchmarks/*.md'];
@@ -67,9 +67,9 @@ async function runAll(wanted: readonly string[], shouldRecord: boolean): Promise
       console.log(`${name}: failed`);
       continue;
     }
-    const text = `${table(measurements)}\n\n\`npm run bench -- ${name}\` on ${machine()}.`;
-    console.log(`\n${text}`);
-    if (shouldRecord) record(name, text);
+    const caption = `\`npm run bench -- ${name}\` on ${machine()}.`;
+    console.log(`\n${table(measurements)}\n\n${caption}`);
+    if (shouldRecord) record(name, `${tableWithoutTargets(measurements)}\n\n${caption}`);
   }
 }
 

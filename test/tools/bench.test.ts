@@ -46,7 +46,7 @@ describe('npm run bench', () => {
     return { code: result.status, out: result.stdout + result.stderr };
   };
 
-  it('prints the median, the worst round and the ratio, and records them on request', () => {
+  it('prints the results with their targets, and records only the results on request', () => {
     bench('geese', `console.log('its own output');\nexport default () => [${JSON.stringify(row)}];`);
     const page = join(project, 'docs/performance.md');
     mkdirSync(join(project, 'docs'));
@@ -54,9 +54,10 @@ describe('npm run bench', () => {
     const line = '| Latency | 3 ms | 9 ms | plain: 12 ms | 0.25× | ≤ 0.5×, met |';
     expect(run('geese')).toEqual({ code: 0, out: expect.stringContaining(line) });
     expect(readFileSync(page, 'utf8')).toContain('stale');
-    expect(run('--record', 'geese').code).toBe(0);
+    expect(run('--record', 'geese')).toEqual({ code: 0, out: expect.stringContaining(line) });
     const recorded = readFileSync(page, 'utf8');
-    expect(recorded).toContain(line);
+    expect(recorded).toContain('| Latency | 3 ms | 9 ms | plain: 12 ms | 0.25× |\n');
+    expect(recorded).not.toContain('Target');
     expect(recorded).toMatch(/^before\n<!-- bench: geese -->\n\n\|[^]*Node [\d.]+\n\n<!-- end -->\nafter\n$/);
   });
 

@@ -63,6 +63,11 @@ export function table(measurements: readonly Measurement[]): string {
   ].join('\n');
 }
 
+/** The table for the manual, which gives results only: targets are for those who work on Skein. */
+export function tableWithoutTargets(measurements: readonly Measurement[]): string {
+  return table(measurements.map(({ target: _target, ...result }) => result));
+}
+
 function cellsOf(measurement: Measurement): string[] {
   const { name, unit, samples, better, baseline, target } = measurement;
   const amount = (value: number): string => `${figure(value, unit === '%' ? 4 : 3)}${unit === '' ? '' : ` ${unit}`}`;
