@@ -60,7 +60,7 @@ models, and the first fix for each bug is flawed on purpose. Notice that the che
 what is committed, whatever an agent claims. Repository: ${top}`);
 
 const fixes = { timeout: 'reproduced, sent-back, landed, confirmed', query: 'reproduced, refused, landed, confirmed' };
-await skein('run', 'tasks.md', '--agent', 'scripted', '--reproduce', 'tester', ...process.argv.slice(2));
+await skein('run', 'tasks.md', '--agent', 'alpha', '--agent', 'beta', '--reproduce', 'tester', ...process.argv.slice(2));
 assert.deepEqual(outcomes(await recordedTasks()), { ...fixes, ci: 'nothing, held' });
 assert.equal(await skein('review', '1', 'ci'), 0);
 assert.equal(await skein('approve', '1', 'ci'), 0);
@@ -70,6 +70,7 @@ assert.deepEqual(
   tasks.flatMap(({ combined }) => combined ?? []),
   ['CHANGELOG.md'],
 );
+assert.equal(await skein('runs', 'show', '1'), 0);
 console.log('\n$ git show skein/1:CHANGELOG.md');
 process.stdout.write(execFileSync('git', ['show', 'skein/1:CHANGELOG.md'], { cwd: top }));
 assert.equal(await skein('verify', '1'), 0);
@@ -83,7 +84,7 @@ Success: all ${tasks.length} tasks are on the branch skein/1.
     The reproduction caught that, and the agent completed the fix.
   - One wrong fix broke existing tests and was rejected; the agent retried with the error.
   - One change to CI was held until it was approved.
-  - Two tasks added a line at the same place in CHANGELOG.md, which git cannot merge.
+  - Two agents added a line at the same place in CHANGELOG.md, which git cannot merge.
     Skein kept both lines and ran the checks again, with no further agent call.
 
 Report:   ${top}/.skein/runs/1/report.html

@@ -9,7 +9,15 @@ import { tmpdir } from 'node:os';
 import { dirname, join, relative } from 'node:path';
 import { fileURLToPath } from 'node:url';
 
-const AGENTS = ['scripted', 'tester', 'editor', 'saboteur', 'cheater'] as const;
+/** Each agent's script in `agents/`. */
+const AGENTS = {
+  alpha: 'scripted',
+  beta: 'scripted',
+  tester: 'tester',
+  editor: 'editor',
+  saboteur: 'saboteur',
+  cheater: 'cheater',
+};
 const TEST_PACKAGES = ['end-of-stream', 'express', 'form-auto-content', 'form-data', 'formdata-node', 'multer', 'undici'];
 
 /** Returns the repository's path. `tasks` is a file in this directory; it is committed as `tasks.md`. */
@@ -20,8 +28,8 @@ export function makeDemonstration(tasks: string): string {
   cpSync(source, top, { recursive: true, filter: (path) => path !== join(source, 'node_modules') });
   installPackages(source, join(top, 'node_modules'));
   const quoted = (path: string): string => `'${path.replaceAll("'", `'\\''`)}'`;
-  const agents = AGENTS.map((name) => {
-    const command = `${quoted(process.execPath)} ${quoted(join(here, 'agents', `${name}.ts`))}`;
+  const agents = Object.entries(AGENTS).map(([name, script]) => {
+    const command = `${quoted(process.execPath)} ${quoted(join(here, 'agents', `${script}.ts`))}`;
     return `  ${name}: { command: ${JSON.stringify(command)}, price: 0 }\n`;
   });
   // Its own `npm test` also lints and measures coverage with tools that are not installed here.

@@ -1,5 +1,5 @@
 /**
- * The demo's agent. It stands in for a coding agent and replays fixed edits, so the demo needs no model. Both bugs are in the
+ * The demo's agents `alpha` and `beta`. They replay fixed edits, so the demo needs no model. Both bugs are in the
  * published light-my-request 6.8.1. Both first attempts are flawed on purpose: `query` breaks existing tests, and
  * `timeout` passes them all but is incomplete. `query` and `ci` add a line at the same place in the changelog.
  */
