@@ -8,9 +8,12 @@ import { join, resolve } from 'node:path';
 import type { Measurement } from '../tools/bench/measurement.ts';
 import { type Issue, readPatchSet } from './verdict/patch-set.ts';
 import { Replay } from './verdict/replay.ts';
+import { readReviews, type Reviews } from './verdict/reviews.ts';
 
 /** The cost of the default measurements is timed on every sixth issue. */
 const TIMED_EVERY = 6;
+/** The ranking's criteria that say nothing about the task. */
+const TIE_BREAKERS: ReadonlySet<string | undefined> = new Set(['hunks', 'mutants', 'order']);
 
 interface Judged {
   readonly isRight: boolean;
@@ -21,6 +24,9 @@ interface Judged {
   readonly passesReproduction: boolean;
   /** Whether it is the candidate that Skein landed or held. */
   readonly isChosen: boolean;
+  readonly isTied: boolean;
+  readonly passesReview: boolean;
+  readonly winsComparison: boolean;
   /** Whether it lands with the default settings. Only right patches that pass the tests are tried. */
   readonly lands: boolean;
 }
@@ -38,13 +44,14 @@ export default async function verdictBench(): Promise<readonly Measurement[]> {
   }
   const results = resolve(kept ?? join(set, 'results'));
   const issues = readPatchSet(resolve(set)).filter(({ isHeldOut }) => split !== 'development' || !isHeldOut);
+  const reviews = readReviews(issues, join(results, 'unanswered'));
   const judged = new Map<Issue, Judged[]>();
   const pairs: Pair[] = [];
   const waiting = issues.values();
   const worker = async (): Promise<void> => {
     for (const issue of waiting) {
       const replay = new Replay(issue, results);
-      if (issue.patches.length > 0) judged.set(issue, await judge(issue, replay));
+      if (issue.patches.length > 0) judged.set(issue, await judge(issue, replay, reviews));
       if (issue.removed !== null) pairs.push(await judgeUpstream(issue.removed, replay));
     }
   };
@@ -75,6 +82,7 @@ export default async function verdictBench(): Promise<readonly Measurement[]> {
     ...(heldOut.length === judged.size
       ? []
       : figures(split === 'development' ? 'Development' : 'All', [...judged.values()], false)),
+    ...reviewFigures([...judged.values()]),
     ...requirementFigures(pairs),
     await defaultCost(
       issues.filter(({ patches }) => patches.length > 0).filter((_, at) => at % TIMED_EVERY === 0),
@@ -83,7 +91,7 @@ export default async function verdictBench(): Promise<readonly Measurement[]> {
   ];
 }
 
-async function judge(issue: Issue, replay: Replay): Promise<Judged[]> {
+async function judge(issue: Issue, replay: Replay, reviews: Reviews): Promise<Judged[]> {
   const task = await replay.withEvidence();
   const judged: Judged[] = [];
   for (const [at, patch] of issue.patches.entries()) {
@@ -100,6 +108,9 @@ async function judge(issue: Issue, replay: Replay): Promise<Judged[]> {
       label: evidence?.label,
       passesReproduction: evidence?.reproduction?.status === 'passes',
       isChosen: outcome === 'landed' || outcome === 'held',
+      isTied: TIE_BREAKERS.has(task.evidence?.candidates?.decidedBy?.[0]),
+      passesReview: reviews.passed.has(patch),
+      winsComparison: reviews.preferred.has(patch),
       lands: patch.isRight && passesTests && (await replay.alone(patch)).task.state === 'landed',
     });
   }
@@ -114,6 +125,44 @@ async function judgeUpstream(removed: RegExp, replay: Replay): Promise<Pair> {
     isCompleteHeld: complete.state !== 'landed',
     isGapNamed: state === 'held' && requirements.some(({ text, status }) => status === 'failing' && removed.test(text)),
   };
+}
+
+/** What a review adds to the reproduction, and a comparison to the ranking. */
+function reviewFigures(issues: readonly (readonly Judged[])[]): Measurement[] {
+  const passing = issues.flat().filter(({ passesTests }) => passesTests);
+  const rightAndPassing = passing.filter(isRight);
+  const passesBoth = (patch: Judged): boolean => isConfirmed(patch) && patch.passesReview;
+  const rightInPairs = issues.filter(isMixed).flat().filter(isRight);
+  const comparison = (name: string, right: readonly Judged[]): Measurement =>
+    compared(
+      `Comparison: ${name}`,
+      counts(right, ({ winsComparison }) => winsComparison),
+      "Skein's ranking",
+      counts(right, ({ isChosen }) => isChosen),
+    );
+
+  return [
+    compared(
+      'With a review: accepted patches that are right',
+      counts(passing.filter(passesBoth), isRight),
+      'reproduction alone',
+      counts(passing.filter(isConfirmed), isRight),
+    ),
+    compared(
+      'With a review: right, passing patches that are accepted',
+      counts(rightAndPassing, passesBoth),
+      'reproduction alone',
+      counts(rightAndPassing, isConfirmed),
+    ),
+    {
+      ...comparison(
+        'picks the right patch of a tie',
+        rightInPairs.filter(({ isTied }) => isTied),
+      ),
+      target: { value: 75 },
+    },
+    comparison('picks the right patch of any pair', rightInPairs),
+  ];
 }
 
 function requirementFigures(pairs: readonly Pair[]): Measurement[] {
@@ -140,20 +189,14 @@ function requirementFigures(pairs: readonly Pair[]): Measurement[] {
 function figures(split: string, issues: readonly (readonly Judged[])[], hasTargets: boolean): Measurement[] {
   const patches = issues.flat();
   const passing = patches.filter(({ passesTests }) => passesTests);
-  const isRight = (patch: Judged): boolean => patch.isRight;
-  const isConfirmed = ({ label }: Judged): boolean => label === 'confirmed';
-  const mixed = issues.filter((issue) => issue.some(isRight) && !issue.every(isRight));
+  const mixed = issues.filter(isMixed);
   // The tests alone take any passing patch, so each issue counts with the chance that this one is right.
   const byChance = mixed.reduce((sum, issue) => {
     const choices = issue.filter(({ passesTests }) => passesTests);
     return sum + choices.filter(isRight).length / Math.max(1, choices.length);
   }, 0);
-  const share = (name: string, [count, of]: Counts, [alone, aloneOf]: Counts, target?: number): Measurement => ({
-    name: `${split}: ${name} (${count} of ${of})`,
-    unit: '%',
-    better: 'higher',
-    samples: [percent(count, of)],
-    baseline: { name: `tests alone (${Number(alone.toFixed(1))} of ${aloneOf})`, samples: [percent(alone, aloneOf)] },
+  const share = (name: string, ours: Counts, alone: Counts, target?: number): Measurement => ({
+    ...compared(`${split}: ${name}`, ours, 'tests alone', alone),
     ...(target === undefined || !hasTargets ? {} : { target: { value: target } }),
   });
   const precision = counts(passing, isRight);
@@ -189,7 +232,7 @@ async function defaultCost(issues: readonly Issue[], results: string): Promise<M
   const samples: number[] = [];
   for (const issue of issues) {
     const replay = new Replay(issue, join(results, 'timed'));
-    const patch = issue.patches.find(({ isRight }) => isRight) ?? issue.patches[0]!;
+    const patch = issue.patches.find((candidate) => candidate.isRight) ?? issue.patches[0]!;
     const on = await replay.alone(patch);
     const off = await replay.alone(patch, false);
     const check = await replay.testsAlone(patch);
@@ -199,6 +242,20 @@ async function defaultCost(issues: readonly Issue[], results: string): Promise<M
 }
 
 type Counts = readonly [count: number, of: number];
+
+const isRight = (patch: Judged): boolean => patch.isRight;
+const isConfirmed = ({ label }: Judged): boolean => label === 'confirmed';
+const isMixed = (issue: readonly Judged[]): boolean => issue.some(isRight) && !issue.every(isRight);
+
+function compared(name: string, [count, of]: Counts, baseline: string, [theirs, theirsOf]: Counts): Measurement {
+  return {
+    name: `${name} (${count} of ${of})`,
+    unit: '%',
+    better: 'higher',
+    samples: [percent(count, of)],
+    baseline: { name: `${baseline} (${Number(theirs.toFixed(1))} of ${theirsOf})`, samples: [percent(theirs, theirsOf)] },
+  };
+}
 
 function counts<T>(items: readonly T[], holds: (item: T) => boolean): Counts {
   return [items.filter(holds).length, items.length];

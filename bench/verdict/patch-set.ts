@@ -7,7 +7,7 @@
  *   patches/NAME.right.diff, patches/NAME.wrong.diff
  *   patches/NAME.wording  optional, empty: upstream's tests refuse that wrong patch only for a name or a wording
  *   requirements/         optional: complete.diff, incomplete.diff, and removed.txt with a pattern for what that one lacks
- *   reproduction.diff     optional: what a model left in the tree when it was given reproduction.prompt
+ *   reproduction.diff     optional: what a model left in the tree for Skein's prompt; by default the one in recordings/
  *   reproduction.prompt   optional: the replay fails unless this is the prompt that Skein gives
  *   feature               optional, empty: the issue asks for a feature
  *   held-out              optional, empty: the issue is not used to choose signals or thresholds
@@ -15,6 +15,9 @@
 import { createHash } from 'node:crypto';
 import { existsSync, readdirSync, readFileSync } from 'node:fs';
 import { join } from 'node:path';
+
+/** Our models' replies, in one folder for each issue. */
+export const RECORDINGS: string = join(import.meta.dirname, 'recordings');
 
 export interface Patch {
   readonly name: string;
@@ -28,6 +31,8 @@ export interface Issue {
   readonly folder: string;
   readonly text: string;
   readonly check: string | null;
+  /** The path of the recorded reproduction. */
+  readonly reproduction: string | null;
   readonly isHeldOut: boolean;
   readonly isFeature: boolean;
   /** Matches the text of the requirement that `requirements/incomplete.diff` lacks. Null without that folder. */
@@ -54,6 +59,7 @@ export function readPatchSet(set: string): Issue[] {
       folder,
       text: read('task.txt'),
       check: has('check') ? read('check') : null,
+      reproduction: [folder, join(RECORDINGS, id)].map((top) => join(top, 'reproduction.diff')).find(existsSync) ?? null,
       isHeldOut: has('held-out'),
       isFeature: has('feature'),
       removed: has('requirements') ? new RegExp(read('requirements/removed.txt'), 'i') : null,

@@ -33,11 +33,10 @@ export class Replay {
 
   /** A recording cannot answer a request for a correction, so the author then changes nothing. */
   async #withReproduction(name: string, patches: readonly Patch[]): Promise<ReplayedTask> {
-    const diff = join(this.#issue.folder, 'reproduction.diff');
+    const diff = this.#issue.reproduction;
     const prompt = join(this.#issue.folder, 'reproduction.prompt');
     const samePrompt = existsSync(prompt) ? `printf %s "$SKEIN_PROMPT" | cmp - ${singleQuoted(prompt)} && ` : '';
-    const author = `sh:test -n "$SKEIN_FAILURE" || { ${samePrompt}${apply(diff)}; }`;
-    const reproduce = existsSync(diff) ? ['--reproduce', author] : [];
+    const reproduce = diff === null ? [] : ['--reproduce', `sh:test -n "$SKEIN_FAILURE" || { ${samePrompt}${apply(diff)}; }`];
     const { task } = await this.#skein(name, patches, ['--evidence=off', `--candidates=${patches.length}`, ...reproduce]);
     const failed = task.attempts.find(({ outcome }) => outcome === 'agent-failed');
     if (failed !== undefined) {

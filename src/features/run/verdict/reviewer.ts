@@ -6,6 +6,8 @@ import type { work } from '../../../core/contracts/index.ts';
 import type { ActivityFunction } from '../../../runtime/embedded/index.ts';
 import type { WorkTable } from '../activities.ts';
 
+type ReviewerEnd = Pick<work.AgentResult, 'ended' | 'exitCode' | 'said' | 'tail' | 'touched'>;
+
 const DIFF_BYTES_MAX = 48 * 1024; // the diff and the task must fit in one command line argument
 const VERDICT = /^[\s*_`#>]*VERDICT[\s*_`]*:[\s*_`]*(PASS|HOLD)\b[\s*_`:.,-]*(.*)$/i;
 
@@ -29,7 +31,7 @@ export function reviewerActivity(table: WorkTable): ActivityFunction<work.Review
   };
 }
 
-function reviewPrompt({ title, text }: work.TaskSpec, patch: Buffer): string {
+export function reviewPrompt({ title, text }: Pick<work.TaskSpec, 'title' | 'text'>, patch: Buffer): string {
   const diff =
     patch.length <= DIFF_BYTES_MAX
       ? `The change:\n\n${patch.toString('utf8').replaceAll('\0', '')}`
@@ -59,7 +61,7 @@ export function reviewerObjection(result: work.ReviewerResult): string | null {
  * verdict on its last line. `said` is the agent's final message, `tail` is the end of its output, and `touched` lists the changes
  * that were detected in the user's repository.
  */
-export function holdReason({ ended, exitCode, said, tail, touched }: work.AgentResult): string | null {
+export function holdReason({ ended, exitCode, said, tail, touched }: ReviewerEnd): string | null {
   if (touched.length > 0) return `it changed the repository: ${touched.join(', ')}`;
   const message = (said ?? tail).trim();
   const last = message.slice(message.lastIndexOf('\n') + 1);
