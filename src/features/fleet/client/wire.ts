@@ -52,7 +52,10 @@ export interface FleetRequests extends TokenRequests, FlagRequests {
   message(request: AccessRequest): unknown;
   send(request: SendRequest): Receipt;
   result(request: { id: string }): unknown;
-  results(request: { ids: readonly string[]; wait: boolean }): (readonly [id: string, outcome: Exclude<FleetAnswer, { pending: true }>])[];
+  results(request: {
+    ids: readonly string[];
+    wait: boolean;
+  }): (readonly [id: string, outcome: Exclude<FleetAnswer, { pending: true }>])[];
   signal(request: SignalRequest): boolean;
   /** With `sent`, `id` means the message that this signal has reached. */
   signals(request: { id: string; sent?: { readonly name: string; readonly data: unknown } }): SignalState;
