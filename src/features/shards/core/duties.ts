@@ -11,7 +11,7 @@
  *   this shard retires or is paused ──▶ HANDOFF, which returns the request to the requester
  */
 import { fleet } from '../../../core/contracts/index.ts';
-import type { Id, Millis } from '../../../core/kernel/index.ts';
+import type { Id } from '../../../core/kernel/index.ts';
 import type { ActivityOutcome, StoredRecord } from '../../../core/ports/index.ts';
 import { recordValue } from '../../../core/ports/tables.ts';
 import { accessDenial, type AccessRules } from './access.ts';

@@ -25,7 +25,7 @@ export async function signalCommand(flags: Parsed, surface: Surface): Promise<Ex
     const fleet = connection.fleet.name;
     const own = await addressedId(connection, id, flags);
     const isOpen = await connection.request({ op: 'signal', id: own, name, data, token: flags.text('key') ?? randomUUID() });
-    if (isOpen !== true) return messageNotOpenProblem(id, fleet);
+    if (!isOpen) return messageNotOpenProblem(id, fleet);
     // `kept` has the signals that no handler has received yet, and `awaited` those that handlers wait for.
     const { kept, awaited } = await connection.request({ op: 'signals', id: own, sent: { name, data } });
     const warning = kept.includes(name) ? notAwaitedWarning(name, awaited) : null;

@@ -200,7 +200,7 @@ export const MESSAGE_ROUTES: readonly Route[] = [
       const fleet = await context.fleet(params.fleet);
       const own = await addressedId(fleet, params.id, requestUser(query), signal);
       const wasOpen = await askFleet(fleet, { op: 'cancel', id: own, person: person.name }, signal);
-      if (wasOpen !== true) throw notOpenError(params.fleet, params.id);
+      if (!wasOpen) throw notOpenError(params.fleet, params.id);
       return { id: params.id };
     },
   }),
