@@ -47,7 +47,7 @@ async function underRelease(home, url, program = 'deploys.ts') {
   execFileSync('sh', ['-c', `git archive ${RELEASE} src package.json | tar -x -C "$0"`, release], { cwd: CHECKOUT });
   symlinkSync(join(CHECKOUT, 'node_modules'), join(release, 'node_modules'));
   for (const file of [program, 'sdks.ts']) cpSync(join(import.meta.dirname, file), join(release, file));
-  const args = [program, home, url];
+  const args = ['--conditions=skein-source', program, home, url];
   return JSON.parse((await promisify(execFile)(process.execPath, args, { cwd: release })).stdout);
 }
 
