@@ -67,7 +67,7 @@ export async function cancelMessages(
       try {
         if (fleetStoppedError !== null) throw fleetStoppedError;
         const wasOpen = await fleet.request({ op: 'cancel', id, ...(person !== undefined && { person }) });
-        result[wasOpen === true ? 'cancelled' : 'gone'].push(id);
+        result[wasOpen ? 'cancelled' : 'gone'].push(id);
       } catch (error) {
         if (error instanceof SkeinError && ['not-running', 'closed'].includes(error.code)) fleetStoppedError = error;
         result.failed.push({ id, error: errorMessage(error) });

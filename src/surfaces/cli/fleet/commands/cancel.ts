@@ -36,7 +36,7 @@ export async function cancelCommand(flags: Parsed, surface: Surface): Promise<Ex
           mayBeTask = false; // the fleet may have the message
           throw error;
         });
-      if (isCancelled !== true) throw new ProblemError(messageNotOpenProblem(id, fleet));
+      if (!isCancelled) throw new ProblemError(messageNotOpenProblem(id, fleet));
       emit(surface, json, { schema: 'skein.cancelled.v1', fleet, id }, () => [`cancelled ${clean(id)}`]);
       return 0;
     });
