@@ -13,6 +13,7 @@ const emptyLog = (): MemberLog => ({
 let log = emptyLog();
 
 function prepare(workload: Workload, member: number): number | Promise<number> {
+  log.startedAt ??= machineMs();
   const prepared = (): number => ((log.preparedAt[member] = machineMs()), member);
   return workload === 'instant' ? prepared() : sleep(prepareMs(member)).then(prepared);
 }
@@ -64,6 +65,7 @@ await connection.flush();
 
 const ORDERS = {
   members: async () => (await fleet.mesh.members()).filter(({ clockOffsetMs }) => clockOffsetMs !== null).length,
+  impedances: async () => new Map((await fleet.mesh.members()).map((member) => [member.name, member.impedanceMs])),
   async act({ workload, options }: { readonly workload: Workload; readonly options: ActOptions }) {
     const sentAt = machineMs();
     const { at, counts, reason } = await fleet.mesh.act(ACTIONS[workload], {}, options);

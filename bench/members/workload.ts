@@ -44,6 +44,8 @@ export const BROADCAST_SUBJECT = 'baseline';
 
 /** By member, on the machine's clock. NaN if it did not happen. */
 export interface MemberLog {
+  /** When the node's first `prepare` began. */
+  startedAt?: number;
   readonly preparedAt: Float64Array;
   readonly actedAt: Float64Array;
 }

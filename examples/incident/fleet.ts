@@ -19,7 +19,7 @@ type OnWorker = (workers: number, planner: string, child: ChildProcess) => void;
 
 export function incidentFleet(
   url: string,
-  screen: Screen,
+  screen: Pick<Screen, 'say'>,
   isHealthy: () => Promise<boolean>,
   onWorker: OnWorker,
 ): FleetDefinition {
@@ -70,7 +70,7 @@ export function incidentFleet(
 }
 
 /** Sends a request through a planner's process. Rejects if that process has ended, or ends first. */
-function ask(child: ChildProcess, path: string): Promise<ServiceState> {
+export function ask(child: ChildProcess, path: string): Promise<ServiceState> {
   return new Promise((resolve, reject) => {
     const fail = (): void => reject(new Error('the process of the planner has ended'));
     child.once('exit', fail).once('message', (text: string) => {
