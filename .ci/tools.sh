@@ -13,7 +13,7 @@ tools_for() {
   case "$1" in
     gate) echo postgresql nats-server iproute2 chromium gitea claude ;;
     core) echo postgresql nats-server openssl bubblewrap seaweedfs actionlint ;;
-    runs) echo iproute2 bubblewrap git-lfs git-crypt gnupg openssh-client python3-pytest python3-pip maven gradle cmake cargo go ruff managers python_managers runners other_runners runner_versions agents actionlint ;;
+    runs) echo iproute2 bubblewrap oldest_git git-lfs git-crypt gnupg openssh-client python3-pytest python3-pip maven gradle cmake cargo go ruff managers python_managers runners other_runners runner_versions agents actionlint ;;
     watch) echo postgresql nats-server iproute2 gnupg openssh-client gitea schemas claude ;;
     fleet) echo postgresql nats-server python3-pip maven kafka ;;
     cluster) echo postgresql nats-server iproute2 openssl chromium pgbouncer prometheus deployment kubernetes maven kafka ;;
@@ -170,6 +170,12 @@ install_runners() {
     python3 -m venv --clear --without-pip "$prefix/python" &&
     python3 -m pip --python "$prefix/python/bin/python" install --quiet pytest-cov==7.0.0 pytest-xdist==3.8.0 django==5.2.7 &&
     touch "$prefix/ready"
+}
+
+# The oldest supported git. It stays off PATH.
+install_oldest_git() {
+  local prefix="$tools-oldest-git"
+  [ -x "$prefix/bin/git" ] || micromamba create -y -q -p "$prefix" -c conda-forge git=2.38.1
 }
 
 # A second release of Python, pytest, Django and Go.

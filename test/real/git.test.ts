@@ -1,12 +1,17 @@
-/** Filters and signing with the real programs. */
+/** Filters and signing with the real programs, and the oldest supported git. */
 import { execFileSync, spawnSync } from 'node:child_process';
-import { appendFileSync, readdirSync, readFileSync } from 'node:fs';
+import { appendFileSync, readdirSync, readFileSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { expect, it, onTestFinished, vi } from 'vitest';
 import * as repository from '../../src/shared/workspace/index.ts';
+import { FIX, project, REPRODUCTION, TASK } from '../features/run/evidence/project.ts';
+import { skein } from '../features/run/process.ts';
 import { land, twoTasks } from '../features/run/repository/land.ts';
 import { bench, commit, executable, exists, makeRepository, sh, unicodeDirectory } from '../features/run/repository/support.ts';
 import { temporaryDirectory } from '../support/temporary.ts';
+import { TOOLS } from './hooked-checks.ts';
+
+const OLDEST_GIT = `${TOOLS}-oldest-git/bin`;
 
 const has = (program: string): boolean => spawnSync(program, ['--version']).error === undefined;
 const read = (...path: string[]): string => readFileSync(join(...path), 'utf8');
@@ -92,3 +97,47 @@ it.skipIf(!has('gpg'))('with gpg: signs every commit', async () => {
   });
   await expectSigned(() => {});
 });
+
+it.skipIf(!has(`${OLDEST_GIT}/git`))(
+  'with git 2.38: resolves conflicts, confirms, lands and checks',
+  { timeout: 600_000 },
+  async () => {
+    const top = project({ 'NEWS.md': '# News\n', setting: 'none\n' });
+    sh(top, 'config', 'user.name', 'Dev');
+    sh(top, 'config', 'user.email', 'dev@example.invalid');
+    const script = join(top, '../agent.sh');
+    writeFileSync(
+      script,
+      `case "$SKEIN_PROMPT" in 'Write a reproduction'*) ${REPRODUCTION}exit;; esac
+    if grep -q '^<<<<' setting; then echo both > setting; grep -v '^[<=>|]' NEWS.md > kept; mv kept NEWS.md; exit; fi
+    case "$SKEIN_TASK" in
+    *blank*) ${FIX};;
+    *left*) echo left > setting; echo '- left' >> NEWS.md;;
+    *right*) echo right > setting; echo '- right' >> NEWS.md;;
+    esac`,
+    );
+    const agent = `--agent=sh ${script}`;
+    const env = { PATH: `${OLDEST_GIT}:${process.env.PATH}` };
+    const succeeds = async (...args: string[]) => {
+      const { code, out } = await skein(top, args, env).ended;
+      expect(code, out).toBe(0);
+      return JSON.parse(out);
+    };
+    expect((await skein(top, ['doctor'], env).ended).out).toContain('2.38.1');
+
+    // By default, a small or busy machine takes the tasks in turn, and they would not conflict.
+    const { tasks } = await succeeds('run', '-m', 'Set left', '-m', 'Set right', agent, '--max-agents=2');
+    const outcomes = tasks.flatMap(({ attempts }) => attempts.map(({ outcome }) => outcome));
+    expect(outcomes.toSorted()).toEqual(['conflict', 'landed', 'landed']);
+    commit(top, { 'README.md': 'The branch has moved.\n' });
+    await succeeds('land');
+    expect(read(top, 'setting')).toBe('both\n');
+    expect(read(top, 'NEWS.md').trim().split('\n').toSorted()).toEqual(['# News', '- left', '- right']);
+
+    const reproduced = await succeeds('run', '-m', TASK, agent, '--reproduce');
+    expect(reproduced.tasks).toMatchObject([{ evidence: { label: 'confirmed' } }]);
+
+    execFileSync('sh', ['-c', FIX + REPRODUCTION], { cwd: top });
+    expect(await succeeds('check')).toMatchObject({ verdict: 'passed', label: 'verified' });
+  },
+);

@@ -1,8 +1,10 @@
 /** `skein plan --from` with scripted agents. `test/real/draft.test.ts` has real agent programs. */
+import { execFileSync } from 'node:child_process';
 import { existsSync, readdirSync, readFileSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { afterEach, expect, it, onTestFinished, vi } from 'vitest';
 import { until } from '../../support/poll.ts';
+import { FIX, OWN_TEST, write } from './evidence/project.ts';
 import { calls, endpoint, repliesWith } from './model-agent/endpoint.ts';
 import { skein, runInProcess } from './process.ts';
 import { git, repository } from './repositories.ts';
@@ -49,6 +51,36 @@ it("returns a draft's errors to the agent and writes only the corrected, runnabl
   const run = await runInProcess(top, ['run', 'tasks.md', '--agent', 'touch {files}']);
   expect(run.code).toBe(0);
   expect(JSON.parse(run.stdout).landed).toBe(2);
+});
+
+it('turns a repository with only a specification into a working project', { timeout: 600_000 }, async () => {
+  const top = repository('new-project', { 'SPEC.md': 'A command that adds its arguments. A blank one is 0.\n' });
+  git(top, 'config', 'user.name', 'Dev');
+  git(top, 'config', 'user.email', 'dev@example.invalid');
+  const tasks = '- [ ] Write the parser (id: parser)\n- [ ] Write the command (id: command, needs: parser)\n';
+  const manifest = `${JSON.stringify({ type: 'module', scripts: { test: 'node --test' } })}\n`;
+  const command = "import { parse } from './parse.js';\nconsole.log(process.argv.slice(2).map(parse).reduce((a, b) => a + b));\n";
+  const script = join(top, '../agent.sh');
+  writeFileSync(
+    script,
+    `if grep -qs 'adds its arguments' skein-spec.md; then ${write('"$1"', tasks)}
+    elif [ -f parse.js ]; then ${write('add.js', command)}
+    else ${write('package.json', manifest)}${FIX}${OWN_TEST}
+    fi`,
+  );
+  const agent = `--agent=sh ${script} {files}`;
+  const succeeds = async (...args: string[]) => {
+    const { code, stdout } = await runInProcess(top, args);
+    expect(code, stdout).toBe(0);
+    return JSON.parse(stdout);
+  };
+
+  await succeeds('plan', '--from', 'SPEC.md', agent);
+  const run = await succeeds('run', 'tasks.md', agent);
+  const checked = { state: 'landed', verdicts: [{ check: 'npm test', status: 'green', passed: 1 }] };
+  expect(run.tasks).toMatchObject([checked, checked]);
+  await succeeds('land');
+  expect(execFileSync(process.execPath, ['add.js', '2', ' ', '3'], { cwd: top, encoding: 'utf8' })).toBe('5\n');
 });
 
 it.for([

@@ -1,35 +1,14 @@
 import { spawnSync } from 'node:child_process';
-import { cpSync, existsSync, mkdirSync, readFileSync, readlinkSync, symlinkSync } from 'node:fs';
+import { existsSync } from 'node:fs';
 import { symlink } from 'node:fs/promises';
-import { dirname, join } from 'node:path';
-import { fileURLToPath } from 'node:url';
+import { join } from 'node:path';
 import { describe, expect, it } from 'vitest';
 import { baselineActivity, Checks, detectChecks } from '../../../../src/features/run/checks/io/index.ts';
 import type { work } from '../../../../src/core/contracts/index.ts';
+import { copyTools } from '../../../support/copy-tools.ts';
 import { Repository } from './repository.ts';
 
 const has = (tool: string): boolean => spawnSync('sh', ['-c', `command -v ${tool}`]).status === 0;
-const ours = join(dirname(fileURLToPath(import.meta.url)), '../../../../node_modules');
-
-/**
- * Fills `modules` with the packages in `tools`, which maps a program to its package, and their dependencies. Without a sandbox, a
- * checkout gets a copy of every installed package, so a link to this project's `node_modules` would copy hundreds of megabytes.
- */
-function install(modules: string, tools: Record<string, string>): void {
-  const needed = new Set(Object.values(tools));
-  for (const name of needed) {
-    cpSync(join(ours, name), join(modules, name), { recursive: true, verbatimSymlinks: true });
-    const manifest = JSON.parse(readFileSync(join(ours, name, 'package.json'), 'utf8'));
-    const peers = Object.keys(manifest.peerDependencies ?? {}).filter((peer) => !manifest.peerDependenciesMeta?.[peer]?.optional);
-    for (const other of [...Object.keys({ ...manifest.dependencies, ...manifest.optionalDependencies }), ...peers]) {
-      if (existsSync(join(ours, other))) needed.add(other);
-    }
-  }
-  mkdirSync(join(modules, '.bin'));
-  for (const program of Object.keys(tools)) {
-    symlinkSync(readlinkSync(join(ours, '.bin', program)), join(modules, '.bin', program));
-  }
-}
 
 /** Finds the checks of a repository and runs them: what a person gets who names nothing. */
 async function found(repository: Repository, passed: Record<string, string> = {}): Promise<Record<string, work.CheckVerdict>> {
@@ -72,7 +51,7 @@ describe('check detection and execution', () => {
       'vitest.config.js': "export default { test: { include: ['*.spec.js'] } };",
     });
     const modules = join(repository.home, 'installed', 'node_modules');
-    install(modules, { tsc: 'typescript', oxlint: 'oxlint', vitest: 'vitest' });
+    copyTools(modules, { tsc: 'typescript', oxlint: 'oxlint', vitest: 'vitest' });
     await symlink(modules, join(repository.top, 'node_modules'));
     const verdicts = await found(repository);
     expect(verdicts['test: tsc']).toMatchObject({

@@ -1,11 +1,43 @@
+import { join } from 'node:path';
 import { beforeAll, describe, expect, it } from 'vitest';
 import type { RunNews, RunView } from '../../../../src/entry/index.ts';
 import { openFleet } from '../../../../src/entry/index.ts';
 import { defineGoal } from '../../../../src/features/run/goals/engine/goal-definition.ts';
 import { pack as builtIn } from '../../../../src/features/run/goals/index.ts';
 import { blocksOf, scratchProject } from '../../../manual/examples.ts';
+import { copyTools } from '../../../support/copy-tools.ts';
+import { skein } from '../process.ts';
 import { git, repository, request, runToEnd } from '../repositories.ts';
 import { pack } from './tidy-lines/pack.ts';
+
+it('skein run without arguments runs the checks, fixes lint and finds a flaky test', { timeout: 600_000 }, async () => {
+  const top = repository('bare', {
+    '.gitignore': 'node_modules\ncount\n',
+    '.oxlintrc.json': JSON.stringify({ rules: { 'no-var': 'error' } }),
+    'package.json': JSON.stringify({ type: 'module', scripts: { lint: 'oxlint', test: 'node --test' } }),
+    'name.js': 'var name = process.title;\nexport default name;\n',
+    'flaky.test.js': `import assert from 'node:assert';
+import { appendFileSync, statSync } from 'node:fs';
+import test from 'node:test';
+test('fails every second time', () => {
+  appendFileSync('count', 'x');
+  assert.equal(statSync('count').size % 2, 1);
+});
+`,
+  });
+  copyTools(join(top, 'node_modules'), { oxlint: 'oxlint' });
+
+  const { code, out, document } = await skein(top, ['run']).ended;
+  expect(code, out).toBe(0);
+  expect(document.baseline.verdicts).toContainEqual(expect.objectContaining({ check: 'npm test', status: 'green' }));
+  expect(document.tasks.filter(({ goal }) => goal === 'fixable')).toMatchObject([
+    { state: 'landed', verifiedBy: ['npm run lint'] },
+  ]);
+  expect(git(top, 'show', 'skein/1:name.js')).toBe('const name = process.title;\nexport default name;');
+  const findings = document.probes.flatMap((probe) => probe.findings);
+  expect(findings, out).toContainEqual(expect.objectContaining({ kind: 'flaky', path: 'flaky.test.js' }));
+  expect(git(top, 'status', '--porcelain')).toBe('');
+});
 
 describe('a third-party goal that uses only the public types', () => {
   let top: string;
