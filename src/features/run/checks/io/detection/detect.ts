@@ -51,7 +51,7 @@ export interface Detection {
   readonly notes: readonly string[];
 }
 
-export const NO_CHECKS = 'no checks found, so changes cannot be verified; name commands under checks: in skein.yaml';
+export const NO_CHECKS = 'no checks found, so nothing is verified until one is added; name commands under checks: in skein.yaml';
 
 /** The default time limit of a check. `minutes:` in skein.yaml sets a longer one. */
 const CHECK_TIMEOUT_MS = 600_000;
