@@ -49,7 +49,10 @@ export function fromSchemaResponse(answer: ModelResponse): ModelResponse {
   if (!answer.ok || ['length', 'content-filter'].includes(answer.finish)) return answer;
   const { tool, ...input } = parseObject(answer.text);
   if (typeof tool !== 'string') return { ...answer, finish: 'error' };
-  if (tool === 'finish') return { ...answer, reasoning: '', text: typeof input['message'] === 'string' ? input['message'] : '' };
+  if (tool === 'finish') {
+    const message = typeof input['message'] === 'string' ? input['message'].trim() : '';
+    return { ...answer, reasoning: '', text: message || '(no message)' }; // an empty text would be asked for again
+  }
 
   const id = randomUUID();
   const call = { type: 'tool-call', toolCallId: id, toolName: tool, input } as const;

@@ -128,6 +128,16 @@ describe('a run with a model agent', { timeout: 300_000 }, () => {
     expect(body.messages.map(({ role }) => role)).toEqual(['system', 'user', 'assistant', 'user']);
   });
 
+  it('accepts a `finish` call with an empty message without asking again', async () => {
+    const replies = [
+      { tool: 'write', ...WRITE },
+      { tool: 'finish', message: '' },
+    ];
+    const server = await serve(llama(8192, false), ...replies.map((reply) => repliesWith(JSON.stringify(reply))));
+    expect(await runInProcess(project(server), ['run', ...TASK])).toMatchObject({ code: 0 });
+    expect(server.sent).toHaveLength(2);
+  });
+
   it("sends the configured request fields, and returns Ollama's reasoning to it in the `reasoning` field", async () => {
     const call = { index: 0, id: crypto.randomUUID(), function: { name: 'write', arguments: JSON.stringify(WRITE) } };
     const server = await serve(
