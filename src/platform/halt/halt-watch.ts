@@ -149,6 +149,7 @@ export class StagedAgents {
     for (const each of counts) each.count += 1;
     try {
       if (reportedReason !== '') await onWait('');
+      signal.throwIfAborted();
       const value = await agent();
       const succeeded = isSuccess(value);
       if (succeeded !== null) onAgentEnded(succeeded);

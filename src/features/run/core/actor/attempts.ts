@@ -252,7 +252,9 @@ export class Attempts {
     const task = this.#state.tasks.get(id);
     const progress = task && progressOf(task, fence);
     const isDispatched = progress !== undefined && (progress.state === 'working' || isWaitingForTurn(progress));
-    if (task !== undefined && isDispatched) {
+    // An agent that was cancelled during its wait does not start, even if its turn has just come, and so costs nothing.
+    const isTooLate = why === '' && (this.#state.run?.phase === 'draining' || task?.cancelledBy !== undefined);
+    if (task !== undefined && isDispatched && !isTooLate) {
       this.#state.putTask(withProgress(task, fence, { state: why === '' ? 'working' : 'preparing', detail: why }));
     }
 
