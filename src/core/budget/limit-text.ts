@@ -54,9 +54,14 @@ export interface ReachedCostLimits {
 
 /**
  * Says which cost limits stopped a run that has cost `spent`: the lower one, and also the other if it has no room for an attempt.
- * `highestCost` is that of the most expensive attempt so far.
+ * That attempt is expected to cost as much as the most expensive one of `tasks`.
  */
-export function reachedCostLimits({ limits, agents, reviewer }: LimitedRun, spent: number, highestCost = 0): ReachedCostLimits {
+export function reachedCostLimits(
+  { limits, agents, reviewer }: LimitedRun,
+  spent: number,
+  tasks: readonly work.TaskRecord[] = [],
+): ReachedCostLimits {
+  const highestCost = tasks.flatMap(({ attempts }) => attempts).reduce((most, { cost }) => Math.max(most, cost ?? 0), 0);
   const needed =
     spent + Math.max(1, highestCost, ...agents.map(({ attemptPrice }) => attemptPrice ?? 0)) + (reviewer?.attemptPrice ?? 0);
   const isReached = (ceiling: number): boolean => ceiling === costLimit(limits) || ceiling < needed;

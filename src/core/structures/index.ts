@@ -51,6 +51,7 @@ export {
   displayName,
   recordText,
   withDisplayNames,
+  DISMISSED,
 } from './plain-names.ts';
 export { isStopWord } from './stop-words.ts';
 export type { DataField, dataFields, describeApproval, summarizeFields } from './data-summary.ts';

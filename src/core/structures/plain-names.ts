@@ -131,3 +131,6 @@ export function exitText(why: string): string {
     .replace(/^(all (?:remaining )?tasks) landed/, '$1 are finished')
     .replace(/^(\d+ tasks? \w+ found, \d+) landed/, '$1 done');
 }
+
+/** The `detail` of an unfinished task that a resumed run has left alone. */
+export const DISMISSED = 'it was dismissed; a reply brings it back';

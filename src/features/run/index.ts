@@ -174,7 +174,16 @@ export { runCache } from './history/run-cache.ts';
 export { withRelatedTasks } from './delivery/task-selection.ts';
 export { agentsOnPath } from '../../shared/agents/index.ts';
 export { isPerson } from './agents/core/revisions.ts';
-export { countTasks, currentRound, groupRounds, lastCommittedRound, roundsOf, wholeTask, wholeTasks } from './task-rounds.ts';
+export {
+  countTasks,
+  countUnfinished,
+  currentRound,
+  groupRounds,
+  lastCommittedRound,
+  roundsOf,
+  wholeTask,
+  wholeTasks,
+} from './task-rounds.ts';
 export {
   changeParts,
   type ChangeSize,

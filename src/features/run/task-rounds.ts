@@ -49,3 +49,8 @@ export function countTasks(records: readonly work.TaskRecord[]): { readonly task
   const tasks = [...groupRounds(records).values()].map(currentRound);
   return { tasks: tasks.length, landed: tasks.filter(({ state }) => state === 'landed').length };
 }
+
+/** The number of the user's tasks that a landing leaves out. A pending resolution does not count, because the landing makes it. */
+export function countUnfinished(records: readonly work.TaskRecord[]): number {
+  return records.filter(({ spec, state, merge }) => spec.given && state !== 'landed' && merge?.pick === undefined).length;
+}

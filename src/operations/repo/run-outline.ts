@@ -1,4 +1,5 @@
 /** The little that lists of runs and of tasks need to know about one run. It is cached once the run has ended. */
+import { reachedCostLimits } from '../../core/budget/limit-text.ts';
 import type { work } from '../../core/contracts/index.ts';
 import { taskDetailText } from '../../core/structures/plain-names.ts';
 import { readCaller } from '../../features/run/caller.ts';
@@ -43,6 +44,8 @@ export interface TaskOutline extends Labelled {
   readonly since: number;
   /** For the run of a fleet's coding task, the id by which the fleet knows it. */
   readonly runId?: string;
+  /** If a cost limit has stopped its run, the flags that raise that limit. */
+  readonly raise?: string;
 }
 
 export interface RunOutline {
@@ -73,6 +76,7 @@ export async function outlineRun(
   const runId = readCaller(places, run)?.id;
   const byId = new Map(view.tasks.map((task) => [task.spec.id, task]));
   const sizes = await readChangeSizes(repository, view);
+  const raise = reason === 'budget' ? reachedCostLimits(spec, view.run.spent, view.tasks).flags : '';
   const tasks = [...groupRounds(view.tasks)].map(([id, rounds]): TaskOutline => {
     const task = currentRound(rounds);
     const kind = dismissed.has(id) ? 'dismissed' : kindOf(task, isLive, byId);
@@ -96,6 +100,7 @@ export async function outlineRun(
       since: endedAt ?? began,
       ...taskLabel(task),
       ...(runId === undefined ? {} : { runId }),
+      ...(raise === '' ? {} : { raise }),
     };
   });
   const done = view.tasks.filter(({ state }) => state === 'landed');

@@ -1,13 +1,17 @@
 /** What a user can do about a task that is not done. Pure. */
 import { shellWord } from '../../core/kernel/shell-quote.ts';
+import { DISMISSED } from '../../core/structures/plain-names.ts';
 import type { work } from '../../core/contracts/index.ts';
 
 /** Returns a command or an instruction, or '' for a task that is done, in progress or only waiting for others. */
-export function nextStep(run: string, { spec, state, attempts, cancelledBy, follows = spec.id }: work.TaskRecord): string {
+export function nextStep(
+  run: string,
+  { spec, state, detail, attempts, cancelledBy, follows = spec.id }: work.TaskRecord,
+): string {
   if (cancelledBy !== undefined) return '';
   if (state === 'held') return `skein review ${run} ${shellWord(follows)}`;
   const reply = `skein reply ${run} ${shellWord(follows)} -m TEXT`;
-  if (state === 'needs-input') return reply;
+  if (state === 'needs-input' || detail === DISMISSED) return reply;
   const last = attempts.at(-1);
   if ((state !== 'open' && state !== 'failed') || last === undefined) return '';
   const logs = `skein logs ${run} ${shellWord(spec.id)}`;

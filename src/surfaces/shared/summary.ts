@@ -246,8 +246,7 @@ function quotaText({ run }: RunView): string {
 
 /** Explains a stop at the run's cost limit or the daily budget, and suggests resuming with a higher one. */
 function costLimitText({ run, tasks }: RunView): string {
-  const highestCost = tasks.flatMap(({ attempts }) => attempts).reduce((most, { cost }) => Math.max(most, cost ?? 0), 0);
-  const { names, flags } = reachedCostLimits(run.spec, run.spent, highestCost);
+  const { names, flags } = reachedCostLimits(run.spec, run.spent, tasks);
   const more = flags === '' ? [] : [`continue with skein resume ${run.spec.run} ${flags} --yes`];
   return [withDetail(run, `stopped by ${names}`), ...notionalPriceNotes(run.spec), ...more].join('; ');
 }

@@ -38,10 +38,11 @@ export function waitingDocuments({ waiting, working }: TaskList): WaitingDocumen
   });
 }
 
-function nextCommand({ kind, state, run }: WaitingTask, name: string): string {
+function nextCommand({ kind, state, run, raise }: WaitingTask, name: string): string {
   if (kind === 'change') return `skein review ${name}`;
   if (kind === 'ready') return `skein land ${name}`;
-  return kind === 'question' || state === 'open' ? `skein reply ${name} -m TEXT` : `skein resume ${run}`;
+  if (kind === 'question' || state === 'open') return `skein reply ${name} -m TEXT`;
+  return raise === undefined ? `skein resume ${run}` : `skein resume ${run} ${raise} --yes`;
 }
 
 /** A question, a reason for review and the cause of a failure are wrapped, and never cut. */

@@ -32,11 +32,11 @@ ${FIX}echo "A blank field is 0 ($1)." >> README.md; echo 'I added a guard for bl
 *) printf '%s\\n' "$SKEIN_TASK" > "note-$(printf %s "$SKEIN_TASK" | cksum | cut -d' ' -f1).md"; printf '%s\\n' "$SKEIN_TASK";;
 esac`;
 
-export function dailyProject() {
+export function dailyProject(agentSettings = {}) {
   const top = project({ 'README.md': '# Parse\n' });
   const script = join(dirname(top), 'agent.sh');
   writeFileSync(script, AGENT);
-  const agents = Object.fromEntries(['one', 'two'].map((name) => [name, { command: `sh ${script} ${name}` }]));
+  const agents = Object.fromEntries(['one', 'two'].map((name) => [name, { command: `sh ${script} ${name}`, ...agentSettings }]));
   writeFileSync(join(top, 'skein.yaml'), JSON.stringify({ agents }));
   git(top, 'config', 'user.name', 'Dev');
   git(top, 'config', 'user.email', 'dev@example.invalid');

@@ -44,6 +44,25 @@ describe("the tasks that need the user's attention", { timeout: 240_000 }, () =>
     expect(await waiting()).toEqual(['ready note']);
   });
 
+  it('cost nothing more once they are dismissed, until they get a reply', async () => {
+    const { top, json, text, waiting } = dailyProject({ price: 1 });
+    const titles = ['Break the parser (id: break)', 'Write a note (id: note)', FIRST];
+    const options = ['--agent=one', '--no-sandbox', '--evidence=off', '--max-attempts=1', '--max-agents=1'];
+    const attempts = ({ tasks }) => Object.fromEntries(tasks.map((task) => [task.id, task.attempts.length]));
+    const stopped = await json('run', ...titles.flatMap((title) => ['-m', title]), ...options, '--max-cost=1');
+    expect(attempts(stopped)).toEqual({ break: 1, note: 0, first: 0 });
+    expect((await json('status')).inbox.find(({ task }) => task === 'first').next).toBe('skein resume 1 --max-cost 2 --yes');
+
+    await json('task', 'dismiss', 'break', 'note');
+    expect(attempts(await json('resume', '1', '--max-cost=9', '--yes'))).toEqual({ break: 1, note: 0, first: 1 });
+    expect(await waiting()).toEqual(['ready first']);
+
+    await json('reply', '1', 'note', '-m', 'Use MIT');
+    expect(git(top, 'show', 'skein/1:LICENSE')).toBe('MIT');
+    expect((await waiting()).toSorted()).toEqual(['ready first', 'ready note']);
+    expect((await text('verify', '1')).code).toBe(0);
+  });
+
   it('are refused as ambiguous if several have the same id', async () => {
     const { top, give, text } = dailyProject();
     await give('Write a note (id: note)');
@@ -87,10 +106,11 @@ describe('a finished task that is ready to land', { timeout: 240_000 }, () => {
   });
 
   it('does not land with its run once it is dismissed', async () => {
-    const { top, give, json } = dailyProject();
+    const { top, give, json, text } = dailyProject();
     await give(FIRST, 'Add a dependency (id: dependency)');
     await json('task', 'dismiss', 'first');
-    expect(JSON.stringify(await json('land'))).toContain('install them with: npm install');
+    expect((await text('status')).text).toMatch(/first [^✓]* dismissed/);
+    expect(JSON.stringify(await json('land'))).toMatch(/install them with: npm install.*left out as dismissed: first/);
     expect(existsSync(join(top, 'first.txt'))).toBe(false);
     expect(git(top, 'log', '-1', '--format=%s')).toBe('Add a dependency');
   });

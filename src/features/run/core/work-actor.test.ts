@@ -869,3 +869,35 @@ it.each([
 ] as const)('whether an agent may ask a question: %s', (_name, spec, mayAsk) => {
   expect(new Run(spec).begin().mayAsk === true).toBe(mayAsk);
 });
+
+describe('a dismissed task', () => {
+  it('leaves the landing queue when the run resumes, and a reply continues from its change', () => {
+    const run = new Run({ tasks: [task('a'), task('b', { needs: ['a'] })] });
+    run.work();
+    run.compose();
+    run.send(work.KillIntent, {});
+    run.end('check/a', { status: 'cancelled', detail: '' });
+
+    run.resume({ dismissed: ['a'] });
+    expect([run.task('a').state, run.task('b').state, run.run.phase]).toEqual(['open', 'blocked', 'finished']);
+
+    run.resume({ reply: { task: 'a', id: 'r', by: 'dev', text: 'go on' } });
+    expect(run.payload('workspace/a')['from']).toBe('a1');
+  });
+});
+
+describe('an agent that is cancelled just as its turn comes', () => {
+  it.each([
+    ['its run stops', work.DrainIntent],
+    ['a person cancels its task', work.CancelTaskIntent],
+  ])('is not charged if %s', (_, intent) => {
+    const run = new Run({ agents: [agent('one', { attemptPrice: USD })] });
+    run.begin();
+    run.send(work.WaitIntent, { task: 'a', fence: 1, why: 'waits for its turn' });
+    run.send(intent, { task: 'a', by: 'dev' });
+    run.send(work.WaitIntent, { task: 'a', fence: 1, why: '' });
+    run.end('agent/a', { status: 'cancelled', detail: '' });
+    expect(run.cancelled).toContain('agent/a');
+    expect([run.run.spent, run.task().attempts]).toEqual([0, []]);
+  });
+});

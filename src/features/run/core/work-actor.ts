@@ -178,6 +178,7 @@ export class WorkActor implements Actor<ActorInput, WorkQuestion, WorkView> {
       case work.ResumeIntent.type: {
         const resume = envelope.data as work.Resume;
         this.#sessions.resume(resume);
+        for (const id of resume.dismissed ?? []) this.#control.setAside(id);
         return resume.reply && this.#replies.receive(resume.reply);
       }
       case system.AlertEvent.type:

@@ -22,6 +22,7 @@ import type { LocalLandSite } from './land-site.ts';
 import { failure, ProblemError } from '../../../platform/problem.ts';
 import type { LandOptions, LandReport, RunView } from '../types.ts';
 import { installHints } from './install-hint.ts';
+import { originalId } from './dismissals.ts';
 import { carriedTasks, undismissedTasks } from './task-selection.ts';
 import { catchProblem } from './reply-to-task.ts';
 import { Placement, type PlacementChecks } from './conflicts/placement.ts';
@@ -54,7 +55,10 @@ export function landRun(
       throw failure('refused', `run ${run} has no ready changes to put on your branch`, `skein runs open ${run}`);
     }
     const chosen = tasks.length === 0 ? await undismissedTasks(site.repository, view) : tasks;
-    return new Lander(site, view, chosen === null ? undefined : withMerges(view, chosen), options, resolve).land();
+    const report = await new Lander(site, view, chosen === null ? undefined : withMerges(view, chosen), options, resolve).land();
+    if (tasks.length > 0 || chosen === null) return report;
+    const left = new Set(view.tasks.filter(({ spec, state }) => state === 'landed' && !chosen.includes(spec.id)).map(originalId));
+    return { ...report, notes: [...report.notes!, `left out as dismissed: ${[...left].join(', ')}`] };
   });
 }
 

@@ -11,7 +11,7 @@
  * The array passed to `table` lists the columns to narrow if it is too wide. `beside` wraps text next to a label, given the
  * label's width and the most lines to show.
  */
-import { exitText, ruleName, taskDetailText } from '../../../core/structures/plain-names.ts';
+import { DISMISSED, exitText, ruleName, taskDetailText } from '../../../core/structures/plain-names.ts';
 import { singleQuoted } from '../../../core/kernel/shell-quote.ts';
 import { fileListText, unusableOutputLines } from '../../../features/run/verdict/evidence-display.ts';
 import { attemptCountText, attemptName, byNumber, isRejected } from '../../shared/attempt-text.ts';
@@ -416,6 +416,7 @@ function notDoneReason(task: Task, summary: RunSummary): string {
   const state = new Map(summary.tasks.map((other) => [other.id, other.state]));
   switch (task.state) {
     case 'open':
+      if (task.detail === DISMISSED) return 'dismissed';
       if (task.goal !== null && task.detail !== '') return clean(taskDetailText(task.detail));
       return task.attempts.length === 0 ? 'not attempted' : `after ${attemptCountText(task.attempts)}`;
     case 'blocked':

@@ -52,6 +52,8 @@ const STATE_SYMBOLS = {
   'needs-input': 'conflict',
 } as const satisfies Record<work.TaskState, string>;
 
+type KnownTasks = Partial<Record<'landed' | 'listed' | 'dismissed', ReadonlySet<string> | undefined>>;
+
 const NEEDS_PERSON: ReadonlySet<work.TaskState> = new Set(['open', 'failed', 'held', 'needs-input']);
 const AGENTS_SHOWN = 50;
 const TASKS_SHOWN = 200; // the JSON document lists all
@@ -71,6 +73,7 @@ export async function statusReply(status: Status, surface: Surface): Promise<Rep
   const { inbox } = document;
   const known = {
     landed: list.landed.get(run),
+    dismissed: new Set(list.dismissed.flatMap((one) => (one.run === run ? one.original : []))),
     listed: new Set(inbox.flatMap((one) => (one.run === run ? (one.follows ?? one.task) : []))),
   };
   // Also show the halts that do not apply to this run, for example because the run has ended. They may still block the next run.
@@ -113,7 +116,7 @@ export function statusText(
   now: number,
   style: Style,
   agents: readonly Activity[] = [],
-  { landed = new Set(), listed = new Set() }: Partial<Record<'landed' | 'listed', ReadonlySet<string> | undefined>> = {},
+  { landed = new Set(), listed = new Set(), dismissed }: KnownTasks = {},
 ): string[] {
   const view = { ...reading.view, tasks: wholeTasks(reading.view.tasks) };
   const documents = wholeTaskDocuments(summary.tasks);
@@ -137,7 +140,10 @@ export function statusText(
     },
     { text: clean(task.spec.id) },
     { text: titleBeside(task.spec.id, task.spec.title), tone: 'dim' },
-    { text: delivered.has(task.spec.id) ? 'landed' : stateText(task), tone: NEEDS_PERSON.has(task.state) ? 'plain' : 'dim' },
+    {
+      text: delivered.has(task.spec.id) ? 'landed' : dismissed?.has(task.spec.id) ? 'dismissed' : stateText(task),
+      tone: NEEDS_PERSON.has(task.state) ? 'plain' : 'dim',
+    },
     {
       text: NEEDS_PERSON.has(task.state)
         ? ''

@@ -3,6 +3,7 @@
  * still reports its outcome as usual, so that its cost is charged and its workspace removed.
  */
 import { work } from '../../../../core/contracts/index.ts';
+import { DISMISSED } from '../../../../core/structures/plain-names.ts';
 import { isBusy } from '../records.ts';
 import { addedTaskCapacity, whyNotAdded, whyNotCancelled } from '../../tasks/core/task-edits.ts';
 import type { Landing } from './landing.ts';
@@ -11,6 +12,7 @@ import type { RunState } from './run-state.ts';
 import { cancellableKey } from './stopping.ts';
 
 const UNDECIDED: ReadonlySet<work.AttemptRecord['outcome']> = new Set(['running', 'candidate', 'held']);
+const CONTINUING: ReadonlySet<work.TaskState> = new Set(['waiting', 'blocked', 'ready', 'queued']);
 
 export class TaskControl {
   readonly #state: RunState;
@@ -64,7 +66,17 @@ export class TaskControl {
       if (key !== null) this.#state.effects.cancel(key);
       return;
     }
+    this.#end(found, 'failed', `cancelled by ${found.cancelledBy}`);
+  }
 
+  /** Gives up a dismissed task that would otherwise continue. A reply reopens it with its collected edits. */
+  setAside(id: string): void {
+    const task = this.#state.tasks.get(id);
+    if (task !== undefined && CONTINUING.has(task.state)) this.#end(task, 'open', DISMISSED);
+  }
+
+  #end(found: work.TaskRecord, state: 'open' | 'failed', detail: string): void {
+    const { id } = found.spec;
     if (found.landing !== null) this.#landing.withdraw(id);
     if (found.workspace !== null) this.#retries.discardWorkspace(found);
 
@@ -74,7 +86,8 @@ export class TaskControl {
         ? { ...attempt, outcome: 'interrupted', endedAt: attempt.endedAt ?? this.#state.now }
         : attempt,
     );
-    const ended = { ...task, attempts, needsReview: [], reviewer: null, workspace: null };
-    this.#retries.giveUp(ended, 'failed', `cancelled by ${found.cancelledBy}`);
+    const session = found.workspace === null ? task.session : null; // it would describe the discarded edits
+    const ended = { ...task, attempts, session, needsReview: [], reviewer: null, workspace: null };
+    this.#retries.giveUp(ended, state, detail);
   }
 }

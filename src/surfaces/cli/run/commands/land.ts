@@ -3,6 +3,7 @@
  * that branch.
  */
 import { shellWord } from '../../../../core/kernel/shell-quote.ts';
+import { countUnfinished } from '../../../../features/run/task-rounds.ts';
 import { listTasks } from '../../../../operations/repo/open.ts';
 import { ProblemError, unwrap } from '../../../../platform/problem.ts';
 import type { Parsed } from '../../../shared/flags.ts';
@@ -36,10 +37,8 @@ export async function landCommand(flags: Parsed, surface: Surface): Promise<Repl
     throw new ProblemError({ ...landed.problem, details, next: `skein land ${shellWord(elsewhere[0].task)}` });
   }
   const { branch, how, from, to, tasks, verdicts, notes = [], plan, combined } = unwrap(landed);
-  // When the whole run is landed, count the tasks that the user gave (`given`) and that are not part of it.
   const read = await runs.read(run);
-  const unfinished =
-    ids.length === 0 && read.ok ? read.value.view.tasks.filter(({ spec, state }) => spec.given && state !== 'landed').length : 0;
+  const unfinished = ids.length === 0 && read.ok ? countUnfinished(read.value.view.tasks) : 0;
   const document = {
     schema: 'skein.land.v1',
     run,

@@ -10,6 +10,7 @@ import { randomUUID } from 'node:crypto';
 import type { Static } from 'typebox';
 import { Type } from '../../../../core/protocol/index.ts';
 import { withRelatedTasks } from '../../../../features/run/delivery/task-selection.ts';
+import { countUnfinished } from '../../../../features/run/task-rounds.ts';
 import { taskLabel } from '../../../shared/task-evidence.ts';
 import type { ApiContext } from '../../context.ts';
 import { runDetached } from '../../detached-commands.ts';
@@ -200,8 +201,7 @@ export const RUN_ACTION_ROUTES: readonly Route[] = [
           place: places.placeOf(task),
         };
       });
-      // `given` marks the tasks that the user gave, as opposed to those that Skein found.
-      const unfinished = named.length > 0 ? 0 : view.tasks.filter(({ spec, state }) => spec.given && state !== 'landed').length;
+      const unfinished = named.length > 0 ? 0 : countUnfinished(view.tasks);
       return { branch, how, from, to, tasks, notes, plan, unfinished, changes, ...(conflicts && { conflicts }) };
     },
   }),

@@ -8,7 +8,7 @@ import { runCredit } from '../../../../features/run/history/reputation/credit.ts
 import { runCost, runningUsage, withRunningLanes } from '../../../../features/run/projection.ts';
 import type { Static, TObject } from 'typebox';
 import type { work } from '../../../../core/contracts/index.ts';
-import { originalId } from '../../../../features/run/delivery/dismissals.ts';
+import { dismissedTasks, originalId } from '../../../../features/run/delivery/dismissals.ts';
 import type { RunView } from '../../../../features/run/index.ts';
 import type { RunSnapshot } from '../../../../operations/repo/index.ts';
 import { Type } from '../../../../core/protocol/index.ts';
@@ -110,7 +110,11 @@ export const RUN_ROUTES: readonly Route[] = [
       const columns = wholeTasks(found.view.tasks).map((task) =>
         columnOf(params.run, originalId(task), displayedState(summary.phase, displayedTaskState(task))),
       );
-      return { ...toRunResponse(found, summary, await readPlaces(context, params.run)), columns: countColumns(columns) };
+      const dismissed = await dismissedTasks(found.fleet.repository, found.view);
+      return {
+        ...toRunResponse(found, summary, await readPlaces(context, params.run), dismissed),
+        columns: countColumns(columns),
+      };
     },
   }),
   route({
@@ -197,6 +201,7 @@ function toRunResponse(
   { view, runId }: RunSnapshot,
   summary: RunSummary,
   places: RunPlaces,
+  dismissed: ReadonlySet<string>,
 ): Omit<Static<typeof Run>, 'columns'> {
   const { run, phase, reason, startedAt, endedAt, landed, cost, limits, halts } = summary;
   const states: Record<string, number> = {};
@@ -205,7 +210,7 @@ function toRunResponse(
     ...Object.values(view.run.used ?? {}),
     ...view.tasks.flatMap(withRunningLanes).flatMap((task) => runningUsage(view, task) ?? []),
   ];
-  const next = nextCommands(summary, states, places.counts.onlyOnRunBranch);
+  const next = nextCommands(summary, places, dismissed);
   // A fleet continues its own runs, and of the limits that can stop a run for good, a client can raise only that of the cost.
   const mayResume = runId === undefined && next.some((command) => /^skein resume \d(?!.*--limit)/.test(command));
   return {
@@ -271,13 +276,13 @@ function runNotes({ skipped = [], probes, baseline }: RunSummary): string[] {
   ];
 }
 
-/**
- * The commands that the user should run next. `states` counts the tasks by state, and `toLand` is the number of landed tasks
- * that only the run's branch has.
- */
-function nextCommands(summary: RunSummary, states: Readonly<Record<string, number>>, toLand: number): string[] {
+/** The commands that the user should run next. */
+function nextCommands(summary: RunSummary, places: RunPlaces, dismissed: ReadonlySet<string>): string[] {
   const { run, phase } = summary;
   if (phase === 'stopped' || phase === 'interrupted') return continueCommands(summary);
-  if (phase !== 'finished') return 'held' in states ? [`skein review ${run}`] : [];
-  return [...('open' in states ? [`skein resume ${run}`] : []), ...(toLand > 0 ? [`skein land ${run}`] : [])];
+  const tasks = summary.tasks.filter(({ id }) => !dismissed.has(id));
+  const states = new Set(tasks.map(({ state }) => state));
+  if (phase !== 'finished') return states.has('held') ? [`skein review ${run}`] : [];
+  const mayLand = tasks.some(({ id }) => places.placeOf(id)?.kind === 'run-branch');
+  return [...(states.has('open') ? [`skein resume ${run}`] : []), ...(mayLand ? [`skein land ${run}`] : [])];
 }

@@ -30,7 +30,7 @@ const KINDS = new Map<keyof Inbox['counts'], string>([
   ['request', 'Requests'],
   ['question', 'Questions'],
   ['change', 'Held changes'],
-  ['failed', 'Failed tasks'],
+  ['failed', 'Unfinished tasks'],
   ['dead-letter', 'Dead letters'],
   ['ready', 'Ready changes'],
   ['conflict', 'Memory conflicts'],
