@@ -9,6 +9,9 @@ import type { Issue, Patch } from './patch-set.ts';
 
 export type ReplayedTask = RunSummary['tasks'][number];
 
+/** Only the total CPU time is needed, and frequent samples of the processes would slow the replay. */
+const SAMPLE_MS = 60_000;
+
 export class Replay {
   readonly #issue: Issue;
   readonly #results: string;
@@ -80,7 +83,12 @@ export class Replay {
         ...(check === null ? [] : ['--check', check]),
         ...flags,
       ];
-      const { stdout, stderr, cpuSeconds } = await run(argv, tree, { ...process.env, SKEIN_CACHE: join(tree, '../cache') });
+      const { stdout, stderr, cpuSeconds } = await run(
+        argv,
+        tree,
+        { ...process.env, SKEIN_CACHE: join(tree, '../cache') },
+        SAMPLE_MS,
+      );
       const task = stdout.startsWith('{') ? (JSON.parse(stdout) as Partial<RunSummary>).tasks?.[0] : undefined;
       if (task === undefined || task.attempts.length === 0) throw new Error(`${id}: no attempt started: ${stdout}${stderr}`);
       return { task, cpuSeconds };

@@ -34,7 +34,7 @@ interface Sample {
 }
 
 /** Starts a program and waits for its end. Its CPU time is what a shell around it is told by the kernel. */
-export function run(argv: readonly string[], cwd: string, env: NodeJS.ProcessEnv, onPid?: (pid: number) => void): Promise<Ran> {
+export function run(argv: readonly string[], cwd: string, env: NodeJS.ProcessEnv, sampleMs: number = SAMPLE_MS): Promise<Ran> {
   return new Promise((resolve, reject) => {
     const began = performance.now();
     const child = spawn('/bin/sh', ['-c', '"$@"; code=$?; times >&3; exit $code', 'sh', ...argv], {
@@ -50,9 +50,8 @@ export function run(argv: readonly string[], cwd: string, env: NodeJS.ProcessEnv
         text[index] += chunk.toString();
       });
     }
-    onPid?.(child.pid!);
     const seen = new Map<number, Sample>();
-    const timer = setInterval(() => sample(child.pid!, seen), SAMPLE_MS);
+    const timer = setInterval(() => sample(child.pid!, seen), sampleMs);
     child.once('error', reject);
     child.once('close', (exitCode) => {
       clearInterval(timer);
