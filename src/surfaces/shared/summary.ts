@@ -96,7 +96,7 @@ export function summarise(view: RunView, context: SummaryContext): RunSummary {
     ...optionalList('usageLimits', activeUsageLimits(run, context.now)),
     halts,
     landed: run.landed,
-    tasks: view.tasks.map((task) => taskDocument(spec.run, task, context.sizes?.get(task.spec.id))),
+    tasks: view.tasks.map((task) => taskDocument(spec.run, withRepairNoted(run, task), context.sizes?.get(task.spec.id))),
     ...optionalList('skipped', spec.skipped),
     swarm: swarmDocument(context.swarm ?? null),
     probes: view.probes.map(probeDocument),
@@ -105,6 +105,13 @@ export function summarise(view: RunView, context: SummaryContext): RunSummary {
     report: context.report ?? null,
     exit: halt === undefined ? exitStatus(view, context) : { code: 3, why: formatHalt(halt) },
   };
+}
+
+/** The task for a failing check stays open if other tasks repair that check, because it still fails on the user's branch. */
+function withRepairNoted({ tipBaseline }: work.RunRecord, task: work.TaskRecord): work.TaskRecord {
+  const isRepaired =
+    task.state === 'open' && task.spec.goal === 'red' && tipBaseline?.failing.includes(task.spec.mends!) === false;
+  return isRepaired ? { ...task, detail: 'the check passes once you land the run' } : task;
 }
 
 /** Leaves out what the plan has said already. The text before its colon identifies a note. */

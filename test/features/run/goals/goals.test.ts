@@ -33,6 +33,7 @@ test('fails every second time', () => {
   expect(document.tasks.filter(({ goal }) => goal === 'fixable')).toMatchObject([
     { state: 'landed', verifiedBy: ['npm run lint'] },
   ]);
+  expect(document.tasks.find(({ goal }) => goal === 'red').detail).toBe('the check passes once you land the run');
   expect(git(top, 'show', 'skein/1:name.js')).toBe('const name = process.title;\nexport default name;');
   const findings = document.probes.flatMap((probe) => probe.findings);
   expect(findings, out).toContainEqual(expect.objectContaining({ kind: 'flaky', path: 'flaky.test.js' }));
