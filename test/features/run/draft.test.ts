@@ -79,7 +79,14 @@ it('turns a repository with only a specification into a working project', { time
   const run = await succeeds('run', 'tasks.md', agent);
   const checked = { state: 'landed', verdicts: [{ check: 'npm test', status: 'green', passed: 1 }] };
   expect(run.tasks).toMatchObject([checked, checked]);
-  await succeeds('land');
+
+  // The tests that the run has introduced also guard the landing.
+  writeFileSync(join(top, 'mine.test.js'), "import test from 'node:test';\ntest('mine', () => import('./missing.js'));\n");
+  git(top, 'add', 'mine.test.js');
+  git(top, 'commit', '-qm', 'Add a test that the project fails');
+  expect((await runInProcess(top, ['land'])).stdout).toContain('fail the checks');
+  git(top, 'reset', '-q', '--hard', 'HEAD~');
+  expect((await succeeds('land')).verdicts).toMatchObject(checked.verdicts);
   expect(execFileSync(process.execPath, ['add.js', '2', ' ', '3'], { cwd: top, encoding: 'utf8' })).toBe('5\n');
 });
 
