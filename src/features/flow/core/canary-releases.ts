@@ -9,13 +9,10 @@
 import type { flow } from '../../../core/contracts/index.ts';
 import type { Json, Millis } from '../../../core/kernel/index.ts';
 import { type Contract, defineContract, Type } from '../../../core/protocol/index.ts';
-import type { TableOf } from '../../../core/ports/index.ts';
-import { Canary, type Release } from './canary.ts';
+import { Canary, type Release, RELEASE_TABLE } from './canary.ts';
 import type { Item } from './items.ts';
 import type { AgentQueue } from './limits/agent-queue.ts';
 import type { Effects } from './tables.ts';
-
-export const RELEASE_TABLE: TableOf<'release', Release> = 'release';
 
 /**
  * Tells a partition to raise a canary's share of the messages from `from` percent to the next level. It is sent when the combined

@@ -10,6 +10,7 @@
  * - `harmless`: the next share would add at most `costMax` failures per million messages.
  */
 import type { Millis } from '../../../core/kernel/index.ts';
+import type { TableOf } from '../../../core/ports/index.ts';
 import {
   type CanaryVerdict,
   type CanaryComparison,
@@ -18,6 +19,8 @@ import {
   percentileBucket,
 } from '../../../core/structures/canary.ts';
 import type { CanaryPlan } from './plan.ts';
+
+export const RELEASE_TABLE: TableOf<'release', Release> = 'release';
 
 const HALF = 50; // percent: the share grows from its initial value to 50, and then to 100
 /**

@@ -59,8 +59,16 @@ export { HOT_INPUTS_MAX } from './retention/cold-retained.ts';
 export { COLD_KEY_TABLE, COLD_RETAINED_TABLE, itemMessageId, RETAINED_TABLE, type Retained } from './retention/retained.ts';
 export { isSharedResult, SharedValuesByItem } from './handlers/shared-values.ts';
 export { type EndedEntry, type LoggedOperation, StepLog } from './handlers/step-log.ts';
-export { type ReleaseDecision, decideRelease, type Release, fleetStep, fleetVerdict, sumTallies } from './canary.ts';
-export { type Advance, AdvanceIntent, RELEASE_TABLE } from './canary-releases.ts';
+export {
+  type ReleaseDecision,
+  decideRelease,
+  type Release,
+  fleetStep,
+  fleetVerdict,
+  sumTallies,
+  RELEASE_TABLE,
+} from './canary.ts';
+export { type Advance, AdvanceIntent } from './canary-releases.ts';
 export { listNames } from './reports/leftovers.ts';
 export type { Leftovers, MessageRequest, SignalState } from './handlers/steps.ts';
 export { EVENT_TABLE, type FlowEvent } from './reports/events.ts';

@@ -8,7 +8,8 @@
 import { type Id, type Json, type Millis, HighChurnMap } from '../../../core/kernel/index.ts';
 import type { FailedAttempt, TableOf } from '../../../core/ports/index.ts';
 import { NO_TRACE, pickTraceContext, unpackTrace, type TraceContext } from '../../../core/ports/trace-context.ts';
-import { referencedBlob, type Contract, type Refusal } from '../../../core/protocol/index.ts';
+import type { Contract, Refusal } from '../../../core/protocol/index.ts';
+import { referencedBlob } from '../../../core/protocol/stored-payload.ts';
 import type { MessageMetadata } from '../../../core/structures/message-metadata.ts';
 import type { Amount, Spend } from './limits/budgets.ts';
 import type { Attributes } from './input-options.ts';

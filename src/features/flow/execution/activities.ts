@@ -43,7 +43,7 @@ import { StreamWriters } from '../streams/stream-writer.ts';
 import { RunTrace } from '../inspection/tracing.ts';
 import type { UserBlobs } from '../storage/user-blobs.ts';
 import { askFlow } from '../ask.ts';
-import { RELEASE_TABLE } from '../core/canary-releases.ts';
+import { RELEASE_TABLE } from '../core/canary.ts';
 
 const BATCH_REQUESTS_MAX = 256;
 const BATCH_CHARS_MAX = 400_000;

@@ -5,7 +5,7 @@
  */
 import { existsSync, readdirSync } from 'node:fs';
 import { basename, join } from 'node:path';
-import { type ReleaseDecision, decideRelease } from '../core/canary.ts';
+import { type ReleaseDecision, decideRelease, RELEASE_TABLE } from '../core/canary.ts';
 import { FLOW_ACTOR } from '../core/plan.ts';
 import { type FlowStatus, readStatus, STATUS_TABLES } from '../core/reports/status.ts';
 import { canonicalJson, type Json } from '../../../core/kernel/index.ts';
@@ -17,7 +17,6 @@ import { askHost, changeStored } from '../../../platform/host-commands.ts';
 import { refuse } from '../../../platform/problem.ts';
 import type { Outcome } from '../../../platform/types.ts';
 import { parseRecordValue } from '../../../core/ports/tables.ts';
-import { RELEASE_TABLE } from '../core/canary-releases.ts';
 import { type FlowHalt, readFlowHalt } from './halt-state.ts';
 
 export const FLOW_REALM = 'flow';

@@ -10,10 +10,9 @@ import { APPROVAL_TABLE, type ApprovalRecord, countWaiting, OUTPUT_AGENT, TOOL_A
 import { NO_OUTPUTS, type OutputRange, RANGE_TABLE } from '../retention/output-range.ts';
 import { BUDGET_TABLE, type BudgetStatus, budgetStatus } from '../limits/budgets.ts';
 import { BREAKER_TABLE, type BreakerStatus } from '../limits/breaker.ts';
-import type { Release } from '../canary.ts';
+import { type Release, RELEASE_TABLE } from '../canary.ts';
 import { type ItemRecord, ITEM_TABLE } from '../items.ts';
 import { consumersByAgent, type FlowAgent, type FlowPlan, isSystemAgent, WHOLE } from '../plan.ts';
-import { RELEASE_TABLE } from '../canary-releases.ts';
 
 export const COUNT_TABLE: TableOf<'count', Counts> = 'count';
 const OUTLINE_TABLE: TableOf<'outline', Outline> = 'outline';
