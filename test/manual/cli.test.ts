@@ -79,7 +79,7 @@ test('troubleshooting.md: doctor exits with 0 in a repository, and each quoted m
   const { code, stdout } = await repository().run(blockOf(blocksOf('docs/troubleshooting.md'), { language: 'sh' }));
   expect(code).toBe(0);
   expect(JSON.parse(stdout).fit).toBe(true);
-  const sources = globSync(['src/**/*.ts', 'tools/pack/*.cjs'], { cwd: fileURLToPath(new URL('../..', import.meta.url)) });
+  const sources = globSync(['src/**/*.ts', 'tools/build/*.cjs'], { cwd: fileURLToPath(new URL('../..', import.meta.url)) });
   const source = sources
     .filter((path) => !path.endsWith('.test.ts'))
     .map(textOf)
