@@ -41,7 +41,7 @@ describe('skein simulate', () => {
 
   it('produces an identical simulated run for a seed without the JIT compiler', () => {
     const program = withoutTypes(
-      ['src/runtime/simulation/index.ts', 'src/runtime/embedded/schema-library.ts'],
+      ['src/runtime/simulation/index.ts', 'src/runtime/embedded/schema-library.ts', 'src/runtime/embedded/validator.ts'],
       ([entry, checking]) => [
         `import '${checking}';`,
         `import { referenceFleet } from '${entry}';`,
