@@ -94,7 +94,7 @@ export { describeRefusal, RateLimits } from '../agents/core/rate-limits.ts';
 export { allReviewReasons, boundedReasons, mayInstallOnline, pendingReasons } from '../verdict/core/review.ts';
 export { heldFlags } from '../verdict/core/holds.ts';
 export { shortfallReasons } from '../verdict/core/shortfalls.ts';
-export { currentTipBaseline, toTipBaseline, unusableOutputLines } from '../verdict/core/tip-baseline.ts';
+export { toTipBaseline, unusableOutputLines } from '../verdict/core/tip-baseline.ts';
 export { escapeMarkdown, fenced, oneLine, shortened } from '../verdict/core/markdown-text.ts';
 export { searchTerms, specialCases, type Branch } from '../verdict/core/screening/special-cases.ts';
 export { asksOnlyForComments, stillFailing } from '../verdict/core/task-wording.ts';

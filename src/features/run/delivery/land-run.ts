@@ -22,8 +22,6 @@ import type { LocalLandSite } from './land-site.ts';
 import { failure, ProblemError } from '../../../platform/problem.ts';
 import type { LandOptions, LandReport, RunView } from '../types.ts';
 import { installHints } from './install-hint.ts';
-import { failingNewCheckText } from '../checks/io/verdicts.ts';
-import { currentTipBaseline } from '../verdict/core/tip-baseline.ts';
 import { originalId } from './dismissals.ts';
 import { carriedTasks, undismissedTasks } from './task-selection.ts';
 import { catchProblem } from './reply-to-task.ts';
@@ -190,19 +188,18 @@ class Lander {
     throw failure(kind, `${refusal.message}, and ${what}`, [next, ...nextSteps(this.#view, refusal)].join('; or '), details);
   }
 
-  #requirePass(plan: LandPlan, { violations, verdicts, untested, review = [] }: Checked): void {
+  #requirePass(plan: LandPlan, { violations, untested, review = [] }: Checked): void {
     const { run } = this.#view.run.spec;
     const changes = `the changes of run ${run}`;
     const branch = `the current ${branchName(plan.branch)}`;
-    // A check that the run has introduced has no result on the user's branch, so it is compared with the run's own.
-    const { failing } = currentTipBaseline(this.#view.run);
-    const isNewAndFailing = (check: string): boolean => review.some(({ detail }) => detail === failingNewCheckText(check));
-    const broken = verdicts.filter(({ check }) => isNewAndFailing(check) && !failing.includes(check));
-    const failures =
-      violations.length > 0 ? violations.map(violationText) : broken.map(({ check, cause }) => `${check}: ${cause}`);
-    if (failures.length > 0) {
+    if (violations.length > 0) {
       const leftOut = plan.leftOut.length === 0 ? '' : `, without ${plan.leftOut.join(', ')}`;
-      throw failure('refused', `${changes} fail the checks on ${branch}${leftOut}`, `skein runs show ${run}`, failures);
+      throw failure(
+        'refused',
+        `${changes} fail the checks on ${branch}${leftOut}`,
+        `skein runs show ${run}`,
+        violations.map(violationText),
+      );
     }
 
     const unchecked = `${changes} could not be checked on ${branch}`;

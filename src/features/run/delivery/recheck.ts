@@ -7,6 +7,8 @@ import type { ActivityIo, Places } from '../../../runtime/embedded/index.ts';
 import { ownIdentity } from '../../../runtime/embedded/process-identity.ts';
 import { readCommit } from '../../../shared/workspace/repository/commits.ts';
 import type { WorkTable } from '../activity-options.ts';
+import { failingNewCheckText } from '../checks/io/verdicts.ts';
+import { failureText } from '../verdict/core/failure-text.ts';
 import type { Services } from '../goals/io/index.ts';
 import type { RunView } from '../types.ts';
 import type { LandSite } from './land-site.ts';
@@ -64,7 +66,8 @@ export async function recheck(
       sandbox,
       installOnline: setup !== null || tasks.some((task) => task.installOnline === true),
     };
-    const checked = await activities['work.check'](payload, io);
+    const last = tasks.find((task) => task.spec.id === plan.commits.at(-1)?.task);
+    const checked = withNewChecksJudged(await activities['work.check'](payload, io), last);
     if (!testsLabels || checked.violations.length > 0 || checked.untested !== undefined) {
       return { ...checked, keepLabel: new Set() };
     }
@@ -76,6 +79,19 @@ export async function recheck(
     };
     return { ...checked, keepLabel: await tasksWithSurvivingLabel(tasks, checked, io.blobs, rerun) };
   });
+}
+
+/**
+ * A check that the run has introduced has no result on the target branch. It must pass, unless it also failed in the run with the
+ * `last` of the delivered tasks.
+ */
+function withNewChecksJudged(checked: work.CheckResult, last: work.TaskRecord | undefined): work.CheckResult {
+  if (checked.violations.length > 0) return checked;
+  const violations = checked.verdicts
+    .filter(({ check }) => checked.review?.some(({ detail }) => detail === failingNewCheckText(check)))
+    .filter(({ check }) => !last?.verdicts.some((verdict) => verdict.check === check && verdict.status !== 'green'))
+    .map(({ check, cause }): work.Violation => ({ rule: 'green-turned-red', detail: `${check}: ${cause}` }));
+  return violations.length === 0 ? checked : { ...checked, violations, failure: failureText({ violations }) };
 }
 
 /** Applies a change and regenerates derived files, as the landing queue does. The run must have a `regenerate` command. */
