@@ -11,8 +11,7 @@ import { checkUserIdentity } from '../../shared/workspace/repository/user-commit
 import { mergeAllowances, NO_ALLOWANCES, raisedLimits } from '../../platform/default-limits.ts';
 import { writeCaller } from '../../features/run/caller.ts';
 import { asUser } from '../../features/run/delivery/as-user.ts';
-import { dismissedTasks } from '../../features/run/delivery/dismissals.ts';
-import { roundsOf } from '../../features/run/task-rounds.ts';
+import { dismissedField } from '../../features/run/delivery/dismissals.ts';
 import type { LiveOptions } from '../../features/run/live-run.ts';
 import type { Machines } from '../../features/run/agents/remote/remote-workers.ts';
 import { spentBy } from '../../features/run/plan/daily-budget.ts';
@@ -171,9 +170,6 @@ export async function resumeRun(
   const { activePolicyReference } = await import('../../platform/policy/policy.ts');
   const policy = activePolicyReference(site.repository);
   const sessionLimits = withRemoteSlots(budgetedLimits.value, remoteMachines.value);
-  const named = view.tasks.find(({ spec }) => spec.id === (message?.task ?? only));
-  const dismissed = await dismissedTasks(site.repository, view);
-  for (const { spec } of named === undefined ? [] : roundsOf(view.tasks, named)) dismissed.delete(spec.id);
   return openRun(site, {
     repository: site.repository,
     run,
@@ -184,7 +180,7 @@ export async function resumeRun(
       ...(failOn === undefined ? {} : { failOn }),
       ...(message === undefined ? {} : { reply: message }),
       ...(only === undefined ? {} : { only }),
-      ...(dismissed.size === 0 ? {} : { dismissed: [...dismissed] }),
+      ...(await dismissedField(site.repository, view, message?.task ?? only)),
       ...(by === '' ? {} : { by: await resolvePersonName(site.repository, by) }),
       ...(policy === null ? {} : { policy }),
       ...(await missingTipTree(site, view.run)),

@@ -138,12 +138,14 @@ const Review = Type.Object(
     reopen: Type.Boolean(),
     /** Only with `reopen`: the policy set that is now active. */
     policy: Type.Optional(Policy),
+    /** Only with `reopen`: the other tasks that a person has dismissed. The session does not continue them. */
+    dismissed: Type.Optional(Type.Array(Name)),
   },
   closed,
 );
 export type Review = Static<typeof Review>;
 /** A person's decision about a held change. On a run that has ended it lands the change and starts no agent. */
-export const ReviewIntent: Contract<Review> = builtInContract('work.intent.review.v1', Review);
+export const ReviewIntent: Contract<Review> = builtInContract('work.intent.review.v1', Review, { minor: 1 });
 
 const { title, text, needs, claims, capabilities } = TaskSpec.properties;
 const added = { task: Name, title, text, needs, claims, capabilities };

@@ -881,8 +881,23 @@ describe('a dismissed task', () => {
     run.resume({ dismissed: ['a'] });
     expect([run.task('a').state, run.task('b').state, run.run.phase]).toEqual(['open', 'blocked', 'finished']);
 
-    run.resume({ reply: { task: 'a', id: 'r', by: 'dev', text: 'go on' } });
+    run.resume({ reply: { task: 'a', id: 'r', by: 'dev', text: 'Continue' } });
     expect(run.payload('workspace/a')['from']).toBe('a1');
+  });
+
+  it('leaves the landing queue when the approval of another task reopens the run', () => {
+    const run = new Run({ tasks: [task('a'), task('b')] });
+    run.hold();
+    run.work('b');
+    run.compose('b');
+    run.send(work.KillIntent, {});
+    run.end('check/b', { status: 'cancelled', detail: '' });
+
+    run.decide('approve', { dismissed: ['b'] });
+    run.compose();
+    run.check();
+    run.land();
+    expect([run.task('a').state, run.task('b').state]).toEqual(['landed', 'open']);
   });
 });
 

@@ -161,8 +161,11 @@ export class WorkActor implements Actor<ActorInput, WorkQuestion, WorkView> {
         return this.#attempts.onWait(envelope.data as work.Wait);
       case work.UsageIntent.type:
         return this.#metering.onUsage(envelope.data as work.Usage);
-      case work.ReviewIntent.type:
-        return this.#reviews.onDecision(envelope.data as work.Review);
+      case work.ReviewIntent.type: {
+        const review = envelope.data as work.Review;
+        this.#reviews.onDecision(review);
+        return this.#control.setAside(review.dismissed);
+      }
       case work.AddTaskIntent.type:
         return this.#control.add(envelope.data as work.AddTask);
       case work.CancelTaskIntent.type:
@@ -178,7 +181,7 @@ export class WorkActor implements Actor<ActorInput, WorkQuestion, WorkView> {
       case work.ResumeIntent.type: {
         const resume = envelope.data as work.Resume;
         this.#sessions.resume(resume);
-        for (const id of resume.dismissed ?? []) this.#control.setAside(id);
+        this.#control.setAside(resume.dismissed);
         return resume.reply && this.#replies.receive(resume.reply);
       }
       case system.AlertEvent.type:

@@ -3,6 +3,7 @@
  * the dismissal ends when any of them continues.
  */
 import type { work } from '../../../core/contracts/index.ts';
+import { roundsOf } from '../task-rounds.ts';
 import type { RunView } from '../types.ts';
 import { readRunLedger } from './deliveries.ts';
 
@@ -27,4 +28,12 @@ export async function dismissedTasks(repository: string, { run, tasks }: RunView
   const newest = newestTasks(tasks);
   const isDismissed = (id: string): boolean => dismissals.get(id) === progressMark(newest.get(id)!);
   return new Set(tasks.flatMap((task) => (isDismissed(originalId(task)) ? task.spec.id : [])));
+}
+
+/** The `dismissed` field of a message that starts a session. It omits the session's `subject` task and its follow-ups. */
+export async function dismissedField(repository: string, view: RunView, subject?: string): Promise<{ dismissed?: string[] }> {
+  const named = view.tasks.find(({ spec }) => spec.id === subject);
+  const dismissed = await dismissedTasks(repository, view);
+  for (const { spec } of named === undefined ? [] : roundsOf(view.tasks, named)) dismissed.delete(spec.id);
+  return dismissed.size === 0 ? {} : { dismissed: [...dismissed] };
 }

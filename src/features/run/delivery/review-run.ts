@@ -5,6 +5,7 @@
 import { setTimeout as sleep } from 'node:timers/promises';
 import type { work } from '../../../core/contracts/index.ts';
 import type { Places } from '../../../runtime/embedded/index.ts';
+import { dismissedField } from './dismissals.ts';
 import { resolvePersonName, sendSigned, wellFormed } from './signed-commands.ts';
 import { refuse } from '../../../platform/problem.ts';
 import type { LiveRun, ReviewDecision, RunView } from '../types.ts';
@@ -80,7 +81,8 @@ async function decideByReopening(site: ReviewSite, view: RunView, review: work.R
     return refuse('refused', `run ${review.run} was interrupted, and opening it would restart its agents`, [], next);
   }
   const policy = (await import('../../../platform/policy/policy.ts')).activePolicyReference(site.repository);
-  const live = await site.open(view, { ...review, reopen: true, ...(policy === null ? {} : { policy }) });
+  const dismissed = await dismissedField(site.repository, view, review.task);
+  const live = await site.open(view, { ...review, reopen: true, ...dismissed, ...(policy === null ? {} : { policy }) });
   return live.ok ? { ok: true, value: await live.value.ended } : live;
 }
 

@@ -4,7 +4,7 @@
  */
 import { work } from '../../../../core/contracts/index.ts';
 import { DISMISSED } from '../../../../core/structures/plain-names.ts';
-import { isBusy } from '../records.ts';
+import { isActive, isBusy } from '../records.ts';
 import { addedTaskCapacity, whyNotAdded, whyNotCancelled } from '../../tasks/core/task-edits.ts';
 import type { Landing } from './landing.ts';
 import type { Retries } from './retries.ts';
@@ -69,10 +69,14 @@ export class TaskControl {
     this.#end(found, 'failed', `cancelled by ${found.cancelledBy}`);
   }
 
-  /** Gives up a dismissed task that would otherwise continue. A reply reopens it with its collected edits. */
-  setAside(id: string): void {
-    const task = this.#state.tasks.get(id);
-    if (task !== undefined && CONTINUING.has(task.state)) this.#end(task, 'open', DISMISSED);
+  /** Gives up the dismissed tasks that a session would continue. A reply reopens one with its collected edits. */
+  setAside(dismissed: readonly string[] = []): void {
+    const { run, tasks } = this.#state;
+    if (run === null || !isActive(run)) return;
+    for (const id of dismissed) {
+      const task = tasks.get(id);
+      if (task !== undefined && CONTINUING.has(task.state)) this.#end(task, 'open', DISMISSED);
+    }
   }
 
   #end(found: work.TaskRecord, state: 'open' | 'failed', detail: string): void {
