@@ -102,12 +102,12 @@ it(
 
 it('skein pr --each refuses a task whose new check fails only on top of the remote branch', TIMEOUT, async () => {
   const { origin, outside, script, typed, push } = hostedProject('pr-first-check', {});
-  const test = (body) => `require("node:test")("works", () => { ${body} });\n`;
-  script('first', `echo '{"scripts":{"test":"node --test"}}' > package.json; printf %s '${test('')}' > a.test.js`);
+  const testFile = (body) => `require("node:test")("works", () => { ${body} });\n`;
+  script('first', `echo '{"scripts":{"test":"node --test"}}' > package.json; printf %s '${testFile('')}' > a.test.js`);
   const ran = await typed('run', '-m', 'Add the first test (id: a)', '--agent', `sh ${outside}/first.sh`, '--no-sandbox');
   expect(ran.tasks).toMatchObject([{ state: 'landed', verdicts: [{ check: 'npm test', status: 'green' }] }]);
 
-  push('main', { 'b.test.js': test('throw new Error();') });
+  push('main', { 'b.test.js': testFile('throw new Error();') });
   expect(JSON.stringify(await typed('pr', '--each'))).toContain('task a fails the checks on a branch of its own');
   expect(git(origin, 'branch', '--list', 'skein/*')).toBe('');
 
