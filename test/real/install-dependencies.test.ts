@@ -243,10 +243,11 @@ it.skipIf(!has('cargo'))("downloads a crate only when it may install a change's 
   const own = '[package]\nname = "app"\nversion = "0.1.0"\nedition = "2021"\n';
   const user = await userOf(
     { 'Cargo.toml': own, 'src/lib.rs': '' },
-    { RUSTUP_HOME: process.env.RUSTUP_HOME ?? join(homedir(), '.rustup') },
+    // Before Cargo 1.68, as in Debian 12, a sparse registry is an unstable feature.
+    { RUSTUP_HOME: process.env.RUSTUP_HOME ?? join(homedir(), '.rustup'), RUSTC_BOOTSTRAP: '1' },
   );
   await writeFiles(user.home, {
-    '.cargo/config.toml': `[source.crates-io]\nreplace-with = "local"\n[source.local]\nregistry = "sparse+${served.url}/"\n`,
+    '.cargo/config.toml': `[unstable]\nsparse-registry = true\n[source.crates-io]\nreplace-with = "local"\n[source.local]\nregistry = "sparse+${served.url}/"\n`,
     'demo-1.0.0/Cargo.toml': '[package]\nname = "demo"\nversion = "1.0.0"\n',
     'demo-1.0.0/src/lib.rs': '',
   });
