@@ -222,6 +222,7 @@ export const RELEASED_VERSIONS: ReadonlySet<string> = new Set([
   'b6133ee59effdd8295f19808210adaf313e5da32e776c9076f627344b381cf79', // work.event.task-found.v1, minor 1, of 0.3.0
   '87ed4704f76dbde0f984b3c5c444b78255478ee56f36829bd40007cdd9337602', // work.intent.usage.v1, minor 0, of 0.3.0
   'c158105caf527cab51c9f625c6891d6971de0c4d0a250dabba25082be62147a4', // work.intent.reply.v1, minor 0, of 0.5.0
+  'f8c110434e84fa9da259f45e920036423efb37211cb0097d19cc8874fa718bc6', // work.intent.review.v1, minor 0, of 0.5.0
   '82b763166bd9a7f6040c2b4dfe4ae7966e98c21203e44a7fafe761b16016f1eb', // work.intent.resume.v1, minor 2, of 0.5.0
   'd21bcbde61c84f103827ba04eeb15309702745b74b1a0ef7b9f78383eaacd140', // work.intent.run.v1, minor 3, of 0.5.0
   '3f231b52e64308f8161b157e76e50fd5de24037017ad487a2533c817cbff1c88', // work.event.task-found.v1, minor 2, of 0.5.0

@@ -60,6 +60,7 @@ it('hosts and policies that know the released version of a work contract accept 
     standings: _standings,
     reply: _reply,
     only: _only,
+    dismissed: _dismissed,
     failOn: _failOn,
     by: _by,
     ...properties
