@@ -110,7 +110,7 @@ export const SEEDED: readonly string[] = [
   'test/features/memory/{consensus/simulation,model}.test.ts',
   'test/features/mesh/{members/simulation,sentences}.test.ts',
   'test/features/models/storm.test.ts',
-  'test/features/run/{apply-change,conflict-properties,routing/properties}.test.ts',
+  'test/features/run/{apply-change,careless-resolver,conflict-properties,routing/properties}.test.ts',
   'test/features/run/simulation/work.test.ts',
   'test/features/shards/storm.test.ts',
   'test/operations/watch/invariants.test.ts',

@@ -23,4 +23,4 @@ export const WORK_ROOM = 'work';
  * The version of the run's decision logic, written to the ledger when a session starts. A ledger without it used version 1. Raise
  * it, once per release, when the same inputs lead to different records, activities, messages or ledger entries.
  */
-export const RULES_VERSION = 7;
+export const RULES_VERSION = 8;

@@ -28,6 +28,7 @@ const RULE_NAMES: ReadonlyMap<string, string> = new Map(
     'repository-touched': 'repository modified',
     secret: 'contains a secret',
     'rejected-in-review': 'rejected in review',
+    'work-lost': 'work lost',
     'regeneration-failed': 'regeneration failed',
     forbidden: 'forbidden by policy',
   }),

@@ -33,6 +33,7 @@ import { OWN_CODE_PATHS, VERSION } from '../../shared/workspace/sandbox-paths.ts
 import { groupingLandedChecks } from './checks/landed-checks.ts';
 import { PassedSecrets } from './workspace/passed-secrets.ts';
 import { preparedWorkspace } from './workspace/prepared-workspace.ts';
+import { checkingAlone } from './delivery/conflicts/check-alone.ts';
 import { checkingSides } from './delivery/conflicts/check-sides.ts';
 import { markingConflicts } from './delivery/conflicts/marked-workspace.ts';
 import { resolutionTake } from './delivery/conflicts/resolution-take.ts';
@@ -85,7 +86,7 @@ export function createWorkActivities(options: WorkTableOptions): WorkTable {
   );
   // `screenedTake` commits and screens the diff. For a task that resolves a conflict, `resolutionTake` also inspects the resolution,
   // for example for leftover conflict markers.
-  const take = resolutionTake(places, screenedTake(options));
+  const take = resolutionTake(options, screenedTake(options));
   // The baseline and compose activities, with support for regenerating generated files.
   const regeneration = regenerating({ places, pure, checks, mask }, baseline);
   const compose = withReproduction(options, regeneration.compose);
@@ -165,7 +166,7 @@ export function createWorkActivities(options: WorkTableOptions): WorkTable {
       ),
     'work.compose': (payload, io) => withContent(places, compose)(payload, confine(payload.task, payload.repository, io)),
     'work.check': (payload, io) =>
-      findingOmittedTests(checkingSides(checks, groupingLandedChecks(check)))(
+      findingOmittedTests(checkingSides(checks, checkingAlone(places, compose, groupingLandedChecks(check))))(
         payload,
         confine(payload.task, payload.repository, io),
       ),

@@ -26,7 +26,8 @@ export function formatEntry(kind: string, body: Body | null): string {
     return `${String(body.by)} asked to put ${body.pick.slice(0, 9)} on ${String(body.merge).slice(0, 9)}`;
   }
   if (kind === 'decision' && Array.isArray(body.conflicting)) {
-    return `attempt ${String(body.fence)} has a conflict in ${body.conflicting.join(', ')}`;
+    const place = body.conflicting.length === 0 ? 'with newer work' : `in ${body.conflicting.join(', ')}`;
+    return `attempt ${String(body.fence)} has a conflict ${place}`;
   }
   if (kind === 'decision' && typeof body.merge === 'string' && typeof body.task === 'string') {
     return `${String(body.by)} asked to merge ${body.merge.slice(0, 9)}`;

@@ -52,7 +52,7 @@ export function newlySentBack(
   const known = new Set(before?.attempts.filter(({ outcome }) => outcome === 'sent-back').map(({ fence }) => fence));
   return after.attempts.flatMap((attempt) => {
     if (attempt.outcome !== 'sent-back' || known.has(attempt.fence)) return [];
-    if (attempt.assessment === undefined) return [{ fence: attempt.fence, reason: '' }];
+    if (attempt.assessment === undefined) return [{ fence: attempt.fence, reason: attempt.violations[0]?.detail ?? '' }];
     const evidence = assessedEvidence(attempt);
     const verifiedBy = evidence?.label === 'unverified' ? [] : (attempt.assessment.verifiedBy ?? []);
     const [reason] = shortfallReasons(run.spec.evidence?.require, { verifiedBy, ...(evidence && { evidence }) });

@@ -28,7 +28,7 @@ export function changeNotes(task: Task, shown: Task['flagged'] = task.needsRevie
 }
 
 /** One line for each conflict of the task, with what became of it. */
-export function conflictNotes({ attempts, combined = [] }: Task): string[] {
+export function conflictNotes({ attempts, combined = [], needsReview = [] }: Task): string[] {
   const notes = attempts
     .filter(({ outcome }) => outcome === 'conflict')
     .map((attempt) => {
@@ -36,13 +36,20 @@ export function conflictNotes({ attempts, combined = [] }: Task): string[] {
       const passed = resolutions.find(({ outcome }) => ['landed', 'held', 'continued'].includes(outcome));
       return conflictText(attempt) + (passed === undefined ? '' : `; resolved by ${passed.agent} in attempt ${passed.fence}`);
     });
-  return [...new Set(notes), ...combinedNotes(combined)];
+  const explanation = attempts.at(-1)?.explanation?.replaceAll(/\s+/g, ' ');
+  const isShown = explanation === undefined || needsReview.some(({ detail }) => detail.endsWith(explanation));
+  return [
+    ...new Set(notes),
+    ...(isShown ? [] : [`on the resolution, its agent says: ${explanation}`]),
+    ...combinedNotes(combined),
+  ];
 }
 
 /** For example `conflict with parser in CHANGELOG.md`. */
 export function conflictText({ conflict }: Pick<work.AttemptRecord, 'conflict'>): string {
   const { files = [], filesTotal = 0, with: others = [] } = conflict ?? {};
-  const place = files.length === 0 ? '' : ` in ${formatList(files, filesTotal)}`;
+  const unmarked = conflict === undefined || others.length === 0 ? '' : ', with which it fails the checks';
+  const place = files.length === 0 ? unmarked : ` in ${formatList(files, filesTotal)}`;
   return `conflict with ${others.length === 0 ? 'another change' : formatList(others)}${place}`;
 }
 

@@ -125,6 +125,10 @@ const Attempt = Type.Object(
     violations: described('The reasons why the change was rejected.', Type.Array(Violation)),
     failure: described("The agent's error message; empty if it did not fail.", Text),
     said: described("The agent's last message.", Type.Optional(Text)),
+    explanation: described(
+      'What the agent said about resolving a conflict. `said` then describes the change itself.',
+      Type.Optional(Text),
+    ),
     decisionRecord: described('The decisions that the agent stated, with their reasons.', Type.Optional(DecisionRecord)),
     change: described("The commit with the agent's change, kept under `refs/skein/`.", orNull(Text)),
     vet: described(

@@ -502,6 +502,7 @@ export function taskDocument(run: string, task: work.TaskRecord, cumulative?: Ch
       violations: attempt.violations.map(({ rule, detail }) => ({ rule, detail })),
       failure: attempt.outcome === 'agent-failed' ? attempt.failure.trim().slice(0, FAILURE_MAX) : '',
       ...((attempt.said ?? '') === '' ? {} : { said: attempt.said! }),
+      ...(attempt.explanation === undefined ? {} : { explanation: attempt.explanation }),
       ...(attempt.decisionRecord === undefined
         ? {}
         : { decisionRecord: { ...attempt.decisionRecord, decisions: [...attempt.decisionRecord.decisions] } }),

@@ -11,10 +11,10 @@ export function taskConversation(rounds: readonly work.TaskRecord[]): Conversati
     attempts
       .filter((attempt) => attempt.outcome === 'continued' || attempt.outcome === 'conflict' || attempt === attempts.at(-1))
       .filter(({ fence }) => !messages.some((message) => message.from === 'agent' && message.fence === fence))
-      .map(({ agent, said = '', fence, startedAt, durationMs }) => ({
+      .map(({ agent, said = '', explanation, fence, startedAt, durationMs }) => ({
         from: 'agent' as const,
         by: agent,
-        text: said,
+        text: explanation ?? said,
         fence,
         at: startedAt + (durationMs ?? 0),
       })),

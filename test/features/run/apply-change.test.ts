@@ -12,7 +12,9 @@ import { scaled, tiered } from '../../seeds.ts';
 import { git, repository } from './repositories.ts';
 
 const io = { exec: direct };
-const top = repository('apply-change', { '.gitattributes': '*.list merge=union\n*.lock -merge\n*.own merge=custom\n' });
+const top = repository('apply-change', {
+  '.gitattributes': '*.list merge=union\n*.lock -merge\n*.own merge=custom\n*.plain conflict-style=merge\n',
+});
 const root = git(top, 'rev-parse', 'HEAD');
 const options = await objectStoreOptions(io, top);
 
@@ -70,7 +72,7 @@ describe('insertions by two changes at the same place in a file', () => {
 
   it('get conflict markers around both if code may not be combined', async () => {
     const { text } = await mergeChanges('a.js', ['x\n', 'x\nf {\n}\n', 'x\ng {\n}\n'], { combines: 'prose' });
-    expect(text).toBe('x\n<<<<<<<\nf {\n}\n=======\ng {\n}\n>>>>>>>\n');
+    expect(text).toBe('x\n<<<<<<<\nf {\n}\n|||||||\n=======\ng {\n}\n>>>>>>>\n');
   });
 
   it('become two files if both sides create one test file', async () => {
@@ -87,9 +89,19 @@ it.each([
   ['two versions of one paragraph', 'a.md', ['x\n', 'x\na a\nb b\nc c\n', 'x\na a\nB B\nc c\n']],
   ['a binary file', 'a.md', ['\0\n', '\0\na\n', '\0\nb\n']],
   ['distant edits of a file that must not be merged', 'a.lock', ['1\n2\n3\n', 'a\n2\n3\n', '1\n2\nb\n']],
+  ['two insertions in JSON', 'a.json', ['{\n}\n', '{\n"a": 1\n}\n', '{\n"a": 2\n}\n']],
+  ['two insertions in a fixture', 'test/fixtures/a.js', ['x\n', 'x\na\n', 'x\nb\n']],
+  ['two new source files of one name', 'a.js', [null, 'a\n', 'b\n']],
   ['a file with a custom driver', 'a.own', ['x\n', 'y\n', 'z\n']],
 ])('reports a conflict for %s', async (_, path, versions) => {
   expect((await mergeChanges(path, versions)).conflicts).toEqual([path]);
+});
+
+it.each([
+  ['a.js', '<<<<<<<\ny\n|||||||\nx\n=======\nz\n>>>>>>>\n'],
+  ['a.plain', '<<<<<<<\ny\n=======\nz\n>>>>>>>\n'],
+])('shows the base between the markers unless an attribute says otherwise: %s', async (path, text) => {
+  expect(await mergeChanges(path, ['x\n', 'y\n', 'z\n'])).toMatchObject({ text });
 });
 
 it("uses git's union merge driver if the base configures it, but not if a change adds it", async () => {

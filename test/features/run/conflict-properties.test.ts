@@ -219,7 +219,7 @@ class World {
     return { exitCode: 0, ended: 'exit', cost: null, tokens: null, durationMs: 1, tail: '', touched: [], session: null };
   }
 
-  'work.take'({ task, base, approved }) {
+  'work.take'({ task, base, approved, approvedReasons, resolves }) {
     const { paths, isHeld } = this.traits[task[0]];
     const commit = this.commit(base, this.workspaces.get(task));
     const hasMarkers = Object.values(this.files(commit)).flat().includes(MARKER);
@@ -233,7 +233,8 @@ class World {
       violations: hasMarkers ? [{ rule: 'conflict-markers', detail: '' }] : [],
       review: isHeld ? [{ kind: 'ci', detail: '' }] : [],
       ...(hasMarkers && { isUnresolved: true }),
-      ...(approved && { unapproved: this.pick([[], ['a line']]) }),
+      ...(approved && this.pick([{ stillApproved: approvedReasons }, { unapproved: ['a line'] }])),
+      ...(resolves && this.happens(0.2) && { lost: [{ summary: 'an edit', lines: [] }] }),
     };
   }
 

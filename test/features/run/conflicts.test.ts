@@ -42,6 +42,17 @@ describe('conflicting insertions by two tasks at the same place', TIMEOUT, () =>
     expect(resolutions()).toBe(wanted);
   });
 
+  it.each([
+    ['run', 'true', false],
+    ['never run', 'false', true],
+  ])("go to the agent only if coverage speaks against them (the first task's lines are %s)", async (_, condition, wanted) => {
+    const { together, prompt } = overlapping(`coverage-${condition}`);
+    const a = `${tested('a')}; printf 'if (${condition}) {\\n  exports.names.sort();\\n}\\n' >> lib.js`;
+    const { b } = await together({ a, b: tested('b') }, '--evidence', 'quick');
+    expect(outcomes(b)).toEqual(wanted ? ['conflict', 'landed'] : ['landed']);
+    expect(prompt().includes('no test runs lib.js:4')).toBe(wanted);
+  });
+
   it("do not land while one task's test shadows the other's", async () => {
     const { together, prompt } = overlapping('shadowed');
     const { b } = await together({ a: tested('a', 'works'), b: tested('b', 'works') });
@@ -75,7 +86,7 @@ describe("an agent's conflict resolution", TIMEOUT, () => {
 
   it("that removes the other task's test is a failed attempt, whatever is allowed", async () => {
     const { together, script } = overlapping('lost-test');
-    script('merge', `for f in setting lib.js test/all.js; do grep -v '^[<=>]\\{7\\}\\|^tests.a ' $f > t; mv t $f; done`);
+    script('merge', `for f in setting lib.js test/all.js; do grep -v '^[<=>|]\\{7\\}\\|^tests.a ' $f > t; mv t $f; done`);
     const flags = ['--allow', 'removed-test', '--allow', 'incomplete', '--max-attempts', '2'];
     const { b } = await together({ a: `echo a > setting; ${tested('a')}`, b: `echo b > setting; ${tested('b')}` }, ...flags);
     expect(outcomes(b)).toEqual(['conflict', 'refused', 'refused']);
@@ -87,24 +98,45 @@ describe("an agent's conflict resolution", TIMEOUT, () => {
     ['amended', `echo "lib.names.push('b');" >> test/all.js`],
   ])('is held if its own test passes only because it was %s', async (how, edit) => {
     const { together, script } = overlapping(`${how}-test`);
-    const resolve = `for f in setting lib.js test/all.js; do grep -v '^[<=>]\\{7\\}' $f > t; mv t $f; done`;
+    const resolve = `for f in setting lib.js test/all.js; do grep -v '^[<=>|]\\{7\\}' $f > t; mv t $f; done`;
     script('merge', `${resolve}; sed "s/'b'/'B'/" lib.js > t; mv t lib.js; ${edit}`);
-    const { b } = await together({ a: `echo a > setting; ${tested('a')}`, b: `echo b > setting; ${tested('b')}` });
+    const scripts = { a: `echo a > setting; ${tested('a')}`, b: `echo b > setting; ${tested('b')}` };
+    const { b } = await together(scripts, '--allow', 'incomplete');
     expect(b).toMatchObject({ state: 'held', detail: 'edited-test: b: it fails as it was written before the conflict' });
   });
 
-  it('that drops the other side is held', async () => {
-    const { together, script } = overlapping('dropped-side');
-    script('merge', 'echo b > setting');
-    const { b } = await together({ a: 'echo a > setting', b: 'echo b > setting' });
-    expect(b).toMatchObject({ state: 'held', detail: expect.stringContaining('drops that of the other change') });
+  it('that drops the other side is sent back once at no cost, and then held with the hunk and the reason', async () => {
+    const { together, script, prompt, typed } = overlapping('dropped-side');
+    script('merge', 'echo b > setting; echo Only one can apply.');
+    const { b } = await together({ a: 'echo a > setting', b: 'echo b > setting' }, '--max-attempts', '1');
+    expect(outcomes(b)).toEqual(['conflict', 'sent-back', 'held']);
+    expect(prompt()).toContain('setting: the resolution undoes an edit of the other change:\n+a');
+    expect(prompt()).not.toContain('Resolve the conflicts');
+    expect(b.needsReview.map(({ detail }) => detail)).toEqual([
+      'setting: the resolution undoes an edit of the other change | + a',
+      'its agent says: Only one can apply.',
+    ]);
+    expect(await typed('verify', '1')).toMatchObject({ code: 0, findings: [] });
   });
 
-  it('may choose one side of one conflict in code if both sides have tests', async () => {
-    const { together, script } = overlapping('chosen-wording', { 'lib.js': '// Names\nexports.names = [];\n\n// Features\n' });
-    const feature = (id) => `sed '1s/$/, says ${id}/' lib.js > t; mv t lib.js; ${tested(id)}`;
-    script('merge', `for f in lib.js test/all.js; do grep -v '^[<=>]\\{7\\}\\|says a' $f > t; mv t $f; done`);
-    expect(outcomes((await together({ a: feature('a'), b: feature('b') })).b)).toEqual(['conflict', 'landed']);
+  it('that undoes a cleanly merged line is ready once it restores it, whatever tests both sides have', async () => {
+    const { together, script, show } = overlapping('merged-line', { other: 'old\n' });
+    const resolve = `for f in setting lib.js test/all.js; do grep -v '^[<=>|]\\{7\\}\\|^none' $f > t; mv t $f; done`;
+    script('merge', `if grep -q '^<' setting; then echo old; else echo new; fi > other; ${resolve}`);
+    const { b } = await together({
+      a: `echo a > setting; echo new > other; ${tested('a')}`,
+      b: `echo b > setting; ${tested('b')}`,
+    });
+    expect(outcomes(b)).toEqual(['conflict', 'sent-back', 'landed']);
+    expect(show('skein/1:other')).toBe('new');
+  });
+
+  it("keeps the change's description, and adds its own explanation", async () => {
+    const { together, script, typed } = overlapping('explained');
+    script('merge', 'echo a b > setting; echo Listed both.');
+    await together({ a: 'echo a > setting', b: 'echo b > setting; echo Chose b.' });
+    const { tasks } = await typed('runs', 'show', '1');
+    expect(tasks[1].attempts.at(-1)).toMatchObject({ outcome: 'landed', said: 'Chose b.', explanation: 'Listed both.' });
   });
 
   it.each([
@@ -128,10 +160,41 @@ describe("an agent's conflict resolution", TIMEOUT, () => {
   });
 });
 
+describe('a change that fails on a newer tip', TIMEOUT, () => {
+  const UNIQUE = ['--check', `test -z "$(ls 0* | cut -c1-2 | uniq -d)"`, '--max-attempts', '1'];
+  const migration = (id) => `rm -f 0*_${id}; echo ${id} > 0$(ls 0* | wc -l | tr -d ' ')_${id}`;
+
+  it('takes its turn like a conflict if it passes on its own base, and is told of the other change', async () => {
+    const { together, script, prompt } = overlapping('numbers', { '00_base': '' });
+    script('merge', `id=$(git status --short | sed -n 's/.*0._//p'); ${migration('$id')}`);
+    const { b, c } = await together({ a: migration('a'), b: migration('b'), c: migration('c') }, ...UNIQUE);
+    for (const task of [b, c]) expect(outcomes(task)).toEqual(['conflict', 'landed']);
+    expect(b.attempts[0].conflict).toMatchObject({ files: [], with: ['a'] });
+    expect(prompt()).toContain('- "Task a');
+  });
+
+  it('costs an attempt if it still fails after its turn', async () => {
+    const { together, script } = overlapping('numbers-kept', { '00_base': '' });
+    script('merge', 'true');
+    const { b } = await together({ a: migration('a'), b: migration('b') }, ...UNIQUE);
+    expect(outcomes(b)).toEqual(['conflict', 'refused']);
+  });
+
+  it('is an ordinary failure if it fails on its own base too, although a changelog was combined', async () => {
+    const { together } = overlapping('own-failure');
+    const { b } = await together(
+      { a: entry('a'), b: `${entry('b')}; echo 'tests.b = () => false;' >> test/all.js` },
+      '--max-attempts',
+      '1',
+    );
+    expect(outcomes(b)).toEqual(['refused']);
+  });
+});
+
 describe('a held change that conflicts with later work', TIMEOUT, () => {
-  async function heldBehind(name, change) {
+  async function heldBehind(name, change, held = 'echo x > .travis.yml') {
     const site = overlapping(name);
-    await site.together({ h: `${change('h')}; echo x > .travis.yml`, a: change('a'), 'later, needs: h': entry('later') });
+    await site.together({ h: `${change('h')}; ${held}`, a: change('a'), 'later, needs: h': entry('later') });
     site.calls();
     return site;
   }
@@ -143,11 +206,19 @@ describe('a held change that conflicts with later work', TIMEOUT, () => {
     expect(await typed('resume')).toMatchObject({ code: 0, landed: 3 });
   });
 
-  it('is held again, with the difference, if the resolution has other lines', async () => {
+  it('keeps the approval of a file and of a moved line while the resolution changes others', async () => {
+    const held = `echo x > .travis.yml; echo '/* eslint-disable */' >> lib.js`;
+    const { typed, script, tasks } = await heldBehind('approved-reasons', (id) => `echo ${id} > setting; ${untested(id)}`, held);
+    expect((await tasks()).h.needsReview).toHaveLength(2);
+    script('merge', `echo a and h > setting; grep -v '^[<=>|]\\{7\\}' lib.js > t; mv t lib.js`);
+    expect(await typed('approve', '1', 'h')).toMatchObject({ code: 0, tasks: [{ state: 'landed' }] });
+  });
+
+  it('is held again, with the difference, if the resolution changes the approved lines', async () => {
     const { typed, script, tasks } = await heldBehind('unapproved-lines', (id) => `echo ${id} > setting`);
-    script('merge', 'echo a and h > setting');
+    script('merge', 'echo a and h > setting; echo y > .travis.yml; echo x >> .travis.yml; echo z >> .travis.yml');
     expect(await typed('approve', '1', 'h')).toMatchObject({ code: 1, tasks: [{ state: 'held' }] });
-    expect((await tasks()).h.detail).toContain('setting: +a and h');
+    expect((await tasks()).h.detail).toContain('.travis.yml: +y');
     expect(await typed('approve', '1', 'h')).toMatchObject({ code: 0 });
   });
 

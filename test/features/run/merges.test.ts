@@ -84,7 +84,7 @@ it(
     const { top, run, typed, script } = project('resolutions', files);
     await run({ m: `for f in notes.test.ini gone logo.png old; do echo task >> $f; done` }, '--max-attempts', '2');
     commit(top, { 'notes.test.ini': 'one\nmain\n', gone: null, 'logo.png': '\0b', old: null, renamed: `${lines}main\n` });
-    const bothIn = (file) => `grep -v '^[<=>]\\{7\\}' ${file} > t; mv t ${file}`;
+    const bothIn = (file) => `grep -v '^[<=>|]\\{7\\}' ${file} > t; mv t ${file}`;
     script('merge', `case $SKEIN_PROMPT in *'as git left it'*) ${bothIn('renamed')};; esac`);
     const failed = await merge(top, 'main');
     expect(failed).toMatchObject({ state: 'open', detail: 'conflict-markers: notes.test.ini' });

@@ -5,7 +5,7 @@ import { openRuns } from '../../../src/operations/repo/index.ts';
 import { runInProcess } from './process.ts';
 import { git, repository } from './repositories.ts';
 
-const KEEP_BOTH = `for f in $(grep -rl '^<<<<<<<' . --exclude-dir=.git); do grep -v '^[<=>]\\{7\\}' $f > ../kept; cat ../kept > $f; done`;
+const KEEP_BOTH = `for f in $(grep -rl '^<<<<<<<' . --exclude-dir=.git); do sed '/^|||||||/,/^=======/d; /^[<>]\\{7\\}/d' $f > ../kept; cat ../kept > $f; done`;
 
 export function project(name, files) {
   const top = repository(name, { value: 'good\n', ...files });

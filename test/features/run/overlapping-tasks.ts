@@ -46,7 +46,8 @@ export function overlapping(name, files = {}) {
         at === 0 ? text : `${after(ids[at - 1])}\n${String(text)}`,
       ]);
       const check = flags.includes('--check') ? [] : ['--check', 'node run-tests.cjs'];
-      await site.run(Object.fromEntries(ordered), '--max-agents', '8', '--evidence', 'off', ...check, ...flags);
+      const evidence = flags.includes('--evidence') ? [] : ['--evidence', 'off'];
+      await site.run(Object.fromEntries(ordered), '--max-agents', '8', ...evidence, ...check, ...flags);
       return tasks();
     },
     resolutions: () => site.calls().filter((call) => call === 'merge').length,

@@ -9,7 +9,7 @@ const SCRIPT = `
 here=$(dirname "$0"); echo $$ >> "$here/starts"; printf %s "$SKEIN_PROMPT" > "$here/prompt"
 while [ -e "$here/gate" ]; do sleep 0.05; done
 word=$(printf '%s\\n' "$SKEIN_PROMPT" | sed -n 's/^USE //p' | tail -1)
-if grep -q '^<<<<<<<' notes; then sed -i.bak '/^[<=>]\\{7\\}/d' notes; rm notes.bak
+if grep -q '^<<<<<<<' notes; then sed -i.bak '/^[<=>|]\\{7\\}/d' notes; rm notes.bak
 elif [ -n "$word" ]; then echo "$word" >> notes; else echo 'Which word?'; fi`;
 
 export function scene(yaml = '', price = ', price: 0.25') {

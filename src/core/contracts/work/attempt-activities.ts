@@ -8,7 +8,7 @@
  */
 import type { BlobRef } from '../../ports/index.ts';
 import type { NoReproduction, Reproduction } from './evidence.ts';
-import type { Carry, Combines, MarkedConflicts } from './merges.ts';
+import type { Carry, Combines, LostWork, MarkedConflicts, Unresolved } from './merges.ts';
 import type { DecisionRecord, Dependencies, EarlierDecisions } from './results.ts';
 import type { AgentSpec, Allowance, CheckSpec, RunSpec, TaskSpec } from './specs.ts';
 import type { ReviewReason, Violation } from './verdicts.ts';
@@ -230,10 +230,11 @@ export interface TakePayload {
   readonly derived?: readonly string[];
   /** Set if the change resolves the merge of `commit` into `onto`. */
   readonly merge?: { readonly commit: string; readonly onto: string; readonly attributes?: string; readonly combines?: Combines };
-  /** Set if the change resolves the conflicts of the task's earlier `change` with `base`. `isTested` if both sides have tests. */
-  readonly resolves?: Carry & { readonly change: string; readonly isTested?: boolean };
-  /** An earlier change of the task that a person approved. */
+  /** Set if the change resolves the conflicts of the task's earlier `change` with `base`. It `isRevised` after a reply. */
+  readonly resolves?: Carry & { readonly change: string; readonly isRevised?: true };
+  /** An earlier change of the task that a person approved, and the reasons. */
   readonly approved?: string;
+  readonly approvedReasons?: readonly ReviewReason[];
   /**
    * Set to collect a reproduction by this agent instead of a change. Only test files are collected, and nothing is written to the
    * repository: the result's `commit` and `tree` are those of `base`.
@@ -270,7 +271,10 @@ export interface TakeResult {
   readonly noReproduction?: NoReproduction;
   /** Set if every file that was given conflict markers still has them, or if the agent made its earlier edits a second time. */
   readonly isUnresolved?: true;
-  /** If the payload has `approved`, how the added and removed lines differ from those of that change. */
+  readonly unresolved?: Unresolved;
+  readonly lost?: readonly LostWork[];
+  /** If the payload has `approved`, the reasons whose lines are the same, and how the lines of the others differ. */
+  readonly stillApproved?: readonly ReviewReason[];
   readonly unapproved?: readonly string[];
   /** The payload's, so that a ledger shows whose diff this is. Absent in 0.4.0. */
   readonly fence?: number;

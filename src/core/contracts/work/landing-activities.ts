@@ -16,7 +16,7 @@ import type {
   Reproduction,
   ReproductionResult,
 } from './evidence.ts';
-import type { CheckedSides, Combines, MergeStart } from './merges.ts';
+import type { AloneResult, CheckedSides, Combines, MergeStart } from './merges.ts';
 import type { FileChange } from './attempt-activities.ts';
 import type { LandedChanges } from './results.ts';
 import type { CheckSpec, Regenerate, RunSpec } from './specs.ts';
@@ -223,6 +223,16 @@ export interface CheckPayload {
   readonly addedTests?: Pick<ReproductionResult, 'tests' | 'paths'>;
   /** Set if two changes met in the commit. The tests of each must then be seen to pass. */
   readonly sides?: CheckedSides;
+  /**
+   * Set if the change was made on an older commit than the parent of `commit`. If it fails, or `hasFailed` while it was composed,
+   * it is also checked on that `base`, after `compose` has regenerated its derived files there.
+   */
+  readonly alone?: Required<Pick<CheckPayload, 'baseline' | 'guards'>> & {
+    readonly base: string;
+    readonly change: string;
+    readonly compose?: ComposePayload;
+    readonly hasFailed?: true;
+  };
   /** A reproduction in `single.parent` that has been revised, and whose tests therefore no longer have to pass. */
   readonly supersedes?: KeptReproduction;
 }
@@ -258,6 +268,7 @@ export interface CheckResult {
   readonly failsWithout?: true;
   /** Set if the payload has `evidence`, and there are no violations. */
   readonly measured?: Measurements;
+  readonly alone?: AloneResult;
   /** Set if no check reports any of the payload's `addedTests`. */
   readonly omitsTests?: true;
   /** Tests (`check: test`) or checks that failed and then passed on the same tree, at most 20. */

@@ -17,7 +17,21 @@ export interface Carry {
   readonly attributes: string;
   /** A change that could not be applied without an agent. */
   readonly rejected?: string;
+  /** Set if that change failed the checks, for which any newer commit may be the cause. */
+  readonly hasFailed?: true;
 }
+
+/** A hunk of one side that a resolution lacks. `lines` quote it as in a diff. */
+export interface LostWork {
+  readonly summary: string;
+  readonly lines: readonly string[];
+}
+
+/** The conflicting files that an attempt left as it got them, or with markers. `files` has the first 50. */
+export type Unresolved = Pick<MarkedConflicts, 'files' | 'filesTotal'>;
+
+/** Whether a change that fails on a newer tip passes on its own base, and which tasks have landed in between. */
+export type AloneResult = { readonly passes: false } | { readonly passes: true; readonly otherTasks: readonly (string | null)[] };
 
 /** The conflicts that `change` has in a workspace. `files` has the first 50. */
 export interface MarkedConflicts {
@@ -35,6 +49,8 @@ export interface CheckedSides {
   readonly baseline?: BlobRef;
   /** The files other than prose in which both sides' insertions were kept. Empty if an agent resolved the conflict. */
   readonly combined: readonly string[];
+  /** Set if the combination is rejected where coverage shows that an inserted line did not run. */
+  readonly readsCoverage?: true;
 }
 
 /** A task's change that conflicts with the tip. It is kept until a later change of the task is held or has landed. */
@@ -48,12 +64,13 @@ export interface TaskConflict {
   readonly paths: readonly string[] | null;
   /**
    * Absent if the conflict was found when the agent was to continue its work. `said` describes the change, `rejection` is why
-   * keeping both sides failed, and `replies` counts the replies that the change had seen.
+   * it cannot stand on the tip although it applies, and `replies` counts the replies that it had seen. See also `Carry`.
    */
   readonly finished?: Pick<CheckedSides, 'base' | 'baseline'> & {
     readonly said: string;
     readonly rejection: string;
     readonly replies: number;
+    readonly hasFailed?: true;
   };
   readonly approved?: {
     readonly change: string;

@@ -20,7 +20,7 @@ import type {
   Regeneration,
   UnusableCheck,
 } from './landing-activities.ts';
-import type { Combines, MergeRequest, MergeStart, TaskConflict } from './merges.ts';
+import type { Combines, MergeRequest, MergeStart, TaskConflict, Unresolved } from './merges.ts';
 import type { DecisionRecord, LandedChange } from './results.ts';
 import type { RouteReason } from './routing.ts';
 import type { ProbeSpec, RunSpec, TaskSpec } from './specs.ts';
@@ -196,6 +196,7 @@ export interface AttemptRecord {
    * - `sent-back`: passed the checks, but failed the reproduction or lacked the required evidence. Its change is still used if no
    * later attempt does better.
    * - `candidate`: passed the quick checks, and waits for its rivals' attempts.
+   *   A conflict resolution that loses work is sent back before the checks, with `violations`.
    * - `outscored`: a rival's change landed instead.
    * - `nothing`: the agent proposed no change.
    * - `asked`: the agent needs input.
@@ -220,6 +221,10 @@ export interface AttemptRecord {
   readonly conflict?: { readonly files: readonly string[]; readonly filesTotal: number; readonly with: readonly string[] };
   /** Set if the agent was given the change of the attempt with this fence, in order to resolve its conflicts. */
   readonly resolves?: number;
+  /** For an attempt that was given conflicts. */
+  readonly unresolved?: Unresolved;
+  /** The last message of an agent that resolved a conflict. `said` is then the description of the change that it resolved. */
+  readonly explanation?: string;
   /** The limit that ended it. */
   readonly over?: Over;
   readonly vet: VetResult | null;
@@ -279,8 +284,11 @@ export interface AttemptRecord {
   readonly draft?: Reproduction;
   /** Set if the attempt is one of the candidates that the task was first given to. */
   readonly isCandidate?: true;
-  /** A person approved exactly this change, for these reasons. */
-  readonly approval?: { readonly by: string; readonly reasons: readonly ReviewReason[] };
+  /**
+   * A person approved this change for these reasons, or an earlier version with the same lines. It `isOffline` if this version
+   * has other dependencies, which may then not be downloaded.
+   */
+  readonly approval?: { readonly by: string; readonly reasons: readonly ReviewReason[]; readonly isOffline?: true };
 }
 
 /** The progress of an early attempt, in the terms of `TaskRecord`. It is `ready` once its agent has ended. */
@@ -363,13 +371,15 @@ export interface LandingEntry {
    * the network until they land. If that kept the checks from running, they run again after the landing.
    */
   readonly early?: boolean;
+  /** True if the check was asked to try a failing change on its own base too. */
+  readonly isTriedAlone?: boolean;
   readonly regeneration?: Regeneration;
   readonly addedTests?: AddedTests;
   readonly content?: CommitContent;
   /** The results of the entry's checks, other than `violations`. */
   readonly found?: Pick<
     CheckResult,
-    'review' | 'untested' | 'verifiedBy' | 'newTests' | 'failsWithout' | 'measured' | 'flaky' | 'next' | 'omitsTests'
+    'review' | 'untested' | 'verifiedBy' | 'newTests' | 'failsWithout' | 'measured' | 'flaky' | 'next' | 'omitsTests' | 'alone'
   >;
 }
 

@@ -84,6 +84,7 @@ export interface Violation {
     | 'suppression-added'
     | 'skip-added'
     | 'conflict-markers'
+    | 'work-lost'
     | 'empty-change'
     | 'too-large'
     | 'unsafe-path'

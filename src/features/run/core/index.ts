@@ -124,7 +124,6 @@ export {
 } from '../verdict/core/evidence-text.ts';
 export { currentTask, hasReply, replyRejectionReason } from '../agents/core/conversation.ts';
 export { hasMerge, isPick, literalClaim, amendingPicks } from '../delivery/core/merges.ts';
-export { ConflictedText, type Side } from '../verdict/core/screening/resolutions.ts';
 export { isBusy, isContender, isOver } from './records.ts';
 export { evidenceLabel, formatLineRange, missingEvidence } from '../verdict/core/evidence-label.ts';
 export {

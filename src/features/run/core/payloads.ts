@@ -16,13 +16,14 @@ import {
 } from '../agents/core/revisions.ts';
 import { commitMessage } from '../delivery/core/commit-message.ts';
 import { guardChecks, tipInstallsOnline } from '../delivery/core/landing-queue.ts';
-import { areBothSidesTested, canResolve, carrySettings, resolutionText } from '../delivery/core/conflicts.ts';
+import { canResolve, carrySettings, resolutionText } from '../delivery/core/conflicts.ts';
 import { isPick, mergeClaims, pickClaims } from '../delivery/core/merges.ts';
 import { lastAttempt, queuedAttempt } from './records.ts';
 import type { QueuedTask, TakingTask } from './task-states.ts';
 import { mayInstallOnline } from '../verdict/core/review.ts';
 import { dependencyResults, earlierField, withoutDecisions } from './results.ts';
 import { taskRivals } from '../agents/core/rivals.ts';
+import { replyCount } from '../agents/core/turns.ts';
 
 /** More checks than this, as in a large monorepo, would crowd the task out of the prompt. */
 const CHECKS_NAMED = 12;
@@ -166,6 +167,7 @@ export function takePayload(run: work.RunRecord, tasks: readonly work.TaskRecord
   const { fence, base, role, agent, editedBy, resolves } = lastAttempt(task);
   const { merge, conflict } = task;
   const earlier = tasks.filter(({ state, landing }) => state === 'landed' || landing !== null);
+  const isRevised = conflict?.finished?.replies !== replyCount(task);
 
   return {
     ...runFields(run),
@@ -183,9 +185,10 @@ export function takePayload(run: work.RunRecord, tasks: readonly work.TaskRecord
     ...(run.spec.regenerate === undefined ? {} : { derived: run.spec.regenerate.paths }),
     ...(conflict &&
       resolves !== undefined && {
-        resolves: { ...carrySettings(run, task), change: conflict.change, isTested: areBothSidesTested(tasks, task) },
+        resolves: { ...carrySettings(run, task), change: conflict.change, ...(isRevised && { isRevised }) },
       }),
-    ...(conflict?.approved && role === undefined && { approved: conflict.approved.change }),
+    ...(conflict?.approved &&
+      role === undefined && { approved: conflict.approved.change, approvedReasons: conflict.approved.approval.reasons }),
     ...(isPick(task) && { spec: { ...task.spec, claims: pickClaims(tasks, task) } }),
     ...(merge?.prepared === undefined || isPick(task)
       ? {}

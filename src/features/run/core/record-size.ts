@@ -39,6 +39,7 @@ function withBriefHistory<T extends work.TaskRecord>(task: T): T {
       review: _review,
       flagged: _flagged,
       said: _said,
+      explanation: _explanation,
       decisionRecord,
       baseline: _baseline,
       budget: _budget,

@@ -101,7 +101,7 @@ const WHY_NOT_LANDED: Partial<Record<work.AttemptRecord['outcome'], string>> = {
   nothing: 'the agent proposed no change',
   outscored: 'another change was chosen',
   running: 'its run ended first',
-  'sent-back': 'it was sent back for more evidence',
+  'sent-back': 'it was sent back',
 };
 
 function whyNotLanded({ outcome, violations: [violation], failure }: work.AttemptRecord): string {

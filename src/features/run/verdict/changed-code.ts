@@ -29,12 +29,16 @@ export async function readChangedCode(
   const sources = await readChangedSources(await TreeEditor.open(io, places, payload), payload, parent, checks, io);
   const programs = sources.files.filter(hasChangedCode);
   const lines = new Map(programs.map(({ path, hunks }) => [path, new Set(hunks.flatMap((hunk) => hunk.lines))]));
-  if (lines.size === 0) return { ...sources, lines, probe: undefined };
+  return { ...sources, lines, probe: lines.size === 0 ? undefined : await changedLinesProbe(lines, payload, io) };
+}
+
+/** Returns what records whether these lines of the payload's tree run. */
+export async function changedLinesProbe(lines: ChangedLines, payload: work.CheckPayload, io: ActivityIo): Promise<CoverageProbe> {
   const search = ['-l', '--all-match', '-e', 'coverage', '-e', 'enabled'];
   const mayEnableVitestCoverage =
-    programs.some(({ path }) => /\.(?:[cm]?[jt]sx?|vue|svelte)$/.test(path)) &&
+    [...lines.keys()].some((path) => /\.(?:[cm]?[jt]sx?|vue|svelte)$/.test(path)) &&
     (await grepTree(io, payload, search, CONFIGURATION_FILES))?.length !== 0;
-  return { ...sources, lines, probe: coverageProbe(lines, mayEnableVitestCoverage) };
+  return coverageProbe(lines, mayEnableVitestCoverage);
 }
 
 /** False for data and configuration, and for a file from which code was only removed. */

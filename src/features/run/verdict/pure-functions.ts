@@ -15,5 +15,6 @@ export interface ScreenInput extends Omit<Change, 'patch'> {
 export const screen = ({ patch, claims, use, ...change }: ScreenInput): Screening =>
   screenChange({ ...change, patch: new TextDecoder().decode(patch) }, claims, use);
 
+export { findLostWork } from '../delivery/conflicts/lost-work.ts';
 export { flagChange, screenNewCode } from './core/screening/screen.ts';
 export { specialCases } from './core/screening/special-cases.ts';

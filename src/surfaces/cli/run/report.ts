@@ -41,7 +41,7 @@ type Attempt = Task['attempts'][number];
 const OUTCOME_EXPLANATIONS: Record<Exclude<Attempt['outcome'], 'conflict'>, string> = {
   running: 'still running',
   reproduced: 'wrote the reproduction',
-  'sent-back': 'sent back for more evidence',
+  'sent-back': 'sent back',
   candidate: 'waiting for competing candidates',
   landed: 'accepted',
   held: 'needs review',
@@ -268,7 +268,7 @@ function cautionLines({ tasks, baseline }: RunSummary, style: Style): string[] {
   ];
 }
 
-/** Lists the changes that passed the checks, but went back to their agent because of their evidence. */
+/** Lists the changes that went back to their agent because of their evidence, or because they lost work in a conflict. */
 function sentBackPart(tasks: readonly Task[], style: Style): string[] {
   const sent = tasks.flatMap((task) =>
     byNumber(task.attempts).flatMap((attempt) => (attempt.outcome === 'sent-back' ? [{ task, attempt }] : [])),
@@ -278,7 +278,7 @@ function sentBackPart(tasks: readonly Task[], style: Style): string[] {
     const why = failing.length === 0 ? 'needs more evidence' : `fails the reproduction: ${failing.join(', ')}`;
     return [
       `  ${style.paint('conflict', symbol(style, 'refused'))} ${clean(task.id)}  ${attemptName(attempt, task.attempts)} by ${clean(attempt.agent)}`,
-      ...beside(style, '      ', 6, clean(`passes the checks, but ${why}`), DETAIL_LINES),
+      ...beside(style, '      ', 6, clean(attempt.violations[0]?.detail ?? `passes the checks, but ${why}`), DETAIL_LINES),
     ];
   });
   return sent.length === 0 ? [] : ['', sectionTitle(style, 'sent back', plural(sent.length, 'attempt')), ...lines];
@@ -314,8 +314,8 @@ function groupRejections({ attempts }: Task, style: Style): Rejection[] {
   const ordered = byNumber(attempts);
   for (const [index, attempt] of ordered.entries()) {
     if (!isRejected(attempt)) continue;
-    const { agent, said } = attempt;
-    const why = [...reasons(attempt, style), ...messageLines(said, style)];
+    const { agent, said, explanation } = attempt;
+    const why = [...reasons(attempt, style), ...messageLines(explanation ?? said, style)];
     const previous = rejections.at(-1);
     const follows = previous !== undefined && previous.last === ordered[index - 1] && previous.last.candidate !== true;
     if (follows && previous.last.agent === agent && previous.why.join('\n') === why.join('\n')) previous.last = attempt;

@@ -53,8 +53,8 @@ export function chooseNextAttempt(agents: Agents, task: work.TaskRecord): Attemp
   // A retry starts from the last attempt's edits, unless `task.conflict` has those. An attempt that was interrupted without any
   // edits is skipped.
   const before = task.attempts.findLast(({ outcome, change }) => outcome !== 'interrupted' || change !== null) ?? null;
-  // A change that was sent back passes the checks, so it is worth continuing however often that has happened.
-  const tier = task.failures === 0 ? 1 : task.failures === 1 || before?.outcome === 'sent-back' ? 2 : 3;
+  // A change that was sent back has failed no check, so it is worth continuing however often that has happened.
+  const tier = task.failures === 1 || before?.outcome === 'sent-back' ? 2 : task.failures === 0 ? 1 : 3;
   // An agent with `only` set is limited to that goal's tasks, where it is one of the rivals.
   const generalAgents = agents.filter(({ only }) => only === null);
   const again = tier === 2 && before?.outcome !== 'conflict' ? before : null;

@@ -54,14 +54,8 @@ import type { RunState } from './run-state.ts';
 import type { Stopping } from './stopping.ts';
 import type { AgentResults } from './agent-results.ts';
 import type { Retries } from './retries.ts';
-import {
-  canResolve,
-  describeConflict,
-  findBlocker,
-  ignoresConflicts,
-  inheritedByResolution,
-  newConflict,
-} from '../../delivery/core/conflicts.ts';
+import { canResolve, describeConflict, findBlocker, ignoresConflicts, newConflict } from '../../delivery/core/conflicts.ts';
+import { inheritedByResolution, lossFeedback } from '../../delivery/core/resolutions.ts';
 import { isPick } from '../../delivery/core/merges.ts';
 import { Conflicts } from './conflicts.ts';
 import { Assessments } from './assessments.ts';
@@ -306,13 +300,14 @@ export class Attempts {
     if (attempt.failure === '') this.#state.failing.recordSuccess(attempt.agent);
     if (attempt.role !== undefined) return this.#reproductions.onTake(task, outcome.value);
 
-    const { commit, files, filesTotal, patch, flagged, altersChecks = false } = outcome.value;
+    const { commit, files, filesTotal, patch, flagged, unresolved, altersChecks = false } = outcome.value;
     const screeningHolds = screeningReasons(this.#state.active, this.#state.tasks, attempt, outcome.value);
     // If the agent's last message admits to unfinished work, hold the change. This applies only to user-written (`given`) tasks,
     // because a goal evaluates its own tasks.
     const admissions = task.spec.given && filesTotal > 0 ? admissionReasons(attempt.said ?? '') : [];
-    const { review: inheritedReasons, ...inherited } = inheritedByResolution(task, attempt, outcome.value);
-    const review = boundedReasons([...inheritedReasons, ...screeningHolds, ...admissions, ...(outcome.value.review ?? [])]);
+    const ownReasons = [...screeningHolds, ...admissions, ...(outcome.value.review ?? [])];
+    const { review: inheritedReasons, ...inherited } = inheritedByResolution(task, attempt, outcome.value, ownReasons);
+    const review = boundedReasons([...inheritedReasons, ...ownReasons]);
 
     // A change that is ranked automatically, against rivals or by a goal's judge (`competes`), cannot wait for a person. Its
     // review reasons therefore reject it, unless `allow:` covers them.
@@ -330,6 +325,7 @@ export class Attempts {
       change: hasSecret(violations) ? null : commit,
       review,
       ...(flagged === undefined ? {} : { flagged }),
+      ...(unresolved && { unresolved }),
       altersChecks,
       patch,
       files: files.slice(0, attemptShare(task.spec, FILES_IN_RECORD)),
@@ -359,6 +355,9 @@ export class Attempts {
       }
       return this.#retries.attemptFailed(next, taken, 'refused', violations, failure);
     }
+
+    const feedback = lossFeedback(this.#state.active, task, attempt, outcome.value);
+    if (feedback !== null) return this.#conflicts.sendBack(next, { ...taken, ...feedback });
 
     const payload = vetPayload(this.#state.active, task, outcome.value);
     this.#state.perform(toVetting(withAttempt(next, { ...taken, ...inherited })), 'vet', 'work.vet', 'idempotent', payload);
@@ -496,9 +495,9 @@ export class Attempts {
 }
 
 function collectedEdits({ role }: work.AttemptRecord, taken: work.TakeResult): Partial<work.AttemptRecord> {
-  const { commit, patch, files, filesTotal } = taken;
+  const { commit, patch, files, filesTotal, unresolved } = taken;
   return role === undefined
-    ? { change: commit, patch, files: files.slice(0, FILES_IN_RECORD), filesTotal }
+    ? { change: commit, patch, files: files.slice(0, FILES_IN_RECORD), filesTotal, ...(unresolved && { unresolved }) }
     : collectedTests(taken);
 }
 

@@ -5,7 +5,7 @@ import { clip } from '../record-size.ts';
 import { combinedFiles, lastAttempt, queuedAttempt, withAttempt } from '../records.ts';
 import type { PreparingTask, QueuedTask, TakingTask } from '../task-states.ts';
 import { toReady } from '../task-transitions.ts';
-import { DETAIL_MAX, FILES_IN_RECORD } from './bounds.ts';
+import { DETAIL_MAX, FAILURE_MAX, FILES_IN_RECORD } from './bounds.ts';
 import type { Retries } from './retries.ts';
 import type { RunState } from './run-state.ts';
 import { withoutContenders } from './selection.ts';
@@ -19,11 +19,13 @@ export class Conflicts {
     this.#retries = retries;
   }
 
-  /** Handles a change that has left the landing queue. `rejection` says why a combination failed, unless git found the conflict. */
+  /** Handles a change that has left the landing queue. `rejection` says why, unless git found the conflict. */
   onQueued(task: QueuedTask, rejection?: string): void {
     const entry = task.landing;
+    const { alone } = entry.found ?? {};
     const files = entry.conflicts.length > 0 ? entry.conflicts : combinedFiles(task);
-    const others = (entry.otherTasks ?? []).filter((id) => id !== null).slice(0, FILES_IN_RECORD);
+    const otherTasks = alone?.passes ? alone.otherTasks : entry.otherTasks;
+    const others = (otherTasks ?? []).filter((id) => id !== null).slice(0, FILES_IN_RECORD);
     const found = { files: files.slice(0, FILES_IN_RECORD), filesTotal: files.length, with: others };
     const attempt = { ...queuedAttempt(task), outcome: 'conflict' as const, conflict: found, endedAt: this.#state.now };
     const detail = clip(describeConflict(found), DETAIL_MAX);
@@ -53,6 +55,18 @@ export class Conflicts {
     // An agent costs money, so it works on a person's own edits only on request.
     if (attempt.editedBy !== undefined) return this.#retries.giveUp(conflicted, 'open', detail);
     this.#state.putTask(toReady(withoutContenders(conflicted)));
+  }
+
+  /** Returns a resolution that loses work to its agent. That costs no attempt, because the agent may have a reason. */
+  sendBack(task: TakingTask, taken: work.AttemptRecord): void {
+    const { fence, agent, violations, failure } = taken;
+    const attempt = { ...taken, outcome: 'sent-back' as const, failure: clip(failure, FAILURE_MAX), endedAt: this.#state.now };
+    const detail = clip(violations[0]!.detail, DETAIL_MAX);
+    this.#retries.discardWorkspace(task);
+    this.#state.putTask(toReady(withAttempt(task, attempt), { detail, workspace: null }));
+
+    const body = { run: this.#state.active.spec.run, task: task.spec.id, fence, agent, sentBack: 'incomplete', detail };
+    this.#state.effects.audit({ kind: 'decision', body });
   }
 
   /** Returns the follow-up that puts a landed commit elsewhere, with that commit as its conflict. Its last attempt is git's try. */

@@ -4,7 +4,7 @@
  * passes, they land together as a batch, in one update of the branch.
  *
  * If the check fails, shorter prefixes are checked until the first bad change is at the head of the queue. Only the head is ever
- * rejected, and only by its own check. The changes behind it are then composed again.
+ * rejected, and only by its own check. If it passes on its own base, it is in conflict instead. The changes behind it are then composed again.
  *
  * A queued task's entry is `task.landing`:
  * - `stage` goes from `waiting` through `composing`, `composed`, `checking` and `checked` to `landing`. It is `conflicted` if the
@@ -19,7 +19,13 @@ import type { work } from '../../../../core/contracts/index.ts';
 import type { Json } from '../../../../core/kernel/index.ts';
 import type { ActivityOutcome } from '../../../../core/ports/index.ts';
 import { nextCheck, rejectionRiskEstimator } from '../../delivery/core/batches.ts';
-import { newlyPassing, reproductionToLand, whyNotWithReproduction, withAssessment } from '../../delivery/core/assessment.ts';
+import {
+  aloneField,
+  newlyPassing,
+  reproductionToLand,
+  whyNotWithReproduction,
+  withAssessment,
+} from '../../delivery/core/assessment.ts';
 import { completionEvidence, taskEvidence } from '../../verdict/core/completion.ts';
 import { failureText } from '../../verdict/core/failure-text.ts';
 import {
@@ -34,7 +40,7 @@ import {
   pendingReviewReasons,
   waitsForInstall,
 } from '../../delivery/core/landing-queue.ts';
-import { conflictedTasks, findLockHolder, hasLocks, whyNotCombined } from '../../delivery/core/conflicts.ts';
+import { conflictedTasks, findLockHolder, hasLocks, mayPassAlone, whyConflicted } from '../../delivery/core/conflicts.ts';
 import { isPick, mergeReviewReasons } from '../../delivery/core/merges.ts';
 import { isPermanentFailure, describeOutcome, wasInterrupted } from '../outcomes.ts';
 import { composePayload } from '../payloads.ts';
@@ -236,7 +242,12 @@ export class Landing {
       return this.#decideHead();
     }
 
-    const rejection = entry.stage === 'landing' ? null : whyNotCombined(this.#state.tasks, task);
+    // The change failed while others were ahead of it. Only the head is also tried on its own base.
+    if (entry.stage === 'checked' && entry.violations.length > 0 && mayPassAlone(task) && entry.isTriedAlone !== true) {
+      return this.#state.putTask(toStage(task, 'composed'));
+    }
+
+    const rejection = entry.stage === 'landing' ? null : whyConflicted(this.#state.tasks, task);
     if (rejection !== null) {
       this.withdraw(id);
       this.#conflicts.onQueued({ ...this.#state.queuedTask(id), landing: entry }, rejection);
@@ -329,12 +340,17 @@ export class Landing {
       if (at === null) return;
 
       const task = batch[at]!;
-      const payload = checkPayload(run, [...this.#state.tasks.values()], queue, task);
+      const isTriedAlone = at === 0 && mayPassAlone(task);
+      const payload = {
+        ...checkPayload(run, [...this.#state.tasks.values()], queue, task),
+        ...(isTriedAlone && aloneField(run, this.#state.tasks, task)),
+      };
       const { found: _earlier, ...entry } = task.landing;
       // `early` marks a check that may lack dependencies: an earlier change in the queue may add some, and only that change's own
       // check may download them. If the change stays untested for that reason, it is checked again later.
       const early = payload.installOnline !== true && waitsForInstall(queue, task);
-      const checking = toStage({ ...task, landing: entry }, 'checking', { against: currentTipBaseline(run).blob.sha256, early });
+      const against = currentTipBaseline(run).blob.sha256;
+      const checking = toStage({ ...task, landing: entry }, 'checking', { against, early, isTriedAlone });
       this.#state.perform(checking, 'check', 'work.check', 'idempotent', payload);
     }
   }

@@ -59,8 +59,9 @@ export class Selection {
   /** Passes the last attempt's change to the reviewer agent if one applies, and otherwise to the landing queue. */
   submit(task: UnqueuedTask): void {
     const run = this.#state.active;
+    const isApproved = lastAttempt(task).approval?.reasons.some(({ kind }) => kind === 'reviewer') === true;
     const skipsReviewer = run.spec.reviewer === undefined || this.#state.competes(task) || isAllowed(run, task.spec, 'reviewer');
-    if (skipsReviewer) return this.#state.enqueue(task, lastAttempt(task));
+    if (skipsReviewer || isApproved) return this.#state.enqueue(task, lastAttempt(task));
     this.#state.putTask(toReady(task, { detail: 'waiting for the reviewer', workspace: null, reviewer: { budget: null } }));
   }
 

@@ -1,6 +1,6 @@
 /**
  * The operation that puts a change on a commit without an agent. It starts from git's merge, applies the built-in merge drivers,
- * and keeps both sides where both only inserted lines. What remains gets conflict markers, for the task's agent.
+ * and keeps both sides where both only inserted prose or code. What remains gets conflict markers, for the task's agent.
  */
 import { randomUUID } from 'node:crypto';
 import { rm } from 'node:fs/promises';
@@ -19,7 +19,7 @@ import { findTreeEntry } from '../../../../shared/workspace/repository/resolve-c
 import { editTree, type TreeEntry } from '../../../../shared/workspace/repository/trees.ts';
 import { renameTestFile } from '../../verdict/core/rename-test-file.ts';
 import { baseName } from '../../verdict/core/screening/file-roles.ts';
-import { isProse } from '../core/combinations.ts';
+import { isJudgedByTests, isProse } from '../core/combinations.ts';
 import { type LineMerge, mergeLines } from '../core/line-merge.ts';
 import { FileLines, type TextFile } from './file-lines.ts';
 
@@ -50,7 +50,7 @@ export async function applyChange(io: GitIo, options: ObjectOptions, request: Ch
   const merged = isMerge ? await mergeCommits(io, options, onto, change) : await mergeTrees(io, options, request);
   if (base === onto && merged.ok) return { tree: merged.tree, conflicts: [], combined: [] };
   const conflicts = new Set(merged.ok ? [] : merged.conflicts);
-  const drivers = await readMergeDrivers(io, options, request, conflicts);
+  const { drivers, withoutBase } = await readAttributes(io, options, request, conflicts);
 
   const edits = new Map<string, TreeEntry | null>();
   for (const [path, driver] of drivers) {
@@ -87,8 +87,8 @@ export async function applyChange(io: GitIo, options: ObjectOptions, request: Ch
       ours: await files.edits(text.base, text.ours),
       theirs: await files.edits(text.base, text.theirs),
       unshared: text.unshared,
-      keeps: editsToKeep(path, driver, combines),
-      labels: { ours: onto, theirs: change },
+      keeps: editsToKeep(path, driver, combines, versions.base === undefined),
+      labels: { ours: onto, theirs: change, ...(!withoutBase.has(path) && { base }) },
     });
     const lacksFinalNewline = status !== 'conflict' && text.ours.lacksFinalNewline && text.theirs.lacksFinalNewline;
     edits.set(path, { mode: text.mode, sha: await files.write({ lines, lacksFinalNewline }) });
@@ -104,24 +104,31 @@ export async function applyChange(io: GitIo, options: ObjectOptions, request: Ch
 
 type MergeDriver = 'union' | 'binary';
 
-function editsToKeep(path: string, driver: MergeDriver | undefined, combines: work.Combines): LineMerge['keeps'] {
+function editsToKeep(path: string, driver: MergeDriver | undefined, combines: work.Combines, isNew: boolean): LineMerge['keeps'] {
   if (driver === 'union') return 'union';
   if (driver === 'binary' || combines === 'none') return 'none';
   if (isProse(path)) return 'prose';
-  return combines === 'all' ? 'code' : 'own';
+  return combines === 'all' && !isNew && isJudgedByTests(path) ? 'code' : 'own';
 }
 
-/** Returns the drivers of the files that both sides changed. A custom driver is a program, so it counts as git's text merge. */
-async function readMergeDrivers(
+interface MergeAttributes {
+  /** A custom driver is a program, so it counts as git's text merge. */
+  readonly drivers: Map<string, MergeDriver>;
+  /** The files with `conflict-style=merge`, whose markers do not show the base. */
+  readonly withoutBase: Set<string>;
+}
+
+/** Reads the attributes of the files that both sides changed. */
+async function readAttributes(
   io: GitIo,
   options: ObjectOptions,
   { attributes, base, onto, change }: ChangeToApply,
   conflicts: ReadonlySet<string>,
-): Promise<Map<string, MergeDriver>> {
-  const drivers = new Map<string, MergeDriver>();
-  if (attributes === undefined) return drivers;
+): Promise<MergeAttributes> {
+  const found: MergeAttributes = { drivers: new Map(), withoutBase: new Set() };
+  if (attributes === undefined) return found;
   if (![...(await listBlobIds(io, options, attributes)).keys()].some((path) => baseName(path) === '.gitattributes')) {
-    return drivers;
+    return found;
   }
 
   const before = await listBlobIds(io, options, base);
@@ -130,19 +137,23 @@ async function readMergeDrivers(
   for (const [path, blob] of await listBlobIds(io, options, change)) {
     if (blob !== before.get(path) && ![undefined, blob, before.get(path)].includes(ours.get(path))) paths.add(path);
   }
-  if (paths.size === 0) return drivers;
+  if (paths.size === 0) return found;
 
   // Git before 2.40 reads the attributes of a commit only through an index.
   const withIndex = { ...options, index: join(options.cwd, `attributes-${randomUUID()}`), config: ['core.splitIndex=false'] };
   try {
     await gitOk(io, ['read-tree', attributes], withIndex);
     const stdin = [...paths].join('\0');
-    const fields = (await gitOk(io, ['check-attr', '--cached', '-z', '--stdin', 'merge'], { ...withIndex, stdin })).split('\0');
+    const args = ['check-attr', '--cached', '-z', '--stdin', 'merge', 'conflict-style'];
+    const fields = (await gitOk(io, args, { ...withIndex, stdin })).split('\0');
     for (let at = 0; at + 2 < fields.length; at += 3) {
-      const value = fields[at + 2] === 'unset' ? 'binary' : fields[at + 2];
-      if (value === 'union' || value === 'binary') drivers.set(fields[at]!, value);
+      const [path = '', name, value] = fields.slice(at, at + 3);
+      if (name === 'conflict-style' && value === 'merge') found.withoutBase.add(path);
+      if (name !== 'merge') continue;
+      if (value === 'union') found.drivers.set(path, 'union');
+      if (value === 'binary' || value === 'unset') found.drivers.set(path, 'binary');
     }
-    return drivers;
+    return found;
   } finally {
     await rm(withIndex.index, { force: true });
   }

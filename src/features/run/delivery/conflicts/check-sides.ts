@@ -12,11 +12,12 @@ import { boundedReasons } from '../../verdict/core/review.ts';
 import { isTestFile } from '../../verdict/core/screening/file-roles.ts';
 import { removeReproduction } from '../../verdict/reproduction/reproduction-tree.ts';
 import { findLostTests, type LostTests } from '../core/combinations.ts';
+import { findUnrunInsertions } from './unrun-insertions.ts';
 
 type Check = WorkTable['work.check'];
 
 /**
- * A combination that loses any test is rejected. So is a resolution that loses a test of the other side, whatever the task claims
+ * A combination that loses any test, or whose inserted lines do not run, is rejected. So is a resolution that loses a test of the other side, whatever the task claims
  * or allows. An agent may rename its own tests, so its resolution is held only if they have become fewer, or if they
  * pass only because it has rewritten them.
  */
@@ -40,6 +41,14 @@ export function checkingSides(checks: (repository: string) => Checks, check: Che
       const violations = details.slice(0, VIOLATIONS_MAX).map((detail) => ({ rule: 'test-disappeared' as const, detail }));
       return { verdicts: result.verdicts, blob: result.blob, violations, failure: failureText({ violations }) };
     }
+
+    const specs = (await readVerdicts(io.blobs, result.blob)).flatMap(({ spec }) => spec ?? []);
+    const unrun = sides.readsCoverage ? await findUnrunInsertions(checks(payload.repository), payload, sides, specs, io) : [];
+    if (unrun.length > 0) {
+      const detail = `no test runs ${unrun.join(', ')}, so the combination has to be read`;
+      return { verdicts: result.verdicts, blob: result.blob, violations: [{ rule: 'not-mended', detail }], failure: detail };
+    }
+
     const reasons = boundedReasons([
       ...ownLost.map((detail) => ({ kind: 'removed-test' as const, detail })),
       ...lost.flatMap(({ rewritten }) =>

@@ -19,8 +19,9 @@ export function markingConflicts(places: Places, workspace: WorkTable['work.work
     if (base === onto) return workspace(payload, io);
 
     const prepared = await workspace({ ...payload, from: await writeTemporaryCommit(options.objects, tree, onto) }, io);
-    if (conflicts.length === 0) return prepared;
-    const others = await describeChanges(io, options, { from: base, to: onto, paths: conflicts });
+    const hasFailed = carry.hasFailed === true && from === carry.rejected;
+    if (conflicts.length === 0 && !hasFailed) return prepared;
+    const others = await describeChanges(io, options, { from: base, to: onto, paths: hasFailed ? null : conflicts });
     return {
       ...prepared,
       marked: { change: from, files: conflicts.slice(0, FILES_IN_RECORD), filesTotal: conflicts.length, others },

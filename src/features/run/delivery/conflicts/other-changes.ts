@@ -10,11 +10,11 @@ import { FileLines } from './file-lines.ts';
 const DESCRIBED_MAX = 10;
 const DESCRIPTION_CHARS_MAX = 1500;
 
-/** The commits that `to` has and `from` lacks, and that change one of the paths. */
+/** The commits that `to` has and `from` lacks, and that change one of the paths, or any if those are null. */
 interface Range {
   readonly from: string;
   readonly to: string;
-  readonly paths: readonly string[];
+  readonly paths: readonly string[] | null;
 }
 
 /** Describes the newest commits of the range by their messages, which have the task's title and text if Skein made them. */
@@ -70,8 +70,8 @@ export async function findLeftOutLines(
 }
 
 async function readMessages(io: GitIo, options: ObjectOptions, { from, to, paths }: Range): Promise<string[]> {
-  if (paths.length === 0) return [];
+  if (paths?.length === 0) return [];
   const args = ['log', '-z', '--format=%B', '--encoding=UTF-8', '--no-merges', '--no-show-signature', '--no-follow', '--stdin'];
-  const stdin = [to, `^${from}`, '--', ...paths, ''].join('\n');
+  const stdin = [to, `^${from}`, ...(paths === null ? [] : ['--', ...paths]), ''].join('\n');
   return (await gitOk(io, args, { ...options, stdin })).split('\0').slice(0, -1);
 }

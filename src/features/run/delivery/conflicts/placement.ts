@@ -12,7 +12,7 @@ import { findTreeEntry } from '../../../../shared/workspace/repository/resolve-c
 import { editTree, listTreeFiles, type TreeEntry } from '../../../../shared/workspace/repository/trees.ts';
 import type { RunView } from '../../types.ts';
 import { isProse } from '../core/combinations.ts';
-import { UNVERIFIED_COMBINATION } from '../core/conflicts.ts';
+import { combinedField, REJECTED_COMBINATION, UNVERIFIED_COMBINATION } from '../core/conflicts.ts';
 import type { LandSite } from '../land-site.ts';
 import { composeRegenerated, recheck } from '../recheck.ts';
 import { amendingPicks } from '../core/merges.ts';
@@ -252,11 +252,11 @@ export class Placement {
       this.#view,
       { from: onto, to: await this.#commit(tree, onto), commits },
       {
-        ...(paths.length > 0 && { sides: { base, change, combined: paths } }),
+        ...(paths.length > 0 && { sides: { base, change, ...combinedField(this.#view.run, paths) } }),
         ...(isUnchecked && { single: { parent: onto, claims: [], altersChecks: true } }),
       },
     );
-    if (violations.length > 0) return `Keeping the lines of both sides failed the checks:\n${failure}`;
+    if (violations.length > 0) return `${REJECTED_COMBINATION}\n${failure}`;
     return untested ?? (isUnchecked && review[0]?.detail) ?? null;
   }
 

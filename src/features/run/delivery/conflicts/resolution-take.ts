@@ -1,111 +1,120 @@
 /**
- * Extends `work.take`, which collects an agent's change, for an attempt that was given conflicts. A resolution that leaves
- * markers is rejected. One that discards a side, deletes a conflicting file or copies lines of a task that is left out is held.
+ * Extends `work.take`, which collects an agent's change, for an attempt that was given conflicts. It finds leftover markers, work
+ * that the resolution loses, lines of a task that is left out, and the part of an earlier approval that still holds.
  */
 import type { work } from '../../../../core/contracts/index.ts';
-import type { ActivityIo, Places } from '../../../../runtime/embedded/index.ts';
-import { readCommit, writeTemporaryCommit } from '../../../../shared/workspace/repository/commits.ts';
+import type { ActivityIo } from '../../../../runtime/embedded/index.ts';
+import { writeTemporaryCommit } from '../../../../shared/workspace/repository/commits.ts';
 import { runtimeGit } from '../../../../shared/workspace/repository/compose.ts';
-import { git, gitFailure, type GitIo } from '../../../../shared/workspace/repository/git.ts';
+import type { GitIo } from '../../../../shared/workspace/repository/git.ts';
 import { mergeBase, type ObjectOptions } from '../../../../shared/workspace/repository/merge-commits.ts';
-import { listBlobIds } from '../../../../shared/workspace/repository/read-tree.ts';
 import { matchesAny } from '../../../../shared/workspace/repository/take.ts';
-import { listTreeFiles } from '../../../../shared/workspace/repository/trees.ts';
-import type { WorkTable } from '../../activity-options.ts';
-import { clip } from '../../core/record-size.ts';
+import type { WorkTable, WorkTableOptions } from '../../activity-options.ts';
+import { TreeEditor } from '../../checks/io/index.ts';
+import { FILES_IN_RECORD } from '../../core/actor/bounds.ts';
 import { ONLY_COMMENTS } from '../../verdict/core/completion.ts';
 import { boundedReasons } from '../../verdict/core/review.ts';
-import { isCode, isTestFile } from '../../verdict/core/screening/file-roles.ts';
-import { ConflictedText, type Side } from '../../verdict/core/screening/resolutions.ts';
+import { hasLabelledMarkers, leavesMarkers } from '../core/markers.ts';
 import { literalClaim } from '../core/merges.ts';
 import { type AppliedChange, applyChange } from './apply-change.ts';
+import { compareResolution } from './compare-resolution.ts';
 import { FileLines, type LineCounts } from './file-lines.ts';
+import { keepApproval } from './keep-approval.ts';
+import type { Side } from './merged-file.ts';
 import { markConflicts } from './marked-workspace.ts';
 import { findLeftOutLines } from './other-changes.ts';
 
 type Take = WorkTable['work.take'];
 
-const MARKER_VIOLATIONS_MAX = 20;
-const DIFFERENCES_MAX = 6;
-const UNCHANGED: work.Violation = { rule: 'empty-change', detail: 'the merge is as git left it: no file was edited' };
+interface Site extends Pick<WorkTableOptions, 'pure'> {
+  readonly io: ActivityIo;
+  readonly options: ObjectOptions;
+  readonly trees: TreeEditor;
+}
 
-export function resolutionTake(places: Places, take: Take): Take {
+const MARKER_VIOLATIONS_MAX = 20;
+const UNCHANGED: work.Violation = { rule: 'empty-change', detail: 'the merge is as git left it: no file was edited' };
+const BOTH_SIDES: readonly Side[] = ['own', 'other'];
+
+export function resolutionTake({ places, pure }: Pick<WorkTableOptions, 'places' | 'pure'>, take: Take): Take {
   return async (payload, io) => {
-    const { merge, resolves, approved } = payload;
+    const { merge, resolves, approved, approvedReasons = [] } = payload;
     if ((merge ?? resolves ?? approved) === undefined) return take(payload, io);
     const options = await runtimeGit(io, places, payload);
-    if (merge !== undefined) return takeMerge(take, payload, merge, options, io);
+    const site = { io, options, pure, trees: new TreeEditor(io, options) };
+    if (merge !== undefined) return takeMerge(site, take, payload, merge);
 
     const taken = await take(payload, io);
     if (taken === null) return null;
-    const inspected = resolves === undefined ? taken : await inspectResolvedChange(io, options, payload, resolves, taken);
-    return approved === undefined
-      ? inspected
-      : { ...inspected, unapproved: await compareDiffs(io, options, approved, taken.commit) };
+    const inspected = resolves === undefined ? taken : await inspectResolvedChange(site, payload, resolves, taken);
+    if (approved === undefined) return inspected;
+    return { ...inspected, ...(await keepApproval(io, options, { approved, reasons: approvedReasons }, inspected)) };
   };
 }
 
 async function takeMerge(
+  { io, options, trees, pure }: Site,
   take: Take,
   payload: work.TakePayload,
   { onto, commit, attributes, combines = 'none' }: NonNullable<work.TakePayload['merge']>,
-  options: ObjectOptions,
-  io: ActivityIo,
 ): Promise<work.TakeResult | null> {
   const base = (await mergeBase(io, options, onto, commit))!;
   const given = await applyChange(io, options, { base, onto, change: commit, isMerge: true, attributes, combines });
   // Let the task change the conflicting files too. An empty list of claims already allows any path.
-  const { spec } = payload;
+  const { spec, derived = [] } = payload;
   const claims = spec.claims.length === 0 ? [] : [...spec.claims, ...given.conflicts.map(literalClaim)];
   const taken = await take({ ...payload, spec: { ...spec, claims } }, io);
   if (taken === null) return null;
 
-  const names = { ours: 'the run', theirs: commit.slice(0, 9) };
-  const { markers, discards } = await inspect(
-    io,
-    options,
-    { ...given, labels: { ours: onto, theirs: commit }, names },
-    taken.tree,
-  );
+  const { markers, unresolved } = await findMarkers(trees, given, { ours: onto, theirs: commit }, taken.tree);
   // If the agent edited nothing, that is an empty change. The exception is a conflict without markers, as in a binary or
   // deleted file, where leaving the file as it is can be a valid resolution.
-  if (taken.tree === given.tree && (given.conflicts.length === 0 || markers.length > 0)) return asUnchanged(taken);
+  if (taken.tree === given.tree && (given.conflicts.length === 0 || markers.length > 0)) {
+    return { ...asUnchanged(taken), unresolved };
+  }
+
+  const isGenerated = matchesAny(derived);
+  const keeps = (path: string): readonly Side[] => (isGenerated(path) ? [] : BOTH_SIDES);
   return {
     ...taken,
+    unresolved,
+    lost: await compareResolution(trees, pure, { base, own: onto, other: commit, result: taken.tree, given, keeps }),
     violations: [...markers, ...taken.violations.filter(({ rule }) => rule !== 'empty-change')],
-    review: [...asReasons(discards), ...(taken.review ?? []).filter(({ detail }) => !detail.startsWith(ONLY_COMMENTS))],
+    review: (taken.review ?? []).filter(({ detail }) => !detail.startsWith(ONLY_COMMENTS)),
   };
 }
 
 async function inspectResolvedChange(
-  io: GitIo,
-  options: ObjectOptions,
+  { io, options, trees, pure }: Site,
   { base: onto, derived = [] }: work.TakePayload,
-  { change, isTested = false, ...carry }: NonNullable<work.TakePayload['resolves']>,
+  { change, isRevised, ...carry }: NonNullable<work.TakePayload['resolves']>,
   taken: work.TakeResult,
 ): Promise<work.TakeResult> {
-  const given = await markConflicts(io, options, carry, change, onto);
-  const names = { ours: 'the other change', theirs: 'this task' };
-  const isGenerated = matchesAny(derived);
-  const isCompared = (path: string): boolean =>
-    !isGenerated(path) && (change === carry.rejected || given.conflicts.includes(path));
-  const found = await inspect(
-    io,
-    options,
-    { ...given, labels: { ours: onto, theirs: change }, names, isCompared, isTested },
-    taken.tree,
-  );
-  const isRepeated = change === carry.rejected && (await repeatsEdits(io, options, { ...given, change }, taken.commit));
-  const unresolved = (found.isUnresolved || isRepeated) && { isUnresolved: true as const };
-  if (taken.tree === given.tree && found.markers.length > 0) return { ...asUnchanged(taken), ...unresolved };
+  const { base, ...given } = await markConflicts(io, options, carry, change, onto);
+  const { markers, unresolved, isUntouched } = await findMarkers(trees, given, { ours: onto, theirs: change }, taken.tree);
+  const isFinished = change === carry.rejected;
+  const isRepeated = isFinished && (await repeatsEdits(io, options, { base, change, tree: given.tree }, taken.commit));
+  const found = { unresolved, ...((isUntouched || isRepeated) && { isUnresolved: true as const }) };
+  if (taken.tree === given.tree && markers.length > 0) return { ...asUnchanged(taken), ...found };
 
-  const leftOut = await findLeftOutLines(io, options, { base: given.base, change, onto, result: taken.commit });
-  const copied = [...leftOut].map(([path, line]) => `${path}: the resolution adds a line of a task that is left out: ${line}`);
+  // An agent that is still at work, or that acts on a reply, may change its own lines, and other files like any attempt.
+  const isGenerated = matchesAny(derived);
+  const keeps = (path: string): readonly Side[] => {
+    if (isGenerated(path)) return [];
+    if (isFinished) return isRevised ? ['other'] : BOTH_SIDES;
+    return given.conflicts.includes(path) ? ['other'] : [];
+  };
+  const leftOut = await findLeftOutLines(io, options, { base, change, onto, result: taken.commit });
+  const copied = [...leftOut].map(([path, line]): work.ReviewReason => ({
+    kind: 'incomplete',
+    detail: `${path}: the resolution adds a line of a task that is left out: ${line}`,
+  }));
   return {
     ...taken,
-    ...unresolved,
-    violations: [...found.markers, ...taken.violations],
-    review: [...asReasons([...copied, ...found.discards]), ...(taken.review ?? [])],
+    ...found,
+    lost: await compareResolution(trees, pure, { base, own: change, other: onto, result: taken.tree, given, keeps }),
+    violations: [...markers, ...taken.violations],
+    review: [...boundedReasons(copied), ...(taken.review ?? [])],
   };
 }
 
@@ -133,93 +142,32 @@ async function repeatsEdits(
   });
 }
 
-/** The files that the agent was given. `labels` are the commits of the two sides, and `names` what messages call them. */
-interface GivenFiles extends AppliedChange, Readonly<Record<'labels' | 'names', Readonly<Record<Side, string>>>> {
-  /** Whether discarding a side of this file matters. Default: true. */
-  readonly isCompared?: (path: string) => boolean;
-  /** True if the tests of both sides will judge the code. */
-  readonly isTested?: boolean;
-}
-
-/** Compares the agent's `tree` with what it was given. It `isUnresolved` if every file that had markers still has them. */
-async function inspect(
-  io: GitIo,
-  options: ObjectOptions,
-  { labels, names, isCompared, isTested = false, ...given }: GivenFiles,
+/** Compares the agent's `tree` with the one that it was `given`. It `isUntouched` if every file that had markers still has them. */
+async function findMarkers(
+  trees: TreeEditor,
+  given: AppliedChange,
+  labels: Readonly<Record<'ours' | 'theirs', string>>,
   tree: string,
-): Promise<{ markers: work.Violation[]; discards: string[]; isUnresolved: boolean }> {
-  const conflicts = new Set(given.conflicts);
-  const sides = { ours: await listBlobIds(io, options, labels.ours), theirs: await listBlobIds(io, options, labels.theirs) };
-  const before = await listTreeFiles(io, options, given.tree);
-  const after = await listTreeFiles(io, options, tree);
-  // Returns '' for a missing file or a submodule, which has no blob.
-  const readBlobText = async (blobId?: string): Promise<string> =>
-    blobId ? (await git(io, ['cat-file', 'blob', blobId], options)).out : '';
+): Promise<{ markers: work.Violation[]; unresolved: work.Unresolved; isUntouched: boolean }> {
+  const edits = new Map((await trees.changes(given.tree, tree)).map((file) => [file.path, file]));
+  const withMarkers = (await trees.changes(labels.ours, given.tree)).filter(({ path }) => given.conflicts.includes(path));
+  const before = new Map(withMarkers.map(({ path, after }) => [path, after]));
+  await trees.load([...before.values(), ...[...edits.values()].map(({ after }) => after)]);
 
-  const markers: work.Violation[] = [];
-  const discards: string[] = [];
-  let hasResolvedAny = false;
-  for (const path of new Set([...conflicts, ...before.keys(), ...after.keys()])) {
-    const blobId = after.get(path);
-    const isConflict = conflicts.has(path);
-    if (!isConflict && blobId === before.get(path)) continue;
-    const text = new ConflictedText(isConflict ? await readBlobText(before.get(path)) : '', labels);
-    const result = await readBlobText(blobId);
-    const hasMarkers = text.hasMarkers(result);
-    if (hasMarkers) markers.push({ rule: 'conflict-markers', detail: path });
-    if (isCompared?.(path) === false) continue;
-    hasResolvedAny ||= text.hasConflicts && !hasMarkers;
-
-    // Whether the whole file is identical to one side's version, so that the other side's changes are lost. If that is merely
-    // the result of choosing this side in every conflict, `onlySide` decides instead.
-    const takesWholeSide = (side: Side): boolean =>
-      blobId === sides[side].get(path) &&
-      sides.ours.get(path) !== sides.theirs.get(path) &&
-      !(text.hasConflicts && text.isResolvedAs(result, side));
-    const side = (['ours', 'theirs'] as const).find(takesWholeSide) ?? text.onlySide(result);
-    const lost = side === 'ours' ? names.theirs : names.ours;
-    // Two features often make the same preparation in different words, of which a merged file needs only one.
-    const isMergedElsewhere = side !== null && !takesWholeSide(side) && !text.isResolvedAs(result, side);
-    if (isTested && isMergedElsewhere && isCode(path) && !isTestFile(path)) continue;
-    if (side !== null) discards.push(`${path}: the merge keeps the version of ${names[side]} and drops that of ${lost}`);
-    else if (text.hasConflicts && blobId === undefined) discards.push(`${path}: the merge deletes it`);
-  }
-  return { markers: markers.slice(0, MARKER_VIOLATIONS_MAX), discards, isUnresolved: markers.length > 0 && !hasResolvedAny };
-}
-
-/** Lists how the lines that two commits add and remove differ. The list is empty only if they are the same, in the same order. */
-async function compareDiffs(io: GitIo, options: ObjectOptions, approved: string, resolved: string): Promise<string[]> {
-  const before = await changedLines(io, options, approved);
-  const after = await changedLines(io, options, resolved);
-  const only = (lines: string[], others: ReadonlySet<string>): string[] => lines.filter((line) => !others.has(line));
-  if (before.join('\n') === after.join('\n')) return [];
-
-  const differences = [...only(after, new Set(before)), ...only(before, new Set(after)).map((line) => `no longer ${line}`)];
-  const listed = differences.slice(0, DIFFERENCES_MAX).map((line) => clip(Buffer.from(line, 'latin1').toString(), 200));
-  if (differences.length > listed.length) listed.push(`and ${differences.length - listed.length} more`);
-  return listed.length === 0 ? ['its lines are repeated or in another order'] : listed;
-}
-
-/** A commit's diff without positions: each added or removed line and each change of mode, after the name of its file. */
-async function changedLines(io: GitIo, options: ObjectOptions, commit: string): Promise<string[]> {
-  const [parent = commit] = (await readCommit(io, commit, options)).parents;
-  const args = ['diff-tree', '-r', '-U0', '--text', '--no-prefix', '--no-renames', '--minimal', parent, commit];
-  const done = await git(io, args, options);
-  if (done.code !== 0 || done.outputLimit) throw gitFailure(args, options, done);
-  return `\n${done.bytes.toString('latin1')}`.split('\ndiff --git ').flatMap((section) => {
-    const [names = '', ...lines] = section.split('\n');
-    const path = names.slice(0, (names.length - 1) / 2);
-    const firstHunk = lines.findIndex((line) => line.startsWith('@@'));
-    const isChange = (line: string, at: number): boolean =>
-      (firstHunk >= 0 && at > firstHunk ? /^[+-]/ : /^(?:new|deleted) /).test(line);
-    return lines.filter(isChange).map((line) => `${path}: ${line}`);
+  const givenText = (path: string): string => trees.text(before.get(path)) ?? '';
+  const marked = [...new Set([...given.conflicts, ...edits.keys()])].filter((path) => {
+    const result = edits.has(path) ? (trees.text(edits.get(path)!.after) ?? '') : givenText(path);
+    return leavesMarkers(givenText(path), result, labels);
   });
+  const hasResolvedAny = given.conflicts.some((path) => hasLabelledMarkers(givenText(path), labels) && !marked.includes(path));
+  const files = [...new Set([...marked, ...given.conflicts.filter((path) => !edits.has(path))])];
+  return {
+    markers: marked.slice(0, MARKER_VIOLATIONS_MAX).map((detail) => ({ rule: 'conflict-markers', detail })),
+    unresolved: { files: files.slice(0, FILES_IN_RECORD), filesTotal: files.length },
+    isUntouched: marked.length > 0 && !hasResolvedAny,
+  };
 }
 
 function asUnchanged(taken: work.TakeResult): work.TakeResult {
   return { ...taken, files: [], filesTotal: 0, violations: [UNCHANGED], review: [] };
-}
-
-function asReasons(details: readonly string[]): readonly work.ReviewReason[] {
-  return boundedReasons(details.map((detail) => ({ kind: 'incomplete', detail })));
 }

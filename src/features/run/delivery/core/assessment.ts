@@ -37,6 +37,29 @@ export function assessPayload(run: work.RunRecord, tasks: Tasks, task: work.Task
   };
 }
 
+/** Returns the field that makes `work.check` try a failing change on its own base. */
+export function aloneField(run: work.RunRecord, tasks: Tasks, task: QueuedTask): Pick<work.CheckPayload, 'alone'> {
+  const { base, change, regeneration } = task.landing;
+  const { baseline = run.baseline!.blob, startedAt } = queuedAttempt(task);
+  const isInBase = ({ outcome, endedAt }: work.AttemptRecord): boolean => outcome === 'landed' && endedAt! <= startedAt;
+  const guards = guardChecks([...tasks.values()].filter(({ attempts }) => attempts.some(isInBase)));
+  const compose = {
+    ...composePayload(run, task, base, startedAt),
+    ...regeneratePayload(run, tasks, [task], task),
+    ...supersedesField(task),
+  };
+  return {
+    alone: {
+      base,
+      change,
+      baseline,
+      guards: guards.filter(({ command }) => !task.spec.checks.includes(command)),
+      ...((compose.regenerate ?? compose.supersedes) && { compose }),
+      ...(regeneration?.failed?.byChange && { hasFailed: true }),
+    },
+  };
+}
+
 /** Returns the fields that make `work.compose` add the reproduction to a change that passes it, and remove an outdated one. */
 export function reproductionToLand(
   run: work.RunRecord,

@@ -1,7 +1,7 @@
 /** Decides whether two changes that were combined in one file both still work, from the results of their tests. */
 import type { work } from '../../../../core/contracts/index.ts';
 import { testCounts } from '../../verdict/core/landing-rule.ts';
-import { baseName, isDocument, isTestData } from '../../verdict/core/screening/file-roles.ts';
+import { baseName, isCiFile, isCode, isDocument, isManifest, isTestData } from '../../verdict/core/screening/file-roles.ts';
 import { pairTests } from '../../verdict/core/test-names.ts';
 
 /** One check's verdicts on the common base, on each side alone, and on their combination. */
@@ -18,6 +18,11 @@ export interface LostTests {
 /** Whether the file is read only by people, so that the checks suffice for a combination. */
 export function isProse(path: string): boolean {
   return (isDocument(path) || /^(?:NEWS|HISTORY|CONTRIBUTORS|THANKS|TODO)$/.test(baseName(path))) && !isTestData(path);
+}
+
+/** Whether the file is source or a test. No test need read any other file, so none would notice a key that it has twice. */
+export function isJudgedByTests(path: string): boolean {
+  return isCode(path) && !isTestData(path) && !isManifest(path) && !isCiFile(path);
 }
 
 /**

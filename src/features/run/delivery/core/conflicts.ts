@@ -10,10 +10,8 @@ import { taskRivals } from '../../agents/core/rivals.ts';
 import { replyCount, usableReproduction } from '../../agents/core/turns.ts';
 import { combinedFiles, isBusy, isQueued, isWaitingForTurn, queuedAttempt } from '../../core/records.ts';
 import type { QueuedTask } from '../../core/task-states.ts';
-import { admissionReasons } from '../../verdict/core/screening/admissions.ts';
-import { isTestFile } from '../../verdict/core/screening/file-roles.ts';
 import { isProse } from './combinations.ts';
-import { conflictInstructions, isPick } from './merges.ts';
+import { conflictInstructions, isPick, leftUnresolved } from './merges.ts';
 
 type Tasks = ReadonlyMap<string, work.TaskRecord>;
 type Paths = work.TaskConflict['paths'];
@@ -21,9 +19,15 @@ export type ConflictedTask = work.TaskRecord & { readonly conflict: work.TaskCon
 
 export const UNVERIFIED_COMBINATION =
   'Both sides only inserted lines, but one side is not verified by a test, so their combination has to be read.';
+export const REJECTED_COMBINATION = 'Keeping the lines of both sides was rejected:';
+const FAILS_ON_TIP =
+  'This change passes the checks on the commit that it started from, but not together with the work of others.';
 const NAMES_MAX = 5;
 
-/** Starts the record of a conflict of this attempt's change. `rejection` is null if the change was not finished. */
+/**
+ * Starts the record of a conflict of this attempt's change. `rejection` is null if the change was not finished. A change that
+ * fails only on the tip locks every file, because nothing shows which of them it depends on.
+ */
 export function newConflict(
   tasks: Tasks,
   task: work.TaskRecord,
@@ -33,14 +37,16 @@ export function newConflict(
 ): work.TaskConflict {
   const { fence, base, baseline, said = '', approval } = attempt;
   const change = attempt.change!;
-  const own = changedPaths(task, attempt);
+  const hasFailed = task.landing?.found?.alone?.passes === true;
+  const own = hasFailed ? null : changedPaths(task, attempt);
   const approved = approval === undefined ? task.conflict?.approved : { change, approval };
+  const finished = { base, ...(baseline && { baseline }), said, replies: replyCount(task) };
   return {
     order: task.conflict?.order ?? (conflictedTasks(tasks).at(-1)?.conflict.order ?? 0) + 1,
     fence,
     change,
     paths: own && [...new Set([...files, ...own])],
-    ...(rejection !== null && { finished: { base, ...(baseline && { baseline }), said, rejection, replies: replyCount(task) } }),
+    ...(rejection !== null && { finished: { ...finished, rejection, ...(hasFailed && { hasFailed }) } }),
     ...(approved && { approved }),
     ...(task.conflict?.restarts && { restarts: true }),
   };
@@ -94,40 +100,21 @@ export function ignoresConflicts({ spec }: work.RunRecord, attempt: work.Attempt
   return taken.isUnresolved === true || taken.violations.some(({ rule }) => rule === 'conflict-markers');
 }
 
-/** Whether the conflicting change and every task that it met have tests, all of which the resolution has to keep. */
-export function areBothSidesTested(tasks: readonly work.TaskRecord[], task: work.TaskRecord): boolean {
-  const { conflict } = task;
-  const others = task.attempts.find(({ fence }) => fence === conflict?.fence)?.conflict?.with ?? [];
-  const hasTests = (id: string): boolean =>
-    tasks.some((other) => other.spec.id === id && (isVerifiedByChecks(other) || (other.newTests ?? []).length > 0));
-  const isCompared = conflict?.finished?.replies === replyCount(task);
-  return isCompared && conflict.paths?.some(isTestFile) === true && others.length > 0 && others.every(hasTests);
-}
-
 /** The settings with which the task's earlier change is put in a workspace. */
 export function carrySettings({ spec }: work.RunRecord, { conflict }: work.TaskRecord): work.Carry {
-  return { attributes: spec.base, ...(conflict?.finished && { rejected: conflict.change }) };
+  const { finished } = conflict ?? {};
+  return {
+    attributes: spec.base,
+    ...(finished && { rejected: conflict!.change }),
+    ...(finished?.hasFailed && { hasFailed: true }),
+  };
 }
 
-/** What a resolution keeps of the change that it replaces: its description and, if its lines are the same, its approval. */
-export function inheritedByResolution(
-  task: work.TaskRecord,
-  attempt: work.AttemptRecord,
-  { unapproved }: work.TakeResult,
-): Pick<work.AttemptRecord, 'said' | 'approval'> & { readonly review: readonly work.ReviewReason[] } {
-  const { conflict, spec } = task;
-  const isOnlyResolved = attempt.resolves !== undefined && conflict?.finished?.replies === replyCount(task);
-  const description = isOnlyResolved ? conflict.finished.said : '';
-  const said = description === '' ? {} : { said: description };
-  const review = spec.given ? admissionReasons(description) : [];
-  const approval = conflict?.approved?.approval;
-  if (approval === undefined || unapproved === undefined) return { ...said, review };
-  if (unapproved.length === 0) return { ...said, review, approval };
-
-  // The kind of an approved reason is one that `allow:` does not cover.
-  const { kind = 'reviewer' } = approval.reasons[0] ?? {};
-  const detail = `resolving a conflict changed what ${approval.by} approved: ${unapproved.join('; ')}`;
-  return { ...said, review: [{ kind, detail }, ...review] };
+export function combinedField(
+  { spec }: work.RunRecord,
+  combined: readonly string[],
+): Pick<work.CheckedSides, 'combined' | 'readsCoverage'> {
+  return { combined, ...(spec.evidence?.depth !== 'off' && { readsCoverage: true }) };
 }
 
 /** Returns the change whose tests must be seen to pass on a queued commit, if that combines code or resolves a conflict. */
@@ -137,8 +124,8 @@ export function sidesToCheck(run: work.RunRecord, task: QueuedTask): work.Checke
   const merged = task.merge?.prepared;
   if (combined.length > 0) {
     return merged?.combined
-      ? { base: merged.combined.fork, change: merged.onto, combined }
-      : { base, change: change!, baseline, combined };
+      ? { base: merged.combined.fork, change: merged.onto, ...combinedField(run, combined) }
+      : { base, change: change!, baseline, ...combinedField(run, combined) };
   }
 
   // A reply may have asked for other tests.
@@ -148,16 +135,29 @@ export function sidesToCheck(run: work.RunRecord, task: QueuedTask): work.Checke
   return { base: finished.base, change: conflict.change, ...(finished.baseline && { baseline: finished.baseline }), combined };
 }
 
-/** Returns why the combination at the head of the queue cannot stand, or null if nothing speaks against it so far. */
-export function whyNotCombined(tasks: Tasks, task: QueuedTask): string | null {
+/** Whether a failure of this queued change may be due to the work that has landed since its base. */
+export function mayPassAlone(task: QueuedTask): boolean {
+  return task.merge === undefined && task.landing.onto !== task.landing.base;
+}
+
+/**
+ * Returns why the change at the head of the queue is in conflict although it applies, or null if nothing shows that so far. A
+ * change that also fails on its own base is in no conflict.
+ */
+export function whyConflicted(tasks: Tasks, task: QueuedTask): string | null {
   const entry = task.landing;
   const files = combinedFiles(task);
+  const alone = entry.stage === 'checked' ? entry.found?.alone : undefined;
+  if (alone?.passes === false) return null;
+  // If only its reproduction fails, the change is checked again without it.
+  if (alone?.passes && (files.length > 0 || entry.addedTests === undefined)) return `${FAILS_ON_TIP}\n${entry.failure}`;
+
   const hasCode = !files.every(isProse);
   const isUntouchedMerge = hasCode && queuedAttempt(task).automatic === true;
   if (files.length === 0 || (task.merge !== undefined && !isUntouchedMerge)) return null;
 
   const isChecked = entry.stage === 'checked';
-  if (isChecked && entry.violations.length > 0) return `Keeping the lines of both sides failed the checks:\n${entry.failure}`;
+  if (isChecked && entry.violations.length > 0) return `${REJECTED_COMBINATION}\n${entry.failure}`;
   if (!hasCode || task.merge !== undefined) return null;
 
   const { untested, verifiedBy = [], failsWithout = false } = entry.found ?? {};
@@ -172,6 +172,7 @@ export function resolutionText(task: work.TaskRecord): string | null {
   const { resolves, base } = task.attempts.at(-1)!;
   if (conflict === undefined || resolves === undefined) return null;
   const { change = conflict.change, files = [], filesTotal = 0, others } = conflict.marked ?? {};
+  const left = task.attempts.at(-1)!.from === change ? undefined : leftUnresolved(task);
   return [
     conflict.finished?.replies !== replyCount(task)
       ? `Your files have your earlier work on this task, which you continue. The work of others, commit ${base}, is now merged into your files.`
@@ -182,10 +183,11 @@ export function resolutionText(task: work.TaskRecord): string | null {
     ...conflictInstructions({
       files,
       filesTotal,
+      left,
       others,
       sides: `Lines after "<<<<<<< ${base}" are the other change's, and lines before ">>>>>>> ${change}" are this task's.`,
     }),
-    ...(conflict.finished?.rejection ? [conflict.finished.rejection] : []),
+    ...(conflict.finished?.rejection && left === undefined ? [conflict.finished.rejection] : []),
   ].join('\n');
 }
 
@@ -193,7 +195,8 @@ export function resolutionText(task: work.TaskRecord): string | null {
 export function describeConflict({ files, filesTotal, with: tasks }: NonNullable<work.AttemptRecord['conflict']>): string {
   const list = (names: readonly string[], total: number): string =>
     names.slice(0, NAMES_MAX).join(', ') + (total > NAMES_MAX ? ` and ${total - NAMES_MAX} more` : '');
-  return `conflict${tasks.length === 0 ? '' : ` with ${list(tasks, tasks.length)}`} in ${list(files, filesTotal)}`;
+  const place = filesTotal === 0 ? ': the checks fail only on the newer commit' : ` in ${list(files, filesTotal)}`;
+  return `conflict${tasks.length === 0 ? '' : ` with ${list(tasks, tasks.length)}`}${place}`;
 }
 
 /** A reproduction that no check runs would not be seen to pass on a later commit. */

@@ -25,7 +25,8 @@ export interface LineMerge {
    * - `none`: none.
    */
   readonly keeps: 'union' | 'prose' | 'code' | 'own' | 'none';
-  readonly labels: { readonly ours: string; readonly theirs: string };
+  /** Without `base`, the markers do not show the base's lines. */
+  readonly labels: { readonly ours: string; readonly theirs: string; readonly base?: string };
 }
 
 export interface MergedLines {
@@ -125,7 +126,12 @@ function mergeRegion({ base, unshared, keeps, labels }: LineMerge, region: Regio
   const incoming = onlyInserted ? theirAdded : own;
   // Two new files often begin alike, for example with their imports.
   const shared = base.length === 0 ? commonLength(ours, incoming) : 0;
-  const marked = [`<<<<<<< ${labels.ours}${ending}`, ours.slice(shared), `=======${ending}`, incoming.slice(shared)];
+  const original = base.slice(region.start, region.end).filter((line) => !isLeftOut(line));
+  const marked = [
+    [`<<<<<<< ${labels.ours}${ending}`, ...ours.slice(shared)],
+    labels.base === undefined ? [] : [`||||||| ${labels.base}${ending}`, ...original],
+    [`=======${ending}`, ...incoming.slice(shared)],
+  ];
   return { lines: [ours.slice(0, shared), ...marked, `>>>>>>> ${labels.theirs}${ending}`].flat(), status: 'conflict' };
 }
 

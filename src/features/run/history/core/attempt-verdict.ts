@@ -27,6 +27,8 @@ export function attemptVerdict({
 }: work.AttemptRecord): 'success' | 'failure' | null {
   if (editedBy !== undefined || automatic === true || role !== undefined) return null;
   if (outcome === 'landed') return 'success';
+  // The agent may have a reason for what its resolution leaves out.
+  if (violations.some(({ rule }) => rule === 'work-lost')) return null;
   if (outcome === 'agent-failed' || outcome === 'sent-back') return 'failure';
   if (outcome !== 'refused') return null;
   // A change that was empty only at landing, although the attempt changed files, had already been made by another task.

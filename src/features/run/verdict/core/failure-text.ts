@@ -42,6 +42,8 @@ const advice: Readonly<Record<work.Violation['rule'], string>> = {
   'suppression-added': 'Remove the new suppression and fix what it hides.',
   'skip-added': 'Remove the new skip or filter so that every test runs.',
   'conflict-markers': 'Resolve the conflict and remove the markers.',
+  'work-lost':
+    'Restore these edits: add each line that is quoted with "+", and remove each that is quoted with "-", in whatever form now fits. If one must not be kept, leave it out and say why in your last message: a person then decides.',
   'empty-change': 'Change the files that the task asks for; saying that it is done changes nothing.',
   'too-large': 'Make the change smaller, and leave out build output and installed dependencies.',
   'task-check-failed': 'Make the named task check pass. If it belongs to a task that has landed, keep what that task did.',

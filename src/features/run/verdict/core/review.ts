@@ -110,7 +110,8 @@ export function extendApproval(
  * dependency changes are allowed, or if a person has approved the attempt.
  */
 export function mayInstallOnline(run: RunSettings, task: work.TaskSpec | null, attempt?: work.AttemptRecord): boolean {
-  return run.spec.setup !== null || isAllowed(run, task, 'dependency') || attempt?.approval !== undefined;
+  const isApproved = attempt?.approval !== undefined && attempt.approval.isOffline !== true;
+  return run.spec.setup !== null || isAllowed(run, task, 'dependency') || isApproved;
 }
 
 /**

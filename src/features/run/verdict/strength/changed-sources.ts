@@ -1,6 +1,5 @@
 /** Reads a change, and finds the hunks of its product files. */
 import { setImmediate } from 'node:timers/promises';
-import { diffArrays } from 'diff/lib/diff/array.js';
 import type { work } from '../../../../core/contracts/index.ts';
 import { readCheckUse } from '../../checks/check-use.ts';
 import type { TreeEditor } from '../../checks/io/index.ts';
@@ -16,7 +15,8 @@ import {
   isTestFile,
 } from '../core/screening/file-roles.ts';
 import { isHandWritten } from '../core/screening/hand-written.ts';
-import { type ChangedSource, type Edit, type FileTexts, findHunks, splitLines } from '../core/strength/hunks.ts';
+import { type ChangedSource, findHunks } from '../core/strength/hunks.ts';
+import { findEdits } from './find-edits.ts';
 
 export interface ChangedSources {
   /** The product files that have hunks. */
@@ -29,8 +29,6 @@ export interface ChangedSources {
   readonly isPartial: boolean;
 }
 
-/** Diffing takes quadratic time in the number of changed lines. A file with more than this many counts as rewritten. */
-const EDIT_LENGTH_MAX = 2000;
 /** No further file is read once a change exceeds one of these, which is far more than any time budget can try. */
 const READ_MAX = { files: 500, chars: 8 * 1024 * 1024, editedLines: 20_000, hunks: 2000 };
 const HEAD_CHARS = 8192;
@@ -115,25 +113,4 @@ function nonTextKind(mode: string, text: string | null): string | null {
   if (mode === '160000') return 'a submodule';
   if (text === null) return 'too large';
   return text.includes('\0') ? 'binary' : null;
-}
-
-/** Returns the contiguous edits between two versions of a file. */
-export function findEdits({ before, after }: FileTexts): Edit[] {
-  const oldLines = splitLines(before);
-  const lines = splitLines(after);
-  const parts = before === null || after === null ? undefined : diffArrays(oldLines, lines, { maxEditLength: EDIT_LENGTH_MAX });
-  if (parts === undefined) return [{ oldStart: 0, oldEnd: oldLines.length, start: 0, end: lines.length }];
-
-  const edits: Edit[] = [];
-  let oldEnd = 0;
-  let end = 0;
-  for (const { added, removed, count } of parts) {
-    const last = edits.at(-1);
-    const isAdjacent = last?.oldEnd === oldEnd && last.end === end;
-    const from = { oldStart: oldEnd, start: end };
-    if (!added) oldEnd += count;
-    if (!removed) end += count;
-    if (added || removed) edits.push({ ...(isAdjacent ? edits.pop()! : from), oldEnd, end });
-  }
-  return edits;
 }

@@ -5,7 +5,7 @@ import { findHunks, hunkRange, revertCode, revertEdits, splitLines } from '../co
 import { applyMutant, chooseMutants, MUTANTS_MAX } from '../core/strength/mutants.ts';
 import { summarizeTrials } from '../core/strength/strength-summary.ts';
 import { trialResult } from '../core/strength/trial-outcome.ts';
-import { findEdits, readChangedSources } from './changed-sources.ts';
+import { findEdits, readChangedSources } from './find-edits.ts';
 import { FaultRunner } from './fault-runner.ts';
 import { listFaults, tryFaults } from './try-faults.ts';
 

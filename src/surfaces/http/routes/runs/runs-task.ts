@@ -127,7 +127,7 @@ function describeAttempts(view: RunView, task: work.TaskRecord, live: boolean) {
         ...estimateFlag([rest]),
         change,
         filesTotal: outcome === task.state ? (summary.content?.filesTotal ?? filesTotal) : filesTotal,
-        said,
+        said: record.explanation ?? said,
         decisions: decisionLines(rest.decisionRecord),
         ...checkResults,
       };

@@ -6,6 +6,7 @@ import { currentUsageLimit } from '../../../agents/core/rate-limits.ts';
 import { chooseNextAttempt } from '../../../agents/core/rivals.ts';
 import { evidenceTurn } from '../../../agents/core/turns.ts';
 import { canResolve } from '../../../delivery/core/conflicts.ts';
+import { hasLostWork } from '../../../delivery/core/resolutions.ts';
 import { mergesAutomatically } from '../../../delivery/core/merges.ts';
 import { hasEditsInWorkspace } from '../../../core/records.ts';
 import { unassignedAgents } from '../../../tasks/core/found-tasks.ts';
@@ -40,7 +41,8 @@ export function agentsFor(
  */
 function authorFor(run: work.RunRecord, task: work.TaskRecord): work.AgentSpec | undefined {
   const last = task.attempts.findLast(({ outcome }) => outcome !== 'interrupted');
-  const resolves = task.conflict !== undefined && last?.outcome === 'conflict' && canResolve(run, task, last.agent);
+  const hasConflict = task.conflict !== undefined && last?.outcome === 'conflict' && canResolve(run, task, last.agent);
+  const resolves = hasConflict || (last !== undefined && hasLostWork(last));
   if (!(resolves || hasPendingInput(task)) || task.attempts.at(-1)?.role !== undefined) return undefined;
   return run.spec.agents.find(({ name }) => name === task.attempts.at(-1)?.agent);
 }

@@ -1,0 +1,90 @@
+/** Reads from git the versions of the files that two changes and their resolution touch, and finds the work that it loses. */
+import type { work } from '../../../../core/contracts/index.ts';
+import type { PureThread } from '../../../../runtime/embedded/index.ts';
+import type { ChangedFile, FileVersion, TreeEditor } from '../../checks/io/index.ts';
+import { clip } from '../../core/record-size.ts';
+import { isHandWritten } from '../../verdict/core/screening/hand-written.ts';
+import type { AppliedChange } from './apply-change.ts';
+import type { Loss } from './lost-work.ts';
+import type { FileVersions, Side, Version } from './merged-file.ts';
+
+/** The four versions are commits or trees. */
+export interface Resolution extends Readonly<Record<Version, string>> {
+  /** What the agent was given. */
+  readonly given: AppliedChange;
+  readonly keeps: (path: string) => readonly Side[];
+}
+
+/** Beyond this many, the files that only the other side changed are not searched for code that it has moved. */
+const BYSTANDERS_MAX = 300;
+const HEAD_CHARS = 8192;
+const LOSSES_MAX = 20;
+const LINES_QUOTED = 8;
+const LINE_CHARS_MAX = 200;
+const SIDE_NAMES = { own: 'this task', other: 'the other change' } as const;
+
+export async function compareResolution(
+  trees: TreeEditor,
+  pure: Pick<PureThread, 'run'>,
+  { given, keeps, ...versions }: Resolution,
+): Promise<work.LostWork[]> {
+  const byPath = async (from: string, to: string): Promise<Map<string, ChangedFile>> =>
+    new Map((await trees.changes(from, to)).map((file) => [file.path, file]));
+  const changes = {
+    own: await byPath(versions.base, versions.own),
+    other: await byPath(versions.base, versions.other),
+    result: await byPath(versions.base, versions.result),
+  };
+
+  // Git's merge of any other file stands, unless one side moved it away.
+  const edited = new Set([...given.conflicts, ...(await byPath(given.tree, versions.result)).keys()]);
+  const isMovedAway = (path: string): boolean =>
+    changes.own.has(path) && changes.other.has(path) && changes.result.get(path)?.after === null;
+  const bystanders = changes.other.size > BYSTANDERS_MAX ? [] : changes.other.keys();
+  const files = [...new Set([...edited, ...changes.own.keys(), ...bystanders])].map((path) => {
+    const base = (changes.own.get(path) ?? changes.other.get(path) ?? changes.result.get(path))?.before ?? null;
+    const version = (name: keyof typeof changes): FileVersion | null =>
+      changes[name].has(path) ? changes[name].get(path)!.after : base;
+    return { path, base, own: version('own'), other: version('other'), result: version('result') };
+  });
+  await trees.load(files.flatMap(({ base, own, other, result }) => [base, own, other, result]));
+
+  const merged = files.map(({ path, base, own, other, result }): FileVersions => {
+    const texts = {
+      base: asText(trees, base),
+      own: asText(trees, own),
+      other: asText(trees, other),
+      result: asText(trees, result),
+    };
+    const isRewritten = changes.own.has(path) && result !== null && result.sha !== own?.sha && result.sha !== other?.sha;
+    const isRegenerated = isRewritten && !isHandWritten(path, texts.result!.slice(0, HEAD_CHARS));
+    const isCompared = (edited.has(path) || isMovedAway(path)) && !isRegenerated;
+    return { path, ...texts, keeps: isCompared ? keeps(path) : [] };
+  });
+  if (merged.every((file) => file.keeps.length === 0)) return [];
+  return describeLosses((await pure.run('findLostWork', merged)) as Loss[]);
+}
+
+/** What has no lines is described by one. */
+function asText(trees: TreeEditor, version: FileVersion | null): string | null {
+  if (version === null) return null;
+  const text = trees.text(version);
+  const lines = text === null || text.includes('\0') ? `(content ${version.sha})` : text.trim() === '' ? '(empty file)' : text;
+  return version.mode === '100755' ? `${lines}\n(executable)` : lines;
+}
+
+function describeLosses(losses: readonly Loss[]): work.LostWork[] {
+  const described = losses.slice(0, LOSSES_MAX).map(({ side, path, lines }) => {
+    const quoted = lines
+      .slice(0, LINES_QUOTED)
+      .map((line) => (line.length > LINE_CHARS_MAX ? `${clip(line, LINE_CHARS_MAX)}...` : line));
+    if (lines.length > quoted.length) quoted.push(`and ${lines.length - quoted.length} more lines`);
+    return { summary: `${path}: the resolution undoes an edit of ${SIDE_NAMES[side]}`, lines: quoted };
+  });
+  const rest = losses.slice(LOSSES_MAX).map(({ path }) => path);
+  if (rest.length === 0) return described;
+  return [
+    ...described,
+    { summary: `it undoes ${rest.length} more edits, in ${clip([...new Set(rest)].join(', '), 400)}`, lines: [] },
+  ];
+}

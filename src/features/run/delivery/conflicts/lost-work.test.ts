@@ -1,0 +1,126 @@
+import { describe, expect, it } from 'vitest';
+import { findLostWork } from './lost-work.ts';
+
+/** Each file has its versions in the order base, other, own and result. */
+function losses(files) {
+  const merged = Object.entries(files).map(([path, [base, other, own, result]]) => ({ path, base, other, own, result }));
+  return findLostWork(merged.map((file) => ({ ...file, keeps: ['own', 'other'] }))).map(
+    ({ side, lines }) => `${side} ${lines.map((line) => line.replace(/^([+-])\s*/, '$1')).join(' ')}`,
+  );
+}
+
+const FORMAT = "function format(cents) {\n  const text = round(cents);\n  return text + ' USD';\n}\n";
+const FREE = FORMAT.replace('return text', "return cents === 0 ? 'free' : text");
+const block = (name) => `describe('${name}', () => {\n  it('works', () => {\n    expect(ok).toBe(true);\n  });\n});\n`;
+const entry = (index, tag) =>
+  `  {\n    "idx": ${index},\n    "when": 17${index}${tag.length},\n    "tag": "000${index}_${tag}"\n  }`;
+const journal = (...entries) => `[\n${entries.join(',\n')}\n]\n`;
+const snapshot = (id, previous, ...columns) =>
+  `{\n  "id": "${id}",\n  "prevId": "${previous}",\n${columns.map((name) => `  "${name}": {}`).join(',\n')}\n}\n`;
+
+describe('a resolution loses nothing', () => {
+  it.each([
+    ['two edits of one line', { a: ['t = c\n', 't = max(0, c)\n', 't = round(c)\n', 't = max(0, round(c))\n'] }],
+    ['merged import lists', { a: ['', "import { a } from 'x';\n", "import { b } from 'x';\n", "import { a, b } from 'x';\n"] }],
+    [
+      'an import within a longer one',
+      { a: ['', 'from x import (\n    a,\n    b,\n)\n', 'from x import a\n', 'from x import (\n    a,\n    b,\n)\n'] },
+    ],
+    [
+      'an import added to a wrapped list',
+      { a: ['', 'from x import (\n    b,\n)\n', 'from x import a\n', 'from x import (\n    a,\n    b,\n)\n'] },
+    ],
+    ['one import that both add', { a: ['x\ny\n', 'import os\nx\ny\n', 'x\nimport os\ny\n', 'import os\nx\ny\n'] }],
+    [
+      'tests that end alike',
+      { a: [block('a'), block('a') + block('b'), block('a') + block('c'), block('a') + block('b') + block('c')] },
+    ],
+    ['an edit that follows moved code', { a: [FORMAT, '', FREE, ''], b: [null, FORMAT, null, FREE] }],
+    [
+      'moved code that takes an edit along',
+      { a: [FORMAT, FORMAT.replace('USD', 'EUR'), '', ''], b: [null, null, FORMAT, FORMAT.replace('USD', 'EUR')] },
+    ],
+    ['changed indentation', { a: [FORMAT, FREE, FORMAT.replaceAll('  ', '\t'), FREE.replaceAll('  ', '\t')] }],
+    [
+      'a new caller of a renamed function',
+      { a: ['def old(x):\n', 'def new(x):\n', 'def old(x):\ny = old(1)\n', 'def new(x):\ny = new(1)\n'] },
+    ],
+    [
+      'a key that gets a name of its own',
+      { a: ['', '"gone": "No coupon"\n', '"gone": "Signed out"\n', '"gone": "No coupon"\n"left": "Signed out"\n'] },
+    ],
+    [
+      'two blocks under one key',
+      { a: ['w:\n', 'w:\n  env:\n    A: 1\n', 'w:\n  env:\n    B: 2\n', 'w:\n  env:\n    A: 1\n    B: 2\n'] },
+    ],
+    ['a renumbered field', { a: ['', 'int a = 3;\n', 'int b = 3;\n', 'int a = 3;\nint b = 4;\n'] }],
+    ['a count that both have raised', { a: ['total = 3\n', 'total = 4\n', 'total = 4\n', 'total = 5\n'] }],
+    ['two edits of a sentence without spaces', { a: ['价格很低\n', '价格很低廉\n', '新价格很低\n', '新价格很低廉\n'] }],
+    [
+      'a renumbered migration',
+      {
+        '0001_color.sql': [null, null, 'add color\n', null],
+        '0002_color.sql': [null, null, null, 'add color\n'],
+        '0001_snapshot.json': [
+          null,
+          snapshot('body', 'notes', 'title', 'body'),
+          snapshot('color', 'notes', 'title', 'color'),
+          snapshot('body', 'notes', 'title', 'body'),
+        ],
+        '0002_snapshot.json': [null, null, null, snapshot('8f3a-11', 'body', 'title', 'body', 'color')],
+        'journal.json': [
+          journal(entry(0, 'a')),
+          journal(entry(0, 'a'), entry(1, 'body')),
+          journal(entry(0, 'a'), entry(1, 'old_name')),
+          journal(entry(0, 'a'), entry(1, 'body'), entry(2, 'new')),
+        ],
+      },
+    ],
+  ])('with %s', (_, files) => {
+    expect(losses(files)).toEqual([]);
+  });
+});
+
+describe('a resolution loses work', () => {
+  it.each([
+    ['one edit of a line', { a: ['t = c\n', 't = max(c)\n', 't = round(c)\n', 't = round(c)\n'] }, ['other +t = max(c)']],
+    ['its own edit', { a: ['t = c\n', 't = max(c)\n', 't = round(c)\n', 't = max(c)\n'] }, ['own +t = round(c)']],
+    ['an operator', { a: ['a < b\n', 'a <= b\n', 'a < b\n', 'a < b\n'] }, ['other +a <= b']],
+    ['a negation', { a: ['if (a)\n', 'if (!a)\n', 'if (a && b)\n', 'if (a && b)\n'] }, ['other +if (!a)']],
+    ['brackets', { a: ['a + b * c\n', '(a + b) * c\n', 'a + b * c\n', 'a + b * c\n'] }, ['other -a + b * c']],
+    [
+      'a new order',
+      { a: ['x\nread()\nlock()\ny\n', 'x\nlock()\nread()\ny\n', 'x\nread()\nlock()\ny\n', 'x\nread()\nlock()\ny\n'] },
+      [expect.stringMatching(/^other -/)],
+    ],
+    ["the other side's number", { a: ['', 'limit = 10\n', '', 'limit = 20\n'] }, ['other +limit = 10']],
+    ['one of two values', { a: ['n = 30\n', 'n = 60\n', 'n = 90\n', 'n = 60\n'] }, ['own +n = 90']],
+    ['a removed line', { a: ['a\ndebug()\n', 'a\n', 'a\ndebug()\nb\n', 'a\ndebug()\nb\n'] }, ['other -debug()']],
+    ['a removed word', { a: ['[a, old]\n', '[a]\n', '[a, old, b]\n', '[a, old, b]\n'] }, ['other -[a, old]']],
+    [
+      'a deletion, in favour of an edit',
+      { a: ['debug: true\n', null, 'debug: false\n', 'debug: false\n'] },
+      ['other -debug: true'],
+    ],
+    ['an edit, in favour of a deletion', { a: ['debug: true\n', null, 'debug: false\n', null] }, ['own +debug: false']],
+    [
+      'a removal from moved code',
+      { a: [FORMAT, '', FORMAT.replace(" + ' USD'", ''), ''], b: [null, FORMAT, null, FORMAT] },
+      ["own -return text + ' USD';"],
+    ],
+    [
+      'a line that the other side has in another function',
+      {
+        a: [
+          'def f():\n  a\ndef g():\n  b\n',
+          'def f():\n  check()\n  a\ndef g():\n  b\n',
+          'def f():\n  a\ndef g():\n  check()\n  b\n',
+          'def f():\n  a\ndef g():\n  check()\n  b\n',
+        ],
+      },
+      expect.arrayContaining(['other +check()']),
+    ],
+  ])('if it drops %s', (_, files, wanted) => {
+    expect(losses(files)).toEqual(wanted);
+  });
+});
