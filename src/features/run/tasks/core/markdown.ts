@@ -16,6 +16,7 @@
  */
 import type { TaskReading } from '../../../../core/protocol/runs/task-readings.ts';
 import { mentionsAttribute, UNREAD_ATTRIBUTE } from './attributes.ts';
+import { withoutContents } from './contents.ts';
 import { type Diagnostics, type Draft, EXAMPLE, type ReadOptions, TASKS_MAX } from './draft.ts';
 import { hasAttributes, type Line, readEntry } from './entry.ts';
 import { addFileTask, isOneTask } from './front-matter.ts';
@@ -86,7 +87,8 @@ export function readMarkdown(text: string, isMarkdownFile: boolean, options: Rea
   }
   if (isChecklist && form === undefined) blocks ??= withoutCriteria(outline, diagnostics);
   blocks ??= isChecklist ? [...outline.blocks] : plainTasks(outline, form, isMarkdownFile, diagnostics);
-  const placed = new ListReader(outline, isChecklist, options, diagnostics).read(blocks);
+  const listed = new ListReader(outline, isChecklist, options, diagnostics).read(blocks);
+  const placed = isChecklist ? withoutContents(listed, outline, diagnostics) : listed;
   if (form === undefined) applyDocumentStatus(outline, placed, options, diagnostics);
   if (placed.length === 0 && diagnostics.problems.length === 0) {
     diagnostics.problem(1, 'the file has no task outside comments, code blocks and notes', EXAMPLE);

@@ -89,12 +89,12 @@ export function orderPhases(
   return true;
 }
 
-function groupBy<Key>(drafts: readonly Draft[], getKey: (draft: Draft) => Key): Map<Key, Draft[]> {
-  const groups = new Map<Key, Draft[]>();
-  for (const draft of drafts) {
-    const key = getKey(draft);
+export function groupBy<Item, Key>(items: readonly Item[], getKey: (item: Item) => Key): Map<Key, Item[]> {
+  const groups = new Map<Key, Item[]>();
+  for (const item of items) {
+    const key = getKey(item);
     if (!groups.has(key)) groups.set(key, []);
-    groups.get(key)!.push(draft);
+    groups.get(key)!.push(item);
   }
   return groups;
 }

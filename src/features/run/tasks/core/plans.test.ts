@@ -14,6 +14,56 @@ const needs = (...given: Parameters<typeof read>) =>
   Object.fromEntries(read(...given).tasks.map((task) => [task.id, task.needs]));
 const notes = (...given: Parameters<typeof read>) => read(...given).notes.join('\n');
 
+describe('a checkbox that repeats a heading with tasks of its own', () => {
+  const details = '## Details\n### Phase 1: Books\n- [ ] Store\n- [ ] Search\n### Phase 2: Loans\n- [ ] Lend\n';
+  const parts = ['Store', 'Search', 'Lend'];
+
+  it.each([
+    'Phase 1: Books',
+    '**Phase 1: Books** - Store books and find them.',
+    '[Phase 1: Books](#phase-1-books)',
+    'phase 1 — the catalogue',
+    'Phase 1',
+  ])('is left out with a note: %s', (title) => {
+    const plan = `## Phases\n- [ ] ${title}\n${details}`;
+    expect(titles(plan)).toEqual(parts);
+    expect(titles(plan, ['checkboxes'])).toEqual(parts);
+    expect(notes(plan)).toContain('repeats the heading in line 4');
+  });
+
+  it('is left out below the details, under a label, and in its own phase', () => {
+    expect(titles(`${details}## Progress\n- Status:\n  - [ ] Phase 2: Loans`)).toEqual(parts);
+    expect(titles(`${details}- [ ] Phase 2: Loans`)).toEqual(parts);
+  });
+
+  it('is left out if the parts are task headings, or are all done', () => {
+    const plan = '- [ ] Phase 1\n- [ ] Phase 2\n## Phase 1\n- [x] Old\n## Phase 2\n### Task 1: Lend\n- [ ] Record it';
+    expect(titles(plan)).toEqual(['Task 1: Lend']);
+  });
+
+  it('is left out for a heading that is no phase', () => {
+    const sections = '## Backend\n- [ ] Store\n## Docs\n- [ ] Explain';
+    expect(titles(`- [ ] Backend\n- [ ] Release\n${sections}`)).toEqual(['Release', 'Store', 'Explain']);
+    expect(titles(`- [ ] Backend - the API\n- [ ] Docs: the manual\n${sections}`)).toEqual(['Store', 'Explain']);
+  });
+
+  it('stays a task if its phase has no tasks, and runs after the earlier phases', () => {
+    const plan = `- [ ] Phase 1: Books\n- [ ] Phase 3: Fines\n${details}### Phase 3: Fines\nSuccess criteria:\n- [ ] Paid`;
+    expect(needs(plan)).toEqual({ 'phase-3-fines': ['lend'], store: [], search: [], lend: ['store', 'search'] });
+  });
+
+  it('is not confused with a task that only starts like a heading, or has its name in another phase', () => {
+    expect(titles('- [ ] Docs: fix a typo\n- [ ] Release\n## Docs\n- [ ] Explain')).toHaveLength(3);
+    expect(titles(`- [ ] Phase 1: migrate\n- [ ] Phase 1: seed\n${details}`)).toHaveLength(5);
+    expect(titles('## Phase 1\n- [ ] Tests\n## Phase 2\n### Tests\n- [ ] Load')).toEqual(['Tests', 'Load']);
+  });
+
+  it('is refused if it has attributes, unless it waits for other tasks', () => {
+    expect(() => read(`- [ ] Phase 2: Loans (id: loans)\n${details}`)).toThrow('repeats the heading');
+    expect(needs(`- [ ] Phase 2: Loans (id: loans, after: lend)\n${details}`).loans).toContain('lend');
+  });
+});
+
 describe('a task heading such as "Task 1:" in a Markdown plan', () => {
   const plan = `# Coupons
 ## Architecture
