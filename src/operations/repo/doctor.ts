@@ -4,7 +4,7 @@
  */
 import { join } from 'node:path';
 import { StoreError } from '../../core/ports/store.ts';
-import { isInstalled } from '../../shared/agents/model/model-config.ts';
+import { isInstalled, modelInstallCommand, OPENAI_COMPATIBLE } from '../../shared/agents/model/model-config.ts';
 import { PRESETS } from '../../shared/agents/presets/preset-table.ts';
 import { agentsOnPath, detectLogin } from '../../shared/agents/presets/resolve-agent.ts';
 import { NO_CHECKS } from '../../features/run/index.ts';
@@ -152,9 +152,11 @@ function checkOptionalPackages(cwd: string): Finding {
   const isAvailable = (one: (typeof EXTRAS)[number]): boolean => one.packages.every((name) => isInstalled(name, cwd));
   const installed = EXTRAS.filter(isAvailable);
   const absent = EXTRAS.filter((one) => !installed.includes(one));
-  const install = absent
-    .map(({ gives, packages, env }) => `${gives} (${env ? `${env} ` : ''}npm install ${packages.join(' ')})`)
-    .join(', ');
+  const command = ({ packages, env }: (typeof EXTRAS)[number]): string =>
+    packages.includes('ai')
+      ? modelInstallCommand(OPENAI_COMPATIBLE, cwd)
+      : `${env ? `${env} ` : ''}npm install ${packages.join(' ')}`;
+  const install = absent.map((extra) => `${extra.gives} (${command(extra)})`).join(', ');
   const untested = installed.flatMap(({ packages }) => packages.flatMap((name) => untestedVersion(name, cwd) ?? []));
   if (untested.length > 0) {
     return warning(

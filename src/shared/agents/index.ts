@@ -17,6 +17,7 @@ export { Meter } from './meter.ts';
 export {
   installedVersion,
   isInstalled,
+  modelInstallCommand,
   modelNote,
   modelToArgv,
   OPENAI_COMPATIBLE,

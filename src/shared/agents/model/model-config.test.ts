@@ -67,7 +67,7 @@ describe('a model configuration', () => {
     );
     expect(said('model:openai-compatible/x', { baseUrl, apiKeyEnv: 'MY_KEY' })).toMatch(/^missing: .*MY_KEY is not set/);
     expect(said('model:nobody/x', {}, { NOBODY_API_KEY: 'k' })).toMatch(
-      /^missing: .*@ai-sdk\/nobody is not installed; npm install ai@7/,
+      /^missing: .*@ai-sdk\/nobody is not installed; npm install --no-save --prefix .* ai@7/,
     );
   });
 });

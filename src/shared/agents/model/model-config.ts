@@ -9,6 +9,7 @@ import { basename, dirname, extname, join } from 'node:path';
 import { fileURLToPath } from 'node:url';
 import type { work } from '../../../core/contracts/index.ts';
 import type { ServerFacts } from '../../llm/server-probe.ts';
+import { installCommand } from './install-command.ts';
 
 /** Prices in micro-USD per million tokens. */
 export interface TokenPrice {
@@ -150,7 +151,7 @@ export function chooseModel(
   }
 
   const absent = [SDK.name, providerPackageName(provider)].filter((each) => findPackage(each, from.cwd) === null);
-  const install = `npm install ai@${SDK.major} ${providerPackageName(provider)}`;
+  const install = modelInstallCommand(provider, from.cwd);
   if (absent.length > 0) return missing(`${absent.join(' and ')} ${absent.length > 1 ? 'are' : 'is'} not installed`, install);
   const { version } = findPackage(SDK.name, from.cwd)!;
   if (Number.parseInt(version, 10) !== SDK.major) return missing(`it needs ai ${SDK.major} and found ${version}`, install);
@@ -305,6 +306,13 @@ function versionAt(name: string, base: string): string {
 // Path of the model agent program. It has the same extension as this file: `.ts` in source and `.js` when published.
 const entry: string = fileURLToPath(new URL(`./main${extname(import.meta.url)}`, import.meta.url));
 
+const packageRoot: string = join(dirname(entry), '../../../..');
+
+/** Returns the command that installs the packages of a provider's models. */
+export function modelInstallCommand(provider: string, project: string): string {
+  return installCommand([`${SDK.name}@${SDK.major}`, providerPackageName(provider)], packageRoot, project);
+}
+
 /** Returns the command line that starts the model agent program. */
 export function modelAgentCommand(argv: readonly string[]): string[] {
   return [process.execPath, entry, ...argv.slice(1)];
@@ -312,8 +320,7 @@ export function modelAgentCommand(argv: readonly string[]): string[] {
 
 /** Returns the paths of Skein's installation. The sandbox must expose them explicitly, because it hides /tmp. */
 export function installationPaths(): string[] {
-  const root = join(dirname(entry), '../../../..');
-  const above = dirname(root);
+  const above = dirname(packageRoot);
   // If Skein is installed as a package, its dependencies are beside it, so expose the whole `node_modules`.
-  return [basename(above) === 'node_modules' && existsSync(above) ? above : root];
+  return [basename(above) === 'node_modules' && existsSync(above) ? above : packageRoot];
 }

@@ -5,7 +5,7 @@
  */
 import { pathToFileURL } from 'node:url';
 import type { JSONSchema7, LanguageModel, LanguageModelUsage, streamText as StreamText, ToolSet } from 'ai';
-import { OPENAI_COMPATIBLE, findPackage, type Model, providerPackageName } from './model-config.ts';
+import { OPENAI_COMPATIBLE, findPackage, type Model, modelInstallCommand, providerPackageName } from './model-config.ts';
 import { type CacheHints, selectCacheHints, type Prompt, withCacheFields, withCacheOptions } from './prompt-cache.ts';
 import { isOverflow, refusesTools } from './reply-problems.ts';
 import { fromSchemaResponse, toSchemaRequest } from './schema-calls.ts';
@@ -48,7 +48,7 @@ export async function connectModel(model: Model, key: string, project: string, a
   let usesSchema = model.server?.hasTools === false;
   const load = async (name: string): Promise<Record<string, unknown>> => {
     const found = findPackage(name, project);
-    if (found === null) throw new Error(`${name} is not installed: npm install ${name}`);
+    if (found === null) throw new Error(`${name} is not installed: ${modelInstallCommand(model.provider, project)}`);
     return (await import(pathToFileURL(found.path).href)) as Record<string, unknown>;
   };
   const sdk = (await load('ai')) as unknown as Sdk;

@@ -154,7 +154,7 @@ describe('a model agent', () => {
     expect(server.sent[0]).toMatchObject({ authorization: `Bearer ${KEY}`, body: { model: 'test' } });
     expect(await attemptAt(server.url, {}, { provider: 'absent' })).toMatchObject({
       ok: false,
-      why: expect.stringContaining('npm install @ai-sdk/absent'),
+      why: expect.stringMatching(/npm install .* @ai-sdk\/absent/),
     });
   });
 

@@ -77,7 +77,9 @@ it('reports a missing endpoint, key or package before the run starts', async () 
   const answers = await Promise.all([plan('model:openai-compatible/test'), plan('model:nobody/test'), plan('model:')]);
   expect(answers).toEqual([
     expect.stringMatching(/^4 agent test: no endpoint is configured \| set SKEIN_MODEL_BASE_URL=/),
-    '4 agent test: @ai-sdk/nobody is not installed | npm install ai@7 @ai-sdk/nobody',
+    expect.stringMatching(
+      /^4 agent test: @ai-sdk\/nobody is not installed \| npm install --no-save --prefix .* ai@7 @ai-sdk\/nobody$/,
+    ),
     expect.stringMatching(/^2 .*is not a valid model name/),
   ]);
   expect(server.sent).toEqual([]);
