@@ -15,6 +15,7 @@ export type * from './work/landing-activities.ts';
 export type * from './work/activities.ts';
 export type * from './work/records.ts';
 export type * from './work/results.ts';
+export type { LeftOut } from '../protocol/runs/left-out.ts';
 export type { ReviewKind } from '../protocol/runs/run-options.ts';
 
 /** The actor's name. Its table `run` has one row under the run's number, `task` one per task id, and `probe` one per probe. */

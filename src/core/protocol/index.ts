@@ -10,6 +10,7 @@ export {
   requirementsTestedText,
   comparisonNotes,
 } from './runs/completion.ts';
+export { describeLeftOut, type LeftOut, mergeLeftOut } from './runs/left-out.ts';
 export { CANDIDATES_MAX, EVIDENCE_DEPTHS, REQUIRED_LABELS } from './runs/evidence-options.ts';
 export {
   FLAG_KINDS,

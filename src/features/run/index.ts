@@ -141,6 +141,7 @@ export {
   listedRequirements,
   isLockFile,
   taskContent,
+  taskLeftOut,
   taskLabel,
   type Labelled,
 } from './verdict/evidence-display.ts';

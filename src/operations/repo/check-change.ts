@@ -11,7 +11,14 @@ import { buildRunRequest, type Overrides, resolveSettings, type SkeinFile } from
 import { parseSkeinText } from '../../features/run/config/read.ts';
 import { catchProblem } from '../../features/run/delivery/reply-to-task.ts';
 import type { RunRequest } from '../../features/run/types.ts';
-import { locateRepository, readCommit, readTree } from '../../shared/workspace/index.ts';
+import {
+  checkPartialClone,
+  locateRepository,
+  readCommit,
+  readTree,
+  repositoryAt,
+  resolveCommit,
+} from '../../shared/workspace/index.ts';
 import { failure, ProblemError, refuse, unwrap } from '../../platform/problem.ts';
 import type { Outcome } from '../../platform/types.ts';
 import type { Site } from './run-records.ts';
@@ -27,6 +34,10 @@ export async function check(site: Site, options: CheckOptions): Promise<Outcome<
 async function checkIn({ io }: Site, top: string, options: CheckOptions): Promise<CheckReport> {
   const range = await resolveChange(io, top, options);
   const head = range.base.commit;
+  // The working tree of a sparse checkout has its other files from HEAD.
+  const changed = range.change.commit ?? (await resolveCommit(io, top, 'HEAD')) ?? head;
+  const unfetched = await checkPartialClone(io, await repositoryAt(io, top), [head, changed]);
+  if (unfetched !== null) throw failure('missing', unfetched.message, unfetched.todo);
   const reproduction = await readUserReproduction(io, top, range.change.commit, options);
   if (options.reproductionCommand !== undefined && reproduction.length === 0) {
     throw failure('usage', 'a reproduction command needs the test files that it runs', 'name them with --reproduction');

@@ -29,7 +29,10 @@ export {
 } from './environment/python-environment.ts';
 export { type Env, queryTool } from './environment/query-tool.ts';
 export { provideDependencies, type DependencyProblem, type TreeDependencies } from './environment/tree-dependencies.ts';
-export { excludeRules, splitNul } from './repository/base.ts';
+export { splitNul } from './repository/base.ts';
+export { excludeRules } from './repository/ignore-rules.ts';
+export { saveRemoteLeftOut } from './repository/left-out.ts';
+export { checkPartialClone } from './repository/partial-clone.ts';
 export {
   bundleRefs,
   findCheckedOutRef,

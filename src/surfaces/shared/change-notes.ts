@@ -1,9 +1,10 @@
 /**
- * The notes that are shown beside a landed or held change: what screening flagged in it, its conflicts, and the files that were
- * regenerated with it.
+ * The notes that are shown beside a landed or held change: what screening flagged in it, its conflicts, the work that it
+ * lacks, and the files that were regenerated with it.
  */
 import type { work } from '../../core/contracts/index.ts';
 import { comparisonNotes } from '../../core/protocol/runs/completion.ts';
+import { describeLeftOut } from '../../core/protocol/runs/left-out.ts';
 import type { RunSummary } from './schema.ts';
 
 type Task = RunSummary['tasks'][number];
@@ -24,6 +25,7 @@ export function changeNotes(task: Task, shown: Task['flagged'] = task.needsRevie
   // A check that passed has a cause only if it ran twice or could not verify the change.
   notes.push(...task.verdicts.flatMap(({ status, cause }) => (status === 'green' && cause !== '' ? [cause] : [])));
   notes.push(...comparisonNotes(task.verdicts).filter((note) => !task.completion?.includes(note)), ...conflictNotes(task));
+  notes.push(...describeLeftOut(task.leftOut));
   return regenerated === undefined ? notes : [...notes, `regenerated: ${formatList(regenerated.files, regenerated.filesTotal)}`];
 }
 

@@ -97,7 +97,7 @@ async function describeChange(runs: Runs, view: RunView, rounds: readonly work.T
   const parts = changeParts(rounds);
   const { diff, size, shifted } = await readDiff(runs, run, parts);
   const task = wholeTaskDocument(rounds.map((round) => taskDocument(run, round, size)));
-  const { id, title, needsReview = [], flagged, verdicts, evidence } = task;
+  const { id, title, needsReview = [], flagged, leftOut, verdicts, evidence } = task;
   const attempt = record.attempts.findLast(({ change }) => change !== null);
   const commit = parts.at(-1)?.commit ?? null;
   const reproduction = isHeldForReproduction(task) ? await reproductionPatch(runs.repository, run, record) : null;
@@ -114,6 +114,7 @@ async function describeChange(runs: Runs, view: RunView, rounds: readonly work.T
     // `reasons` are why the change is held. `flagged` lists its new dependencies and network calls.
     reasons: needsReview,
     ...(flagged === undefined ? {} : { flagged }),
+    ...(leftOut && { leftOut }),
     verdicts,
     files,
     filesTotal,

@@ -250,6 +250,10 @@ const Task = Type.Object(
     approvedBy: Type.Optional(Text),
     capabilities: described('What the task requires of its agent.', Type.Optional(Type.Array(Text))),
     flagged: described('For a finished or held task: new dependencies and network calls in its change.', Type.Optional(Reasons)),
+    leftOut: described(
+      'Work of the agent that is not in the change: the first new files that git ignores, and the refs that it did not leave checked out.',
+      Type.Optional(Type.Object({ ignored: Type.Array(Text), ignoredTotal: Count, refs: Type.Array(Text) }, closed)),
+    ),
     regenerated: described(
       'For a finished task: the derived files that were regenerated in its commit. `files` has the first 20.',
       Type.Optional(Type.Object({ files: Type.Array(Text), filesTotal: Count }, closed)),

@@ -15,7 +15,7 @@ import { completionText } from '../../core/protocol/runs/completion.ts';
 import type { ChangeSize, RunCost } from '../../features/run/index.ts';
 import { notionalPriceNotes } from '../../features/run/plan/notional-prices.ts';
 import { attemptsInOrder, progressOf, runCost } from '../../features/run/projection.ts';
-import { assessedEvidence, taskContent } from '../../features/run/verdict/evidence-display.ts';
+import { assessedEvidence, taskContent, taskLeftOut } from '../../features/run/verdict/evidence-display.ts';
 import { evidenceDocument } from './evidence-schema.ts';
 import { nextStep } from './next-steps.ts';
 import { stopReasonText } from './summary-text.ts';
@@ -525,6 +525,7 @@ export function taskDocument(run: string, task: work.TaskRecord, cumulative?: Ch
     ...optionalList('needsReview', task.needsReview),
     ...optionalList('flagged', task.attempts.findLast(({ outcome }) => outcome === task.state)?.flagged),
     ...(task.regenerated === undefined ? {} : { regenerated: { ...task.regenerated, files: [...task.regenerated.files] } }),
+    ...leftOutField(task),
     ...optionalList('flaky', task.flaky),
     ...optionalList('capabilities', spec.capabilities),
     ...optionalList(
@@ -545,6 +546,11 @@ export function conflictField({
   return conflict === undefined
     ? {}
     : { conflict: { files: [...conflict.files], filesTotal: conflict.filesTotal, with: [...conflict.with] } };
+}
+
+function leftOutField(task: work.TaskRecord): { leftOut?: NonNullable<ReturnType<typeof taskLeftOut>> } {
+  const leftOut = taskLeftOut(task);
+  return leftOut === undefined ? {} : { leftOut };
 }
 
 function contentField(task: work.TaskRecord): Pick<RunSummary['tasks'][number], 'content'> {

@@ -1,4 +1,5 @@
 /** Turns the tasks of a JSON summary, which lists each follow-up, into those that people see. */
+import { mergeLeftOut } from '../../core/protocol/runs/left-out.ts';
 import { currentRound, lastCommittedRound } from '../../features/run/task-rounds.ts';
 import type { RunSummary } from './schema.ts';
 
@@ -9,8 +10,13 @@ export function wholeTaskDocument(rounds: readonly Task[]): Task {
   const { id, title, needs, given } = rounds[0]!;
   const current = currentRound(rounds);
   const { content, cumulative } = current;
+  const leftOut = mergeLeftOut(
+    rounds.map((round) => round.leftOut),
+    (cumulative ?? content)?.files ?? [],
+  );
+  const { leftOut: _own, ...fields } = current;
   return {
-    ...current,
+    ...fields,
     id,
     title,
     needs,
@@ -19,6 +25,7 @@ export function wholeTaskDocument(rounds: readonly Task[]): Task {
     flagged: rounds.flatMap(({ flagged = [] }) => flagged),
     flaky: rounds.flatMap(({ flaky = [] }) => flaky),
     combined: [...new Set(rounds.flatMap(({ combined = [] }) => combined))],
+    ...(leftOut && { leftOut }),
     ...(content && { content: { ...content, ...cumulative } }),
   };
 }

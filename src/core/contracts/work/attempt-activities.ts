@@ -7,6 +7,7 @@
  * command that installs dependencies. Costs are in micro-units (millionths of the currency unit).
  */
 import type { BlobRef } from '../../ports/index.ts';
+import type { LeftOut } from '../../protocol/runs/left-out.ts';
 import type { NoReproduction, Reproduction } from './evidence.ts';
 import type { Carry, Combines, LostWork, MarkedConflicts, Unresolved } from './merges.ts';
 import type { DecisionRecord, Dependencies, EarlierDecisions } from './results.ts';
@@ -33,6 +34,8 @@ export interface Over {
  * given.
  */
 export interface WorkspacePayload {
+  /** On a remote worker: the ignore rules of the run's machine, which apply after the worker's own. */
+  readonly excludes?: string;
   readonly run: string;
   readonly repository: string;
   readonly task: string;
@@ -258,6 +261,7 @@ export interface TakeResult {
    * user's `allow:` setting has not been applied yet.
    */
   readonly review?: readonly ReviewReason[];
+  readonly leftOut?: LeftOut;
   /** New dependencies and network calls. */
   readonly flagged?: readonly ReviewReason[];
   /**

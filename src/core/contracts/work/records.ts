@@ -8,6 +8,7 @@
  * - A check is *unusable* if it cannot judge a change, for example because it fails only inside Skein.
  */
 import type { BlobRef } from '../../ports/index.ts';
+import type { LeftOut } from '../../protocol/runs/left-out.ts';
 import type { AgentUsage, FileChange, Over, VetResult } from './attempt-activities.ts';
 import type { CandidateComparison, Evidence, EvidenceLabel, NoReproduction, Reproduction } from './evidence.ts';
 import type { ProbeResult } from './goal-protocol.ts';
@@ -255,6 +256,7 @@ export interface AttemptRecord {
   readonly review?: readonly ReviewReason[];
   /** New dependencies and network calls in its diff. Those that `hold:` names are in `review` too. */
   readonly flagged?: readonly ReviewReason[];
+  readonly leftOut?: LeftOut;
   readonly altersChecks?: boolean;
   /** Micro-units that its most expensive review cost; not part of `cost`. */
   readonly reviewCost?: number;

@@ -1,7 +1,8 @@
 /** A git directory that reads the user's objects and receives every object and ref that a check writes. */
 import { copyFileSync, existsSync, mkdirSync, readdirSync, statSync, symlinkSync, utimesSync, writeFileSync } from 'node:fs';
 import { dirname, join, relative } from 'node:path';
-import { excludeRules, splitNul } from '../../../shared/workspace/repository/base.ts';
+import { splitNul } from '../../../shared/workspace/repository/base.ts';
+import { excludeRules } from '../../../shared/workspace/repository/ignore-rules.ts';
 import { type GitIo, gitOk, makeGitDirectory, type Repository } from '../../../shared/workspace/repository/git.ts';
 
 /** Creates the directory at `path`, and returns the user's repository with it in place of the shared git directory. */
@@ -46,7 +47,7 @@ export async function snapshotWorkingTree(io: GitIo, repository: Repository): Pr
     // Git compares the content of files that are as new as the index, so the copy must not be newer than the original.
     utimesSync(index, Math.floor(written / 1000), Math.floor(written / 1000));
   }
-  writeFileSync(rules, excludeRules(repository));
+  writeFileSync(rules, await excludeRules(io, repository));
   // A split index and Git LFS would both write to the user's git directory.
   const config = ['core.splitIndex=false', 'core.safecrlf=false', `lfs.storage=${join(commonDir, 'lfs')}`];
   const options = { cwd: top, gitDir, workTree: top, index, objects, config, asUser: true };

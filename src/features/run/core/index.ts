@@ -169,6 +169,7 @@ export {
   fileListText,
   pendingReproduction,
   taskContent,
+  taskLeftOut,
   taskLabel,
   type Labelled,
   type TaskContent,

@@ -38,6 +38,7 @@ function withBriefHistory<T extends work.TaskRecord>(task: T): T {
     const {
       review: _review,
       flagged: _flagged,
+      leftOut: _leftOut,
       said: _said,
       explanation: _explanation,
       decisionRecord,

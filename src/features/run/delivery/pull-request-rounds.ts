@@ -1,11 +1,12 @@
 /** Describes one task for its reviewer: the explanation, the requirements with their evidence, and what to look at. */
 import type { work } from '../../../core/contracts/index.ts';
+import { describeLeftOut } from '../../../core/protocol/runs/left-out.ts';
 import { completionText, labelText } from '../../../core/protocol/runs/completion.ts';
 import { isPlainMerge } from '../verdict/core/earlier-work.ts';
 import { counted, listedRequirements, reviewerLines } from '../verdict/core/evidence-text.ts';
 import { inlineProse, proseMarkdown } from '../verdict/core/markdown-prose.ts';
 import { fenced } from '../verdict/core/markdown-text.ts';
-import { fileListText, taskContent } from '../verdict/core/task-content.ts';
+import { fileListText, taskContent, taskLeftOut } from '../verdict/core/task-content.ts';
 
 const FILES_SHOWN = 5;
 const OUTPUT_CHARS_MAX = 2000;
@@ -71,6 +72,7 @@ export function taskNotes(task: work.TaskRecord): string[] {
     ...accepted.map((reason) => `${reasonText(reason)} (${decision})`),
     ...flags.map(reasonText),
     ...(filesTotal === 0 ? [] : [`regenerated: ${regenerated}`]),
+    ...describeLeftOut(taskLeftOut(task)),
     ...flaky.map((test) => `failed, then passed on a retry: ${test}`),
   ];
 }

@@ -13,7 +13,15 @@ export {
   NOT_MEASURED,
   uncheckedLines,
 } from './core/evidence-text.ts';
-export { reproductionPaths, fileListText, type Labelled, type TaskContent, taskContent, taskLabel } from './core/task-content.ts';
+export {
+  reproductionPaths,
+  fileListText,
+  type Labelled,
+  type TaskContent,
+  taskContent,
+  taskLeftOut,
+  taskLabel,
+} from './core/task-content.ts';
 export { shortfallReasons } from './core/shortfalls.ts';
 export { unusableOutputLines } from './core/tip-baseline.ts';
 export { escapeMarkdown, fenced, oneLine, shortened } from './core/markdown-text.ts';

@@ -22,6 +22,10 @@ const SECRET =
 /** The most files to list, which is enough for the user to recognise what is missing. */
 const FILES_MAX = 50;
 
+export function isByProduct(path: string): boolean {
+  return NOISE.test(path);
+}
+
 export async function listMissingIgnoredFiles(
   top: string,
   exec: Exec,

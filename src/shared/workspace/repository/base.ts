@@ -2,11 +2,10 @@
  * Reads what is needed to compare an agent's workspace with its base commit: the base's files (`entries`), ignore rules and git
  * attributes. They come from git's objects, which an agent cannot modify.
  */
-import { existsSync, readFileSync } from 'node:fs';
-import { dirname, join } from 'node:path';
+import { dirname } from 'node:path';
 import { ActivityError } from '../../../runtime/embedded/activity.ts';
 import { mentionsFilter } from './filters.ts';
-import type { GitIo, GitOptions, Repository } from './git.ts';
+import type { GitIo, GitOptions } from './git.ts';
 import { type Entry, isNamed } from './index-file.ts';
 import { readBlobTexts } from './objects.ts';
 
@@ -41,26 +40,6 @@ export async function readBaseSnapshot(io: GitIo, options: GitOptions, entries: 
     hasAttributes: attributes.length > 0,
     assignsFilters: attributes.some(({ sha }) => mentionsFilter(found.get(sha)!)),
   };
-}
-
-/** Tool by-products that would otherwise be committed to a repository without ignore rules. Tracked files are not affected. */
-const DEFAULT_EXCLUDES: readonly string[] = [
-  'node_modules',
-  '__pycache__/',
-  '*.pyc',
-  '.pytest_cache/',
-  '.mypy_cache/',
-  '.ruff_cache/',
-  '.DS_Store',
-  '.skein/',
-  '.aider*',
-  '.claude/settings.local.json',
-];
-
-/** Returns the ignore rules that apply regardless of the tree's contents: Skein's defaults and the user's `.git/info/exclude`. */
-export function excludeRules(repository: Repository): string {
-  const own = join(repository.commonDir, 'info', 'exclude');
-  return `${DEFAULT_EXCLUDES.join('\n')}\n${existsSync(own) ? readFileSync(own, 'utf8') : ''}\n`;
 }
 
 /** Rewrites the rules of a `.gitignore` in `directory` so that they have the same meaning at the repository root. */

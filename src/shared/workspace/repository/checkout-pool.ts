@@ -114,6 +114,11 @@ export async function usingCheckout<T>(tree: string, job: () => Promise<T>): Pro
   }
 }
 
+/** Returns an object that stands for the run of a checkout while that run is open, or undefined if it belongs to none. */
+export function runOfCheckout(tree: string): object | undefined {
+  return findPool(canonical(tree));
+}
+
 /** Resolves symbolic links in the parent path only, because a program may have replaced the checkout itself with a link. */
 function canonical(path: string): string {
   const at = path.lastIndexOf(sep);

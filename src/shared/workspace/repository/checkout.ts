@@ -7,7 +7,7 @@ import { appendFileSync, existsSync, readFileSync, unlinkSync, writeFileSync } f
 import { join } from 'node:path';
 import { setTimeout } from 'node:timers/promises';
 import { ActivityError } from '../../../runtime/embedded/activity.ts';
-import { registerCheckout, takeSpare } from './checkout-pool.ts';
+import { registerCheckout, runOfCheckout, takeSpare } from './checkout-pool.ts';
 import { commitId, buildCommit, readCommit, writeCommit } from './commits.ts';
 import {
   type Conversions,
@@ -21,6 +21,7 @@ import {
 } from './filters.ts';
 import { findRepository, git, type GitIo, type GitOptions, makeGitDirectory, type Repository, repositoryAt } from './git.ts';
 import { GITLINK, isNamed, parseIndex } from './index-file.ts';
+import { fetchFilesCommand } from './partial-clone.ts';
 import { removeTree } from './remove-tree.ts';
 
 /**
@@ -36,7 +37,7 @@ export type CheckOut = (repository: string, tree: string, into: string, io: GitI
  */
 export const checkOutTree: CheckOut = async (top, tree, into, io) => {
   const repository = await repositoryAt(io, top);
-  const { head, time, tags } = await sharedHistory(io, repository);
+  const { head, time, tags } = await sharedHistory(io, repository, runOfCheckout(into));
   const commit = buildCommit({ tree, parent: head, message: 'the tree under check\n', author: 'checks', time });
   const { index } = await checkOutPooled(io, repository, { into, tree, head: commitId(commit) });
   await writeCommit(join(into, '.git', 'objects'), commit, false);
@@ -52,13 +53,14 @@ interface History {
   readonly tags: string;
 }
 
-/** Cached so that all checkouts of a run have the same history. */
-const histories = new WeakMap<Repository, Promise<History>>();
+/** All checkouts of a run have the same history. A later run in the same process reads it again. */
+const histories = new WeakMap<object, Promise<History>>();
 
-function sharedHistory(io: GitIo, repository: Repository): Promise<History> {
+function sharedHistory(io: GitIo, repository: Repository, run: object | undefined): Promise<History> {
+  if (run === undefined) return readHistory(io, repository);
   // Another checkout's read may fail just because that checkout was cancelled.
-  const history = histories.get(repository)?.catch(() => readHistory(io, repository)) ?? readHistory(io, repository);
-  histories.set(repository, history);
+  const history = histories.get(run)?.catch(() => readHistory(io, repository)) ?? readHistory(io, repository);
+  histories.set(run, history);
   return history;
 }
 
@@ -159,7 +161,7 @@ async function writeCheckout(
   const done = await git(io, ['read-tree', present === null ? '-m' : '--reset', '-u', tree], inTree);
   if (done.code !== 0) {
     const missing = /unable to read|missing|not a valid object|bad object|not a tree|not unpack/i.test(done.err);
-    const todo = missing ? '; if this is a partial clone, fetch what is missing with `git fetch --refetch`' : '';
+    const todo = missing ? `; if this is a partial clone, fetch what is missing with \`${fetchFilesCommand(tree)}\`` : '';
     throw new ActivityError(`cannot check out ${tree}: ${done.err.trim()}${todo}`, { retryable: false });
   }
   const index = readFileSync(join(gitDir, 'index'));

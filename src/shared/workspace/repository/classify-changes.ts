@@ -120,13 +120,7 @@ function differences(
   { tree, listing, staged, prepared }: Workspace,
   entries: ReadonlyMap<string, Entry>,
 ): { readonly removed: Set<string>; readonly changed: Set<string>; readonly gitlinks: ClassifiedChanges['gitlinks'] } {
-  const leftOut = new Set(prepared);
-  const existedBefore = (path: string): boolean => {
-    for (let end = path.indexOf('/'); end > 0; end = path.indexOf('/', end + 1)) {
-      if (leftOut.has(path.slice(0, end + 1))) return true;
-    }
-    return leftOut.has(path);
-  };
+  const existedBefore = isAmong(prepared);
   const removed = new Set<string>();
   const changed = new Set<string>();
   for (const line of listing) {
@@ -151,6 +145,17 @@ function differences(
     } else if (before?.mode === GITLINK || (changesGitmodules && pathProblem(path) === null)) gitlinks.push({ sha, path });
   }
   return { removed, changed, gitlinks };
+}
+
+/** Returns a predicate for the paths that are listed, or inside a listed folder. Folders end in `/`. */
+export function isAmong(paths: readonly string[]): (path: string) => boolean {
+  const listed = new Set(paths);
+  return (path) => {
+    for (let end = path.indexOf('/'); end > 0; end = path.indexOf('/', end + 1)) {
+      if (listed.has(path.slice(0, end + 1))) return true;
+    }
+    return listed.has(path);
+  };
 }
 
 /** Whether a path from the agent's untrusted index is normalised and passes through no symbolic link. */

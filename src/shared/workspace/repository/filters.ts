@@ -28,7 +28,7 @@ export interface Conversions {
 }
 
 const KEYS =
-  '^(filter\\..*\\.(clean|smudge|process|required)|lfs\\.storage|core\\.(autocrlf|eol|attributesfile|sparsecheckout)|extensions\\.partialclone|remote\\..*\\.promisor)$';
+  '^(filter\\..*\\.(clean|smudge|process|required)|lfs\\.storage|core\\.(autocrlf|eol|attributesfile|excludesfile|sparsecheckout)|extensions\\.partialclone|remote\\..*\\.promisor)$';
 /** Git LFS commits a small "pointer" file in place of the content. */
 const POINTER_START = 'version https://git-lfs.github.com/spec/';
 const POINTER = /^version \S+\n(?:ext-.*\n)*oid sha256:([0-9a-f]{64})\nsize \d+\n$/;
@@ -60,8 +60,7 @@ export async function readConversions(io: GitIo, repository: Repository): Promis
     if (name !== undefined && value !== '') drivers.set(name, { ...drivers.get(name), [part!]: value });
   }
   for (const [name, { clean, smudge, process }] of drivers) if ((clean ?? smudge ?? process) === undefined) drivers.delete(name);
-  const usual = join(process.env.XDG_CONFIG_HOME || join(homedir(), '.config'), 'git', 'attributes');
-  const globalFile = resolve(repository.top, values.get('core.attributesfile')?.replace(/^~(?=\/)/, homedir()) ?? usual);
+  const globalFile = await globalFilePath(io, repository, 'core.attributesfile', 'attributes');
   const global = readFileIfPresent(globalFile);
   const attributes = readFileIfPresent(join(repository.commonDir, 'info', 'attributes'));
   const lineEndings = ['core.autocrlf', 'core.eol'].flatMap((key) => (values.has(key) ? [`${key}=${values.get(key)}`] : []));
@@ -72,6 +71,21 @@ export async function readConversions(io: GitIo, repository: Repository): Promis
     assignsFilters: mentionsFilter(global) || mentionsFilter(attributes),
     lfsStore: resolve(repository.commonDir, values.get('lfs.storage') || 'lfs'),
   };
+}
+
+/** Returns the text of the user's global ignore file, or '' if there is none. */
+export async function readGlobalIgnoreRules(io: GitIo, repository: Repository): Promise<string> {
+  return readFileIfPresent(await globalFilePath(io, repository, 'core.excludesfile', 'ignore'));
+}
+
+/** Returns the path that the setting `key` names, or else that of the file `name` in the user's git configuration directory. */
+async function globalFilePath(io: GitIo, repository: Repository, key: string, name: string): Promise<string> {
+  const values = configured.get(repository) ?? (await readCheckoutSettings(io, repository));
+  const value = values.get(key)?.replace(/^~(?=\/)/, homedir());
+  if (value === undefined) return join(process.env.XDG_CONFIG_HOME || join(homedir(), '.config'), 'git', name);
+  if (!/^(?:~|%\(prefix\))/.test(value)) return resolve(repository.top, value);
+  // Only git can expand `~user` and `%(prefix)`.
+  return (await git(io, ['config', '--type=path', key], { cwd: repository.top, asUser: true })).out.trimEnd();
 }
 
 export const mentionsFilter = (attributes: string): boolean => attributes.includes('filter=');
@@ -178,8 +192,14 @@ function filterCommands(repository: Repository, driver: Driver): readonly (reado
 /** Quotes a value for a git config or attributes file. */
 export const quoteGitValue = (text: string): string => `"${text.replaceAll(/["\\]/g, '\\$&').replaceAll('\n', '\\n')}"`;
 
-function readFileIfPresent(path: string): string {
-  return statSync(path, { throwIfNoEntry: false })?.isFile() === true ? readFileSync(path, 'utf8') : '';
+/** Like git, treats a file that cannot be read as empty. */
+export function readFileIfPresent(path: string): string {
+  try {
+    return statSync(path).isFile() ? readFileSync(path, 'utf8') : '';
+  } catch (error) {
+    if (['ENOENT', 'ENOTDIR', 'EACCES'].includes((error as NodeJS.ErrnoException).code ?? '')) return '';
+    throw error;
+  }
 }
 
 function readFileStart(path: string): string {

@@ -14,6 +14,7 @@ import { fileStamp, findRepository, git, type GitIo, repositoryAt, type Reposito
 import { GITLINK, isNamed } from './index-file.ts';
 import { baseRef, runBranchRef } from './names.ts';
 import { readBlobTexts } from './objects.ts';
+import { isPartialClone, unfetchedFilesProblem } from './partial-clone.ts';
 import { deleteRefs, moveRef, readRef } from './refs.ts';
 import { readTombstone, removedRuns } from './run-claims.ts';
 import { listTreeEntries, type TreeEntry } from './trees.ts';
@@ -128,20 +129,22 @@ export async function openRepository(
   const lines = status.out.split('\0').filter((line) => line !== '');
   const name = lines.find((line) => line.startsWith('# branch.head '))?.slice(14) ?? '(detached)';
   const changes = lines.filter((line) => !line.startsWith('#')).map(parseStatusPath);
+  const partial = isPartialClone(config);
+  const unfetched = partial ? await unfetchedFilesProblem(io, repository, [sha]) : null;
+  if (unfetched !== null) return repositoryError(unfetched.message, unfetched.todo);
   const { tree: headTree } = await readCommit(io, sha, asUser);
   let entries: readonly (readonly [string, TreeEntry])[];
   try {
     entries = [...(await listTreeEntries(io, { cwd: top, gitDir }, headTree))];
   } catch (error) {
     if (!(error instanceof ActivityError)) throw error;
-    return repositoryError(error.message, 'if this is a partial clone, fetch what is missing with `git fetch --refetch`');
+    return repositoryError(error.message, 'find the missing or damaged objects with `git fsck`');
   }
   const submodules = entries.flatMap(([path, { mode }]) => (mode === GITLINK ? path : []));
   const attributes = entries.flatMap(([path, entry]) => (isNamed(path, '.gitattributes') ? entry.sha : []));
   const filters = await filterNotes(io, repository, attributes);
   const shallow = existsSync(join(commonDir, 'shallow'));
   const sparse = config.get('core.sparsecheckout')?.toLowerCase() === 'true';
-  const partial = [...config.keys()].some((key) => /\.(partialclone|promisor)$/.test(key));
   const notes: string[] = [];
   const samplePaths = changes.slice(0, DIRTY_SAMPLE).join(', ');
   if (changes.length > 0) {
@@ -154,7 +157,7 @@ export async function openRepository(
   }
   notes.push(...filters.notes);
   if (sparse) notes.push('this checkout is sparse; workspaces hold the full tree');
-  if (partial) notes.push('this is a partial clone: an object that was not fetched yet fails the attempt that needs it');
+  if (partial) notes.push('this is a partial clone: agents cannot read the earlier versions of files that it has not fetched');
   if (shallow) notes.push('this clone is shallow: agents see the same shortened history');
   return {
     ok: true,

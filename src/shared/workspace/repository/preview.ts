@@ -6,7 +6,8 @@
 import { constants, existsSync } from 'node:fs';
 import { copyFile, mkdtemp, open, readFile, readlink, realpath, rm, stat, utimes, writeFile } from 'node:fs/promises';
 import { basename, dirname, join } from 'node:path';
-import { excludeRules, readBaseSnapshot, splitNul } from './base.ts';
+import { savedExcludeRules } from './ignore-rules.ts';
+import { readBaseSnapshot, splitNul } from './base.ts';
 import { filtersByPath, readConversions } from './filters.ts';
 import { git, gitFailure, type GitIo, gitOk, type GitOptions, makeGitDirectory, type Repository, repositoryAt } from './git.ts';
 import { parseIndex } from './index-file.ts';
@@ -117,7 +118,8 @@ async function listChanges(
   await utimes(options.index, written, written);
   const entries = parseIndex(await readFile(options.index), repository.objectFormat) ?? [];
   const rules = join(options.cwd, 'rules');
-  await writeFile(rules, [excludeRules(repository), ...(await readBaseSnapshot(io, options, entries)).rules].join('\n'));
+  const excludes = await savedExcludeRules(io, repository, attemptDir);
+  await writeFile(rules, [excludes, ...(await readBaseSnapshot(io, options, entries)).rules].join('\n'));
   const onDisk = { ...options, cwd: workspace, workTree: workspace };
   const listing = splitNul(await gitOk(io, ['ls-files', '-z', '-t', '-o', '-m', '-d', '-X', rules], onDisk));
   // What installing the dependencies created. Folders end in `/`.

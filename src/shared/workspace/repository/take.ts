@@ -9,9 +9,10 @@ import { existsSync, readFileSync, rmSync, statSync, utimesSync, writeFileSync }
 import { dirname, join } from 'node:path';
 import type { work } from '../../../core/contracts/index.ts';
 import { compileGlob } from '../../../core/structures/glob.ts';
+import { describeLeftOut } from '../../../core/protocol/runs/left-out.ts';
 import type { ActivityFunction } from '../../../runtime/embedded/activity.ts';
 import type { Places } from '../../../runtime/embedded/places.ts';
-import { readBaseSnapshot, excludeRules, splitNul } from './base.ts';
+import { readBaseSnapshot, splitNul } from './base.ts';
 import { buildCommit, readCommit, writeCommit } from './commits.ts';
 import { runtimeGit } from './compose.ts';
 import { readConversions, filtersByPath } from './filters.ts';
@@ -26,11 +27,15 @@ import {
   type Repository,
   repositoryAt,
 } from './git.ts';
+import { savedExcludeRules } from './ignore-rules.ts';
+import { notableIgnoredFiles } from './ignored-files.ts';
 import { type Entry, isNamed, parseIndex } from './index-file.ts';
+import { readRemoteLeftOut, toLeftOut } from './left-out.ts';
 import { changeRef } from './names.ts';
 import { FULL_ID, TextCache } from './objects.ts';
 import { keepRef } from './refs.ts';
-import { classifyChanges, tryLstat } from './classify-changes.ts';
+import { classifyChanges, isAmong, tryLstat } from './classify-changes.ts';
+import { refsWithOtherWork } from './side-branches.ts';
 import { stage } from './stage.ts';
 import { baseIndexPath, earlierIndexPath, readAttemptFence } from './workspace.ts';
 
@@ -41,6 +46,7 @@ const PATCH_BYTES_MAX = 32 * 1024 * 1024;
 const READ_BYTES_MAX = 256 * 1024 * 1024; // enough for an index of two million files
 /** The first violations are enough for the user and for the agent's next attempt. */
 const VIOLATIONS_MAX = 50;
+const RULES_ON_DISK = '--exclude-per-directory=.gitignore';
 
 /**
  * Parses the output of `diff-tree -z --raw --numstat -M`. A rename yields two entries, so that both paths are checked against the
@@ -89,10 +95,9 @@ export function takeActivity(options: { readonly places: Places }): ActivityFunc
     const repository = await repositoryAt(io, payload.repository);
     const gitOptions = await runtimeGit(io, options.places, payload);
     const base = await readCommit(io, payload.base, gitOptions);
-    const staged = await collectTree(io, options.places, { ...payload, baseTree: base.tree, takes: takenPaths(payload) });
+    const collection = { ...payload, baseTree: base.tree, takes: takenPaths(payload), listsIgnored: true };
+    const staged = await collectTree(io, options.places, collection);
     const collectedTree = staged.tree;
-    const violations = [...staged.violations];
-    if (collectedTree === base.tree) violations.push({ rule: 'empty-change', detail: 'no file differs from the base' });
     const message = `Change of ${payload.task}, attempt ${payload.fence} of run ${payload.run}\n`;
     const [{ files, diff }, commit] = await Promise.all([
       diffTrees(io, gitOptions, base.tree, collectedTree),
@@ -106,6 +111,17 @@ export function takeActivity(options: { readonly places: Places }): ActivityFunc
       keepRef(io, repository, changeRef(payload.run, payload.task, payload.fence), commit),
     ]);
     const folders = changedFolders(files);
+
+    const changed = new Set([...files.map(({ path }) => path), ...staged.left]);
+    const refs = await refsWithOtherWork(io, gitOptions, payload, changed);
+    const leftOut = readRemoteLeftOut(payload.workspace) ?? toLeftOut(staged.ignored, refs);
+    const violations = [...staged.violations];
+    if (collectedTree === base.tree) {
+      violations.push({
+        rule: 'empty-change',
+        detail: ['no file differs from the base', ...describeLeftOut(leftOut)].join('; '),
+      });
+    }
     return {
       commit,
       tree: collectedTree,
@@ -114,6 +130,7 @@ export function takeActivity(options: { readonly places: Places }): ActivityFunc
       folders,
       patch,
       violations: violations.slice(0, VIOLATIONS_MAX),
+      ...(leftOut && { leftOut }),
     };
   };
 }
@@ -129,6 +146,9 @@ export interface Collection {
   readonly objects?: string;
   /** Returns false for a changed path that should keep its base version. */
   readonly takes: (path: string) => boolean;
+  /** A file at the root that is collected even if an ignore rule matches it. */
+  readonly unignored?: string;
+  readonly listsIgnored?: boolean;
 }
 
 export interface Collected {
@@ -136,13 +156,15 @@ export interface Collected {
   readonly violations: readonly work.Violation[];
   /** The changed paths that were left out because `Collection.takes` returned false. */
   readonly left: readonly string[];
+  /** With `Collection.listsIgnored`, the new files that an ignore rule left out and that a person may miss. */
+  readonly ignored: readonly string[];
 }
 
 /** Writes the files of a checkout as a tree in the user's object store. */
 export async function collectTree(io: GitIo, places: Places, collection: Collection): Promise<Collected> {
   if (tryLstat(collection.workspace)?.isDirectory() !== true) {
     const detail = `${collection.workspace} is no longer a directory, so its changes could not be collected`;
-    return { tree: collection.baseTree, violations: [{ rule: 'unsafe-path', detail }], left: [] };
+    return { tree: collection.baseTree, violations: [{ rule: 'unsafe-path', detail }], left: [], ignored: [] };
   }
   const attemptDir = dirname(collection.workspace);
   const repository = await repositoryAt(io, collection.repository);
@@ -200,26 +222,29 @@ async function stageWorkspace(
   io: GitIo,
   repository: Repository,
   indexOptions: GitOptions,
-  { workspace: tree, base: commit, baseTree, takes }: Collection,
+  { workspace: tree, base: commit, baseTree, takes, unignored, listsIgnored = false }: Collection,
 ): Promise<Collected> {
   const attemptDir = dirname(tree);
   const baseIndex = readFileSync(indexOptions.index!);
   const entries = parseIndex(baseIndex, repository.objectFormat) ?? [];
   const [base, conversions] = await Promise.all([readBaseSnapshot(io, indexOptions, entries), readConversions(io, repository)]);
   const onDisk = { ...indexOptions, cwd: tree, workTree: tree, config: [...indexOptions.config!, ...conversions.settings] };
+  const excludes = await savedExcludeRules(io, repository, attemptDir);
+  const exceptions = unignored === undefined ? [] : [`--exclude=!/${unignored}`];
+  const rulesFile = join(attemptDir, 'take.rules');
   // Lists untracked files, each prefixed with `?`. `flags` are further options of `git ls-files`, and `rules` are ignore rules to
   // apply.
   const listFiles = async (flags: readonly string[], rules: readonly string[]): Promise<readonly string[]> => {
-    const file = join(attemptDir, 'take.rules');
-    writeFileSync(file, [excludeRules(repository), ...rules].join('\n'));
-    return splitNul(await gitOk(io, ['ls-files', '-z', '-t', '-o', ...flags, '-X', file], onDisk));
+    writeFileSync(rulesFile, [excludes, ...rules].join('\n'));
+    return splitNul(await gitOk(io, ['ls-files', '-z', '-t', '-o', ...flags, ...exceptions, '-X', rulesFile], onDisk));
   };
   let listing = await listFiles(['-m', '-d'], base.rules);
-  if (listing.some((line) => isNamed(line.slice(2), '.gitignore'))) {
+  const changesRules = listing.some((line) => isNamed(line.slice(2), '.gitignore'));
+  if (changesRules) {
     // The agent changed a `.gitignore` file, so list the new files again under the changed rules. If those rules ignore
     // everything, keep the first listing too, because the agent's work would otherwise be lost.
     const retainedLines = ignoresEverything(tree) ? listing : listing.filter((line) => !line.startsWith('?'));
-    listing = [...retainedLines, ...(await listFiles(['--exclude-per-directory=.gitignore'], []))];
+    listing = [...retainedLines, ...(await listFiles([RULES_ON_DISK], []))];
   }
   // Returns git options with a private git directory that has a copy of the user's `info/attributes` file.
   const converting = (): GitOptions => {
@@ -230,6 +255,7 @@ async function stageWorkspace(
   };
   // This file lists the paths that installing dependencies created. They are not part of the agent's change.
   const preparedListPath = join(attemptDir, 'prepared');
+  const prepared = existsSync(preparedListPath) ? splitNul(readFileSync(preparedListPath, 'utf8')) : [];
   const found = await classifyChanges(
     {
       tree,
@@ -239,7 +265,7 @@ async function stageWorkspace(
       staged: [earlierIndexPath(attemptDir), join(tree, '.git', 'index')].flatMap((index) =>
         readStagedEntries(index, baseIndex, repository),
       ),
-      prepared: existsSync(preparedListPath) ? splitNul(readFileSync(preparedListPath, 'utf8')) : [],
+      prepared,
       converts: base.hasAttributes || conversions.attributes !== '' || conversions.settings.length > 0,
     },
     async (path) => conversions.drivers.has('lfs') && (await filtersByPath(io, converting(), [path])).get(path) === 'lfs',
@@ -255,7 +281,14 @@ async function stageWorkspace(
     },
   );
   const left = [...found.written, ...found.removed].filter((path) => !takes(path));
-  return { tree: staged.tree, violations: [...found.violations, ...staged.violations], left };
+  const collected = { tree: staged.tree, violations: [...found.violations, ...staged.violations], left };
+  if (!listsIgnored) return { ...collected, ignored: [] };
+
+  const flags = ['--ignored', '--directory'];
+  const ignoredLines = await (changesRules ? listFiles([...flags, RULES_ON_DISK], []) : listFiles(flags, base.rules));
+  const isAccountedFor = isAmong([...prepared, ...found.written]);
+  const ignored = ignoredLines.map((line) => line.slice(2)).filter((path) => !isAccountedFor(path));
+  return { ...collected, ignored: await notableIgnoredFiles(io, onDisk, rulesFile, ignored) };
 }
 
 function ignoresEverything(tree: string): boolean {

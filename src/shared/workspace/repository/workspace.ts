@@ -8,12 +8,12 @@ import { join } from 'node:path';
 import type { work } from '../../../core/contracts/index.ts';
 import type { ActivityFunction, ActivityIo } from '../../../runtime/embedded/activity.ts';
 import type { Places } from '../../../runtime/embedded/places.ts';
-import { excludeRules } from './base.ts';
 import { checkOutPooled } from './checkout.ts';
 import { releaseCheckout } from './checkout-pool.ts';
 import { readCommit } from './commits.ts';
 import { mergeTrees } from './compose.ts';
 import { gitOk, repositoryAt, runtimeDirectory } from './git.ts';
+import { excludeRules, saveExcludeRules } from './ignore-rules.ts';
 import { type Entry, parseIndex } from './index-file.ts';
 import { attemptDirectory, runtimeGitPath, taskDirectory } from './names.ts';
 import { removeInBackground, removeTree } from './remove-tree.ts';
@@ -51,6 +51,7 @@ const CLONE_CONFIG: readonly string[] = [
   '\tlogAllRefUpdates = true',
   '\thooksPath = /dev/null',
   '\tfsmonitor = false',
+  '\texcludesFile = /dev/null', // `info/exclude` has the user's global rules
   '[index]',
   '\tversion = 2',
   '[user]',
@@ -93,7 +94,7 @@ export function workspaceActivity(options: WorkspaceOptions): ActivityFunction<w
     // Reuse a checkout that the run has finished with, if there is one. `inTree` has the git options for the checkout, and
     // `index` the bytes of its git index.
     const { inTree, index } = await checkOutPooled(io, repository, checkoutRequest);
-    writeFileSync(join(tree, '.git', 'info', 'exclude'), excludeRules(repository));
+    saveExcludeRules(attemptDir, tree, (await excludeRules(io, repository)) + (payload.excludes ?? ''));
     if (earlierTree !== null) {
       // Keep the earlier change as uncommitted edits, with HEAD and the index at the base.
       await gitOk(io, ['read-tree', '--reset', payload.base], inTree);

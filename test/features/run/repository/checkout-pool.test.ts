@@ -128,3 +128,23 @@ it('deletes a large folder in the background, together with abandoned trash', as
   expect(existsSync(large)).toBe(false);
   await expect.poll(() => readdirSync(trash)).toEqual([]);
 });
+
+it('gives the checks of a run the same tags, and those of a later run in the same process the new ones', async () => {
+  const b = await bench(makeRepository());
+  const describeIn = async (run, name) => {
+    const into = join(b.places.workspaces(run), name);
+    mkdirSync(into, { recursive: true });
+    await checkOutTree(b.top, sh(b.top, 'rev-parse', 'HEAD^{tree}'), into, b.io);
+    return sh(into, 'describe', '--tags', '--abbrev=0');
+  };
+  sh(b.top, 'tag', 'v1');
+  const closeFirst = await openCheckoutPool(b.places, '8');
+  expect(await describeIn('8', 'a')).toBe('v1');
+
+  commit(b.top, { 'new.txt': 'x' });
+  sh(b.top, 'tag', 'v2');
+  const closeSecond = await openCheckoutPool(b.places, '9');
+  expect(await describeIn('9', 'a')).toBe('v2');
+  expect(await describeIn('8', 'b')).toBe('v1');
+  await Promise.all([closeFirst(), closeSecond()]);
+});

@@ -339,7 +339,7 @@ it('landing gives the same result after a crash following any git command, despi
   const [landed, landSteps] = await everyStep((on) => on.land(composed.commit, b.base));
   expect(landed).toMatchObject({ ok: true, commit: composed.commit, already: true });
   expect(sh(b.top, 'rev-list', '--count', `${b.base}..skein/${b.run}`)).toBe('1');
-  expect(takeSteps).toBe(2);
+  expect(takeSteps).toBe(3);
   expect(composeSteps).toBe(0);
   expect(landSteps).toBe(1); // also what a task costs in git processes
 });

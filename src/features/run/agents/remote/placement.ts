@@ -12,7 +12,7 @@ import type { ActivityFunction, ActivityIo, HaltRegister } from '../../../../run
 import type { AskMemory } from '../../../../shared/agents/activity-dependencies.ts';
 import { hasAttachments } from '../../../../shared/agents/attachments.ts';
 import type { CostPool } from '../../../../shared/agents/cost-pool.ts';
-import { importPack } from '../../../../shared/workspace/index.ts';
+import { excludeRules, importPack, repositoryAt, saveRemoteLeftOut } from '../../../../shared/workspace/index.ts';
 import type { WorkTable } from '../../activities.ts';
 import type { OnUsage } from '../../activity-options.ts';
 import { agentScopes } from '../core/halted-agents.ts';
@@ -79,6 +79,7 @@ export function withRemoteAgents(
     };
     const stealableAt = performance.now() + PREPARE_MS + PREPARE_FACTOR * ms;
     const isStolen = (): boolean => performance.now() >= stealableAt && hasIdleMachine();
+    const excludes = await excludeRules(io, await repositoryAt(io, payload.repository));
     const pooled = pool.join(payload);
     const usageReports: Promise<void>[] = [];
     // Report the usage without the id of the agent program's conversation (`session`), so that no later attempt resumes it. The
@@ -88,7 +89,7 @@ export function withRemoteAgents(
       return pooled.at(usage.cost);
     };
     const { attachments: _localPath, ...remotePayload } = payload;
-    const remoteAttempt = machine.runAttempt({ workspace: request, agent: remotePayload, limits }, io, {
+    const remoteAttempt = machine.runAttempt({ workspace: { ...request, excludes }, agent: remotePayload, limits }, io, {
       halted: describeHalt,
       isStolen,
       onUsage: recordUsage,
@@ -102,11 +103,12 @@ export function withRemoteAgents(
     const { body, done } = remoteResult;
     // `body` holds the agent's output (`printed` bytes), then its transcript (`transcript` bytes), then a git pack with the
     // commit `change`.
-    const { result, change, violations, printed, transcript = 0 } = done;
+    const { result, change, violations, leftOut, printed, transcript = 0 } = done;
     keepTranscript(payload, body.subarray(printed, printed + transcript));
     await importPack(io, payload.repository, body.subarray(printed + transcript));
     // Prepare the local clone again, with the worker's commit applied.
     await table['work.workspace']({ ...request, from: change }, io);
+    if (leftOut !== undefined) saveRemoteLeftOut(payload.workspace, leftOut);
     const output = result.output === null ? null : await io.blobs.put(body.subarray(0, printed));
     return { ...result, output, machine: machine.name, ...(violations.length === 0 ? {} : { violations }) };
   };

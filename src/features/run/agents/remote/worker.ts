@@ -75,6 +75,7 @@ export type FromWorker =
       readonly result: work.AgentResult;
       readonly change: string;
       readonly violations: readonly work.Violation[];
+      readonly leftOut?: work.LeftOut;
       readonly printed: number;
       readonly transcript?: number;
     }
@@ -211,8 +212,9 @@ export async function workFor(
       const printed = result.output === null ? Buffer.alloc(0) : await io.blobs.get(result.output);
       const change = await createPack(io, top, taken.commit, [base]);
       const violations = taken.violations.filter(({ rule }) => WORKER_ONLY_RULES.has(rule));
+      const sizes = { printed: printed.length, transcript: transcript.length };
       channel.send(
-        { do: 'done', id, result, change: taken.commit, violations, printed: printed.length, transcript: transcript.length },
+        { do: 'done', id, result, change: taken.commit, violations, ...(taken.leftOut && { leftOut: taken.leftOut }), ...sizes },
         Buffer.concat([printed, transcript, change]),
       );
       await table['work.discard']({ run, task: agent.task.id, fence }, io);

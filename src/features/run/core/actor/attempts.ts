@@ -300,7 +300,7 @@ export class Attempts {
     if (attempt.failure === '') this.#state.failing.recordSuccess(attempt.agent);
     if (attempt.role !== undefined) return this.#reproductions.onTake(task, outcome.value);
 
-    const { commit, files, filesTotal, patch, flagged, unresolved, altersChecks = false } = outcome.value;
+    const { commit, files, filesTotal, patch, flagged, leftOut, unresolved, altersChecks = false } = outcome.value;
     const screeningHolds = screeningReasons(this.#state.active, this.#state.tasks, attempt, outcome.value);
     // If the agent's last message admits to unfinished work, hold the change. This applies only to user-written (`given`) tasks,
     // because a goal evaluates its own tasks.
@@ -325,6 +325,7 @@ export class Attempts {
       change: hasSecret(violations) ? null : commit,
       review,
       ...(flagged === undefined ? {} : { flagged }),
+      ...(leftOut && { leftOut }),
       ...(unresolved && { unresolved }),
       altersChecks,
       patch,
@@ -495,9 +496,10 @@ export class Attempts {
 }
 
 function collectedEdits({ role }: work.AttemptRecord, taken: work.TakeResult): Partial<work.AttemptRecord> {
-  const { commit, patch, files, filesTotal, unresolved } = taken;
+  const { commit, patch, files, filesTotal, leftOut, unresolved } = taken;
+  const notes = { ...(leftOut && { leftOut }), ...(unresolved && { unresolved }) };
   return role === undefined
-    ? { change: commit, patch, files: files.slice(0, FILES_IN_RECORD), filesTotal, ...(unresolved && { unresolved }) }
+    ? { change: commit, patch, files: files.slice(0, FILES_IN_RECORD), filesTotal, ...notes }
     : collectedTests(taken);
 }
 

@@ -1,5 +1,6 @@
 /** What a finished or held task would bring to the user's branch, and the label of that change. */
 import type { work } from '../../../../core/contracts/index.ts';
+import { mergeLeftOut } from '../../../../core/protocol/runs/left-out.ts';
 import { evidenceLabel } from './evidence-label.ts';
 import { uncheckedLines } from './evidence-text.ts';
 
@@ -81,4 +82,16 @@ function contentOfAttempts(attempt: work.AttemptRecord, tests: readonly work.Fil
     added: all.reduce((sum, { added }) => sum + added, 0),
     removed: all.reduce((sum, { removed }) => sum + removed, 0),
   };
+}
+
+/**
+ * Returns what the task's change lacks, or undefined. A retry continues from a commit, so the ignored files of earlier attempts
+ * are missing too, unless the change has them by now.
+ */
+export function taskLeftOut({ attempts, state }: work.TaskRecord): ReturnType<typeof mergeLeftOut> {
+  const own = attempts.filter(({ role }) => role === undefined);
+  const shown = own.findLast(({ outcome }) => outcome === state) ?? own.at(-1);
+  const sources = own.filter((attempt) => attempt === shown || attempt.isCandidate !== true);
+  const earlier = sources.map(({ leftOut }) => leftOut && { ...leftOut, refs: [] });
+  return mergeLeftOut([shown?.leftOut, ...earlier], shown?.files ?? []);
 }

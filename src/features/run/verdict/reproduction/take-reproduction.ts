@@ -47,7 +47,11 @@ export async function takeReproduction(
 
   const exists = (path: string): boolean => existsSync(join(payload.workspace, path));
   const collect = { ...payload, baseTree, objects: options.objects };
-  const withManifest = await collectTree(io, places, { ...collect, takes: (path) => path === REPRODUCTION_MANIFEST });
+  const withManifest = await collectTree(io, places, {
+    ...collect,
+    unignored: REPRODUCTION_MANIFEST,
+    takes: (path) => path === REPRODUCTION_MANIFEST,
+  });
   const manifest = parseManifest(await readFile(io, options, withManifest.tree, REPRODUCTION_MANIFEST));
   const tests = await collectTree(io, places, { ...collect, takes: (path) => isTestFile(path) && exists(path) });
   const { files, diff } = await diffTrees(io, options, baseTree, tests.tree);
