@@ -114,3 +114,18 @@ it('skein pr --each refuses a task whose new check fails only on top of the remo
   push('main', { 'b.test.js': null });
   expect(await typed('pr', '--each')).toMatchObject({ code: 0 });
 });
+
+it('skein pr --each and skein land accept a new check that also failed in the run', TIMEOUT, async () => {
+  const { origin, outside, script, typed, push } = hostedProject('pr-failing-check', {});
+  const failing = 'require("node:test")("works", () => { throw new Error(); });';
+  script('first', `echo '{"scripts":{"test":"node --test"}}' > package.json; echo '${failing}' > a.test.js`);
+  const ran = await typed('run', '-m', 'Add the first test (id: a)', '--agent', `sh ${outside}/first.sh`, '--no-sandbox');
+  // The stored reason is that of earlier releases, without the field.
+  expect(ran.tasks[0].needsReview).toContainEqual({ kind: 'check-config', detail: 'npm test is a new check, and it fails' });
+  expect((await typed('approve', '1', 'a')).tasks).toMatchObject([{ state: 'landed', verdicts: [{ status: 'red' }] }]);
+
+  push('main', { 'other.txt': 'moved\n' });
+  expect(await typed('pr', '--each')).toMatchObject({ code: 0 });
+  expect(git(origin, 'show', 'skein/1-a:a.test.js')).toBe(failing);
+  expect(await typed('land')).toMatchObject({ code: 0, verdicts: [{ check: 'npm test', status: 'red' }] });
+});

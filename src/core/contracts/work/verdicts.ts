@@ -106,4 +106,6 @@ export interface Violation {
 export interface ReviewReason {
   readonly kind: ReviewKind;
   readonly detail: string;
+  /** The name of a check that fails and has no baseline. Only the result of a check has it: records keep `kind` and `detail`. */
+  readonly failingNewCheck?: string;
 }

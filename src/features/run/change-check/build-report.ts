@@ -78,7 +78,8 @@ export function reportChecks(
   const requiredLabel = spec.evidence?.require;
   const completion = completionEvidence(findings, result, allowedKinds({ spec }, task));
   const shortfalls = untested === undefined ? shortfallReasons(requiredLabel, completion) : [];
-  const withShortfalls = { ...result, review: [...(result.review ?? []), ...shortfalls, ...noPassReasons(base, result)] };
+  const found = (result.review ?? []).map(({ kind, detail }) => ({ kind, detail })); // a report has only these fields
+  const withShortfalls = { ...result, review: [...found, ...shortfalls, ...noPassReasons(base, result)] };
   // A failing reproduction is never allowed, because it may be failing the repository's own checks.
   const allow = (spec.allow ?? []).filter((kind) => kind !== 'reproduction');
   const reasons = pendingReasons({ spec: { ...spec, allow } }, task, findings, withShortfalls);

@@ -7,7 +7,6 @@ import type { ActivityIo, Places } from '../../../runtime/embedded/index.ts';
 import { ownIdentity } from '../../../runtime/embedded/process-identity.ts';
 import { readCommit } from '../../../shared/workspace/repository/commits.ts';
 import type { WorkTable } from '../activity-options.ts';
-import { failingNewCheckText } from '../checks/io/verdicts.ts';
 import { failureText } from '../verdict/core/failure-text.ts';
 import type { Services } from '../goals/io/index.ts';
 import type { RunView } from '../types.ts';
@@ -88,7 +87,7 @@ export async function recheck(
 function withNewChecksJudged(checked: work.CheckResult, last: work.TaskRecord | undefined): work.CheckResult {
   if (checked.violations.length > 0) return checked;
   const violations = checked.verdicts
-    .filter(({ check }) => checked.review?.some(({ detail }) => detail === failingNewCheckText(check)))
+    .filter(({ check }) => checked.review?.some(({ failingNewCheck }) => failingNewCheck === check))
     .filter(({ check }) => !last?.verdicts.some((verdict) => verdict.check === check && verdict.status !== 'green'))
     .map(({ check, cause }): work.Violation => ({ rule: 'green-turned-red', detail: `${check}: ${cause}` }));
   return violations.length === 0 ? checked : { ...checked, violations, failure: failureText({ violations }) };

@@ -317,9 +317,11 @@ function isSameBaseline(baseline: readonly VerdictWithSpec[], nextBaseline: read
 
 function limitReviewReasons(reasons: readonly work.ReviewReason[]): work.ReviewReason[] {
   return [...new Set(reasons.map(({ kind }) => kind))].flatMap((kind) => {
-    const details = reasons.flatMap((reason) => (reason.kind === kind ? [clip(reason.detail)] : []));
-    const more = details.length > REASONS_MAX ? [`and ${details.length - REASONS_MAX} more`] : [];
-    return [...details.slice(0, REASONS_MAX), ...more].map((detail) => ({ kind, detail }));
+    const own = reasons.filter((reason) => reason.kind === kind);
+    // A landing is refused for each failing new check, so none is left out.
+    const kept = own.filter(({ failingNewCheck }, at) => at < REASONS_MAX || failingNewCheck !== undefined);
+    const more = own.length > kept.length ? [{ kind, detail: `and ${own.length - kept.length} more` }] : [];
+    return [...kept.map((reason) => ({ ...reason, detail: clip(reason.detail) })), ...more];
   });
 }
 

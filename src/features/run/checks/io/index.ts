@@ -22,7 +22,7 @@ export { runCheck, runInCheckout, type Checkout, type RunCheckOptions } from './
 export { checksStyle, inspectsFiles, mayBuild, mayRunTests, expandScript, programArgs } from './detection/script.ts';
 export { isSetAside } from './unusable.ts';
 export { textCache, verdictKey } from './verdict-cache.ts';
-export { type VerdictWithSpec, testsInState, type Verdict, readVerdicts, noPassReason, failingNewCheckText } from './verdicts.ts';
+export { type VerdictWithSpec, testsInState, type Verdict, readVerdicts, noPassReason } from './verdicts.ts';
 export { readRegularFile } from './reports/regular-file.ts';
 export { type RecordedSourceMap, type V8Report, V8Reports, type V8Script, wasExecuted } from './reports/v8-reports.ts';
 export { withServices } from './service-locks.ts';

@@ -10,14 +10,7 @@ import type { work } from '../../../../core/contracts/index.ts';
 import { successors } from './detection/redetect.ts';
 import { UNSTABLE_RUNS_MAX } from './retry.ts';
 import { type Diagnosis, isSetAside, withoutResult } from './unusable.ts';
-import {
-  failingNewCheckText,
-  noPassReason,
-  summarizeVerdict,
-  verdictDifferences,
-  testsInState,
-  type Verdict,
-} from './verdicts.ts';
+import { noPassReason, summarizeVerdict, verdictDifferences, testsInState, type Verdict } from './verdicts.ts';
 import type { VerdictWithSpec } from './verdicts.ts';
 
 /** Returns the ways in which the `candidate` verdicts are worse than the `baseline`, or fail to fix a check in `mends`. */
@@ -129,7 +122,7 @@ export class Judge {
         unusable.push(await diagnosis.withOutput(problem, after, unusable.length));
         review.push({ kind: 'unusable-check', detail: `${check} cannot judge this change. ${problem.remedy}` });
       } else if (before === undefined && after.status !== 'green') {
-        review.push({ kind: 'check-config', detail: failingNewCheckText(check) });
+        review.push({ kind: 'check-config', detail: `${check} is a new check, and it fails`, failingNewCheck: check });
       } else if (before !== undefined && after.persistent === undefined && !this.#failsAsBefore(before, after)) {
         review.push(...noPassReason(summarizeVerdict(after)));
       }

@@ -133,7 +133,3 @@ export function verdictDifferences(a: readonly work.CheckVerdict[], b: readonly 
 }
 
 export type VerdictWithSpec = Verdict & { readonly spec: work.CheckSpec };
-
-export function failingNewCheckText(check: string): string {
-  return `${check} is a new check, and it fails`;
-}
