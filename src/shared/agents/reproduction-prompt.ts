@@ -37,18 +37,24 @@ const REVISION = `The files have a reproduction of the task below, which ${REPRO
 - Edit only tests, and run them: they must still fail now, because the task is not done. Do not commit.
 - Keep "command", "expect" and "requirements" in ${REPRODUCTION_MANIFEST} true of the revised tests.`;
 
+const ANSWERED = `A person has replied since you asked the question below. Write the tests for what the task and the conversation now ask for. Your files have none of the other agent's work, committed or not, and you must not look for it.`;
+
 /**
  * `failure` says why the agent's earlier reproduction was not usable, or is ''. For a correction, it is how the reproduction fails
  * with a change. `continues` means that the agent was interrupted.
  */
 export function reproductionPrompt(
-  payload: Pick<work.AgentPayload, 'task' | 'checks' | 'checksOmitted' | 'continues' | 'isCorrection' | 'isRevision'>,
+  payload: Pick<
+    work.AgentPayload,
+    'task' | 'checks' | 'checksOmitted' | 'continues' | 'isCorrection' | 'isRevision' | 'question'
+  >,
   failure: string,
 ): string {
-  const { task, continues, isCorrection, isRevision, ...checks } = payload;
-  const instructions = isRevision ? REVISION : isCorrection ? CORRECTION : INSTRUCTIONS;
+  const { task, continues, isCorrection, isRevision, question, ...checks } = payload;
+  const instructions = isRevision && question === undefined ? REVISION : isCorrection ? CORRECTION : INSTRUCTIONS;
   const parts = [instructions, ...checksText(checks), `Task ${task.id}: ${taskText(task)}`];
   parts.push(...directoryText(task));
+  if (question !== undefined) parts.push(`${ANSWERED}\n\n${question}`);
   if (failure !== '') {
     parts.push(isCorrection ? failure : `Your earlier tests are in the files, but were not usable:\n\n${failure}`);
   }

@@ -96,6 +96,8 @@ export interface AgentPayload {
   readonly isCorrection?: true;
   /** Set if the agent revises its reproduction from `conversation`. */
   readonly isRevision?: true;
+  /** For a revision that has no tests to start from: what their author asked instead of writing them. */
+  readonly question?: string;
   /** The first of the checks that will judge the change, and the number of the others. */
   readonly checks?: readonly (Pick<CheckSpec, 'command' | 'directory'> & { readonly name?: string })[];
   readonly checksOmitted?: number;

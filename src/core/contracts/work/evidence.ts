@@ -94,6 +94,8 @@ export interface NoReproduction {
   readonly author: string;
   readonly missing: string;
   readonly requirements?: readonly Requirement[];
+  /** Set if the author's last message was a question. After a reply, it tries again at the commit `base`. */
+  readonly asked?: { readonly question: string; readonly base: string };
 }
 
 /** A file of a reproduction that was committed as `path`, because someone else had created `from` too. */

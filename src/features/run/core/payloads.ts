@@ -8,6 +8,7 @@ import { drawId, runningDraws, spendingCap } from '../../../core/budget/draws.ts
 import type { work } from '../../../core/contracts/index.ts';
 import { conversationText, mayAsk } from '../agents/core/conversation.ts';
 import {
+  authorsQuestion,
   authorsTurn,
   committedReproduction,
   conversationForAuthor,
@@ -126,6 +127,7 @@ export function agentPayload(
     .filter((each) => each.failure !== '' && each.fence > correctedUpTo && isRelevant(each))
     .map((each) => each.failure);
 
+  const asked = authorsQuestion(task);
   const needed = dependencyResults(task.spec, tasks);
   // The author of a reproduction gets no decisions at all, because a task that it needs may be an earlier fix of the same fault.
   const dependencies = attempt.role === undefined ? needed : { ...needed, results: needed.results.map(withoutDecisions) };
@@ -142,7 +144,7 @@ export function agentPayload(
     checks: run.spec.checks.slice(0, CHECKS_NAMED).map(({ name, command, directory }) => ({ name, command, directory })),
     ...(run.spec.checks.length > CHECKS_NAMED ? { checksOmitted: run.spec.checks.length - CHECKS_NAMED } : {}),
     ...(task.correcting === undefined ? { failures } : { failures: [task.correcting], isCorrection: true }),
-    ...(attempt.isRevision ? { isRevision: true } : {}),
+    ...(attempt.isRevision ? { isRevision: true, ...(asked && { question: asked.question }) } : {}),
     session,
     budget: budgetFor(run, tasks, task, agent),
     sandbox,

@@ -100,6 +100,35 @@ git add -A && git -c user.name=T -c user.email=t@example.com commit -qm Notes &&
   });
 });
 
+describe('the author of a reproduction who asked a question instead of writing it', SLOW, () => {
+  const AUTHOR_ASKS = 'echo Is a blank field zero or minus one?';
+
+  it.each([
+    ['needs-input', ASK],
+    ['landed', FIX],
+  ])('writes it after the answer, without seeing the fix, if the task was %s', async (state, first) => {
+    const { task, reply, author, committed } = await started([first, minusOne(FIX)], [AUTHOR_ASKS, SEARCH + REVISED]);
+    expect(task.state).toBe(state);
+    if (state === 'landed') expect(task.evidence.reproduction.detail).toContain('zero or minus one?');
+
+    expect(await reply()).toMatchObject(CONFIRMED);
+    expect(author.prompts()).toHaveLength(2);
+    expect(author.prompts()[1]).toMatch(/^Write a reproduction[^]*zero or minus one\?[^]*Use minus one/);
+    expect(committed('blank.test.js')).toContain('spaces are -1');
+  });
+
+  it('runs once for each reply if it keeps asking', async () => {
+    const { reply } = await started([ASK, FIX], [AUTHOR_ASKS]);
+    expect(outcomes(await reply())).toEqual(['nothing', 'asked', 'landed', 'nothing']);
+  });
+
+  it('is told apart from one who found nothing to test', async () => {
+    const { reply, author } = await started([ASK, FIX], ['echo There is nothing to test.']);
+    expect((await reply()).state).toBe('landed');
+    expect(author.prompts()).toHaveLength(1);
+  });
+});
+
 describe('an edit outside the claims', SLOW, () => {
   const WITH_README = `${FIX}echo Hi > README.md`;
 

@@ -28,6 +28,17 @@ export function hasOlderReproduction(task: work.TaskRecord): boolean {
   return isRevisable && amendmentCount(task) > (task.repliesReproduced ?? 0);
 }
 
+/** Whether a person has replied since the author of the reproduction asked a question instead of writing it. */
+export function hasAnswerForAuthor(task: work.TaskRecord): boolean {
+  return authorsQuestion(task) !== undefined && amendmentCount(task) > (task.repliesReproduced ?? 0);
+}
+
+/** What the author asked, if that has left the task without a reproduction. */
+export function authorsQuestion({ reproduction, spec }: work.TaskRecord): work.NoReproduction['asked'] {
+  const current = reproduction ?? spec.continues?.reproduction;
+  return current !== undefined && 'missing' in current ? current.asked : undefined;
+}
+
 /** The task's own reproduction, or else the one that a follow-up inherits. */
 export function currentReproduction({ reproduction, spec }: work.TaskRecord): work.Reproduction | undefined {
   const current = reproduction ?? spec.continues?.reproduction;
@@ -47,7 +58,11 @@ export function supersedesField(task: work.TaskRecord): Pick<work.ComposePayload
 }
 
 /** Where the reproduction was written. Its author continues from that commit, because a later commit may contain a change for the task. */
-export function reproductionBase({ attempts, spec }: work.TaskRecord): Pick<work.AttemptRecord, 'base' | 'baseline'> | undefined {
+export function reproductionBase(task: work.TaskRecord): Pick<work.AttemptRecord, 'base' | 'baseline'> | undefined {
+  const { attempts, spec } = task;
+  const asked = authorsQuestion(task);
+  if (asked !== undefined) return attempts.find(({ base }) => base === asked.base) ?? { base: asked.base };
+
   const kept = spec.continues?.reproduction;
   const base = kept === undefined || 'missing' in kept ? undefined : (kept.writtenAt ?? spec.continues?.base);
   return base === undefined ? attempts.findLast(({ outcome }) => outcome === 'reproduced') : { base };

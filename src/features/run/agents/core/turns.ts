@@ -6,7 +6,7 @@
  */
 import type { work } from '../../../../core/contracts/index.ts';
 import { earlyAttempts } from '../../core/lanes.ts';
-import { authorsTurn, committedReproduction, currentReproduction } from './revisions.ts';
+import { authorsTurn, committedReproduction } from './revisions.ts';
 import { type AttemptChoice, chooseNextAttempt } from './rivals.ts';
 
 /** A first try, and a second with the reason why the first was not usable. */
@@ -143,7 +143,7 @@ function withoutTurn(turns: readonly string[], agent: string): readonly string[]
 
 /** A later run of a fleet's task may no longer have the agent that wrote the reproduction. */
 function authorName({ spec: { agents, evidence } }: work.RunRecord, task: work.TaskRecord): string {
-  const { author } = currentReproduction(task)!;
+  const { author } = task.reproduction ?? task.spec.continues!.reproduction!;
   return agents.some(({ name }) => name === author) ? author : (evidence?.reproduce?.agent ?? task.attempts.at(-1)!.agent);
 }
 

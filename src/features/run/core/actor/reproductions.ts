@@ -4,9 +4,11 @@
  * continues without a reproduction, and its change cannot be confirmed.
  *
  * A correction has one try. If it changes nothing or is not usable, the original stays. Either way the best change then continues.
- * A revision after a reply is a new reproduction with two tries, and the original stays in the same cases.
+ * A revision after a reply is a new reproduction with two tries, and the original stays in the same cases. An author that
+ * asked a question and left no usable tests gets such a revision too.
  */
 import type { work } from '../../../../core/contracts/index.ts';
+import { isQuestion, messageTail } from '../../../../core/protocol/runs/questions.ts';
 import { amendmentCount, currentReproduction } from '../../agents/core/revisions.ts';
 import { mayRetryReproduction } from '../../agents/core/turns.ts';
 import { vetPayload } from '../payloads.ts';
@@ -19,6 +21,9 @@ import { DETAIL_MAX, FAILURE_MAX, FILES_IN_RECORD, VIOLATIONS_MAX } from './boun
 import type { Retries } from './retries.ts';
 import type { RunState } from './run-state.ts';
 import type { Selection } from './selection.ts';
+
+const QUESTION_CHARS_MAX = 2000;
+const QUESTION_CHARS_SHOWN = 200;
 
 export class Reproductions {
   readonly #state: RunState;
@@ -94,8 +99,9 @@ export class Reproductions {
     const { draft: _draft, ...attempt } = lastAttempt(task);
     const next = withAttempt(task, { ...attempt, outcome, endedAt: this.#state.now });
     const hasChange = attempt.isCorrection === true || attempt.isRevision === true;
-    const keepsOriginal = hasChange && outcome !== 'reproduced';
-    const reproduction = keepsOriginal ? currentReproduction(task)! : result;
+    const original = currentReproduction(task);
+    const keepsOriginal = hasChange && outcome !== 'reproduced' && original !== undefined;
+    const reproduction = keepsOriginal ? original : 'missing' in result ? withQuestion(result, attempt) : result;
 
     this.#retries.discardWorkspace(next, { endsReproduction: true });
     const finished = toReady(next, {
@@ -118,6 +124,14 @@ export class Reproductions {
     if (attempt.isRevision && !keepsOriginal) return this.#assessments.repeat(finished);
     if (!hasChange || !this.#selection.chooseBest(finished, attempt.isRevision === true)) this.#state.putTask(finished);
   }
+}
+
+/** The question goes into the reason too, because that is where a person reads it. */
+function withQuestion(none: work.NoReproduction, { said = '', base }: work.AttemptRecord): work.NoReproduction {
+  if (!isQuestion(said)) return none;
+  const question = messageTail(said.trim(), QUESTION_CHARS_MAX);
+  const shown = messageTail(question, QUESTION_CHARS_SHOWN).replaceAll(/\s+/g, ' ');
+  return { ...none, missing: clip(`its author asked "${shown}"; ${none.missing}`, DETAIL_MAX), asked: { question, base } };
 }
 
 /** Returns the fields of a reproduction attempt that describe the tests in its workspace. */

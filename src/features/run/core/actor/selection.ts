@@ -4,7 +4,7 @@
  */
 import type { Json } from '../../../../core/kernel/index.ts';
 import type { work } from '../../../../core/contracts/index.ts';
-import { hasOlderReproduction } from '../../agents/core/revisions.ts';
+import { hasAnswerForAuthor, hasOlderReproduction } from '../../agents/core/revisions.ts';
 import { isOutdated, mayCorrectReproduction, sinceRevision } from '../../agents/core/turns.ts';
 import { completionEvidence } from '../../verdict/core/completion.ts';
 import { compareCandidates, rankContenders } from '../../verdict/core/ranking.ts';
@@ -35,7 +35,7 @@ export class Selection {
   /**
    * Goes on with the best change that passed the checks, and returns false if there is none. With `mayRetry`, the change is sent
    * back if its agent could improve the evidence. Before it is held for failing the reproduction, that one's author is asked.
-   * A reproduction that is older than a person's reply is revised before either.
+   * A reproduction that is older than a person's reply is revised before either, and one whose author had asked is written.
    */
   chooseBest({ revision, ...unchosen }: BaseTask, mayRetry: boolean): boolean {
     const best = bestContender(unchosen);
@@ -135,9 +135,8 @@ export function withoutContenders<T extends BaseTask>(task: T): T {
 /** A person's edits start no agent, and a reply that is still unread leads to another change first. */
 function needsRevision(task: work.TaskRecord, { assessment, editedBy }: Contender): boolean {
   const fails = assessment.measured?.reproduction?.status === 'fails';
-  return (
-    fails && editedBy === undefined && task.hasNewReply !== true && task.correcting === undefined && hasOlderReproduction(task)
-  );
+  const isDue = (fails && hasOlderReproduction(task)) || hasAnswerForAuthor(task);
+  return isDue && editedBy === undefined && task.hasNewReply !== true && task.correcting === undefined;
 }
 
 function withoutAuthorsTurn<T extends BaseTask>({ correcting: _correcting, revision: _revision, ...task }: T): T {
