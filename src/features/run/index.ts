@@ -169,7 +169,16 @@ export {
   readLandedDecisions,
 } from './history/earlier-work/decisions.ts';
 export { storeVersion } from './history/reputation/archive.ts';
-export { dismissedField, dismissedTasks, newestTasks, originalId, progressMark } from './delivery/dismissals.ts';
+export {
+  dismissedField,
+  dismissedTasks,
+  newestTasks,
+  originalId,
+  progressMark,
+  readDismissed,
+  runProgress,
+  type RunProgress,
+} from './delivery/dismissals.ts';
 export { ReadyTasks, type FinishedWork, type TaskProgress } from './delivery/ready-tasks.ts';
 export { runCache } from './history/run-cache.ts';
 export { withRelatedTasks } from './delivery/task-selection.ts';

@@ -465,7 +465,9 @@ async function awaitEndAndClose(host: WorkHost, places: Places, run: string, clo
     const view = await host.settled;
     await closeAll();
     // Remove the clones only if the run has finished. A stopped run resumes in them.
-    if (view.run.phase === 'finished') await removeInBackground(places.workspaces(run), places.trash);
+    // An early attempt's edits are only in its workspace until its turn comes, which a reply to a dismissed task brings about.
+    const hasKeptEdits = view.tasks.some(({ isDismissed, attempts }) => isDismissed && attempts.some(({ lane }) => lane));
+    if (view.run.phase === 'finished' && !hasKeptEdits) await removeInBackground(places.workspaces(run), places.trash);
     return view;
   } catch (error) {
     await closeAll();

@@ -503,6 +503,8 @@ export interface TaskRecord {
   readonly merges?: readonly MergeRequest[];
   /** The person who cancelled it. It becomes `failed` as soon as its running step has ended. */
   readonly cancelledBy?: string;
+  /** Set from when a session finds the unfinished task dismissed until a reply reopens it. */
+  readonly isDismissed?: true;
   /** The usage that its running agent or reviewer has reported so far. */
   readonly metered?: AgentUsage | null;
   /** True while the state is `vetting` because the change is being assessed. */

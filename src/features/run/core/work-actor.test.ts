@@ -885,6 +885,51 @@ describe('a dismissed task', () => {
     expect(run.payload('workspace/a')['from']).toBe('a1');
   });
 
+  describe('whose edits a kill has left in its workspace', () => {
+    function killed() {
+      const run = new Run({ tasks: [task('a'), task('b')] });
+      run.hold();
+      run.begin('b');
+      run.done('agent/b', ran({ session: 'chat' }));
+      run.send(work.KillIntent, {});
+      run.end('take/b', { status: 'cancelled', detail: '' });
+      return run;
+    }
+    const reply = { task: 'b', id: 'r', by: 'dev', text: 'Continue' };
+
+    it.each([
+      ['a resume', (run) => run.resume({ dismissed: ['b'] })],
+      ['an approval', (run) => run.decide('approve', { dismissed: ['b'] })],
+      ['a rejection', (run) => run.decide('reject', { dismissed: ['b'] })],
+    ])('has them collected for a later reply when %s reopens the run', (_name, reopen) => {
+      const run = killed();
+      reopen(run);
+      expect(run.flights.has('discard/b/1')).toBe(false);
+      run.restart();
+      run.take('b');
+      expect(run.task('b')).toMatchObject({ state: 'open', isDismissed: true, workspace: null });
+      expect(run.flights.has('vet/b')).toBe(false);
+
+      run.resume({ reply });
+      expect(run.task('b').isDismissed).toBeUndefined();
+      expect(run.payload('workspace/b')['from']).toBe('b1');
+      expect(run.begin('b').session).toBe('chat');
+    });
+
+    it('keeps them if the collection is killed too', () => {
+      const run = killed();
+      run.resume({ dismissed: ['b'] });
+      run.send(work.KillIntent, {});
+      run.end('take/b', { status: 'cancelled', detail: '' });
+      expect(run.run.phase).toBe('stopped');
+      expect(run.flights.has('discard/b/1')).toBe(false);
+
+      run.resume({ reply });
+      run.take('b');
+      expect(run.payload('workspace/b')['from']).toBe('b1');
+    });
+  });
+
   it('leaves the landing queue when the approval of another task reopens the run', () => {
     const run = new Run({ tasks: [task('a'), task('b')] });
     run.hold();

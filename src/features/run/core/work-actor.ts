@@ -98,7 +98,7 @@ export class WorkActor implements Actor<ActorInput, WorkQuestion, WorkView> {
   readonly #early: EarlyAttempts = new EarlyAttempts(this.#state, this.#results, this.#retries, this.#attempts);
   readonly #reviews: Reviews = new Reviews(this.#state, this.#metering);
   readonly #landing: Landing = new Landing(this.#state, this.#stopping, this.#baselines, this.#retries, this.#reviews);
-  readonly #control: TaskControl = new TaskControl(this.#state, this.#retries, this.#landing);
+  readonly #control: TaskControl = new TaskControl(this.#state, this.#retries, this.#landing, this.#attempts);
   readonly #replies: Replies = new Replies(this.#state, this.#landing, this.#selection);
   readonly #probes: Probes = new Probes(this.#state);
   readonly #scheduler: Scheduler = new Scheduler(
@@ -212,7 +212,7 @@ export class WorkActor implements Actor<ActorInput, WorkQuestion, WorkView> {
 
     if (early === null && fence !== task.step) return this.#state.effects.measure('skein_work_stale_outcomes_total', 1);
     this.#onStep(step as Step, task, outcome);
-    // If a person has cancelled the task, cancel its next step or end it.
+    // If a person has cancelled or dismissed the task, cancel its next step or end it.
     this.#control.windDown(task.spec.id);
   }
 

@@ -22,12 +22,40 @@ export function progressMark({ spec, step, messages = [] }: work.TaskRecord): st
   return `${step} ${messages.length} ${spec.id}`;
 }
 
-/** The ids of the run's dismissed tasks, including their follow-ups. */
-export async function dismissedTasks(repository: string, { run, tasks }: RunView): Promise<Set<string>> {
-  const { dismissals } = await readRunLedger(repository, run.spec.run, run.startedAt);
+/** What a run's records contribute to knowing its dismissed tasks. A dismissal changes no record, so this can be cached. */
+export interface RunProgress {
+  readonly run: string;
+  readonly startedAt: number;
+  /** By task, including follow-ups. `isSetAside` outlasts the `mark`, which changes when the task's edits are collected. */
+  readonly tasks: readonly {
+    readonly id: string;
+    readonly original: string;
+    readonly mark: string;
+    readonly isSetAside: boolean;
+  }[];
+}
+
+export function runProgress({ run, tasks }: RunView): RunProgress {
   const newest = newestTasks(tasks);
-  const isDismissed = (id: string): boolean => dismissals.get(id) === progressMark(newest.get(id)!);
-  return new Set(tasks.flatMap((task) => (isDismissed(originalId(task)) ? task.spec.id : [])));
+  const progress = tasks.map((task) => {
+    const original = originalId(task);
+    const latest = newest.get(original)!;
+    const isSetAside = latest.isDismissed === true && latest.hasNewReply !== true;
+    return { id: task.spec.id, original, mark: progressMark(latest), isSetAside };
+  });
+  return { run: run.spec.run, startedAt: run.startedAt, tasks: progress };
+}
+
+/** The ids of the run's dismissed tasks, including their follow-ups. */
+export function dismissedTasks(repository: string, view: RunView): Promise<Set<string>> {
+  return readDismissed(repository, runProgress(view));
+}
+
+export async function readDismissed(repository: string, { run, startedAt, tasks }: RunProgress): Promise<Set<string>> {
+  const { dismissals } = await readRunLedger(repository, run, startedAt);
+  return new Set(
+    tasks.flatMap(({ id, original, mark, isSetAside }) => (isSetAside || dismissals.get(original) === mark ? id : [])),
+  );
 }
 
 /** The `dismissed` field of a message that starts a session. It omits the session's `subject` task and its follow-ups. */

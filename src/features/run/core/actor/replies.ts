@@ -110,7 +110,7 @@ export class Replies {
    */
   #reopen(id: string): void {
     if (this.#state.task(id).landing !== null) this.#landing.withdraw(id);
-    const { evidence: _outdated, ...task } = this.#withOneChange(this.#state.task(id));
+    const { evidence: _outdated, isDismissed: _ended, ...task } = this.#withOneChange(this.#state.task(id));
 
     const last = task.attempts.at(-1);
     const superseded = last?.outcome === 'running' || last?.outcome === 'held' ? { outcome: 'continued' as const } : {};

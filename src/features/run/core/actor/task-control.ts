@@ -1,11 +1,13 @@
 /**
- * The part of the run's actor that adds and cancels individual tasks while the run is live. The running step of a cancelled task
+ * The part of the run's actor that adds, cancels and sets aside tasks while the run is live. The running step of a cancelled task
  * still reports its outcome as usual, so that its cost is charged and its workspace removed.
  */
 import { work } from '../../../../core/contracts/index.ts';
 import { DISMISSED } from '../../../../core/structures/plain-names.ts';
-import { isActive, isBusy } from '../records.ts';
+import { hasEditsInWorkspace, isActive, isBusy, lastAttempt, withAttempt } from '../records.ts';
+import type { Task } from '../task-states.ts';
 import { addedTaskCapacity, whyNotAdded, whyNotCancelled } from '../../tasks/core/task-edits.ts';
+import type { Attempts } from './attempts.ts';
 import type { Landing } from './landing.ts';
 import type { Retries } from './retries.ts';
 import type { RunState } from './run-state.ts';
@@ -18,11 +20,13 @@ export class TaskControl {
   readonly #state: RunState;
   readonly #retries: Retries;
   readonly #landing: Landing;
+  readonly #attempts: Attempts;
 
-  constructor(state: RunState, retries: Retries, landing: Landing) {
+  constructor(state: RunState, retries: Retries, landing: Landing, attempts: Attempts) {
     this.#state = state;
     this.#retries = retries;
     this.#landing = landing;
+    this.#attempts = attempts;
   }
 
   add(request: work.AddTask): void {
@@ -55,12 +59,12 @@ export class TaskControl {
   }
 
   /**
-   * Cancels the running step of a cancelled task, or ends the task if no step is running. The actor calls this again after each
-   * of the task's outcomes.
+   * Cancels the running step of a cancelled task, or ends the task if no step is running. A dismissed task ends once its edits
+   * are collected. The actor calls this again after each of the task's outcomes.
    */
   windDown(id: string): void {
     const found = this.#state.task(id);
-    if (found.cancelledBy === undefined) return;
+    if (found.cancelledBy === undefined) return this.#endIfDismissed(found);
     if (isBusy(found)) {
       const key = cancellableKey(found);
       if (key !== null) this.#state.effects.cancel(key);
@@ -75,8 +79,22 @@ export class TaskControl {
     if (run === null || !isActive(run)) return;
     for (const id of dismissed) {
       const task = tasks.get(id);
-      if (task !== undefined && CONTINUING.has(task.state)) this.#end(task, 'open', DISMISSED);
+      if (task === undefined || !CONTINUING.has(task.state)) continue;
+      this.#state.putTask({ ...task, isDismissed: true });
+      this.#endIfDismissed(this.#state.task(id));
     }
+  }
+
+  #endIfDismissed(task: Task): void {
+    if (task.isDismissed !== true || !CONTINUING.has(task.state)) return;
+    if (task.state !== 'ready' || !hasEditsInWorkspace(task)) return this.#end(task, 'open', DISMISSED);
+    // A halt would refuse the collection, so the edits stay in the workspace for the next session.
+    if (this.#state.active.cancelling) return;
+
+    // The edits of an interrupted attempt are stored without being checked or queued.
+    const last = lastAttempt(task);
+    const endedAt = last.endedAt ?? this.#state.now;
+    this.#attempts.take(withAttempt(task, { ...last, outcome: 'interrupted', resumable: true, endedAt }));
   }
 
   #end(found: work.TaskRecord, state: 'open' | 'failed', detail: string): void {
