@@ -39,7 +39,8 @@ export function Action<T>(props: ActionProps<T>): View | null {
   const press = (): void => {
     if (reason !== '') toast(reason, 'idle');
     else if (confirm === undefined) void start(() => perform(props, {}));
-    else overlay.set(<Confirm action={props} />);
+    // The key gives it a state of its own if it replaces another action's dialog.
+    else overlay.set(<Confirm key={label} action={props} />);
   };
   if (IS_REPORT) return null;
   return (

@@ -38,6 +38,7 @@ import { Exact, ExactArguments, ExactJson } from '../../components/exact.tsx';
 import { AnswerForm, BROADCAST } from './inbox-answer.tsx';
 import { restartAction, retryAction, stackTrace, type Thrown } from '../fleets/retry-action.tsx';
 import { ReplyForm, SentNotice } from '../review/review-reply.tsx';
+import { ResumeStoppedRun } from '../runs/runs-continue.tsx';
 import { labelBadge, uncheckedList } from '../runs/runs-evidence.tsx';
 import { ReviewReasons, taskHref, type TaskName } from '../runs/runs-labels.tsx';
 import { userLink } from '../search/search-results.tsx';
@@ -430,6 +431,11 @@ function nameTask({ fleet, agent, run, task }: Schema<'Question' | 'HeldChange'>
   return fleet === undefined ? { run, task } : { fleet, agent, task };
 }
 
+/** A fleet continues its own runs. */
+function resumeButton({ fleet, run }: Schema<'Question' | 'HeldChange'>): Content {
+  return fleet === undefined && withShortcut('r', <ResumeStoppedRun run={run} />);
+}
+
 function QuestionCard({ item, since }: Props<Schema<'Question'>>): View {
   const { fleet, run, title, agent, question } = item;
   const [sent, setSent] = useState<string | undefined>(undefined);
@@ -444,7 +450,14 @@ function QuestionCard({ item, since }: Props<Schema<'Question'>>): View {
     </a>
   );
   return (
-    <Card label="Question" tone="review" title={escapeInvisible(title)} about={about} since={since} actions={open}>
+    <Card
+      label="Question"
+      tone="review"
+      title={escapeInvisible(title)}
+      about={about}
+      since={since}
+      actions={[resumeButton(item), open]}
+    >
       <Markdown text={question} />
       {sent !== undefined && <SentNotice fleet={fleet!} id={sent} />}
       <ReplyForm task={nameTask(item)} label="Your answer" onSent={(_, message) => setSent(message)} />
@@ -467,7 +480,14 @@ function ChangeCard({ item, since }: Props<Schema<'HeldChange'>>): View {
     </span>
   );
   return (
-    <Card label="Held change" tone="review" title={escapeInvisible(title)} about={about} since={since} actions={review}>
+    <Card
+      label="Held change"
+      tone="review"
+      title={escapeInvisible(title)}
+      about={about}
+      since={since}
+      actions={[resumeButton(item), review]}
+    >
       <ReviewReasons reasons={reasons} />
       <div class="said">
         {labelBadge(item)}

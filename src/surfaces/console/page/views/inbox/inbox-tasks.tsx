@@ -1,6 +1,7 @@
 /** The inbox's cards for tasks that have failed, and for finished changes that nobody has landed. */
 import { escapeInvisible, plural, type Schema, type View } from '../../ui.ts';
 import { Card, withShortcut } from './inbox-items.tsx';
+import { ResumeStoppedRun } from '../runs/runs-continue.tsx';
 import { labelBadge, uncheckedList } from '../runs/runs-evidence.tsx';
 import { DismissTask } from '../runs/runs-finish.tsx';
 import { Land } from '../runs/runs-land.tsx';
@@ -11,6 +12,7 @@ export function TaskCard({ kind, item }: { readonly kind: 'failed' | 'ready'; re
   const isReady = kind === 'ready';
   const actions = [
     withShortcut('x', <DismissTask run={run} task={task} />),
+    withShortcut('r', <ResumeStoppedRun run={run} />),
     isReady && <Land run={run} task={task} isReady={false} />,
     withShortcut(
       'a',

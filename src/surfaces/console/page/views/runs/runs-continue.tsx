@@ -27,6 +27,7 @@ interface TaskProps {
   readonly task: Schema<'Task'>;
 }
 
+const CARD_POLL_MS = 10_000;
 /** The states in which a task does not wait for its run to be resumed. */
 const SETTLED = new Set(['landed', 'held', 'needs-input', 'failed', 'cancelled']);
 
@@ -82,6 +83,23 @@ export function StoppedRun({ run, task }: TaskProps): View | null {
   return <NextStep {...data} />;
 }
 
+/** For a card in the inbox. It polls, because a list of many runs would need a stream for each. */
+export function ResumeStoppedRun({ run }: { readonly run: string }): View | null {
+  const { data } = useData(endpoint('/runs/{run}', { run }), CARD_POLL_MS);
+  return data === undefined || !isCutShort(data) || data.resume === null ? null : <ResumeRun {...data} isSecondary />;
+}
+
+/** For the Land dialog: why the run has stopped, which leaves tasks out or a conflict unresolved, and how to continue it. */
+export function CutShortRun({ run }: { readonly run: string }): View | null {
+  const { data } = useLive(endpoint('/runs/{run}', { run }));
+  return data === undefined || !isCutShort(data) ? null : <NextStep {...data} />;
+}
+
+/** Whether the run has stopped with work that a resume would continue. */
+function isCutShort({ phase, next }: Run): boolean {
+  return (phase === 'stopped' || phase === 'interrupted') && next.some((command) => command.startsWith('skein resume'));
+}
+
 export function RetryTask({ run, task }: TaskProps): View | null {
   const { data } = useLive(endpoint('/runs/{run}', { run }));
   if (data === undefined || !mayRetry(task, data)) return null;
@@ -104,7 +122,7 @@ function mayRetry({ state, fleetTask }: Schema<'Task'>, { resume }: Run): boolea
   return state === 'open' && fleetTask === null && resume?.needsCostMax !== true;
 }
 
-function ResumeRun({ run, phase, resume, cost }: Run): View | null {
+function ResumeRun({ run, phase, resume, cost, isSecondary }: Run & { readonly isSecondary?: true }): View | null {
   if (resume === null) return null;
   const { session, needsCostMax } = resume;
   const send = (_: string, { usd }: Readonly<Record<string, string>>): Promise<Schema<'ResumedRun'>> =>
@@ -124,7 +142,7 @@ function ResumeRun({ run, phase, resume, cost }: Run): View | null {
     <Action
       label={isRetry ? 'Retry failed tasks…' : 'Resume…'}
       role="operator"
-      kind="primary"
+      kind={isSecondary ? undefined : 'primary'}
       confirm={{ title: isRetry ? `Retry the failed tasks of run ${run}?` : `Resume run ${run}?`, body }}
       run={send}
       done={`Resumed run ${run}`}

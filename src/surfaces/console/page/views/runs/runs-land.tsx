@@ -13,6 +13,7 @@ import {
   useData,
   type View,
 } from '../../ui.ts';
+import { CutShortRun } from './runs-continue.tsx';
 import { labelBadge, uncheckedList } from './runs-evidence.tsx';
 
 /** With `task`, it lands only that task, with its follow-ups and the tasks that it needs. */
@@ -31,7 +32,12 @@ export function Land(props: {
     [`Landed: ${branch} is at ${to.slice(0, 9)}`, ...notes].join('; ');
   const confirm = {
     title: `Land ${task === undefined ? `run ${run}` : escapeInvisible(task)} on your branch?`,
-    body: <LandingPlan run={run} task={task} />,
+    body: (
+      <>
+        <CutShortRun run={run} />
+        <LandingPlan run={run} task={task} />
+      </>
+    ),
   };
   return (
     <Action
