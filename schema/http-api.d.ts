@@ -3072,6 +3072,8 @@ export interface components {
                 /** @description Left out above 240 tasks */
                 readonly title?: string;
                 readonly state: string;
+                /** @constant */
+                readonly isDismissed?: true;
                 /** @description Positions in `items` */
                 readonly needs: readonly number[];
             }[];
@@ -4016,7 +4018,7 @@ export interface components {
                 readonly limit: number | null;
             };
             readonly landedOn: components["schemas"]["RunLanding"] | null;
-            /** @description The number of finished tasks that are ready on the run's branch, and have not reached the one that is checked out */
+            /** @description The number of finished tasks that are ready on the run's branch, and have neither reached the one that is checked out nor been dismissed */
             readonly onlyOnRunBranch: number;
             readonly grouped: components["schemas"]["GroupedCounts"];
             readonly columns: components["schemas"]["BoardCounts"];
@@ -4127,7 +4129,7 @@ export interface components {
             readonly landed: number;
             readonly held: number;
             readonly landedOn: components["schemas"]["RunLanding"] | null;
-            /** @description The number of finished tasks that are ready on the run's branch, and have not reached the one that is checked out */
+            /** @description The number of finished tasks that are ready on the run's branch, and have neither reached the one that is checked out nor been dismissed */
             readonly onlyOnRunBranch: number;
             readonly grouped: components["schemas"]["GroupedCounts"];
             /** @description In millionths of a USD */
@@ -4380,9 +4382,9 @@ export interface components {
             /** @description The gaps in its evidence, such as code that no test checks */
             readonly unchecked: readonly string[];
             readonly place: components["schemas"]["TaskPlace"] | null;
+            readonly isDismissed: boolean;
             /** @description Whether its run is live */
             readonly live: boolean;
-            readonly isDismissed: boolean;
             /** @description Whether its run has a reviewer agent */
             readonly hasReviewer: boolean;
             readonly text: string;
@@ -4526,6 +4528,7 @@ export interface components {
             /** @description The gaps in its evidence, such as code that no test checks */
             readonly unchecked: readonly string[];
             readonly place: components["schemas"]["TaskPlace"] | null;
+            readonly isDismissed: boolean;
         };
         /** TaskState */
         readonly TaskState: {

@@ -28,6 +28,20 @@ export async function readRun(runs: Runs, run: string, surface: Pick<Surface, 'n
   const halts = activeHalts.ok ? activeHalts.value : [];
   const { readChangeSizes } = await import('../../features/run/history/task-change.ts');
   const sizes = await readChangeSizes(runs.repository, reading.view);
-  const context = { versions, now, failOnOpen: false, agentsFound: [], notes: [], report, swarm, interrupted, halts, sizes };
+  const { dismissedTasks } = await import('../../features/run/delivery/dismissals.ts');
+  const dismissed = await dismissedTasks(runs.repository, reading.view);
+  const context = {
+    versions,
+    now,
+    failOnOpen: false,
+    agentsFound: [],
+    notes: [],
+    report,
+    swarm,
+    interrupted,
+    halts,
+    sizes,
+    dismissed,
+  };
   return { ok: true, value: { reading, summary: summarise(reading.view, context), halts } };
 }

@@ -269,6 +269,7 @@ const Task = Type.Object(
     ),
     addedBy: described('Who added the task while the run was live.', Type.Optional(Text)),
     cancelledBy: described('Who cancelled the task. It ends in the state `failed`.', Type.Optional(Text)),
+    dismissed: described('Set if a person has dismissed the task. It keeps its `state`.', Type.Optional(Type.Literal(true))),
     flaky: described('Tests that failed and then passed on the same tree.', Type.Optional(Type.Array(Text))),
     next: described('For a task that is not done: what to do about it.', Type.Optional(Text)),
   },

@@ -72,8 +72,9 @@ export function checkStatusText(status: string): string {
  * The commands that continue a stopped run, in order: lift its halts, answer its agents, review held changes, and resume. A
  * halt's `ends` is the command that lifts it. If that is empty, the halt is permanent, and no commands are returned.
  */
-export function continueCommands({ run, halts, exit, reason, tasks }: RunSummary): string[] {
+export function continueCommands({ run, halts, exit, reason, tasks: all }: RunSummary): string[] {
   if (halts.some(({ ends }) => ends === '')) return [];
+  const tasks = all.filter(({ dismissed }) => dismissed !== true);
   // If the run stopped at a limit, a plain resume would hit it again. In that case, the explanation of the exit code (`exit.why`)
   // contains a resume command with a higher limit, which is extracted here.
   const [resumeCommand = `skein resume ${run}`] =

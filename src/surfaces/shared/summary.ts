@@ -18,7 +18,7 @@ import { attemptsInOrder, progressOf, runCost } from '../../features/run/project
 import { assessedEvidence, taskContent, taskLeftOut } from '../../features/run/verdict/evidence-display.ts';
 import { evidenceDocument } from './evidence-schema.ts';
 import { nextStep } from './next-steps.ts';
-import { stopReasonText } from './summary-text.ts';
+import { awaitsPerson, stopReasonText } from './summary-text.ts';
 import { formatDuration } from '../../core/kernel/duration.ts';
 import type { PlanDocument, RunSummary } from './schema.ts';
 import { activeUsageLimits, usageLimitDocument, usageLimitText } from './usage-limits.ts';
@@ -26,6 +26,7 @@ import { shownCostLimit, reachedCostLimits } from '../../features/run/plan/cost-
 
 export { liftCommand, formatHalt } from '../../operations/halt-text.ts';
 
+const OVER: ReadonlySet<work.TaskState> = new Set(['landed', 'open', 'failed', 'blocked']);
 const FAILURE_MAX = 1000; // characters of an agent's error; the run keeps the full output
 
 export interface SummaryContext {
@@ -46,6 +47,8 @@ export interface SummaryContext {
   readonly sizes?: ReadonlyMap<string, ChangeSize>;
   /** All active halts of the repository. */
   readonly halts?: readonly HaltRow[];
+  /** The result of `dismissedTasks`. */
+  readonly dismissed?: ReadonlySet<string>;
 }
 
 export function summarise(view: RunView, context: SummaryContext): RunSummary {
@@ -96,7 +99,10 @@ export function summarise(view: RunView, context: SummaryContext): RunSummary {
     ...optionalList('usageLimits', activeUsageLimits(run, context.now)),
     halts,
     landed: run.landed,
-    tasks: view.tasks.map((task) => taskDocument(spec.run, withRepairNoted(run, task), context.sizes?.get(task.spec.id))),
+    tasks: view.tasks.map((task) => ({
+      ...taskDocument(spec.run, withRepairNoted(run, task), context.sizes?.get(task.spec.id)),
+      ...(context.dismissed?.has(task.spec.id) === true && { dismissed: true as const }),
+    })),
     ...optionalList('skipped', spec.skipped),
     swarm: swarmDocument(context.swarm ?? null),
     probes: view.probes.map(probeDocument),
@@ -128,18 +134,24 @@ function reproductionHint({ run, tasks }: RunView): string[] {
 
 /**
  * The exit code and its explanation:
- * - 0: done.
+ * - 0: done, apart from the tasks that a person has dismissed.
  * - 1: not done, for example because a task from the user did not land.
  * - 3: stopped by a limit or a halt.
  * - 4: the checks or the agent cannot run.
  */
-export function exitStatus(view: RunView, context: Pick<SummaryContext, 'failOnOpen' | 'interrupted'>): RunSummary['exit'] {
-  const { run, tasks } = view;
+export function exitStatus(
+  view: RunView,
+  context: Pick<SummaryContext, 'failOnOpen' | 'interrupted' | 'dismissed'>,
+): RunSummary['exit'] {
+  const { run } = view;
+  const { dismissed = new Set() } = context;
+  const tasks = view.tasks.filter(({ spec }) => !dismissed.has(spec.id));
+  const dismissedCount = view.tasks.filter(({ spec, follows }) => follows === undefined && dismissed.has(spec.id)).length;
   const unfinished = tasks.filter((task) => task.spec.given && task.state !== 'landed');
   // `unusable` lists the checks that cannot judge a change. If `tipBaseline` is set, it has newer results than `baseline`, from
   // the branch's tip.
   if (run.reason === 'baseline-failed' && ((run.tipBaseline ?? run.baseline)?.unusable ?? []).length > 0) {
-    const hasAttempts = tasks.some(({ attempts }) => attempts.length > 0);
+    const hasAttempts = view.tasks.some(({ attempts }) => attempts.length > 0);
     const what = hasAttempts ? 'the checks are still unusable' : 'no agent was started, because the checks cannot judge a change';
     const remedies =
       'If a task is meant to repair a check, add (repairs: CHECK) to it; --allow unusable-check runs without that check.';
@@ -195,16 +207,23 @@ export function exitStatus(view: RunView, context: Pick<SummaryContext, 'failOnO
     return { code: 3, why: `stopped by a limit: ${limited[0]!.detail}` };
   }
   if (unfinished.length > 0) return { code: 1, why: notDoneText(unfinished) };
-  if (run.phase === 'stopped') {
+  const isOtherWorkOver = tasks.every(({ state }) => OVER.has(state)) && view.probes.every(({ state }) => state !== 'waiting');
+  const awaitsOnlyDismissed = dismissedCount > 0 && awaitsPerson(run.reason) && isOtherWorkOver;
+  if (run.phase === 'stopped' && !awaitsOnlyDismissed) {
     return { code: 1, why: withDetail(run, `stopped (${stopReasonText(run.reason)}) before it finished`) };
   }
   const failsOnOpen = run.spec.failOn === undefined ? context.failOnOpen : run.spec.failOn === 'open';
-  const leftOpen = failsOnOpen ? failOnOpenText(view) : null;
+  const leftOpen = failsOnOpen ? failOnOpenText({ ...view, tasks }) : null;
   if (leftOpen !== null) return { code: 1, why: leftOpen };
   const skipped = run.spec.skipped?.length ?? 0;
+  const leftOut = [
+    ...(skipped === 0 ? [] : [`${skipped} skipped`]),
+    ...(dismissedCount === 0 ? [] : [`${dismissedCount} dismissed`]),
+  ];
   if (tasks.some((task) => task.spec.given)) {
-    return { code: 0, why: skipped === 0 ? 'all tasks landed' : `all remaining tasks landed; ${skipped} skipped` };
+    return { code: 0, why: leftOut.length === 0 ? 'all tasks landed' : `all remaining tasks landed; ${leftOut.join(', ')}` };
   }
+  if (tasks.length === 0 && dismissedCount > 0) return { code: 0, why: `nothing to do: ${leftOut.join(', ')}` };
   const isAnyReady = run.spec.skipped?.some(({ reason }) => reason === 'ready') === true;
   if (tasks.length === 0 && skipped > 0) {
     return {

@@ -3,7 +3,8 @@ import { shellWord } from '../../core/kernel/shell-quote.ts';
 import { spellOut } from '../../core/structures/invisible-text.ts';
 import type { TaskList, WaitingTask } from '../../operations/repo/index.ts';
 import { KIND_NAMES, runNumber } from '../../operations/run-names.ts';
-import { clean, plural, type Style, symbol, table, wrap } from './terminal.ts';
+import { FINISHED_LISTED_MAX, labelCountsText } from './collapsed-tasks.ts';
+import { type Cell, clean, plural, type Style, symbol, table, wrap } from './terminal.ts';
 import { titleBeside } from './titles.ts';
 
 const SHOWN_PER_KIND = 20;
@@ -45,11 +46,22 @@ function nextCommand({ kind, state, run, raise }: WaitingTask, name: string): st
   return raise === undefined ? `skein resume ${run}` : `skein resume ${run} ${raise} --yes`;
 }
 
-/** A question, a reason for review and the cause of a failure are wrapped, and never cut. */
-export function waitingLines(tasks: readonly WaitingDocument[], unreadable: readonly string[], style: Style): string[] {
+/**
+ * A question, a reason for review and the cause of a failure are wrapped, and never cut. With `listCommand`, which shows every
+ * task, many ready ones are counted by run instead.
+ */
+export function waitingLines(
+  tasks: readonly WaitingDocument[],
+  unreadable: readonly string[],
+  style: Style,
+  { listCommand, perKindMax = SHOWN_PER_KIND }: { readonly listCommand?: string; readonly perKindMax?: number } = {},
+): string[] {
   const warnings = unreadable.flatMap((line) => wrap(style, clean(line), 2)).map((line) => style.paint('alarm', line));
   if (tasks.length === 0) return warnings;
-  const shown = [...Map.groupBy(tasks, ({ kind }) => kind).values()].flatMap((own) => own.slice(0, SHOWN_PER_KIND));
+  const ready = tasks.filter(({ kind }) => kind === 'ready');
+  const isCollapsed = listCommand !== undefined && ready.length > FINISHED_LISTED_MAX;
+  const listed = isCollapsed ? tasks.filter(({ kind }) => kind !== 'ready') : tasks;
+  const shown = [...Map.groupBy(listed, ({ kind }) => kind).values()].flatMap((own) => own.slice(0, perKindMax));
   const rows = table(
     style,
     shown.map(({ kind, run, task, follows = task, title, label }) => [
@@ -69,8 +81,21 @@ export function waitingLines(tasks: readonly WaitingDocument[], unreadable: read
       ...detail.split('\n').flatMap((line) => (line.trim() === '' ? [] : wrap(style, clean(spellOut(line)), 6))),
       `      ${style.paint('dim', 'next:')} ${clean(next)}`,
     ]),
-    ...(tasks.length > shown.length ? [style.paint('dim', `  and ${tasks.length - shown.length} more: --json`)] : []),
+    ...(listed.length > shown.length
+      ? [style.paint('dim', `  and ${listed.length - shown.length} more: ${listCommand ?? '--json'}`)]
+      : []),
+    ...(isCollapsed ? readyCountLines(ready, listCommand, style) : []),
     ...(hasResult ? [style.paint('dim', '  skein review TASK shows a change, and skein task dismiss TASK sets it aside')] : []),
     ...warnings,
   ];
+}
+
+function readyCountLines(ready: readonly WaitingDocument[], listCommand: string, style: Style): string[] {
+  const rows = [...Map.groupBy(ready, ({ run }) => run)].map(([run, own]): Cell[] => [
+    { text: symbol(style, SYMBOLS.ready), tone: 'dim' },
+    { text: `${own.length} ready in run ${run}` },
+    { text: labelCountsText(own.map(({ label }) => label)) },
+    { text: `next: skein land ${run}` },
+  ]);
+  return [...table(style, rows, [2]), `      ${style.paint('dim', 'list them:')} ${listCommand}`];
 }

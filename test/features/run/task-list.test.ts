@@ -4,6 +4,7 @@ import { join } from 'node:path';
 import { describe, expect, it } from 'vitest';
 import { pullRequestText } from '../../../src/features/run/delivery/pull-request-text.ts';
 import { dailyProject } from './daily-project.ts';
+import { skein } from './process.ts';
 import { fleetOf, git } from './repositories.ts';
 
 const FIRST = 'Write the first file (id: first)';
@@ -54,13 +55,37 @@ describe("the tasks that need the user's attention", { timeout: 240_000 }, () =>
     expect((await json('status')).inbox.find(({ task }) => task === 'first').next).toBe('skein resume 1 --max-cost 2 --yes');
 
     await json('task', 'dismiss', 'break', 'note');
-    expect(attempts(await json('resume', '1', '--max-cost=9', '--yes'))).toEqual({ break: 1, note: 0, first: 1 });
+    const resumed = await json('resume', '1', '--max-cost=9', '--yes');
+    expect(attempts(resumed)).toEqual({ break: 1, note: 0, first: 1 });
+    expect(resumed.exit).toEqual({ code: 0, why: 'all remaining tasks landed; 2 dismissed' });
     expect(await waiting()).toEqual(['ready first']);
 
     await json('reply', '1', 'note', '-m', 'Use MIT');
     expect(git(top, 'show', 'skein/1:LICENSE')).toBe('MIT');
     expect((await waiting()).toSorted()).toEqual(['ready first', 'ready note']);
     expect((await text('verify', '1')).code).toBe(0);
+  });
+
+  it('keep the edits of an attempt that waited for the reproduction when they are dismissed', async () => {
+    const { top, json } = dailyProject();
+    const agent = join(top, '..', 'slow-author.sh');
+    const marker = join(top, '..', 'resumed');
+    writeFileSync(
+      agent,
+      `case "$SKEIN_PROMPT" in 'Write a reproduction'*) [ -e ${marker} ] || sleep 200;; *Continue*) echo 2 > more.txt;; *) echo 1 > paid.txt;; esac`,
+    );
+    const options = ['--agent', `sh ${agent}`, '--no-sandbox', '--evidence=off', '--reproduce', '--max-agents=2'];
+    const { pid, ended } = skein(top, ['run', '-m', 'Write a file (id: file)', ...options]);
+    const fixer = async () => (await json('status'))?.summary?.tasks[0].attempts.find(({ role }) => role === undefined);
+    await expect.poll(async () => (await fixer())?.durationMs, { timeout: 120_000, interval: 200 }).toBeTypeOf('number');
+    process.kill(pid, 'SIGTERM');
+    await ended;
+
+    writeFileSync(marker, '');
+    await json('task', 'dismiss', 'file');
+    expect(await json('resume', '1')).toMatchObject({ phase: 'finished', exit: { code: 0 } });
+    await json('reply', '1', 'file', '-m', 'Continue');
+    expect(git(top, 'show', 'skein/1:paid.txt')).toBe('1');
   });
 
   it('are refused as ambiguous if several have the same id', async () => {
@@ -110,6 +135,7 @@ describe('a finished task that is ready to land', { timeout: 240_000 }, () => {
     await give(FIRST, 'Add a dependency (id: dependency)');
     await json('task', 'dismiss', 'first');
     expect((await text('status')).text).toMatch(/first [^✓]* dismissed/);
+    expect((await text('runs', 'show')).text).toMatch(/ready 1 of 2 tasks .* dismissed 1 task first/);
     expect(JSON.stringify(await json('land'))).toMatch(/install them with: npm install.*left out as dismissed: first/);
     expect(existsSync(join(top, 'first.txt'))).toBe(false);
     expect(git(top, 'log', '-1', '--format=%s')).toBe('Add a dependency');

@@ -9,6 +9,7 @@ export {
   type EvidenceDetail,
   evidenceLines,
   evidenceMarkdown,
+  evidenceWarnings,
   listedRequirements,
   NOT_MEASURED,
   uncheckedLines,

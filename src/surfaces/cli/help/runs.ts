@@ -131,6 +131,7 @@ export const RUNNING: Commands = {
         implicit: '30',
         help: 'list the spending of the last DAYS days by day, agent, model and user',
       },
+      all: { type: 'boolean', help: 'list every task, even if more than ten are finished' },
       'dismiss-loss': { type: 'boolean', help: 'dismiss the report of commits that the database of a cluster has lost' },
       ...HOME,
       ...ON_CLUSTER_FLEET,
@@ -549,6 +550,7 @@ export const INSPECT: Commands = {
       ['prune', 'Remove old runs that have no unmerged or held changes'],
     ],
     flags: {
+      all: { type: 'boolean', help: 'show: list every finished task, even if there are more than ten' },
       force: { type: 'boolean', help: 'drop: remove the run even if it has unmerged or held changes' },
       keep: { type: 'string', value: 'N', acceptsIn: RETENTION, help: 'prune: keep the newest N runs', default: '20' },
       days: { type: 'string', value: 'N', acceptsIn: RETENTION, help: 'prune: keep the runs of the last N days', default: '7' },

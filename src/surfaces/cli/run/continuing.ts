@@ -35,9 +35,12 @@ export function unrepeatedFlagNotes({ run: { spec } }: RunView, repeated: readon
  * The exit code of a command that has done its own job: 1 if `fail-on: open` objects to the run, with the reason on stderr. A run
  * that is still working is not judged.
  */
-export function failOnExit(view: RunView, flags: Parsed, surface: Surface): 0 | 1 {
+export async function failOnExit(view: RunView, flags: Parsed, surface: Surface): Promise<0 | 1> {
   const { spec, endedAt } = view.run;
-  const reason = (flags.text('fail-on') ?? spec.failOn) === 'open' && endedAt !== null ? failOnOpenText(view) : null;
+  if ((flags.text('fail-on') ?? spec.failOn) !== 'open' || endedAt === null) return 0;
+  const { dismissedTasks } = await import('../../../features/run/delivery/dismissals.ts');
+  const dismissed = await dismissedTasks(spec.repository, view);
+  const reason = failOnOpenText({ ...view, tasks: view.tasks.filter((task) => !dismissed.has(task.spec.id)) });
   if (reason === null) return 0;
   surface.stderr.write(`skein: run ${spec.run}: ${clean(reason)}\n`);
   return 1;

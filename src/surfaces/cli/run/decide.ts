@@ -25,6 +25,7 @@ import type { RunSummary } from '../../shared/schema.ts';
 import { summarise } from '../../shared/summary.ts';
 import { emit, type ExitCode, type Reply, type Surface, wantsJson } from '../../shared/surface.ts';
 import { clean, type Style, wrap } from '../../shared/terminal.ts';
+import { dismissedTasks } from '../../../features/run/delivery/dismissals.ts';
 import { readChangeSizes } from '../../../features/run/history/task-change.ts';
 
 /** Exits with 0 once every rejection is recorded, or every approved change is on the run's branch and `fail-on` is met. */
@@ -107,7 +108,7 @@ async function decideChanges(
   const results = summary.tasks.filter(({ id }) => ids.includes(id));
   const next = nextCommands(summary);
   const areAllReady = results.every(({ state }) => state === 'landed');
-  const exit = decision === 'reject' ? 0 : areAllReady ? failOnExit(view, flags, surface) : 1;
+  const exit = decision === 'reject' ? 0 : areAllReady ? await failOnExit(view, flags, surface) : 1;
   const remembered = memoryReports.flatMap((one) => one.remembered);
   const notes = [...new Set(memoryReports.flatMap((one) => one.notes))];
   const memory = memoryReports.length === 0 ? {} : { remembered, notes };
@@ -131,6 +132,7 @@ async function refreshSummary(runs: Runs, view: RunView, surface: Surface): Prom
     notes: [],
     interrupted: false,
     sizes: await readChangeSizes(runs.repository, view),
+    dismissed: await dismissedTasks(runs.repository, view),
   };
   const summary = summarise(view, context);
   if (summary.endedAt !== null) await keepReport(runs, summary, view, surface);
@@ -141,7 +143,8 @@ async function refreshSummary(runs: Runs, view: RunView, surface: Surface): Prom
  * Suggests what to do next. Answering agents and reviewing changes come first. Then the run is resumed if tasks can continue, and
  * otherwise landed. A task in the state `open` was given up, but a resume tries it again.
  */
-function nextCommands({ run, tasks, endedAt }: RunSummary): string[] {
+function nextCommands({ run, tasks: all, endedAt }: RunSummary): string[] {
+  const tasks = all.filter(({ dismissed }) => dismissed !== true);
   const hasTaskIn = (...states: readonly string[]): boolean => tasks.some(({ state }) => states.includes(state));
   const replies = tasks.flatMap(({ state, next }) => (state === 'needs-input' ? [next!] : []));
   const review = [...replies, ...(hasTaskIn('held') ? [`skein review ${run}`] : [])];

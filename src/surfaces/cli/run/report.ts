@@ -11,11 +11,12 @@
  * The array passed to `table` lists the columns to narrow if it is too wide. `beside` wraps text next to a label, given the
  * label's width and the most lines to show.
  */
-import { DISMISSED, exitText, ruleName, taskDetailText } from '../../../core/structures/plain-names.ts';
+import { exitText, ruleName, taskDetailText } from '../../../core/structures/plain-names.ts';
 import { singleQuoted } from '../../../core/kernel/shell-quote.ts';
 import { fileListText, unusableOutputLines } from '../../../features/run/verdict/evidence-display.ts';
 import { attemptCountText, attemptName, byNumber, isRejected } from '../../shared/attempt-text.ts';
 import { changeNotes, conflictNotes, conflictText } from '../../shared/change-notes.ts';
+import { collapsedLines, groupTasks, type TaskGroups } from '../../shared/collapsed-tasks.ts';
 import type { RunSummary } from '../../shared/schema.ts';
 import { beside, type Cell, clean, clip, plural, type Style, symbol, table, wrap } from '../../shared/terminal.ts';
 import { formatDuration } from '../../../core/kernel/duration.ts';
@@ -61,29 +62,34 @@ const FILES_SHOWN = 10;
 const MESSAGE_END_LINES = 2;
 const DETAIL_LINES = 3; // a failing assertion can be pages long
 
-/** `shownNotes` are already on the terminal, and are left out. `delivered` has the tasks that are on the user's branch. */
+/**
+ * `shownNotes` are already on the terminal, and are left out. `delivered` has the tasks that are on the user's branch. Many
+ * finished tasks are collapsed, unless `listsAll` is set.
+ */
 export function runReportLines(
   whole: RunSummary,
   style: Style,
   shownNotes: ReadonlySet<string> = new Set(),
   delivered: ReadonlySet<string> = new Set(),
+  listsAll = false,
 ): string[] {
   const summary = { ...withoutRepeatedNotes(whole, shownNotes), tasks: wholeTaskDocuments(whole.tasks) };
   const { tasks } = summary;
   const lines = [headline(summary, style)];
   if (tasks.length === 0 && summary.skipped === undefined) lines.push(...repositoryOverview(summary, style));
   else if (tasks.length > 0) {
-    const nonSuggestions = tasks.filter((task) => !isSuggestion(task));
-    if (nonSuggestions.length > 0) {
-      lines.push(...finishedParts(summary.run, nonSuggestions, deliveredTasks(whole.tasks, delivered), style));
-    }
+    const groups = groupTasks(tasks, deliveredTasks(whole.tasks, delivered), listsAll);
+    const total = tasks.filter((task) => !isSuggestion(task)).length;
+    const listed = tasks.filter((task) => !groups.collapsed.has(task.id) && !groups.dismissed.includes(task));
+    if (total > 0) lines.push(...finishedParts(summary.run, groups, total, style));
     lines.push(
-      ...sentBackPart(tasks, style),
-      ...rejectedPart(tasks, style),
-      ...inputPart(summary, style),
-      ...heldPart(summary, style),
+      ...sentBackPart(listed, style),
+      ...rejectedPart(listed, style),
+      ...inputPart({ ...summary, tasks: listed }, style),
+      ...heldPart({ ...summary, tasks: listed }, style),
       ...openPart(summary, style),
-      ...suggestedPart(summary, style),
+      ...dismissedPart(summary.run, groups.dismissed, style),
+      ...suggestedPart({ ...summary, tasks: listed }, style),
     );
     lines.push(...findingsPart(summary, style));
     // `swarm.why` explains whether running agents in parallel would pay off.
@@ -93,7 +99,9 @@ export function runReportLines(
   lines.push(...rememberedPart(summary, style), ...footer(summary, style));
   const next = [
     ...(summary.phase === 'interrupted' || summary.phase === 'stopped' ? continueCommands(summary) : []),
-    ...(whole.tasks.some(({ id, state, merge }) => state === 'landed' && merge === undefined && !delivered.has(id))
+    ...(whole.tasks.some(
+      ({ id, state, merge, dismissed }) => state === 'landed' && merge === undefined && !dismissed && !delivered.has(id),
+    )
       ? [`git diff HEAD...skein/${summary.run}`, `skein land ${summary.run}`, `skein pr ${summary.run}`]
       : []),
   ];
@@ -135,19 +143,30 @@ export function sectionTitle(style: Style, text: string, count: string): string 
   return `${style.paint('strong', text)}${count === '' ? '' : `  ${style.paint('dim', count)}`}`;
 }
 
-function finishedParts(run: string, tasks: readonly Task[], delivered: ReadonlySet<string>, style: Style): string[] {
-  const finished = tasks.filter((task) => task.state === 'landed');
-  const { landed = [], ready = [] } = Object.groupBy(finished, ({ id }) => (delivered.has(id) ? 'landed' : 'ready'));
+function finishedParts(run: string, { landed, ready, collapsed }: TaskGroups, total: number, style: Style): string[] {
   const part = (title: string, own: readonly Task[]): string[] => [
     '',
-    sectionTitle(style, title, `${own.length} of ${plural(tasks.length, 'task')}`),
-    ...finishedLines(own, style),
+    sectionTitle(style, title, `${own.length} of ${plural(total, 'task')}`),
+    ...(own.some(({ id }) => collapsed.has(id))
+      ? collapsedLines(own, title, `skein runs show ${run} --all`, style)
+      : finishedLines(own, style)),
   ];
   const place = wrap(style, `on the branch skein/${run}; your own branch changes only when you land the run`, 2);
   return [
     ...(landed.length === 0 ? [] : part('landed', landed)),
     ...(ready.length === 0 && landed.length > 0 ? [] : part('ready', ready)),
     ...(ready.length === 0 ? [] : place),
+  ];
+}
+
+function dismissedPart(run: string, tasks: readonly Task[], style: Style): string[] {
+  if (tasks.length === 0) return [];
+  const rows = tasks.map(({ id, title }): Cell[] => [{ text: clean(id) }, { text: titleBeside(id, title), tone: 'dim' }]);
+  return [
+    '',
+    sectionTitle(style, 'dismissed', plural(tasks.length, 'task')),
+    ...table(style, rows, [1, 0]),
+    style.paint('dim', `  skein reply ${run} TASK -m TEXT brings one back`),
   ];
 }
 
@@ -376,7 +395,7 @@ function suggestedPart({ tasks, agentsFound }: RunSummary, style: Style): string
 
 function openPart(summary: RunSummary, style: Style): string[] {
   const unfinished = summary.tasks.filter(
-    (task) => !['landed', 'held', 'needs-input'].includes(task.state) && !isSuggestion(task),
+    (task) => !['landed', 'held', 'needs-input'].includes(task.state) && !isSuggestion(task) && !task.dismissed,
   );
   if (unfinished.length === 0) return [];
   const rows = unfinished.map((task): Cell[] => [
@@ -416,7 +435,6 @@ function notDoneReason(task: Task, summary: RunSummary): string {
   const state = new Map(summary.tasks.map((other) => [other.id, other.state]));
   switch (task.state) {
     case 'open':
-      if (task.detail === DISMISSED) return 'dismissed';
       if (task.goal !== null && task.detail !== '') return clean(taskDetailText(task.detail));
       return task.attempts.length === 0 ? 'not attempted' : `after ${attemptCountText(task.attempts)}`;
     case 'blocked':

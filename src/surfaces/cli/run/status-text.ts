@@ -32,6 +32,7 @@ import { titleBeside } from '../../shared/titles.ts';
 import { waitingLines } from '../../shared/waiting-tasks.ts';
 import { countTasks, wholeTasks } from '../../../features/run/task-rounds.ts';
 import { deliveredTasks, wholeTaskDocuments } from '../../shared/whole-tasks.ts';
+import { collapsedLines, groupTasks } from '../../shared/collapsed-tasks.ts';
 import { conflictText } from '../../shared/change-notes.ts';
 
 /** The name of the symbol to show for each task state. */
@@ -52,13 +53,13 @@ const STATE_SYMBOLS = {
   'needs-input': 'conflict',
 } as const satisfies Record<work.TaskState, string>;
 
-type KnownTasks = Partial<Record<'landed' | 'listed' | 'dismissed', ReadonlySet<string> | undefined>>;
+type KnownTasks = Partial<Record<'landed' | 'listed', ReadonlySet<string> | undefined>> & { readonly listsAll?: boolean };
 
 const NEEDS_PERSON: ReadonlySet<work.TaskState> = new Set(['open', 'failed', 'held', 'needs-input']);
 const AGENTS_SHOWN = 50;
-const TASKS_SHOWN = 200; // the JSON document lists all
+const TASKS_SHOWN = 200; // without --all
 
-export async function statusReply(status: Status, surface: Surface): Promise<Reply> {
+export async function statusReply(status: Status, surface: Surface, listsAll = false): Promise<Reply> {
   if (status.kind === 'postgres') {
     const { clusterText } = await import('../cluster/status.ts');
     return { document: await statusDocument(status, surface), text: (style) => clusterText(status, style) };
@@ -73,9 +74,10 @@ export async function statusReply(status: Status, surface: Surface): Promise<Rep
   const { inbox } = document;
   const known = {
     landed: list.landed.get(run),
-    dismissed: new Set(list.dismissed.flatMap((one) => (one.run === run ? one.original : []))),
+    listsAll,
     listed: new Set(inbox.flatMap((one) => (one.run === run ? (one.follows ?? one.task) : []))),
   };
+  const listing = listsAll ? { perKindMax: Infinity } : { listCommand: `skein status ${status.isNamed ? `${run} ` : ''}--all` };
   // Also show the halts that do not apply to this run, for example because the run has ended. They may still block the next run.
   const otherHalts = read.halts.filter(({ id }) => !read.summary.halts.some((halt) => halt.id === id));
   const text: Reply['text'] = (style) => [
@@ -83,7 +85,7 @@ export async function statusReply(status: Status, surface: Surface): Promise<Rep
       style.paint('alarm', clean(formatHalt(halt))),
       ...(liftCommand(halt) === '' ? [] : [`  to lift it: ${liftCommand(halt)}`]),
     ]),
-    ...withGap(waitingLines(inbox, status.isNamed ? [] : list.unreadable, style)),
+    ...withGap(waitingLines(inbox, status.isNamed ? [] : list.unreadable, style, listing)),
     ...(inbox.length + list.unreadable.length === 0 && !status.isNamed ? ['no task needs you', ''] : []),
     ...statusText(read, surface.now(), style, document.agents, known),
     ...(renderHosts === null ? [] : ['', ...renderHosts(style, inbox.length > 0)]),
@@ -109,18 +111,23 @@ function formatAttemptCost(task: work.TaskRecord, attempt: work.AttemptRecord): 
  * `reading.state` is `live` if the run's process answered, and `stored` if the run was read from disk. `agents` says what each
  * working agent is doing now. An attempt is shown as `task#fence`, where `fence` increases with each attempt. The array passed to
  * `table` lists the columns to narrow if it is too wide. `landed` has the tasks that are on the user's branch, and `listed` those
- * whose question or failure has been shown already.
+ * whose question or failure has been shown already. Many finished tasks are collapsed, unless `listsAll` is set.
  */
 export function statusText(
   { reading, summary }: RunStatus,
   now: number,
   style: Style,
   agents: readonly Activity[] = [],
-  { landed = new Set(), listed = new Set(), dismissed }: KnownTasks = {},
+  { landed = new Set(), listed = new Set(), listsAll = false }: KnownTasks = {},
 ): string[] {
   const view = { ...reading.view, tasks: wholeTasks(reading.view.tasks) };
-  const documents = wholeTaskDocuments(summary.tasks);
+  const documents = new Map(wholeTaskDocuments(summary.tasks).map((task) => [task.id, task]));
   const delivered = deliveredTasks(summary.tasks, landed);
+  const groups = groupTasks([...documents.values()], delivered, listsAll);
+  const uncollapsed = view.tasks.filter(({ spec }) => !groups.collapsed.has(spec.id));
+  const shown = listsAll ? uncollapsed : uncollapsed.slice(0, TASKS_SHOWN);
+  const { run } = view.run.spec;
+  const listCommand = `skein status ${run} --all`;
   const at = reading.state === 'live' ? now : reading.asOf;
   const lines = [headLine(view, at, style, summary.phase)];
   if (reading.state === 'stored') {
@@ -133,7 +140,7 @@ export function statusText(
     lines.push(style.paint('conflict', `  ${symbol(style, 'waiting')} ${clean(usageLimitText(limit))}`));
   }
   if (reading.state === 'stored' && summary.phase !== 'finished') lines.push(...nextPart(continueCommands(summary), style));
-  const tasks = view.tasks.slice(0, TASKS_SHOWN).map((task, i): Cell[] => [
+  const tasks = shown.map((task): Cell[] => [
     {
       text: symbol(style, STATE_SYMBOLS[task.state]),
       tone: STATE_SYMBOLS[task.state] === 'conflict' ? 'conflict' : STATE_SYMBOLS[task.state] === 'open' ? 'alarm' : 'dim',
@@ -141,27 +148,30 @@ export function statusText(
     { text: clean(task.spec.id) },
     { text: titleBeside(task.spec.id, task.spec.title), tone: 'dim' },
     {
-      text: delivered.has(task.spec.id) ? 'landed' : dismissed?.has(task.spec.id) ? 'dismissed' : stateText(task),
+      text: delivered.has(task.spec.id) ? 'landed' : documents.get(task.spec.id)?.dismissed ? 'dismissed' : stateText(task),
       tone: NEEDS_PERSON.has(task.state) ? 'plain' : 'dim',
     },
     {
       text: NEEDS_PERSON.has(task.state)
         ? ''
-        : clean(taskDetailText(task.detail) || labelText(documents[i]?.completion ?? '', task.evidence)),
+        : clean(taskDetailText(task.detail) || labelText(documents.get(task.spec.id)?.completion ?? '', task.evidence)),
       tone: 'dim',
     },
   ]);
   const causeLines = ({ spec, state, detail }: work.TaskRecord): string[] =>
     NEEDS_PERSON.has(state) && !listed.has(spec.id) && detail !== '' ? wrap(style, clean(taskDetailText(detail)), 6) : [];
-  if (tasks.length > 0) {
+  const collapsed = (['landed', 'ready'] as const).filter((name) => groups[name].some(({ id }) => groups.collapsed.has(id)));
+  if (view.tasks.length > 0) {
     lines.push(
       '',
       sectionTitle(style, 'tasks', `${countTasks(view.tasks).landed} of ${view.tasks.length} done`),
-      ...table(style, tasks, [4, 2, 1]).flatMap((row, i) => [row, ...causeLines(view.tasks[i]!)]),
+      ...table(style, tasks, [4, 2, 1]).flatMap((row, i) => [row, ...causeLines(shown[i]!)]),
+      ...(uncollapsed.length > shown.length
+        ? [style.paint('dim', `  and ${uncollapsed.length - shown.length} more: ${listCommand}`)]
+        : []),
+      ...collapsed.flatMap((name) => collapsedLines(groups[name], name, listCommand, style)),
     );
   }
-  if (view.tasks.length > TASKS_SHOWN) lines.push(style.paint('dim', `  and ${view.tasks.length - TASKS_SHOWN} more: --json`));
-  const { run } = view.run.spec;
   const activities = agents
     .toSorted((a, b) => Number(b.doing !== null) - Number(a.doing !== null))
     .slice(0, AGENTS_SHOWN)
@@ -191,7 +201,7 @@ export function statusText(
     lines.push(style.paint('alarm', `  ${clean(detail)}`), style.paint('dim', `  ${runbook}`));
   }
   const planned = view.run.spec.evidence?.candidates;
-  const attemptRows = view.tasks.flatMap((task) =>
+  const attemptRows = uncollapsed.flatMap((task) =>
     byNumber(task.attempts).map((attempt): Cell[] => [
       { text: `${clean(task.spec.id)}#${attempt.fence} ${attemptRole(attempt, task.attempts, planned)}`.trimEnd() },
       { text: clean(attempt.agent), tone: 'dim' },

@@ -15,6 +15,7 @@ import { traceSession } from './trace.ts';
 import { keepReport } from '../../report/write.ts';
 import { summarise, estimateSwarm } from '../../shared/summary.ts';
 import { emit, type ExitCode, fail, streamStyle, type Surface, wantsPipedText } from '../../shared/surface.ts';
+import { dismissedTasks } from '../../../features/run/delivery/dismissals.ts';
 import { readChangeSizes } from '../../../features/run/history/task-change.ts';
 
 export interface RunDisplay {
@@ -201,6 +202,7 @@ export async function superviseRun(
     interrupted: false,
     halts,
     sizes: await readChangeSizes(options.fleet.repository, view),
+    dismissed: await dismissedTasks(options.fleet.repository, view),
   });
   const savedReport = await keepReport(options.fleet, ended, view, surface);
   const summary = {

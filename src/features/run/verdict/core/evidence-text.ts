@@ -47,6 +47,14 @@ export function uncheckedLines(measured: work.Measurements | undefined): string[
   return [...failing, ...open, ...(hunks?.total === 0 ? [] : [...gapLines(measured, NAMED.brief), ...unmeasured])].map(oneLine);
 }
 
+/** The gaps, and what else limits the reproduction: that there is none, that no check runs it, or that it was corrected. */
+export function evidenceWarnings(measured: work.Measurements): string[] {
+  const { reproduction } = measured;
+  const caveats = reproductionLines(reproduction, NAMED.brief).slice(reproduction?.status === 'missing' ? 0 : 1);
+  const correction = correctionLines(reproduction?.correction, NAMED.brief).join(' ');
+  return [...caveats, ...(correction === '' ? [] : [correction]), ...uncheckedLines(measured)].map(oneLine);
+}
+
 /** The evidence as a Markdown list, followed by the output of a failing reproduction. Empty if there is nothing to say. */
 export function evidenceMarkdown(evidence: Described): string {
   const list = evidenceLines(evidence, 'full').map((line) => `- ${escapeMarkdown(line)}`);

@@ -55,7 +55,7 @@ export async function landCommand(flags: Parsed, surface: Surface): Promise<Repl
   };
   return {
     document,
-    exit: read.ok && !dryRun ? failOnExit(read.value.view, flags, surface) : 0,
+    exit: read.ok && !dryRun ? await failOnExit(read.value.view, flags, surface) : 0,
     text: (style) => {
       const name = branch.replace('refs/heads/', '');
       const move =

@@ -43,7 +43,7 @@ export async function runsCommand(flags: Parsed, surface: Surface): Promise<Exit
   const { summary } = unwrap(await readRun(runs, run, surface));
   if (action === 'show') {
     const delivered = json ? undefined : (await listTasks(runs, run)).landed.get(run);
-    emit(surface, json, summary, (style) => runReportLines(summary, style, new Set(), delivered));
+    emit(surface, json, summary, (style) => runReportLines(summary, style, new Set(), delivered, flags.on('all')));
   } else {
     const tasks = summary.tasks.filter((task) => !['landed', 'blocked'].includes(task.state));
     emit(surface, json, { schema: 'skein.open-tasks.v1', run, report: summary.report, tasks }, (style) =>

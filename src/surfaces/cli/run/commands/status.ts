@@ -22,7 +22,7 @@ export async function statusCommand(flags: Parsed, surface: Surface): Promise<Ex
     const { spendingLines, statusSpending } = await import('../../home/spending.ts');
     const spending = await statusSpending(deployment, status, word ?? null, flags.number('spending'));
     const { statusReply } = await import('../status-text.ts');
-    const { document, text } = await statusReply(status, surface);
+    const { document, text } = await statusReply(status, surface, flags.on('all'));
     if (spending === null) return { document, text };
     const isSpendingFirst = flags.number('spending') !== null;
     return {

@@ -26,6 +26,7 @@ import { type Labelled, taskLabel } from '../../../shared/task-evidence.ts';
 import type { ApiContext } from '../../context.ts';
 import { notFound, unwrap } from '../../errors.ts';
 import type { HeldChange, RunRow } from './runs-schemas.ts';
+import { runProgress, type RunProgress } from '../../../../features/run/delivery/dismissals.ts';
 import { currentRound, groupRounds } from '../../../../features/run/task-rounds.ts';
 import { conflictText } from '../../../shared/change-notes.ts';
 
@@ -38,6 +39,7 @@ export interface RunDigest {
   readonly row: Omit<Static<typeof RunRow>, 'landedOn' | 'onlyOnRunBranch' | 'grouped'>;
   /** The commit that the run started from, and that of each landed task. */
   readonly commits?: { readonly base: string; readonly tasks: ReadonlyMap<string, string> };
+  readonly progress?: RunProgress;
   /** Set if the run carries out a fleet's coding task: the id by which the fleet knows the run. */
   readonly runId?: RunSnapshot['runId'];
   /** The idempotency key and the plan of its start, if it had a key. */
@@ -182,6 +184,7 @@ function buildDigest(run: string, found: Outcome<RunSnapshot>): RunDigest {
     row,
     tasks: rows,
     commits: { base: record.spec.base, tasks: commits },
+    progress: runProgress(found.value.view),
     runId: found.value.runId,
     request: record.spec.request,
   };

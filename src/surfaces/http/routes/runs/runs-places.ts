@@ -1,5 +1,6 @@
 /** Says where the change of a landed task is now: on its run's branch, or on the branch that the user has checked out. */
 import type { Static } from 'typebox';
+import { readDismissed } from '../../../../features/run/delivery/dismissals.ts';
 import type { Delivered } from '../../../../features/run/index.ts';
 import type { FleetTask } from '../../../../operations/index.ts';
 import type { ApiContext } from '../../context.ts';
@@ -11,12 +12,15 @@ export interface RunPlaces extends Delivered {
   placeOf(task: string): Static<typeof Place> | null;
   /** The id of the last round of this original task that has a commit of its own work. */
   lastCommitted(task: string): string;
+  /** The ids of the dismissed tasks and their follow-ups. */
+  readonly dismissed: ReadonlySet<string>;
   readonly counts: Pick<Static<typeof RunRow>, 'landedOn' | 'onlyOnRunBranch' | 'grouped'>;
 }
 
 /** `run` is the number of a run that exists, or its digest. */
 export async function readPlaces(context: ApiContext, run: string | RunDigest): Promise<RunPlaces> {
-  const { row, commits, tasks } = typeof run === 'string' ? (await (await runReader(context))!.digests([run]))[0]! : run;
+  const { row, commits, tasks, progress } =
+    typeof run === 'string' ? (await (await runReader(context))!.digests([run]))[0]! : run;
   const delivered = await (await deliveryReader(context)).read({ ...row, commits });
   const { places, landing } = delivered;
   // A follow-up edits the work of the earlier tasks of its conversation, after their evidence was gathered.
@@ -24,9 +28,12 @@ export async function readPlaces(context: ApiContext, run: string | RunDigest): 
   const latest = new Map(landed.map(({ id, follows }) => [follows ?? id, id]));
   const followedUp = new Set(landed.flatMap(({ id, follows }) => (latest.get(follows ?? id) === id ? [] : id)));
   const current = tasks.filter(({ isCurrent }) => isCurrent);
-  const kinds = [...latest.values()].map((id) => places.get(id)?.kind);
+  const { repository } = (await context.repository())!;
+  const dismissed = progress === undefined ? new Set<string>() : await readDismissed(repository, progress);
+  const isReady = (id: string): boolean => places.get(id)?.kind === 'run-branch' && !dismissed.has(id);
   return {
     ...delivered,
+    dismissed,
     lastCommitted: (task) => latest.get(task) ?? task,
     placeOf(task) {
       const place = places.get(task);
@@ -36,11 +43,11 @@ export async function readPlaces(context: ApiContext, run: string | RunDigest): 
       grouped: {
         tasks: current.length,
         landed: current.filter(({ state }) => state === 'landed').length,
-        onRunBranch: kinds.filter((kind) => kind === 'run-branch').length,
-        onUserBranch: kinds.filter((kind) => kind === 'user-branch').length,
+        onRunBranch: [...latest.values()].filter(isReady).length,
+        onUserBranch: [...latest.values()].filter((id) => places.get(id)?.kind === 'user-branch').length,
       },
       landedOn: landing && { branch: landing.branch, tasks: landing.tasks.size },
-      onlyOnRunBranch: [...places.values()].filter(({ kind }) => kind === 'run-branch').length,
+      onlyOnRunBranch: [...places.keys()].filter(isReady).length,
     },
   };
 }

@@ -32,7 +32,7 @@ const Landing = orNull(
 const OnlyOnRunBranch = Type.Integer({
   minimum: 0,
   description:
-    "The number of finished tasks that are ready on the run's branch, and have not reached the one that is checked out",
+    "The number of finished tasks that are ready on the run's branch, and have neither reached the one that is checked out nor been dismissed",
 });
 export const GROUPED = { grouped: Type.Optional(Type.Boolean({ description: 'Treats a task and its follow-ups as one task' })) };
 const Grouped = Type.Object(
@@ -171,6 +171,7 @@ export const TaskRow = Type.Object(
     attempts: Count,
     ...LABELLED,
     place: orNull(Place),
+    isDismissed: Type.Boolean(),
   },
   { title: 'TaskRow' },
 );
@@ -185,7 +186,6 @@ export const Task = Type.Object(
   {
     ...TaskRow.properties,
     live: Type.Boolean({ description: 'Whether its run is live' }),
-    isDismissed: Type.Boolean(),
     hasReviewer: Type.Boolean({ description: 'Whether its run has a reviewer agent' }),
     text: Text,
     files: Texts,

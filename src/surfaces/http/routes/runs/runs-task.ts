@@ -5,7 +5,6 @@ import { progressOf, runningUsage } from '../../../../features/run/projection.ts
 import type { Static } from 'typebox';
 import type { work } from '../../../../core/contracts/index.ts';
 import { requirementsTestedText } from '../../../../core/protocol/runs/completion.ts';
-import { dismissedTasks } from '../../../../features/run/delivery/dismissals.ts';
 import { listedRequirements } from '../../../../features/run/verdict/evidence-display.ts';
 import { reproductionPatch } from '../../../../features/run/history/reproduction-patch.ts';
 import type { RunView } from '../../../../features/run/index.ts';
@@ -54,7 +53,6 @@ export async function describeTask(
     id: task.spec.id,
     rounds: all.map((round) => round.spec.id),
     live,
-    isDismissed: (await dismissedTasks(fleet.repository, view)).has(params.task),
     hasReviewer: view.run.spec.reviewer !== undefined,
     text: spec.text,
     files: spec.claims,
@@ -92,6 +90,7 @@ export function taskRow(task: work.TaskRecord, places: RunPlaces, isGrouped = fa
     detail: taskDetailText(task.detail),
     needs,
     attempts: task.attempts.length,
+    isDismissed: places.dismissed.has(id),
   };
   return { ...row, ...taskLabel(task), place: places.placeOf(isGrouped ? places.lastCommitted(id) : id) };
 }

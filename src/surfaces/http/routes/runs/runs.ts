@@ -8,7 +8,7 @@ import { runCredit } from '../../../../features/run/history/reputation/credit.ts
 import { runCost, runningUsage, withRunningLanes } from '../../../../features/run/projection.ts';
 import type { Static, TObject } from 'typebox';
 import type { work } from '../../../../core/contracts/index.ts';
-import { dismissedTasks, originalId } from '../../../../features/run/delivery/dismissals.ts';
+import { originalId } from '../../../../features/run/delivery/dismissals.ts';
 import type { RunView } from '../../../../features/run/index.ts';
 import type { RunSnapshot } from '../../../../operations/repo/index.ts';
 import { Type } from '../../../../core/protocol/index.ts';
@@ -97,6 +97,7 @@ export const RUN_ROUTES: readonly Route[] = [
     async handle({ context, params }) {
       const found = await findRun(context, params.run);
       const halts = await found.fleet.halts();
+      const places = await readPlaces(context, params.run);
       const summary = summarise(found.view, {
         versions: context.surface.versions,
         now: found.asOf,
@@ -105,14 +106,14 @@ export const RUN_ROUTES: readonly Route[] = [
         notes: [],
         interrupted: isInterrupted(found),
         halts: halts.ok ? halts.value : [],
+        dismissed: places.dismissed,
       });
       const columnOf = await taskColumns(context, params.run);
       const columns = wholeTasks(found.view.tasks).map((task) =>
         columnOf(params.run, originalId(task), displayedState(summary.phase, displayedTaskState(task))),
       );
-      const dismissed = await dismissedTasks(found.fleet.repository, found.view);
       return {
-        ...toRunResponse(found, summary, await readPlaces(context, params.run), dismissed),
+        ...toRunResponse(found, summary, places),
         columns: countColumns(columns),
       };
     },
@@ -148,6 +149,7 @@ export const RUN_ROUTES: readonly Route[] = [
           id: Text,
           title: Type.Optional(Type.String({ description: `Left out above ${TITLES_MAX} tasks` })),
           state: Text,
+          isDismissed: Type.Optional(Type.Literal(true)),
           needs: Type.Array(Count, { description: 'Positions in `items`' }),
         }),
       ),
@@ -156,10 +158,13 @@ export const RUN_ROUTES: readonly Route[] = [
     async handle({ context, params, query }) {
       const tasks = filterTasks((await findRun(context, params.run)).view.tasks, query);
       const positions = new Map(tasks.map(({ spec }, at) => [spec.id, at]));
+      const places = await readPlaces(context, params.run);
+      const isDismissed = (id: string): boolean => places.dismissed.has(id) && places.placeOf(id)?.kind !== 'user-branch';
       const items = tasks.map((task) => ({
         id: task.spec.id,
         ...(tasks.length > TITLES_MAX ? {} : { title: task.spec.title }),
         state: displayedTaskState(task),
+        ...(isDismissed(task.spec.id) && { isDismissed: true as const }),
         needs: task.spec.needs.flatMap((id) => positions.get(id) ?? []),
       }));
       return { items };
@@ -201,7 +206,6 @@ function toRunResponse(
   { view, runId }: RunSnapshot,
   summary: RunSummary,
   places: RunPlaces,
-  dismissed: ReadonlySet<string>,
 ): Omit<Static<typeof Run>, 'columns'> {
   const { run, phase, reason, startedAt, endedAt, landed, cost, limits, halts } = summary;
   const states: Record<string, number> = {};
@@ -210,7 +214,7 @@ function toRunResponse(
     ...Object.values(view.run.used ?? {}),
     ...view.tasks.flatMap(withRunningLanes).flatMap((task) => runningUsage(view, task) ?? []),
   ];
-  const next = nextCommands(summary, places, dismissed);
+  const next = nextCommands(summary, places);
   // A fleet continues its own runs, and of the limits that can stop a run for good, a client can raise only that of the cost.
   const mayResume = runId === undefined && next.some((command) => /^skein resume \d(?!.*--limit)/.test(command));
   return {
@@ -277,10 +281,10 @@ function runNotes({ skipped = [], probes, baseline }: RunSummary): string[] {
 }
 
 /** The commands that the user should run next. */
-function nextCommands(summary: RunSummary, places: RunPlaces, dismissed: ReadonlySet<string>): string[] {
+function nextCommands(summary: RunSummary, places: RunPlaces): string[] {
   const { run, phase } = summary;
   if (phase === 'stopped' || phase === 'interrupted') return continueCommands(summary);
-  const tasks = summary.tasks.filter(({ id }) => !dismissed.has(id));
+  const tasks = summary.tasks.filter(({ dismissed }) => !dismissed);
   const states = new Set(tasks.map(({ state }) => state));
   if (phase !== 'finished') return states.has('held') ? [`skein review ${run}`] : [];
   const mayLand = tasks.some(({ id }) => places.placeOf(id)?.kind === 'run-branch');

@@ -13,7 +13,9 @@ const PLACES: Readonly<Record<Place['kind'], readonly [words: string, tone: Tone
 };
 
 /** The badge of a task: its place if it is done, and otherwise its state. */
-export function stateBadge({ state, place }: { readonly state: string; readonly place: Place | null }): View {
+export function stateBadge(task: { readonly state: string; readonly place: Place | null; readonly isDismissed?: boolean }): View {
+  const { state, place, isDismissed = false } = task;
+  if (isDismissed && place?.kind !== 'user-branch') return badge('dismissed');
   if (state !== 'landed' || place === null) return badge(state);
   const [words, tone] = PLACES[place.kind];
   return (

@@ -171,7 +171,8 @@ function runStats({ run, grouped: { tasks }, columns, cost, tokens }: Run): Stat
 function TaskGraph({ run, filter }: TasksProps): View {
   const graph = useLive(endpoint('/runs/{run}/graph', { run, grouped: true, ...filter }));
   const draw = ({ items }: Schema<'GetTaskGraphResponse'>): View => {
-    const nodes = items.map(({ id, title, state }) => ({
+    const shown = items.map((item) => (item.isDismissed ? { ...item, state: 'dismissed' } : item));
+    const nodes = shown.map(({ id, title, state }) => ({
       id,
       label: title === undefined ? `${id}: ${stateLabel(state)}` : escapeInvisible(title),
       lines: [

@@ -158,7 +158,7 @@ export function TaskView({ params: { run, task: id }, query }: ViewProps<'run' |
 }
 
 function taskBadge(task: Task): View {
-  return stateBadge(task.isDismissed && task.place?.kind !== 'user-branch' ? { state: 'dismissed', place: null } : task);
+  return stateBadge(task);
 }
 
 /** A fleet delivers the work of its own tasks. */
@@ -186,12 +186,15 @@ function replyTarget(run: string, { fleetTask, rounds }: Task): TaskName {
 
 /** Explains the task's state. */
 function TaskStatusNotice({ task }: { readonly task: Task }): View | null {
-  const { state, detail, needsReview, place, notes, pullRequest } = task;
+  const { state, detail, needsReview, place, notes, pullRequest, isDismissed } = task;
+  const isSetAside = isDismissed && state === 'landed' && place?.kind === 'run-branch';
   const lines: Content[] =
     state === 'held'
       ? [<b>A person must review this change</b>, <ReviewReasons reasons={needsReview} />]
       : [
-          place && (state === 'landed' ? '' : 'Earlier rounds: ') + placeText(place),
+          isSetAside
+            ? 'Dismissed. A reply brings it back.'
+            : place && (state === 'landed' ? '' : 'Earlier rounds: ') + placeText(place),
           state !== 'needs-input' && escapeInvisible(detail),
           pullRequestLink(pullRequest),
         ].filter(Boolean);
