@@ -130,6 +130,7 @@ export {
   assessedEvidence,
   evidenceLines,
   evidenceMarkdown,
+  evidenceWarnings,
   fenced,
   NOT_MEASURED,
   oneLine,

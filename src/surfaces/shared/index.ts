@@ -168,3 +168,4 @@ export { diffPage } from './diff/diff-page.ts';
 export { isFolded } from './folded-files.ts';
 export { taskConversation } from './task-conversation.ts';
 export { deliveredTasks, wholeTaskDocument, wholeTaskDocuments } from './whole-tasks.ts';
+export { collapsedLines, groupTasks, type TaskGroups } from './collapsed-tasks.ts';

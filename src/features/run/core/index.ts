@@ -114,6 +114,7 @@ export {
   type EvidenceDetail,
   evidenceLines,
   evidenceMarkdown,
+  evidenceWarnings,
   NEEDS_FULL,
   NO_TESTS,
   NOT_MEASURED,
