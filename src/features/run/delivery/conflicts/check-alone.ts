@@ -1,5 +1,4 @@
 /** Extends `work.check` for a change that fails on a newer tip. It finds out whether the change passes on its own base. */
-import type { work } from '../../../../core/contracts/index.ts';
 import type { Places } from '../../../../runtime/embedded/index.ts';
 import { readCommit } from '../../../../shared/workspace/repository/commits.ts';
 import { runtimeGit } from '../../../../shared/workspace/repository/compose.ts';
