@@ -178,6 +178,7 @@ export {
 export { listedRequirements } from '../verdict/core/evidence-text.ts';
 export { isPlainMerge, withoutTests, workSoFar } from '../verdict/core/earlier-work.ts';
 export { defuseClosing, inlineProse, proseMarkdown } from '../verdict/core/markdown-prose.ts';
-export { isProse, findLostTests, type LostTests } from '../delivery/core/combinations.ts';
+export { isJudgedByTests, isProse, findLostTests, type LostTests } from '../delivery/core/combinations.ts';
 export { type LineMerge, mergeLines, type LineEdit } from '../delivery/core/line-merge.ts';
-export { UNVERIFIED_COMBINATION } from '../delivery/core/conflicts.ts';
+export { combinedField, REJECTED_COMBINATION, UNVERIFIED_COMBINATION } from '../delivery/core/conflicts.ts';
+export { hasLabelledMarkers, leavesMarkers } from '../delivery/core/markers.ts';

@@ -2,6 +2,8 @@
  * The module of a worker thread that runs the CPU-heavy, side-effect-free screening of diffs off the host's event loop. The
  * thread calls these functions by their export names.
  */
+import type { Loss } from '../delivery/conflicts/lost-work.ts';
+import type { FileVersions } from '../delivery/conflicts/merged-file.ts';
 import type { CheckUse } from './core/screening/check-scripts.ts';
 import { type Change, screen as screenChange, type Screening } from './core/screening/screen.ts';
 
@@ -15,6 +17,9 @@ export interface ScreenInput extends Omit<Change, 'patch'> {
 export const screen = ({ patch, claims, use, ...change }: ScreenInput): Screening =>
   screenChange({ ...change, patch: new TextDecoder().decode(patch) }, claims, use);
 
-export { findLostWork } from '../delivery/conflicts/lost-work.ts';
+/** Most runs have no conflict, so this is loaded on use. */
+export const findLostWork = async (files: readonly FileVersions[]): Promise<Loss[]> =>
+  (await import('../delivery/conflicts/lost-work.ts')).findLostWork(files);
+
 export { flagChange, screenNewCode } from './core/screening/screen.ts';
 export { specialCases } from './core/screening/special-cases.ts';
