@@ -6,14 +6,16 @@ import type { PureResponse, PureRequest } from './pure.ts';
 
 const functions = (await import(workerData as string)) as Readonly<Record<string, (payload: unknown) => unknown>>;
 
-parentPort!.on('message', ({ id, name, payload }: PureRequest) => {
+parentPort!.on('message', (request: PureRequest) => void respond(request));
+
+async function respond({ id, name, payload }: PureRequest): Promise<void> {
   let answer: PureResponse;
   try {
     answer = Object.hasOwn(functions, name)
-      ? { id, ok: true, value: functions[name]!(payload) }
+      ? { id, ok: true, value: await functions[name]!(payload) }
       : { id, ok: false, detail: `unknown pure function "${name}"` };
   } catch (error) {
     answer = { id, ok: false, detail: error instanceof Error ? error.message : String(error) };
   }
   parentPort!.postMessage(answer);
-});
+}
