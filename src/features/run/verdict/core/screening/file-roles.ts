@@ -50,6 +50,33 @@ export function isMedia(path: string): boolean {
   return /\.(png|jpe?g|gif|webp|avif|ico|icns|bmp|tiff?|svg|pdf|woff2?|[ot]tf|eot|mp[34]|wav|ogg|webm|mov)$/i.test(path);
 }
 
+const MIGRATION_DIRECTORY = /(^|\/)(_?migrations?|db\/([^/]+_)?migrate|db\/changelog|alembic\/versions)\//;
+/** Drizzle's default directory and Flyway's file names. Only SQL counts, because `drizzle/` often holds the schema's source too. */
+const MIGRATION_SQL = /(^|\/)(drizzle\/.+|[vu]\d[\d._]*__[^/]+|\d[^/]*\.(up|down))\.sql$/;
+/** Tools order migrations by a number or a timestamp in the name of the file or its directory. Alembic uses `versions/`. */
+const MIGRATION_ORDER = /(^|\/)((m|v|version)?\d[^/]*|versions)\/[^/]+$|(^|\/)(m|v|version)?\d[^/]*$/;
+const MIGRATION_SNAPSHOT =
+  /(^|\/)(meta\/(\d[^/]*_snapshot|_journal)\.json|db\/([^/]+_)?(schema\.rb|structure\.sql)|migration_lock\.toml|atlas\.sum|migrations\/([^/]+modelsnapshot\.cs|\d[^/]*\.designer\.cs|\.snapshot-[^/]+\.json|max_migration\.txt)|(drizzle|migrations)\/\d[^/]*\/snapshot\.json)$/;
+
+/** Whether the file is a database migration. Snapshots, tests, and helpers such as `__init__.py` beside migrations do not count. */
+export function isMigration(path: string): boolean {
+  const lower = foldCase(path);
+  if (isMigrationSnapshot(lower) || TEST_DATA.test(lower) || TEST_DIRECTORY.test(lower)) return false;
+  if (MIGRATION_SQL.test(lower)) return true;
+
+  const directory = MIGRATION_DIRECTORY.exec(lower);
+  if (directory === null || /\.(test|spec)\.[^/]+$/.test(lower)) return false;
+  if (/\.[sc]ql$/.test(lower)) return true;
+  // Liquibase describes its changes as data.
+  if (directory[2] === 'db/changelog') return /\.(xml|ya?ml|json)$/.test(lower);
+  return isCode(lower) && MIGRATION_ORDER.test(lower.slice(directory.index));
+}
+
+/** Whether a migration tool generates the file to record the schema or the list of migrations. */
+export function isMigrationSnapshot(path: string): boolean {
+  return MIGRATION_SNAPSHOT.test(foldCase(path));
+}
+
 /** Maps each lock file to the manifests that it is generated from. */
 const LOCK_FILES: ReadonlyMap<string, readonly string[]> = new Map([
   ['package-lock.json', ['package.json']],
