@@ -13,6 +13,7 @@ export type * from './work/goal-protocol.ts';
 export type * from './work/attempt-activities.ts';
 export type * from './work/landing-activities.ts';
 export type * from './work/activities.ts';
+export type { CheckJob, PrivateService } from './work/jobs.ts';
 export type * from './work/records.ts';
 export type * from './work/results.ts';
 export type { LeftOut } from '../protocol/runs/left-out.ts';

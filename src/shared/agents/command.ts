@@ -90,7 +90,10 @@ export function promptText(
     dependencies,
     earlier,
     ...checks
-  }: Pick<work.AgentPayload, 'continues' | 'mayAsk' | 'dependencies' | 'earlier' | 'checks' | 'checksOmitted'> = {},
+  }: Pick<
+    work.AgentPayload,
+    'continues' | 'mayAsk' | 'dependencies' | 'earlier' | 'checks' | 'checksOmitted' | 'servicesText'
+  > = {},
 ): string {
   const parts = [
     [`${SHARED_INSTRUCTIONS} ${HOW_TO_STATE_DECISIONS}`, ...checksText(checks), ...(mayAsk === true ? [HOW_TO_ASK] : [])].join(
@@ -109,10 +112,15 @@ export function promptText(
 }
 
 /** Returns the paragraph that names the checks, as `withRunnableChecks` words them, or nothing if there are none. */
-export function checksText({ checks = [], checksOmitted = 0 }: Pick<work.AgentPayload, 'checks' | 'checksOmitted'>): string[] {
+export function checksText({
+  checks = [],
+  checksOmitted = 0,
+  servicesText,
+}: Pick<work.AgentPayload, 'checks' | 'checksOmitted' | 'servicesText'>): string[] {
   const lines = checks.map(({ command }) => command);
   if (checksOmitted > 0) lines.push(`and ${checksOmitted} more`);
-  return lines.length === 0 ? [] : [`The checks of this repository, run from its top:\n${lines.join('\n')}`];
+  const named = lines.length === 0 ? [] : [`The checks of this repository, run from its top:\n${lines.join('\n')}`];
+  return servicesText === undefined ? named : [...named, servicesText];
 }
 
 /** Replaces placeholders in one pass, so a value that itself looks like a placeholder is not expanded. */

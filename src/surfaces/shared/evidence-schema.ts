@@ -48,6 +48,16 @@ export const EvidenceJson = Type.Object(
       "For a follow-up: screening kept the task's earlier work from being confirmed.",
       Type.Optional(Type.Literal(true)),
     ),
+    migrations: described(
+      'The first 10 migrations of the change. `check` passed and applies them, on an empty private `database` if that is set.',
+      Type.Optional(
+        Type.Object({ paths: Type.Array(Text), total: Count, check: Type.Optional(Text), database: Type.Optional(Text) }),
+      ),
+    ),
+    jobsNotRun: described(
+      "CI's jobs that need a service which this machine lacks, each with the cause.",
+      Type.Optional(Type.Array(Text)),
+    ),
     verifiedByAuthor: described(
       'For a verified change: true if it brings the tests that verify it. Absent if 0.4.0 checked it.',
       Type.Optional(Type.Boolean()),

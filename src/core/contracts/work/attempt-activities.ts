@@ -101,6 +101,10 @@ export interface AgentPayload {
   /** The first of the checks that will judge the change, and the number of the others. */
   readonly checks?: readonly (Pick<CheckSpec, 'command' | 'directory'> & { readonly name?: string })[];
   readonly checksOmitted?: number;
+  /** What the agent's own services derive from: at most one check with a job, and the user's settings. */
+  readonly services?: Pick<RunSpec, 'checks' | 'access'>;
+  /** The paragraph about them, which the activity adds. */
+  readonly servicesText?: string;
   /** The directory with the run's attachments. */
   readonly attachments?: string;
   /** Set if the task depends on other tasks. */

@@ -186,6 +186,15 @@ export interface Measurements extends TestStrength {
   readonly reproduction?: ReproductionResult;
   /** For a verified change, whether it brings the tests that verify it. Absent if 0.4.0 checked it. */
   readonly verifiedByAuthor?: boolean;
+  /** The first 10 migrations of the change. `check` passed and applies them, on an empty private `database` if that is set. */
+  readonly migrations?: {
+    readonly paths: readonly string[];
+    readonly total: number;
+    readonly check?: string;
+    readonly database?: string;
+  };
+  /** See `RunSpec`. */
+  readonly jobsNotRun?: readonly string[];
   /** For a follow-up, set if the lines, hunks and mutants include those of the task's earlier work. */
   readonly isCumulative?: true;
   /** For a follow-up, set if screening kept the task's earlier work from being confirmed. */

@@ -16,6 +16,7 @@ import {
 } from '../../protocol/runs/run-options.ts';
 import type { EarlierWork } from './evidence.ts';
 import { closed, Count, Name, Policy, Sha } from './fields.ts';
+import { CheckJob, PrivateService } from './jobs.ts';
 import { AgentCard, AgentStanding, CAPABILITIES_MAX, Capability } from './reputation.ts';
 import type { Inherited } from './results.ts';
 import { Routing } from './routing.ts';
@@ -227,6 +228,7 @@ export const CheckSpec = Type.Object(
     sarif: Type.Optional(Type.String({ minLength: 1, maxLength: 1024 })),
     /** The lowest SARIF level that counts. Default: `warning`. */
     sarifLevel: Type.Optional(Type.Union([Type.Literal('note'), Type.Literal('warning'), Type.Literal('error')])),
+    job: Type.Optional(CheckJob),
   },
   closed,
 );
@@ -343,6 +345,8 @@ export const Access = Type.Object(
     files: Paths,
     /** Local services that checks can reach: `PORT`, `localhost:PORT` or the path of a Unix socket. */
     services: Paths,
+    /** The services that `skein.yaml` lists. An empty list also turns off those of CI. */
+    privateServices: Type.Optional(Type.Array(PrivateService, { maxItems: 16 })),
   },
   closed,
 );
@@ -407,6 +411,8 @@ export const RunSpec = Type.Object(
     skipped: Type.Optional(Type.Array(SkippedTask)),
     agents: Type.Array(AgentSpec, { maxItems: 64 }),
     checks: Type.Array(CheckSpec, { maxItems: 256 }),
+    /** CI's jobs that need a service which this machine cannot provide, each with the cause. */
+    jobsNotRun: Type.Optional(Type.Array(Type.String({ maxLength: 300 }), { maxItems: 10 })),
     /** Ordered by expected benefit, highest first. */
     probes: Type.Array(ProbeSpec, { maxItems: 32 }),
     services: Type.Array(ServiceSpec, { maxItems: 8 }),

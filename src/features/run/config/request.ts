@@ -13,6 +13,7 @@ import { type TaskReading, READINGS } from '../../../core/protocol/runs/task-rea
 import { parseEvidenceOptions } from './evidence.ts';
 import { resolveAllowances } from './limits.ts';
 import { type Overrides, usage } from './overrides.ts';
+import { configuredService } from './services.ts';
 import type { AgentEntry, AGENTS, SkeinFile } from './skein-file.ts';
 import { parseScreeningOptions } from './screening.ts';
 
@@ -261,10 +262,11 @@ function parseAllowedKinds(flags: Overrides, file: SkeinFile): Outcome<readonly 
   return { ok: true, value: REVIEW_KINDS.filter((kind) => named.includes(kind)) };
 }
 
-function sandboxAccess(flags: Overrides, { sandbox = {} }: SkeinFile): Pick<RunRequest, 'access'> {
+function sandboxAccess(flags: Overrides, { sandbox = {}, services: own }: SkeinFile): Pick<RunRequest, 'access'> {
   const read = [...new Set([...flags.all('sandbox-read'), ...(sandbox.read ?? [])])];
   const files = [...new Set([...flags.all('sandbox-file'), ...(sandbox.files ?? [])])];
   const services = [...new Set([...flags.all('sandbox-service'), ...(sandbox.services ?? []).map(String)])];
+  if (own !== undefined) return { access: { read, files, services, privateServices: own.map(configuredService) } };
   return read.length + files.length + services.length === 0 ? {} : { access: { read, files, services } };
 }
 

@@ -20,6 +20,7 @@ import {
 import { validatorLibrary, Type } from '../../../core/protocol/schemas/schema.ts';
 import { described } from '../../../core/protocol/schemas/described.ts';
 import { AgentAmounts, EachAmounts, RunAmounts } from './limits.ts';
+import { KNOWN_SERVICES, type ServiceName } from './services.ts';
 import { hint } from '../../../core/kernel/edit-distance.ts';
 
 const closed = { additionalProperties: false } as const;
@@ -55,6 +56,28 @@ const CheckEntry = Type.Object(
     'sarif-level': option(
       'Lowest level of a SARIF result that counts. Default: `warning`.',
       Type.Unsafe<'note' | 'warning' | 'error'>({ type: 'string', enum: ['note', 'warning', 'error'] }),
+    ),
+  },
+  closed,
+);
+const ServiceEntry = Type.Object(
+  {
+    name: described(
+      "Its name. That of a service in CI replaces CI's image.",
+      Type.String({ pattern: '^[A-Za-z0-9][A-Za-z0-9_.-]{0,63}$' }),
+    ),
+    command: described('Shell command that runs the server in the foreground, on the port `{port}` or `$PORT`.', Line),
+    port: option(
+      'Its port where a check has a network of its own. Default: a free one.',
+      Type.Integer({ minimum: 1024, maximum: 65_535 }),
+    ),
+    env: option(
+      'Variables for checks and agents. Their values may contain `{port}`.',
+      Type.Unsafe<Record<string, string>>({
+        type: 'object',
+        patternProperties: { '^[A-Za-z_][A-Za-z0-9_]*$': Type.String({ maxLength: 2048 }) },
+        ...closed,
+      }),
     ),
   },
   closed,
@@ -196,6 +219,12 @@ export const SkeinFile = Type.Object(
     setup: option(
       'Shell command that prepares a fresh clone, when the installed dependencies are not enough. Default: none.',
       Line,
+    ),
+    services: option(
+      "Servers of which every check and agent gets its own, empty one. `[]` turns off those of CI too. Default: those of CI's jobs.",
+      Type.Array(Type.Union([Type.Unsafe<ServiceName>({ type: 'string', enum: Object.keys(KNOWN_SERVICES) }), ServiceEntry]), {
+        maxItems: 8,
+      }),
     ),
     directory: option(
       'Working directory of the tasks that name none, relative to the top of the repository. `--directory` takes precedence. Default: the top.',

@@ -143,6 +143,7 @@ export function agentPayload(
     ...(attempt.role === undefined ? {} : { role: attempt.role }),
     checks: run.spec.checks.slice(0, CHECKS_NAMED).map(({ name, command, directory }) => ({ name, command, directory })),
     ...(run.spec.checks.length > CHECKS_NAMED ? { checksOmitted: run.spec.checks.length - CHECKS_NAMED } : {}),
+    ...servicesField(run.spec),
     ...(task.correcting === undefined ? { failures } : { failures: [task.correcting], isCorrection: true }),
     ...(attempt.isRevision ? { isRevision: true, ...(asked && { question: asked.question }) } : {}),
     session,
@@ -156,6 +157,14 @@ export function agentPayload(
     ...earlierField(task.attempts.filter(isRelevant), seesEarlierRuns ? task.spec.inherited?.earlier : undefined),
     ...(agent.kind === 'model' || hasDecisions ? { commits: { run: run.spec.base, attempt: attempt.base } } : {}),
   };
+}
+
+/** An agent gets the services of the tests, or else those of any check. */
+function servicesField({ checks, access }: work.RunRecord['spec']): Pick<work.AgentPayload, 'services'> {
+  const withServices = checks.filter(({ job }) => (job?.services.length ?? 0) > 0);
+  const check = withServices.find(({ kind }) => kind === 'tests') ?? withServices[0];
+  if (check === undefined && (access?.privateServices ?? []).length === 0) return {};
+  return { services: { checks: check === undefined ? [] : [check], ...(access && { access }) } };
 }
 
 /**

@@ -51,7 +51,7 @@ export async function generate(
     const preexistingPaths = new Set((await collectTree(io, deps.places, { ...collection, takes: () => false })).left);
     const { command, timeout } = target;
     const spec = { name: command, command, timeout, directory: '', kind: 'build', source: 'skein.yaml regenerate' } as const;
-    const { status, cause, tail } = await runCheck(spec, checkout, options);
+    const { status, cause, tail } = await runCheck({ ...spec, ...deps.checks(target.repository).jobField }, checkout, options);
     if (status === 'timed-out') return failed(`\`${command}\` did not finish within ${Math.ceil(timeout / 1000)} s`, tail);
     if (status !== 'green') return failed(`\`${command}\` failed: ${withLastLine(cause, tail)}`, tail);
     const { tree, violations, left } = await collectTree(io, deps.places, { ...collection, takes: matchesAny(target.paths) });

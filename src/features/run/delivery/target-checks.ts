@@ -15,6 +15,7 @@ export async function addedChecks(
   spec: work.RunRecord['spec'],
   head: string,
 ): Promise<work.CheckSpec[]> {
+  const { access } = spec;
   const path = userPath(process.env);
   const tree = await readTree(io, repository, head);
   const text = await tree.readFile('skein.yaml');
@@ -23,11 +24,11 @@ export async function addedChecks(
 
   const without = (checks: readonly work.CheckSpec[], known: readonly work.CheckSpec[]): work.CheckSpec[] =>
     checks.filter(({ command, directory }) => !known.some((other) => other.command === command && other.directory === directory));
-  let added = without((await detectChecks(repository, tree, checksConfig(configured), path)).checks, spec.checks);
+  let added = without((await detectChecks(repository, tree, { ...checksConfig(configured), access }, path)).checks, spec.checks);
   if (added.length === 0) return [];
 
   const base = await readTree(io, repository, spec.base);
-  if (configured === null) added = without(added, (await detectChecks(repository, base, {}, path)).checks);
+  if (configured === null) added = without(added, (await detectChecks(repository, base, { access }, path)).checks);
   // The run may have replaced these checks because they cannot work on this machine.
   else if ((await base.readFile('skein.yaml')) === text) added = added.map((check) => ({ ...check, optional: true }));
   // Verdicts are compared by the check's name.

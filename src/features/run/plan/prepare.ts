@@ -20,18 +20,19 @@ import {
 } from '../../../shared/agents/index.ts';
 import { checkUserIdentity, type GitIo, type OpenRepository, readTree, userPath } from '../../../shared/workspace/index.ts';
 import { checksConfig } from '../checks/checks-config.ts';
-import { detectForRun } from '../checks/io/index.ts';
+import { detectForRun, serviceNotes } from '../checks/io/index.ts';
 import { mcpNotes } from '../../../shared/agents/memory/access.ts';
 import { placeholderNotes } from '../../../shared/agents/shell-line.ts';
 import { NO_TIME_LIMIT_MS } from '../../../core/kernel/duration.ts';
 import { shellWord } from '../../../core/kernel/shell-quote.ts';
+import { clip } from '../core/record-size.ts';
 import { templateProblem } from '../delivery/core/commit-message.ts';
 import { makePlan } from './core/plan.ts';
 import { sortByDependencies } from '../tasks/core/task-order.ts';
 import { screeningSettings } from '../verdict/screening-settings.ts';
 import { agentSandboxProblem } from '../workspace/agent-sandbox.ts';
 import { costNotes } from './cost-notes.ts';
-import { checkedAccess, hiddenLoginNotes } from '../workspace/access.ts';
+import { checkedAccess, grantedServiceNotes, hiddenLoginNotes } from '../workspace/access.ts';
 import { mergeAllowances, NO_ALLOWANCES, defaultAllowances } from '../../../platform/default-limits.ts';
 import { planGoalPrograms, wantedGoals } from '../goals/engine/plan-goals.ts';
 import { modelAgentNotes, probeAgent } from './probe-models.ts';
@@ -123,7 +124,8 @@ export async function prepare(
     () => tasks.value.list.map((task) => task.directory ?? ''),
   );
   if (reproducerProblem !== null) return { ok: false, problem: reproducerProblem };
-  const detected = await detectForRun(opened.top, tree, checksConfig(request.checks), request.setup ?? null, path);
+  const config = { ...checksConfig(request.checks), access: request.access };
+  const detected = await detectForRun(opened.top, tree, config, request.setup ?? null, path);
   // A linter that cannot run only gets a note, but a command without its package manager or tests that nothing runs refuse the run.
   const fatal = detected.missingManager;
   if (fatal !== null) {
@@ -211,6 +213,7 @@ export async function prepare(
     ...(skipped.length === 0 ? {} : { skipped: [...skipped] }),
     agents: [...userAgents, ...goals.agents],
     checks,
+    ...(detected.jobsNotRun.length > 0 && { jobsNotRun: detected.jobsNotRun.slice(0, 10).map((job) => clip(job, 300)) }),
     probes: [...goals.probes],
     services: [...goals.services],
     setup,
@@ -273,6 +276,8 @@ export async function prepare(
     ...hiddenLoginNotes(spec, process.env),
     ...(identity?.value?.signs === true && sandbox.mode !== 'full' ? [EXPOSED_KEY_NOTE] : []),
     ...opened.notes,
+    ...(await serviceNotes(spec)),
+    ...grantedServiceNotes(spec),
     ...detected.notes,
     ...goals.notes,
     ...detected.unavailable.map(unavailableNote),

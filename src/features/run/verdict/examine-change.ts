@@ -40,6 +40,7 @@ import { testTitle } from './core/test-names.ts';
 import { runEarlierTests, withReplacedTests } from './earlier-tests.ts';
 import { judgingFiles } from './judging-files.ts';
 import { measureChange } from './measure-change.ts';
+import { describeServices } from './migration-evidence.ts';
 import { type CheckPair, runPreviousTests } from './previous-tests.ts';
 import { Proof } from './prove-change.ts';
 import { reachedExits } from './reached-exits.ts';
@@ -66,10 +67,12 @@ export async function examineChange(given: TrialRuns, base: TaskBase | null, onP
   const { evidence } = runs.accepted.payload;
   if (evidence === undefined) return examined;
 
+  const services = await describeServices(runs, evidence.parent);
   const withMeasurements = (found: work.Measurements): Examined => {
     const isVerified = examined.verifiedBy.length > 0 || found.reproduction?.status === 'passes';
     const measured: work.Measurements = {
       ...found,
+      ...services,
       ...(isVerified && { verifiedByAuthor: isByAuthor }),
       ...(base?.isShared === false && { isCumulative: true }),
       ...(evidence.earlier?.wasHeld && { wasHeld: true }),

@@ -8,6 +8,8 @@ import type { work } from '../../../core/contracts/index.ts';
 import { presetForAgent } from '../../../shared/agents/presets/preset-table.ts';
 import { detectLogin } from '../../../shared/agents/presets/resolve-agent.ts';
 import { ignoredMatching } from '../../../shared/workspace/environment/granted-files.ts';
+import { userPath } from '../../../shared/workspace/environment/env.ts';
+import { findServer, installCommand } from '../checks/io/index.ts';
 import { entryAt, realPath, within } from '../../../runtime/embedded/paths.ts';
 import type { Outcome, Problem } from '../../../platform/types.ts';
 
@@ -64,10 +66,19 @@ export async function checkedAccess(access: work.Access, repository: string): Pr
       if (fault !== null) found.push({ ...fault, text: `${SETTINGS[list]}: ${shown}: ${fault.text}` });
     }
   }
+  found.push(...(await privateServiceFaults(access.privateServices ?? [])));
   const [first, ...others] = found;
   if (first === undefined) return { ok: true, value: access };
   const next = 'correct or remove the entry in skein.yaml or on the command line';
   return { ok: false, problem: { kind: first.kind, what: first.text, details: others.map(({ text }) => text), next } };
+}
+
+export function grantedServiceNotes({ access }: Pick<work.RunSpec, 'access'>): string[] {
+  const { services = [] } = access ?? {};
+  if (services.length === 0) return [];
+  return [
+    `unreviewed code will write to your own service at ${services.join(', ')}, and can destroy its data: use a disposable one`,
+  ];
 }
 
 /**
@@ -106,6 +117,18 @@ interface Fault {
 
 const usageFault = (text: string): Fault => ({ kind: 'usage', text });
 const missingFault = (text: string): Fault => ({ kind: 'missing', text });
+
+async function privateServiceFaults(services: readonly work.PrivateService[]): Promise<Fault[]> {
+  const faults: Fault[] = [];
+  for (const [at, { kind, name, port, image = '' }] of services.entries()) {
+    const twin = services.slice(0, at).find((other) => other.name === name || (port !== 0 && other.port === port));
+    if (twin !== undefined) faults.push(usageFault(`services: ${name} has the name or the port of ${twin.name}`));
+    if (kind !== 'command' && (await findServer(kind, image, userPath(process.env))) === null) {
+      faults.push(missingFault(`services: ${name} is not installed: ${installCommand(kind)}`));
+    }
+  }
+  return faults;
+}
 
 function absolute(path: string, repository: string): string {
   return resolve(repository, path === '~' || path.startsWith('~/') ? join(homedir(), path.slice(1)) : path);

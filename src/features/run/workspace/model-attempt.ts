@@ -14,7 +14,7 @@ import { parseModelArgv } from '../../../shared/agents/model/model-config.ts';
 import { Seats } from '../../../shared/agents/model/slot-cache.ts';
 import type { Command, ToolOutput } from '../../../shared/agents/model/tools.ts';
 import type { WorkTableOptions } from '../activity-options.ts';
-import { runInCheckout, withServices } from '../checks/io/index.ts';
+import { agentJob, runInCheckout, withServices } from '../checks/io/index.ts';
 import { resolveGrants } from './access.ts';
 import { attemptDependencies } from './prepared-workspace.ts';
 
@@ -71,12 +71,20 @@ async function runCommand(
   { command, directory, timeoutMs }: Command,
   temp: string,
   { places, access, passEnv }: WorkTableOptions,
-  { workspace, repository, agent }: work.AgentPayload,
+  { workspace, repository, agent, services }: work.AgentPayload,
   { exec, signal, blobs }: ActivityIo,
 ): Promise<ToolOutput> {
   await mkdir(temp, { recursive: true });
   const checkout = { directory: workspace, source: repository, temp, ...(await attemptDependencies(dirname(workspace))) };
-  const options = { exec, signal, blobs, passEnv, sandbox: 'full', env: process.env } as const;
+  const options = {
+    exec,
+    signal,
+    blobs,
+    passEnv,
+    sandbox: 'full',
+    env: process.env,
+    job: services && agentJob(services),
+  } as const;
   const { ports, sockets } = resolveGrants(access, repository);
 
   const result = await withServices(places, [...ports.map(String), ...sockets], signal, () =>

@@ -21,7 +21,7 @@ import { firstChecks } from './detection/first-checks.ts';
 import { type Compared, Judge, type LandingRule } from './judge.ts';
 import { postinstallProblems } from './postinstall.ts';
 import { CheckRuns } from './retry.ts';
-import { classifyCommand } from './detection/script.ts';
+import { classifyCommand, inspectsFiles } from './detection/script.ts';
 import { renewTextBaseline } from './text-baselines.ts';
 import { Diagnosis } from './unusable.ts';
 import {
@@ -95,7 +95,7 @@ export function checkActivity(checks: Checks, rules: CheckRules): ActivityFuncti
     // If the run has no checks so far, `firstChecks` looks for any that this change introduces.
     const knownChecks = given.checks.length > 0 ? given.checks : stored.map(({ spec }) => spec);
     const specs = knownChecks.length > 0 ? knownChecks : await firstChecks(checks, given, io);
-    const all = [...specs, ...taskCheckSpecs(given).map(({ spec }) => spec)];
+    const all = [...specs, ...taskCheckSpecs(given, checks).map(({ spec }) => spec)];
     const probe = await rules.probe?.(all);
     const runs = await CheckRuns.start(checks, given, { checks: all, redetect: true, serial: given.serial, probe }, io);
     if (given.baseOnDemand === undefined) {
@@ -127,7 +127,7 @@ async function judgeRuns(
   io: ActivityIo,
 ): Promise<work.CheckResult> {
   const earlier = baseline[0]?.earlier ?? [];
-  const taskSpecs = taskCheckSpecs(payload);
+  const taskSpecs = taskCheckSpecs(payload, checks);
   const judge = new Judge(payload, baseline, runs.measured.checks.filter(isShared), rules.judge);
   // This comes before any verdict is cached, so that a transient failure is not remembered.
   const sides = { before: baseline[0], after: runs.measured.results[0]?.verdict };
@@ -233,7 +233,10 @@ const isShared = ({ source }: work.CheckSpec): boolean => source !== TASK_SOURCE
  * Returns the checks of the candidate tasks, then those of landed tasks, with each command only once. `landed` is the id of the
  * landed task, or null for a candidate's check.
  */
-function taskCheckSpecs({ taskChecks, guards = [] }: work.CheckPayload): { spec: work.CheckSpec; landed: string | null }[] {
+function taskCheckSpecs(
+  { taskChecks, guards = [] }: work.CheckPayload,
+  checks: Checks,
+): { spec: work.CheckSpec; landed: string | null }[] {
   const landedBy = new Map<string, string | null>(taskChecks.map((command) => [command, null]));
   for (const { command, task } of guards) if (!landedBy.has(command)) landedBy.set(command, task);
   return [...landedBy].map(([command, landed]) => {
@@ -245,6 +248,7 @@ function taskCheckSpecs({ taskChecks, guards = [] }: work.CheckPayload): { spec:
       kind: classifyCommand(command, 'test'),
       timeout: TASK_CHECK_TIMEOUT_MS,
       source: TASK_SOURCE,
+      ...(!inspectsFiles(command) && checks.jobField),
     };
     return { spec, landed };
   });

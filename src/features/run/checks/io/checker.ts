@@ -7,6 +7,7 @@ import { mkdirSync, realpathSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import type { work } from '../../../../core/contracts/index.ts';
+import { canonicalJson } from '../../../../core/kernel/index.ts';
 import { ActivityError, type ActivityIo } from '../../../../runtime/embedded/activity.ts';
 import type { Places } from '../../../../runtime/embedded/places.ts';
 import { copyGrantedFiles } from '../../../../shared/workspace/environment/granted-files.ts';
@@ -20,6 +21,7 @@ import { runPostinstall } from './postinstall.ts';
 import { type Checkout, runCheck, type RunCheckOptions, runInCheckout } from './run.ts';
 import { withPrerequisites } from './selection/static-checks.ts';
 import { withServices } from './service-locks.ts';
+import { projectJob } from './services/jobs.ts';
 import { textCache, verdictCache, type VerdictCache, verdictKey } from './verdict-cache.ts';
 import { asTestCheck, notRunVerdict, summarizeVerdict, type Verdict, type VerdictWithSpec } from './verdicts.ts';
 
@@ -31,9 +33,7 @@ export interface CheckActivities extends PlanOption {
   /** The user's environment. Default: that of this process. */
   readonly env?: Readonly<Record<string, string | undefined>>;
   readonly passEnv?: readonly string[];
-  /** The extra files and local services that the user lets checks use. */
-  readonly access?: work.Access | undefined;
-  /** The ports and socket paths of those services. */
+  /** The ports and socket paths of the local services that the user lets checks use. */
   readonly services?: readonly string[];
   /** Called with each baseline verdict as its check finishes. */
   readonly onVerdict?: (verdict: work.VerdictSummary) => void;
@@ -169,6 +169,12 @@ export class Checks {
     for (const [index, verdict] of verdicts.entries()) {
       if (!verdict.cached && (verdict.status === 'green' || !this.usesServices)) await this.#cache.put(keys[index]!, verdict);
     }
+  }
+
+  /** Gives the project's private services to a command that is not one of the run's checks. */
+  get jobField(): Pick<work.CheckSpec, 'job'> {
+    const job = projectJob(this.options.plan?.().checks ?? [], this.options.access);
+    return job === undefined ? {} : { job };
   }
 
   get usesServices(): boolean {
@@ -373,8 +379,16 @@ function toMeasured({ checks, rows }: Plan, fresh: ReadonlyMap<work.CheckSpec, V
 
 /** The kind is left out, because a check becomes a test check once its output has named tests. */
 function checkCacheKey(conditions: string, check: work.CheckSpec): string {
-  const { command, directory, junit = null, sarif = null, sarifLevel = null } = check;
-  return verdictKey([conditions, command, directory, junit, sarif, sarifLevel]);
+  const { command, directory, junit = null, sarif = null, sarifLevel = null, job } = check;
+  return verdictKey([
+    conditions,
+    command,
+    directory,
+    junit,
+    sarif,
+    sarifLevel,
+    ...(job === undefined ? [] : [canonicalJson(job)]),
+  ]);
 }
 
 interface Observers {

@@ -21,6 +21,7 @@ import { readFailures } from './parse/failures.ts';
 import { parseOutput, type ParsedOutput } from './parse/index.ts';
 import { extractClues } from './sandbox-causes.ts';
 import { watchSarif, withScan } from './reports/sarif-reports.ts';
+import { withJob } from './services/with-job.ts';
 import type { Verdict } from './verdicts.ts';
 
 export interface Checkout {
@@ -45,6 +46,8 @@ export interface RunCheckOptions {
   readonly signal: AbortSignal;
   /** False for checks. True for the user's `setup` command, which may download. */
   readonly network?: boolean;
+  /** The services, variables and earlier steps of the command. A check has its own. */
+  readonly job?: work.CheckJob | undefined;
 }
 
 /** How much output is parsed, enough for about 100,000 test names. If a check prints more, only its counts are used. */
@@ -64,7 +67,7 @@ export async function runCheck(spec: work.CheckSpec, checkout: Checkout, options
   const readNewReports = await watchReports(spec, checkout.directory);
   const readNewScan = await watchSarif(spec, checkout);
   const { result, logs } = await withRunnerHooks(spec, checkout.temp, (command) =>
-    runInCheckout(command, spec.directory, checkout, options, spec.timeout),
+    runInCheckout(command, spec.directory, checkout, { ...options, job: spec.job }, spec.timeout),
   );
   const { stdout, stderr } = result;
   const directories = [await realpath(checkout.directory).catch(() => ''), checkout.directory, checkout.temp];
@@ -122,7 +125,8 @@ export async function runInCheckout(
   const layers = [...(checkout.dependencies?.directories ?? []), ...sites];
   // A setup command may have to log in to a registry.
   const readable = [...layers, ...(options.network === true ? registryConfiguration(options.env) : [])];
-  return options.exec(['/bin/sh', '-c', prelude + command], {
+  const exec = options.job === undefined ? options.exec : withJob(options.exec, options.job, { root: checkout.directory });
+  return exec(['/bin/sh', '-c', prelude + command], {
     cwd: join(checkout.directory, directory),
     env,
     timeoutMs,

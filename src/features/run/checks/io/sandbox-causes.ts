@@ -29,6 +29,8 @@ const isClue = (line: string): boolean =>
   [REFUSED, OFFLINE, MISSING].some((pattern) => pattern.test(line)) || isDenied(line) || unsetVariable(line) !== null;
 /** A shell's report that a program is not on the PATH. */
 const NOT_ON_PATH = /^(?:\S*\/)?(?:ba|da)?sh: (?:line )?(?:\d+: )?([^\s:/]+): (?:command )?not found$/;
+const SERVICE_CLUES = { redis: /6379|redis/i, mysql: /3306|mysql/i, postgres: /5432|postgres|^PG|^DATABASE|^DB/i };
+const WRITES_TO_IT = 'unreviewed code will then write to it, and can destroy its data';
 const CLUES_MAX = 60;
 const CLUE_CHARS_MAX = 1000;
 
@@ -70,7 +72,7 @@ async function localService(clues: readonly string[], { sandbox, access: granted
   const isGranted = (service: string): boolean => granted?.services.some((one) => one.replace(/^.*:/, '') === service) ?? false;
   const serviceCause = (service: string, what: string): Cause => ({
     cause: `It connects to ${what}, and checks have no network`,
-    remedy: `Allow it with --sandbox-service ${service}, or sandbox.services in skein.yaml`,
+    remedy: `${offerPrivate(service)}. To use yours instead, add --sandbox-service ${service}: ${WRITES_TO_IT}`,
   });
   for (const path of absolutePaths(clues.filter((line) => REFUSED.test(line) || MISSING.test(line)))) {
     if (!isGranted(path) && (await stat(path).catch(() => null))?.isSocket() === true) {
@@ -88,6 +90,13 @@ async function localService(clues: readonly string[], { sandbox, access: granted
   const candidates = listening.filter((one) => !/^(?:22|53|631)$/.test(one));
   if (named.length > 0 || candidates.length === 0 || !/\[Errno 111\]|os error 111|\bcode: 111\b/.test(refused)) return null;
   return serviceCause('PORT', `a local service (listening on this machine: ${candidates.slice(0, 10).join(', ')})`);
+}
+
+/** `clue` is a port, the path of a socket or the name of a variable. */
+function offerPrivate(clue: string): string {
+  const name = Object.entries(SERVICE_CLUES).find(([, pattern]) => pattern.test(clue))?.[0];
+  const entry = name === undefined ? 'list it under services:' : `add services: [${name}]`;
+  return `To give each check an empty one of its own, ${entry} in skein.yaml`;
 }
 
 /** Reads the listening ports (state `0A`) from /proc. Only Linux has /proc, and only there does the sandbox block loopback. */
@@ -219,7 +228,10 @@ async function missingVariable(
   if (named.size === 0) return null;
   const name = withheld.find((one) => named.has(one));
   if (name !== undefined) {
-    return { cause: `It reads the variable ${name}, which checks do not get`, remedy: `Pass it with --pass-env ${name}` };
+    const remedy = /^(?:DATABASE|DB|POSTGRES|PG|MYSQL|REDIS)/.test(name)
+      ? `${offerPrivate(name)}. To use yours instead, add --pass-env ${name}: ${WRITES_TO_IT}`
+      : `Pass it with --pass-env ${name}`;
+    return { cause: `It reads the variable ${name}, which checks do not get`, remedy };
   }
   for (const path of (await ignored()).filter((one) => /^\.env(?:\.|$)/.test(basename(one)))) {
     const text = await readFile(join(repository, path), 'utf8').catch(() => '');

@@ -25,14 +25,14 @@ export async function withServices<T>(
   const locks: Lock[] = [];
   try {
     // One order for all processes, so that none waits for another in a cycle.
-    for (const service of [...new Set(services)].toSorted()) locks.push(await acquire(directory, service, signal));
+    for (const service of [...new Set(services)].toSorted()) locks.push(await lockService(directory, service, signal));
     return await holder.run(true, job);
   } finally {
     for (const lock of locks) lock.close();
   }
 }
 
-async function acquire(directory: string, service: string, signal: AbortSignal): Promise<Lock> {
+export async function lockService(directory: string, service: string, signal: AbortSignal): Promise<Lock> {
   const path = join(directory, createHash('sha256').update(service).digest('hex').slice(0, 16));
   // `lockFile` cannot tell an unusable file from a busy one. Closing a second descriptor would release this process's lock.
   mkdirSync(directory, { recursive: true });

@@ -173,6 +173,9 @@ export function withoutResult(verdict: Verdict, spec: work.CheckSpec): Cause | n
 }
 
 function remedyForUnavailable(cause: string): string {
+  if (/did not start:|could not create its files|no variable tells it/.test(cause)) {
+    return 'Correct that, or turn off private services with services: [] in skein.yaml';
+  }
   if (cause.startsWith('setup failed')) return 'Correct setup: in skein.yaml';
   if (cause.endsWith('go mod download')) return 'Run go mod download in the directory of that module';
   if (cause.startsWith('Maven lacks')) return 'Run mvn test once in your working tree, which downloads it';

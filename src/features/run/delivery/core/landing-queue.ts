@@ -20,6 +20,7 @@ import { clip } from '../../core/record-size.ts';
 import { hasCommit, queuedAttempt } from '../../core/records.ts';
 import type { QueuedTask } from '../../core/task-states.ts';
 import { allowedKinds, mayInstallOnline, pendingReasons, allReviewReasons } from '../../verdict/core/review.ts';
+import { isMigration } from '../../verdict/core/screening/file-roles.ts';
 import { checksToImprove, currentTipBaseline } from '../../verdict/core/tip-baseline.ts';
 
 /** How much of a task's text is searched for the names of failing tests. It is bounded because payloads are stored as records. */
@@ -33,15 +34,15 @@ type Queue = readonly QueuedTask[];
  * a newly passing test or a review reason could not be attributed to one change. So a change is checked alone if:
  * - the run assesses it or it is a follow-up, so that its label counts;
  * - it alters checks, has review reasons or an approval, or is a merge;
- * - it combines code with another change's, or resolves a conflict;
+ * - it combines code with another change's, resolves a conflict, or has a migration;
  * - regenerating its derived files failed or needs review;
  * - its task has checks of its own, or it may repair a failing check.
  */
 export function mustCheckAlone(run: work.RunRecord, task: QueuedTask): boolean {
-  const { review = [], approval } = queuedAttempt(task);
+  const { review = [], approval, files } = queuedAttempt(task);
   if (isAssessed(run, task) || task.spec.continues !== undefined) return true;
   if (altersChecks(task) || review.length > 0 || approval !== undefined || task.merge !== undefined) return true;
-  if (sidesToCheck(run, task) !== undefined) return true;
+  if (sidesToCheck(run, task) !== undefined || files.some(({ path }) => isMigration(path))) return true;
   const { regeneration } = task.landing;
   if (regeneration?.failed !== undefined || regeneration?.review !== undefined) return true;
   return task.spec.checks.length > 0 || task.spec.mends !== null || currentTipBaseline(run).failing.length > 0;

@@ -33,6 +33,7 @@ export function evidenceLines(evidence: Described, detail: EvidenceDetail = 'nor
     ...requirementLines(evidence.reproduction?.requirements ?? []),
     ...correctionLines(evidence.reproduction?.correction, NAMED[detail]),
     ...strengthLines(withoutUnrequested(evidence), detail),
+    ...serviceLines(evidence, NAMED[detail], true),
     ...differenceLines(evidence.candidates, NAMED[detail]),
   ].map(oneLine);
 }
@@ -44,7 +45,8 @@ export function uncheckedLines(measured: work.Measurements | undefined): string[
   const failing = reproduction?.status === 'fails' ? reproductionLines(reproduction, NAMED.brief) : [];
   const open = requirementLines((reproduction?.requirements ?? []).filter(({ status }) => status !== 'shown'));
   const unmeasured = notMeasured.length === 0 ? [] : [notMeasuredClause(measured, notMeasured)];
-  return [...failing, ...open, ...(hunks?.total === 0 ? [] : [...gapLines(measured, NAMED.brief), ...unmeasured])].map(oneLine);
+  const gaps = hunks?.total === 0 ? [] : [...gapLines(measured, NAMED.brief), ...unmeasured];
+  return [...failing, ...open, ...gaps, ...serviceLines(measured, NAMED.brief, false)].map(oneLine);
 }
 
 /** The gaps, and what else limits the reproduction: that there is none, that no check runs it, or that it was corrected. */
@@ -72,7 +74,20 @@ export function reviewerLines(measured: work.Measurements | undefined): string[]
     ...caveats,
     ...(reproduction?.correction === undefined ? [] : [correctionLines(reproduction.correction, NAMED.normal).join(' ')]),
     ...(hunks?.total === 0 ? [] : [...gapLines(measured, NAMED.full), ...(isUnknown ? [COVERAGE_UNKNOWN] : [])]),
+    ...serviceLines(measured, NAMED.full, false),
   ];
+}
+
+/** Without `withApplied`, only what was left out. */
+function serviceLines({ migrations, jobsNotRun = [] }: work.Measurements, named: number, withApplied: boolean): string[] {
+  const jobs = jobsNotRun.map((job) => `not checked: CI's job ${job}`);
+  if (migrations === undefined) return jobs;
+  const { paths, total, check, database } = migrations;
+  const names = listed(paths, total, named);
+  if (check === undefined) return [`no check is known to apply ${names}`, ...jobs];
+  return withApplied
+    ? [`${names}: \`${check}\` passed${database === undefined ? '' : ` on an empty ${database}`}`, ...jobs]
+    : jobs;
 }
 
 function withoutUnrequested(measured: work.Measurements): work.Measurements {

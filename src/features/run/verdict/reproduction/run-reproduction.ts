@@ -167,7 +167,15 @@ function runInPrivateCheckout(
   const own: work.CheckSpec | null =
     command === null
       ? null
-      : { name: OWN_CHECK, command, directory: '', kind: 'tests', timeout: COMMAND_TIMEOUT_MS, source: OWN_CHECK };
+      : {
+          name: OWN_CHECK,
+          command,
+          directory: '',
+          kind: 'tests',
+          timeout: COMMAND_TIMEOUT_MS,
+          source: OWN_CHECK,
+          ...checks.jobField,
+        };
   // A build step of the repository may have to run before the reproduction's own command.
   const specs = own === null ? shared : [...shared.filter(({ kind }) => kind === 'build'), own];
   const wants = (spec: work.CheckSpec): boolean => (own === null ? spec.kind === 'tests' : spec === own);

@@ -12,7 +12,7 @@ import type { Env } from '../../../../../shared/workspace/environment/query-tool
 import { type BuildProject, cmakeProjects, gradleProjects } from './build-projects.ts';
 import { packagesToBuild } from './built-packages.ts';
 import { djangoProjects } from './django-projects.ts';
-import { addFurtherChecks, SkippedChecks, withoutLauncher } from './further-checks.ts';
+import { addFurtherChecks, type DetectionContext, SkippedChecks, withoutLauncher } from './further-checks.ts';
 import {
   dependenciesCommand,
   installCommand,
@@ -25,6 +25,7 @@ import { pathInDirectory, goModules, checkLabel, hasPythonManifest, isWithin, pr
 import { type PytestRun, pytestRuns } from './pytest-directories.ts';
 import { hasReporters, scriptChecks } from './script-checks.ts';
 import { classifyCommand } from './script.ts';
+import { ServiceJobs } from './service-jobs.ts';
 import { INSTALL, onPath, type Unavailable } from './tools.ts';
 import type { Tree } from './tree.ts';
 import { rustNeed, type UntestedSystem, untestedSystems } from './untested-systems.ts';
@@ -38,6 +39,7 @@ export interface ChecksConfig {
   readonly checks?: readonly (string | ConfiguredCheck)[];
   /** A shell command that prepares a fresh clone. */
   readonly setup?: string;
+  readonly access?: work.Access | undefined;
 }
 
 /** `unavailable` lists the checks that cannot run here, each with the cause and what to do about it. */
@@ -48,6 +50,8 @@ export interface Detection {
   readonly unavailable: readonly Unavailable[];
   /** The test systems that were recognised and that no check runs. They stop a run. */
   readonly untested: readonly Unavailable[];
+  /** CI's jobs with a service that this machine cannot provide, each with the cause. */
+  readonly jobsNotRun: readonly string[];
   readonly notes: readonly string[];
 }
 
@@ -151,6 +155,9 @@ export async function detectChecks(
     }
   }
 
+  // The user's own list does not depend on whether CI's files can be read.
+  const ciSteps = await workflowSteps(tree, config.checks === undefined ? notes : []);
+  const jobs = await ServiceJobs.read(ciSteps, { tree, packages, access: config.access, path, notes });
   if (config.checks !== undefined) {
     for (const configured of config.checks) {
       const check: ConfiguredCheck = typeof configured === 'string' ? { run: configured } : configured;
@@ -174,7 +181,7 @@ export async function detectChecks(
     const built = await packagesToBuild(top, tree, packages);
     const nameTests = !(await hasReporters(tree));
     const scripts = packageManager && scriptChecks(packages, built, packageManager, files, nameTests, add, unavailable, notes);
-    const steps = await workflowSteps(tree, notes);
+    const { steps } = jobs;
     const django = await djangoProjects(tree, files, steps);
     for (const { directory, command } of django) {
       const todo = 'create the virtual environment as .venv';
@@ -205,7 +212,7 @@ export async function detectChecks(
     await addJavaChecks();
     for (const project of await cmakeProjects(tree, files)) await addBuildCheck(project);
     await addMakeAndJustChecks();
-    await addFurtherChecks({
+    const context: DetectionContext = {
       tree,
       steps,
       pytestRoots,
@@ -219,7 +226,9 @@ export async function detectChecks(
       runs: (pkg, script) => scripts?.runs(pkg, script) ?? false,
       nameOf: (pkg, script) => checkLabel(pkg.directory, `${packageManager?.name} run ${script}`),
       isInstalled: async (tool, directory) => onPath(tool, await searchPathFor(directory)),
-    });
+    };
+    await addFurtherChecks(context);
+    await jobs.addChecks(context);
     notes.push(...skippedChecks.notes());
   }
   // Git-ignored generated files such as `_version.py`, which a fresh checkout would lack.
@@ -227,7 +236,16 @@ export async function detectChecks(
   if (generated.length > 0) notes.push(`git ignores these version files, so every checkout gets a copy: ${generated.join(', ')}`);
   if (checks.length === 0) notes.push(NO_CHECKS);
   const stops = config.checks === undefined ? await untestedSystems(tree, checks, untested, skippedChecks.tests) : [];
-  return { checks, packageManager, setup: config.setup ?? null, unavailable, untested: stops, notes };
+  const attached = jobs.attach(checks, config.checks !== undefined);
+  return {
+    checks: attached,
+    packageManager,
+    setup: config.setup ?? null,
+    unavailable,
+    untested: stops,
+    jobsNotRun: jobs.notRun,
+    notes,
+  };
 
   async function searchPathFor(directory: string): Promise<string> {
     const venv = await pythonEnvironment(top, directory, { ...env, PATH: path });

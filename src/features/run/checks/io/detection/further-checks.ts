@@ -53,6 +53,12 @@ export class SkippedChecks {
     if (runsTests) this.tests.push({ name, reason });
   }
 
+  remove(name: string): void {
+    this.#reasons.delete(name);
+    const at = this.tests.findIndex((test) => test.name === name);
+    if (at >= 0) this.tests.splice(at, 1);
+  }
+
   /** Returns one note per reason, followed by a hint on how to enable the commands. */
   notes(): string[] {
     const notes = [...new Set(this.#reasons.values())].map((reason) => {
@@ -116,11 +122,11 @@ type Purpose = 'types' | 'lint' | 'tests' | 'build';
 const NOT_A_CHECK =
   /(?:^|[:_./-])(?:fix|write|update|watch|dev|debug|ui|open|serve|gen|generate|clean|setup|install|staged|report|bench|deploy|publish|release|upload)(?:$|[:_./-])/i;
 const NEEDS_SERVICE = /e2e|integration|browser|playwright|cypress|smoke|live|docker|acceptance/i;
-const NEEDS_NETWORK =
+export const NEEDS_NETWORK: RegExp =
   /\b(?:curl|wget|ssh|scp|rsync|docker|podman|kubectl|helm|terraform|sudo|apt(?:-get)?|brew|gh|aws|gcloud|twine|codecov|coveralls|semantic-release|deploy|publish|dlx|uvx|pipx|rustup)\b|\b(?:npm|pnpm|yarn|bun|pip3?|go|cargo|gem|bundle|poetry|uv) (?:install|ci|i|add|get|sync)\b|\b(?:run|pnpm|yarn) (?:release|upload|push)\b|\bgit (?:push|fetch|pull|clone)\b|\S@latest\b/;
 
 /** Infers a script's purpose from the words in its name: `test:types` checks types, and `test:lint` lints. */
-function purposeFromName(name: string): Purpose | null {
+export function purposeFromName(name: string): Purpose | null {
   const has = (words: string): boolean => new RegExp(`(?:^|[:_./-])(?:${words})(?:$|[:_./-])`, 'i').test(name);
   if (NOT_A_CHECK.test(name) || NON_CHECK_SCRIPT.test(name)) return null;
   if (has('build')) return 'build';
@@ -198,12 +204,12 @@ async function scriptBuilds(context: DetectionContext, step: Step, pkg: Package,
 /** Commands that only read the code and report their verdict through the exit code. */
 const LINTER =
   /^(?:(?:vue-)?tsc|svelte-check|eslint|oxlint|stylelint|xo|standard|knip|tsd|biome (?:ci|check|lint)|mypy|(?:based)?pyright|(?:ty|pyrefly|ruff|dprint) check|flake8|pylint|go vet|staticcheck|golangci-lint run|shellcheck|cargo (?:clippy|check)|python3? manage\.py check)(?: |$)|^(?:python3? manage\.py makemigrations|prettier|oxfmt|black|isort|ruff format|cargo fmt) (?:.* )?(?:--check(?:-only)?|--list-different)(?: |$)/;
-const TEST_RUNNER =
+export const TEST_RUNNER: RegExp =
   /^(?:python3? -m unittest|coverage run|tox|nox|ctest|(?:bundle exec )?rspec|(?:dotnet|swift|mix|composer) test|cargo (?:\S+ ){0,2}(?:test|nextest)|(?:\.\/)?(?:mvn|gradle)w? (?:.* )?(?:test|verify|check)|(?:npm|pnpm|yarn) (?:.* )?test\S*)(?: |$)/;
 /** These tools install their own dependencies, so they need the network. */
 const INSTALLS_ITSELF = /^(?:tox|nox|pre-commit|(?:uv|pdm|hatch|python3? -m) build(?!.* (?:-n|--no-\S*isolation)))(?: |$)/;
 
-const isLinter = (command: string): boolean => LINTER.test(programArgs(command).join(' ')) && !writesFiles(command);
+export const isLinter = (command: string): boolean => LINTER.test(programArgs(command).join(' ')) && !writesFiles(command);
 
 /** Strips launchers such as `uv run`, which would install packages. Checks find the user's environment on PATH instead. */
 export function withoutLauncher(command: string): string {
@@ -331,7 +337,7 @@ async function wrappedScript(argv: readonly string[], directory: string, tree: T
 }
 
 /** Returns the recipes of a Makefile target, or of the default one for '', and of its prerequisites. */
-function recipes(makefile: string, target: string): string {
+export function recipes(makefile: string, target: string): string {
   const rules = [...makefile.matchAll(/^([^\s:=#][^:=#\n]*):(?!=)(.*)((?:\n\t.*)*)/gm)];
   const wanted = new Set([target || (/^\w[^\s:=]*(?=[^:=\n]*:(?!=))/m.exec(makefile)?.[0] ?? '')]);
   const found: string[] = [];

@@ -5,6 +5,7 @@
 import { lstat, readdir, readFile } from 'node:fs/promises';
 import { join } from 'node:path';
 import type { work } from '../../../../../core/contracts/index.ts';
+import { canonicalJson } from '../../../../../core/kernel/index.ts';
 import { userPath } from '../../../../../shared/workspace/environment/env.ts';
 import type { GitIo } from '../../../../../shared/workspace/repository/git.ts';
 import { readTree } from '../../../../../shared/workspace/repository/read-tree.ts';
@@ -21,7 +22,9 @@ const TEXT_BYTES_MAX = 4 * 1024 * 1024; // the same limit as for a tree read fro
 
 export interface PlanOption {
   /** Returns the run's base commit and the checks that were planned for it. */
-  readonly plan?: (() => Pick<work.RunSpec, 'base' | 'checks'>) | undefined;
+  readonly plan?: (() => Pick<work.RunSpec, 'base' | 'checks' | 'jobsNotRun'>) | undefined;
+  /** The extra files and the services that the user gives checks. */
+  readonly access?: work.Access | undefined;
 }
 
 /** Whether a check was auto-detected. A check defined by the user, a task or a goal has the same command on every tree. */
@@ -40,11 +43,12 @@ export async function redetectChecks(
   { env, options }: { readonly env: Env; readonly options: PlanOption },
   io: GitIo,
 ): Promise<work.CheckSpec[]> {
-  let found = (await detectChecks(repository, tree, {}, userPath(env), env)).checks;
+  const config = { access: options.access };
+  let found = (await detectChecks(repository, tree, config, userPath(env), env)).checks;
   const plan = options.plan?.();
   const planned = plan?.checks.filter(isDetected) ?? [];
   if (plan !== undefined && found.map(identity).join() !== planned.map(identity).join()) {
-    const atBase = (await detectChecks(repository, await readTree(io, repository, plan.base), {}, userPath(env), env)).checks;
+    const atBase = (await detectChecks(repository, await readTree(io, repository, plan.base), config, userPath(env), env)).checks;
     const unchanged = new Set(atBase.map(identity));
     const asPlanned = successors(atBase, planned);
     found = found.flatMap((check) => (unchanged.has(identity(check)) ? (asPlanned.get(check.name) ?? []) : check));
@@ -56,7 +60,8 @@ export async function redetectChecks(
   return [...found.filter(({ name }) => !kept.some((check) => check.name === name)), ...kept];
 }
 
-const identity = ({ name, command, directory }: work.CheckSpec): string => `${name}\0${command}\0${directory}`;
+const identity = ({ name, command, directory, job }: work.CheckSpec): string =>
+  canonicalJson([name, command, directory, job ?? null]);
 
 /** Exposes a fresh checkout as a `Tree`. Does not follow links. */
 export async function treeOnDisk(directory: string): Promise<Tree> {

@@ -3,6 +3,15 @@ import { posix } from 'node:path';
 import { shellWord } from '../../../../../core/kernel/shell-quote.ts';
 import { table, type Table } from '../../../../../shared/workspace/environment/install/files.ts';
 import { splitChain, splitUnquoted } from '../../../../../shared/agents/split-words.ts';
+import {
+  actionServices,
+  type CiJob,
+  expandVariables,
+  gitlabServices,
+  resolveExpressions,
+  type Variables,
+  withVariables,
+} from './ci-services.ts';
 import { programArgs } from './script.ts';
 import type { Tree } from './tree.ts';
 
@@ -15,6 +24,11 @@ export interface Step {
   readonly obstacle: string;
   /** Shell assignments that make CI's constant variables the defaults, each followed by a space. */
   readonly variables: string;
+  /** Set if its job declares services. */
+  readonly job?: CiJob;
+  /** The constant variables of such a job, as they are at this step. */
+  readonly env: Variables;
+  readonly title?: string;
   /** True if a later step of its job mentions tests. */
   readonly isBeforeTests?: boolean;
 }
@@ -23,6 +37,8 @@ export const WORKFLOW: RegExp = /^(?:\.(?:github|gitea|forgejo)\/workflows\/[^/]
 const FILES_MAX = 40;
 const TEXT_MAX = 256 * 1024;
 const VARIANTS_MAX = 32;
+const EXTENDS_MAX = 4;
+const EXPORTS_TO_JOB = /^\s*echo (["']?)(\w+)=(.*)\1 *>> *"?\$\{?GITHUB_ENV\}?"? *$/gm;
 const DEPLOYMENT_NAME = /deploy|publish|release/i;
 const ON_CHANGE = /^(?:push|pull_request|merge_group|workflow_call)$/;
 /** Lines that change the shell's state, so that later lines cannot run on their own. */
@@ -64,13 +80,16 @@ function actionSteps(file: string, workflow: Table): Step[] {
   return Object.entries(table(workflow.jobs)).flatMap(([id, value]) => {
     const job = table(value);
     if (DEPLOYMENT_NAME.test(id) || job.environment !== undefined) return [];
+    const resolve = (text: string, env: Variables): string => resolveExpressions(text, job, env);
+    let jobEnv = withVariables(withVariables({}, workflow.env, resolve), job.env, resolve);
+    const services = actionServices(job, jobEnv);
+    const withServices = services.length === 0 ? undefined : { name: id, services };
     const steps = (Array.isArray(job.steps) ? job.steps : []).map(table).flatMap((step) => {
       const script = typeof step.run === 'string' ? step.run : ACTIONS[toStrings(step.uses)[0]?.split('@')[0] ?? ''];
       if (typeof script !== 'string') return [];
       const run = { ...table(table(workflow.defaults).run), ...table(table(job.defaults).run), ...step };
       const obstacle = firstObstacle({
         'needs secrets': /\bsecrets\.|github\.token/.test(JSON.stringify([script, step.env, job.env])),
-        'needs a service': job.services !== undefined,
         'may fail in CI': step['continue-on-error'] === true || job['continue-on-error'] === true,
         'runs on another system': /^(?:windows|macos)/i.test(toStrings(job['runs-on']).join()),
         'runs only under a condition': toStrings(step.if).some((condition) =>
@@ -79,8 +98,16 @@ function actionSteps(file: string, workflow: Table): Step[] {
         "depends on CI's shell or variables": !/^(?:ba)?sh\b/.test(toStrings(run.shell)[0] ?? 'sh'),
       });
       const directory = (toStrings(run['working-directory'])[0] ?? '').replace(/^\$\{\{\s*github\.workspace\s*\}\}/, '.');
-      return expandMatrix(script, table(table(job.strategy).matrix)).flatMap((text) =>
-        splitSteps(text, { file, directory, obstacle, variables: assignments(workflow.env, job.env, step.env) }),
+      const start = { file, directory, obstacle, variables: assignments(workflow.env, job.env, step.env) };
+      const scripts = expandMatrix(script, table(table(job.strategy).matrix));
+      if (withServices === undefined) return scripts.flatMap((text) => splitSteps(text, { ...start, env: {} }));
+
+      const env = withVariables(jobEnv, step.env, resolve);
+      const exported = [...resolve(script, env).matchAll(EXPORTS_TO_JOB)].map(([, , name, text]) => [name, text]);
+      jobEnv = withVariables(jobEnv, Object.fromEntries(exported), (text) => expandVariables(text, env));
+      const title = toStrings(step.name).join();
+      return scripts.flatMap((text) =>
+        splitSteps(resolve(text, env).replaceAll(EXPORTS_TO_JOB, ''), { ...start, job: withServices, env, title }),
       );
     });
     return markOrder(steps);
@@ -95,7 +122,6 @@ function gitlabSteps(file: string, workflow: Table): Step[] {
     }
     const obstacle = firstObstacle({
       'needs secrets': job.secrets !== undefined || job.id_tokens !== undefined,
-      'needs a service': (job.services ?? workflow.services) !== undefined,
       'may fail in CI': job.allow_failure === true,
       'runs only under a condition': job.when === 'manual',
     });
@@ -103,8 +129,24 @@ function gitlabSteps(file: string, workflow: Table): Step[] {
     const before = toStrings(job.before_script ?? table(workflow.default).before_script ?? workflow.before_script);
     const moves = before.flatMap((text) => splitUnquoted(text, /\n|&&/g)).filter((command) => /^\s*cd\s/.test(command));
     const start = { file, directory: '', obstacle, variables: assignments(workflow.variables, job.variables) };
-    return markOrder(splitSteps([...moves, ...toStrings(job.script)].join('\n'), start));
+
+    const inherited = withParents(workflow, job);
+    const env = withVariables(withVariables({}, workflow.variables, expandVariables), inherited.variables, expandVariables);
+    const services = gitlabServices(inherited.services ?? table(workflow.default).services ?? workflow.services, env);
+    if (services.length === 0)
+      return markOrder(splitSteps([...moves, ...toStrings(job.script)].join('\n'), { ...start, env: {} }));
+    const lines = toStrings([inherited.before_script ?? before, inherited.script]);
+    return markOrder(splitSteps(lines.join('\n'), { ...start, job: { name: id, services }, env }));
   });
+}
+
+/** Returns a GitLab job with the keys of those that it `extends`. Their variables are merged. */
+function withParents(workflow: Table, job: Table, depth = 0): Table {
+  const parents =
+    depth < EXTENDS_MAX ? toStrings(job.extends).map((name) => withParents(workflow, table(workflow[name]), depth + 1)) : [];
+  const layers = [...parents, job];
+  const merge = (tables: readonly Table[]): Table => Object.fromEntries(tables.flatMap((layer) => Object.entries(layer)));
+  return { ...merge(layers), variables: merge(layers.map(({ variables }) => table(variables))) };
 }
 
 export function markOrder(job: readonly Step[]): Step[] {
@@ -141,12 +183,19 @@ function expandMatrix(script: string, matrix: Table): string[] {
  * it and all later commands get an `obstacle`.
  */
 function splitSteps(script: string, start: Omit<Step, 'command'>): Step[] {
-  let { directory, obstacle } = start;
+  let { directory, obstacle, env } = start;
   const steps: Step[] = [];
   const lines = script.replaceAll(/\\\r?\n\s*/g, '').split('\n');
   for (const line of lines.map((each) => splitUnquoted(each, /(?:^|\s)#/g)[0]!.trim())) {
     if (line === '') continue;
     for (const command of splitChain(line) ?? [line]) {
+      // In a job with services, a constant that a step exports becomes a variable, and a check activates its own environment.
+      const [, name, , value] = /^(?:export )?([A-Z_]\w*)=(["']?)((?:(?!\2)[^`]|[^\s"'`])*)\2$/i.exec(command) ?? [];
+      if (start.job !== undefined && (name !== undefined || /^(?:source|\.) \S*\/activate$/.test(command))) {
+        if (name !== undefined) env = withVariables(env, { [name]: value }, expandVariables);
+        continue;
+      }
+
       const cdTarget = /^cd\s+(["']?)(\S+)\1$/.exec(command)?.[2];
       if (cdTarget !== undefined) directory = cdTarget.startsWith('/') ? cdTarget : posix.join(directory, cdTarget);
       const normalized = posix.normalize(directory).replace(/\/$/, '').replace(/^\.$/, '');
@@ -154,7 +203,7 @@ function splitSteps(script: string, start: Omit<Step, 'command'>): Step[] {
       if (setsVariable || SHELL_STATE.test(command) || /^\.\.|^\/|[$~"']/.test(normalized)) {
         obstacle ||= "depends on CI's shell or variables";
       }
-      if (cdTarget === undefined) steps.push({ ...start, command, directory: normalized, obstacle });
+      if (cdTarget === undefined) steps.push({ ...start, command, directory: normalized, obstacle, env });
     }
   }
   return steps;

@@ -38,7 +38,9 @@ export async function withPrerequisites(
 
 async function mayBuildFor(check: work.CheckSpec, later: work.CheckSpec[], tree: RepositoryTree, io: GitIo): Promise<boolean> {
   const { command, directory } = await withRunnerCommand(check, tree, io);
-  if (!mayBuild(command)) return false;
+  // Whatever needs a job's steps repeats them, on its own services.
+  const isPreparation = check.kind === 'build' && (check.job?.services.length ?? 0) > 0 && check.optional === true;
+  if (isPreparation || !mayBuild(command)) return false;
 
   const compiler = TYPESCRIPT.exec(command);
   if (compiler !== null) {

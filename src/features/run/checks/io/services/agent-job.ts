@@ -1,0 +1,56 @@
+/** The services of an agent. It shares the machine's network, so it gets free ports, and is told which variables lead there. */
+import type { work } from '../../../../../core/contracts/index.ts';
+import { appliesMigrations, defaultVariables, isListening, isRedirected, projectJob } from './jobs.ts';
+import { portOf, serviceTitle } from './service-table.ts';
+
+type Project = Pick<work.RunSpec, 'checks' | 'access'>;
+
+/** CI's dummy values for these would replace the agent's own login, endpoint or runtime. */
+const STEERS_AGENT =
+  /^(?:ANTHROPIC|CLAUDE|OPENAI|CODEX|GEMINI|GOOGLE|AWS|AZURE|GH|GITHUB|COPILOT|OPENROUTER|OPENCODE|AIDER|QWEN|CURSOR|SKEIN|GIT|LD|DYLD)_|_PROXY$|_API_KEY$|^NODE_OPTIONS$/i;
+
+/** An agent's job has only the steps that migrate. Others may write files, which would become part of its change. */
+export function agentJob({ checks, access }: Project): work.CheckJob | undefined {
+  const job = projectJob(checks, access);
+  if (job === undefined) return undefined;
+  const env = Object.fromEntries(Object.entries(job.env).filter(([name]) => !STEERS_AGENT.test(name)));
+  return {
+    services: job.services,
+    env: { ...defaultVariables(job.services.filter((service) => !isRedirected(service, job))), ...env },
+    before: job.before.filter(({ command }) => appliesMigrations(command)),
+  };
+}
+
+/** The paragraph of the prompt. */
+export function agentServicesText({ services, env, before }: work.CheckJob): string {
+  const variables = (service: work.PrivateService): string[] =>
+    Object.keys(env).filter((name) => env[name]!.includes(portOf(service)));
+  const steps = before.map(({ command, directory }) => (directory === '' ? command : `cd ${directory} && ${command}`));
+  const ports = services.flatMap(({ port }) => (port === 0 ? [] : port));
+  return [
+    `You have your own empty services, which end with you: ${services.map((service) => `${serviceTitle(service)} (${variables(service).join(', ')})`).join('; ')}.`,
+    ...(ports.length === 0
+      ? []
+      : [`Use those variables. A server on port ${ports.join(' or ')} is the user's: never connect to it.`]),
+    ...(steps.length === 0 ? [] : [`To apply the migrations, run: ${steps.join('; ')}`]),
+  ].join(' ');
+}
+
+/** Says what the plan's services are, and where a program may reach a server of the user's instead. */
+export async function serviceNotes({ checks, access, sandbox }: Project & Pick<work.RunSpec, 'sandbox'>): Promise<string[]> {
+  const job = projectJob(checks, access);
+  if (job === undefined) return [];
+  const notes = [`every check and agent gets its own empty ${job.services.map(serviceTitle).join(' and ')}`];
+  const hasPrivateNetwork = sandbox !== 'none' && process.platform === 'linux';
+  for (const service of job.services) {
+    if (isRedirected(service, job)) continue;
+    const cause = `no variable tells the application the port of ${serviceTitle(service)}`;
+    const checksToo = hasPrivateNetwork ? '' : ', and checks cannot run';
+    notes.push(
+      (await isListening(service.port))
+        ? `${cause}, and port ${service.port} is yours: an agent that runs the application may reach your server${checksToo}; stop it during the run`
+        : `${cause}, so an agent reaches its own only through ${Object.keys(defaultVariables([service]))[0]}`,
+    );
+  }
+  return notes;
+}
