@@ -109,7 +109,7 @@ it.skipIf(!has(`${OLDEST_GIT}/git`))(
     writeFileSync(
       script,
       `case "$SKEIN_PROMPT" in 'Write a reproduction'*) ${REPRODUCTION}exit;; esac
-    if grep -q '^<<<<' setting; then echo both > setting; grep -v '^[<=>|]' NEWS.md > kept; mv kept NEWS.md; exit; fi
+    if grep -q '^<<<<' setting; then echo left right > setting; grep -v '^[<=>|]' NEWS.md > kept; mv kept NEWS.md; exit; fi
     case "$SKEIN_TASK" in
     *blank*) ${FIX};;
     *left*) echo left > setting; echo '- left' >> NEWS.md;;
@@ -131,7 +131,7 @@ it.skipIf(!has(`${OLDEST_GIT}/git`))(
     expect(outcomes.toSorted()).toEqual(['conflict', 'landed', 'landed']);
     commit(top, { 'README.md': 'The branch has moved.\n' });
     await succeeds('land');
-    expect(read(top, 'setting')).toBe('both\n');
+    expect(read(top, 'setting')).toBe('left right\n');
     expect(read(top, 'NEWS.md').trim().split('\n').toSorted()).toEqual(['# News', '- left', '- right']);
 
     const reproduced = await succeeds('run', '-m', TASK, agent, '--reproduce');

@@ -25,7 +25,7 @@ const changedLines = (diff) => diff.match(/^[+-](?![+-]).*/gm);
 
 describe('a task with replies', { timeout: 120_000 }, () => {
   const AGENT = `if grep -q '^<<<<' a.txt; then
-  grep -v '^[<=>|]' NEWS.md > kept; mv kept NEWS.md; echo resolved > a.txt; exit
+  grep -v '^[<=>|]' NEWS.md > kept; mv kept NEWS.md; echo theirs and a > a.txt; exit
 fi
 case "$SKEIN_TASK" in
 *'Add CI'*) echo 'test: {}' > .gitlab-ci.yml; seq -f locked-%g 30 > flake.lock;;
@@ -84,7 +84,7 @@ esac`;
       await (await fleetOf(user.top)).merge('1', 'HEAD', { task: 'notes' })
     ).value.resumed.ended;
     const [whole] = (await user.json('review', 'notes')).cumulative;
-    expect(changedLines(whole.diff)).toEqual(['+first', '+second', '-theirs', '+resolved']);
+    expect(changedLines(whole.diff)).toEqual(['+first', '+second', '-theirs', '+theirs and a']);
     expect((await get('/board?grouped=true')).items.map(({ title }) => title).toSorted()).toEqual([
       'Add a notice',
       'Write notes',
@@ -94,7 +94,7 @@ esac`;
   it('shows its whole change while it is held, with the lock file folded', async () => {
     expect(await user.text('reply', 'notes', '-m', 'Add CI')).toContain('next: skein review 1 notes\n');
     const review = await user.text('review');
-    expect(changedLines(review)).toEqual(['+test: {}', '+first', '+second', '-theirs', '+resolved']);
+    expect(changedLines(review)).toEqual(['+test: {}', '+first', '+second', '-theirs', '+theirs and a']);
     expect(review).toContain('flake.lock  +30 -0  lock file, folded');
     expect((await get('/held-changes')).items).toMatchObject([{ filesTotal: 4 }]);
   });

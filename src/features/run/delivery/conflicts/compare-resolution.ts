@@ -12,6 +12,8 @@ import type { FileVersions, Side, Version } from './merged-file.ts';
 export interface Resolution extends Readonly<Record<Version, string>> {
   /** What the agent was given. */
   readonly given: AppliedChange;
+  /** The newest commit that `base` and `other` share. */
+  readonly fork: string;
   readonly keeps: (path: string) => readonly Side[];
 }
 
@@ -26,7 +28,7 @@ const SIDE_NAMES = { own: 'this task', other: 'the other change' } as const;
 export async function compareResolution(
   trees: TreeEditor,
   pure: Pick<PureThread, 'run'>,
-  { given, keeps, ...versions }: Resolution,
+  { given, keeps, fork, ...versions }: Resolution,
 ): Promise<work.LostWork[]> {
   const byPath = async (from: string, to: string): Promise<Map<string, ChangedFile>> =>
     new Map((await trees.changes(from, to)).map((file) => [file.path, file]));
@@ -35,6 +37,7 @@ export async function compareResolution(
     other: await byPath(versions.base, versions.other),
     result: await byPath(versions.base, versions.result),
   };
+  const inFork = fork === versions.base ? new Map<string, ChangedFile>() : await byPath(versions.base, fork);
 
   // Git's merge of any other file stands, unless one side moved it away.
   const edited = new Set([...given.conflicts, ...(await byPath(given.tree, versions.result)).keys()]);
@@ -47,7 +50,7 @@ export async function compareResolution(
       changes[name].has(path) ? changes[name].get(path)!.after : base;
     return { path, base, own: version('own'), other: version('other'), result: version('result') };
   });
-  await trees.load(files.flatMap(({ base, own, other, result }) => [base, own, other, result]));
+  await trees.load(files.flatMap(({ path, base, own, other, result }) => [base, own, other, result, inFork.get(path)?.after]));
 
   const merged = files.map(({ path, base, own, other, result }): FileVersions => {
     const texts = {
@@ -59,7 +62,8 @@ export async function compareResolution(
     const isRewritten = changes.own.has(path) && result !== null && result.sha !== own?.sha && result.sha !== other?.sha;
     const isRegenerated = isRewritten && !isHandWritten(path, texts.result!.slice(0, HEAD_CHARS));
     const isCompared = (edited.has(path) || isMovedAway(path)) && !isRegenerated;
-    return { path, ...texts, keeps: isCompared ? keeps(path) : [] };
+    const forked = inFork.has(path) && { fork: asText(trees, inFork.get(path)!.after) };
+    return { path, ...texts, ...forked, keeps: isCompared ? keeps(path) : [] };
   });
   if (merged.every((file) => file.keeps.length === 0)) return [];
   return describeLosses((await pure.run('findLostWork', merged)) as Loss[]);

@@ -68,7 +68,7 @@ class SideWork {
         }),
     );
     return this.#unmatched
-      .filter(({ line }) => !takeWords(spare, line))
+      .filter(({ file, line }) => !this.#isSeparated(file, line) && !takeWords(spare, line))
       .filter(({ file, line }) => {
         const isAdapted = (written: WrittenLine): boolean => {
           // Taking the opposite side's number or name is no choice of a new one.
@@ -104,7 +104,8 @@ class SideWork {
       .flatMap((file) =>
         file.hunks[this.#side].flatMap((hunk) => {
           const returned = hunk.removed.filter((line) => file.isRestored(line) || hasReturned(line));
-          return returned.length === 0 && file.isReverted(this.#side, hunk) ? hunk.removed : returned;
+          const lines = returned.length === 0 && file.isReverted(this.#side, hunk) ? hunk.removed : returned;
+          return this.#side === 'own' ? lines : lines.filter((line) => !file.isLeftOut(line));
         }),
       );
   }
@@ -133,6 +134,13 @@ class SideWork {
       matched.add(line);
     }
     return edited.filter(({ line }) => !matched.has(line) && line.changed.length > 0);
+  }
+
+  /** An edit of a left-out commit's line has to do without that line, so only some of its words may still fit. */
+  #isSeparated(file: MergedFile, line: ChangedLine): boolean {
+    if (this.#side === 'other') return file.predatesBase(line);
+    const isKept = (word: string): boolean => file.written.some(({ words }) => words.includes(word));
+    return line.hunk.removed.some((edited) => file.isLeftOut(edited)) && significant(line.changed).some(isKept);
   }
 
   /** Whether `written` is the line with another number, or with another name in place of one that the opposite side has taken. */

@@ -10,6 +10,8 @@ export interface FileVersions extends Readonly<Record<Version, string | null>> {
   readonly path: string;
   /** The sides whose work on this file must be kept. The other files only show where code has moved. */
   readonly keeps: readonly Side[];
+  /** Set if the base has commits that the other side leaves out: the file in the newest commit that both have. */
+  readonly fork?: string | null;
 }
 
 /** A line of the result for which the two diffs do not account, because the resolver wrote or moved it. */
@@ -35,15 +37,17 @@ export class MergedFile {
   readonly written: readonly WrittenLine[];
   readonly #inBlock: Counts;
   readonly #inFile: Counts;
+  readonly #inFork: ReadonlySet<string>;
   readonly #flattened: Readonly<Record<Version, string>>;
 
-  constructor({ path, keeps, ...texts }: FileVersions) {
+  constructor({ path, keeps, fork, ...texts }: FileVersions) {
     const lines = byVersion((version) => toLines(texts[version]));
     this.keeps = keeps;
     this.lines = lines;
     this.hunks = { own: findHunks(path, lines.base, lines.own), other: findHunks(path, lines.base, lines.other) };
     this.#inBlock = byVersion((version) => count(lines[version].map(idInBlock)));
     this.#inFile = byVersion((version) => count(lines[version].map(({ key }) => key)));
+    this.#inFork = new Set((fork === undefined ? lines.base : toLines(fork)).map(({ key }) => key));
     this.#flattened = byVersion((version) => `${EDGE}${flatten(lines[version])}${EDGE}`);
 
     let context: readonly string[] = [];
@@ -66,6 +70,16 @@ export class MergedFile {
         seen.set(id, (seen.get(id) ?? 0) + 1);
         return seen.get(id)! <= lacking && !this.#isIncluded(side, line);
       });
+  }
+
+  /** Whether a line of the base is from a commit that is left out. The other side lacks it, but did not remove it. */
+  isLeftOut({ key }: Line): boolean {
+    return !this.#inFork.has(key) && !this.#inFile.other.has(key);
+  }
+
+  /** Whether the other side has a line only because it lacks the commit that removed it. */
+  predatesBase({ key }: Line): boolean {
+    return this.#inFork.has(key) && !this.#inFile.base.has(key);
   }
 
   /** Whether the result has a removed line as it was. */

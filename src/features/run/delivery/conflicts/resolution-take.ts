@@ -78,7 +78,7 @@ async function takeMerge(
   return {
     ...taken,
     unresolved,
-    lost: await compareResolution(trees, pure, { base, own: onto, other: commit, result: taken.tree, given, keeps }),
+    lost: await compareResolution(trees, pure, { base, fork: base, own: onto, other: commit, result: taken.tree, given, keeps }),
     violations: [...markers, ...taken.violations.filter(({ rule }) => rule !== 'empty-change')],
     review: (taken.review ?? []).filter(({ detail }) => !detail.startsWith(ONLY_COMMENTS)),
   };
@@ -104,6 +104,7 @@ async function inspectResolvedChange(
     if (isFinished) return isRevised ? ['other'] : BOTH_SIDES;
     return given.conflicts.includes(path) ? ['other'] : [];
   };
+  const fork = (await mergeBase(io, options, base, onto)) ?? base;
   const leftOut = await findLeftOutLines(io, options, { base, change, onto, result: taken.commit });
   const copied = [...leftOut].map(([path, line]): work.ReviewReason => ({
     kind: 'incomplete',
@@ -112,7 +113,7 @@ async function inspectResolvedChange(
   return {
     ...taken,
     ...found,
-    lost: await compareResolution(trees, pure, { base, own: change, other: onto, result: taken.tree, given, keeps }),
+    lost: await compareResolution(trees, pure, { base, fork, own: change, other: onto, result: taken.tree, given, keeps }),
     violations: [...markers, ...taken.violations],
     review: [...boundedReasons(copied), ...(taken.review ?? [])],
   };
