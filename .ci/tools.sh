@@ -13,7 +13,7 @@ tools_for() {
   case "$1" in
     gate) echo postgresql nats-server iproute2 chromium gitea claude ;;
     core) echo postgresql nats-server openssl bubblewrap seaweedfs actionlint ;;
-    runs) echo iproute2 bubblewrap oldest_git git-lfs git-crypt gnupg openssh-client python3-pytest python3-pip maven gradle cmake cargo go ruff managers python_managers runners other_runners runner_versions agents actionlint ;;
+    runs) echo postgresql redis-server mariadb-server iproute2 bubblewrap oldest_git git-lfs git-crypt gnupg openssh-client python3-pytest python3-pip maven gradle cmake cargo go ruff managers python_managers runners other_runners runner_versions agents actionlint ;;
     watch) echo postgresql nats-server iproute2 gnupg openssh-client gitea schemas claude ;;
     fleet) echo postgresql nats-server python3-pip maven kafka ;;
     cluster) echo postgresql nats-server iproute2 openssl chromium pgbouncer prometheus deployment kubernetes maven kafka ;;
@@ -29,6 +29,7 @@ tools_for() {
 debian_command() {
   case "$1" in
     postgresql) echo pg_ctlcluster ;;
+    mariadb-server) echo mariadb-install-db ;;
     iproute2) echo ip ;;
     bubblewrap) echo bwrap ;;
     gnupg) echo gpg ;;

@@ -35,6 +35,7 @@ const fileRule = (dailyDefaultUsd: number): Rule<SkeinFile> =>
   mapping<SkeinFile>({
     checks: team,
     setup: team,
+    services: team,
     directory: team,
     allow: team,
     hold: team,

@@ -42,7 +42,7 @@ export async function judgeChange(
     onProgress: (result, stage) => announceVerdict?.(result, stage),
   };
   const { repository, limits, passEnv, access } = spec;
-  const host = await openUnrecordedRun(repository, run, { limits, passEnv, access, places, singleCheck });
+  const host = await openUnrecordedRun(repository, run, { limits, passEnv, access, places, singleCheck, plan: () => spec });
   try {
     // Checkouts borrow the private objects, which a check that runs git must be able to read.
     const io = { ...host.io, exec: execWithReadAccess(host.io, gitObjectDirectory), signal, idempotencyKey: run };

@@ -311,7 +311,6 @@ describe('CI workflows', () => {
 
   it.each<[string, string | object, object?]>([
     ['needs secrets', { run: 'mypy', env: { A: '${{ secrets.A }}' } }],
-    ['needs a service', 'mypy', { services: { db: {} } }],
     ['may fail in CI', { run: 'mypy', 'continue-on-error': true }],
     ['runs on another system', 'mypy', { 'runs-on': 'windows-latest' }],
     ['runs only under a condition', { run: 'mypy', if: "matrix.python == '3.9'" }],
