@@ -12,6 +12,7 @@ function losses(files) {
 const FORMAT = "function format(cents) {\n  const text = round(cents);\n  return text + ' USD';\n}\n";
 const FREE = FORMAT.replace('return text', "return cents === 0 ? 'free' : text");
 const block = (name) => `describe('${name}', () => {\n  it('works', () => {\n    expect(ok).toBe(true);\n  });\n});\n`;
+const edit = (...names) => `def edit(\n    text,\n${names.map((name) => `    ${name}: str | None = None,\n`).join('')}):\n`;
 const entry = (index, tag) =>
   `  {\n    "idx": ${index},\n    "when": 17${index}${tag.length},\n    "tag": "000${index}_${tag}"\n  }`;
 const journal = (...entries) => `[\n${entries.join(',\n')}\n]\n`;
@@ -52,6 +53,17 @@ describe('a resolution loses nothing', () => {
     [
       'two blocks under one key',
       { a: ['w:\n', 'w:\n  env:\n    A: 1\n', 'w:\n  env:\n    B: 2\n', 'w:\n  env:\n    A: 1\n    B: 2\n'] },
+    ],
+    [
+      'an edit that both have made',
+      {
+        a: ['assert out == {\n', 'want = {\n', 'want = {\n', 'want = {\n'],
+        b: ['', 'assert x == y\n', 'assert out == y\n', 'assert x == y\nassert out == y\n'],
+      },
+    ],
+    [
+      'a new parameter that resembles a removed one',
+      { a: [edit('file'), edit() + edit(), edit('file', 'folder'), edit('folder') + edit('folder')] },
     ],
     ['a renumbered field', { a: ['', 'int a = 3;\n', 'int b = 3;\n', 'int a = 3;\nint b = 4;\n'] }],
     ['a count that both have raised', { a: ['total = 3\n', 'total = 4\n', 'total = 4\n', 'total = 5\n'] }],

@@ -6,7 +6,7 @@
  * line, merged import lists and moved code are no loss.
  */
 import { type FileVersions, MergedFile, OPPOSITE, type Side, type Version, type WrittenLine } from './merged-file.ts';
-import { allWords, type ChangedLine, type Hunk, similarity, splitWords, without } from './side-diff.ts';
+import { allWords, type ChangedLine, type Hunk, type Line, similarity, splitWords, without } from './side-diff.ts';
 
 export interface Loss {
   readonly side: Side;
@@ -86,6 +86,9 @@ class SideWork {
   returnedLines(): ChangedLine[] {
     const foreign = this.#files.flatMap((file) => file.foreignLines(this.#side));
     const surplus = this.#surplusWords();
+    const oppositeKeys = (kind: 'added' | 'removed'): Set<string> =>
+      new Set(this.#oppositeHunks.flatMap((hunk) => hunk[kind].map(({ key }) => key)));
+    const [addedByOpposite, removedByOpposite] = [oppositeKeys('added'), oppositeKeys('removed')];
 
     // The removed words may be back in another version of their line, which the opposite side has edited or moved.
     const hasReturned = (line: ChangedLine): boolean => {
@@ -97,7 +100,10 @@ class SideWork {
         const isSameLine = 2 * lacking.length <= line.words.length && isExplained;
         return isSameLine && back.length > 0 && back.every((word) => surplus.has(word));
       };
-      return removed.some((word) => surplus.has(word)) && foreign.some(({ words }) => isBackIn(words));
+      // If the opposite side has left the line alone, its new lines are no versions of it, and neither is a much longer line.
+      const mayBeVersion = ({ key, words }: Line): boolean =>
+        removedByOpposite.has(line.key) || (!addedByOpposite.has(key) && words.length < 2 * line.words.length);
+      return removed.some((word) => surplus.has(word)) && foreign.some((each) => mayBeVersion(each) && isBackIn(each.words));
     };
     return this.#files
       .filter(({ keeps }) => keeps.includes(this.#side))
@@ -170,7 +176,8 @@ class SideWork {
   /** The words of which the result has more copies than both sides' edits give. */
   #surplusWords(): Set<string> {
     const words = (version: Version): string[] => this.#files.flatMap(({ lines }) => allWords(lines[version]));
-    return new Set(without([...words('result'), ...words('base')], [...words('own'), ...words('other')]));
+    const removedTwice = this.#files.flatMap((file) => file.wordsRemovedByBoth());
+    return new Set(without([...words('result'), ...words('base')], [...words('own'), ...words('other'), ...removedTwice]));
   }
 }
 

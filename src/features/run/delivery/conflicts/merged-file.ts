@@ -107,6 +107,14 @@ export class MergedFile {
     return this.lines.result.filter(({ key }) => this.#inFile.result.get(key)! > (this.#inFile[side].get(key) ?? 0));
   }
 
+  /** The words that both sides remove by the same edit. A deletion is no such edit, because one side may have moved the lines. */
+  wordsRemovedByBoth(): string[] {
+    const describe = ({ oldStart, oldEnd, added }: Hunk): string => [oldStart, oldEnd, ...added.map(({ key }) => key)].join('\n');
+    const others = new Set(this.hunks.other.map(describe));
+    const shared = this.hunks.own.filter((hunk) => hunk.added.length > 0 && others.has(describe(hunk)));
+    return shared.flatMap(({ removed }) => removed.flatMap(({ changed }) => changed));
+  }
+
   /** Whether the opposite side replaces some of the lines that this hunk replaces. */
   isContested(side: Side, { oldStart, oldEnd }: Hunk): boolean {
     return this.hunks[OPPOSITE[side]].some((hunk) => Math.max(hunk.oldStart, oldStart) < Math.min(hunk.oldEnd, oldEnd));
