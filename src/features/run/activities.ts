@@ -62,13 +62,15 @@ export function createPureThread(): PureThread {
   return new PureThread(new URL(`./verdict/pure-functions${extname(import.meta.url)}`, import.meta.url));
 }
 
-export function createWorkActivities(options: WorkTableOptions): WorkTable {
+export function createWorkActivities(
+  options: WorkTableOptions,
+  secrets: PassedSecrets = new PassedSecrets(options.passEnv, options.agents ?? []),
+): WorkTable {
   const { places, pure, services, say: emitNews, askMemory } = options;
   const { checks, baseline, check } = runChecks(options);
   // Wraps an activity's `io` so that the programs that it starts run in the sandbox.
   const confine = confiner(options);
   const workspace = withDraft(markingConflicts(places, preparedWorkspace(options)));
-  const secrets = new PassedSecrets(options.passEnv, options.agents ?? []);
   const mask = (text: string): string => secrets.mask(text);
   // Reject a memory that an agent proposes if it contains a secret. The check is made here, where the agent runs, because the
   // agent may be on another machine, with secrets that the run's own process does not know.
@@ -179,7 +181,7 @@ export function createWorkActivities(options: WorkTableOptions): WorkTable {
   };
   // Masks secrets in the activities' results, and makes `work.take` reject a change that adds one. The second argument tells
   // whether agents are given git-ignored files of the user, which count as secrets too.
-  return secrets.guard(table, (options.access?.files.length ?? 0) > 0);
+  return secrets.guard(table, (options.access?.files.length ?? 0) > 0, options.plan);
 }
 
 /** Wraps `io` so that a halt of any of these scopes ends the processes that it starts. */

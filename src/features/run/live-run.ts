@@ -207,19 +207,22 @@ export async function openLiveRun(options: LiveOptions): Promise<LiveRun> {
       supplied: options.memory,
     });
     const askMemory = memory.answer.bind(memory);
-    const localActivities = createWorkActivities({
-      places,
-      passEnv: options.passEnv,
-      pure,
-      services: getServices,
-      say: emitNews,
-      meter,
-      access: options.access,
-      agents: options.agents,
-      plan: () => requireView(host).run.spec,
-      onUsage,
-      askMemory,
-    });
+    const localActivities = createWorkActivities(
+      {
+        places,
+        passEnv: options.passEnv,
+        pure,
+        services: getServices,
+        say: emitNews,
+        meter,
+        access: options.access,
+        agents: options.agents,
+        plan: () => requireView(host).run.spec,
+        onUsage,
+        askMemory,
+      },
+      secrets,
+    );
     const host: WorkHost = new WorkHost({
       places,
       repository,

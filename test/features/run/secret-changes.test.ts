@@ -113,3 +113,44 @@ it('withholds a change that contains a file from sandbox.files, even when no sec
     'dummy-in-a-file',
   );
 });
+
+/** The files of an agent's change that are rejected for a secret, given the base commit's files and one passed variable. */
+async function rejectedFiles(base: Record<string, string>, env: Record<string, string>, change: Record<string, string>) {
+  const b = await bench(makeRepository({ ...FILES, ...base }));
+  const { path } = await b.workspace();
+  write(path, change);
+  const table = new PassedSecrets(Object.keys(env), [], env).guard({ 'work.take': takeActivity({ places: b.places }) });
+  const payload = { run: b.run, repository: b.top, task: 't', fence: 1, workspace: path, base: b.base };
+  return (await table['work.take'](payload, b.io)).violations.map(({ detail }) => detail.split(':')[0]);
+}
+
+const urlWith = (password: string) => `postgres://app:${password}@localhost/app`;
+
+it.each([
+  ['bookshop', { 'README.md': '# bookshop\n' }],
+  ['bookshop', { 'bookshop/price.js': '' }],
+  ['qa-learning-site', { 'README.md': 'Welcome to qa-learning-site.\n' }],
+  ['BookShop', { 'README.md': '# BookShop\n' }],
+])('accepts the password %s as a word of %j, but not its URL or login', async (password, base) => {
+  const change = { 'word.js': `import './${password}/a.js';`, 'url.js': urlWith(password), 'login.js': `app:${password}@db` };
+  expect(await rejectedFiles(base, { DATABASE_URL: urlWith(password) }, change)).toEqual(['login.js', 'url.js']);
+});
+
+it.each(['DATABASE_URL', 'DATABASE_DSN'])('accepts the whole value of %s if the base has it', async (name) => {
+  const url = urlWith('bookshop');
+  expect(await rejectedFiles({ 'example.env': url }, { [name]: url }, { 'url.js': url })).toEqual([]);
+});
+
+it('accepts a plain word of the base that is the whole value of a variable', async () => {
+  expect(await rejectedFiles({ 'README.md': 'bookshop' }, { PGPASSWORD: 'bookshop' }, { 'a.js': 'bookshop' })).toEqual([]);
+});
+
+it.each([
+  ['k3v9x2mq7w', 'k3v9x2mq7w'],
+  ['xKqPzRtwLa', 'xKqPzRtwLa'],
+  ['qwhzkxvbat', 'qwhzkxvbat'],
+  ['bookshop', 'bookshops'],
+  ['bookshop', 'another word'],
+])('refuses the password %s if the base has %j', async (password, text) => {
+  expect(await rejectedFiles({ 'README.md': text }, { DATABASE_URL: urlWith(password) }, { 'a.js': password })).toEqual(['a.js']);
+});

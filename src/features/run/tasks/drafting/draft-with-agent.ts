@@ -237,7 +237,9 @@ class Drafting {
     const draft = await readDraft(path);
     if ('error' in draft) return { ok: false, errors: [draft.error] };
     const { passEnv, agents } = this.#job.prepared;
-    const text = new PassedSecrets(passEnv, agents).mask(draft.text);
+    const secrets = new PassedSecrets(passEnv, agents);
+    await secrets.excuseWordsOf(this.#job.prepared);
+    const text = secrets.mask(draft.text);
     await mkdir(dirname(this.#draftPath), { recursive: true });
     await writeAtomic(this.#draftPath, text);
     this.#hasSavedDraft = true;
