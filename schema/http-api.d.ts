@@ -1953,6 +1953,44 @@ export interface paths {
         readonly patch?: never;
         readonly trace?: never;
     };
+    readonly "/api/v1/runs/{run}/tasks/{task}/preview": {
+        readonly parameters: {
+            readonly query?: never;
+            readonly header?: never;
+            readonly path?: never;
+            readonly cookie?: never;
+        };
+        /**
+         * The state, URL and log of a task's preview on this server
+         * @description With `Accept: text/event-stream`, the same JSON arrives as a `snapshot` event, at once and on every change.
+         */
+        readonly get: operations["getPreview"];
+        readonly put?: never;
+        /** Start the application with a task's change, like `skein open --serve`, unless it is running */
+        readonly post: operations["startPreview"];
+        readonly delete?: never;
+        readonly options?: never;
+        readonly head?: never;
+        readonly patch?: never;
+        readonly trace?: never;
+    };
+    readonly "/api/v1/runs/{run}/tasks/{task}/preview/stop": {
+        readonly parameters: {
+            readonly query?: never;
+            readonly header?: never;
+            readonly path?: never;
+            readonly cookie?: never;
+        };
+        readonly get?: never;
+        readonly put?: never;
+        /** Stop a task's preview */
+        readonly post: operations["stopPreview"];
+        readonly delete?: never;
+        readonly options?: never;
+        readonly head?: never;
+        readonly patch?: never;
+        readonly trace?: never;
+    };
 }
 export type webhooks = Record<string, never>;
 export interface components {
@@ -4504,6 +4542,20 @@ export interface components {
             readonly branch: string;
             /** @description Whether the change was rebased, edited or followed up after it got its label */
             readonly isChanged: boolean;
+        };
+        /** TaskPreview */
+        readonly TaskPreview: {
+            /** @enum {string} */
+            readonly state: "none" | "starting" | "ready" | "stopped" | "idle" | "halted" | "failed";
+            /** @description Set while it is ready. It works only on the server's machine */
+            readonly url: string | null;
+            readonly commit: string;
+            readonly command: string;
+            /** @description Why it ended */
+            readonly detail: string;
+            /** @description The last 65536 characters of its output */
+            readonly log: string;
+            readonly isLogCut: boolean;
         };
         /**
          * TaskReply
@@ -7803,6 +7855,79 @@ export interface operations {
                 };
                 content: {
                     readonly "application/json": components["schemas"]["ResumedRun"];
+                };
+            };
+            readonly default: components["responses"]["Problem"];
+        };
+    };
+    readonly getPreview: {
+        readonly parameters: {
+            readonly query?: never;
+            readonly header?: never;
+            readonly path: {
+                readonly run: string;
+                readonly task: string;
+            };
+            readonly cookie?: never;
+        };
+        readonly requestBody?: never;
+        readonly responses: {
+            /** @description OK */
+            readonly 200: {
+                headers: {
+                    readonly [name: string]: unknown;
+                };
+                content: {
+                    readonly "application/json": components["schemas"]["TaskPreview"];
+                    readonly "text/event-stream": components["schemas"]["TaskPreview"];
+                };
+            };
+            readonly default: components["responses"]["Problem"];
+        };
+    };
+    readonly startPreview: {
+        readonly parameters: {
+            readonly query?: never;
+            readonly header?: never;
+            readonly path: {
+                readonly run: string;
+                readonly task: string;
+            };
+            readonly cookie?: never;
+        };
+        readonly requestBody?: never;
+        readonly responses: {
+            /** @description Accepted */
+            readonly 202: {
+                headers: {
+                    readonly [name: string]: unknown;
+                };
+                content: {
+                    readonly "application/json": components["schemas"]["TaskPreview"];
+                };
+            };
+            readonly default: components["responses"]["Problem"];
+        };
+    };
+    readonly stopPreview: {
+        readonly parameters: {
+            readonly query?: never;
+            readonly header?: never;
+            readonly path: {
+                readonly run: string;
+                readonly task: string;
+            };
+            readonly cookie?: never;
+        };
+        readonly requestBody?: never;
+        readonly responses: {
+            /** @description OK */
+            readonly 200: {
+                headers: {
+                    readonly [name: string]: unknown;
+                };
+                content: {
+                    readonly "application/json": components["schemas"]["TaskPreview"];
                 };
             };
             readonly default: components["responses"]["Problem"];

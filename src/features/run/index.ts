@@ -119,6 +119,7 @@ export { sendSigned, resolvePersonName } from './delivery/signed-commands.ts';
 export { mergeIntoRun } from './delivery/merge-into-run.ts';
 export { catchProblem, openTask, type ReplySite, replyToTask } from './delivery/reply-to-task.ts';
 export { editedCheckouts, removeCheckouts } from './delivery/task-checkout.ts';
+export type { Preview, PreviewLog, startPreview } from './preview/preview.ts';
 export { Notifier } from './delivery/notifications.ts';
 export { publishRun } from './delivery/publish-run.ts';
 export { publishTasks, tasksToPublish } from './delivery/publish-tasks.ts';

@@ -1,5 +1,5 @@
 /** One repository as a whole: `openRuns` and the checks behind `skein doctor`. */
-export { actingFor, listTasks, openFleet, openRuns, usingMemory } from './open.ts';
+export { actingFor, listTasks, openFleet, openRuns, previewTask, usingMemory } from './open.ts';
 export { examineHome, examineMachine, examinePlan, type Finding, missing } from './doctor.ts';
 export { RunReader, type RunSnapshot } from './run-reader.ts';
 export type { Fleet, OpenFleet, OpenRuns, Runs } from './types.ts';

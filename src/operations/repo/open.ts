@@ -8,6 +8,7 @@ import { withCheckedArguments } from './arguments.ts';
 import type { GitIo } from '../../shared/workspace/index.ts';
 import { direct } from '../../runtime/embedded/exec.ts';
 import { repositoryPlaces } from '../../runtime/embedded/places.ts';
+import type { Preview, PreviewLog } from '../../features/run/index.ts';
 import type { AgentMemory } from '../../features/run/types.ts';
 import { Halts } from '../../platform/halt/halts.ts';
 import { refuse } from '../../platform/problem.ts';
@@ -107,6 +108,11 @@ export async function listTasks(runs: Runs, only?: string): Promise<TaskList> {
 
 export async function listTaskIds(runs: Runs): Promise<Map<string, string[]>> {
   return (await import('./task-list.ts')).readTaskIds(siteOf(runs));
+}
+
+/** Starts a task's application in the sandbox. Throws `ProblemError` if it cannot start. */
+export async function previewTask(runs: Runs, run: string, task: string, log: PreviewLog): Promise<Preview> {
+  return (await import('./preview.ts')).previewTask(siteOf(runs), run, task, log);
 }
 
 function siteOf(runs: Runs): Site {

@@ -82,6 +82,15 @@ const ServiceEntry = Type.Object(
   },
   closed,
 );
+const PreviewEntry = Type.Object(
+  {
+    command: option('Shell command that serves the application on `$PORT`. Default: detected.', Line),
+    directory: option('Its working directory, relative to the repository. Default: the top, or where it is detected.', Line),
+    port: option('The port on which it listens. Default: a free one, in `$PORT`.', Type.Integer({ minimum: 1, maximum: 65_535 })),
+    'idle-minutes': option('Minutes without a request after which the preview stops. Default: 30.', Minutes),
+  },
+  closed,
+);
 const Scopes = Type.Array(Type.String({ pattern: `^(?:${HALT_SCOPES.join('|')})/[!-~]{1,200}$` }), { maxItems: 14 });
 /** The keys that every kind of agent has. */
 const CommonAgentKeys = {
@@ -285,6 +294,10 @@ export const SkeinFile = Type.Object(
         },
         closed,
       ),
+    ),
+    preview: option(
+      'How `skein open --serve` starts the application: a shell command, or a mapping. Default: detected.',
+      Type.Union([Line, PreviewEntry]),
     ),
     'commit-message': option(
       'Template for the commit messages of ready changes, with the placeholders `{title}`, `{text}`, `{id}`, `{run}` and `{agent}`. Default: the title and text of the task.',
@@ -547,6 +560,11 @@ function findProblems(value: unknown): Finding[] {
         }
       }
     }
+  }
+  if (isRecord(value.preview)) {
+    reportUnknownKeys(value.preview, ['preview'], Object.keys(PreviewEntry.properties));
+    for (const error of validatorLibrary().Errors(PreviewEntry, value.preview)[1])
+      addSchemaError(['preview'], PreviewEntry, error);
   }
   // Finally validate the whole file. Skip agents that already have a problem, because the union schema would add errors that
   // explain why the agent is not one of the other two kinds.

@@ -409,12 +409,17 @@ export const REVIEW: Commands = {
   open: {
     usage: '[run] task',
     argumentsMax: 2,
-    summary: "Get a checkout of a task's work to edit",
+    summary: "Get a checkout or a preview of a task's work",
     description: [
       `Prints the path of a git worktree with the task's latest change and its dependencies. \`skein reply\` hands in your edits, which are screened and checked like an agent's. ${NEWEST_WITH_TASK}`,
     ],
-    flags: {},
-    examples: [['skein open parser', 'Look at the work of one task']],
+    flags: {
+      serve: { type: 'boolean', help: "Instead, start the application with the task's change in the sandbox, and print its URL" },
+    },
+    examples: [
+      ['skein open parser', 'Look at the work of one task'],
+      ['skein open bylines --serve', 'Try a change in a browser'],
+    ],
     guide: 'reference/conversations.md#edit-the-work-yourself',
     load: async () => (await import('../run/commands/open.ts')).openCommand,
   },

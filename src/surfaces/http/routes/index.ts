@@ -18,6 +18,7 @@ import { MESSAGE_SEARCH_ROUTES } from './messages/message-search.ts';
 import { MESSAGE_ROUTES } from './messages/messages.ts';
 import { OUTPUT_ROUTES } from './messages/outputs.ts';
 import { RECORD_ROUTES } from './records.ts';
+import { PREVIEW_ROUTES } from './runs/runs-preview.ts';
 import { RUN_ROUTES } from './runs/runs.ts';
 import { SERVER_ROUTES } from './server.ts';
 import { SPENDING_ROUTES } from './spending.ts';
@@ -47,4 +48,5 @@ export const ROUTES: readonly Route[] = [
   ...MESH_ROUTES,
   ...CODING_AGENT_ROUTES,
   ...RUN_ROUTES,
+  ...PREVIEW_ROUTES,
 ];

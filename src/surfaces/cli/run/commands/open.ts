@@ -1,12 +1,13 @@
-/** `skein open`: gives the user a checkout of a task's work. */
+/** `skein open`: gives the user a checkout of a task's work, or with `--serve` a preview of it. */
 import { shellWord } from '../../../../core/kernel/shell-quote.ts';
 import { unwrap } from '../../../../platform/problem.ts';
 import type { Parsed } from '../../../shared/flags.ts';
-import type { Reply, Surface } from '../../../shared/surface.ts';
+import type { ExitCode, Reply, Surface } from '../../../shared/surface.ts';
 import { clean, wrap } from '../../../shared/terminal.ts';
 import { chosenTask } from '../chosen-task.ts';
 
-export async function openCommand(flags: Parsed, surface: Surface): Promise<Reply> {
+export async function openCommand(flags: Parsed, surface: Surface): Promise<ExitCode | Reply> {
+  if (flags.on('serve')) return (await import('../serve-preview.ts')).servePreview(flags, surface);
   const { runs, run, task } = await chosenTask('open', flags, surface);
   const { path, hasEdits, setup = [], notes = [] } = unwrap(await runs.open(run, task));
   const next = `skein reply ${run} ${shellWord(task)}`;

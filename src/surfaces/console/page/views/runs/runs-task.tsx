@@ -55,6 +55,7 @@ import { DismissTask, OpenPullRequest, PickAttempt } from './runs-finish.tsx';
 import { Land } from './runs-land.tsx';
 import { LiveDiff } from './runs-live-diff.tsx';
 import { placeText, stateBadge } from './runs-places.tsx';
+import { PreviewButton, PreviewPanel } from './runs-preview.tsx';
 import { Transcript } from './runs-transcript.tsx';
 import { Workspace } from './runs-workspace.tsx';
 
@@ -113,6 +114,7 @@ export function TaskView({ params: { run, task: id }, query }: ViewProps<'run' |
     return (
       <>
         <EvidenceSummary {...task} lines={task.evidence} />
+        <PreviewPanel run={run} task={task} />
         <Workspace change={change}>
           <Conversation
             task={replyTarget(run, task)}
@@ -172,6 +174,7 @@ function TaskActions({ run, task }: { readonly run: string; readonly task: Task 
     <>
       {live && cancelledBy === null && !['landed', 'landing', 'failed'].includes(state) && <CancelTask run={run} task={id} />}
       {isWaiting && !isDismissed && fleetTask === null && <DismissTask run={run} task={original} />}
+      <PreviewButton run={run} task={task} />
       <RetryTask run={run} task={task} />
       {isReady && <OpenPullRequest run={run} task={original} isUpdate={pullRequest !== null} />}
       {isReady && <Land run={run} task={original} isReady={state === 'landed' && pullRequest === null && !isDismissed} />}
