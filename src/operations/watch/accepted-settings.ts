@@ -46,6 +46,7 @@ const fileRule = (dailyDefaultUsd: number): Rule<SkeinFile> =>
     require: team,
     regenerate: team,
     sandbox: mapping<Section<'sandbox'>>({ read: fewer, files: fewer, services: fewer }),
+    preview: team,
     'commit-message': team,
     questions: team,
     waitForUsageLimit: team,

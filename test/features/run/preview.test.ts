@@ -118,6 +118,7 @@ describe('without a sandbox, a preview', { timeout: 120_000 }, () => {
     const { url, child, output } = await project.serve('title');
     expect((await visit(url)).body).toBe('<h1>New title</h1>');
     expect(output.err).toContain('the run has no sandbox');
+    expect(output.err).toContain('`echo migrated >>title.txt` is not run');
     // Beside a manage.py, the application is told that it is localhost.
     expect(JSON.parse((await visit(url, '/facts')).body).headers.host).toBe(`localhost:${new URL(url).port}`);
     expect((await visit(url, '/away')).headers.location).toBe(`${url}facts`);

@@ -21,6 +21,11 @@ it.each([
   expect(await detect({ 'package.json': scripts(named) })).toEqual({ command, port, directory: '' });
 });
 
+it("takes a package's migration script", async () => {
+  const found = await detect({ 'package.json': scripts({ dev: 'next dev', 'db:migrate': 'drizzle-kit migrate' }) });
+  expect(found.migrate).toBe('npm run db:migrate');
+});
+
 it("prefers Django's server to a script for its assets and to a production server", async () => {
   const found = await detect({
     'manage.py': 'import django',

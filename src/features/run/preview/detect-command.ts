@@ -1,6 +1,5 @@
 /** Finds the command that serves a project's application, by the conventions of Django, FastAPI, package scripts and Procfiles. */
 import { posix } from 'node:path';
-import { shellWord } from '../../../core/kernel/shell-quote.ts';
 import { failure } from '../../../platform/problem.ts';
 import type { ReadTree } from '../../../shared/workspace/index.ts';
 import { programArgs } from '../checks/io/index.ts';
@@ -36,6 +35,7 @@ const FRAMEWORKS: readonly (readonly [server: RegExp, port: number, flags: strin
 const NAMED_PORT = /(?:--port[= ]|\s-p |\bPORT=)(\d{2,5})\b/;
 /** A `dev` script that starts with one of these only rebuilds files. */
 const COMPILER = /^(?:tsc|tsup|rollup|tailwindcss|sass|vite build)(?: [^&|;]*)?$/;
+const MIGRATION_SCRIPTS = ['db:migrate', 'migrate'];
 const FASTAPI_FILES = ['main.py', 'app.py', 'api.py', 'app/main.py', 'app/app.py', 'app/api.py', 'src/main.py'];
 const MANIFEST = /^(?:[^/]+\/){1,2}(?:package\.json|manage\.py|pyproject\.toml|requirements\.txt|Procfile)$/;
 const NOT_THE_APPLICATION = /(?:^|\/)(?:node_modules|examples?|tests?|fixtures|docs)\//;
@@ -104,6 +104,7 @@ async function procfile(read: Read): Promise<Found> {
 interface Script {
   readonly name: string;
   readonly line: string;
+  readonly migrate: string | undefined;
 }
 
 async function packageScript(read: Read): Promise<Script | null> {
@@ -113,9 +114,11 @@ async function packageScript(read: Read): Promise<Script | null> {
   } catch {
     return null;
   }
+  const migration = MIGRATION_SCRIPTS.find((name) => typeof scripts?.[name] === 'string');
+  const migrate = migration && `npm run ${migration}`;
   for (const name of ['dev', 'start']) {
     const line = scripts?.[name];
-    if (typeof line === 'string' && !COMPILER.test(line.trim())) return { name, line: line.trim() };
+    if (typeof line === 'string' && !COMPILER.test(line.trim())) return { name, line: line.trim(), migrate };
   }
   return null;
 }
@@ -132,11 +135,11 @@ function frameworkScript(script: Script): Found {
   if (server.exec(lastCommand)?.index !== 0) return { ...plain, port: defaultPort };
   // A server may reject a flag that is given twice.
   const missing = /--host|\s-H\b/.test(lastCommand) ? '--port $PORT' : flags;
-  return /--port|\s-p\b/.test(lastCommand) ? plain : { command: `${plain.command} -- ${missing}` };
+  return /--port|\s-p\b/.test(lastCommand) ? plain : { ...plain, command: `${plain.command} -- ${missing}` };
 }
 
-function plainScript({ name, line }: Script): NonNullable<Found> {
-  return { command: `npm run ${shellWord(name)}`, port: namedPort(line) };
+function plainScript({ name, line, migrate }: Script): NonNullable<Found> {
+  return { command: `npm run ${name}`, port: namedPort(line), migrate };
 }
 
 function namedPort(line: string): number | undefined {

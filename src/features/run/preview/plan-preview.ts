@@ -1,9 +1,9 @@
 /** Decides what the preview of a task serves: which commit, and with which command. */
 import { posix } from 'node:path';
 import type { work } from '../../../core/contracts/index.ts';
-import { shellWord } from '../../../core/kernel/shell-quote.ts';
 import { failure } from '../../../platform/problem.ts';
 import { type GitIo, type ReadTree, readTree } from '../../../shared/workspace/index.ts';
+import { appliesMigrations, projectJob } from '../checks/io/index.ts';
 import { findTask } from '../delivery/reply-to-task.ts';
 import type { RunView } from '../types.ts';
 import { taskContent } from '../verdict/core/task-content.ts';
@@ -18,15 +18,19 @@ export interface PreviewSettings {
 }
 
 export interface PreviewPlan extends Omit<ServerCommand, 'migrate'> {
-  readonly spec: work.RunSpec;
+  readonly spec: RunView['run']['spec'];
   readonly commit: string;
+  readonly job: work.CheckJob | undefined;
+  /** What the user should know, for the log. */
+  readonly notes: readonly string[];
   readonly idleMinutes: number;
   readonly installOnline: boolean;
   readonly isDjango: boolean;
 }
 
 const IDLE_MINUTES = 30;
-const DEPENDENCY_KINDS: ReadonlySet<string> = new Set(['lock-file', 'dependency', 'new-dependency']);
+const NO_SANDBOX =
+  'the run has no sandbox, so the application can use your files and your network, and may listen on any address';
 
 /** @throws ProblemError if the task has no change to show, or the project has no command. */
 export async function planPreview(
@@ -39,20 +43,33 @@ export async function planPreview(
   const task = findTask(view, taskId);
   const commit = shownCommit(view, task);
   const tree = await readTree(io, repository, commit);
-  const { migrate, ...server } = await findCommand(tree, settings, task.spec.directory ?? '');
+  const { migrate: detected, ...server } = await findCommand(tree, settings, task.spec.directory ?? '');
+  const job = projectJob(spec.checks, spec.access);
+  const migrate = job?.before.some(({ command }) => appliesMigrations(command)) === true ? undefined : detected;
   // The framework's migrations run only where every database that they can reach is the preview's own.
   const isIsolated = spec.sandbox === 'full' && (spec.access?.services.length ?? 0) === 0;
+  const notes = spec.sandbox === 'none' ? [NO_SANDBOX] : [];
+  if (migrate !== undefined && !isIsolated) {
+    notes.push(`\`${migrate}\` is not run, because it could reach your own database; to run it, add it to preview in skein.yaml`);
+  }
   return {
     ...server,
     command: migrate !== undefined && isIsolated ? `(${migrate}) && ${server.command}` : server.command,
     port: settings.port ?? server.port,
     spec,
     commit,
+    job: job && withRequiredMigrations(job),
+    notes,
     idleMinutes: settings['idle-minutes'] ?? IDLE_MINUTES,
     // As for the checks, only dependencies that a person has approved or allowed are downloaded.
     installOnline: task.state === 'landed' && view.tasks.some(({ installOnline }) => installOnline === true),
     isDjango: tree.treeFiles.includes(posix.join(server.directory, 'manage.py')),
   };
+}
+
+/** An application on a half-migrated database would misrepresent the change. */
+function withRequiredMigrations(job: work.CheckJob): work.CheckJob {
+  return { ...job, before: job.before.map((step) => (appliesMigrations(step.command) ? { ...step, isRequired: true } : step)) };
 }
 
 function shownCommit({ run }: RunView, task: work.TaskRecord): string {
@@ -61,10 +78,6 @@ function shownCommit({ run }: RunView, task: work.TaskRecord): string {
   const commit = task.state === 'held' ? taskContent(task)?.commit : undefined;
   if (commit === undefined) {
     throw failure('refused', `task ${id} has no ready or held change to preview`, `skein status ${run.spec.run}`);
-  }
-  if (run.spec.setup !== null && task.needsReview?.some(({ kind }) => DEPENDENCY_KINDS.has(kind)) === true) {
-    const what = `task ${id} changes dependencies that nobody has approved, and the setup command would download them`;
-    throw failure('refused', what, `skein review ${run.spec.run} ${shellWord(id)}`);
   }
   return commit;
 }

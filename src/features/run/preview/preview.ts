@@ -53,8 +53,6 @@ const START_MINUTES_MAX = 10;
 const HOURS_MAX = 24;
 /** With `CI=true`, development servers do not exit at the end of their input. */
 const VARIABLES = { CI: 'true', HOST: '127.0.0.1', BROWSER: 'none', PYTHONUNBUFFERED: '1' };
-const NO_SANDBOX =
-  'the run has no sandbox, so the application can use your files and your network, and it decides on which addresses it listens';
 
 /** Returns at once, while the preview is still being prepared. @throws ProblemError if it cannot start. */
 export async function startPreview(
@@ -148,7 +146,7 @@ class RunningPreview implements Preview {
       const checks = new Checks({ places, passEnv, access, checkout: (id, into) => checkOutTree(repository, id, into, io) });
       const target = { run: name, repository, tree, setup, sandbox, installOnline };
       const result = await checks.withCheckout(target, 'preview', io, (checkout, options, { notes, problem, failed }) => {
-        const remarks = [...(sandbox === 'none' ? [NO_SANDBOX] : []), ...notes, ...(problem === null ? [] : [problem.detail])];
+        const remarks = [...this.#plan.notes, ...notes, ...(problem === null ? [] : [problem.detail])];
         for (const remark of remarks) this.#log(`skein: ${remark}\n`);
         if (failed === null) return this.#serve(checkout, options);
         this.#log(`${failed.tail}\n`);
@@ -162,7 +160,7 @@ class RunningPreview implements Preview {
   }
 
   async #serve(checkout: Checkout, options: RunCheckOptions): Promise<ExecResult> {
-    const { command, directory, port, idleMinutes, isDjango } = this.#plan;
+    const { command, directory, port, job, idleMinutes, isDjango } = this.#plan;
     const relay = await openInboundRelay(checkout.temp, port);
     const late = `the application accepted no connection within ${START_MINUTES_MAX} minutes: make it listen on $PORT, or set preview.port in skein.yaml`;
     let timer = setTimeout(() => this.#end('failed', late), START_MINUTES_MAX * 60_000);
@@ -175,7 +173,7 @@ class RunningPreview implements Preview {
         timer = setTimeout(() => this.#end('idle', `stopped after ${idleMinutes} min without a request`), idleMinutes * 60_000);
         return this.#ready.resolve(url);
       });
-      const serving = { ...options, exec: this.#streaming(options.exec) };
+      const serving = { ...options, job, exec: this.#streaming(options.exec) };
       return await runInCheckout(relay.prelude + command, directory, checkout, serving, HOURS_MAX * 3_600_000);
     } finally {
       clearTimeout(timer);

@@ -61,7 +61,7 @@ export async function openProxy({ connect, onRequest, asLocalhost }: ProxyOption
     const reply = (answer: IncomingMessage): void => {
       const { connection: _connection, 'keep-alive': _keepAlive, 'transfer-encoding': _encoding, ...headers } = answer.headers;
       // A browser enforces each of several policies, so the application's own can only restrict the page further.
-      const policies = [...(answer.headersDistinct['content-security-policy'] ?? []), pagePolicy(host)];
+      const policies = [...(answer.headersDistinct['content-security-policy'] ?? []), pagePolicy(host)].join(', ');
       try {
         response.writeHead(answer.statusCode!, {
           ...withHost(headers, ['location'], innerHost, host),
