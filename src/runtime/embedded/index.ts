@@ -112,8 +112,8 @@ export {
 } from './halt/index.ts';
 export { clearPendingHalt, isHaltPending, markHaltPending, PENDING_HALT } from './halt/pending.ts';
 export { entryAt, move, namesIn, realPath, removeAll, within } from './paths.ts';
-export { KNOWN_TOKEN, secretsIn } from './secrets/classify.ts';
-export { masked, maskedValue } from './secrets/masked-io.ts';
+export { KNOWN_TOKEN, type Secret, secretsIn } from './secrets/classify.ts';
+export { masked, maskedExec, maskedValue } from './secrets/masked-io.ts';
 export { MASK, Masker } from './secrets/masker.ts';
 export { transaction } from './transaction.ts';
 export { compileCache } from './compile-cache.ts';
