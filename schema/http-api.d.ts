@@ -1749,6 +1749,57 @@ export interface paths {
         readonly patch?: never;
         readonly trace?: never;
     };
+    readonly "/api/v1/runs/{run}/tasks/{task}/attempts/{attempt}/pictures": {
+        readonly parameters: {
+            readonly query?: never;
+            readonly header?: never;
+            readonly path?: never;
+            readonly cookie?: never;
+        };
+        /** List the images that the checks write differently with an attempt's change */
+        readonly get: operations["listPictures"];
+        readonly put?: never;
+        readonly post?: never;
+        readonly delete?: never;
+        readonly options?: never;
+        readonly head?: never;
+        readonly patch?: never;
+        readonly trace?: never;
+    };
+    readonly "/api/v1/runs/{run}/tasks/{task}/attempts/{attempt}/pictures/{picture}": {
+        readonly parameters: {
+            readonly query?: never;
+            readonly header?: never;
+            readonly path?: never;
+            readonly cookie?: never;
+        };
+        /** Get one of those images without and with the change, by its position in the list, from 0 */
+        readonly get: operations["getPicture"];
+        readonly put?: never;
+        readonly post?: never;
+        readonly delete?: never;
+        readonly options?: never;
+        readonly head?: never;
+        readonly patch?: never;
+        readonly trace?: never;
+    };
+    readonly "/api/v1/runs/{run}/tasks/{task}/attempts/{attempt}/image": {
+        readonly parameters: {
+            readonly query?: never;
+            readonly header?: never;
+            readonly path?: never;
+            readonly cookie?: never;
+        };
+        /** Get a changed image file without and with the change */
+        readonly get: operations["getImageFile"];
+        readonly put?: never;
+        readonly post?: never;
+        readonly delete?: never;
+        readonly options?: never;
+        readonly head?: never;
+        readonly patch?: never;
+        readonly trace?: never;
+    };
     readonly "/api/v1/runs/{run}/tasks/{task}/approve": {
         readonly parameters: {
             readonly query?: never;
@@ -2296,7 +2347,10 @@ export interface components {
             readonly heldFor: readonly string[];
             /** @description Whether it has tests of the task's reproduction */
             readonly isReproduction: boolean;
-            /** @description Whether it is a long change of a lock file, which a review shows on request */
+            readonly role: ("migration" | "migration snapshot" | "lock file") | null;
+            /** @description Whether it is a binary file with the name of a PNG, JPEG, GIF or WebP image */
+            readonly isImage: boolean;
+            /** @description Whether a review shows it only on request: a long change of a lock file, or a migration's snapshot */
             readonly isFolded: boolean;
             /** @description Whether its diff marks lines that no test checks */
             readonly hasUncheckedLines: boolean;
@@ -3217,6 +3271,16 @@ export interface components {
             readonly filesTotal: number;
             readonly since: string;
         };
+        /** Image */
+        readonly Image: {
+            readonly url: string | null;
+            readonly omitted: string | null;
+        };
+        /** ImagePair */
+        readonly ImagePair: {
+            readonly before: components["schemas"]["Image"] | null;
+            readonly after: components["schemas"]["Image"] | null;
+        };
         /** Inbox */
         readonly Inbox: {
             readonly items: readonly components["schemas"]["InboxItem"][];
@@ -3852,6 +3916,26 @@ export interface components {
         } & {
             readonly [key: string]: unknown;
         };
+        /** Picture */
+        readonly Picture: {
+            readonly check: string;
+            readonly path: string;
+            /** @enum {string} */
+            readonly takenBy: "tests" | "reproduction";
+            /** @description Whether the new tests took the earlier picture, on the code without the change */
+            readonly isFromNewTests: boolean;
+        };
+        /** Pictures */
+        readonly Pictures: {
+            readonly items: readonly components["schemas"]["Picture"][];
+            readonly unchanged: number;
+            /** @description The first of `leftOutTotal` */
+            readonly leftOut: readonly {
+                readonly path: string;
+                readonly why: string;
+            }[];
+            readonly leftOutTotal: number;
+        };
         /** Policy */
         readonly Policy: {
             readonly active: string | null;
@@ -4090,6 +4174,7 @@ export interface components {
             readonly file?: string;
             /** @description Names from `/run-options` */
             readonly agents: readonly string[];
+            readonly images?: readonly components["schemas"]["UploadedImage"][];
             /** @description The budget of the whole run in millionths of a USD; at most `costMax` of `/run-options` */
             readonly costMax?: number;
             /** @description Whether a separate attempt writes tests from each task. Default: what `skein.yaml` says */
@@ -4177,6 +4262,17 @@ export interface components {
              * @constant
              */
             readonly isEstimate?: true;
+        };
+        /**
+         * RunTaskReply
+         * @description Needs `text` or `comments`
+         */
+        readonly RunTaskReply: {
+            readonly text?: string;
+            readonly comments?: readonly components["schemas"]["LineComment"][];
+            /** @description A reply with the same id is taken only once */
+            readonly id?: string;
+            readonly images?: readonly components["schemas"]["UploadedImage"][];
         };
         readonly SearchLedgerResponse: {
             readonly items: readonly components["schemas"]["LedgerEntry"][];
@@ -4368,6 +4464,7 @@ export interface components {
             readonly file?: string;
             /** @description Names from `/run-options` */
             readonly agents: readonly string[];
+            readonly images?: readonly components["schemas"]["UploadedImage"][];
             /** @description The budget of the whole run in millionths of a USD; at most `costMax` of `/run-options` */
             readonly costMax?: number;
             /** @description Whether a separate attempt writes tests from each task. Default: what `skein.yaml` says */
@@ -4489,6 +4586,7 @@ export interface components {
             readonly label: ("confirmed" | "verified" | "unverified") | null;
             /** @description The measurements of its change, if it was assessed */
             readonly evidence: readonly string[];
+            readonly pictures: number | null;
             readonly startedAt: string;
             readonly durationMs: number | null;
             /** @description In millionths of a USD */
@@ -4691,6 +4789,12 @@ export interface components {
             readonly tool?: string;
             readonly input?: string;
             readonly ok?: boolean;
+        };
+        /** UploadedImage */
+        readonly UploadedImage: {
+            readonly name: string;
+            /** @description A PNG, JPEG, GIF or WebP image of at most 10 MiB */
+            readonly base64: string;
         };
         /** UserMemory */
         readonly UserMemory: {
@@ -7326,6 +7430,7 @@ export interface operations {
                 readonly cursor?: string;
                 readonly limit?: number;
                 readonly heldFirst?: boolean;
+                readonly migrationsFirst?: boolean;
             };
             readonly header?: never;
             readonly path: {
@@ -7473,6 +7578,7 @@ export interface operations {
                 readonly cursor?: string;
                 readonly limit?: number;
                 readonly heldFirst?: boolean;
+                readonly migrationsFirst?: boolean;
                 readonly cumulative?: boolean;
             };
             readonly header?: never;
@@ -7553,6 +7659,85 @@ export interface operations {
             readonly default: components["responses"]["Problem"];
         };
     };
+    readonly listPictures: {
+        readonly parameters: {
+            readonly query?: never;
+            readonly header?: never;
+            readonly path: {
+                readonly run: string;
+                readonly task: string;
+                readonly attempt: number;
+            };
+            readonly cookie?: never;
+        };
+        readonly requestBody?: never;
+        readonly responses: {
+            /** @description OK */
+            readonly 200: {
+                headers: {
+                    readonly [name: string]: unknown;
+                };
+                content: {
+                    readonly "application/json": components["schemas"]["Pictures"];
+                };
+            };
+            readonly default: components["responses"]["Problem"];
+        };
+    };
+    readonly getPicture: {
+        readonly parameters: {
+            readonly query?: never;
+            readonly header?: never;
+            readonly path: {
+                readonly run: string;
+                readonly task: string;
+                readonly attempt: number;
+                readonly picture: number;
+            };
+            readonly cookie?: never;
+        };
+        readonly requestBody?: never;
+        readonly responses: {
+            /** @description OK */
+            readonly 200: {
+                headers: {
+                    readonly [name: string]: unknown;
+                };
+                content: {
+                    readonly "application/json": components["schemas"]["ImagePair"];
+                };
+            };
+            readonly default: components["responses"]["Problem"];
+        };
+    };
+    readonly getImageFile: {
+        readonly parameters: {
+            readonly query: {
+                readonly path: string;
+                readonly cumulative?: boolean;
+            };
+            readonly header?: never;
+            readonly path: {
+                readonly run: string;
+                readonly task: string;
+                readonly attempt: number;
+            };
+            readonly cookie?: never;
+        };
+        readonly requestBody?: never;
+        readonly responses: {
+            /** @description OK */
+            readonly 200: {
+                headers: {
+                    readonly [name: string]: unknown;
+                };
+                content: {
+                    readonly "application/json": components["schemas"]["ImagePair"];
+                };
+            };
+            readonly default: components["responses"]["Problem"];
+        };
+    };
     readonly approveChange: {
         readonly parameters: {
             readonly query?: never;
@@ -7621,7 +7806,7 @@ export interface operations {
         };
         readonly requestBody?: {
             readonly content: {
-                readonly "application/json": components["schemas"]["TaskReply"];
+                readonly "application/json": components["schemas"]["RunTaskReply"];
             };
         };
         readonly responses: {

@@ -85,6 +85,7 @@ export const LONG: readonly string[] = [
   'test/{runtime/postgres,cluster}/**/*.test.ts',
   'test/surfaces/http/{runs,runs-evidence}.test.ts',
   'test/surfaces/task-rounds.test.ts',
+  'test/features/run/pictures.test.ts',
   'test/surfaces/http/runs-start.test.ts',
   'test/surfaces/a2a/{a2a-work,a2a}.test.ts',
   'test/surfaces/console/*.test.ts',

@@ -221,6 +221,8 @@ export const RELEASED_VERSIONS: ReadonlySet<string> = new Set([
   'b41eefa20c1747503496dce354fe485f2063e9c8105a17a7b676a6381df403be', // work.intent.resume.v1, minor 1, of 0.3.0
   'b6133ee59effdd8295f19808210adaf313e5da32e776c9076f627344b381cf79', // work.event.task-found.v1, minor 1, of 0.3.0
   '87ed4704f76dbde0f984b3c5c444b78255478ee56f36829bd40007cdd9337602', // work.intent.usage.v1, minor 0, of 0.3.0
+  '21fbe209f924a30995165d4a8defa2101fdc7744821668f83a64c4da2520df00', // work.intent.reply.v1, minor 1, of 0.6.0
+  '535a41d00832a1b1ad90fe3e2e66f28309c9a14994372e8af924616859d9aa03', // work.intent.resume.v1, minor 3, of 0.6.0
   'c158105caf527cab51c9f625c6891d6971de0c4d0a250dabba25082be62147a4', // work.intent.reply.v1, minor 0, of 0.5.0
   'f8c110434e84fa9da259f45e920036423efb37211cb0097d19cc8874fa718bc6', // work.intent.review.v1, minor 0, of 0.5.0
   '82b763166bd9a7f6040c2b4dfe4ae7966e98c21203e44a7fafe761b16016f1eb', // work.intent.resume.v1, minor 2, of 0.5.0

@@ -9,6 +9,7 @@ export * from './work/intents.ts';
 export type * from './work/merges.ts';
 export type * from './work/verdicts.ts';
 export type * from './work/evidence.ts';
+export { type AttachedImage, IMAGES_MAX } from './work/fields.ts';
 export type * from './work/goal-protocol.ts';
 export type * from './work/attempt-activities.ts';
 export type * from './work/landing-activities.ts';

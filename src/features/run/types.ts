@@ -356,6 +356,11 @@ export interface RunRequest {
    * it has files, attempts run on this machine and not on `machines`.
    */
   readonly attachments?: string;
+  /**
+   * The paths of up to 10 PNG, JPEG, GIF or WebP images of 10 MiB each, relative to `cwd`. They are stored with the run, and every
+   * task's agent gets them as attachments.
+   */
+  readonly images?: readonly string[];
   /** False treats an agent's question as a failed attempt, instead of waiting for a reply. Default: true. */
   readonly questions?: boolean;
   /** False stops the run at a provider's usage limit, instead of pausing the agent until the reset. Default: true. */
@@ -425,6 +430,8 @@ export interface Prepared {
   readonly costDayMax?: number;
   /** The remote workers of the request. */
   readonly machines?: readonly string[];
+  /** The contents of `spec.images`. */
+  readonly images?: readonly Uint8Array[];
   /** Task order, critical path and time estimates. */
   readonly plan: PlanView;
   /** Every command that the run would start. */
@@ -496,6 +503,8 @@ export interface ReplyOptions extends TaskEditOptions {
    * Whether the person's edits in the task's checkout, which `Runs.open` creates, are submitted with the reply. Default: true.
    */
   readonly edits?: boolean;
+  /** The paths of up to 10 PNG, JPEG, GIF or WebP images of 10 MiB each, which the agent gets with the text. */
+  readonly images?: readonly string[];
   /** Submits the change of this attempt, such as another candidate, in place of the task's own. The text must then be empty. */
   readonly attempt?: number;
   /** If the run has to be resumed: its cost limit from now on, in millionths of a USD. Default: unchanged. */

@@ -9,7 +9,8 @@ import { mkdir, readdir, rm, symlink, writeFile } from 'node:fs/promises';
 import { tmpdir } from 'node:os';
 import { dirname, join, resolve } from 'node:path';
 import { ForgeError } from '../../features/forges/index.ts';
-import { ATTACHMENT_LIMITS, ATTACHMENT_NOTES } from '../../shared/agents/attachments.ts';
+import { ATTACHMENT_LIMITS, ATTACHMENT_NOTES, safeStem } from '../../shared/agents/attachments.ts';
+import { imageFormat, NOT_AN_IMAGE } from '../../shared/agents/images.ts';
 import { type Places, removeAbandonedFiles, temporaryName } from '../../runtime/embedded/index.ts';
 import type { Attachment } from './contract.ts';
 
@@ -21,14 +22,6 @@ const FILE_BYTES_MAX = 10 * MIB;
 /** Bounds the requests and the prompt for a list that has mostly unusable entries. */
 const NOTES_MAX = 100;
 const QUOTED_CHARS_MAX = 300;
-
-/** The formats that models accept, each with the pattern of its first bytes in hexadecimal. */
-const IMAGE_FORMATS: readonly (readonly [string, RegExp])[] = [
-  ['png', /^89504e470d0a1a0a/],
-  ['jpg', /^ffd8ff/],
-  ['gif', /^474946383[79]61/],
-  ['webp', /^52494646.{8}57454250/],
-];
 
 const LINK_PREFIX = 'attachments-';
 
@@ -132,7 +125,7 @@ class Store {
     if (typeof bytes === 'string') return leaveOut(bytes);
 
     const format = imageFormat(bytes);
-    if (format === undefined) return leaveOut('it is not a PNG, JPEG, GIF or WebP image');
+    if (format === undefined) return leaveOut(NOT_AN_IMAGE);
     const problem = this.#limitProblem(bytes.length);
     if (problem !== null) return leaveOut(problem);
 
@@ -172,22 +165,6 @@ async function tryDownload(source: string, download: Download | undefined): Prom
     if (error instanceof ForgeError && error.code === 'refused') return `the download failed with ${quote(error.message)}`;
     throw error;
   }
-}
-
-function imageFormat(bytes: Uint8Array): string | undefined {
-  const start = Buffer.from(bytes.subarray(0, 12)).toString('hex');
-  return IMAGE_FORMATS.find(([, pattern]) => pattern.test(start))?.[0];
-}
-
-/** A part of a file name that is safe in any file system, shell and prompt. */
-function safeStem(name: string): string {
-  const words = name
-    .slice(0, 1000)
-    .normalize('NFKD')
-    .replaceAll(/\p{M}/gu, '')
-    .toLowerCase()
-    .match(/[a-z0-9_]+/g);
-  return words?.join('-').slice(0, 80) ?? 'file';
 }
 
 function quote(text: string): string {

@@ -53,6 +53,7 @@ const runRequest: OptionRule = (value, name) => {
   const given = (value ?? {}) as {
     readonly tasks?: unknown;
     readonly base?: unknown;
+    readonly images?: unknown;
     readonly rerun?: unknown;
     readonly forge?: unknown;
     readonly failOn?: unknown;
@@ -60,6 +61,7 @@ const runRequest: OptionRule = (value, name) => {
   return (
     is.object(value, name) ??
     is.optional(is.listOf(givenTask))(given.tasks, `${name}.tasks`) ??
+    is.optional(is.listOf(is.path))(given.images, `${name}.images`) ??
     base(given.base, `${name}.base`) ??
     is.optional(is.boolean)(given.rerun, `${name}.rerun`) ??
     failOn(given.failOn, `${name}.failOn`) ??
@@ -168,6 +170,7 @@ const RULES: Readonly<Record<Method, Readonly<Record<string, OptionRule>>>> = {
         by: text,
         id: text,
         edits: is.boolean,
+        images: is.listOf(is.path),
         attempt: is.integer(1),
         costMax: is.nullable(is.integer(0)),
         costDayMax: is.nullable(count),

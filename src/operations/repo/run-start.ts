@@ -21,6 +21,7 @@ import type { Resolver } from '../../features/run/delivery/conflicts/request-res
 import type { ReviewSite } from '../../features/run/delivery/review-run.ts';
 import { loadStandings, withReputations } from '../../features/run/history/reputation/reputation.ts';
 import { diskSpaceProblem } from '../../features/run/plan/disk-space.ts';
+import { storeImages } from '../../features/run/tasks/attached-images.ts';
 import { planId } from '../../features/run/plan/plan-id.ts';
 import { resolvePersonName } from '../../features/run/delivery/signed-commands.ts';
 import type { Outcome, RaisedLimit } from '../../platform/types.ts';
@@ -77,6 +78,7 @@ async function allocateAndOpen(
   const agents = await withReputations(site, prepared.spec.agents);
   const run = await allocateRun(site.io, site.repository, prepared.spec.userBase ?? prepared.spec.base);
   if (caller !== undefined) writeCaller(site.places, run, caller);
+  await storeImages(site.places, run, prepared.images ?? []);
   await ensureBranch(site.io, site.repository, run, prepared.spec.base);
   const { activePolicyReference } = await import('../../platform/policy/policy.ts');
   const policy = activePolicyReference(site.repository);

@@ -123,7 +123,9 @@ async function runAgent(
 ): Promise<AgentOutcome> {
   const { agent } = payload;
   const preset = agent.kind === 'preset' ? presetForAgent(agent) : undefined;
-  const launch = await prepareLaunch(payload, dependencies, scratch, temp, memory);
+  const images = new Map<string, Buffer>();
+  for (const image of payload.images ?? []) images.set(image.name, await io.blobs.get(image));
+  const launch = await prepareLaunch(payload, dependencies, scratch, temp, memory, images);
   const session = agent.resume.length === 0 ? null : payload.session;
   const before = readdirSync(payload.workspace);
   const firstLaunch = launch(session !== null);

@@ -11,6 +11,7 @@ export const ATTACHMENT_NOTES = '.notes';
 export const ATTACHMENT_LIMITS: { readonly files: number; readonly bytes: number } = { files: 50, bytes: 64 * 1024 * 1024 };
 
 const NOTES_CHARS_MAX = 64 * 1024;
+const ONLY_TEXT = 'you can read only text, and it is an image or other binary data';
 /** The limit for a program that puts the whole text of each file into its prompt. */
 const INLINE_BYTES_MAX = 128 * 1024;
 
@@ -30,9 +31,17 @@ export async function hasAttachments(source: string | undefined): Promise<boolea
   return (await listAttachments(source)).length > 0;
 }
 
-/** Copies the files in `source` that the agent can read to the new directory `target`. The text names all others, with the reason. */
-export async function copyAttachments(source: string | undefined, target: string, ability: ReadAbility): Promise<Attached> {
-  const names = await listAttachments(source);
+/**
+ * Copies the `images` and the files in `source` that the agent can read to the new directory `target`. The text names all others,
+ * with the reason.
+ */
+export async function copyAttachments(
+  source: string | undefined,
+  target: string,
+  ability: ReadAbility,
+  images: ReadonlyMap<string, Buffer> = new Map(),
+): Promise<Attached> {
+  const names = [...new Set([...images.keys(), ...(await listAttachments(source))])];
   if (names.length === 0) return { paths: [], text: '' };
   await mkdir(target);
   const files = names.filter((name) => name !== ATTACHMENT_NOTES);
@@ -40,7 +49,9 @@ export async function copyAttachments(source: string | undefined, target: string
   const lines: string[] = [];
   let bytesLeft = ability === 'inline' ? INLINE_BYTES_MAX : ATTACHMENT_LIMITS.bytes;
   for (const name of files.slice(0, ATTACHMENT_LIMITS.files)) {
-    const content = await readAttachment(join(source!, name), bytesLeft, ability);
+    const image = images.get(name);
+    const content =
+      image === undefined ? await readAttachment(join(source!, name), bytesLeft, ability) : ability === 'any' ? image : ONLY_TEXT;
     if (typeof content === 'string') {
       lines.push(`${JSON.stringify(name)} is not available: ${content}.`);
       continue;
@@ -63,6 +74,17 @@ export async function copyAttachments(source: string | undefined, target: string
   return { paths, text: [introduction, ...lines].join('\n') };
 }
 
+/** A part of a file name that is safe in any file system, shell and prompt. */
+export function safeStem(name: string): string {
+  const words = name
+    .slice(0, 1000)
+    .normalize('NFKD')
+    .replaceAll(/\p{M}/gu, '')
+    .toLowerCase()
+    .match(/[a-z0-9_]+/g);
+  return words?.join('-').slice(0, 80) ?? 'file';
+}
+
 async function listAttachments(source: string | undefined): Promise<string[]> {
   if (source === undefined) return [];
   try {
@@ -80,7 +102,7 @@ async function readAttachment(path: string, bytesMax: number, ability: ReadAbili
     if (!entry.isFile()) return 'it is not a regular file';
     if (entry.size > bytesMax) return `it has ${entry.size} bytes, and only ${bytesMax} more can be attached`;
     const content = await readFile(path);
-    return ability !== 'any' && content.includes(0) ? 'you can read only text, and it is an image or other binary data' : content;
+    return ability !== 'any' && content.includes(0) ? ONLY_TEXT : content;
   } catch (error) {
     return `reading it failed with ${(error as NodeJS.ErrnoException).code}`;
   }

@@ -1,6 +1,7 @@
 /** Starts coding agents and reads their output. */
 export type { Briefing, AskMemory } from './activity-dependencies.ts';
-export { ATTACHMENT_LIMITS, ATTACHMENT_NOTES, hasAttachments } from './attachments.ts';
+export { ATTACHMENT_LIMITS, ATTACHMENT_NOTES, hasAttachments, safeStem } from './attachments.ts';
+export { hasImageName, IMAGE_BYTES_MAX, IMAGE_TOO_LARGE, imageFormat, NOT_AN_IMAGE } from './images.ts';
 export { type AgentActivityDependencies, agentActivity } from './activity.ts';
 export { settingNames, selectedCloud } from './agent-variables.ts';
 export { taskText } from './command.ts';

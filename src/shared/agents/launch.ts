@@ -32,6 +32,7 @@ import { mcpExtensionText, memoriesText, type MemoryAccess } from './memory/acce
 import { parseModelArgv, modelAgentCommand, installationPaths } from './model/model-config.ts';
 import type { ModelJob } from './model/main.ts';
 import type { AgentActivityDependencies, Briefing } from './activity-dependencies.ts';
+import { pictureInstructions } from './picture-prompt.ts';
 import { withRunnableChecks } from './runnable-checks.ts';
 import { reproductionPrompt } from './reproduction-prompt.ts';
 import { presetCommand } from './presets/preset-command.ts';
@@ -76,6 +77,7 @@ export async function prepareLaunch(
   scratch: string,
   temp: string,
   memory: MemoryAccess,
+  images: ReadonlyMap<string, Buffer>,
 ): Promise<(isResuming: boolean) => Launch> {
   const { agent, task, workspace } = payload;
   const preset = presetForAgent(agent) ?? presetInShellCommand(agent);
@@ -83,13 +85,14 @@ export async function prepareLaunch(
   const attachments = join(temp, 'attachments');
   const readFlag = agent.kind === 'preset' ? preset?.readFlag : undefined;
   const ability = agent.kind === 'model' ? 'text' : readFlag === undefined ? 'any' : 'inline';
-  const attached = await copyAttachments(payload.attachments, attachments, ability);
+  const attached = await copyAttachments(payload.attachments, attachments, ability, images);
   const fullValues = commandValues(
     withRunnableChecks(payload),
     dependencies,
     scratch,
     memoriesText(memory.memories),
     attached.text,
+    payload.role === undefined ? pictureInstructions(payload) : '',
   );
   const values = spillLongValues(fullValues);
   const taskFile = join(scratch, 'task.json');
@@ -229,6 +232,7 @@ function commandValues(
   scratch: string,
   memories: string,
   attachments: string,
+  pictures: string,
 ): CommandValues {
   const { task, budget } = payload;
   const failure = payload.isCorrection ? payload.failures.join('\n\n') : failureText(payload.failures);
@@ -246,7 +250,7 @@ function commandValues(
     failure,
     workspace: payload.workspace,
     session: payload.session ?? '',
-    prompt: withContext(rolePrompt ?? instructions(), memories, attachments),
+    prompt: withContext(rolePrompt ?? instructions(), pictures, memories, attachments),
     scratch,
     usd: budget === null ? '' : (Math.floor(budget / 1e4) / 100).toFixed(2),
   };

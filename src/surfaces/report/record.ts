@@ -9,11 +9,14 @@ import { COLUMNS } from '../http/routes/runs/runs-schemas.ts';
 import { RUN_ROUTES } from '../http/routes/runs/runs.ts';
 import { shownCommit } from '../shared/diff-marks.ts';
 import type { Surface } from '../shared/surface.ts';
+import { attemptEvidence } from '../shared/task-evidence.ts';
 import { groupRounds } from '../../features/run/task-rounds.ts';
 
 /** Diffs and transcripts are recorded up to these limits, the most important first. The page says when one is missing. */
 const DETAIL_CHARS_MAX = 4_000_000;
 const DIFFS_MAX = 200;
+/** Images have a limit of their own, so that they cannot crowd out a diff. */
+const IMAGE_CHARS_MAX = 16_000_000;
 /** The page sizes that the views ask for. */
 const CARDS_PER_COLUMN = 20;
 const FILES_PER_PAGE = 300;
@@ -78,6 +81,7 @@ async function recordAttempts(recorder: Recorder, { run: { spec }, tasks }: RunV
       params: { run: spec.run, task: task.spec.id, attempt: attempt.fence },
       isFollowUp: task.follows !== undefined,
       hasDiff: shownCommit(task, attempt) !== null,
+      hasPictures: attemptEvidence(task, attempt)?.pictures !== undefined,
       heldFirst: attempt.outcome === 'held',
     }));
   const charsMax = recorder.chars + DETAIL_CHARS_MAX;
@@ -85,20 +89,32 @@ async function recordAttempts(recorder: Recorder, { run: { spec }, tasks }: RunV
     ...(attempt.isFollowUp ? [{ ...attempt, cumulative: true }] : []),
     ...(attempt.hasDiff ? [{ ...attempt, cumulative: false }] : []),
   ]);
+  const imageFiles: { params: Values; query: Values }[] = [];
   for (const { params, heldFirst, cumulative } of diffs.slice(0, DIFFS_MAX)) {
-    const files = await recorder.getAll<{ path: string }>(
+    const files = await recorder.getAll<{ path: string; isImage: boolean }>(
       `${ATTEMPT}/files`,
       params,
-      { heldFirst, cumulative, limit: FILES_PER_PAGE },
+      { heldFirst, migrationsFirst: true, cumulative, limit: FILES_PER_PAGE },
       charsMax,
     );
-    for (const { path } of files) await recorder.getAll(`${ATTEMPT}/diff`, params, { path, cumulative }, charsMax);
+    for (const { path, isImage } of files) {
+      if (isImage) imageFiles.push({ params, query: { path, cumulative } });
+      else await recorder.getAll(`${ATTEMPT}/diff`, params, { path, cumulative }, charsMax);
+    }
   }
   for (const { params } of attempts) {
     for (const reviewer of spec.reviewer === undefined ? [false] : [false, true]) {
       await recorder.getAll(`${ATTEMPT}/transcript`, params, { reviewer }, charsMax);
     }
   }
+
+  const imageCharsMax = recorder.chars + IMAGE_CHARS_MAX;
+  for (const { params } of attempts.filter(({ hasPictures }) => hasPictures)) {
+    for (const picture of (await recorder.getAll(`${ATTEMPT}/pictures`, params)).keys()) {
+      await recorder.getAll(`${ATTEMPT}/pictures/:picture`, { ...params, picture }, {}, imageCharsMax);
+    }
+  }
+  for (const { params, query } of imageFiles) await recorder.getAll(`${ATTEMPT}/image`, params, query, imageCharsMax);
 }
 
 class Recorder {

@@ -106,6 +106,21 @@ export const EvidenceJson = Type.Object(
         ),
       ),
     ),
+    pictures: described(
+      'How the images that the checks write differ with the change. Absent if there are none, and no image file changes.',
+      Type.Optional(
+        Type.Object(
+          {
+            changed: described('Those that differ, are new or are no longer written.', Count),
+            unchanged: Count,
+            leftOut: described('Those that were not kept, for example because of a limit.', Count),
+            files: described('The image files that the diff changes.', Count),
+            list: described("The run's blob that lists them.", Type.Object({ sha256: Text, bytes: Count }, closed)),
+          },
+          closed,
+        ),
+      ),
+    ),
     lines: described(
       'Which changed executable lines ran during the tests. `notRun` has at most 30 ranges, in the changed version of each file.',
       Type.Optional(Type.Object({ total: Count, ran: Count, notRun: Type.Array(LineRange) }, closed)),

@@ -142,7 +142,14 @@ export { titleBeside } from './titles.ts';
 export { attemptCountText, attemptName, attemptRole, byNumber, isRejected, newlySentBack } from './attempt-text.ts';
 export { attemptMarks, withoutShifted, type DiffMark, diffMarks, type LineMark, markLegend, shownCommit } from './diff-marks.ts';
 export { evidenceStepText, isHeldForReproduction, taskEvidenceLines } from './summary-text.ts';
-export { attemptEvidenceLines, attemptLabel, fleetTaskLabel, type Labelled, taskLabel } from './task-evidence.ts';
+export {
+  attemptEvidence,
+  attemptEvidenceLines,
+  attemptLabel,
+  fleetTaskLabel,
+  type Labelled,
+  taskLabel,
+} from './task-evidence.ts';
 export { changeNotes, combinedNotes, conflictNotes, conflictText, PENDING_TESTS_NOTE } from './change-notes.ts';
 export { errorLines } from './error-text.ts';
 export { type Activity, activityText, ActivityWatch, type AgentStep } from './agent-activity.ts';
@@ -165,7 +172,7 @@ export { activeUsageLimits, usageLimitDocument, usageLimitText } from './usage-l
 export { waitingLines } from './waiting-tasks.ts';
 export { readDiff } from './diff/diff.ts';
 export { diffPage } from './diff/diff-page.ts';
-export { isFolded } from './folded-files.ts';
+export { FILE_ROLES, fileRole, isFolded } from './folded-files.ts';
 export { taskConversation } from './task-conversation.ts';
 export { deliveredTasks, wholeTaskDocument, wholeTaskDocuments } from './whole-tasks.ts';
 export { collapsedLines, groupTasks, type TaskGroups } from './collapsed-tasks.ts';

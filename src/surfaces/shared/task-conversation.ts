@@ -1,5 +1,6 @@
 /** Puts together what people and the agent said in all rounds of a task. */
 import type { work } from '../../core/contracts/index.ts';
+import { textWithImages } from '../../features/run/verdict/evidence-display.ts';
 
 export type ConversationEntry = Pick<work.TaskMessage, 'from' | 'by' | 'text' | 'at'>;
 
@@ -22,5 +23,5 @@ export function taskConversation(rounds: readonly work.TaskRecord[]): Conversati
   return [...messages, ...lastWords]
     .filter(({ text }) => text !== '')
     .toSorted((a, b) => (a.fence ?? Number.MAX_SAFE_INTEGER) - (b.fence ?? Number.MAX_SAFE_INTEGER))
-    .map(({ from, by, text, at }) => ({ from, by, text, at }));
+    .map((message) => ({ from: message.from, by: message.by, text: textWithImages(message), at: message.at }));
 }

@@ -33,7 +33,7 @@ export function attemptEvidenceLines(task: work.TaskRecord, attempt: work.Attemp
  * The task's evidence replaces that of its chosen attempt, which may have been gathered on an older commit. A change that was
  * rejected after its assessment has none.
  */
-function attemptEvidence(task: work.TaskRecord, attempt: work.AttemptRecord): work.Evidence | undefined {
+export function attemptEvidence(task: work.TaskRecord, attempt: work.AttemptRecord): work.Evidence | undefined {
   if (attempt.outcome === task.state) return task.evidence;
   return attempt.outcome === 'refused' ? undefined : assessedEvidence(attempt);
 }

@@ -9,6 +9,7 @@
 import type { BlobRef } from '../../ports/index.ts';
 import type { LeftOut } from '../../protocol/runs/left-out.ts';
 import type { NoReproduction, Reproduction } from './evidence.ts';
+import type { AttachedImage } from './fields.ts';
 import type { Carry, Combines, LostWork, MarkedConflicts, Unresolved } from './merges.ts';
 import type { DecisionRecord, Dependencies, EarlierDecisions } from './results.ts';
 import type { AgentSpec, Allowance, CheckSpec, RunSpec, TaskSpec } from './specs.ts';
@@ -107,6 +108,8 @@ export interface AgentPayload {
   readonly servicesText?: string;
   /** The directory with the run's attachments. */
   readonly attachments?: string;
+  /** The images of the run and of the task's replies. */
+  readonly images?: readonly AttachedImage[];
   /** Set if the task depends on other tasks. */
   readonly dependencies?: Dependencies;
   /** The newest earlier attempts whose agents stated decisions, oldest first, and the number of the others. */
@@ -189,7 +192,7 @@ export interface AgentResult {
  */
 export interface ReviewerPayload extends Pick<
   AgentPayload,
-  'run' | 'repository' | 'task' | 'fence' | 'agent' | 'budget' | 'sandbox' | 'attachments'
+  'run' | 'repository' | 'task' | 'fence' | 'agent' | 'budget' | 'sandbox' | 'attachments' | 'images'
 > {
   readonly base: string;
   readonly change: string;

@@ -180,6 +180,42 @@ export interface ReproductionResult {
   readonly renamed?: readonly RenamedTests[];
 }
 
+/** An image that a check writes differently with the change. The images are PNG, JPEG, GIF or WebP. */
+export interface ChangedPicture {
+  readonly check: string;
+  /** Relative to the top of the checkout. */
+  readonly path: string;
+  readonly takenBy: 'tests' | 'reproduction';
+  /** Null if no check wrote it without the change. */
+  readonly before: BlobRef | null;
+  /** Set if `before` comes from running the new tests on the code without the change. */
+  readonly isFromNewTests?: true;
+  /** Null if the check no longer writes it. */
+  readonly after: BlobRef | null;
+}
+
+/** A file with the name of an image that a check wrote, and why it was not kept. */
+export interface LeftOutPicture {
+  readonly path: string;
+  readonly why: string;
+}
+
+export interface PictureList {
+  readonly changed: readonly ChangedPicture[];
+  /** At most 100 for each check. */
+  readonly leftOut: readonly LeftOutPicture[];
+}
+
+/** How the images that the checks write differ with the change, and how many image files it changes. */
+export interface Pictures {
+  readonly changed: number;
+  readonly unchanged: number;
+  readonly leftOut: number;
+  readonly files: number;
+  /** The JSON of a `PictureList`. */
+  readonly list: BlobRef;
+}
+
 /** What `work.check` measures about one change. */
 export interface Measurements extends TestStrength {
   /** Absent if none was asked for. */
@@ -199,6 +235,8 @@ export interface Measurements extends TestStrength {
   readonly isCumulative?: true;
   /** For a follow-up, set if screening kept the task's earlier work from being confirmed. */
   readonly wasHeld?: true;
+  /** Absent if no check writes an image and no image file changes. */
+  readonly pictures?: Pictures;
 }
 
 /** Tests that the candidate `testsOf` added and passes, but that the code of the candidate `codeOf` fails. */

@@ -6,7 +6,7 @@ import type { Static } from 'typebox';
 import type { Contract } from '../../protocol/index.ts';
 import { builtInContract } from '../../protocol/schemas/contract.ts';
 import { Type } from '../../protocol/schemas/schema.ts';
-import { closed, Count, Name, Policy, Sha } from './fields.ts';
+import { AttachedImages, closed, Count, Name, Policy, Sha } from './fields.ts';
 import { Standings } from './reputation.ts';
 import { FailOn, Limits, RunSpec, TaskSpec } from './specs.ts';
 
@@ -23,6 +23,7 @@ const Reply = Type.Object(
     by: Name,
     /** May be empty if there is an edit. */
     text: Type.String({ maxLength: REPLY_CHARS_MAX }),
+    images: Type.Optional(AttachedImages),
     /**
      * Set if the person edited the task's change by hand. `change` is the edited commit, and `base` is its parent. `step` is the
      * value of `TaskRecord.step` at that time, which shows whether the task has moved on since.
@@ -48,7 +49,7 @@ const Reply = Type.Object(
 );
 export type Reply = Static<typeof Reply>;
 /** A person's message to a task of a live run. */
-export const ReplyIntent: Contract<Reply> = builtInContract('work.intent.reply.v1', Reply, { minor: 1 });
+export const ReplyIntent: Contract<Reply> = builtInContract('work.intent.reply.v1', Reply, { minor: 2 });
 
 const Resume = Type.Object(
   {
@@ -85,7 +86,7 @@ export const DrainIntent: Contract<Static<typeof Control>> = builtInContract('wo
 /** Everything in flight is cancelled; the run can be resumed. */
 export const KillIntent: Contract<Static<typeof Control>> = builtInContract('work.intent.kill.v1', Control);
 /** Starts a new session with a fresh time limit. Interrupted tasks continue. */
-export const ResumeIntent: Contract<Static<typeof Resume>> = builtInContract('work.intent.resume.v1', Resume, { minor: 3 });
+export const ResumeIntent: Contract<Static<typeof Resume>> = builtInContract('work.intent.resume.v1', Resume, { minor: 4 });
 
 const Hold = Type.Object({ run: Name, scopes: Type.Array(Type.String({ maxLength: 256 }), { maxItems: 1024 }) }, closed);
 /** The complete list of the run's halted scopes. Agents in these scopes start nothing, and the others continue. */

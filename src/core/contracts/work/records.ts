@@ -11,6 +11,7 @@ import type { BlobRef } from '../../ports/index.ts';
 import type { LeftOut } from '../../protocol/runs/left-out.ts';
 import type { AgentUsage, FileChange, Over, VetResult } from './attempt-activities.ts';
 import type { CandidateComparison, Evidence, EvidenceLabel, NoReproduction, Reproduction } from './evidence.ts';
+import type { AttachedImage } from './fields.ts';
 import type { ProbeResult } from './goal-protocol.ts';
 import type {
   AddedTests,
@@ -392,6 +393,7 @@ export interface TaskMessage {
   /** Empty if the person only submitted edits. */
   readonly text: string;
   readonly at: number;
+  readonly images?: readonly AttachedImage[];
   /** The id of a reply. */
   readonly id?: string;
   /** The attempt that wrote or received it. Missing while a reply waits for the next attempt. */

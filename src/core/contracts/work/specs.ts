@@ -15,7 +15,7 @@ import {
   type ReviewKind,
 } from '../../protocol/runs/run-options.ts';
 import type { EarlierWork } from './evidence.ts';
-import { closed, Count, Name, Policy, Sha } from './fields.ts';
+import { AttachedImages, closed, Count, Name, Policy, Sha } from './fields.ts';
 import { CheckJob, PrivateService } from './jobs.ts';
 import { AgentCard, AgentStanding, CAPABILITIES_MAX, Capability } from './reputation.ts';
 import type { Inherited } from './results.ts';
@@ -449,6 +449,8 @@ export const RunSpec = Type.Object(
     commitMessage: Type.Optional(Type.String({ minLength: 1, maxLength: 4096 })),
     /** The absolute path of a directory whose files every attempt can read. */
     attachments: Type.Optional(Type.String({ minLength: 1, maxLength: 4096 })),
+    /** Images that every attempt can read. */
+    images: Type.Optional(AttachedImages),
     /** Landed commits get the author, committer and signature that git's configuration asks for when they land. */
     commitAsUser: Type.Optional(Type.Literal(true)),
     /** If false, an agent's question counts as a failed attempt, and the task does not wait for an answer. */

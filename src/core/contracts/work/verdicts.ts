@@ -57,6 +57,8 @@ export interface ScannerResult {
 }
 
 export interface VerdictSummary {
+  /** Set if the check wrote an image. */
+  readonly takesPictures?: true;
   readonly check: string;
   readonly status: CheckVerdict['status'];
   readonly cause: string;

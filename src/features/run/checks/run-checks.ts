@@ -70,7 +70,8 @@ export function runChecks({ places, passEnv, access, say, meter, plan, singleChe
           code = readChangedCode(places, payload, evidence.parent, specs, io);
           return (await code.catch(() => undefined))?.probe;
         },
-        examine: (accepted, onProgress) => examineChange(new TrialRuns(checker, accepted, () => code!, io), base, onProgress),
+        examine: (accepted, onProgress) =>
+          examineChange(new TrialRuns(checker, accepted, () => code!, io), base, onProgress, singleCheck === undefined),
         onBase: singleCheck?.onBase,
         onProgress: singleCheck?.onProgress,
       };

@@ -59,6 +59,8 @@ export {
   isCode,
   isDocument,
   isLockFile,
+  isMigration,
+  isMigrationSnapshot,
   isManifest,
   isTestData,
   isTestFile,
@@ -123,7 +125,7 @@ export {
   counted,
   reviewerLines,
 } from '../verdict/core/evidence-text.ts';
-export { currentTask, hasReply, replyRejectionReason } from '../agents/core/conversation.ts';
+export { currentTask, hasReply, imageNames, replyRejectionReason, textWithImages } from '../agents/core/conversation.ts';
 export { hasMerge, isPick, literalClaim, amendingPicks } from '../delivery/core/merges.ts';
 export { isBusy, isContender, isOver } from './records.ts';
 export { evidenceLabel, formatLineRange, missingEvidence } from '../verdict/core/evidence-label.ts';

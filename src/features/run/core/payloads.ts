@@ -152,7 +152,7 @@ export function agentPayload(
     continues: previous?.resumable === true && (workspace.applied || session !== null),
     ...(mayAsk(run, task) ? { mayAsk: true } : {}),
     ...(conversation === null ? {} : { conversation }),
-    ...(run.spec.attachments === undefined ? {} : { attachments: run.spec.attachments }),
+    ...attachmentFields(run, task),
     ...(task.spec.needs.length + dependencies.results.length === 0 ? {} : { dependencies }),
     ...earlierField(task.attempts.filter(isRelevant), seesEarlierRuns ? task.spec.inherited?.earlier : undefined),
     ...(agent.kind === 'model' || hasDecisions ? { commits: { run: run.spec.base, attempt: attempt.base } } : {}),
@@ -259,8 +259,16 @@ export function reviewerPayload(
     change: change!,
     patch: patch!,
     setup,
-    ...(run.spec.attachments === undefined ? {} : { attachments: run.spec.attachments }),
+    ...attachmentFields(run, task),
   };
+}
+
+function attachmentFields(
+  { spec }: work.RunRecord,
+  { messages = [] }: work.TaskRecord,
+): Pick<work.AgentPayload, 'attachments' | 'images'> {
+  const images = [spec, ...messages].flatMap((source) => source.images ?? []);
+  return { ...(spec.attachments !== undefined && { attachments: spec.attachments }), ...(images.length > 0 && { images }) };
 }
 
 /** What the cost limits have left for the agent that now starts on `task`. */

@@ -6,7 +6,8 @@ import { randomUUID } from 'node:crypto';
 import { setTimeout as sleep } from 'node:timers/promises';
 import { work } from '../../../core/contracts/index.ts';
 import { hint } from '../../../core/kernel/edit-distance.ts';
-import { currentTask, hasReply, replyRejectionReason } from '../agents/core/conversation.ts';
+import { readImages, storeImages } from '../tasks/attached-images.ts';
+import { currentTask, hasReply, imageNames, replyRejectionReason } from '../agents/core/conversation.ts';
 import { resolveCommit } from '../../../shared/workspace/repository/open.ts';
 import { editsOfAttempt } from './other-attempt.ts';
 import { resolvePersonName, sendSigned, wellFormed } from './signed-commands.ts';
@@ -49,6 +50,14 @@ export function replyToTask(
     if (options.attempt !== undefined && text !== '') {
       throw failure('usage', 'a reply has either a message or an attempt', 'pick the attempt first, and then send the message');
     }
+    const images = unwrap(await readImages(options.images ?? []));
+    if (images.contents.length > 0 && text === '') {
+      throw failure(
+        'usage',
+        'an image needs a message that says what to do with it',
+        `skein reply ${run} ${task} -m TEXT --attach FILE`,
+      );
+    }
     const by = await resolvePersonName(site.repository, options.by);
     let edits: Awaited<ReturnType<typeof collectEdits>> = null;
     let resumed: LiveRun | null = null;
@@ -59,7 +68,8 @@ export function replyToTask(
         const stored = current.messages?.find((one) => one.id === id);
         // The run has a reply with this id, so check that it is the same one. The texts of old messages are emptied to save
         // space, so an empty stored text matches anything.
-        if (stored === undefined || (stored.text !== '' && stored.text !== text)) {
+        const hasSameImages = imageNames(stored) === imageNames(images.field);
+        if (stored === undefined || (stored.text !== '' && stored.text !== text) || !hasSameImages) {
           throw failure('refused', `nothing was sent: another reply of run ${run} has the id ${id}`, 'use a new id');
         }
         await edits?.markHandedIn();
@@ -74,10 +84,11 @@ export function replyToTask(
           `skein reply ${run} ${task} -m TEXT`,
         );
       }
-      const reply = { run, task, id, by, text, ...(edits === null ? {} : { edit: edits.edit }) };
+      const reply = { run, task, id, by, text, ...images.field, ...(edits === null ? {} : { edit: edits.edit }) };
       const why = replyRejectionReason(view.run, view.tasks.length, current, reply);
       if (why !== null) throw failure('refused', why, `skein status ${run}`);
       await refuseObsoletePick(site, view, current);
+      await storeImages(site.places, run, images.contents);
       const opened: LiveRun | null = await deliverReply(site, reply, live);
       resumed ??= opened;
     }

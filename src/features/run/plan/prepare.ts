@@ -42,6 +42,7 @@ import { refuse } from '../../../platform/problem.ts';
 import { readRemainingTasks } from './remaining-tasks.ts';
 import { buildAgentCard, definitionHash } from '../history/reputation/card.ts';
 import { loadPlanningHistory } from '../history/run-memory.ts';
+import { readImages } from '../tasks/attached-images.ts';
 import { resolveRunDirectories, checkTaskDirectories } from '../tasks/task-directories.ts';
 import type { AgentChoice, PlannedCommand, PlanView, Prepared, RunRequest } from '../types.ts';
 import type { Outcome, Problem } from '../../../platform/types.ts';
@@ -70,6 +71,8 @@ export async function prepare(
   const runDirectories = await resolveRunDirectories(request, checkedOut.top);
   if (!runDirectories.ok) return runDirectories;
   const { directory } = runDirectories.value;
+  const images = await readImages((request.images ?? []).map((image) => resolve(request.cwd, image)));
+  if (!images.ok) return images;
   const path = userPath(process.env);
   const evidence = await planEvidence(request, path);
   if (!evidence.ok) return evidence;
@@ -232,6 +235,7 @@ export async function prepare(
     ...(directory === '' ? {} : { directory }),
     ...(request.commitMessage === undefined ? {} : { commitMessage: request.commitMessage }),
     ...(request.attachments === undefined ? {} : { attachments: resolve(request.cwd, request.attachments) }),
+    ...images.value.field,
     ...(request.commitAsUser === true ? { commitAsUser: true as const } : {}),
     ...(request.failOn === undefined ? {} : { failOn: request.failOn }),
     ...(request.questions === false ? { questions: false as const } : {}),
@@ -291,6 +295,7 @@ export async function prepare(
     value: {
       spec,
       ...(costDayMax === null ? {} : { costDayMax }),
+      ...(spec.images && { images: images.value.contents }),
       plan: view,
       commands: plannedCommands(spec, request.machines ?? []),
       machines: request.machines ?? [],

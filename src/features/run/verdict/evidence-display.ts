@@ -2,6 +2,7 @@
  * What the layers above need in order to show evidence. They may not import the run's core, and commands that start often cannot
  * afford to load the feature's whole index.
  */
+export { textWithImages } from '../agents/core/conversation.ts';
 export { assessedEvidence, completionEvidence } from './core/completion.ts';
 export { evidenceLabel } from './core/evidence-label.ts';
 export {
@@ -26,4 +27,4 @@ export {
 export { shortfallReasons } from './core/shortfalls.ts';
 export { unusableOutputLines } from './core/tip-baseline.ts';
 export { escapeMarkdown, fenced, oneLine, shortened } from './core/markdown-text.ts';
-export { isLockFile } from './core/screening/file-roles.ts';
+export { isLockFile, isMigration, isMigrationSnapshot } from './core/screening/file-roles.ts';

@@ -37,6 +37,7 @@ import { type CheckHistory, lostTests, missesCoverageOnly, previousFailures } fr
 import { newSuppressions } from './core/scanner-results.ts';
 import { stillFailing } from './core/task-wording.ts';
 import { testTitle } from './core/test-names.ts';
+import { measurePictures, type Sides } from './compare-pictures.ts';
 import { runEarlierTests, withReplacedTests } from './earlier-tests.ts';
 import { judgingFiles } from './judging-files.ts';
 import { measureChange } from './measure-change.ts';
@@ -58,8 +59,14 @@ type OnProgress = (soFar: Examined, stage: Stage) => void;
  * If several changes are stacked in the tree, only review reasons are searched for, and no evidence.
  *
  * A follow-up has a `base`. Its review reasons are about its own diff, and its evidence is about the whole task since that base.
+ * Pictures are compared only with `showsPictures`, because a check outside a run has no page that would show them.
  */
-export async function examineChange(given: TrialRuns, base: TaskBase | null, onProgress: OnProgress): Promise<Examined> {
+export async function examineChange(
+  given: TrialRuns,
+  base: TaskBase | null,
+  onProgress: OnProgress,
+  showsPictures: boolean,
+): Promise<Examined> {
   const own = await withoutSupersededTests(given);
   const alone = { runs: own, findings: await findReasonsAndProof(own, onProgress) };
   const { runs, findings } = (base && (await proveWholeTask(own, base, alone.findings))) ?? alone;
@@ -84,8 +91,15 @@ export async function examineChange(given: TrialRuns, base: TaskBase | null, onP
       : { ...examined, measured, verifiedBy: reproduced, newTests: [] };
   };
 
-  const onReproduced = (soFar: work.Measurements): void => onProgress(withMeasurements(soFar), 'verified');
-  return withMeasurements(await measureChange(runs, evidence, base?.commit ?? evidence.parent, onReproduced));
+  let reproduction: Sides | undefined;
+  const onReproduced = (soFar: work.Measurements, verdicts?: Sides): void => {
+    reproduction = verdicts;
+    onProgress(withMeasurements(soFar), 'verified');
+  };
+  const measured = await measureChange(runs, evidence, base?.commit ?? evidence.parent, onReproduced);
+  // A shared base would also show what other tasks have changed.
+  const pictures = showsPictures ? await measurePictures(base?.isShared ? own : runs, evidence.parent, reproduction) : undefined;
+  return withMeasurements({ ...measured, ...(pictures && { pictures }) });
 }
 
 /** Adds the tests that verify the whole task to those of its follow-up. Returns null if there can be none. */

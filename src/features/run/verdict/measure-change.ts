@@ -1,17 +1,21 @@
 /** Gathers the evidence about a change that has passed the checks: the result of its reproduction, and the strength of its tests. */
 import type { work } from '../../../core/contracts/index.ts';
+import type { Sides } from './compare-pictures.ts';
 import { rerunReproduction } from './reproduction/rerun-reproduction.ts';
 import { tryReproduction } from './reproduction/run-reproduction.ts';
 import { measureTestStrength } from './strength/measure-strength.ts';
 import type { TrialRuns } from './trial-runs.ts';
 import { NEEDS_FULL } from './core/evidence-text.ts';
 
-/** The reproduction must fail on the commit `base`. `onReproduced` is called once only the strength of the tests is left to measure. */
+/**
+ * The reproduction must fail on the commit `base`. `onReproduced` is called once only the strength of the tests is left to measure,
+ * with the reproduction's verdicts if it ran.
+ */
 export async function measureChange(
   runs: TrialRuns,
   request: work.EvidenceRequest,
   base: string,
-  onReproduced: (soFar: work.Measurements) => void,
+  onReproduced: (soFar: work.Measurements, verdicts?: Sides) => void,
 ): Promise<work.Measurements> {
   // A follow-up has a reproduction of its own once the earlier one has been revised.
   const kept = request.reproduction === undefined ? request.earlier?.reproduction : undefined;
@@ -32,7 +36,7 @@ export async function measureChange(
     kept === undefined
       ? await tryReproduction(site, request.reproduction!, baseTree)
       : await rerunReproduction(site, kept, baseTree);
-  onReproduced({ notMeasured: [], reproduction: result });
+  onReproduced({ notMeasured: [], reproduction: result }, tried.before && { before: tried.before, after: tried.verdicts });
   if (result.status !== 'fails') {
     return { ...(await measureTestStrength(runs, request, result.status === 'passes' ? tried : null)), reproduction: result };
   }

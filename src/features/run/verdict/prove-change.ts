@@ -172,6 +172,7 @@ export class Proof {
       const all = [...shared, ...executingChecks];
       const swapped = await swapTests(await this.#change(), await this.#runs.checkUse(payload.tree, all), 'before');
       if (swapped.tree !== payload.tree) {
+        this.#runs.oldCodeTree = swapped.tree;
         const hasNewTests = swapped.tests.length > 0;
         const found = await this.#failingTaskChecks(swapped.tree, all, executingChecks, hasNewTests);
         if (found.length === 0 && hasNewTests) found.push(...(await this.#failingTests(swapped, shared)));

@@ -54,7 +54,11 @@ export class TrialRuns {
   readonly changedCode: () => Promise<ChangedCode>;
   /** Tests that were unstable in the baseline, but failed in every run on a trial tree. Their failures do count. */
   readonly #persistent = new Set<string>();
+  /** The verdicts that have pictures, by their tree. */
+  readonly #withPictures = new Map<string, Verdict[]>();
   #trees: Promise<TreeEditor> | null = null;
+  /** The tree with the change's tests and the code without the change, once it is built. */
+  oldCodeTree = '';
 
   constructor(checks: Checks, accepted: Accepted, changedCode: () => Promise<ChangedCode>, io: ActivityIo) {
     this.changedCode = changedCode;
@@ -96,6 +100,11 @@ export class TrialRuns {
   holdsTests(path: string, side: 'before' | 'after'): boolean {
     const isReported = (): boolean => this.accepted.compared.some((pair) => reportedFiles(pair[side]).has(path));
     return containsTestCases(path) || (/\.[cm]?[jt]sx?$/.test(path) && isReported());
+  }
+
+  /** The verdicts with pictures that the change's tests have had so far on the code without the change. */
+  onOldCode(): readonly Verdict[] {
+    return this.#withPictures.get(this.oldCodeTree) ?? [];
   }
 
   /** Returns a check's verdict with the change. */
@@ -143,6 +152,7 @@ export class TrialRuns {
     for (const { verdict } of results) {
       this.flaky.push(...(verdict.flaky ?? []));
       for (const name of verdict.persistent ?? []) this.#persistent.add(name);
+      if (verdict.pictures !== undefined) this.#withPictures.set(tree, [...(this.#withPictures.get(tree) ?? []), verdict]);
     }
     return problem === null ? new Map(results.map(({ verdict }) => [verdict.check, verdict])) : null;
   }

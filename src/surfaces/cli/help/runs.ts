@@ -32,6 +32,10 @@ const NEWEST_WITH_TASK = "A task's id is enough. If it fits several tasks, Skein
 /** The type of `--keep` and `--days` in `skein runs prune`. */
 const RETENTION = { prune: integer(0, 999_999, /^\d{1,6}$/) };
 
+const ATTACH: Flags = {
+  attach: { type: 'string', multiple: true, value: 'FILE', help: 'Give the agent this PNG, JPEG, GIF or WebP image' },
+};
+
 /** The flags of `skein run` that `skein watch` does not accept. */
 const NOT_FOR_TICKETS = ['message', 'rerun', 'directory', 'goal', 'mutants', 'max-minutes', 'on', 'fail-on'];
 
@@ -48,6 +52,7 @@ export const RUNNING: Commands = {
     ],
     flags: {
       ...RUN,
+      ...ATTACH,
       ...LISTEN,
       record: { type: 'boolean', help: 'Journal every input, so that the whole run can be replayed' },
       plan: { type: 'string', value: 'ID', help: 'Fail unless the plan still has the `id` that `skein plan --json` showed' },
@@ -97,6 +102,7 @@ export const RUNNING: Commands = {
     ],
     flags: {
       ...RUN,
+      ...ATTACH,
       from: { type: 'string', value: 'SPEC', help: 'Draft the tasks from this text file, or from standard input (`-`)' },
       out: {
         type: 'string',
@@ -387,6 +393,7 @@ export const REVIEW: Commands = {
     ],
     flags: {
       message: { type: 'string', short: 'm', value: 'TEXT', help: 'The message for the agent' },
+      ...ATTACH,
       attempt: {
         type: 'string',
         value: 'N',

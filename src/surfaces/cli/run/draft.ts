@@ -12,6 +12,7 @@ import { checkLimitTargets } from '../../../features/run/config/limits.ts';
 /** Flags that select or route the work of a run, and so do not apply to a draft. */
 const RUN_ONLY = [
   'message',
+  'attach',
   'goal',
   'on',
   'allow',

@@ -42,7 +42,11 @@ export async function prepareRunFromFlags(
   const given = buildRunRequest(surface.cwd, flags, surface.env, file, settings.value, packs);
   if (!given.ok) return given;
   const configured = file.directory === undefined ? {} : { directory: resolve(fleet.repository, file.directory) };
-  const request = await withGoalModules({ ...configured, ...given.value }, { cwd: surface.cwd, repository: fleet.repository });
+  const images = flags.all('attach');
+  const request = await withGoalModules(
+    { ...configured, ...given.value, images },
+    { cwd: surface.cwd, repository: fleet.repository },
+  );
   if (!request.ok) return request;
   let prepared = await fleet.prepare(withoutAgents ? { ...request.value, agents: [] } : request.value);
   if (prepared.ok && (await wantsReproduction(request.value, prepared.value, surface, mayAsk))) {

@@ -3,7 +3,7 @@ import { spellOut } from '../../../core/structures/invisible-text.ts';
 import { readDiff } from '../../shared/diff/diff.ts';
 import { type DiffMark, type LineMark, markLegend } from '../../shared/diff-marks.ts';
 import { clean, type Style } from '../../shared/terminal.ts';
-import { isFolded } from '../../shared/folded-files.ts';
+import { fileRole, isFolded } from '../../shared/folded-files.ts';
 
 export function diffLines(diff: string, style: Style, marks: readonly DiffMark[] = []): string[] {
   const lines = diff.replace(/\n$/, '').split('\n');
@@ -20,19 +20,24 @@ export function diffLines(diff: string, style: Style, marks: readonly DiffMark[]
   return [...body, '', ...legend];
 }
 
-/** Takes the long changes of lock files out of a patch. `folded` has a line for each. */
-export function foldLockFiles(diff: string): { readonly rest: string; readonly folded: string[] } {
-  const folded: string[] = [];
-  const kept = diff.split(/(?<=\n)(?=diff --git )/).filter((section) => {
-    const [, path = ''] = /^diff --git a\/(.+) b\/\1\n/.exec(section) ?? [];
+/** Puts the migrations of a patch first, and takes out the files that a review folds. `migrations` and `folded` have a line for each. */
+export function arrangeDiff(diff: string): { readonly rest: string; readonly migrations: string[]; readonly folded: string[] } {
+  const files = diff.split(/(?<=\n)(?=diff --git )/).map((section) => {
+    const path = (/^diff --git a\/(.+) b\/\1\n/.exec(section) ?? /^rename to (.+)$/m.exec(section))?.[1] ?? '';
     const hunks = section.slice(section.indexOf('\n@@ '));
     const added = hunks.split('\n+').length - 1;
     const removed = hunks.split('\n-').length - 1;
-    if (!isFolded(path, added + removed)) return true;
-    folded.push(`${path}  +${added} -${removed}  lock file, folded; git show and --json have its lines`);
-    return false;
+    return { section, path, role: fileRole(path), lines: added + removed, heading: `${path}  +${added} -${removed}` };
   });
-  return { rest: kept.join(''), folded };
+
+  const migrations = files.filter(({ role }) => role === 'migration');
+  const folded = files.filter(({ path, lines }) => isFolded(path, lines, migrations.length > 0));
+  const others = files.filter((file) => file.role !== 'migration' && !folded.includes(file));
+  return {
+    rest: [...migrations, ...others].map(({ section }) => section.replace(/(?<=[^\n])$/, '\n')).join(''),
+    migrations: migrations.map(({ heading }) => `migration: ${heading}`),
+    folded: folded.map(({ heading, role }) => `${heading}  ${role}, folded; git show and --json have its lines`),
+  };
 }
 
 /** Finds the marked lines of a patch. Git lists a file's removed lines, and its added lines, in the order of its rows. */

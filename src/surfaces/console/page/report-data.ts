@@ -21,6 +21,7 @@ function requestKey(url: string): string {
   const query = new URLSearchParams(search);
   query.delete('limit');
   query.delete('heldFirst');
+  query.delete('migrationsFirst');
   query.sort();
   return `${path}?${query.toString()}`;
 }

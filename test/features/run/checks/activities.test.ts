@@ -94,7 +94,11 @@ describe('the baseline', () => {
     const { checks, baseline } = createActivities(repository);
     const red = await baseline(payload, repository.io('b'));
     expect(await readdir(repository.places.verdicts).catch(() => [])).toEqual([]);
-    await checks.cacheVerdicts(await checks.keys(payload, payload.checks, repository.io('b')), await verdictsOf(repository, red));
+    await checks.cacheVerdicts(
+      await checks.keys(payload, payload.checks, repository.io('b')),
+      await verdictsOf(repository, red),
+      repository.io('b'),
+    );
     await writeFile(join(repository.home, 'calm'), '');
     const later = await baseline({ ...payload, run: '2' }, repository.io('c'));
     expect([...red.verdicts, ...later.verdicts]).toMatchObject([{ status: 'red' }, { status: 'green', cached: false }]);

@@ -20,6 +20,8 @@ const KEPT_CHARS_MAX = 32_000;
 const UNREAD_CHARS_MAX = 24_000;
 const MESSAGES_MAX = 300;
 const MERGES_MAX = 50;
+/** With the run's own images, this is as many files as an agent gets. */
+const REPLY_IMAGES_MAX = 40;
 const MAY_LEAVE_CLAIMS = 'If a reply needs a file that the task does not list, change it too. A person then reviews the change.';
 
 /**
@@ -40,7 +42,7 @@ export function replyRejectionReason(
   { spec: { agents, run } }: work.RunRecord,
   taskCount: number,
   task: work.TaskRecord,
-  { text, edit, merge }: Pick<work.Reply, 'text' | 'edit' | 'merge'>,
+  { text, edit, merge, images = [] }: Pick<work.Reply, 'text' | 'edit' | 'merge' | 'images'>,
 ): string | null {
   const { spec, state, attempts, cancelledBy, messages = [] } = task;
   const name = `task ${spec.id}`;
@@ -61,6 +63,9 @@ export function replyRejectionReason(
   }
   if (totalChars(unreadReplies(task)) + text.length > UNREAD_CHARS_MAX) {
     return `${name} would have more than ${UNREAD_CHARS_MAX} characters of replies that its agent has not read`;
+  }
+  if (messages.flatMap((message) => message.images ?? []).length + images.length > REPLY_IMAGES_MAX) {
+    return `the replies to ${name} would have more than ${REPLY_IMAGES_MAX} images`;
   }
   // Edits are refused while the task is in progress. They are also refused if the task has moved on since they were made, which
   // shows in `step`, its count of activities.
@@ -134,9 +139,12 @@ export function awaitsReply(run: work.RunRecord, task: work.TaskRecord, taken: w
 export function conversationText(task: work.TaskRecord): string | null {
   const { messages = [], follows } = task;
   const mergeInstructions = mergeText(task);
-  const parts = messages.flatMap(({ from, by, text }) =>
-    text === '' ? [] : [`${from === 'agent' ? 'The agent asked or answered' : `${by} wrote`}:\n${text}`],
-  );
+  const parts = messages.flatMap((message) => {
+    const { from, by, text } = message;
+    return text === ''
+      ? []
+      : [`${from === 'agent' ? 'The agent asked or answered' : `${by} wrote`}:\n${textWithImages(message)}`];
+  });
   if (!messages.some(({ from, text }) => from === 'person' && text !== '')) return mergeInstructions;
   const introduction =
     mergeInstructions !== null
@@ -149,6 +157,15 @@ export function conversationText(task: work.TaskRecord): string | null {
     ...(task.spec.claims.length > 0 && isAmended(task) ? [MAY_LEAVE_CLAIMS] : []),
     ...parts,
   ].join('\n\n');
+}
+
+/** A message's text, followed by the names of its images. */
+export function textWithImages(message: Pick<work.TaskMessage, 'text' | 'images'>): string {
+  return message.images === undefined ? message.text : `${message.text}\n\nAttached: ${imageNames(message)}`;
+}
+
+export function imageNames({ images = [] }: Pick<work.TaskMessage, 'images'> = {}): string {
+  return images.map(({ name }) => name).join(', ');
 }
 
 function totalChars(messages: readonly work.TaskMessage[]): number {

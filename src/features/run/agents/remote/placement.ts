@@ -123,6 +123,7 @@ export function withRemoteAgents(
       payload.agent.only !== null ||
       payload.agent.kind === 'recorded' ||
       payload.role === 'reproduction' ||
+      payload.images !== undefined ||
       (await hasAttachments(payload.attachments))
     ) {
       return local['work.agent'](payload, io);

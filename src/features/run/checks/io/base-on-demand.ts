@@ -37,7 +37,7 @@ export async function baselineOnDemand(
     if (!hasStarted) onStart?.();
     hasStarted = true;
   };
-  const cached = await checks.cachedVerdicts(await checks.keys(target, specs, io), specs, { despiteServices: true });
+  const cached = await checks.cachedVerdicts(await checks.keys(target, specs, io), specs, io, { despiteServices: true });
   const known: (Verdict | null)[] = [];
   const uncompared: string[] = [];
   for (const [index, spec] of specs.entries()) {

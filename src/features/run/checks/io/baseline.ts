@@ -44,7 +44,7 @@ export function baselineActivity(checks: Checks): ActivityFunction<work.Baseline
     };
     const keys = await checks.keys(payload, specs, io);
     // Reuse only passing cached verdicts. A failure may have been transient, and a test recorded as failing protects nothing.
-    const cachedPasses = (await checks.cachedVerdicts(keys, specs)).flatMap((verdict) =>
+    const cachedPasses = (await checks.cachedVerdicts(keys, specs, io)).flatMap((verdict) =>
       verdict !== null && isClean(verdict) ? [verdict] : [],
     );
     if (cachedPasses.length === specs.length) return buildResult(cachedPasses, [], false, []);
@@ -58,6 +58,7 @@ export function baselineActivity(checks: Checks): ActivityFunction<work.Baseline
       await checks.cacheVerdicts(
         keys.filter((_, index) => isClean(verdicts[index]!)),
         verdicts.filter(isClean),
+        io,
       );
     }
     await checks.prune();

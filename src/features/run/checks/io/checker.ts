@@ -17,9 +17,11 @@ import { releaseCheckout, withdrawCheckout } from '../../../../shared/workspace/
 import { removeInBackground } from '../../../../shared/workspace/repository/remove-tree.ts';
 import { checkConditions, queryNodeVersion } from './conditions.ts';
 import { redetectChecks, isDetected, type PlanOption, treeOnDisk } from './detection/redetect.ts';
+import { PictureCache } from './pictures/picture-cache.ts';
+import { watchPictures } from './pictures/written-pictures.ts';
 import { runPostinstall } from './postinstall.ts';
 import { type Checkout, runCheck, type RunCheckOptions, runInCheckout } from './run.ts';
-import { withPrerequisites } from './selection/static-checks.ts';
+import { isStatic, withPrerequisites } from './selection/static-checks.ts';
 import { withServices } from './service-locks.ts';
 import { projectJob } from './services/jobs.ts';
 import { textCache, verdictCache, type VerdictCache, verdictKey } from './verdict-cache.ts';
@@ -136,12 +138,14 @@ export class Checks {
   readonly options: CheckActivities;
   readonly env: Readonly<Record<string, string | undefined>>;
   readonly #cache: VerdictCache;
+  readonly #pictures: PictureCache;
   #nodeVersionQuery: Promise<string> | null = null;
   #queue: Promise<unknown> = Promise.resolve();
 
   constructor(options: CheckActivities) {
     this.options = options;
     this.#cache = verdictCache(options.places.verdicts);
+    this.#pictures = new PictureCache(`${options.places.verdicts}-pictures`);
     this.env = options.env ?? process.env;
   }
 
@@ -150,24 +154,28 @@ export class Checks {
     return checks.map((check) => checkCacheKey(conditions, check));
   }
 
-  /** Returns the cached verdict of each check, or null. */
+  /** Returns the cached verdict of each check, or null. Its pictures are copied to the blobs of `io`. */
   async cachedVerdicts(
     keys: readonly string[],
     checks: readonly work.CheckSpec[],
+    io: ActivityIo,
     { despiteServices = false }: { readonly despiteServices?: boolean } = {},
   ): Promise<readonly (Verdict | null)[]> {
     const found: (Verdict | null)[] = [];
     const mayRead = despiteServices ? this.options.isRerun !== true : this.readsCache;
     for (const [index, key] of keys.entries()) {
-      const verdict = mayRead ? await this.#cache.get(key) : null;
-      found.push(verdict === null ? null : { ...verdict, check: checks[index]!.name });
+      const verdict: Verdict | null = mayRead ? await this.#cache.get(key) : null;
+      const isWhole = verdict?.pictures === undefined || (await this.#pictures.restore(verdict.pictures, io.blobs));
+      found.push(verdict === null || !isWhole ? null : { ...verdict, check: checks[index]!.name });
     }
     return found;
   }
 
-  async cacheVerdicts(keys: readonly string[], verdicts: readonly Verdict[]): Promise<void> {
+  async cacheVerdicts(keys: readonly string[], verdicts: readonly Verdict[], io: ActivityIo): Promise<void> {
     for (const [index, verdict] of verdicts.entries()) {
-      if (!verdict.cached && (verdict.status === 'green' || !this.usesServices)) await this.#cache.put(keys[index]!, verdict);
+      if (verdict.cached || (verdict.status !== 'green' && this.usesServices)) continue;
+      if (verdict.pictures !== undefined) await this.#pictures.save(verdict.pictures, io.blobs);
+      await this.#cache.put(keys[index]!, verdict);
     }
   }
 
@@ -186,8 +194,9 @@ export class Checks {
     return this.options.isRerun !== true && !this.usesServices;
   }
 
-  prune(): Promise<void> {
-    return this.#cache.prune();
+  async prune(): Promise<void> {
+    await this.#cache.prune();
+    await this.#pictures.prune();
   }
 
   /**
@@ -208,7 +217,7 @@ export class Checks {
     const planFromCache = async (checks: readonly work.CheckSpec[]): Promise<Plan> => {
       const wanted = checks.filter(wants);
       const keys = wanted.map((check) => checkCacheKey(conditions, check));
-      const cached = request.again === true ? wanted.map(() => null) : await this.cachedVerdicts(keys, wanted);
+      const cached = request.again === true ? wanted.map(() => null) : await this.cachedVerdicts(keys, wanted, io);
       const usable = cached.map((verdict, index) =>
         probe?.wants(wanted[index]!) === true && verdict?.coverage?.key !== probe.key ? null : verdict,
       );
@@ -319,11 +328,16 @@ export class Checks {
 
   /**
    * Runs a job in a checkout that it may edit. No verdict is cached, since the files no longer match a tree. If `isPrivate`, the
-   * checkout is deleted afterwards instead of being kept for reuse, where an agent could read it.
+   * checkout is deleted afterwards instead of being kept for reuse, where an agent could read it. Its verdicts have no pictures unless
+   * `keepsPictures` is set.
    */
   withEditableCheckout<T>(
     target: TreeOfRun & { readonly serial: boolean },
-    { label, isPrivate }: { readonly label: string; readonly isPrivate: boolean },
+    {
+      label,
+      isPrivate,
+      keepsPictures = false,
+    }: { readonly label: string; readonly isPrivate: boolean; readonly keepsPictures?: boolean },
     io: ActivityIo,
     job: (checkout: EditableCheckout) => Promise<T>,
   ): Promise<T> {
@@ -332,7 +346,7 @@ export class Checks {
         if (isPrivate) withdrawCheckout(checkout.directory);
         const run: EditableCheckout['run'] = async (checks, wants = () => true, probe) => {
           const needed = await withPrerequisites(checks, wants, target, io);
-          const verdicts = await runAll(needed, checkout, options, status, { probe, isProbed: wants });
+          const verdicts = await runAll(needed, checkout, options, status, { probe, isProbed: wants, keepsPictures });
           return needed.flatMap((spec, index) => (wants(spec) ? [{ ...verdicts[index]!, spec }] : []));
         };
         return job({ ...checkout, options, run });
@@ -396,6 +410,8 @@ interface Observers {
   readonly probe?: CoverageProbe | undefined;
   /** False for a check that runs only because it may build something. */
   readonly isProbed?: (check: work.CheckSpec) => boolean;
+  /** Default: true. */
+  readonly keepsPictures?: boolean;
 }
 
 /** Runs the checks in order, because a later check may use what an earlier one built. */
@@ -404,14 +420,16 @@ async function runAll(
   checkout: Checkout,
   options: RunCheckOptions,
   { failed, postinstall = [] }: CheckoutStatus,
-  { onVerdict, probe, isProbed }: Observers,
+  { onVerdict, probe, isProbed, keepsPictures = true }: Observers,
 ): Promise<Verdict[]> {
   const verdicts: Verdict[] = [];
   for (const check of checks) {
     if (options.signal.aborted) break;
     const runner = probe !== undefined && isProbed?.(check) === true && probe.wants(check) ? probe : { run: runCheck };
+    const readPictures = keepsPictures && !isStatic(check) ? await watchPictures(checkout.directory, options.blobs) : null;
     const result = failed === null ? await runner.run(check, checkout, options) : { ...failed, check: check.name };
-    const verdict = postinstall.length === 0 ? result : { ...result, postinstall };
+    const pictures = await readPictures?.();
+    const verdict = { ...result, ...(postinstall.length > 0 && { postinstall }), ...(pictures && { pictures }) };
     verdicts.push(verdict);
     onVerdict?.(summarizeVerdict(verdict), verdict);
   }

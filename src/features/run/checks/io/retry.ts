@@ -110,6 +110,7 @@ export class CheckRuns {
       stable.map(({ verdict }) =>
         verdict.status === 'green' ? verdict : { ...verdict, origin: { run: this.#origin, output: verdict.output } },
       ),
+      this.#io,
     );
     return { ...this.#first, results };
   }

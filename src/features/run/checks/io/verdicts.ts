@@ -5,6 +5,7 @@
 import type { work } from '../../../../core/contracts/index.ts';
 import type { BlobRef } from '../../../../core/ports/index.ts';
 import type { Blobs } from '../../../../runtime/embedded/blobs.ts';
+import type { WrittenPictures } from './pictures/written-pictures.ts';
 
 export interface PostinstallResult {
   readonly manifest: string;
@@ -15,6 +16,8 @@ export interface PostinstallResult {
 export interface Verdict extends work.CheckVerdict {
   /** The results of the project's `postinstall` scripts in the check's checkout. */
   readonly postinstall?: readonly PostinstallResult[];
+  /** The images that the check wrote. */
+  readonly pictures?: WrittenPictures;
   /** Set in a baseline: the check's definition in the baseline's tree. */
   readonly spec?: work.CheckSpec;
   /** Lines of a failed check's output that may indicate a cause outside the code. See unusable.ts. */
@@ -81,7 +84,7 @@ export function testsInState(verdict: work.CheckVerdict, wanted: work.TestState)
   return Object.entries(verdict.tests ?? {}).flatMap(([test, state]) => (state === wanted ? [test] : []));
 }
 
-export function summarizeVerdict(verdict: work.CheckVerdict): work.VerdictSummary {
+export function summarizeVerdict(verdict: Verdict): work.VerdictSummary {
   return {
     check: verdict.check,
     status: verdict.status,
@@ -92,6 +95,7 @@ export function summarizeVerdict(verdict: work.CheckVerdict): work.VerdictSummar
     findings: verdict.findings.length,
     durationMs: verdict.durationMs,
     cached: verdict.cached,
+    ...(verdict.pictures && { takesPictures: true }),
   };
 }
 

@@ -47,7 +47,7 @@ export class Replies {
     const isDuplicate = tasks.some((other) => (reply.merge ? hasMerge : hasReply)(other, reply.id));
     if (isDuplicate || replyRejectionReason(run, tasks.length, task, reply) !== null) return;
 
-    const { id, by, text, edit, merge } = reply;
+    const { id, by, text, edit, merge, images } = reply;
     this.#state.includeInSession(task);
     if (merge !== undefined) {
       const { replaces, ...request } = merge;
@@ -55,8 +55,19 @@ export class Replies {
     }
 
     const edited = edit === undefined ? {} : { edit: { change: edit.change, base: edit.base, by } };
-    this.#state.putTask({ ...withMessage(task, { from: 'person', by, text, at: now, id }), ...edited, hasNewReply: true });
-    const body = { run: run.spec.run, task: task.spec.id, by, reply: text, edit: edit?.change ?? null };
+    this.#state.putTask({
+      ...withMessage(task, { from: 'person', by, text, at: now, id, ...(images && { images }) }),
+      ...edited,
+      hasNewReply: true,
+    });
+    const body = {
+      run: run.spec.run,
+      task: task.spec.id,
+      by,
+      reply: text,
+      edit: edit?.change ?? null,
+      ...(images && { images }),
+    };
     this.#state.effects.audit({ kind: 'decision', body });
   }
 

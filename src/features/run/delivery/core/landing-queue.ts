@@ -43,6 +43,8 @@ export function mustCheckAlone(run: work.RunRecord, task: QueuedTask): boolean {
   if (isAssessed(run, task) || task.spec.continues !== undefined) return true;
   if (altersChecks(task) || review.length > 0 || approval !== undefined || task.merge !== undefined) return true;
   if (sidesToCheck(run, task) !== undefined || files.some(({ path }) => isMigration(path))) return true;
+  // Only its own check shows what a change does to the pictures.
+  if (task.spec.given && run.baseline?.verdicts.some(({ takesPictures }) => takesPictures)) return true;
   const { regeneration } = task.landing;
   if (regeneration?.failed !== undefined || regeneration?.review !== undefined) return true;
   return task.spec.checks.length > 0 || task.spec.mends !== null || currentTipBaseline(run).failing.length > 0;

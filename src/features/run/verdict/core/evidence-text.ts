@@ -32,6 +32,7 @@ export function evidenceLines(evidence: Described, detail: EvidenceDetail = 'nor
     ...(withResult ? reproductionLines(evidence.reproduction, NAMED[detail]) : []),
     ...requirementLines(evidence.reproduction?.requirements ?? []),
     ...correctionLines(evidence.reproduction?.correction, NAMED[detail]),
+    ...pictureLines(evidence.pictures),
     ...strengthLines(withoutUnrequested(evidence), detail),
     ...serviceLines(evidence, NAMED[detail], true),
     ...differenceLines(evidence.candidates, NAMED[detail]),
@@ -88,6 +89,22 @@ function serviceLines({ migrations, jobsNotRun = [] }: work.Measurements, named:
   return withApplied
     ? [`${names}: \`${check}\` passed${database === undefined ? '' : ` on an empty ${database}`}`, ...jobs]
     : jobs;
+}
+
+/** For example `3 pictures changed: 2 taken by the change's own tests and 1 image file`. */
+function pictureLines(pictures: work.Pictures | undefined): string[] {
+  if (pictures === undefined) return [];
+  const { changed, unchanged, leftOut, files } = pictures;
+  const sources = [
+    ...(changed === 0 ? [] : [`${files === 0 ? '' : `${changed} `}taken by the change's own tests`]),
+    ...(files === 0 ? [] : [counted(files, 'image file')]),
+  ];
+  const total = `${counted(changed + files, 'picture')} changed${files === 0 ? ',' : ':'} ${joined(sources)}`;
+  const clauses = [
+    ...(sources.length > 0 ? [total] : unchanged > 0 ? [`no picture changed, of ${unchanged} that the tests take`] : []),
+    ...(leftOut === 0 ? [] : [`${counted(leftOut, 'picture')} not kept`]),
+  ];
+  return clauses.length === 0 ? [] : [clauses.join('; ')];
 }
 
 function withoutUnrequested(measured: work.Measurements): work.Measurements {

@@ -88,6 +88,8 @@ export interface Tried {
   readonly files: readonly ReproductionFile[];
   /** The verdicts with the change. */
   readonly verdicts: readonly VerdictWithSpec[];
+  /** The verdicts without it, unless the reproduction is missing. */
+  readonly before?: readonly Verdict[];
 }
 
 /** Runs the reproduction on `site.target.tree`, which is `parentTree` with the change. A failure is confirmed by a second run. */
@@ -134,7 +136,7 @@ export async function tryReproduction(site: ReproductionSite, given: work.Reprod
     requirements: requirementResults(given.requirements, testOutcomes(before, verdicts, failures)),
     ...(correction === undefined ? {} : { correction }),
   };
-  return { result, files, verdicts };
+  return { result, files, verdicts, before: before.verdicts };
 }
 
 /** `verdicts` are those with the change, and `failures` what still fails there. */
@@ -180,7 +182,7 @@ function runInPrivateCheckout(
   const specs = own === null ? shared : [...shared.filter(({ kind }) => kind === 'build'), own];
   const wants = (spec: work.CheckSpec): boolean => (own === null ? spec.kind === 'tests' : spec === own);
 
-  return checks.withEditableCheckout(target, { label: OWN_CHECK, isPrivate: true }, io, async (checkout) => {
+  return checks.withEditableCheckout(target, { label: OWN_CHECK, isPrivate: true, keepsPictures: true }, io, async (checkout) => {
     await writeReproductionFiles(checkout.directory, files);
     // The tests run under the names that their command knows. A committed copy would declare them a second time.
     for (const { from, path } of renamed) {

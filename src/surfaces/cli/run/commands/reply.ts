@@ -1,4 +1,5 @@
 /** `skein reply`: sends a message and the user's edits to a task's agent. If the run has ended, it continues in this process. */
+import { resolve } from 'node:path';
 import { shellWord } from '../../../../core/kernel/shell-quote.ts';
 import { unwrap } from '../../../../platform/problem.ts';
 import type { Parsed } from '../../../shared/flags.ts';
@@ -19,6 +20,7 @@ export async function replyCommand(flags: Parsed, surface: Surface): Promise<Exi
   const options = {
     ...(attempt === null ? {} : { attempt }),
     by,
+    images: flags.all('attach').map((path) => resolve(surface.cwd, path)),
     edits: !flags.on('no-edits'),
     ...dailyBudgetOptions(settings),
     ...(key === null ? {} : { id: key }),

@@ -12,7 +12,7 @@ import { operate } from '../../deployment.ts';
 import { waitingLines } from '../../../shared/waiting-tasks.ts';
 import { askWhichTask } from '../chosen-task.ts';
 import { heldLines, verdictRow } from '../report.ts';
-import { diffLines, foldLockFiles } from '../review-diff.ts';
+import { arrangeDiff, diffLines } from '../review-diff.ts';
 import type { Surface, Reply } from '../../../shared/surface.ts';
 import { clean, plural, type Style, table, wrap } from '../../../shared/terminal.ts';
 import { PENDING_TESTS_NOTE } from '../../../shared/change-notes.ts';
@@ -55,6 +55,7 @@ function changeLines(
   style: Style,
 ): string[] {
   const { commit, diff, verdicts } = document;
+  const pictures = task.evidence?.pictures;
   const rows = verdicts.map((verdict) => verdictRow(verdict, '', style));
   const head = [
     ...heldLines(conversation.length === 0 ? task : { ...task, lastMessage: '' }, style),
@@ -67,14 +68,15 @@ function changeLines(
   ];
   if (commit === null) return head;
   if (!withDiff) return withCommands(head, `skein review ${run} ${shellWord(task.id)}`);
-  const { rest, folded } = foldLockFiles(diff ?? '');
+  const { rest, migrations, folded } = arrangeDiff(diff ?? '');
   const body =
     diff === null
       ? [style.paint('alarm', '      the diff is too large or unreadable, and is not shown')]
-      : ['', ...diffLines(rest, style, marks), ''];
+      : [...migrations.map((line) => `      ${style.paint('strong', clean(line))}`), '', ...diffLines(rest, style, marks), ''];
   const review = (id: string): string => `skein review ${run} ${shellWord(id)}`;
   const notes = [
     ...folded,
+    ...(pictures === undefined || pictures.changed + pictures.files === 0 ? [] : ['to see the pictures: skein console']),
     ...unmarked.map((path) => `${path} has no marks, because another task changed it meanwhile`),
     ...(hasPendingTests ? [PENDING_TESTS_NOTE] : []),
     ...(rounds.length > 1 ? [`the change of ${rounds.length} rounds; the last one alone: ${review(rounds.at(-1)!)}`] : []),

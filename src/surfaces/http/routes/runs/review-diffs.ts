@@ -8,7 +8,8 @@ import type { ChangedFile, FilePatch } from '../../../../features/run/index.ts';
 import type { DiffMark } from '../../../shared/diff-marks.ts';
 import { decodeCursor, encodeCursor, Page, PAGE, paginate } from '../../pagination.ts';
 import { Count, orNull, Text, Texts } from './runs-schemas.ts';
-import { isFolded } from '../../../shared/folded-files.ts';
+import { FILE_ROLES, fileRole, isFolded } from '../../../shared/folded-files.ts';
+import { isImageFile } from '../../../../features/run/history/stored-pictures.ts';
 
 const File = Type.Object(
   {
@@ -21,7 +22,11 @@ const File = Type.Object(
     removed: Count,
     heldFor: Type.Array(Text, { description: 'The kinds of the reasons for review that name this file' }),
     isReproduction: Type.Boolean({ description: "Whether it has tests of the task's reproduction" }),
-    isFolded: Type.Boolean({ description: 'Whether it is a long change of a lock file, which a review shows on request' }),
+    role: orNull(Type.Enum(FILE_ROLES)),
+    isImage: Type.Boolean({ description: 'Whether it is a binary file with the name of a PNG, JPEG, GIF or WebP image' }),
+    isFolded: Type.Boolean({
+      description: "Whether a review shows it only on request: a long change of a lock file, or a migration's snapshot",
+    }),
     hasUncheckedLines: Type.Boolean({ description: 'Whether its diff marks lines that no test checks' }),
   },
   { title: 'ChangedFile' },
@@ -46,6 +51,7 @@ const Position = Type.Object({ before: Count, after: Count });
 export const FilesQuery = Type.Object({
   ...PAGE,
   heldFirst: Type.Optional(Type.Boolean({ description: 'Lists the files that caused the hold before all others' })),
+  migrationsFirst: Type.Optional(Type.Boolean({ description: 'Lists migrations next, and their snapshots last' })),
 });
 export const Files = Type.Object(
   {
@@ -77,7 +83,9 @@ export function pageOfFiles(
   query: Static<typeof FilesQuery>,
   marks: readonly DiffMark[] = [],
 ) {
-  const all = files.map(({ path, from, status, modes, binary, added, removed, isReproduction = false }) => {
+  const hasMigration = files.some(({ path }) => fileRole(path) === 'migration');
+  const all = files.map((file) => {
+    const { path, from, status, modes, binary, added, removed, isReproduction = false } = file;
     const fileReasons = reasons.filter(({ detail }) => namesPath(detail, path) || (from !== null && namesPath(detail, from)));
     const heldFor = [...new Set(fileReasons.map(({ kind }) => kind))];
     const hasUncheckedLines = marks.some((mark) => mark.path === path);
@@ -92,14 +100,17 @@ export function pageOfFiles(
       heldFor,
       isReproduction,
       hasUncheckedLines,
-      isFolded: isFolded(path, added + removed),
+      role: fileRole(path),
+      isImage: isImageFile(file),
+      isFolded: isFolded(path, added + removed, hasMigration),
     };
   });
-  const { items, next } = paginate([...all.entries()], query, ([at, { heldFor }]) => [
-    // The sort key is a file's index. With `heldFirst`, the files that caused the hold get negative keys, which puts them first,
-    // in their original order.
-    query.heldFirst === true && heldFor.length > 0 ? at - all.length : at,
-  ]);
+  const group = ({ heldFor, role }: (typeof all)[number]): number => {
+    const place = query.migrationsFirst !== true ? 0 : role === 'migration' ? -1 : role === 'migration snapshot' ? 1 : 0;
+    return query.heldFirst === true && heldFor.length > 0 ? place - 3 : place;
+  };
+  // The files of a group keep their order.
+  const { items, next } = paginate([...all.entries()], query, ([at, file]) => [group(file) * all.length + at]);
   const sum = (what: 'added' | 'removed'): number => files.reduce((total, file) => total + file[what], 0);
   return {
     items: items.map(([, file]) => file),

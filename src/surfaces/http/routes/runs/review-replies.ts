@@ -3,6 +3,7 @@ import type { Static } from 'typebox';
 import { work } from '../../../../core/contracts/index.ts';
 import { Type } from '../../../../core/protocol/index.ts';
 import { ApiError } from '../../errors.ts';
+import { UploadedImages } from './uploaded-images.ts';
 
 const ReplyText = Type.String({ pattern: '\\S', maxLength: work.REPLY_CHARS_MAX });
 const LineComment = Type.Object(
@@ -23,6 +24,11 @@ export const Reply = Type.Object(
     id: Type.Optional(Type.String({ pattern: '^[!-~]{1,100}$', description: 'A reply with the same id is taken only once' })),
   },
   { title: 'TaskReply', description: 'Needs `text` or `comments`', additionalProperties: false },
+);
+
+export const RunReply = Type.Object(
+  { ...Reply.properties, images: Type.Optional(UploadedImages) },
+  { title: 'RunTaskReply', description: 'Needs `text` or `comments`', additionalProperties: false },
 );
 
 /** The reply as Markdown. Throws 422 if it is empty or too long. */

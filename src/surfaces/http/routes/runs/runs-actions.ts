@@ -17,7 +17,8 @@ import { runDetached } from '../../detached-commands.ts';
 import { ApiError, unwrap } from '../../errors.ts';
 import { type Route, route } from '../../route.ts';
 import { TASKS } from '../inbox/inbox.ts';
-import { formatReply, Reply } from './review-replies.ts';
+import { formatReply, RunReply } from './review-replies.ts';
+import { UPLOAD_BYTES_MAX, withUploadedImages } from './uploaded-images.ts';
 import { deliveryReader, findRun, findTask, RUN_PARAMS, TASK_PARAMS, displayedTaskState } from './runs-data.ts';
 import { readPlaces } from './runs-places.ts';
 import { Count, LABELLED, orNull, Place, Text, Texts, Verdicts } from './runs-schemas.ts';
@@ -112,7 +113,8 @@ export const RUN_ACTION_ROUTES: readonly Route[] = [
     summary: "Send a message and line comments to a task's agent. A run that has ended continues under its own limits",
     role: 'operator',
     params: Type.Object(TASK_PARAMS),
-    body: Reply,
+    body: RunReply,
+    bodyBytesMax: UPLOAD_BYTES_MAX,
     response: Edited,
     async handle({ context, person, params, body }) {
       const text = formatReply(body);
@@ -120,11 +122,13 @@ export const RUN_ACTION_ROUTES: readonly Route[] = [
       const { run, task } = params;
       await findTask(context, params);
       // If the run has ended, the command resumes it, and does not exit until the run ends again.
-      return runDetached(context, {
-        person,
-        args: ['reply', '--no-edits', `--id=${id}`, `--message=${text}`, '--', run, task],
-        effect: () => findRepliedTask(context, run, id),
-      });
+      return withUploadedImages(body.images, (attach) =>
+        runDetached(context, {
+          person,
+          args: ['reply', '--no-edits', `--id=${id}`, `--message=${text}`, ...attach, '--', run, task],
+          effect: () => findRepliedTask(context, run, id),
+        }),
+      );
     },
   }),
   route({

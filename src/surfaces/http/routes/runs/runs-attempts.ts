@@ -26,9 +26,9 @@ import { Count, orNull, Text } from './runs-schemas.ts';
 import { changeParts, isComposite, readTaskChange, type TaskChange } from '../../../../features/run/history/task-change.ts';
 import { roundsOf } from '../../../../features/run/task-rounds.ts';
 
-const PATH = '/runs/:run/tasks/:task/attempts/:attempt';
-const Params = Type.Object({ ...TASK_PARAMS, attempt: Count });
-const CUMULATIVE = { cumulative: Type.Optional(Type.Boolean({ description: "Together with the task's earlier rounds" })) };
+export const ATTEMPT_PATH = '/runs/:run/tasks/:task/attempts/:attempt';
+export const ATTEMPT_PARAMS = Type.Object({ ...TASK_PARAMS, attempt: Count });
+export const CUMULATIVE = { cumulative: Type.Optional(Type.Boolean({ description: "Together with the task's earlier rounds" })) };
 /** The content of a transcript's cursor. */
 const Offset = Type.Integer({ minimum: 0, maximum: Number.MAX_SAFE_INTEGER });
 const Event = Type.Object(
@@ -65,10 +65,10 @@ export const ATTEMPT_ROUTES: readonly Route[] = [
   route({
     id: 'getTranscript',
     method: 'GET',
-    path: `${PATH}/transcript`,
+    path: `${ATTEMPT_PATH}/transcript`,
     summary: 'Get what the agent or the reviewer of an attempt said and did, with secrets masked',
     role: 'viewer',
-    params: Params,
+    params: ATTEMPT_PARAMS,
     query: Type.Object({
       cursor: PAGE.cursor,
       tail: Type.Optional(Type.Boolean({ description: 'Without a cursor: the last page instead of the first' })),
@@ -100,10 +100,10 @@ export const ATTEMPT_ROUTES: readonly Route[] = [
   route({
     id: 'listChangedFiles',
     method: 'GET',
-    path: `${PATH}/files`,
+    path: `${ATTEMPT_PATH}/files`,
     summary: 'List the files that an attempt changed',
     role: 'viewer',
-    params: Params,
+    params: ATTEMPT_PARAMS,
     query: Type.Object({ ...FilesQuery.properties, ...CUMULATIVE }),
     response: Files,
     async handle({ context, params, query }) {
@@ -114,10 +114,10 @@ export const ATTEMPT_ROUTES: readonly Route[] = [
   route({
     id: 'getDiff',
     method: 'GET',
-    path: `${PATH}/diff`,
+    path: `${ATTEMPT_PATH}/diff`,
     summary: 'Get the side-by-side diff of one changed file',
     role: 'viewer',
-    params: Params,
+    params: ATTEMPT_PARAMS,
     query: Type.Object({
       ...DIFF_QUERY,
       ...CUMULATIVE,
@@ -134,10 +134,10 @@ export const ATTEMPT_ROUTES: readonly Route[] = [
   route({
     id: 'getLiveDiff',
     method: 'GET',
-    path: `${PATH}/live-diff`,
+    path: `${ATTEMPT_PATH}/live-diff`,
     summary: 'Get what the agent of a running attempt has changed so far, with secrets masked',
     role: 'viewer',
-    params: Params,
+    params: ATTEMPT_PARAMS,
     response: LiveDiff,
     live: 2000,
     async handle({ context, params }) {
@@ -157,13 +157,13 @@ export const ATTEMPT_ROUTES: readonly Route[] = [
   }),
 ];
 
-interface AttemptAddress {
+export interface AttemptAddress {
   readonly run: string;
   readonly task: string;
   readonly attempt: number;
 }
 
-async function findAttempt(context: ApiContext, which: AttemptAddress) {
+export async function findAttempt(context: ApiContext, which: AttemptAddress) {
   const found = await findTask(context, which);
   const attempt: work.AttemptRecord | undefined = found.task.attempts.find(({ fence }) => fence === which.attempt);
   if (attempt === undefined) throw notFound(`task ${which.task} has no attempt ${which.attempt}`);
@@ -175,7 +175,7 @@ async function findAttempt(context: ApiContext, which: AttemptAddress) {
  * a client cannot read arbitrary commits. A change that contains a secret is never put in that record, so it cannot be read
  * either.
  */
-async function findChange(context: ApiContext, which: AttemptAddress, isCumulative = false) {
+export async function findChange(context: ApiContext, which: AttemptAddress, isCumulative = false) {
   const { fleet, view, task, attempt } = await findAttempt(context, which);
   const rounds = isCumulative ? roundsOf(view.tasks, task) : [task];
   const parts = changeParts(rounds.slice(0, rounds.indexOf(task) + 1), attempt);
@@ -189,6 +189,7 @@ async function findChange(context: ApiContext, which: AttemptAddress, isCumulati
   cache.last = { key, read };
   return {
     ...read,
+    repository: fleet.repository,
     change: attempt.change ?? commit,
     commit,
     marks:

@@ -17,6 +17,7 @@ import { skeinFile } from '../../../shared/surface.ts';
 import type { ApiContext } from '../../context.ts';
 import { ApiError, unwrap } from '../../errors.ts';
 import type { Person } from '../../person.ts';
+import { UploadedImages } from './uploaded-images.ts';
 
 const NO_FLAGS = { words: [], text: () => null, all: () => [], on: () => false };
 
@@ -30,6 +31,7 @@ export const CHOICE = {
   ),
   file: Type.Optional(Type.String({ description: 'Instead of `task`: a task file, relative to the top of the repository' })),
   agents: Type.Array(Type.String(), { minItems: 1, maxItems: 64, uniqueItems: true, description: 'Names from `/run-options`' }),
+  images: Type.Optional(UploadedImages),
   costMax: Type.Optional(CostMax),
   reproduce: Type.Optional(
     Type.Boolean({ description: 'Whether a separate attempt writes tests from each task. Default: what `skein.yaml` says' }),

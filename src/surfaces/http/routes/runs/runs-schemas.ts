@@ -230,6 +230,7 @@ export const Task = Type.Object(
           role: Type.String({ description: '`reproduction`, `resolution`, `candidate 2 of 3` or empty' }),
           label: LABELLED.label,
           evidence: Type.Array(Text, { description: 'The measurements of its change, if it was assessed' }),
+          pictures: orNull(Type.Integer({ description: 'The number of changed pictures. Null if its checks took none' })),
           startedAt: Text,
           durationMs: orNull(Count),
           cost: Cost,

@@ -15,6 +15,7 @@ import { type Route, route } from '../../route.ts';
 import { CHOICE, Choice, choiceArguments, costArguments, CostMax, offeredAgents, readConfiguration } from './runs-choices.ts';
 import { allDigests, findRun, RUN_PARAMS } from './runs-data.ts';
 import { Count, orNull, Text, Texts } from './runs-schemas.ts';
+import { UPLOAD_BYTES_MAX, withUploadedImages } from './uploaded-images.ts';
 import { runCostLimit, reachedCostLimits } from '../../../../features/run/plan/cost-limits.ts';
 
 const FILES_MAX = 200;
@@ -81,10 +82,13 @@ export const RUN_START_ROUTES: readonly Route[] = [
     summary: 'Show the tasks, commands and limits of a new run, without starting it',
     role: 'operator',
     body: Choice,
+    bodyBytesMax: UPLOAD_BYTES_MAX,
     response: Plan,
     async handle({ context, person, body }) {
       const { args, stdin } = await choiceArguments(context, person, body);
-      const planned = await context.command<PlanDocument>(person, ['plan', ...args], stdin);
+      const planned = await withUploadedImages(body.images, (attach) =>
+        context.command<PlanDocument>(person, ['plan', ...attach, ...args], stdin),
+      );
       if (planned.tasks.length === 0) {
         throw new ApiError(409, 'refused', `${body.file ?? 'the text'} has no task that is still to do`, {
           details: planned.notes,
@@ -101,6 +105,7 @@ export const RUN_START_ROUTES: readonly Route[] = [
     role: 'operator',
     headers: Type.Object(IDEMPOTENCY),
     body: Type.Object({ ...CHOICE, plan: Type.String({ pattern: '^[0-9a-f]{16}$' }) }, closed),
+    bodyBytesMax: UPLOAD_BYTES_MAX,
     response: Type.Object({ run: Text }, { title: 'StartedRun' }),
     statuses: [201],
     handle({ context, person, headers, body: { plan, ...choice } }) {
@@ -115,7 +120,9 @@ export const RUN_START_ROUTES: readonly Route[] = [
         const earlier = await effect();
         if (earlier !== undefined) return earlier;
         const { args, stdin } = await choiceArguments(context, person, choice);
-        return runDetached(context, { person, args: ['run', `--plan=${plan}`, `--id=${id}`, ...args], stdin, effect });
+        return withUploadedImages(choice.images, (attach) =>
+          runDetached(context, { person, args: ['run', `--plan=${plan}`, `--id=${id}`, ...attach, ...args], stdin, effect }),
+        );
       });
     },
   }),

@@ -11,7 +11,7 @@ import type { RunView } from '../../../../features/run/index.ts';
 import { decisionLines } from '../../../../features/run/agents/context/run-context.ts';
 import { taskDocument, verdictDocument, iso } from '../../../shared/summary.ts';
 import { attemptRole } from '../../../shared/attempt-text.ts';
-import { attemptEvidenceLines, attemptLabel, taskLabel } from '../../../shared/task-evidence.ts';
+import { attemptEvidence, attemptEvidenceLines, attemptLabel, taskLabel } from '../../../shared/task-evidence.ts';
 import { attemptMarks } from '../../../shared/diff-marks.ts';
 import { changeNotes, conflictText, PENDING_TESTS_NOTE } from '../../../shared/change-notes.ts';
 import {
@@ -120,6 +120,7 @@ function describeAttempts(view: RunView, task: work.TaskRecord, live: boolean) {
         role: attemptRole(record, task.attempts, view.run.spec.evidence?.candidates),
         label: attemptLabel(task, record),
         evidence: attemptEvidenceLines(task, record),
+        pictures: changedPictures(attemptEvidence(task, record)?.pictures),
         startedAt,
         durationMs,
         cost: (progress?.state === 'working' ? runningUsage(view, progress)?.cost : null) ?? cost,
@@ -132,6 +133,10 @@ function describeAttempts(view: RunView, task: work.TaskRecord, live: boolean) {
       };
     },
   );
+}
+
+function changedPictures(pictures: work.Pictures | undefined): number | null {
+  return pictures === undefined || pictures.changed + pictures.unchanged + pictures.leftOut === 0 ? null : pictures.changed;
 }
 
 async function readReproduction(

@@ -22,6 +22,7 @@ import { BOARD_ROUTES, countColumns, displayedState, taskColumns } from './board
 import { FLEET_TASK_ROUTES } from '../fleets/fleet-tasks.ts';
 import { RUN_ACTION_ROUTES } from './runs-actions.ts';
 import { ATTEMPT_ROUTES } from './runs-attempts.ts';
+import { PICTURE_ROUTES } from './runs-pictures.ts';
 import {
   heldChange,
   taskList,
@@ -185,6 +186,7 @@ export const RUN_ROUTES: readonly Route[] = [
   ...BOARD_ROUTES,
   ...FLEET_TASK_ROUTES,
   ...ATTEMPT_ROUTES,
+  ...PICTURE_ROUTES,
   ...RUN_ACTION_ROUTES,
   ...FINISH_ROUTES,
   ...RUN_START_ROUTES,

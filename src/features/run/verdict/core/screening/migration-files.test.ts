@@ -1,5 +1,4 @@
-import assert from 'node:assert/strict';
-import { test } from 'node:test';
+import { expect, it } from 'vitest';
 import { isMigration, isMigrationSnapshot } from './file-roles.ts';
 
 const MIGRATIONS = [
@@ -44,10 +43,10 @@ const OTHERS = [
   'queries/report.sql',
 ];
 
-test('recognizes the migrations of common tools, and nothing beside them', () => {
-  assert.deepEqual([...MIGRATIONS, ...SNAPSHOTS, ...OTHERS].filter(isMigration), MIGRATIONS);
+it('recognizes the migrations of common tools, and nothing beside them', () => {
+  expect([...MIGRATIONS, ...SNAPSHOTS, ...OTHERS].filter(isMigration)).toEqual(MIGRATIONS);
 });
 
-test('recognizes the snapshots that migration tools generate', () => {
-  assert.deepEqual([...MIGRATIONS, ...SNAPSHOTS, ...OTHERS].filter(isMigrationSnapshot), SNAPSHOTS);
+it('recognizes the snapshots that migration tools generate', () => {
+  expect([...MIGRATIONS, ...SNAPSHOTS, ...OTHERS].filter(isMigrationSnapshot)).toEqual(SNAPSHOTS);
 });

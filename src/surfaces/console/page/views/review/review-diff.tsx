@@ -1,6 +1,6 @@
 /**
  * The diff viewer for an agent's change: its list of files and their diffs. The files that caused the change to be held for
- * review come first. Lines load as they come near the viewport. If a diff cannot be shown, the viewer says why.
+ * review come first, and then migrations. Lines load as they come near the viewport. If a diff cannot be shown, the viewer says why.
  */
 import { Exact } from '../../components/exact.tsx';
 import {
@@ -19,10 +19,12 @@ import {
   useRef,
   useState,
   type View,
+  withQuery,
   formatInteger,
 } from '../../ui.ts';
 import { type Draft, useDraft } from './review-drafts.ts';
 import { DiffTable } from './review-lines.tsx';
+import { ImagePair } from './review-pictures.tsx';
 import type { TaskName } from '../runs/runs-labels.tsx';
 
 const FILES_PER_PAGE = 300;
@@ -32,6 +34,7 @@ const EAGER_LINES = 500;
 const CONTEXT_LINES = 20;
 /** How many files of a read-only diff load at once. */
 const EAGER_FILES = 3;
+const OPEN_IMAGES = 10;
 const LAYOUT_KEY = 'skein-diff-layout';
 
 type File = Schema<'ChangedFile'>;
@@ -43,6 +46,8 @@ interface DiffProps {
   readonly files: Endpoint<Schema<'ChangedFiles'>>;
   /** Returns the API endpoint for one page of a file's diff. With `whole`, the diff includes all unchanged lines. */
   readonly diffOf: (query: { path: string; cursor: string | null; whole: boolean }) => Endpoint<Schema<'FileDiff'>>;
+  /** Returns the API endpoint for both versions of an image file. Without it, images are not shown. */
+  readonly imageOf?: (path: string) => Endpoint<Schema<'ImagePair'>>;
   /** Set if `diffOf` supports `whole`. */
   readonly hasWholeFiles?: true;
   /** The number of rounds whose changes the diff combines. Default: 1. */
@@ -51,7 +56,7 @@ interface DiffProps {
   readonly actions: (shown: Schema<'ChangedFiles'>) => Content;
 }
 
-interface FileProps extends Pick<DiffProps, 'diffOf' | 'hasWholeFiles'> {
+interface FileProps extends Pick<DiffProps, 'diffOf' | 'imageOf' | 'hasWholeFiles'> {
   readonly file: File;
   /** The hash of the change's commit. */
   readonly change: string;
@@ -66,7 +71,10 @@ interface FileProps extends Pick<DiffProps, 'diffOf' | 'hasWholeFiles'> {
 }
 
 export function Diff({ task, files: source, actions, rounds = 1, ...rest }: DiffProps): View {
-  const files = usePaged(source, { param: 'files', limit: FILES_PER_PAGE });
+  const files = usePaged<File, Schema<'ChangedFiles'>>(withQuery(source, { migrationsFirst: true }), {
+    param: 'files',
+    limit: FILES_PER_PAGE,
+  });
   const draft = useDraft(task);
   const [isSplit, setSplit] = useSplit();
   const show = (shown: Schema<'ChangedFiles'>): View => {
@@ -74,14 +82,17 @@ export function Diff({ task, files: source, actions, rounds = 1, ...rest }: Diff
     // The diff of several rounds has other line numbers than that of the last, so a comment belongs to one of them.
     const change = rounds === 1 ? shown.change : `${shown.change}+`;
     let lines = 0;
+    let images = 0;
     const section = (file: File, i: number): View => {
       const isEager = lines < EAGER_LINES;
-      if (!file.isFolded) lines += file.added + file.removed + CONTEXT_LINES;
+      // An open image loads at once, so only the first ones start open.
+      const isFolded = file.isFolded || (file.isImage && ++images > OPEN_IMAGES);
+      if (!isFolded) lines += file.added + file.removed + CONTEXT_LINES;
       return (
         <FileDiff
           key={`${change} ${file.path}`}
           id={`file-${i}`}
-          {...{ ...rest, file, change, draft, isSplit, isEager }}
+          {...{ ...rest, file: { ...file, isFolded }, change, draft, isSplit, isEager }}
           isReadOnly={IS_REPORT || undefined}
         />
       );
@@ -203,6 +214,7 @@ function FileList({ files }: { readonly files: readonly File[] }): View {
             <Exact text={file.path.slice(nameStart)} />
           </span>
           {file.heldFor.length > 0 && <Badge tone="review">held</Badge>}
+          {file.role === 'migration' && <Badge tone="review">migration</Badge>}
           {file.isReproduction && <Badge>reproduction</Badge>}
           {file.hasUncheckedLines && <Badge tone="busy">unchecked</Badge>}
           <LineCounts {...file} />
@@ -225,8 +237,8 @@ function FileList({ files }: { readonly files: readonly File[] }): View {
 
 /** The collapsible section for one file. `heldFor` lists the kinds of review reason that name this file. */
 function FileDiff({ id, ...props }: FileProps & { readonly id: string }): View {
-  const { file, hasWholeFiles } = props;
-  const { from, status, modes, binary, heldFor } = file;
+  const { file, hasWholeFiles, imageOf } = props;
+  const { from, status, modes, binary, heldFor, role } = file;
   const [showsWholeFile, setShowsWholeFile] = useState(false);
   const [isOpen, setOpen] = useState(!file.isFolded);
   // These are git's file modes. `000000` is the missing side of an added or deleted file.
@@ -242,17 +254,22 @@ function FileDiff({ id, ...props }: FileProps & { readonly id: string }): View {
         </b>{' '}
         <span class="dim">
           <Exact
-            text={[from === null ? status : `renamed from ${from}`, mode, file.isFolded && 'lock file']
+            text={[from === null ? status : `renamed from ${from}`, mode, role !== 'migration' && role]
               .filter(Boolean)
               .join(' · ')}
           />
         </span>{' '}
         <LineCounts {...file} /> {heldFor.length > 0 && <Badge tone="review">held: {heldFor.join(', ')}</Badge>}{' '}
-        {file.isReproduction && <Badge>reproduction</Badge>}{' '}
+        {role === 'migration' && <Badge tone="review">migration</Badge>} {file.isReproduction && <Badge>reproduction</Badge>}{' '}
         {file.hasUncheckedLines && <Badge tone="busy">unchecked lines</Badge>}
       </summary>
-      {isOpen && <DiffPage key={showsWholeFile} {...props} isWhole={showsWholeFile} cursor={null} />}
-      {hasWholeFiles && !IS_REPORT && !binary && !modes.includes('000000') && file.added + file.removed > 0 && (
+      {isOpen &&
+        (file.isImage && imageOf !== undefined ? (
+          <ImagePair source={imageOf(file.path)} path={file.path} absent={['The file is new.', 'The file is deleted.']} />
+        ) : (
+          <DiffPage key={showsWholeFile} {...props} isWhole={showsWholeFile} cursor={null} />
+        ))}
+      {isOpen && hasWholeFiles && !IS_REPORT && !binary && !modes.includes('000000') && file.added + file.removed > 0 && (
         <button type="button" class="diff-expand" onClick={() => setShowsWholeFile(!showsWholeFile)}>
           {showsWholeFile ? 'Show only the changes' : 'Show the whole file'}
         </button>

@@ -16,13 +16,18 @@ interface Contents {
   readonly id: string;
   readonly text: string;
   readonly comments: readonly DraftComment[];
+  /** These are too large for `localStorage`, so they last only until the page is reloaded. */
+  readonly images: readonly Schema<'UploadedImage'>[];
 }
 
-const EMPTY: Contents = { id: '', text: '', comments: [] };
+const EMPTY: Contents = { id: '', text: '', comments: [], images: [] };
 /** The drafts in use, by their key in `localStorage`. */
 const drafts = new Map<string, Draft>();
 /** Updates a draft when another tab has changed it. */
-addEventListener('storage', ({ key }) => drafts.get(key ?? '')?.set(read(key!)));
+addEventListener('storage', ({ key }) => {
+  const draft = drafts.get(key ?? '');
+  draft?.set({ ...read(key!), images: draft.value.images });
+});
 
 /** The draft for a task. Each state directory, signed-in person and task has its own. */
 export function useDraft(task: TaskName): Draft {
@@ -52,7 +57,7 @@ export class Draft extends Store<Contents> {
     this.set(next);
     try {
       if (next.text === '' && next.comments.length === 0) localStorage.removeItem(this.#key);
-      else localStorage.setItem(this.#key, JSON.stringify(next));
+      else localStorage.setItem(this.#key, JSON.stringify({ ...next, images: [] }));
     } catch {
       toast('The browser cannot store your draft, so a reload would lose it.', 'bad');
     }
@@ -74,10 +79,14 @@ export class Draft extends Store<Contents> {
     });
   }
 
-  /** Removes the text and comments in `sent` from the draft. Anything that the user wrote during the sending stays. */
+  /** Removes the text, comments and images in `sent` from the draft. Anything that the user wrote during the sending stays. */
   clear(sent: Contents): void {
-    const { text, comments } = this.value;
-    this.edit({ text: text === sent.text ? '' : text, comments: comments.filter((one) => !sent.comments.includes(one)) });
+    const { text, comments, images } = this.value;
+    this.edit({
+      text: text === sent.text ? '' : text,
+      comments: comments.filter((one) => !sent.comments.includes(one)),
+      images: images.filter((image) => !sent.images.includes(image)),
+    });
   }
 }
 

@@ -27,6 +27,7 @@ import {
   type View,
   escapeInvisible,
 } from '../../ui.ts';
+import { ImagePicker } from './image-picker.tsx';
 import { commentAnchor, type Draft, useDraft } from './review-drafts.ts';
 import { type TaskName, taskHref } from '../runs/runs-labels.tsx';
 import './review.css';
@@ -92,7 +93,7 @@ export function Conversation({ task, instructions, messages, isAsked, mayReply, 
 export function ReplyForm(props: { readonly task: TaskName; readonly label: string; readonly onSent: OnSent }): View {
   const { task, label, onSent } = props;
   const draft = useDraft(task);
-  const { text, comments } = useStore(draft);
+  const { text, comments, images } = useStore(draft);
   const missingRoleReason = useMissingRoleReason('operator');
   const { isPending, problem, start } = useAction();
   const submit = (event: Event): void => {
@@ -132,6 +133,7 @@ export function ReplyForm(props: { readonly task: TaskName; readonly label: stri
       )}
       {problem !== null && <Failure problem={problem} />}
       <div class="row end">
+        {'run' in task && <ImagePicker images={images} onChange={(picked) => draft.edit({ images: picked })} />}
         <button
           type="submit"
           class="button primary"
@@ -153,7 +155,7 @@ async function send(task: TaskName, draft: Draft, onSent: OnSent): Promise<void>
   const body = { id: sent.id, text: sent.text.trim() === '' ? undefined : sent.text, comments };
   if (body.text === undefined && comments.length === 0) throw new Error('Write a message or a comment first.');
   let message: string | undefined;
-  if ('run' in task) await post('/runs/{run}/tasks/{task}/reply', task, body);
+  if ('run' in task) await post('/runs/{run}/tasks/{task}/reply', task, { ...body, images: [...sent.images] });
   else message = (await post('/fleets/{fleet}/coding-agents/{agent}/tasks/{task}/reply', task, body)).id;
   draft.clear(sent);
   toast(

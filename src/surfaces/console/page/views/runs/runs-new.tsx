@@ -29,6 +29,7 @@ import {
   useState,
   type View,
 } from '../../ui.ts';
+import { ImagePicker, type Images } from '../review/image-picker.tsx';
 import { formatCost, taskHref } from './runs-labels.tsx';
 
 type Options = Schema<'RunOptions'>;
@@ -87,6 +88,7 @@ function NewRun({ agents, files, filesTotal, costMax, costDayMax, reproduce }: O
   const configured = agents.filter(({ isPreset }) => isPreset !== true);
   const onlyChoice = [configured, agents].find(({ length }) => length === 1)?.[0]!.name;
   const [isFile, setIsFile] = useState(false);
+  const [images, setImages] = useState<Images>([]);
   const [planned, setPlanned] = useState<Planned | null>(null);
   const { isPending, problem, start } = useAction();
   // Counts the edits, so that a plan is not shown if the form has changed while it was made.
@@ -101,6 +103,7 @@ function NewRun({ agents, files, filesTotal, costMax, costDayMax, reproduce }: O
     const text = (name: string): string => form.get(name) as string;
     const choice = {
       ...(isFile ? { file: text('file') } : { task: text('task') }),
+      images: [...images],
       agents: form.getAll('agent') as string[],
       reproduce: form.has('reproduce'),
       ...(text('usd') === '' ? {} : { costMax: Math.round(Number(text('usd')) * 1e6) }),
@@ -139,6 +142,7 @@ function NewRun({ agents, files, filesTotal, costMax, costDayMax, reproduce }: O
               <option value={file} />
             ))}
           </datalist>
+          <ImagePicker images={images} onChange={(picked) => (setImages(picked), onEdit())} />
           <fieldset>
             <legend>Agents</legend>
             {agents.map(({ name, description }) => (

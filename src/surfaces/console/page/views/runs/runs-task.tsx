@@ -33,6 +33,7 @@ import {
 } from '../../ui.ts';
 import { Ansi } from '../../components/ansi.tsx';
 import { Diff } from '../review/review-diff.tsx';
+import { Pictures } from '../review/review-pictures.tsx';
 import { Conversation } from '../review/review-reply.tsx';
 import { CancelTask, DecisionButtons } from './runs-actions.tsx';
 import { Candidates } from './runs-candidates.tsx';
@@ -292,6 +293,7 @@ function AttemptView({ run, task, attempt }: { readonly run: string; readonly ta
   const [initialTab] = useState(change === null && outcome !== 'reproduced' && round === 1 ? 'transcript' : 'diff');
   const tabs = [
     { id: 'diff', label: 'Diff' },
+    ...(attempt.pictures === null ? [] : [{ id: 'pictures', label: 'Pictures', count: attempt.pictures }]),
     { id: 'transcript', label: 'Transcript' },
     ...(task.hasReviewer ? [{ id: 'reviewer', label: 'Reviewer' }] : []),
   ];
@@ -321,6 +323,9 @@ function AttemptView({ run, task, attempt }: { readonly run: string; readonly ta
         heldFirst: outcome === 'held',
       })}
       diffOf={(query) => endpoint('/runs/{run}/tasks/{task}/attempts/{attempt}/diff', { ...attemptParams, cumulative, ...query })}
+      imageOf={(file) =>
+        endpoint('/runs/{run}/tasks/{task}/attempts/{attempt}/image', { ...attemptParams, cumulative, path: file })
+      }
       actions={(shown) =>
         outcome === 'held' ? (
           <DecisionButtons run={run} task={task.id} shown={shown} reasons={task.needsReview} evidence={task} />
@@ -361,6 +366,8 @@ function AttemptView({ run, task, attempt }: { readonly run: string; readonly ta
           {uncommitted}
           {committed}
         </>
+      ) : tab === 'pictures' ? (
+        <Pictures key={attempt.evidence.join()} which={attemptParams} />
       ) : (
         <Transcript key={tab} which={attemptParams} isReviewer={tab === 'reviewer'} isRunning={outcome === 'running'} />
       )}
