@@ -105,7 +105,7 @@ describe.skipIf(noChromium)('with Chromium, the pictures of a change', { timeout
     await expect
       .poll(() => git(top, 'ls-tree', '-l', `skein/${run}`, 'given.png'), { timeout: 200_000, interval: 500 })
       .toContain(` ${LOGO.length}\t`);
-    await expect.poll(async () => (await runs.read(run)).value.live, { timeout: 60_000 }).toBe(false);
+    await expect.poll(async () => (await runs.read(run)).value.view.run.endedAt, { timeout: 60_000 }).not.toBeNull();
   }
 
   it('sends an image with a reply', async () => {
