@@ -45,10 +45,13 @@ export async function surveyWorkingTree(top: string): Promise<WorkingTreeSurvey>
   const manifests = new Set([...tracked].map((path) => basename(path)).filter((name) => MANIFEST.test(name)));
   const dependencies = new Set<string>();
   const secrets = new Set<string>(keys);
-  const queue = [...ignored, ...known.filter((line) => line.startsWith('?')).map((line) => line.slice(2))].map((path) => ({
-    path: resolve(top, path),
-    isDirectory: path.endsWith('/'),
-  }));
+  const untracked = new Set([...ignored, ...known.filter((line) => line.startsWith('?')).map((line) => line.slice(2))]);
+  // Git also lists the entries of a directory that ignores itself, as a virtual environment does. They are reached through it.
+  const isListedTwice = (path: string): boolean =>
+    [...path.matchAll(/\/(?=.)/g)].some(({ index }) => untracked.has(path.slice(0, index + 1)));
+  const queue = [...untracked]
+    .filter((path) => !isListedTwice(path))
+    .map((path) => ({ path: resolve(top, path), isDirectory: path.endsWith('/') }));
   let searched = 0;
   for (const { path, isDirectory } of queue) {
     const name = basename(path);
