@@ -93,13 +93,16 @@ export function gitlabServices(services: unknown, env: Variables): DeclaredServi
   );
 }
 
+export function isLoopback(host: string): boolean {
+  return new RegExp(`^(?:${LOOPBACK})$`).test(host);
+}
+
 /** Rewrites the addresses in the value of the variable `name`, or in a command if that is empty. */
 export function redirect(text: string, name: string, services: readonly DeclaredService[]): string {
   return services.reduce((value, { service, aliases, ciPort }) => {
     if (ciPort === 0) return value;
     const port = portOf(service);
     const alias = aliases.map((word) => word.replaceAll(/[^\w-]/g, '\\$&')).join('|');
-    const isLoopback = (host: string): boolean => new RegExp(`^(?:${LOOPBACK})$`).test(host);
     // MySQL's clients take `localhost` for the socket.
     const address = (host: string): string => `${host === 'localhost' && service.kind !== 'mysql' ? host : '127.0.0.1'}:${port}`;
     const type = service.kind === 'command' ? undefined : SERVICE_TYPES[service.kind];

@@ -9,8 +9,9 @@ import { appliesMigrations, clientVariables, isGranted, withConfigured } from '.
 import { SERVICE_TYPES } from '../services/service-table.ts';
 import { type CiJob, type DeclaredService, redirect, type Variables } from './ci-services.ts';
 import { type DetectionContext, withoutLauncher } from './further-checks.ts';
-import { type JobStep, sortStep } from './job-steps.ts';
+import { BROWSER, type JobStep, sortStep, usesNode } from './job-steps.ts';
 import type { Package } from './packages.ts';
+import { withPortVariables } from './port-variables.ts';
 import { checkLabel, isWithin, pathInDirectory } from './projects.ts';
 import { classifyCommand, expandScript, inspectsFiles, programArgs } from './script.ts';
 import type { Tree } from './tree.ts';
@@ -34,6 +35,11 @@ interface Job {
 }
 
 const NEEDS_SERVICE = 'needs a service';
+/** Only steps that call `docker` use this service, and those never run. */
+const DOCKER_IMAGE = /(?:^|\/)docker:|dind/;
+const ONLY_COPIES = /^(?:cp|mv|ln|mkdir|touch|chmod|rm|sed|echo|printf) /;
+/** Selects tests that the runner leaves out by default. */
+const SELECTS_MORE = /\s(?:-m +["']?(?!not |pytest|unittest)\w|-tags[ =])/;
 const STEPS_MAX = 63;
 const COMMAND_MAX = 4096;
 /** Nothing listens there, so a linter that loads the application's settings reaches no server. */
@@ -65,12 +71,15 @@ export class ServiceJobs {
     const byJob = access?.privateServices?.length === 0 ? [] : Map.groupBy(steps, ({ job }) => job);
     for (const [job, own] of byJob) {
       if (job === undefined) continue;
-      const sorted = await Promise.all(own.map((step) => sortStep(step, packages, tree)));
-      for (const [at, step] of own.entries()) if (sorted[at]!.role === 'static') statics.add(step);
+      const all = await Promise.all(own.map((step) => sortStep(step, packages, tree)));
+      for (const [at, step] of own.entries()) if (all[at]!.role === 'static') statics.add(step);
+      const declared = job.services.filter(({ service }) => !DOCKER_IMAGE.test(service.image ?? ''));
+      const sorted = await withPorts(checkingSteps(all), declared, tree);
+      if (declared.length === 0 || sorted.length === 0) continue;
 
-      const wanted = job.services.filter(({ ciPort }) => !isGranted(ciPort, access));
+      const wanted = declared.filter(({ ciPort }) => !isGranted(ciPort, access));
       const services = await provide(job, wanted, site, notRun);
-      jobs.push({ declared: job.services, services, isGranted: wanted.length < job.services.length, steps: sorted });
+      jobs.push({ declared, services, isGranted: wanted.length < declared.length, steps: sorted });
     }
 
     const rest = steps.map((step) => {
@@ -116,7 +125,10 @@ export class ServiceJobs {
 
   #findJob(check: work.CheckSpec, isExplicit: boolean): work.CheckJob | undefined {
     const all = this.#jobs.flatMap((job) => (job.services.length === 0 ? [] : job.steps.map((step) => ({ job, step }))));
-    const tests = all.filter(({ step }) => step.role === 'tests');
+    // Of a suite that CI runs on SQLite and on a service, the second run counts.
+    const tests = all
+      .filter(({ step }) => step.role === 'tests')
+      .toSorted((a, b) => Number(isAddressed(b)) - Number(isAddressed(a)));
     const nearby = tests.filter(
       ({ step }) => isWithin(check.directory, step.directory) || isWithin(step.directory, check.directory),
     );
@@ -124,9 +136,7 @@ export class ServiceJobs {
     const isInPlainJob = this.steps.some(
       ({ job, command, directory }) => job === undefined && directory === check.directory && callsScript(command, check),
     );
-    const similar = isInPlainJob
-      ? undefined
-      : nearby.find(({ step }) => isExplicit || (step.script === undefined) === !isScript(check) || step.script === undefined);
+    const similar = isInPlainJob ? undefined : nearby.find(({ step }) => isExplicit || mayRunCheck(step, check));
     const found = exact ?? similar ?? (isExplicit && !isInPlainJob ? (tests[0] ?? all.at(-1)) : undefined);
     return found && toCheckJob(found.job, found.step, preparation(found.job, found.step));
   }
@@ -147,6 +157,48 @@ export class ServiceJobs {
     }
     return check;
   }
+}
+
+/**
+ * Returns the steps that may check a change. After the last tests, or in a job without any, a step that Skein does not know
+ * may well upload or deploy. There only migrations count, with what prepares them, and only if CI runs them for a proposed change.
+ */
+function checkingSteps(steps: readonly JobStep[]): JobStep[] {
+  const testsEnd = steps.findLastIndex(({ role }) => role === 'tests') + 1;
+  const isMigration = ({ role, text }: JobStep): boolean => role === 'preparation' && appliesMigrations(text);
+  const migrationsEnd = steps.findLastIndex((step) => isMigration(step) && step.isAfterMerge !== true) + 1;
+  const testsAfterMerge = steps[testsEnd - 1]?.isAfterMerge === true;
+  return steps.filter((step, at) => {
+    if (step.role !== 'preparation') return step.role !== 'none';
+    if (step.isAfterMerge === true) return testsAfterMerge && at < testsEnd;
+    return testsEnd === 0
+      ? at < migrationsEnd
+      : at < testsEnd || (isMigration(step) && !/deploy|release/i.test(step.title ?? ''));
+  });
+}
+
+async function withPorts(steps: readonly JobStep[], services: readonly DeclaredService[], tree: Tree): Promise<JobStep[]> {
+  const result: JobStep[] = [];
+  // Most steps of a job have the same variables.
+  const known = new Map<string, Variables>();
+  for (const step of steps) {
+    const key = JSON.stringify(step.env);
+    const env = known.get(key) ?? (await withPortVariables(step.env, services, tree));
+    known.set(key, env);
+    result.push({ ...step, env });
+  }
+  return result;
+}
+
+/** Whether the step's variables lead to one of the job's services. */
+function isAddressed({ job, step }: { readonly job: Job; readonly step: JobStep }): boolean {
+  return Object.values(redirectAll(step.env, job.services)).some((value) => value.includes('{port:'));
+}
+
+/** Whether the step may run the check's tests under another command. A front end's tests do not get the back end's job. */
+function mayRunCheck(step: JobStep, check: work.CheckSpec): boolean {
+  if (BROWSER.test(step.text) || (step.script !== undefined && !isScript(check))) return false;
+  return check.command.startsWith('make ') || (usesNode(step) ?? isScript(check)) === isScript(check);
 }
 
 /** Returns the services if this machine can provide all of them. Otherwise it adds the job to `notRun`. */
@@ -188,7 +240,7 @@ async function addTests(context: DetectionContext, job: Job, step: JobStep): Pro
     isWithin(check.directory, directory) || isWithin(directory, check.directory);
   const isCovered =
     script === undefined
-      ? tests.some(isNearby)
+      ? tests.some((check) => isNearby(check) && mayRunCheck(step, check)) && !SELECTS_MORE.test(command)
       : context.runs(script.pkg, script.name) || tests.some((check) => runsCheck(step, check));
   context.notRun.remove(name);
   if (isCovered) return;
@@ -210,21 +262,19 @@ async function addTests(context: DetectionContext, job: Job, step: JobStep): Pro
 }
 
 /**
- * The steps before the tests are also checks, so that a failure names its step, and so that one which cannot work on this machine
+ * The steps that prepare the tests are also checks, so that a failure names its step, and so that one which cannot work on this machine
  * is set aside without the tests. The first check ends with the last migration, and a second has the rest.
  */
 function addPreparation(context: DetectionContext, job: Job): void {
-  const lastTests = job.steps.findLast(({ role }) => role === 'tests');
-  const candidates = job.steps.slice(0, lastTests && job.steps.indexOf(lastTests)).filter(({ role }) => role === 'preparation');
-  for (const { command, directory, obstacle } of candidates) {
+  for (const { command, directory, obstacle } of job.steps.filter(({ role }) => role === 'preparation')) {
     if (obstacle !== '' && appliesMigrations(command)) context.notRun.add(checkLabel(directory, command), obstacle);
   }
 
-  const steps = preparation(job, lastTests);
+  const steps = preparation(job, undefined);
   const migrationsEnd = steps.findLastIndex(({ text }) => appliesMigrations(text)) + 1;
   for (const [start, end] of [[0, migrationsEnd] as const, [migrationsEnd, steps.length] as const]) {
     const last = steps[end - 1];
-    if (last === undefined || start === end) continue;
+    if (last === undefined || steps.slice(start, end).every(({ command }) => ONLY_COPIES.test(command))) continue;
     const checkJob = toCheckJob(job, last, steps.slice(0, end - 1));
     const isRequired = (at: number): boolean => at >= start && (end > migrationsEnd || appliesMigrations(steps[at]!.text));
     const before = checkJob.before.map((step, at) => (isRequired(at) ? { ...step, isRequired: true } : step));
@@ -287,7 +337,10 @@ function runsCheck({ script, command, directory }: JobStep, check: work.CheckSpe
 
 function callsScript(command: string, check: work.CheckSpec): boolean {
   const name = / scripts\.(\S+)$/.exec(check.source)?.[1];
-  return command === check.command || (name !== undefined && /^(?:npm|pnpm|yarn|bun) (?:run )?(\S+)/.exec(command)?.[1] === name);
+  return (
+    withoutLauncher(command) === check.command ||
+    (name !== undefined && /^(?:npm|pnpm|yarn|bun) (?:run )?(\S+)/.exec(command)?.[1] === name)
+  );
 }
 
 function isScript({ source }: work.CheckSpec): boolean {

@@ -29,6 +29,8 @@ export interface Step {
   /** The constant variables of such a job, as they are at this step. */
   readonly env: Variables;
   readonly title?: string;
+  /** In such a job: true if CI runs the step only for a certain branch, a tag or a schedule, and not for a proposed change. */
+  readonly isAfterMerge?: boolean;
   /** True if a later step of its job mentions tests. */
   readonly isBeforeTests?: boolean;
 }
@@ -38,11 +40,16 @@ const FILES_MAX = 40;
 const TEXT_MAX = 256 * 1024;
 const VARIANTS_MAX = 32;
 const EXTENDS_MAX = 4;
+const NESTING_MAX = 8;
 const EXPORTS_TO_JOB = /^\s*echo (["']?)(\w+)=(.*)\1 *>> *"?\$\{?GITHUB_ENV\}?"? *$/gm;
 const DEPLOYMENT_NAME = /deploy|publish|release/i;
 const ON_CHANGE = /^(?:push|pull_request|merge_group|workflow_call)$/;
 /** Lines that change the shell's state, so that later lines cannot run on their own. */
 const SHELL_STATE = /^(?:export|source|\.|eval|pushd|if|for|while|until|case|function)\s|<<|[{(]$/;
+/** A loop that only waits for a service. Skein's services are ready before the first step. */
+const WAIT_LOOP = /^[ \t]*(?:until|while) [^\n]*?[;\n]\s*do\s+(?:(?:>&2 )?(?:sleep|echo|printf) [^;\n]*[;\n]\s*)+done;?[ \t]*$/gm;
+/** A condition that keeps a step or job away from proposed changes. */
+const AFTER_MERGE = /refs\/|github\.ref(?:_name)? *==|event_name *== *'(?:release|schedule|workflow_dispatch)'|^false$/;
 /** Actions that only run a linter, mapped to the equivalent command. */
 const ACTIONS: Readonly<Record<string, string>> = {
   'golangci/golangci-lint-action': 'golangci-lint run',
@@ -106,38 +113,75 @@ function actionSteps(file: string, workflow: Table): Step[] {
       const exported = [...resolve(script, env).matchAll(EXPORTS_TO_JOB)].map(([, , name, text]) => [name, text]);
       jobEnv = withVariables(jobEnv, Object.fromEntries(exported), (text) => expandVariables(text, env));
       const title = toStrings(step.name).join();
+      const isAfterMerge = [job.if, step.if].some((condition) => isAfterMergeOnly(String(condition)));
       return scripts.flatMap((text) =>
-        splitSteps(resolve(text, env).replaceAll(EXPORTS_TO_JOB, ''), { ...start, job: withServices, env, title }),
+        splitSteps(resolve(text, env).replaceAll(EXPORTS_TO_JOB, ''), { ...start, job: withServices, env, title, isAfterMerge }),
       );
     });
     return markOrder(steps);
   });
 }
 
+function isAfterMergeOnly(condition: string): boolean {
+  return AFTER_MERGE.test(condition) && !/pull_request|!=|!\s*\w+\(/.test(condition);
+}
+
 function gitlabSteps(file: string, workflow: Table): Step[] {
   return Object.entries(workflow).flatMap(([id, value]) => {
-    const job = table(value);
+    const own = table(value);
+    const inherited = withParents(workflow, own);
+    const env = withVariables(withVariables({}, workflow.variables, expandVariables), inherited.variables, expandVariables);
+    const services = gitlabServices(inherited.services ?? table(workflow.default).services ?? workflow.services, env);
+    const job = services.length === 0 ? own : inherited;
     if (id.startsWith('.') || DEPLOYMENT_NAME.test(`${id} ${toStrings(job.stage).join()}`) || job.environment !== undefined) {
       return [];
     }
+
     const obstacle = firstObstacle({
       'needs secrets': job.secrets !== undefined || job.id_tokens !== undefined,
       'may fail in CI': job.allow_failure === true,
       'runs only under a condition': job.when === 'manual',
     });
-    // `script` continues in the shell of `before_script`, and so in its directory.
-    const before = toStrings(job.before_script ?? table(workflow.default).before_script ?? workflow.before_script);
-    const moves = before.flatMap((text) => splitUnquoted(text, /\n|&&/g)).filter((command) => /^\s*cd\s/.test(command));
+    const before = job.before_script ?? table(workflow.default).before_script ?? workflow.before_script;
     const start = { file, directory: '', obstacle, variables: assignments(workflow.variables, job.variables) };
-
-    const inherited = withParents(workflow, job);
-    const env = withVariables(withVariables({}, workflow.variables, expandVariables), inherited.variables, expandVariables);
-    const services = gitlabServices(inherited.services ?? table(workflow.default).services ?? workflow.services, env);
-    if (services.length === 0)
+    if (services.length === 0) {
+      // `script` continues in the shell of `before_script`, and so in its directory.
+      const moves = toStrings(before)
+        .flatMap((text) => splitUnquoted(text, /\n|&&/g))
+        .filter((command) => /^\s*cd\s/.test(command));
       return markOrder(splitSteps([...moves, ...toStrings(job.script)].join('\n'), { ...start, env: {} }));
-    const lines = toStrings([inherited.before_script ?? before, inherited.script]);
-    return markOrder(splitSteps(lines.join('\n'), { ...start, job: { name: id, services }, env }));
+    }
+
+    // Keys such as `variables` stand beside the jobs.
+    if (job.script === undefined) return [];
+    const lines = withReferences(workflow, [before, job.script]);
+    const isAfterMerge = isForBranchesOnly(job);
+    return markOrder(splitSteps(lines.join('\n'), { ...start, job: { name: id, services }, env, title: id, isAfterMerge }));
   });
+}
+
+/** Whether `only` or `rules` limit a GitLab job to certain branches, tags or schedules, or to a start by hand. */
+function isForBranchesOnly({ only, rules }: Table): boolean {
+  const refs = toStrings(table(only).refs ?? only);
+  if (refs.length > 0) return !refs.some((ref) => /^(?:branches|merge_requests|pushes|external_pull_requests)$/.test(ref));
+  const starts = [rules ?? []]
+    .flat(2)
+    .map(table)
+    .filter(({ when }) => when !== 'never');
+  const isLimited = ({ if: condition, when }: Table): boolean =>
+    when === 'manual' ||
+    (/CI_COMMIT_TAG|CI_COMMIT_(?:BRANCH|REF_\w+) *=[=~]|schedule/.test(String(condition)) &&
+      !/merge_request|!=/i.test(String(condition)));
+  return starts.length > 0 && starts.every(isLimited);
+}
+
+/** Returns the lines of a GitLab script. `!reference [.setup, script]` is parsed as a plain list, and stands for that key's lines. */
+function withReferences(workflow: Table, script: unknown, depth = 0): string[] {
+  if (!Array.isArray(script) || depth > NESTING_MAX) return typeof script === 'string' ? [script] : [];
+  const [name, key, ...rest] = script as unknown[];
+  const isReference = typeof name === 'string' && typeof key === 'string' && rest.length === 0 && /^\w*script$/.test(key);
+  if (isReference) return withReferences(workflow, table(workflow[name])[key], depth + 1);
+  return script.flatMap((entry) => withReferences(workflow, entry, depth + 1));
 }
 
 /** Returns a GitLab job with the keys of those that it `extends`. Their variables are merged. */
@@ -185,7 +229,8 @@ function expandMatrix(script: string, matrix: Table): string[] {
 function splitSteps(script: string, start: Omit<Step, 'command'>): Step[] {
   let { directory, obstacle, env } = start;
   const steps: Step[] = [];
-  const lines = script.replaceAll(/\\\r?\n\s*/g, '').split('\n');
+  const joined = script.replaceAll(/\\\r?\n\s*/g, '');
+  const lines = (start.job === undefined ? joined : joined.replaceAll(WAIT_LOOP, '')).split('\n');
   for (const line of lines.map((each) => splitUnquoted(each, /(?:^|\s)#/g)[0]!.trim())) {
     if (line === '') continue;
     for (const command of splitChain(line) ?? [line]) {
