@@ -48,6 +48,16 @@ describe('the previous versions of edited tests, run on the new code,', () => {
     expect(previousFailures(history, [], false)).toEqual(['unit: its previous version fails on the new code']);
   });
 
+  it("may miss the coverage threshold that pytest's hook reports, but have no other error", () => {
+    const failures = (...findings: string[]) => {
+      const previous = { ...passing('a'), status: 'red' as const, findings };
+      return previousFailures({ before: passing('a'), after: passing('a', 'b'), previous }, [], true);
+    };
+    const threshold = 'a pytest plugin failed the run, as for a coverage threshold';
+    expect(failures(threshold)).toEqual([]);
+    expect(failures(threshold, 'pytest ended early')).toHaveLength(1);
+  });
+
   it('give one reason for review per check, whose text is unique to the set of failing tests', () => {
     const broken = (...names: string[]) => {
       const previous = verdict({ status: 'red', tests: Object.fromEntries(names.map((name) => [name, 'fail'])) });

@@ -204,7 +204,9 @@ const COVERAGE =
 export function missesCoverageOnly(verdict: work.CheckVerdict): boolean {
   const counts = testCounts(verdict);
   const allPass = counts !== null && counts.passed > 0 && counts.failed === 0;
-  return verdict.status === 'red' && allPass && verdict.findings.length === 0 && COVERAGE.test(verdict.tail);
+  // pytest's hook reports the threshold as a finding, and its list of passed tests pushes the message out of the tail.
+  const causes = verdict.findings.length > 0 ? verdict.findings : [verdict.tail];
+  return verdict.status === 'red' && allPass && causes.every((cause) => COVERAGE.test(cause));
 }
 
 /** Maps the name of each test in `before` to the state of its counterpart in `other`. */
