@@ -4,7 +4,7 @@ import { join } from 'node:path';
 import { describe, expect, it } from 'vitest';
 import { stringify } from 'yaml';
 import { temporaryDirectory } from '../../../../../../test/support/temporary.ts';
-import { configuredService } from '../../../config/services.ts';
+import { configuredService } from '../../../config/index.ts';
 import { detectChecks } from '../detection/detect.ts';
 import { agentJob } from './agent-job.ts';
 import { isRedirected } from './jobs.ts';

@@ -40,7 +40,7 @@ export interface ServiceType {
 }
 
 const DEFAULT_NAME = 'app';
-const HOMEBREW = ['/opt/homebrew/opt', '/usr/local/opt', '/home/linuxbrew/.linuxbrew/opt'];
+const HOMEBREW = ['/opt/homebrew/opt', '/usr/local/opt'];
 const inHomebrew = (formula: string): string[] => HOMEBREW.map((prefix) => `${prefix}/${formula}*/bin`);
 const beside = (program: string, name: string): string => quoted(program.replace(/[^/]+$/, name));
 
