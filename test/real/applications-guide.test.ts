@@ -105,7 +105,7 @@ test.skipIf(!hasPostgres || noChromium)(
     let ui;
     await followGuide('docs/guides/applications.md', project, {
       env: { SKEIN_API_TOKEN: TOKEN },
-      replace: { 'skein console': `skein console --port ${port}` },
+      replace: { 'skein console': `skein console --listen ${port}` },
       async before({ text }) {
         if (text.startsWith('skein open')) await seeBeforeAndAfter((ui = await openTask(port)));
         if (text.startsWith('git ls-files')) await replyAndLand(ui, project, await tryPreview(ui));
