@@ -64,7 +64,8 @@ export function actionServices(job: Table, env: Variables): DeclaredService[] {
     Object.entries(table(job.services)).flatMap(([id, value]) => {
       const image = resolve(asText(table(value).image ?? value) ?? '');
       // A job in a container reaches a service by its name, on the container's own port.
-      const mappings = job.container === undefined ? [table(value).ports ?? []].flat().map((port) => resolve(String(port))) : [];
+      const mappings =
+        job.container === undefined ? [table(value).ports ?? []].flat().map((port) => resolve(asText(port) ?? '')) : [];
       return image === ''
         ? []
         : declare(

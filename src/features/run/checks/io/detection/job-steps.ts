@@ -40,8 +40,9 @@ export async function sortStep(given: Step, packages: readonly Package[], tree: 
   const pkg = packages.find(({ directory }) => directory === step.directory);
   const name = SCRIPT_CALL.exec(line)?.[1] ?? '';
   const script = pkg !== undefined && Object.hasOwn(pkg.scripts, name) ? { pkg, name } : undefined;
-  if (script === undefined && (INSTALLS.test(line) || HAS_NO_EFFECT.test(step.command)))
+  if (script === undefined && (INSTALLS.test(line) || HAS_NO_EFFECT.test(step.command))) {
     return { ...step, role: 'none', text: '' };
+  }
 
   const called = script === undefined ? await calledFile(step, tree) : { name, text: scriptText(script.pkg, name) };
   const parts = script === undefined ? [] : expandScript(name, script.pkg.scripts, step.directory).parts;
@@ -114,8 +115,9 @@ function scriptText({ scripts }: Package, name: string): string {
 /** The shell script or Makefile target that the step calls. */
 async function calledFile({ command, directory }: Step, tree: Tree): Promise<{ name: string; text: string } | null> {
   const [first = '', second = ''] = programArgs(command);
-  if (first === 'make')
+  if (first === 'make') {
     return { name: second, text: recipes((await tree.readFile(posix.join(directory, 'Makefile'))) ?? '', second) };
+  }
   const file = /^(?:ba)?sh$/.test(first) ? second : first.includes('/') ? first : '';
   const text = file === '' || /\.(?:py|[cm]?js|rb|php)$/.test(file) ? null : await tree.readFile(posix.join(directory, file));
   return text === null ? null : { name: posix.basename(file), text };
