@@ -1,9 +1,11 @@
 /**
- * How many published features that touch the same files Skein gets onto one branch, beside plain `git merge`.
+ * How many published features that touch the same files Skein gets onto one branch with its default options, beside plain
+ * `git merge`.
  *
- * - SKEIN_PARALLEL_SET: the folder with CooperBench's lists (see parallel/feature-lists.ts).
- * - SKEIN_PARALLEL_RESOLVER: the model, as a shell line. It starts in the checkout, with Skein's prompt on stdin, and with only
- *   PATH and HOME. The pairs do not need it.
+ * - SKEIN_PARALLEL_SET: the folder with CooperBench's lists (see parallel/feature-lists.ts). The sandbox must see it and its
+ *   Python, so neither can be below /tmp.
+ * - SKEIN_PARALLEL_RESOLVER: the model, as a shell line. It starts in the sandboxed checkout, with Skein's prompt on stdin, and with
+ *   only PATH and HOME. The pairs do not need it.
  * - SKEIN_PARALLEL_ONLY: `pairs`, `lists`, or the start of a result's name, such as `lists-task2956`.
  * - SKEIN_PARALLEL_RESULTS: where results are kept, by default the folder's `results`. They are not computed again, so remove
  *   them after changing Skein.
@@ -15,7 +17,7 @@ import { join, resolve } from 'node:path';
 import { compiled } from '../tools/bench/command.ts';
 import type { Measurement } from '../tools/bench/measurement.ts';
 import { type FeatureList, readFeatureLists } from './parallel/feature-lists.ts';
-import { type Branch, integrate, type Integration } from './parallel/integrate.ts';
+import { type Branch, integrate, type Integration, type SkeinBranch } from './parallel/integrate.ts';
 
 const SEED = 'bench/parallel';
 const PAIRS = 60;
@@ -53,8 +55,8 @@ export default async function parallelBench(): Promise<readonly Measurement[]> {
         const file = join(folder, `${list.name}.json`);
         if (!existsSync(file)) writeFileSync(file, JSON.stringify(await integrate(program, list, model)));
         const result = JSON.parse(readFileSync(file, 'utf8')) as Integration;
-        const { ready, failing } = result.skein;
-        console.log(`${list.name}: ${ready.length} ready, ${failing.length} failing, ${result.furtherCalls} further calls`);
+        const { unattended, approvals, approved } = result;
+        console.log(`${list.name}: ${formatBranch(unattended)}; after ${approvals.length} approvals: ${formatBranch(approved)}`);
         results.push(result);
       }
     };
@@ -81,49 +83,81 @@ function draw(lists: readonly FeatureList[], count: number): FeatureList[] {
   return lists.toSorted((a, b) => rank(a) - rank(b)).slice(0, count);
 }
 
+function formatBranch({ ready, failing, furtherCalls }: SkeinBranch): string {
+  return `${ready.length} ready, ${failing.length} failing, ${furtherCalls.length} further calls`;
+}
+
 function measurePairs(results: readonly Integration[]): Measurement[] {
   const isFinished = ({ ready, failing }: Branch): boolean => ready.length === 2 && failing.length === 0;
+  const needsNoModel = (branch: SkeinBranch): boolean => isFinished(branch) && branch.furtherCalls.length === 0;
   const percent = (counts: (result: Integration) => boolean): number => (100 * results.filter(counts).length) / results.length;
+  const baseline = { name: 'git merge', samples: [percent(({ git }) => isFinished(git))] };
   return [
     {
-      name: `Pairs that finish with no further agent call, of ${results.length}`,
+      name: `Pairs that finish with no model and no person, of ${results.length}`,
       unit: '%',
       better: 'higher',
-      samples: [percent(({ skein, furtherCalls }) => isFinished(skein) && furtherCalls === 0)],
-      baseline: { name: 'git merge', samples: [percent(({ git }) => isFinished(git))] },
+      samples: [percent(({ unattended }) => needsNoModel(unattended))],
+      baseline,
       target: { value: 40 },
+    },
+    {
+      name: 'Pairs that finish with no model, after approvals',
+      unit: '%',
+      better: 'higher',
+      samples: [percent(({ approved }) => needsNoModel(approved))],
+      baseline,
     },
     measureFailing('Pairs', results),
   ];
 }
 
 function measureLists(results: readonly Integration[]): Measurement[] {
-  const tasks = results.flatMap((result) => result.tasks);
-  const percentReady = (side: 'skein' | 'git'): number =>
-    (100 * results.flatMap((result) => result[side].ready).length) / tasks.length;
+  const tasks = results.flatMap(({ unattended }) => unattended.tasks);
+  const percentReady = (branch: 'unattended' | 'approved' | 'git'): number =>
+    (100 * results.flatMap((result) => result[branch].ready).length) / tasks.length;
+  const baseline = { name: 'git merge', samples: [percentReady('git')] };
+  const count = (name: string, items: (result: Integration) => readonly unknown[]): Measurement => ({
+    name: `Lists: ${name}`,
+    unit: '',
+    samples: [results.flatMap(items).length],
+  });
+
   const resolutions = tasks.map(({ attempts }) => attempts.filter((attempt) => 'resolves' in attempt).length);
-  const restarts = tasks.flatMap(({ attempts }) => attempts.slice(1).filter((attempt) => !('resolves' in attempt)));
+  const restarts = results
+    .flatMap(({ approved }) => approved.tasks)
+    .flatMap(({ attempts }) => attempts.slice(1).filter((attempt) => !('resolves' in attempt)));
   return [
     {
-      name: `Lists: ready features, of ${tasks.length}`,
+      name: `Lists: features ready with no person, of ${tasks.length}`,
       unit: '%',
       better: 'higher',
-      samples: [percentReady('skein')],
-      baseline: { name: 'git merge', samples: [percentReady('git')] },
-      target: { value: 90 },
+      samples: [percentReady('unattended')],
+      baseline,
+      target: { value: 85 },
     },
+    count('features held for review', ({ unattended }) => unattended.tasks.filter(({ state }) => state === 'held')),
+    count('approvals', ({ approvals }) => approvals),
+    { name: 'Lists: features ready after approvals', unit: '%', better: 'higher', samples: [percentReady('approved')], baseline },
     measureFailing('Lists', results),
-    { name: 'Lists: calls of the model', unit: '', samples: [results.reduce((sum, { furtherCalls }) => sum + furtherCalls, 0)] },
-    { name: 'Lists: most resolutions of one feature', unit: '', samples: [Math.max(...resolutions)], target: { value: 1 } },
+    count('calls of the model before approvals', ({ unattended }) => unattended.furtherCalls),
+    count('calls of the model in all', ({ approved }) => approved.furtherCalls),
+    {
+      name: 'Lists: most resolutions of one feature before approvals',
+      unit: '',
+      samples: [Math.max(...resolutions)],
+      target: { value: 1 },
+    },
     { name: 'Lists: restarts', unit: '', samples: [restarts.length], target: { value: 0 } },
   ];
 }
 
 function measureFailing(part: string, results: readonly Integration[]): Measurement {
+  const failing = results.flatMap(({ unattended, approved }) => [...new Set([...unattended.failing, ...approved.failing])]);
   return {
-    name: `${part}: ready features that fail their published tests`,
+    name: `${part}: ready features that fail their published tests, before or after approvals`,
     unit: '',
-    samples: [results.flatMap(({ skein }) => skein.failing).length],
+    samples: [failing.length],
     baseline: { name: 'git merge', samples: [results.flatMap(({ git }) => git.failing).length] },
     target: { value: 0 },
   };
