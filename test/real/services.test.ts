@@ -18,7 +18,7 @@ import test from 'node:test';
 test('has notes', () => void execSync(${JSON.stringify(`${SQL} -c 'select title from notes'`)}));\n`;
 
 async function application(name, { hasUrl = true } = {}) {
-  const developer = { visits: 0 };
+  const developer = { visits: 0, stop: () => once(server.close(), 'close') };
   const server = createServer((socket) =>
     socket.once('data', () => (developer.visits += 1) && socket.destroy()).on('error', () => {}),
   );
@@ -66,14 +66,20 @@ describe.skipIf(!has('psql'))('with PostgreSQL', TIMEOUT, () => {
     },
   );
 
-  it("an application with a fixed port works in the sandbox, and never reaches the developer's server without it", async () => {
+  it("an application with a fixed port never reaches the developer's server", async () => {
     const { top, developer } = await application('fixed-port', { hasUrl: false });
-    const run = (...flags) => skein(top, ['run', '-m', `Add a file${flags.join()}`, '--agent=sh:touch file', ...flags]).ended;
-    expect((await run()).code).toBe(0);
-    const refused = await run('--no-sandbox');
+    const run = () => skein(top, ['run', '-m', 'Add a file', '--agent=sh:sh migrate.sh; touch file']).ended;
+    const refused = await run();
     expect(refused.code).toBe(4);
-    expect(refused.out).toContain('belongs to a server of this machine');
+    expect(refused.out).toContain('could write to your own server');
+
+    writeFileSync(join(top, 'change'), '');
+    expect((await skein(top, ['check']).ended).code).toBe(0);
+    expect((await skein(top, ['check', '--no-sandbox']).ended).out).toContain('belongs to a server of this machine');
     expect(developer.visits).toBe(0);
+
+    await developer.stop();
+    expect((await run()).code).toBe(0);
   });
 
   it.each([[[]], [['--no-sandbox']]])("an agent's server ends when Skein is killed %j", async (flags) => {

@@ -563,8 +563,9 @@ function findProblems(value: unknown): Finding[] {
   }
   if (isRecord(value.preview)) {
     reportUnknownKeys(value.preview, ['preview'], Object.keys(PreviewEntry.properties));
-    for (const error of validatorLibrary().Errors(PreviewEntry, value.preview)[1])
+    for (const error of validatorLibrary().Errors(PreviewEntry, value.preview)[1]) {
       addSchemaError(['preview'], PreviewEntry, error);
+    }
   }
   // Finally validate the whole file. Skip agents that already have a problem, because the union schema would add errors that
   // explain why the agent is not one of the other two kinds.

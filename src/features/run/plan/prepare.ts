@@ -20,7 +20,7 @@ import {
 } from '../../../shared/agents/index.ts';
 import { checkUserIdentity, type GitIo, type OpenRepository, readTree, userPath } from '../../../shared/workspace/index.ts';
 import { checksConfig } from '../checks/checks-config.ts';
-import { detectForRun, serviceNotes } from '../checks/io/index.ts';
+import { detectForRun, findExposedServer, serviceNotes } from '../checks/io/index.ts';
 import { mcpNotes } from '../../../shared/agents/memory/access.ts';
 import { placeholderNotes } from '../../../shared/agents/shell-line.ts';
 import { NO_TIME_LIMIT_MS } from '../../../core/kernel/duration.ts';
@@ -241,6 +241,9 @@ export async function prepare(
     ...(request.questions === false ? { questions: false as const } : {}),
     ...(request.waitForUsageLimit === false ? { waitForUsageLimit: false as const } : {}),
   };
+  const exposed = await findExposedServer(spec);
+  if (exposed !== undefined) return refuse('missing', exposed.what, [], `${exposed.next}; nothing was started`);
+
   const critical = new Set(plan.criticalPath);
   const rows = new Map(plan.rows.map((row) => [row.id, row]));
   const firstRoute = firstRoutes(
@@ -280,7 +283,7 @@ export async function prepare(
     ...hiddenLoginNotes(spec, process.env),
     ...(identity?.value?.signs === true && sandbox.mode !== 'full' ? [EXPOSED_KEY_NOTE] : []),
     ...opened.notes,
-    ...(await serviceNotes(spec)),
+    ...serviceNotes(spec),
     ...grantedServiceNotes(spec),
     ...detected.notes,
     ...goals.notes,

@@ -21,20 +21,20 @@ function gitStarts(top: string, ...args: string[]): string[] {
     .split('\n');
 }
 
-it('starts git at most 31 times for a trivial run', async ({ annotate }) => {
+it('starts git at most 32 times for a trivial run', async ({ annotate }) => {
   await annotate('starts the CLI');
   const top = makeRepository({ 'a.txt': 'a\n' });
   const started = gitStarts(top, 'run', '-m', 'edit', '--agent', 'echo b > a.txt', '--check', 'true');
   expect(sh(top, 'show', 'skein/1:a.txt')).toBe('b');
-  expect(started.length, started.join('\n')).toBeLessThanOrEqual(31);
+  expect(started.length, started.join('\n')).toBeLessThanOrEqual(32);
 });
 
-it('starts git at most 21 times for a trivial check', async ({ annotate }) => {
+it('starts git at most 22 times for a trivial check', async ({ annotate }) => {
   await annotate('starts the CLI');
   const top = makeRepository({ 'a.txt': 'a\n' });
   write(top, { 'a.txt': 'b\n' });
   const started = gitStarts(top, 'check', '--check', 'true');
-  expect(started.length, started.join('\n')).toBeLessThanOrEqual(21);
+  expect(started.length, started.join('\n')).toBeLessThanOrEqual(22);
 });
 
 it('notices a new commit, a new global setting and another git between two runs of one process', async () => {

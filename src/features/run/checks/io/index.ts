@@ -26,7 +26,7 @@ export { type VerdictWithSpec, testsInState, type Verdict, readVerdicts, noPassR
 export { readRegularFile } from './reports/regular-file.ts';
 export { type RecordedSourceMap, type V8Report, V8Reports, type V8Script, wasExecuted } from './reports/v8-reports.ts';
 export { withServices } from './service-locks.ts';
-export { agentJob, agentServicesText, serviceNotes } from './services/agent-job.ts';
+export { agentJob, agentServicesText, findExposedServer, serviceNotes } from './services/agent-job.ts';
 export { findServer, installCommand } from './services/installed-servers.ts';
 export { appliesMigrations, projectJob } from './services/jobs.ts';
 export { serviceTitle } from './services/service-table.ts';

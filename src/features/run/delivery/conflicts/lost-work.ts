@@ -88,7 +88,8 @@ class SideWork {
     const surplus = this.#surplusWords();
     const oppositeKeys = (kind: 'added' | 'removed'): Set<string> =>
       new Set(this.#oppositeHunks.flatMap((hunk) => hunk[kind].map(({ key }) => key)));
-    const [addedByOpposite, removedByOpposite] = [oppositeKeys('added'), oppositeKeys('removed')];
+    const addedByOpposite = oppositeKeys('added');
+    const removedByOpposite = oppositeKeys('removed');
 
     // The removed words may be back in another version of their line, which the opposite side has edited or moved.
     const hasReturned = (line: ChangedLine): boolean => {

@@ -36,21 +36,36 @@ export function agentServicesText({ services, env, before }: work.CheckJob): str
   ].join(' ');
 }
 
-/** Says what the plan's services are, and where a program may reach a server of the user's instead. */
-export async function serviceNotes({ checks, access, sandbox }: Project & Pick<work.RunSpec, 'sandbox'>): Promise<string[]> {
+/** Says what the plan's services are, and which of them an agent cannot reach through the application. */
+export function serviceNotes({ checks, access }: Project): string[] {
   const job = projectJob(checks, access);
   if (job === undefined) return [];
-  const notes = [`every check and agent gets its own empty ${job.services.map(serviceTitle).join(' and ')}`];
-  const hasPrivateNetwork = sandbox !== 'none' && process.platform === 'linux';
-  for (const service of job.services) {
-    if (isRedirected(service, job)) continue;
-    const cause = `no variable tells the application the port of ${serviceTitle(service)}`;
-    const checksToo = hasPrivateNetwork ? '' : ', and checks cannot run';
-    notes.push(
-      (await isListening(service.port))
-        ? `${cause}, and port ${service.port} is yours: an agent that runs the application may reach your server${checksToo}; stop it during the run`
-        : `${cause}, so an agent reaches its own only through ${Object.keys(defaultVariables([service]))[0]}`,
-    );
+  return [
+    `every check and agent gets its own empty ${job.services.map(serviceTitle).join(' and ')}`,
+    ...fixedServices(job).map(
+      (service) =>
+        `${noVariable(service)}, so an agent reaches its own only through ${Object.keys(defaultVariables([service]))[0]}`,
+    ),
+  ];
+}
+
+/** Returns why no agent may start: the application would lead it to a server of the user's. */
+export async function findExposedServer({ checks, access }: Project): Promise<{ what: string; next: string } | undefined> {
+  const job = projectJob(checks, access);
+  for (const service of job === undefined ? [] : fixedServices(job)) {
+    if (!(await isListening(service.port))) continue;
+    return {
+      what: `${noVariable(service)}, so an agent that runs it could write to your own server on port ${service.port}`,
+      next: "stop that server during the run, or give the application its port in a variable of CI's job; `services: []` in skein.yaml runs without private services, and without this protection",
+    };
   }
-  return notes;
+  return undefined;
+}
+
+function fixedServices(job: work.CheckJob): work.PrivateService[] {
+  return job.services.filter((service) => !isRedirected(service, job));
+}
+
+function noVariable(service: work.PrivateService): string {
+  return `no variable tells the application the port of ${serviceTitle(service)}`;
 }

@@ -65,7 +65,7 @@ export function imageDifferences({ image }: work.PrivateService, server: Install
 function describe(file: string, kind: ServiceKind): Promise<InstalledServer | null> {
   const program = kind === 'postgres' ? (realPath(file) ?? file) : file;
   const query = async (): Promise<InstalledServer | null> => {
-    const { stdout = '' } = await promisify(execFile)(program, ['--version'], { timeout: VERSION_MS_MAX }).catch(() => ({
+    const { stdout } = await promisify(execFile)(program, ['--version'], { timeout: VERSION_MS_MAX }).catch(() => ({
       stdout: '',
     }));
     const version = /\d+\.\d+(?:\.\d+)?|\d+(?=beta|rc|devel)/.exec(stdout.replace(program, ''))?.[0];
