@@ -93,7 +93,7 @@ const HEAD = ['Key', 'Type', 'Description', 'Default'];
 
 export function skeinYamlPage(): string {
   const file = SkeinFile as unknown as Schema;
-  const { checks, regenerate, sandbox, watch, prices, limits, policies } = file.properties!;
+  const { checks, services, preview, regenerate, sandbox, watch, prices, limits, policies } = file.properties!;
   return page('skein.yaml', 'src/features/run/config/skein-file.ts and tools/reference/skein-yaml.ts', [
     'An optional file at the root of the repository. `skein init` writes a commented template, and `skein plan` shows the effective settings. [Flags](cli.md) take precedence over [environment variables](environment.md), which take precedence over this file. An unknown key or an invalid value is an error that names its line.',
     'For validation and completion in an editor, use the [JSON Schema](../../schema/skein-yaml.v1.json).',
@@ -104,6 +104,12 @@ export function skeinYamlPage(): string {
     '## checks',
     'Each entry is a command, or a mapping with these keys. See [Checks](../guides/checks.md).',
     table(HEAD, rows(checks!.items!.anyOf![1]!)),
+    '## services',
+    'Each entry is the name of a known server, or a mapping with these keys. See [Private services](services.md).',
+    table(HEAD, rows(services!.items!.anyOf![1]!)),
+    '## preview',
+    'A command, or a mapping with these keys. See [Previews](preview.md).',
+    table(HEAD, rows(preview!.anyOf![1]!)),
     '## regenerate',
     table(HEAD, rows(regenerate!)),
     '## sandbox',

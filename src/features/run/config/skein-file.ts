@@ -72,7 +72,7 @@ const ServiceEntry = Type.Object(
       Type.Integer({ minimum: 1024, maximum: 65_535 }),
     ),
     env: option(
-      'Variables for checks and agents. Their values may contain `{port}`.',
+      'Variables for checks and agents. Their values may contain `{port}`. Default: none.',
       Type.Unsafe<Record<string, string>>({
         type: 'object',
         patternProperties: { '^[A-Za-z_][A-Za-z0-9_]*$': Type.String({ maxLength: 2048 }) },

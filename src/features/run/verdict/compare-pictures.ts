@@ -30,7 +30,8 @@ export async function measurePictures(
   const written = [...tests.after, ...(reproduction?.after ?? [])].flatMap(({ pictures }) => pictures ?? []);
   const leftOut = [...new Map(written.flatMap((each) => each.leftOut).map((each) => [each.path, each])).values()];
   const unnamed = written.reduce((sum, each) => sum + each.leftOutTotal - each.leftOut.length, 0);
-  const changes = await (await runs.trees()).changes(parent, payload.tree);
+  const trees = await runs.trees();
+  const changes = await trees.changes(await trees.readTreeId(parent), payload.tree);
   const files = changes.filter(({ path }) => hasImageName(path)).length - renamedImages(changes);
   if (written.length + changed.length + files === 0) return undefined;
 
