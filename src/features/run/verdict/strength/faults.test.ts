@@ -1,11 +1,12 @@
 import * as fc from 'fast-check';
 import { describe, expect, it, vi } from 'vitest';
 import { narrowToFiles, stopAtFirstFailure } from '../../checks/io/index.ts';
+import { readChangedSources } from './changed-sources.ts';
 import { findHunks, hunkRange, revertCode, revertEdits, splitLines } from '../core/strength/hunks.ts';
 import { applyMutant, chooseMutants, MUTANTS_MAX } from '../core/strength/mutants.ts';
 import { summarizeTrials } from '../core/strength/strength-summary.ts';
 import { trialResult } from '../core/strength/trial-outcome.ts';
-import { findEdits, readChangedSources } from './find-edits.ts';
+import { findEdits } from './find-edits.ts';
 import { FaultRunner } from './fault-runner.ts';
 import { listFaults, tryFaults } from './try-faults.ts';
 
