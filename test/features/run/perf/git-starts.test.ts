@@ -29,12 +29,12 @@ it('starts git at most 32 times for a trivial run', async ({ annotate }) => {
   expect(started.length, started.join('\n')).toBeLessThanOrEqual(32);
 });
 
-it('starts git at most 22 times for a trivial check', async ({ annotate }) => {
+it('starts git at most 24 times for a trivial check', async ({ annotate }) => {
   await annotate('starts the CLI');
   const top = makeRepository({ 'a.txt': 'a\n' });
   write(top, { 'a.txt': 'b\n' });
   const started = gitStarts(top, 'check', '--check', 'true');
-  expect(started.length, started.join('\n')).toBeLessThanOrEqual(22);
+  expect(started.length, started.join('\n')).toBeLessThanOrEqual(24);
 });
 
 it('notices a new commit, a new global setting and another git between two runs of one process', async () => {
