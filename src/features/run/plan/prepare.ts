@@ -241,7 +241,7 @@ export async function prepare(
     ...(request.questions === false ? { questions: false as const } : {}),
     ...(request.waitForUsageLimit === false ? { waitForUsageLimit: false as const } : {}),
   };
-  const exposed = await findExposedServer(spec);
+  const exposed = userAgents.length === 0 ? undefined : await findExposedServer(spec);
   if (exposed !== undefined) return refuse('missing', exposed.what, [], `${exposed.next}; nothing was started`);
 
   const critical = new Set(plan.criticalPath);
