@@ -94,9 +94,11 @@ it(
     script('merge', `${bothIn('renamed')}; printf 'one\\nmain\\n' > notes.test.ini`);
     const held = await merge(top, newer);
     expect(held).toMatchObject({ spec: { id: 'm.2' }, state: 'held', merge: { commit: newer } });
-    expect(
-      held.needsReview.map(({ detail }) => detail.replace(/: the merge keeps the version of (the run|\w+).*/, ' $1')),
-    ).toEqual(['gone the run', 'logo.png the run', `notes.test.ini ${newer.slice(0, 9)}`]);
+    expect(held.needsReview.map(({ detail }) => detail.replace(/: the resolution undoes an edit of (.*?) \|.*/, ' $1'))).toEqual([
+      'gone the other change',
+      'logo.png the other change',
+      'notes.test.ini this task',
+    ]);
     const newest = commit(top, { other: 'y\n' });
     expect(await merge(top, newest)).toMatchObject({ state: 'held', merges: [{ commit: newest }] });
     await typed('approve', '1', 'm.2');

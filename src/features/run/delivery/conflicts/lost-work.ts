@@ -120,11 +120,13 @@ class SideWork {
   /** Pairs each absent line with a copy, or else with the closest line that has its new words. Returns the others. */
   #matchLines(absent: readonly AbsentLine[]): AbsentLine[] {
     const copies = Map.groupBy(this.#written, ({ key }) => key);
-    const edited = absent.filter(({ line }) => {
+    // If several files lack one line, its copy is most likely that of a file which is gone.
+    for (const { line } of absent.toSorted((a, b) => Number(b.file.isGone) - Number(a.file.isGone))) {
       const copy = copies.get(line.key)?.pop();
       if (copy !== undefined) this.#versions.set(copy, line);
-      return copy === undefined;
-    });
+    }
+    const copied = new Set(this.#versions.values());
+    const edited = absent.filter(({ line }) => !copied.has(line));
 
     const candidates = this.#written.filter((written) => !this.#versions.has(written));
     const pairs = edited.flatMap(({ line }) => {

@@ -32,6 +32,7 @@ const OPENS_LIST = /^[^()]*[([{]$/;
 
 export class MergedFile {
   readonly keeps: readonly Side[];
+  readonly isGone: boolean;
   readonly lines: Readonly<Record<Version, readonly Line[]>>;
   readonly hunks: Readonly<Record<Side, readonly Hunk[]>>;
   readonly written: readonly WrittenLine[];
@@ -43,6 +44,7 @@ export class MergedFile {
   constructor({ path, keeps, fork, ...texts }: FileVersions) {
     const lines = byVersion((version) => toLines(texts[version]));
     this.keeps = keeps;
+    this.isGone = texts.result === null;
     this.lines = lines;
     this.hunks = { own: findHunks(path, lines.base, lines.own), other: findHunks(path, lines.base, lines.other) };
     this.#inBlock = byVersion((version) => count(lines[version].map(idInBlock)));
