@@ -53,13 +53,12 @@ function locate(tests: NamedTest[], files: Readonly<Record<string, string>>): [N
   });
 }
 
-/** Text orders namesakes by result, drops what looks like a duration, and joins AVA's message to a failing test's name. */
+/** Text orders namesakes by result, and joins AVA's message to a failing test's name. */
 function keysAgainstText(later: readonly NamedTest[]): MatchKey[] {
   const failing = later.filter(({ state }) => state === 'fail');
   return [
     ({ name, state }) => `${state} ${withoutSuffix(name)}`,
     ...MATCH_KEYS,
-    ({ name }) => name.replace(/ \(?[\d.]+ ?m?s\)?$/, ''),
     ({ name, state }) => (state === 'fail' && failing.findLast((test) => `${name} `.startsWith(`${test.name} `))?.name) || name,
   ];
 }
@@ -105,6 +104,8 @@ const MATCH_KEYS: readonly MatchKey[] = [
   ({ name, state }) => `${state} ${normalizeTestName(name)}`,
   ({ name }) => normalizeTestName(name),
   ({ name }) => normalizeTestName(withoutFile(name)),
+  // A runner may print the duration only of slow tests. For a fast one, the end of its name can be taken for that.
+  ({ name }) => name.replace(/ \(?[\d.]+ ?m?s\)?$/, ''),
 ];
 
 const withoutSuffix = (name: string): string => name.replace(NAMESAKE_SUFFIX, '');
