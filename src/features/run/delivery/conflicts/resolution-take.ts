@@ -97,7 +97,7 @@ async function inspectResolvedChange(
   const found = { unresolved, ...((isUntouched || isRepeated) && { isUnresolved: true as const }) };
   if (taken.tree === given.tree && markers.length > 0) return { ...asUnchanged(taken), ...found };
 
-  // An agent that is still at work, or that acts on a reply, may change its own lines, and other files like any attempt.
+  // An agent that is still running, or that acts on a reply, may change its own lines, and other files like any attempt.
   const isGenerated = matchesAny(derived);
   const keeps = (path: string): readonly Side[] => {
     if (isGenerated(path)) return [];
