@@ -19,8 +19,21 @@ const journal = (...entries) => `[\n${entries.join(',\n')}\n]\n`;
 const snapshot = (id, previous, ...columns) =>
   `{\n  "id": "${id}",\n  "prevId": "${previous}",\n${columns.map((name) => `  "${name}": {}`).join(',\n')}\n}\n`;
 
+const IN_LOOP = 'def total(items):\n    for item in items:\n        add(item)\n        return result\n';
+const AFTER_LOOP = IN_LOOP.replace('        return', '    return');
+const rounded = (code) => code.replace('return result', 'return result + tax');
+const sorted = (code) => code.replace('in items', 'in sorted(items)');
+const STEPS = 'job:\n  env:\n    A: 1\n    retries: 2\n  steps:\n  - run: a\n';
+
 describe('a resolution loses nothing', () => {
   it.each([
+    ['a line that leaves its loop', { 'a.py': [IN_LOOP, AFTER_LOOP, rounded(IN_LOOP), rounded(AFTER_LOOP)] }],
+    ['a narrower indentation', { 'a.py': [IN_LOOP, IN_LOOP.replaceAll('    ', '  '), rounded(IN_LOOP), rounded(IN_LOOP)] }],
+    ['the layout of a list', { 'a.yml': [STEPS, STEPS.replace('  - run', '    - run'), `${STEPS}b: 1\n`, `${STEPS}b: 1\n`] }],
+    [
+      'indentation that means nothing',
+      { 'a.js': ['a();\n  b();\n', 'a();\nb();\n', 'a();\n  b();\nc();\n', 'a();\n  b();\nc();\n'] },
+    ],
     ['two edits of one line', { a: ['t = c\n', 't = max(0, c)\n', 't = round(c)\n', 't = max(0, round(c))\n'] }],
     ['merged import lists', { a: ['', "import { a } from 'x';\n", "import { b } from 'x';\n", "import { a, b } from 'x';\n"] }],
     [
@@ -95,6 +108,21 @@ describe('a resolution loses nothing', () => {
 
 describe('a resolution loses work', () => {
   it.each([
+    [
+      'the indentation of an edited line',
+      { 'a.py': [IN_LOOP, AFTER_LOOP, rounded(IN_LOOP), rounded(IN_LOOP)] },
+      ['other +return result'],
+    ],
+    [
+      'the indentation below an edited line',
+      { 'a.py': [AFTER_LOOP, sorted(AFTER_LOOP), IN_LOOP, sorted(AFTER_LOOP)] },
+      ['own +return result'],
+    ],
+    [
+      "a key's new level",
+      { 'a.yml': [STEPS, STEPS.replace('    retries', '  retries'), `${STEPS}b: 1\n`, `${STEPS}b: 1\n`] },
+      ['other +retries: 2'],
+    ],
     ['one edit of a line', { a: ['t = c\n', 't = max(c)\n', 't = round(c)\n', 't = round(c)\n'] }, ['other +t = max(c)']],
     ['its own edit', { a: ['t = c\n', 't = max(c)\n', 't = round(c)\n', 't = max(c)\n'] }, ['own +t = round(c)']],
     ['an operator', { a: ['a < b\n', 'a <= b\n', 'a < b\n', 'a < b\n'] }, ['other +a <= b']],

@@ -5,6 +5,7 @@
  * A line that the result lacks survives if the lines that the resolver wrote have the words that it added. So two edits of one
  * line, merged import lists and moved code are no loss.
  */
+import { findLostNesting } from './lost-nesting.ts';
 import { type FileVersions, MergedFile, OPPOSITE, type Side, type Version, type WrittenLine } from './merged-file.ts';
 import { allWords, type ChangedLine, type Hunk, type Line, similarity, splitWords, without } from './side-diff.ts';
 
@@ -30,7 +31,13 @@ export function findLostWork(versions: readonly FileVersions[]): Loss[] {
     const returned = sides[side].returnedLines().map((line) => ({ ...line, text: `-${line.text}` }));
     const missing = sides[side].missingLines(sides[OPPOSITE[side]]).map((line) => ({ ...line, text: `+${line.text}` }));
     const byHunk = Map.groupBy([...returned, ...missing], ({ hunk }) => hunk);
-    return [...byHunk].map(([{ path }, lines]) => ({ side, path, lines: lines.map(({ text }) => text) }));
+    const lostWords = [...byHunk].map(([{ path }, lines]) => ({ side, path, lines: lines.map(({ text }) => text) }));
+
+    const lostNesting = versions
+      .filter(({ keeps }) => keeps.includes(side))
+      .map((file) => ({ side, path: file.path, lines: findLostNesting(file, side).map((text) => `+${text}`) }))
+      .filter(({ lines }) => lines.length > 0);
+    return [...lostWords, ...lostNesting];
   });
 }
 

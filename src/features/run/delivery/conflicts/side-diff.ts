@@ -1,5 +1,5 @@
 /** Describes what one side of a merge did to a file, in lines and in words. Layout and separators are part of neither. */
-import { splitLines } from '../../verdict/core/strength/hunks.ts';
+import { type Edit, splitLines } from '../../verdict/core/strength/hunks.ts';
 import { findEdits } from '../../verdict/strength/find-edits.ts';
 
 export interface Line {
@@ -51,8 +51,7 @@ export function toLines(text: string | null): Line[] {
 }
 
 export function findHunks(path: string, base: readonly Line[], lines: readonly Line[]): Hunk[] {
-  const texts = (all: readonly Line[]): string => all.map(({ text }) => `${text.trim()}\n`).join('');
-  return findEdits({ path, before: texts(base), after: texts(lines) }).map(({ oldStart, oldEnd, start, end }) => {
+  return editsOfText(path, base, lines).map(({ oldStart, oldEnd, start, end }) => {
     const hunk: Hunk = { path, oldStart, oldEnd, added: [], removed: [] };
     const before = base.slice(oldStart, oldEnd).filter(({ key }) => key !== '');
     const after = lines.slice(start, end).filter(({ key }) => key !== '');
@@ -62,6 +61,26 @@ export function findHunks(path: string, base: readonly Line[], lines: readonly L
     for (const line of withChangedWords(before, after, pairs)) hunk.removed.push({ ...line, hunk });
     return hunk;
   });
+}
+
+/** Maps each line of the base to its later version, edited or not. */
+export function alignLines(path: string, base: readonly Line[], lines: readonly Line[]): Map<Line, Line> {
+  const aligned = new Map<Line, Line>();
+  const last = { oldStart: base.length, oldEnd: base.length, start: lines.length, end: lines.length };
+  let at = 0;
+  for (const { oldStart, oldEnd, start, end } of [...editsOfText(path, base, lines), last]) {
+    for (; at < oldStart; at++) aligned.set(base[at]!, lines[at + start - oldStart]!);
+    const before = base.slice(oldStart, oldEnd).filter(({ key }) => key !== '');
+    const pairs = pairLines(before, lines.slice(start, end));
+    for (const line of before) if (pairs.has(line)) aligned.set(line, pairs.get(line)!);
+    at = oldEnd;
+  }
+  return aligned;
+}
+
+function editsOfText(path: string, base: readonly Line[], lines: readonly Line[]): Edit[] {
+  const texts = (all: readonly Line[]): string => all.map(({ text }) => `${text.trim()}\n`).join('');
+  return findEdits({ path, before: texts(base), after: texts(lines) });
 }
 
 export function count(items: Iterable<string>): Map<string, number> {
