@@ -5,6 +5,7 @@ import { git, gitFailure, type GitIo } from '../../../../shared/workspace/reposi
 import type { ObjectOptions } from '../../../../shared/workspace/repository/merge-commits.ts';
 import { clip } from '../../core/record-size.ts';
 import { boundedReasons } from '../../verdict/core/review.ts';
+import { isTestFile } from '../../verdict/core/screening/file-roles.ts';
 import { without } from './side-diff.ts';
 
 /** A removed or added line, with its sign. `number` is the position of an added one. */
@@ -35,7 +36,11 @@ export async function keepApproval(
 
   const aboutFiles = reasons.filter(({ kind, detail }) => {
     const named = INCOMPLETE_LIST.test(detail) ? [] : paths.filter((path) => mentions(detail, path));
-    if (named.length === 0) return paths.every((path) => isSame(path, netWords));
+    if (named.length === 0) {
+      // A failing test of an earlier task has no lines in this change, apart from those of its tests.
+      const isAboutTest = ABOUT_TESTS.has(kind) && !INCOMPLETE_LIST.test(detail);
+      return paths.every((path) => (isAboutTest && !isTestFile(path)) || isSame(path, netWords));
+    }
     return named.every((path) => isSame(path, ABOUT_TESTS.has(kind) ? netWords : netLines));
   });
 
