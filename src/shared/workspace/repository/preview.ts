@@ -8,6 +8,7 @@ import { copyFile, mkdtemp, open, readFile, readlink, realpath, rm, stat, utimes
 import { basename, dirname, join } from 'node:path';
 import { savedExcludeRules } from './ignore-rules.ts';
 import { readBaseSnapshot, splitNul } from './base.ts';
+import { isAmong } from './classify-changes.ts';
 import { filtersByPath, readConversions } from './filters.ts';
 import { git, gitFailure, type GitIo, gitOk, type GitOptions, makeGitDirectory, type Repository, repositoryAt } from './git.ts';
 import { parseIndex } from './index-file.ts';
@@ -125,13 +126,14 @@ async function listChanges(
   // What installing the dependencies created. Folders end in `/`.
   const preparedList = join(attemptDir, 'prepared');
   const prepared = existsSync(preparedList) ? splitNul(await readFile(preparedList, 'utf8')) : [];
+  const isPrepared = isAmong(prepared);
   const statuses = new Map<string, Change['status']>();
   for (const line of listing) {
     const path = line.slice(2);
     // A removed file is listed twice: as removed (`R`) and as changed (`C`).
     if (line.startsWith('R')) statuses.set(path, 'deleted');
     else if (line.startsWith('C')) statuses.set(path, statuses.get(path) ?? 'modified');
-    else if (!prepared.some((one) => (one.endsWith('/') ? path.startsWith(one) : path === one))) statuses.set(path, 'added');
+    else if (!isPrepared(path)) statuses.set(path, 'added');
   }
   return {
     changes: [...statuses.keys()].toSorted().map((path) => ({ path, status: statuses.get(path)! })),

@@ -8,6 +8,7 @@ import { join } from 'node:path';
 import type { work } from '../../../core/contracts/index.ts';
 import type { ActivityFunction, ActivityIo } from '../../../runtime/embedded/activity.ts';
 import type { Places } from '../../../runtime/embedded/places.ts';
+import { isByProduct } from '../environment/ignored.ts';
 import { checkOutPooled } from './checkout.ts';
 import { releaseCheckout } from './checkout-pool.ts';
 import { readCommit } from './commits.ts';
@@ -30,6 +31,9 @@ export interface WorkspaceOptions {
  * and a later attempt has a higher token.
  */
 const FENCE_FILE = 'fence';
+
+/** The files by which a nested repository, an environment or a cache marks its folder. */
+const TOOL_MARKERS: ReadonlySet<string> = new Set(['.git', '.gitignore', 'pyvenv.cfg', 'conda-meta', 'CACHEDIR.TAG']);
 
 /**
  * The path of the git index that is saved right after checkout, in the attempt's directory, where the agent cannot write. With
@@ -174,8 +178,8 @@ async function serialized<T>(directory: string, step: () => Promise<T>): Promise
 }
 
 /**
- * Lists the paths in `tree` that are not in `entries`, including ignored ones. An entirely untracked folder is listed once,
- * ending in `/`.
+ * Lists the files in `tree` that are not in `entries`, including ignored ones. An untracked folder that belongs to a tool is listed
+ * once, ending in `/`, so that what the agent installs there later is no part of its change either.
  */
 function listUntracked(tree: string, entries: readonly Entry[]): readonly string[] {
   const known = new Set(['.git', ...entries.map(({ path }) => path)]);
@@ -186,10 +190,18 @@ function listUntracked(tree: string, entries: readonly Entry[]): readonly string
       const path = `${folder}${entry.name}`;
       if (known.has(path) || path.includes('\uFFFD')) continue;
       if (!entry.isDirectory()) found.push(path);
-      else if (folders.has(`${path}/`)) visit(`${path}/`);
+      else if (folders.has(`${path}/`) || !belongsToTool(tree, path)) visit(`${path}/`);
       else found.push(`${path}/`);
     }
   };
   visit('');
   return found;
+}
+
+function belongsToTool(tree: string, folder: string): boolean {
+  try {
+    return isByProduct(folder) || readdirSync(join(tree, folder)).some((name) => TOOL_MARKERS.has(name));
+  } catch {
+    return true; // nothing can be collected from an unreadable folder
+  }
 }

@@ -127,21 +127,21 @@ it('runs no hook or file monitor of the user', async () => {
   expect(exists(witness)).toBe(false);
 });
 
-it("excludes setup's files from the change, but includes an earlier attempt's", async () => {
+it("excludes setup's files and tools' folders from the change, but includes new files beside them", async () => {
   const b = await bench(makeRepository());
   const make = repository.workspaceActivity({
     places: b.places,
-    prepare: (_, tree) => Promise.resolve(write(tree, { 'vendor/x/y.js': 'v', 'stamp.txt': 's' })),
+    prepare: (_, tree) => Promise.resolve(write(tree, { 'made/x/y.js': 'v', 'stamp.txt': 's', 'env/pyvenv.cfg': '' })),
   });
   const payload = { run: b.run, repository: b.top, task: 't', fence: 1, base: b.base, from: null, setup: 'true' };
   const { path } = await make(payload, b.io);
-  write(path, { 'vendor/x/z.js': 'more', 'mine/new.txt': 'm' });
+  write(path, { 'made/x/z.js': 'more', 'mine/new.txt': 'm', 'env/lib/six.py': '' });
   const taken = await b.take(path);
-  expect(taken.files.map((file) => file.path)).toEqual(['mine/new.txt']);
+  expect(taken.files.map((file) => file.path)).toEqual(['made/x/z.js', 'mine/new.txt']);
   const again = await make({ ...payload, fence: 2, from: taken.commit }, b.io);
   const next = await b.take(again.path, 't', { workspace: again.path, fence: 2 });
   expect(again.applied).toBe(true);
-  expect(next.files.map((file) => file.path)).toEqual(['mine/new.txt']);
+  expect(next.files.map((file) => file.path)).toEqual(['made/x/z.js', 'mine/new.txt']);
 });
 
 it('discarding a workspace deletes it, even when the agent removed its own file permissions', async () => {
