@@ -229,6 +229,7 @@ export const RELEASED_VERSIONS: ReadonlySet<string> = new Set([
   'd21bcbde61c84f103827ba04eeb15309702745b74b1a0ef7b9f78383eaacd140', // work.intent.run.v1, minor 3, of 0.5.0
   '3f231b52e64308f8161b157e76e50fd5de24037017ad487a2533c817cbff1c88', // work.event.task-found.v1, minor 2, of 0.5.0
   '9421e66db7d17cb8468a5bc43277a4c4ea4733c35e1bd1102aef586ff1adb836', // work.intent.run.v1, minor 4, of 0.6.0
+  '5f436326f37378b3e5781ae430c985725fa84c5917a70afaf4e1fedf2fd8dc81', // work.intent.outward.v1, minor 0, of 0.6.0
 ]);
 
 /** Creates a registry with all built-in contracts, to which a fleet adds its own. */

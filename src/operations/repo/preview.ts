@@ -1,11 +1,16 @@
-/** Starts the preview of a task, with the settings in the user's own `skein.yaml`. */
+/** Starts the preview of a task, with the settings in the user's own `skein.yaml`, and records it in the run's ledger. */
 import { skeinFile } from '../../features/run/config/read.ts';
 import { type Preview, type PreviewLog, startPreview } from '../../features/run/preview/preview.ts';
 import { unwrap } from '../../platform/problem.ts';
+import { recordSent } from './land.ts';
 import { runAccess, type Site } from './run-records.ts';
 
 export async function previewTask(site: Site, run: string, task: string, log: PreviewLog): Promise<Preview> {
   const { view } = unwrap(await runAccess(site, run).read());
   const { preview = {} } = unwrap(await skeinFile(site.repository));
-  return startPreview(site, view, task, typeof preview === 'string' ? { command: preview } : preview, log);
+  const started = await startPreview(site, view, task, typeof preview === 'string' ? { command: preview } : preview, log);
+
+  const warnings = await recordSent(site, run, [{ sent: 'preview', task, commit: started.commit }]);
+  for (const warning of warnings) log(`skein: ${warning}\n`);
+  return started;
 }

@@ -4,6 +4,8 @@ import { existsSync, rmSync, writeFileSync } from 'node:fs';
 import { createServer } from 'node:http';
 import { join } from 'node:path';
 import { afterEach, beforeAll, describe, expect, it } from 'vitest';
+import { repositoryPlaces } from '../../../src/runtime/embedded/places.ts';
+import { readEntryRange } from '../../../src/runtime/embedded/store/ledger/entries.ts';
 import { canBeNobody, canConfine } from '../../runtime/supervisor/confined-machine.ts';
 import { connectTo, previewProject, visit } from './preview-project.ts';
 
@@ -41,6 +43,11 @@ describe.skipIf(!canConfine)('in a sandbox (full), a preview', { timeout: 120_00
     expect(err).toContain('\nserved /facts ***\n');
     expect(project.processes()).toEqual([]);
     expect(existsSync(join(project.top, '.skein/runs/preview-1'))).toBe(false);
+
+    const { entries } = readEntryRange(repositoryPlaces(project.top).store('1'), 0, 10_000);
+    const previews = entries.map(({ body }) => Buffer.from(body ?? []).toString()).filter((text) => text.includes('"preview"'));
+    expect(previews.map((text) => JSON.parse(text))).toMatchObject([{ sent: 'preview', task: 'title' }]);
+    expect((await project.skein('verify', '1')).code).toBe(0);
   });
 
   it('serves a held change on a port that ignores $PORT, and ends when its parent is killed', async () => {
