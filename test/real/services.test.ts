@@ -18,7 +18,11 @@ import test from 'node:test';
 test('has notes', () => void execSync(${JSON.stringify(`${SQL} -c 'select title from notes'`)}));\n`;
 
 async function application(name, { hasUrl = true } = {}) {
-  const developer = { visits: 0, stop: () => once(server.close(), 'close') };
+  const developer = {
+    visits: 0,
+    stop: () => once(server.close(), 'close'),
+    start: () => once(server.listen(port, '127.0.0.1'), 'listening'),
+  };
   const server = createServer((socket) =>
     socket.once('data', () => (developer.visits += 1) && socket.destroy()).on('error', () => {}),
   );
@@ -80,6 +84,22 @@ describe.skipIf(!has('psql'))('with PostgreSQL', TIMEOUT, () => {
 
     await developer.stop();
     expect((await run()).code).toBe(0);
+  });
+
+  it("a developer's server that starts later stops the agent, and no resume starts it while that server runs", async () => {
+    const { top, developer } = await application('late-server', { hasUrl: false });
+    await developer.stop();
+    const agent = 'test -f first && touch second || { touch first; sleep 611; sh migrate.sh; }';
+    const run = skein(top, ['run', '-m', 'Add files', `--agent=sh:${agent}`, '--max-attempts=1', '--evidence=off']);
+    await vi.waitFor(() => expect(spawnSync('pgrep', ['-xf', 'sleep 611']).status).toBe(0), { timeout: 120_000, interval: 200 });
+    await developer.start();
+    expect(await run.ended).toMatchObject({ code: 4, out: expect.stringContaining('could write to your own server') });
+    expect(await skein(top, ['resume', '1']).ended).toMatchObject({ code: 4, out: expect.stringContaining('your own server') });
+    expect(developer.visits).toBe(0);
+
+    await developer.stop();
+    expect((await skein(top, ['resume', '1']).ended).code).toBe(0);
+    expect(spawnSync('git', ['ls-tree', '--name-only', 'skein/1'], { cwd: top }).stdout.toString()).toMatch(/first[^]*second/);
   });
 
   it.each([[[]], [['--no-sandbox']]])("an agent's server ends when Skein is killed %j", async (flags) => {

@@ -27,7 +27,7 @@ import { briefings } from './agents/context/briefing.ts';
 import { withChangeSummaries } from './agents/context/landed-changes.ts';
 import { withRevertsMarked } from './agents/context/reverted-results.ts';
 import { agentNeeds, privateStateDirectory } from './workspace/agent-needs.ts';
-import { withAgentServices, withServicesText } from './workspace/agent-services.ts';
+import { withAgentServices } from './workspace/agent-services.ts';
 import { servingModel } from './workspace/model-attempt.ts';
 import { confiner } from './workspace/confinement.ts';
 import { OWN_CODE_PATHS, VERSION } from '../../shared/workspace/sandbox-paths.ts';
@@ -131,11 +131,11 @@ export function createWorkActivities(
     'work.baseline': (payload, io) =>
       mergingBaseline(places, regeneration.baseline)(payload, confine('baseline', payload.repository, io)),
     'work.workspace': (payload, io) => workspace(payload, confine(payload.task, payload.repository, io)),
-    'work.agent': (payload, io) => {
+    'work.agent': withAgentServices((payload, io) => {
       pure.start(); // warm up the thread that will screen the agent's diff
       // `only` names the goal that an agent is limited to. Such an agent is the goal's own program, so the sandbox must expose
       // the directories in its `argv`.
-      const scoped = withHaltScopes(agentScopes(payload.agent), withAgentServices(payload, io));
+      const scoped = withHaltScopes(agentScopes(payload.agent), io);
       const confined = confineWithGoalAccess(
         payload.task.id,
         payload,
@@ -145,9 +145,9 @@ export function createWorkActivities(
       const limited = payload.isCorrection || payload.isRevision ? hidingGitObjects(payload.repository, confined) : confined;
       // `usingCheckout` keeps the clone from being reused while a program may still write to it.
       return usingCheckout(payload.workspace, async () =>
-        agent(await withRevertsMarked(withServicesText(payload), io.signal), servingModel(options, payload, limited)),
+        agent(await withRevertsMarked(payload, io.signal), servingModel(options, payload, limited)),
       );
-    },
+    }),
     'work.take': (payload, io) =>
       usingCheckout(payload.workspace, () => take(payload, confine(payload.task, payload.repository, io))),
     'work.vet': (payload, io) =>

@@ -16,6 +16,7 @@ const STOP_REASONS: Readonly<Record<string, string>> = {
   'agent-failing': 'agent keeps failing',
   quota: 'quota exhausted',
   login: 'login failed',
+  'exposed-server': 'your server is exposed',
   review: 'waiting for review',
   input: 'waiting for input',
   'baseline-failed': 'checks unusable',

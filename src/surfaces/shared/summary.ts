@@ -174,6 +174,9 @@ export function exitStatus(
   if (run.phase === 'stopped' && run.reason === 'login') {
     return { code: 4, why: `${run.detail}; log in or set the key, then run skein resume ${run.spec.run}` };
   }
+  if (run.phase === 'stopped' && run.reason === 'exposed-server') {
+    return { code: 4, why: `${run.detail}; stop that server, then run skein resume ${run.spec.run}` };
+  }
   if (run.phase !== 'finished' && run.phase !== 'stopped') return { code: 1, why: 'still running' };
   // When the user kills a run, its detail is empty or "asked to stop at once". Any other detail means that it was killed by a
   // halt that has since been lifted, or because the halt record was unreadable.

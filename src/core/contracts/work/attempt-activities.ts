@@ -179,6 +179,8 @@ export interface AgentResult {
   readonly machine?: string;
   readonly violations?: readonly Violation[];
   readonly provider?: ProviderRefusal;
+  /** Set if the agent was stopped, or not started, because its application could reach a server of the user's. */
+  readonly exposedServer?: string;
   /** The last 2,000 characters of the agent's final message. */
   readonly said?: string;
   /** Absent if the agent has a `role`, was not started, or ran under an earlier release. */
@@ -192,7 +194,7 @@ export interface AgentResult {
  */
 export interface ReviewerPayload extends Pick<
   AgentPayload,
-  'run' | 'repository' | 'task' | 'fence' | 'agent' | 'budget' | 'sandbox' | 'attachments' | 'images'
+  'run' | 'repository' | 'task' | 'fence' | 'agent' | 'budget' | 'sandbox' | 'attachments' | 'images' | 'services'
 > {
   readonly base: string;
   readonly change: string;

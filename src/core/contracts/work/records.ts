@@ -87,6 +87,7 @@ export interface RunRecord {
     | 'agent-failing'
     | 'quota'
     | 'login'
+    | 'exposed-server'
     | 'review'
     | 'input'
     | 'baseline-failed'

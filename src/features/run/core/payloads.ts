@@ -260,6 +260,7 @@ export function reviewerPayload(
     patch: patch!,
     setup,
     ...attachmentFields(run, task),
+    ...servicesField(run.spec),
   };
 }
 

@@ -1,20 +1,62 @@
-/** Gives an agent's program its own services, and tells the agent of them. A model agent's commands get theirs one by one. */
+/**
+ * Gives an agent's program its own services, and tells the agent of them. A model agent's commands get theirs one by one.
+ *
+ * An agent shares the machine's network. If its application has a fixed port, the agent runs only while no server of the user's
+ * listens there.
+ */
+import { setTimeout as sleep } from 'node:timers/promises';
 import type { work } from '../../../core/contracts/index.ts';
-import type { ActivityIo } from '../../../runtime/embedded/index.ts';
-import { agentJob, agentServicesText, withJob } from '../checks/io/index.ts';
+import type { ActivityFunction, Exec } from '../../../runtime/embedded/index.ts';
+import { agentJob, agentServicesText, findExposedServer, withJob } from '../checks/io/index.ts';
 
-export function withAgentServices(payload: work.AgentPayload, io: ActivityIo): ActivityIo {
-  const job = programJob(payload);
-  if (job === undefined) return io;
-  return { ...io, exec: withJob(io.exec, { ...job, before: [] }, { root: payload.workspace, isOptional: true }) };
-}
+type AgentActivity = ActivityFunction<work.AgentPayload, work.AgentResult>;
+type Project = NonNullable<work.AgentPayload['services']>;
 
-export function withServicesText(payload: work.AgentPayload): work.AgentPayload {
-  const job = programJob(payload);
-  return job === undefined ? payload : { ...payload, servicesText: agentServicesText(job) };
+/** Shorter than a database takes to start. */
+const PROBE_MS = 200;
+
+export function withAgentServices(runAgent: AgentActivity): AgentActivity {
+  return async (payload, io) => {
+    const job = programJob(payload);
+    if (job === undefined) return runAgent(payload, io);
+    const project = payload.services!;
+    const exposed = await findExposedServer(project);
+    if (exposed !== undefined) return notStarted(exposed.what);
+
+    const ended = new AbortController();
+    const serverFound = watchForServer(project, ended.signal);
+    const withServices = withJob(io.exec, { ...job, before: [] }, { root: payload.workspace, isOptional: true });
+    const exec: Exec = (argv, options) =>
+      withServices(argv, { ...options, signal: AbortSignal.any([options.signal ?? io.signal, serverFound]) });
+    try {
+      const result = await runAgent({ ...payload, servicesText: agentServicesText(job) }, { ...io, exec });
+      return serverFound.aborted && result.ended === 'signal' ? { ...result, exposedServer: String(serverFound.reason) } : result;
+    } finally {
+      ended.abort();
+    }
+  };
 }
 
 /** A goal's own program runs no application. */
 function programJob({ agent, services }: work.AgentPayload): work.CheckJob | undefined {
   return agent.kind === 'model' || agent.kind === 'recorded' || agent.only !== null ? undefined : services && agentJob(services);
+}
+
+/** Returns a signal that aborts, with the explanation, once a server of the user's is exposed. */
+function watchForServer(project: Project, ended: AbortSignal): AbortSignal {
+  const found = new AbortController();
+  const watch = async (): Promise<void> => {
+    while (!found.signal.aborted) {
+      await sleep(PROBE_MS, undefined, { signal: ended });
+      const exposed = await findExposedServer(project);
+      if (exposed !== undefined) found.abort(exposed.what);
+    }
+  };
+  watch().catch((error: unknown) => ended.aborted || found.abort(`a port could not be probed: ${String(error)}`));
+  return found.signal;
+}
+
+function notStarted(exposedServer: string): work.AgentResult {
+  const unused = { durationMs: 0, cost: 0, tokens: null, session: null, output: null, touched: [] };
+  return { ...unused, exitCode: null, ended: 'signal', tail: exposedServer, exposedServer };
 }

@@ -33,15 +33,20 @@ export async function withServices<T>(
 }
 
 export async function lockService(directory: string, service: string, signal: AbortSignal): Promise<Lock> {
+  for (;;) {
+    const lock = tryLockService(directory, service);
+    if (lock !== null) return lock;
+    if (signal.aborted) throw new ActivityError('the checks were cancelled', { retryable: true });
+    await sleep(POLL_MS);
+  }
+}
+
+/** Returns null if the lock is taken. */
+export function tryLockService(directory: string, service: string): Lock | null {
   const path = join(directory, createHash('sha256').update(service).digest('hex').slice(0, 16));
   // `lockFile` cannot tell an unusable file from a busy one. Closing a second descriptor would release this process's lock.
   mkdirSync(directory, { recursive: true });
   if (!existsSync(path)) appendFileSync(path, '');
   accessSync(path, constants.W_OK);
-  for (;;) {
-    const lock = lockFile(path, 0);
-    if (lock !== null) return lock;
-    if (signal.aborted) throw new ActivityError('the checks were cancelled', { retryable: true });
-    await sleep(POLL_MS);
-  }
+  return lockFile(path, 0);
 }

@@ -34,7 +34,7 @@ export class AgentResults {
 
   record<T extends BaseTask>(task: T, result: work.AgentResult): AgentEnd<T> {
     const { run } = this.#state.active.spec;
-    const { decisionRecord, over, machine, provider } = result;
+    const { decisionRecord, over, machine, provider, exposedServer } = result;
     const said = result.said?.slice(-attemptShare(task.spec, FINAL_MESSAGE_CHARS_MAX)).replace(/^[\uDC00-\uDFFF]/, '');
     const detail = this.#metering.limitReached(over);
     const cost = this.#metering.charge(task, agentSpending(result));
@@ -52,6 +52,9 @@ export class AgentResults {
     const touched: work.Violation[] = result.touched.map((change) => ({ rule: 'repository-touched', detail: change }));
     const violations = [...touched, ...(result.violations ?? [])];
 
+    if (exposedServer !== undefined && violations.length === 0) {
+      return { how: 'interrupted', task: interrupted, cost, detail: this.#metering.serverExposed(exposedServer) };
+    }
     // `provider` is set if the model provider refused the agent's requests, because of a limit, a lack of credit or a failed login.
     if (provider !== undefined && violations.length === 0) {
       return { how: 'interrupted', task: interrupted, cost, detail: this.#metering.providerRefused(attempt.agent, provider) };

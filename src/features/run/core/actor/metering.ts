@@ -129,6 +129,12 @@ export class Metering {
     return detail;
   }
 
+  /** Stops the run until the user has stopped their server. Returns the status text for the task. */
+  serverExposed(detail: string): string {
+    this.#stopping.stop('exposed-server', detail, false);
+    return detail;
+  }
+
   /** Records that the provider served the agent. That ends its backoff, unless a wait is still in progress. */
   providerServed(agent: string): void {
     const { active: run, now } = this.#state;

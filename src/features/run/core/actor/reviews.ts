@@ -49,7 +49,7 @@ export class Reviews {
    * An unclear answer holds the change too. Held or not, the change is queued for its checks.
    *
    * The review is repeated later in three cases:
-   * - It was interrupted.
+   * - It was interrupted, as by a server of the user's (`exposedServer`).
    * - The model provider refused it (`provider`).
    * - It exceeded a limit of the agent or of the whole run (`over`).
    *
@@ -64,7 +64,10 @@ export class Reviews {
 
     const requeued = { ...toReady(task, { reviewer: { budget: null } }), metered: null };
     if (outcome.status === 'done') {
-      const { provider, over } = outcome.value;
+      const { provider, over, exposedServer } = outcome.value;
+      if (exposedServer !== undefined) {
+        return this.#state.putTask({ ...requeued, detail: clip(this.#metering.serverExposed(exposedServer), DETAIL_MAX) });
+      }
       if (provider !== undefined) {
         return this.#state.putTask({
           ...requeued,

@@ -32,7 +32,14 @@ const PROBE_TABLE: TableOf<'probe', work.ProbeRecord> = 'probe';
  */
 export type Step = 'workspace' | 'agent' | 'take' | 'vet' | 'assess' | 'review' | 'compose' | 'check' | 'land';
 
-const LIMIT_REASONS: ReadonlySet<work.RunRecord['reason']> = new Set(['time', 'limit', 'budget', 'quota', 'login']);
+const LIMIT_REASONS: ReadonlySet<work.RunRecord['reason']> = new Set([
+  'time',
+  'limit',
+  'budget',
+  'quota',
+  'login',
+  'exposed-server',
+]);
 
 export class RunState {
   /** Circuit breakers that pause an agent whose program keeps failing. */

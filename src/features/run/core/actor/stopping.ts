@@ -11,7 +11,12 @@ import { isActive, isReviewing, isWaitingForTurn, lastAttempt } from '../records
 import { activityKey, parseActivityKey, type RunState } from './run-state.ts';
 
 /** Stop reasons whose detail tells the user what to do. A later stop does not replace that detail. */
-const ACTIONABLE_REASONS: ReadonlySet<work.RunRecord['reason']> = new Set(['landing-refused', 'quota', 'login']);
+const ACTIONABLE_REASONS: ReadonlySet<work.RunRecord['reason']> = new Set([
+  'landing-refused',
+  'quota',
+  'login',
+  'exposed-server',
+]);
 
 export class Stopping {
   readonly #state: RunState;

@@ -1,5 +1,8 @@
 /** The services of an agent. It shares the machine's network, so it gets free ports, and is told which variables lead there. */
+import { join } from 'node:path';
 import type { work } from '../../../../../core/contracts/index.ts';
+import { cacheHome } from '../../../../../runtime/embedded/places.ts';
+import { tryLockService } from '../service-locks.ts';
 import { appliesMigrations, defaultVariables, isListening, isRedirected, projectJob } from './jobs.ts';
 import { portOf, serviceTitle } from './service-table.ts';
 
@@ -53,13 +56,24 @@ export function serviceNotes({ checks, access }: Project): string[] {
 export async function findExposedServer({ checks, access }: Project): Promise<{ what: string; next: string } | undefined> {
   const job = projectJob(checks, access);
   for (const service of job === undefined ? [] : fixedServices(job)) {
-    if (!(await isListening(service.port))) continue;
+    if (!(await isUsersServer(service.port))) continue;
     return {
       what: `${noVariable(service)}, so an agent that runs it could write to your own server on port ${service.port}`,
       next: "stop that server during the run, or give the application its port in a variable of CI's job; `services: []` in skein.yaml runs without private services, and without this protection",
     };
   }
   return undefined;
+}
+
+/** A check without a network of its own starts its server on CI's port too, and holds that port's lock meanwhile. */
+async function isUsersServer(port: number): Promise<boolean> {
+  if (!(await isListening(port))) return false;
+  const lock = tryLockService(join(cacheHome(), 'service-locks'), String(port));
+  try {
+    return lock !== null && (await isListening(port));
+  } finally {
+    lock?.close();
+  }
 }
 
 function fixedServices(job: work.CheckJob): work.PrivateService[] {
