@@ -3,6 +3,7 @@ import { join } from 'node:path';
 import { describe, expect, it } from 'vitest';
 import { readClusterStatus } from '../../src/features/fleet/cluster/control/status.ts';
 import { agent, defineContract, fleet, openRuns, Type } from '../../src/entry/index.ts';
+import { filesWith } from '../features/fleet/erasure.ts';
 import { git } from '../features/run/repositories.ts';
 import { isRunning, Job, scene, team } from '../operations/coding/scene.ts';
 import { until } from '../support/poll.ts';
@@ -65,6 +66,23 @@ describe.skipIf(!hasCluster)('with PostgreSQL and NATS, a coding agent', { timeo
     expect(await call({ reply: { text: 'USE gamma', by: 'reviewer' } })).toMatchObject({ state: 'landed', costUsd: 1.25 });
     await call({ forget: true });
     expect(existsSync(join(top, '.skein/runs/2'))).toBe(false);
+  });
+
+  it("checks on a private PostgreSQL, and a user's erasure removes the pictures that the check took", async () => {
+    const { top, at } = scene();
+    const shoot = `psql -XAtc "select '$(tail -1 notes)' || 'Picture'" "$DATABASE_URL" >row && { printf '\\211PNG\\r\\n\\032\\n\\0\\0'; cat row; } >page.png`;
+    const agents = { script: { command: `sh ${at('agent.sh')}`, price: 0.25 } };
+    writeFileSync(join(top, 'skein.yaml'), JSON.stringify({ services: ['postgres'], checks: [shoot], agents }));
+    git(top, 'commit', '-qam', 'Take a picture');
+    git(top, 'push', '-q', 'origin', 'main');
+    const cluster = await servers.create({ partitions: 2 });
+    const node = await cluster.open(team(top).definition, { node: 'a' });
+
+    const request = { task: 't1', title: 'Add a word', text: 'USE quixobar' };
+    expect(await node.forUser('ann').call(Job, { request })).toMatchObject({ state: 'landed' });
+    expect(filesWith(at(''), 'quixobarPicture')).not.toEqual([]);
+    await node.forgetUser('ann');
+    await expect.poll(() => filesWith(at(''), 'quixobarPicture')).toEqual([]);
   });
 
   it('can be added to a running cluster, where an erasure on one node removes its data from the others', async () => {

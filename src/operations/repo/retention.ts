@@ -20,6 +20,7 @@ import { refuse } from '../../platform/problem.ts';
 import type { Outcome } from '../../platform/types.ts';
 import type { RunRow } from '../../features/run/types.ts';
 import { forgetLedger } from '../../platform/witness.ts';
+import { pictureCacheDirectory } from '../../features/run/checks/io/pictures/picture-cache.ts';
 import {
   type Site,
   storedRun,
@@ -75,6 +76,8 @@ export async function dropRun(
   // The run's spending still counts towards the daily budget, whose database is `places.money`.
   if (stored.ok) await rememberSpent(site.places.money, run, stored.value.view);
   await removeTree(site.places.workspaces(run));
+  // The cache does not say which run took a picture, and an erased task's pictures must not stay. Checks take them again.
+  await removeTree(pictureCacheDirectory(site.places));
   await rm(join(proposalsDirectory(site.places.home), run), { recursive: true, force: true });
   await rm(site.places.runDirectory(run), { recursive: true, force: true });
   // Tell the witness that this ledger was deleted on purpose.
