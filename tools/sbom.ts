@@ -12,7 +12,7 @@ interface LockedPackage {
 }
 
 const read = (name: string) => JSON.parse(readFileSync(new URL(`../${name}`, import.meta.url), 'utf8'));
-const { name, version, description, license, dependencies } = read('package.json');
+const { name, version, description, license, dependencies, optionalDependencies } = read('package.json');
 const lock = read('package-lock.json');
 
 const bundled = new Set<string>();
@@ -27,7 +27,7 @@ for (const path of bundled) {
   }
 }
 
-const manifest = { name, version, description, license, dependencies };
+const manifest = { name, version, description, license, dependencies, optionalDependencies };
 const production = Object.entries<LockedPackage>(lock.packages).flatMap(([path, { dev, devOptional, ...locked }]) =>
   bundled.has(path) || !(dev || devOptional) ? [[path, locked]] : [],
 );

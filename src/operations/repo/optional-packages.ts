@@ -20,7 +20,6 @@ export const EXTRAS: readonly { readonly gives: string; readonly packages: reado
     ),
   },
   { gives: '--goal codemod', packages: ['@ast-grep/napi'] },
-  { gives: 'the sandbox on macOS', packages: ['@anthropic-ai/sandbox-runtime'] },
   { gives: 'backups and checkpoints in S3', packages: ['@aws-sdk/client-s3', '@aws-sdk/lib-storage'] },
   {
     gives: 'local embedding and reranking models',

@@ -1,5 +1,5 @@
 /**
- * The macOS sandbox backend. The optional package `@anthropic-ai/sandbox-runtime` turns the paths of a `Sandbox` into a profile
+ * The macOS sandbox backend. The optional dependency `@anthropic-ai/sandbox-runtime` turns the paths of a `Sandbox` into a profile
  * for Seatbelt, the sandbox of macOS. Seatbelt only allows or denies access, and mounts nothing. So there are no overlays, and a
  * program gets an error if it uses a `hidden` path or writes to a `preserved` one. On Linux the package uses bubblewrap, which is
  * how this adapter is tested.
@@ -31,11 +31,11 @@ const SERVICES = [
   'com.apple.SystemConfiguration.DNSConfiguration',
 ];
 
-/** Loads the package. @throws Error with the install command if it is missing. */
+/** Loads the package. @throws Error if it is missing. */
 export async function loadSandboxRuntime(): Promise<RuntimeBackend> {
   const { SandboxManager, getDefaultWritePaths } = await import('@anthropic-ai/sandbox-runtime').catch((error: unknown) => {
     if ((error as NodeJS.ErrnoException).code !== 'ERR_MODULE_NOT_FOUND') throw error;
-    throw new Error(`not installed; run: npm install ${PACKAGE} (with -g if Skein is installed globally)`);
+    throw new Error(`not installed, because Skein was installed without its optional dependency ${PACKAGE}`);
   });
   let queue: Promise<unknown> = Promise.resolve();
   const launcher = async (sandbox: Sandbox, prelude: string): Promise<string[]> => {

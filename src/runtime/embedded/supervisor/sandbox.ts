@@ -253,6 +253,7 @@ const RUNTIME_LIMITS =
  */
 async function probeBackends(): Promise<ProbeResult> {
   const requestedBackend = process.env.SKEIN_SANDBOX_BACKEND ?? '';
+  if (requestedBackend === 'none') return { mode: 'none', why: 'SKEIN_SANDBOX_BACKEND is none' };
   if (process.platform === 'darwin' || requestedBackend === 'sandbox-runtime') return probeSandboxRuntime();
   if (process.platform !== 'linux') return { mode: 'none', why: `no sandbox on ${process.platform}` };
   const needed = ['setpriv', 'unshare', 'mount', 'mkdir', 'grep'];
@@ -272,7 +273,7 @@ async function probeBackends(): Promise<ProbeResult> {
   const kinds = tools.bwrap === undefined || requestedBackend === 'unshare' ? unshareKinds : [...unshareKinds, 'bwrap' as const];
   const ignored = ['', 'bwrap', 'unshare'].includes(requestedBackend)
     ? ''
-    : `SKEIN_SANDBOX_BACKEND=${requestedBackend} is ignored: use unshare, bwrap or sandbox-runtime`;
+    : `SKEIN_SANDBOX_BACKEND=${requestedBackend} is ignored: use unshare, bwrap, sandbox-runtime or none`;
   for (const backend of kinds.flatMap((kind) => [true, false].map((layers): Backend => ({ kind, tools, loopback, layers })))) {
     const failure = await tryBackend(backend, 'full');
     const limitations = [
