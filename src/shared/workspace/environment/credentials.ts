@@ -15,14 +15,20 @@ const IN_HOME = words(
   '.pulumi/credentials.json .fly/config.yml .databrickscfg .pgpass .my.cnf .mylogin.cnf .env',
   '.bash_history .zsh_history .psql_history .mysql_history .cache/huggingface/token .huggingface/token',
   '.claude .claude.json .claude.json.backup .codex .gemini .qwen .copilot .pi .factory .augment .cursor .continue .aider/oauth-keys.env .aider.conf.yml',
+  '.bash_sessions .zsh_sessions Library/Keychains Library/Cookies Library/Safari',
+  'snap/firefox snap/chromium .var/app/org.mozilla.firefox .var/app/com.google.Chrome .var/app/org.chromium.Chromium',
 );
-/** Relative to XDG_CONFIG_HOME. */
+/** Where macOS keeps both settings and data. Every system is searched for every name, so that one list serves all. */
+const MAC_BASES = ['Library/Application Support', 'Library/Preferences'];
+/** Relative to XDG_CONFIG_HOME and `MAC_BASES`. */
 const IN_CONFIG = words(
   'gh hub glab-cli git/credentials gcloud doctl hcloud rclone op sops age helm/registry containers/auth.json',
-  'github-copilot claude anthropic cursor/auth.json goose/secrets.yaml google-chrome chromium BraveSoftware',
-);
-/** Relative to XDG_DATA_HOME. */
-const IN_DATA = words('keyrings kwalletd opencode amp');
+  'github-copilot claude anthropic cursor/auth.json goose/secrets.yaml Claude 1Password Bitwarden',
+  'google-chrome google-chrome-beta google-chrome-unstable chromium BraveSoftware microsoft-edge vivaldi opera mozilla',
+  'Google/Chrome Chromium Firefox Vivaldi Arc com.operasoftware.Opera',
+).concat('Google/Chrome Beta', 'Google/Chrome Dev', 'Google/Chrome Canary', 'Microsoft Edge');
+/** Relative to XDG_DATA_HOME and `MAC_BASES`. */
+const IN_DATA = words('keyrings kwalletd opencode amp fish/fish_history com.vercel.cli');
 /** Environment variables that relocate one of the paths above. */
 const LOCATION_VARIABLES = words(
   'GNUPGHOME NETRC GH_CONFIG_DIR CLOUDSDK_CONFIG GOOGLE_APPLICATION_CREDENTIALS AWS_SHARED_CREDENTIALS_FILE AZURE_CONFIG_DIR',
@@ -55,10 +61,8 @@ export function credentialPaths(env: Env, gitDirectory: string | null): string[]
     ...namesIn(home).flatMap((name) =>
       name.endsWith('.pem') && fileMatches(join(home, name), /PRIVATE KEY/) ? [join(home, name)] : [],
     ),
-    ...baseDirectories(env.XDG_CONFIG_HOME, join(home, '.config')).flatMap((base) => IN_CONFIG.map((name) => join(base, name))),
-    ...baseDirectories(env.XDG_DATA_HOME, join(home, '.local', 'share')).flatMap((base) =>
-      IN_DATA.map((name) => join(base, name)),
-    ),
+    ...inBases(env.XDG_CONFIG_HOME, home, '.config', IN_CONFIG),
+    ...inBases(env.XDG_DATA_HOME, home, '.local/share', IN_DATA),
   ]);
   paths.push(...LOCATION_VARIABLES.flatMap((name) => (env[name] ?? '').split(delimiter)).filter((path) => isAbsolute(path)));
   paths.push(
@@ -99,9 +103,7 @@ export function tokenFiles(env: Env, repository: string): { readonly file: strin
 export function registryConfiguration(env: Env): string[] {
   const paths = homeDirectories(env).flatMap((home) => [
     ...[...REGISTRIES_IN_HOME, '.netrc'].map((name) => join(home, name)),
-    ...baseDirectories(env.XDG_CONFIG_HOME, join(home, '.config')).flatMap((base) =>
-      REGISTRIES_IN_CONFIG.map((name) => join(base, name)),
-    ),
+    ...inBases(env.XDG_CONFIG_HOME, home, '.config', REGISTRIES_IN_CONFIG),
     ...baseDirectories(env.CARGO_HOME, join(home, '.cargo')).flatMap((base) => [
       join(base, 'credentials.toml'),
       join(base, 'credentials'),
@@ -118,6 +120,12 @@ export function withoutSecrets(text: string): string {
     .split('\n')
     .filter((line) => !SECRET_PATTERN.test(line))
     .join('\n');
+}
+
+/** Returns the paths of `names` in an XDG base directory, and in its counterparts on macOS. */
+function inBases(override: string | undefined, home: string, fallback: string, names: readonly string[]): string[] {
+  const bases = [...baseDirectories(override, join(home, fallback)), ...MAC_BASES.map((base) => join(home, base))];
+  return bases.filter((base) => entryAt(base) !== null).flatMap((base) => names.map((name) => join(base, name)));
 }
 
 function baseDirectories(override: string | undefined, fallback: string): string[] {
