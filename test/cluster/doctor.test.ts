@@ -68,6 +68,21 @@ describe.skipIf(!hasCluster)('with PostgreSQL and NATS, skein doctor', () => {
     expect(await (await connect(cluster.store)).query("SELECT 1 FROM pg_namespace WHERE nspname = 'skein'")).toEqual([]);
   });
 
+  it.each([
+    ['never changes, as on Neon', (name) => `ALTER DATABASE ${name} SET neon.timeline_id = 'a1'`],
+    [
+      'cannot be read, as on Aurora',
+      (name) => `CREATE FUNCTION public.pg_current_wal_lsn() RETURNS pg_lsn LANGUAGE plpgsql AS 'BEGIN RAISE ''refused''; END';
+        ALTER DATABASE ${name} SET search_path = public, pg_catalog`,
+    ],
+  ])('warns of restores if the timeline %s', async (_, statement) => {
+    const cluster = await servers.create();
+    await (await connect(cluster.store)).query(statement(new URL(cluster.store).pathname.slice(1)));
+    const { code, warnings } = await doctor(cluster, [], variables(cluster));
+    expect(code).toBe(0);
+    expect(warnings.restores).toContain('no usable timeline');
+  });
+
   it('names wrong credentials for both servers at once', async () => {
     const cluster = await servers.create();
     const [store, nats] = [cluster.store.replace(PASSWORD, 'not-the-secret'), cluster.nats.replace(TOKEN, 'not-the-secret')];

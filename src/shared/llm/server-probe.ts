@@ -1,9 +1,9 @@
-/** Asks a self-hosted model server what it can do. The requests generate no token, but make Ollama load the model. */
+/** Asks a self-hosted model server what it can do. The requests make Ollama and LM Studio load the model. */
 import { setTimeout as sleep } from 'node:timers/promises';
 
 /** A field is absent if the server does not report it. */
 export interface ServerFacts {
-  readonly kind: 'llama.cpp' | 'Ollama' | 'vLLM';
+  readonly kind: 'llama.cpp' | 'Ollama' | 'vLLM' | 'LM Studio';
   /** The context window of one request, in tokens. */
   readonly window?: number | undefined;
   /** Whether the model's chat template shows it the tools of a request. */
@@ -39,7 +39,8 @@ export async function probeServer(baseUrl: string, model: string, authorization?
   }
 
   const window = count(field(findModel(field(list, 'data'), 'id', model), 'max_model_len'));
-  return window === undefined ? await probeOllama(ask, model) : { kind: 'vLLM', window };
+  if (window !== undefined) return { kind: 'vLLM', window };
+  return (await probeOllama(ask, model)) ?? probeLmStudio(ask, model);
 }
 
 /** What holds for a request that may reach any of these servers. */
@@ -75,6 +76,23 @@ async function probeOllama(ask: Ask, model: string): Promise<ServerFacts | null>
     window: count(field(findModel(loaded, 'name', model), 'context_length')),
     hasTools: Array.isArray(capabilities) ? capabilities.includes('tools') : undefined,
   };
+}
+
+/** Only a loaded model has a window. Asking for one token loads it as any request would, so that it is also unloaded when idle. */
+async function probeLmStudio(ask: Ask, model: string): Promise<ServerFacts | null> {
+  const findInstance = (models: unknown): unknown => {
+    const instances = Array.isArray(models) ? models.flatMap((each) => field(each, 'loaded_instances') ?? []) : [];
+    return findModel(instances, 'id', model) ?? field(findModel(models, 'key', model), 'loaded_instances', '0');
+  };
+  const models = field(await ask('/api/v1/models'), 'models');
+  if (!Array.isArray(field(models, '0', 'loaded_instances'))) return null;
+
+  let instance = findInstance(models);
+  if (instance === undefined) {
+    await ask('/v1/completions', { model, prompt: '1', max_tokens: 1 });
+    instance = findInstance(field(await ask('/api/v1/models'), 'models'));
+  }
+  return { kind: 'LM Studio', window: count(field(instance, 'config', 'context_length')) };
 }
 
 /** Returns null if nothing answers, and undefined for an answer that is no JSON. Waits while llama.cpp loads its model. */

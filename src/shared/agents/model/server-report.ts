@@ -15,6 +15,7 @@ const WINDOW_SETTINGS: Readonly<Record<ServerFacts['kind'], string>> = {
   'llama.cpp': '--ctx-size 32768 for each --parallel slot',
   Ollama: 'OLLAMA_CONTEXT_LENGTH=32768',
   vLLM: '--max-model-len 32768',
+  'LM Studio': 'lms load MODEL --context-length 32768',
 };
 
 /** Returns the model unchanged if its server reports nothing. */

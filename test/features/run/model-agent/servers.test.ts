@@ -37,6 +37,18 @@ function ollama(window, name = 'test:latest') {
   };
 }
 
+/** It answers an unknown route with status 200, and loads a model at its first request. */
+function lmStudio(window) {
+  const loaded = [];
+  const other = { key: 'other', loaded_instances: [{ id: 'other', config: { context_length: 9 } }] };
+  return {
+    '/v1/models': () => ({ data: [{ id: 'other' }, { id: 'test' }] }),
+    '/api/ps': () => ({ error: 'Unexpected endpoint or method. (GET /api/ps)' }),
+    '/api/v1/models': () => ({ models: [other, { key: 'test', max_context_length: 262_144, loaded_instances: loaded }] }),
+    '/v1/completions': () => loaded.push({ id: 'test', config: { context_length: window } }),
+  };
+}
+
 async function serve(routes, ...script) {
   const server = await endpoint(...script);
   onTestFinished(() => server.close());
@@ -75,6 +87,7 @@ describe('the model server probe', { timeout: 120_000 }, () => {
     ['llama.cpp', llama(8192, false), { window: 8192, hasTools: false, slots: 4 }],
     ['Ollama', ollama(4096), { window: 4096, hasTools: true }],
     ['vLLM', VLLM, { window: 32_768 }],
+    ['LM Studio', lmStudio(4096), { window: 4096 }],
   ])('recognises %s without a chat request', async (kind, routes, facts) => {
     const server = await serve(routes);
     expect(await probeServer(server.url, 'test')).toEqual({ kind, ...facts });
