@@ -2,7 +2,7 @@
  * The default resource limits of a run, and helpers that merge and compare limits. Resource limits (`Allowances`) come in three
  * groups: `all` limits the run as a whole, `each` limits every attempt of an agent, and `agents` holds limits for agents by name.
  */
-import { totalmem } from 'node:os';
+import { availableParallelism, totalmem } from 'node:os';
 import type { work } from '../core/contracts/index.ts';
 import type { Allowances, RaisedLimit } from './types.ts';
 
@@ -11,18 +11,35 @@ const TOKENS = 100_000_000; // includes cache reads; enough for about ten long a
 const TOKENS_EACH = 30_000_000;
 const PROCESSES = 2_048; // a test runner with its workers starts a few hundred
 const FILES = 65_536;
+const AGENT_MEMORY_BYTES = 1.5 * 1024 ** 3; // the measured memory use of a coding agent with its tools
+const AGENTS_PER_CORE = 2; // an agent mostly waits for its model
 
 export const NO_ALLOWANCES: Allowances = { all: {}, each: {}, agents: [] };
 
 /** The default limits for this machine. If the user set a cost limit (`costMax`), the default cost limit is left out. */
 export function defaultAllowances(costMax: number | null): Required<Pick<work.Limits, 'all' | 'each'>> {
-  // In a container, use its memory limit if that is below the machine's memory.
-  const constrained = process.constrainedMemory();
-  const memory = Math.floor(0.8 * Math.min(totalmem(), constrained > 0 ? constrained : Infinity));
+  const memory = usableMemory();
   return {
     all: { ...(costMax === null ? { cost: COST } : {}), tokens: TOKENS, memory, processes: PROCESSES, files: FILES },
     each: { tokens: TOKENS_EACH, memory: Math.floor(memory / 2), processes: PROCESSES / 2, files: FILES / 2 },
   };
+}
+
+/** How many agents and checks a machine runs at once by default. */
+export function defaultConcurrency(
+  cores: number = availableParallelism(),
+  memoryBytes: number = usableMemory(),
+): Pick<work.Limits, 'agentsMax' | 'checksMax'> {
+  return {
+    agentsMax: Math.max(1, Math.min(AGENTS_PER_CORE * cores, Math.floor(memoryBytes / AGENT_MEMORY_BYTES))),
+    checksMax: Math.max(1, Math.floor(cores / 2)),
+  };
+}
+
+/** Four fifths of the memory of the machine, or of the container. Free memory says little, because macOS fills it with caches. */
+function usableMemory(): number {
+  const constrained = process.constrainedMemory();
+  return Math.floor(0.8 * Math.min(totalmem(), constrained > 0 ? constrained : Infinity));
 }
 
 /** Returns the limits that `after` raises or removes, compared with `before`. The daily budget is not the run's own limit. */

@@ -26,6 +26,8 @@ export interface HostOptions {
    * removes.
    */
   readonly home?: string;
+  /** Replaces the machine's wall clock and monotonic clock, both in milliseconds. */
+  readonly clocks?: { readonly wall: () => number; readonly monotonic: () => number };
   /** Name of the host's ledger in `skein verify --all`. Default: `host/<realm>/<name>`. */
   readonly label?: string;
   /** Directory for this host's own files. Default: `<home>/hosts/<id>`. */
@@ -182,6 +184,7 @@ const RULES: OptionRules<HostOptions> = {
   rooms: is.anything,
   home: is.path,
   label: is.text,
+  clocks: is.object,
   directory: is.path,
   nats: (value, name) => (typeof value === 'string' ? is.text : NATS)(value, name),
   peers: is.oneOf('machine', 'none'),

@@ -27,7 +27,7 @@ export { type PolicyCase, readCases } from './policy/cases.ts';
 export { locateHome, findProjectRoot } from './home-location.ts';
 export type { HaltRow, DrillReport, HaltReport, HaltRequest, OperatorsReport, ResumeReport, HaltAnswer } from './halt/types.ts';
 export type { Outcome, Problem, DeadLetterDone, RaisedLimit, Explanation, ExplanationLine, Allowances } from './types.ts';
-export { mergeAllowances, NO_ALLOWANCES, raisedLimits, defaultAllowances } from './default-limits.ts';
+export { mergeAllowances, NO_ALLOWANCES, raisedLimits, defaultAllowances, defaultConcurrency } from './default-limits.ts';
 export {
   commandLetters,
   countByAudience,

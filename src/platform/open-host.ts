@@ -120,7 +120,7 @@ export async function openHost(options: HostOptions): Promise<OpenHost> {
     // A backend, such as a cluster's PostgreSQL database, replaces the host's local SQLite store and blobs.
     const { backend } = hostOptions;
     // Host time starts no earlier than the last commit, so that it never goes back across a restart.
-    const clock = embeddedClock({ floor: (await backend?.committedAt(realm, id)) ?? committedAt(path) });
+    const clock = embeddedClock({ ...hostOptions.clocks, floor: (await backend?.committedAt(realm, id)) ?? committedAt(path) });
     const store = storage.createStore();
     const { halts, automaticHalts } = openHaltRecord(hostOptions, home, id, cleanups);
     const peers = hostOptions.peers ?? (hostOptions.home === undefined || hostOptions.bus !== undefined ? 'none' : 'machine');

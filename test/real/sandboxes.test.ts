@@ -5,6 +5,7 @@ import { describe, it } from 'vitest';
 import { scaled } from '../seeds.ts';
 import { findPreset } from '../../src/shared/agents/presets/preset-table.ts';
 import { hasBwrap } from '../runtime/supervisor/confined-machine.ts';
+import { AGENTS_BIN } from './install-agents.ts';
 import { hasRealAgents, isolatedMachine, NOBODY } from './isolated-machine.ts';
 import { inOrder } from './scripted-model.ts';
 
@@ -32,6 +33,22 @@ describe.skipIf(!hasRealAgents || !hasBwrap)('real agent programs (needs root an
     const landed = await machine.run([...WITHOUT_NAMESPACES, ...RUN, /--agent '(.*)'/.exec(next)![1]!]);
     expect(landed.code, landed.stdout).toBe(0);
     expect((await machine.run(['git', 'show', 'skein/1:a.txt'])).stdout).toBe('new\n');
+  });
+
+  it("through sandbox-runtime Claude Code runs the project's tests, although it ignores TMPDIR as on macOS", async ({
+    expect,
+  }) => {
+    const test = "require('node:test')('reads a', () => require('node:fs').readFileSync('a.txt'));\n";
+    await using machine = await isolatedMachine({ uid: NOBODY, files: { ...FILES, 'a.test.js': test } });
+    const bin = join(machine.home, 'bin');
+    mkdirSync(bin);
+    writeFileSync(join(bin, 'claude'), `#!/bin/sh\nunset TMPDIR TMP TEMP; exec ${AGENTS_BIN}/claude "$@"\n`, { mode: 0o755 });
+    Object.assign(machine.env, { SKEIN_SANDBOX_BACKEND: 'sandbox-runtime', PATH: `${bin}:${machine.env.PATH}` });
+    machine.model.script = inOrder({ run: `sh -c '! touch /tmp/written && node --test --test-reporter=tap >a.txt'` });
+    const { code, stdout } = await machine.run([...RUN, 'claude']);
+    expect(code, stdout).toBe(0);
+    expect(JSON.parse(stdout).sandbox).toBe('full');
+    expect((await machine.run(['git', 'show', 'skein/1:a.txt'])).stdout).toContain('# pass 1');
   });
 
   it.for(scaled(['claude'], ['claude', 'codex']))(

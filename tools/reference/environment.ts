@@ -22,7 +22,7 @@ export const SECTIONS: readonly Section[] = [
     variables: [
       ['SKEIN_AGENT', 'The agent to use when there is no `--agent`', 'none'],
       ['SKEIN_MAX_MINUTES', 'Time limit of a session in minutes', 'none for a task list, 10 for goals'],
-      ['SKEIN_MAX_AGENTS', 'Maximum number of concurrent agents; also read by `skein mesh up`', 'by cores and free memory'],
+      ['SKEIN_MAX_AGENTS', 'Maximum number of concurrent agents; also read by `skein mesh up`', 'by cores and memory'],
       ['SKEIN_MAX_ATTEMPTS', 'Failed attempts after which a task is left open', '3'],
       ['SKEIN_MAX_COST', 'Budget of a run in USD; also read by `skein mesh up`', '20, counting known costs only'],
       ['SKEIN_MAX_COST_DAY', "Budget of all the repository's runs per 24 hours in USD", 'no limit'],
@@ -133,15 +133,16 @@ export const SECTIONS: readonly Section[] = [
       ],
       [
         'SKEIN_CACHE',
-        'Directory for clones and cached check results. If it is unset and the cache is below a hidden directory, clones go to `/var/tmp/skein-UID`',
+        'Directory for clones and cached check results. If it is unset and the cache is below a hidden directory, clones go to `/var/tmp/skein-UID`. With a read-only `HOME`, everything goes to `/var/tmp/skein-cache-UID`',
         '`$XDG_CACHE_HOME/skein`, else `~/.cache/skein` (macOS: `~/Library/Caches/skein`)',
       ],
       ['XDG_RUNTIME_DIR', 'Control sockets are created in its subdirectory `skein`', '`$TMPDIR/skein-UID`'],
       [
         'SKEIN_SANDBOX_BACKEND',
-        '`unshare`, `bwrap` or (for tests) `sandbox-runtime`: use only this sandbox back end on Linux',
+        '`unshare`, `bwrap` or (for tests) `sandbox-runtime`: use only this sandbox back end on Linux. `none`: use no sandbox, on any system',
         'the first that works',
       ],
+      ['SKEIN_KEEP_AWAKE', '`false` lets an idle Mac sleep during a run', '`true`'],
       ['PATH', 'Where agents and checks are found. Relative entries and `node_modules/.bin` entries are ignored'],
     ],
   },

@@ -66,7 +66,7 @@ agents:
     pass-env: [DATABASE_URL]
   local:
     model: openai-compatible/qwen3
-    baseUrl: http://127.0.0.1:8080/v1
+    baseUrl: http://127.0.0.1:9931/v1
     apiKeyEnv: LOCAL_MODEL_KEY
     price: { input: 0.25, output: 2 }
     steps: 40

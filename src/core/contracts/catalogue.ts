@@ -54,6 +54,7 @@ export const CATALOGUE: readonly (readonly [number: number, contract: Contract])
   [111, work.ReplyIntent],
   [112, work.OutwardIntent],
   [113, work.DismissalIntent],
+  [114, work.SleepIntent],
 
   [200, fleet.OfferEvent],
   [201, fleet.NeedIntent],

@@ -5,6 +5,7 @@
  */
 import { readdir, readFile, rm } from 'node:fs/promises';
 import { join } from 'node:path';
+import { isFinderFile } from '../../runtime/embedded/paths.ts';
 import { proposalsDirectory } from './location.ts';
 
 export interface PendingLearnRequest {
@@ -17,8 +18,9 @@ export function pendingDirectory(home: string, host: string): string {
   return join(home, 'memory', `${host}.pending`);
 }
 
-export function pendingFiles(directory: string): Promise<string[]> {
-  return readdir(directory).catch((error: unknown) => unlessMissing(error) ?? []);
+export async function pendingFiles(directory: string): Promise<string[]> {
+  const names = await readdir(directory).catch((error: unknown): string[] => unlessMissing(error) ?? []);
+  return names.filter((name) => !isFinderFile(name));
 }
 
 export async function readPendingLearns(directory: string): Promise<PendingLearnRequest[]> {

@@ -76,7 +76,7 @@ export {
 } from './history/skills/proposals.ts';
 export { runHostIdentity } from './work-host.ts';
 export { unavailableNote, prepare } from './plan/prepare.ts';
-export { freeBytesAt, diskSpaceProblem, directorySize } from './plan/disk-space.ts';
+export { freeBytesAt, diskSpaceProblem, directorySize, unwritableCacheProblem } from './plan/disk-space.ts';
 export { readEvidence } from './history/evidence.ts';
 export { type LiveOptions, openLiveRun, RunIsLive } from './live-run.ts';
 export { Machines } from './agents/remote/remote-workers.ts';

@@ -17,6 +17,7 @@ import {
   type Exec,
   fileBlobs,
   HaltRegister,
+  keepAwake,
   Metrics,
   ownIdentity,
   type Places,
@@ -123,6 +124,10 @@ export async function openLiveRun(options: LiveOptions): Promise<LiveRun> {
   const lag = monitorEventLoopDelay({ resolution: LAG_SAMPLE_MS });
   lag.enable();
   closers.push(async () => lag.disable());
+  if (['start', 'resume', 'review'].includes(options.beginning.kind)) {
+    const allowSleep = keepAwake();
+    closers.push(async () => allowSleep());
+  }
   try {
     // Read the halts before anything starts, so that a halt issued while no host was running still applies.
     const halts = new HaltRegister({ path: places.haltRecord });

@@ -283,7 +283,7 @@ export interface RunRequest {
   readonly setup: string | null;
   /** Halt scopes that stop the whole run. */
   readonly scopes?: readonly string[];
-  /** Maximum number of concurrent agents. Default: as many as the cores and free memory allow. */
+  /** Maximum number of concurrent agents. Default: as many as the cores and memory allow. */
   readonly agentsMax: number | null;
   /** Maximum number of concurrent checks. Default: half the cores. */
   readonly checksMax: number | null;

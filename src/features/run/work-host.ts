@@ -5,6 +5,7 @@
 import { createHash } from 'node:crypto';
 import { existsSync } from 'node:fs';
 import { work } from '../../core/contracts/index.ts';
+import { NO_TIME_LIMIT_MS } from '../../core/kernel/duration.ts';
 import type { Contract } from '../../core/protocol/index.ts';
 import type { Telemetry } from '../../core/ports/index.ts';
 import {
@@ -12,7 +13,9 @@ import {
   type HaltRegister,
   readStoreStatus,
   type Places,
+  reportSleeps,
   repositoryPlaces,
+  type SleepReporter,
 } from '../../runtime/embedded/index.ts';
 import { WorkActor } from './core/work-actor.ts';
 import { openHost, type OpenHost } from '../../platform/open-host.ts';
@@ -20,6 +23,10 @@ import { RunProjection } from './projection.ts';
 import type { RunView } from './types.ts';
 
 const VIEW_MS_MIN = 100; // listeners are notified at most ten times per second
+/** Skein sends these by itself, sometimes in bursts. All others are attributed to the operator. */
+const AUTOMATIC_MESSAGES: ReadonlySet<string> = new Set(
+  [work.HoldIntent, work.WaitIntent, work.UsageIntent, work.SleepIntent].map(({ type }) => type),
+);
 
 export interface WorkHostOptions extends ActivitiesOptions {
   readonly places: Places;
@@ -53,6 +60,7 @@ export class WorkHost {
   readonly #settled = Promise.withResolvers<RunView>();
   readonly #identity: ReturnType<typeof runHostIdentity>;
   #host: OpenHost | null = null;
+  #sleeps: SleepReporter | null = null;
   #halted: string | null = null;
   #notifyTimer: NodeJS.Timeout | null = null;
   #maySettle = false;
@@ -72,6 +80,7 @@ export class WorkHost {
   async open(): Promise<void> {
     const { places, run, telemetry, halts, scopes, record = false, ...activities } = this.#options;
     const { realm, host } = this.#identity;
+    this.#sleeps = reportSleeps((ms) => this.#reportSleep(ms));
     this.#host = await openHost({
       realm,
       name: host,
@@ -90,6 +99,7 @@ export class WorkHost {
       permit: () => (this.#halted === null ? null : { reason: 'halted', detail: this.#halted }),
       telemetry,
       record,
+      clocks: this.#sleeps,
       onCommitted: (writes, loaded) => this.#onCommitted(() => this.#projection.apply(writes, loaded)),
       onFailed: (error) => this.#settled.reject(error),
     });
@@ -116,10 +126,7 @@ export class WorkHost {
   /** Sends a message to the actor, retrying until it is durably handled. Rejects with the reason if it is refused for good. */
   async send<T>(contract: Contract<T>, data: T): Promise<void> {
     const { realm } = this.#identity;
-    // Skein sends these three kinds of message by itself, sometimes in bursts. All others are attributed to the operator.
-    const sourceField = [work.HoldIntent.type, work.WaitIntent.type, work.UsageIntent.type].includes(contract.type)
-      ? {}
-      : { source: `agent:${realm}/operator` };
+    const sourceField = AUTOMATIC_MESSAGES.has(contract.type) ? {} : { source: `agent:${realm}/operator` };
     await this.#host!.say(contract, data, { ...sourceField, subject: work.WORK_ROOM, priority: 0 });
   }
 
@@ -136,7 +143,14 @@ export class WorkHost {
   async close(): Promise<void> {
     this.#closing = true;
     if (this.#notifyTimer !== null) clearTimeout(this.#notifyTimer);
+    this.#sleeps?.close();
     await this.#host?.close();
+  }
+
+  async #reportSleep(ms: number): Promise<void> {
+    const run = this.view()?.run;
+    const isTimed = run !== undefined && run.endedAt === null && run.spec.limits.wallTime !== NO_TIME_LIMIT_MS;
+    if (isTimed && this.#maySettle && !this.#closing) await this.send(work.SleepIntent, { run: run.spec.run, ms });
   }
 
   #onCommitted(apply: () => void): void {

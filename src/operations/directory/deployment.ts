@@ -6,6 +6,7 @@ import { ProblemError, unwrap } from '../../platform/problem.ts';
 import type { DirectoryDeployment } from '../deployment.ts';
 import type { Location } from '../location.ts';
 import type { Runs } from '../repo/index.ts';
+import { isFinderFile } from '../../runtime/embedded/paths.ts';
 import type { Directory } from './directory.ts';
 import { directoryHalts } from './halts.ts';
 
@@ -51,7 +52,7 @@ export function directoryDeployment(
     },
     async restore(options) {
       // A restore replaces the whole directory, so refuse a directory that is not empty and is not a state directory.
-      const isUsed = existsSync(home) && statSync(home).isDirectory() && readdirSync(home).length > 0;
+      const isUsed = existsSync(home) && statSync(home).isDirectory() && !readdirSync(home).every(isFinderFile);
       const existing = isUsed ? locateHome({ ...location, create: false }) : null;
       if (existing?.ok === false) {
         throw new ProblemError({ ...existing.problem, next: 'name a directory that is empty or does not exist yet' });

@@ -19,6 +19,7 @@ import {
   repositoryAt,
   resolveCommit,
 } from '../../shared/workspace/index.ts';
+import { unwritableCacheProblem } from '../../features/run/plan/disk-space.ts';
 import { failure, ProblemError, refuse, unwrap } from '../../platform/problem.ts';
 import type { Outcome } from '../../platform/types.ts';
 import type { Site } from './run-records.ts';
@@ -28,6 +29,8 @@ const CONFIG_FILE = 'skein.yaml';
 export async function check(site: Site, options: CheckOptions): Promise<Outcome<CheckReport>> {
   const located = await locateRepository(site.io, site.repository);
   if (!located.ok) return refuse('missing', located.message, [], located.todo);
+  const problem = unwritableCacheProblem();
+  if (problem !== null) return { ok: false, problem };
   return catchProblem(() => checkIn(site, located.top, options));
 }
 

@@ -2,6 +2,7 @@
  * The checks behind `skein doctor`: whether this machine and this repository can run Skein, and how to fix what is wrong. It
  * reuses the detection code of each feature. It starts no agent, uses no network and changes nothing in the repository.
  */
+import { homedir } from 'node:os';
 import { join } from 'node:path';
 import { StoreError } from '../../core/ports/store.ts';
 import { isInstalled, modelInstallCommand, OPENAI_COMPATIBLE } from '../../shared/agents/model/model-config.ts';
@@ -10,7 +11,7 @@ import { agentsOnPath, detectLogin } from '../../shared/agents/presets/resolve-a
 import { NO_CHECKS } from '../../features/run/index.ts';
 import { userPath } from '../../shared/workspace/environment/env.ts';
 import { direct } from '../../runtime/embedded/exec.ts';
-import { cacheHome, cloneHome, repositoryPlaces } from '../../runtime/embedded/places.ts';
+import { cacheHome, cloneHome, mayCreate, repositoryPlaces } from '../../runtime/embedded/places.ts';
 import { gitVersion } from '../../shared/workspace/repository/open.ts';
 import { readStoreStatus } from '../../runtime/embedded/store/reading.ts';
 import { detectSandbox } from '../../runtime/embedded/supervisor/sandbox.ts';
@@ -18,7 +19,7 @@ import { namespaceRemedy } from '../../runtime/embedded/supervisor/remedy.ts';
 import { agentSandboxProblem } from '../../features/run/workspace/agent-sandbox.ts';
 import { Halts } from '../../platform/halt/halts.ts';
 import { unavailableNote } from '../../features/run/plan/prepare.ts';
-import { freeBytesAt, diskSpaceProblem, directorySize } from '../../features/run/plan/disk-space.ts';
+import { freeBytesAt, diskSpaceProblem, directorySize, unwritableCacheProblem } from '../../features/run/plan/disk-space.ts';
 import type { HaltRow } from '../../platform/halt/types.ts';
 import type { Outcome, Problem } from '../../platform/types.ts';
 import type { Prepared, RunRow } from '../../features/run/types.ts';
@@ -59,6 +60,7 @@ export async function examineMachine(cwd: string): Promise<readonly Finding[]> {
       : { about: 'git', state: 'missing', what: git.message, next: git.todo },
     sandbox,
     await checkCache(),
+    ...checkHome(),
     ...(await checkAgents()),
     files,
     checkOptionalPackages(cwd),
@@ -72,12 +74,13 @@ async function checkSandbox(): Promise<Finding> {
     mode === 'none'
       ? 'agents and checks run with your permissions; changes outside their clones are detected, not prevented'
       : 'checks have no network access; changes outside the clones are detected, not prevented';
-  const next =
-    process.platform === 'linux'
+  const next = why.startsWith('SKEIN_SANDBOX_BACKEND')
+    ? 'unset SKEIN_SANDBOX_BACKEND'
+    : process.platform === 'linux'
       ? namespaceRemedy()
       : process.platform === 'darwin'
         ? why.includes('not installed')
-          ? 'npm install @anthropic-ai/sandbox-runtime'
+          ? 'install Skein again, without --omit=optional'
           : 'run Skein outside any other sandbox: macOS does not nest them'
         : 'use Linux or macOS if you need the full sandbox';
   return warning('sandbox', `${mode}: ${consequence} (${why})`, next);
@@ -85,6 +88,9 @@ async function checkSandbox(): Promise<Finding> {
 
 /** Reports the free space for agents' clones, and warns if they are in a hidden directory that the user did not choose. */
 async function checkCache(): Promise<Finding> {
+  const problem = unwritableCacheProblem();
+  if (problem !== null) return { about: 'cache', state: 'missing', what: problem.what, next: problem.next };
+
   const cache = cacheHome();
   const clones = cloneHome();
   const free = `${((await freeBytesAt(clones)) / 1e9).toFixed(0)} GB free`;
@@ -96,6 +102,12 @@ async function checkCache(): Promise<Finding> {
     );
   }
   return passed('cache', clones === cache ? `${cache}, ${free}` : `${cache}, clones in ${clones}, ${free}`);
+}
+
+function checkHome(): Finding[] {
+  if (mayCreate(homedir())) return [];
+  const what = `${homedir()} is read-only, so agent programs cannot create their state folders there`;
+  return [warning('home', what, 'set HOME to a writable directory')];
 }
 
 /**

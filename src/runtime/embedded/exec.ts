@@ -4,6 +4,7 @@
  */
 import { spawn } from 'node:child_process';
 import type { work } from '../../core/contracts/index.ts';
+import { afterAwake } from './awake-clock.ts';
 
 /**
  * What the program may access. The mode `full` restricts files and the network, `network only` restricts only the network, and
@@ -207,7 +208,7 @@ export const direct: Exec = (argv, options) =>
         // The process group has already exited.
       }
     };
-    const timer = setTimeout(() => kill('timed-out'), options.timeoutMs);
+    const cancelTimeout = afterAwake(options.timeoutMs, () => kill('timed-out'));
     const onAbort = (): void => kill('cancelled');
     options.signal?.addEventListener('abort', onAbort, { once: true });
     if (options.signal?.aborted === true) kill('cancelled');
@@ -223,7 +224,7 @@ export const direct: Exec = (argv, options) =>
     child.stdin?.on('error', () => {}); // a program need not read its input, and its exit status tells how it ended
     if (options.stdin !== undefined) child.stdin?.end(options.stdin);
     const finish = (exitCode: number | null, signalName: string | null, error: string): void => {
-      clearTimeout(timer);
+      cancelTimeout();
       options.signal?.removeEventListener('abort', onAbort);
       resolve({
         ended: error !== '' ? 'not-started' : (ended ?? (signalName === null ? 'exit' : 'signal')),

@@ -28,7 +28,7 @@ export {
 export { openAtRest, openCrypto, sealAtRest } from './crypto/index.ts';
 export { type Account, direct, type Exec, type ExecOptions, type ExecResult, type Sandbox } from './exec.ts';
 export { LineFramer } from './line-framer.ts';
-export { cacheHome, cloneHome, type Places, repositoryPlaces, socketHome, witnessPath } from './places.ts';
+export { cacheHome, cloneHome, type Places, repositoryPlaces, socketHome, witnessPath, mayCreate } from './places.ts';
 export { readProcessIdentity, isAlive, ownIdentity, type ProcessIdentity, temporaryName } from './process-identity.ts';
 export {
   type LedgerVerdict,
@@ -111,7 +111,7 @@ export {
   watchHalts,
 } from './halt/index.ts';
 export { clearPendingHalt, isHaltPending, markHaltPending, PENDING_HALT } from './halt/pending.ts';
-export { entryAt, move, namesIn, realPath, removeAll, within } from './paths.ts';
+export { entryAt, move, namesIn, realPath, removeAll, within, isFinderFile } from './paths.ts';
 export { KNOWN_TOKEN, type Secret, secretsIn } from './secrets/classify.ts';
 export { masked, maskedExec, maskedValue } from './secrets/masked-io.ts';
 export { MASK, Masker } from './secrets/masker.ts';
@@ -237,3 +237,6 @@ export type { escaped } from './store/large-values.ts';
 export { findHaltCopy, hasHaltRecord } from './halt/copy.ts';
 export { createGitStateDirectory, gitDirectories } from './git-state.ts';
 export { pages, readAllPages, recordPages } from './pages.ts';
+export { awakeNow, awakeTimeout } from './awake-clock.ts';
+export { keepAwake, reportSleeps, type SleepReporter } from './machine-sleep.ts';
+export { createShortTemp, shortTemp, shortTempParent } from './short-temp.ts';

@@ -36,6 +36,11 @@ export function namesIn(directory: string): string[] {
   }
 }
 
+/** Whether macOS adds a file of this name to any folder: Finder's view settings, and attributes that the disk cannot store. */
+export function isFinderFile(name: string): boolean {
+  return name === '.DS_Store' || name.startsWith('._');
+}
+
 /** Renames a directory. Returns false if that fails, as when it is gone or a program has removed its permissions. */
 export function move(from: string, to: string): boolean {
   try {

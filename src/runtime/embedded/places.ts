@@ -3,9 +3,9 @@
  * agent can write to go in the user's cache directory or /var/tmp, never in the working tree.
  */
 import { createHash } from 'node:crypto';
-import { accessSync, chmodSync, constants, lstatSync, mkdirSync, writeFileSync } from 'node:fs';
+import { accessSync, chmodSync, constants, existsSync, lstatSync, mkdirSync, writeFileSync } from 'node:fs';
 import { homedir, tmpdir } from 'node:os';
-import { join } from 'node:path';
+import { dirname, join, resolve } from 'node:path';
 
 export interface Places {
   /** The state directory, `<repository>/.skein`. */
@@ -42,8 +42,17 @@ export interface Places {
 export function cacheHome(env: Readonly<Record<string, string | undefined>> = process.env): string {
   if (env.SKEIN_CACHE !== undefined && env.SKEIN_CACHE !== '') return env.SKEIN_CACHE;
   if (env.XDG_CACHE_HOME !== undefined && env.XDG_CACHE_HOME !== '') return join(env.XDG_CACHE_HOME, 'skein');
-  if (process.platform === 'darwin') return join(homedir(), 'Library', 'Caches', 'skein');
-  return join(homedir(), '.cache', 'skein');
+  const usual = join(homedir(), process.platform === 'darwin' ? 'Library/Caches' : '.cache', 'skein');
+  if (mayCreate(usual) || process.getuid === undefined) return usual;
+
+  // A container often has a read-only home directory, or none.
+  const elsewhere = ['/var/tmp', tmpdir()].map((parent) => join(parent, `skein-cache-${process.getuid!()}`));
+  return elsewhere.find(isPrivateAndExecutable) ?? usual;
+}
+
+/** Whether this user can write to the directory, or create it. */
+export function mayCreate(directory: string): boolean {
+  return existsSync(directory) ? mayWrite(directory) : mayCreate(dirname(resolve(directory)));
 }
 
 /**
@@ -115,17 +124,15 @@ export function repositoryPlaces(
 
 /** Returns the directory for control sockets. It must be short, because a socket path is limited to 107 bytes. */
 export function socketHome(env: Readonly<Record<string, string | undefined>> = process.env): string {
+  // After `su`, this still names the previous user's directory.
   const runtimeDirectory = env.XDG_RUNTIME_DIR ?? '';
   return runtimeDirectory !== '' && mayWrite(runtimeDirectory)
     ? join(runtimeDirectory, 'skein')
     : join(tmpdir(), `skein-${process.getuid?.() ?? 0}`);
 }
 
-/**
- * Whether this user can write to the directory. After `su`, `XDG_RUNTIME_DIR` still names the previous user's, which is not
- * writable.
- */
-function mayWrite(directory: string): boolean {
+/** Whether this user can write to the existing directory. */
+export function mayWrite(directory: string): boolean {
   try {
     accessSync(directory, constants.W_OK | constants.X_OK);
     return true;

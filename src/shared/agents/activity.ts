@@ -28,7 +28,7 @@ import { type Preset, presetForAgent } from './presets/preset-table.ts';
 import { type AgentError, oneLine, classifyProviderError, classifyUnreachable } from './provider-errors.ts';
 import { nextPause } from './provider-pauses.ts';
 import { ownTemporaryDirectory } from '../../runtime/embedded/temporary-files.ts';
-import { shortTemp } from './short-temp.ts';
+import { shortTemp } from '../../runtime/embedded/short-temp.ts';
 import { KEEP_BYTES, OUTPUT_BYTES_MAX, type AgentProcessOutcome, runMonitored } from './monitored-process.ts';
 
 export type { AgentActivityDependencies } from './activity-dependencies.ts';

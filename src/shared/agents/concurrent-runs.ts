@@ -1,6 +1,6 @@
 /**
- * Counts this user's runs that are active on the machine, in any repository, so that they can share its cores. Otherwise three
- * runs that each start one agent per core would overload it threefold. Each run registers a file that identifies its process in a
+ * Counts this user's runs that are active on the machine, in any repository, so that they can share it. Otherwise three
+ * runs that each start the default number of agents would overload it threefold. Each run registers a file that identifies its process in a
  * shared directory.
  */
 import { mkdirSync, readdirSync, readFileSync, rmSync, writeFileSync } from 'node:fs';

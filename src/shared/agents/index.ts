@@ -52,3 +52,4 @@ export { FIRST_PAUSE_MS, PAUSE_MINUTES_MAX, type ProviderPause, ProviderPauses }
 export { splitChain, splitUnquoted, splitWords } from './split-words.ts';
 export { resolveStatePath } from './state-folders.ts';
 export { type CostPool } from './cost-pool.ts';
+export { presetNotes } from './presets/plan-notes.ts';

@@ -36,7 +36,7 @@ import { pictureInstructions } from './picture-prompt.ts';
 import { withRunnableChecks } from './runnable-checks.ts';
 import { reproductionPrompt } from './reproduction-prompt.ts';
 import { presetCommand } from './presets/preset-command.ts';
-import { presetForAgent, presetInShellCommand } from './presets/preset-table.ts';
+import { presetForAgent, presetInShellCommand, PRESETS } from './presets/preset-table.ts';
 import { resolveStatePath, type PreparedState, preparePrivateState, prepareState } from './state-folders.ts';
 import { findUndeclaredLogins, type LoginFolder } from './undeclared-logins.ts';
 import { agentPricing } from './cost/agent-pricing.ts';
@@ -139,7 +139,14 @@ export async function prepareLaunch(
   const memoryEnv = preset?.managedSettings?.some((path) => existsSync(path)) === true ? withoutConfig : memory.env;
   const attemptEnv = { TMPDIR: temp, TMP: temp, TEMP: temp, SKEIN_TASK_FILE: taskFile, SKEIN_WORKSPACE: workspace };
   const attachmentsEnv = attached.paths.length === 0 ? {} : { SKEIN_ATTACHMENTS: attachments };
-  const env = { ...baseEnv, ...state.env, ...memoryEnv, ...attemptEnv, ...attachmentsEnv };
+  const env = {
+    ...baseEnv,
+    ...presetDirectories(temp, join(scratch, 'tmp', 'cache')),
+    ...state.env,
+    ...memoryEnv,
+    ...attemptEnv,
+    ...attachmentsEnv,
+  };
   const hidden = payload.sandbox === 'full' ? ((await dependencies.hidden?.()) ?? []) : [];
   const readable = [
     ...(hidden.length === 0 ? [] : [dirname(workspace)]),
@@ -254,6 +261,14 @@ function commandValues(
     scratch,
     usd: budget === null ? '' : (Math.floor(budget / 1e4) / 100).toFixed(2),
   };
+}
+
+/** Every agent gets those of all presets, because a user's script may start any of the programs. */
+function presetDirectories(temp: string, cache: string): Record<string, string> {
+  const variables = PRESETS.flatMap(({ directories = {} }) => Object.entries(directories));
+  return Object.fromEntries(
+    variables.map(([name, path]) => [name, path.replace('{temp}', () => temp).replace('{cache}', () => cache)]),
+  );
 }
 
 /** A value that is too long for an argument is written to a file, and replaced by a sentence that names the file. */

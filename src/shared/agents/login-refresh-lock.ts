@@ -7,6 +7,7 @@ import { createHash } from 'node:crypto';
 import { readFileSync, rmSync, utimesSync } from 'node:fs';
 import { join } from 'node:path';
 import { setTimeout as sleep } from 'node:timers/promises';
+import { awakeNow } from '../../runtime/embedded/awake-clock.ts';
 import { tryLock } from '../../runtime/embedded/directory-lock.ts';
 import { dueTokens, parseEntries } from '../../runtime/embedded/login-file.ts';
 import { cacheHome } from '../../runtime/embedded/places.ts';
@@ -73,7 +74,7 @@ export function deferAbortUntilRefreshed(signal: AbortSignal, lock: RefreshLock 
  */
 function holdLock(lock: string, expiredTokens: () => string[]): RefreshLock {
   const tokens = expiredTokens();
-  const began = performance.now();
+  const began = awakeNow();
   let resolve!: () => void;
   const over = new Promise<void>((done) => (resolve = done));
   let isReleased = false;
@@ -88,7 +89,7 @@ function holdLock(lock: string, expiredTokens: () => string[]): RefreshLock {
   const timer = setInterval(() => {
     const stillExpired = expiredTokens();
     if (stillExpired.length === 0 || tokens.some((token) => !stillExpired.includes(token))) return end(false);
-    if (performance.now() - began > LOCK_MS_MAX) return end(true);
+    if (awakeNow() - began > LOCK_MS_MAX) return end(true);
     try {
       utimesSync(lock, new Date(), new Date());
     } catch {

@@ -6,6 +6,7 @@
  * then consists of the header length and the body length (both u32, big-endian), the header as JSON, and the body. A heartbeat
  * has the header `{}`.
  */
+import { awakeNow } from '../../runtime/embedded/awake-clock.ts';
 import type { TwoWayStream } from '../../runtime/embedded/command-stream.ts';
 
 const GREETING = Buffer.from('\nskein-machine 1\n');
@@ -26,7 +27,7 @@ export class MachineConnection<Outgoing extends object, Incoming extends object>
   #bytes = 0;
   #bytesNeeded = GREETING.length;
   #isGreeted = false;
-  #lastReceivedAt = performance.now();
+  #lastReceivedAt = awakeNow();
   #isClosed = false;
 
   /** `onLost` is called at most once, and not if this end closes the connection. */
@@ -40,7 +41,7 @@ export class MachineConnection<Outgoing extends object, Incoming extends object>
     streams.readable.on('error', () => this.#fail('the connection closed'));
     streams.writable.write(GREETING);
     this.#heartbeat = setInterval(() => {
-      if (performance.now() - this.#lastReceivedAt > SILENCE_MS && this.#isGreeted) {
+      if (awakeNow() - this.#lastReceivedAt > SILENCE_MS && this.#isGreeted) {
         this.#fail(`no data was received for ${SILENCE_MS} ms`);
       } else this.#write(PING, EMPTY_BODY);
     }, PING_MS);
@@ -72,7 +73,7 @@ export class MachineConnection<Outgoing extends object, Incoming extends object>
   }
 
   #receive(chunk: Buffer): void {
-    this.#lastReceivedAt = performance.now();
+    this.#lastReceivedAt = awakeNow();
     this.#chunks.push(chunk);
     this.#bytes += chunk.length;
     while (!this.#isClosed && this.#bytes >= this.#bytesNeeded) {

@@ -10,6 +10,7 @@
  * `work.Over` describes an exceeded limit.
  */
 import type { work } from '../../core/contracts/index.ts';
+import { awakeNow } from '../../runtime/embedded/awake-clock.ts';
 import type { Account } from '../../runtime/embedded/exec.ts';
 import { CostPool, type PooledPayload, type RecordedCosts } from './cost-pool.ts';
 import { hasSpentBudget } from './limit-stop.ts';
@@ -34,7 +35,7 @@ export class Meter {
   readonly #run: string;
   readonly #limits: work.Limits;
   readonly #tokens: Map<string, number>;
-  readonly #startedAt = performance.now();
+  readonly #startedAt = awakeNow();
   #totalTokens: number;
   #running = 0;
   #maxConcurrency = Infinity;
@@ -81,7 +82,7 @@ export class Meter {
         : null;
     const { wallTime: max, ...agentLimits }: Partial<work.AgentAllowance> =
       this.#limits.agents?.find(({ name }) => name === agent) ?? {};
-    const timeLeftMs = (max ?? 0) - (performance.now() - this.#startedAt);
+    const timeLeftMs = (max ?? 0) - (awakeNow() - this.#startedAt);
     let attemptTokens = 0;
     this.#running += 1;
     return {

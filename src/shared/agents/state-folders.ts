@@ -13,7 +13,7 @@ import { basename, join, resolve, sep } from 'node:path';
 import type { work } from '../../core/contracts/index.ts';
 import { ActivityError } from '../../runtime/embedded/activity.ts';
 import { entryAt, realPath, within } from '../../runtime/embedded/paths.ts';
-import { cacheHome } from '../../runtime/embedded/places.ts';
+import { cacheHome, mayCreate } from '../../runtime/embedded/places.ts';
 import { type Preset, PRESETS } from './presets/preset-table.ts';
 import type { StateFolder } from './presets/traits.ts';
 
@@ -82,14 +82,19 @@ export async function prepareState(
   env: Env,
   { agent, repository, sandbox }: Pick<work.AgentPayload, 'agent' | 'repository' | 'sandbox'>,
 ): Promise<PreparedState> {
+  const wanted = new Set([...(preset?.state ?? []), ...declaredFolders(agent.state ?? [], env)]);
   const folders = await Promise.all(
-    [...new Set([...(preset?.state ?? []), ...declaredFolders(agent.state ?? [], env)])].map(async (folder) => {
+    [...wanted].map(async (folder) => {
       const path = resolveStatePath(folder, env);
       const variable = selectingVariable(folder.paths, env);
       const contains = (inner: string): boolean => join(inner, sep).startsWith(join(path, sep));
       if (sandbox === 'full' && contains(env.HOME ?? homedir())) {
         const what = `${variable ?? path} names ${path}, which contains your home directory and would be writable for the agent`;
         throw new ActivityError(`${what}; give the agent a folder of its own`, { retryable: false });
+      }
+      if (folder.isFile !== true && !mayCreate(join(path, folder.sessions ?? ''))) {
+        const remedy = `set ${/^\$(\w+)/.exec(folder.paths[0]!)?.[1] ?? 'HOME'} to a writable directory`;
+        throw new ActivityError(`agent ${agent.name} cannot write to its state folder ${path}; ${remedy}`, { retryable: false });
       }
       if (folder.isFile !== true) await mkdir(join(path, folder.sessions ?? ''), { recursive: true, mode: 0o700 });
       // If only some entries of the folder are preserved, preserve the user's own scripts too. `.` already preserves the whole
@@ -107,7 +112,7 @@ export async function prepareState(
       };
     }),
   );
-  const usesKeychain = process.platform === 'darwin' && preset?.usesKeychain === true;
+  const usesKeychain = PRESETS.some((each) => each.usesKeychain && each.state.some((folder) => wanted.has(folder)));
   const keychains = usesKeychain
     ? [resolveStatePath({ paths: ['~/Library/Keychains'] }, env)].filter((path) => existsSync(path))
     : [];

@@ -66,7 +66,7 @@ export const LIMITS: Flags = {
     type: 'string',
     value: 'N',
     help: 'Maximum number of concurrent agents',
-    default: 'as many as cores and free memory allow',
+    default: 'as many as cores and memory allow',
   },
   'max-attempts': { type: 'string', value: 'N', help: 'Failed attempts after which a task is left open', default: '3' },
   'max-cost': { type: 'string', value: 'USD', help: 'Budget of the whole run', default: '20, counting known costs only' },

@@ -45,7 +45,9 @@ describe.skipIf(!canConfine)('in a sandbox (full), a preview', { timeout: 120_00
     expect(existsSync(join(project.top, '.skein/runs/preview-1'))).toBe(false);
 
     const { entries } = readEntryRange(repositoryPlaces(project.top).store('1'), 0, 10_000);
-    const previews = entries.map(({ body }) => Buffer.from(body ?? []).toString()).filter((text) => text.includes('"preview"'));
+    const previews = entries
+      .map((entry) => Buffer.from(entry.body ?? []).toString())
+      .filter((text) => text.includes('"preview"'));
     expect(previews.map((text) => JSON.parse(text))).toMatchObject([{ sent: 'preview', task: 'title' }]);
     expect((await project.skein('verify', '1')).code).toBe(0);
   });

@@ -103,6 +103,11 @@ export type Wait = Static<typeof Wait>;
  */
 export const WaitIntent: Contract<Wait> = builtInContract('work.intent.wait.v1', Wait);
 
+const Sleep = Type.Object({ run: Name, ms: Type.Integer({ minimum: 1 }) }, closed);
+export type Sleep = Static<typeof Sleep>;
+/** Reports that the machine has just slept for `ms`, which the session's time limit does not count. */
+export const SleepIntent: Contract<Sleep> = builtInContract('work.intent.sleep.v1', Sleep);
+
 const Unknown = Type.Union([Count, Type.Null()]);
 const Usage = Type.Object(
   {

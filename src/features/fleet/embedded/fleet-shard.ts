@@ -11,7 +11,7 @@ import { userHash } from '../../../core/protocol/user-key.ts';
 import { backoffMs } from '../../../core/structures/retry.ts';
 import { hostId } from '../../../platform/host-address.ts';
 import { InterruptedError } from '../../../runtime/embedded/index.ts';
-import { namesIn } from '../../../runtime/embedded/paths.ts';
+import { namesIn, isFinderFile } from '../../../runtime/embedded/paths.ts';
 import type { FlowClient } from '../../flow/client/client.ts';
 import { NonRetryableError } from '../../flow/index.ts';
 import { MEMORY_REALM } from '../../memory/location.ts';
@@ -61,7 +61,8 @@ export class FleetShard implements RemoteCalls {
     ];
     // The shard is needed if the directory has any host besides those in `ownHostIds`. That includes the fleet's shard from an
     // earlier start, which may have open requests.
-    const isNeeded = (): boolean => namesIn(join(this.#home, 'hosts')).some((id) => !ownHostIds.includes(id));
+    const isNeeded = (): boolean =>
+      namesIn(join(this.#home, 'hosts')).some((id) => !ownHostIds.includes(id) && !isFinderFile(id));
     if (isNeeded()) await this.open();
     else void this.#openWhen(isNeeded);
   }

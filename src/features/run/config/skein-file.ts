@@ -369,7 +369,7 @@ export const SkeinFile = Type.Object(
         {
           minutes: option('Time limit of one session in minutes. Default: none for a task list, 10 for goals.', Minutes),
           agents: option(
-            'Maximum number of concurrent agents. Default: as many as cores and free memory allow; 4 tickets in `skein watch`.',
+            'Maximum number of concurrent agents. Default: as many as cores and memory allow; 4 tickets in `skein watch`.',
             Concurrency,
           ),
           checks: option('Maximum number of changes checked concurrently. Default: half the cores.', Concurrency),

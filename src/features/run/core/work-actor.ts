@@ -85,6 +85,7 @@ export class WorkActor implements Actor<ActorInput, WorkQuestion, WorkView> {
     work.ReplyIntent,
     work.OutwardIntent,
     work.DismissalIntent,
+    work.SleepIntent,
   ];
   readonly #state: RunState = new RunState();
   readonly #stopping: Stopping = new Stopping(this.#state);
@@ -176,6 +177,8 @@ export class WorkActor implements Actor<ActorInput, WorkQuestion, WorkView> {
         return this.#sessions.onOutward(envelope.data as work.Outward);
       case work.DismissalIntent.type:
         return this.#sessions.onDismissal(envelope.data as work.Dismissal);
+      case work.SleepIntent.type:
+        return this.#sessions.onSleep(envelope.data as work.Sleep);
       case work.ReplyIntent.type:
         return this.#replies.receive(envelope.data as work.Reply);
       case work.ResumeIntent.type: {

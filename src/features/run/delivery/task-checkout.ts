@@ -15,6 +15,7 @@ import { mergeTrees, runtimeGit } from '../../../shared/workspace/repository/com
 import { taskSlug } from '../../../shared/workspace/repository/names.ts';
 import type { GitIo } from '../../../shared/workspace/index.ts';
 import type { RunView, TaskCheckout } from '../types.ts';
+import { isFinderFile } from '../../../runtime/embedded/paths.ts';
 import { asUser } from './as-user.ts';
 import type { Preparation } from './checkout-dependencies.ts';
 import { writeAtomic } from '../../../runtime/embedded/atomic-file.ts';
@@ -114,7 +115,8 @@ export async function removeCheckouts(site: CheckoutSite, run: string): Promise<
 
 async function listCheckouts(site: CheckoutSite, run: string): Promise<ReturnType<typeof checkoutLocation>[]> {
   const { path } = checkoutLocation(site, run, '');
-  return existsSync(path) ? (await readdir(path)).map((slug) => checkoutLocation(site, run, slug)) : [];
+  const names = existsSync(path) ? await readdir(path) : [];
+  return names.filter((name) => !isFinderFile(name)).map((slug) => checkoutLocation(site, run, slug));
 }
 
 /**
@@ -154,10 +156,17 @@ async function editedTree(path: string, ref: string): Promise<string | null> {
   }
 }
 
-/** Installed packages are no edits, even in a project that does not ignore them yet. */
+/** Installed packages and Finder's files are no edits, even in a project that does not ignore them yet. */
 async function stageAll(variables: readonly string[], path: string): Promise<void> {
   await gitWith(variables, path, ['add', '--update']);
-  await gitWith(variables, path, ['add', '--all', '--', ':/', ':(exclude,glob)**/node_modules/**']);
+  await gitWith(variables, path, [
+    'add',
+    '--all',
+    '--',
+    ':/',
+    ':(exclude,glob)**/node_modules/**',
+    ':(exclude,glob)**/.DS_Store',
+  ]);
 }
 
 function git(cwd: string, ...args: readonly string[]): Promise<string> {

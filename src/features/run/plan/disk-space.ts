@@ -1,15 +1,25 @@
 /** Measures disk space where a run stores its data, and checks that there is enough to start one. */
 import { readdir, stat, statfs } from 'node:fs/promises';
 import { join } from 'node:path';
-import { cloneHome } from '../../../runtime/embedded/places.ts';
+import { cacheHome, cloneHome, mayCreate } from '../../../runtime/embedded/places.ts';
 import type { Problem } from '../../../platform/types.ts';
 
 const FREE_BYTES_MIN = 2 * 1024 ** 3; // clones and outputs share the disk with the user's own work
 const FREE_INODES_MIN = 50_000; // enough for a few clones of a large repository
 const FILES_COUNTED_MAX = 200_000; // keeps `skein status` fast; a larger directory has an unknown size
 
-/** Returns a problem if there is too little disk space to start a run, and otherwise null. */
+export function unwritableCacheProblem(): Problem | null {
+  const cache = cacheHome();
+  if (mayCreate(cache)) return null;
+  const what = `cannot write to ${cache}, where Skein keeps its checkouts`;
+  return { kind: 'missing', what, details: [], next: 'set SKEIN_CACHE to a writable directory' };
+}
+
+/** Returns a problem if there is too little writable disk space to start a run, and otherwise null. */
 export async function diskSpaceProblem(repository: string): Promise<Problem | null> {
+  const unwritable = unwritableCacheProblem();
+  if (unwritable !== null) return unwritable;
+
   for (const directory of [repository, await nearestExistingDirectory(cloneHome())]) {
     const fs = await statfs(directory);
     const free = fs.bavail * fs.bsize;

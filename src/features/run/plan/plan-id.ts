@@ -4,7 +4,7 @@ import type { Prepared } from '../types.ts';
 
 /**
  * Hashes the commit, tasks, agents, checks, settings and limits. The schedule and the default number of concurrent agents are
- * left out, because they vary with the machine's free memory.
+ * left out, because they vary with the machine.
  */
 export function planId({ spec, costDayMax, machines }: Prepared): string {
   const { planHash: _schedule, tasks, limits, ...settings } = spec;

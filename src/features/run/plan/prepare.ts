@@ -3,12 +3,12 @@
  * its working tree, because that is what agents and checks will see.
  */
 import { stat } from 'node:fs/promises';
-import { availableParallelism, freemem } from 'node:os';
 import { isAbsolute, join, normalize, resolve } from 'node:path';
 import { unusableProgramNotes } from '../../../shared/agents/presets/resolve-agent.ts';
 import { isUnpriced } from '../../../shared/agents/cost/agent-pricing.ts';
 import { priceRemedy } from '../../../shared/agents/cost/price-notes.ts';
 import type { work } from '../../../core/contracts/index.ts';
+import { presetNotes } from '../../../shared/agents/presets/plan-notes.ts';
 import { detectSandbox } from '../../../runtime/embedded/index.ts';
 import {
   agentsOnPath,
@@ -33,7 +33,7 @@ import { screeningSettings } from '../verdict/screening-settings.ts';
 import { agentSandboxProblem } from '../workspace/agent-sandbox.ts';
 import { costNotes } from './cost-notes.ts';
 import { checkedAccess, grantedServiceNotes, hiddenLoginNotes } from '../workspace/access.ts';
-import { mergeAllowances, NO_ALLOWANCES, defaultAllowances } from '../../../platform/default-limits.ts';
+import { mergeAllowances, NO_ALLOWANCES, defaultAllowances, defaultConcurrency } from '../../../platform/default-limits.ts';
 import { planGoalPrograms, wantedGoals } from '../goals/engine/plan-goals.ts';
 import { modelAgentNotes, probeAgent } from './probe-models.ts';
 import { planEvidence } from './plan-evidence.ts';
@@ -54,7 +54,6 @@ import type { Outcome, Problem } from '../../../platform/types.ts';
 const OPEN_ENDED_TIME_MS: number = 10 * 60_000;
 const EXPOSED_KEY_NOTE = 'without the full sandbox, agents and checks can reach the key that signs the commits';
 const ATTEMPTS = 3; // two by the same agent, then one by another
-export const AGENT_MEMORY_BYTES: number = 1.5 * 1024 ** 3; // the measured memory use of a coding agent with its tools
 
 /**
  * Validates a request and turns it into the run's spec and plan, or returns the first problem. In order, it reads the tasks,
@@ -182,11 +181,12 @@ export async function prepare(
     );
   }
   const isOpenEnded = !hasTasks || goals.probes.length > 0;
+  const concurrency = defaultConcurrency();
   const limits: work.Limits = {
-    agentsMax: request.agentsMax ?? Math.max(1, Math.min(availableParallelism(), Math.floor(freemem() / AGENT_MEMORY_BYTES))),
+    agentsMax: request.agentsMax ?? concurrency.agentsMax,
     // Concurrent runs on this machine share the default agent limit.
     ...(request.agentsMax === null ? { agentsShared: true } : {}),
-    checksMax: request.checksMax ?? Math.max(1, Math.floor(availableParallelism() / 2)),
+    checksMax: request.checksMax ?? concurrency.checksMax,
     attemptsMax: request.attemptsMax ?? ATTEMPTS,
     wallTime: request.wallTimeMs ?? (isOpenEnded ? OPEN_ENDED_TIME_MS : NO_TIME_LIMIT_MS),
     costMax: request.costMax,
@@ -275,6 +275,7 @@ export async function prepare(
     ...placed.value.notes,
     ...userAgents.flatMap((agent) => modelNote(agent, isUnpriced(agent, process.env)) ?? []),
     ...[...userAgents, ...reviewers.value].flatMap((agent) => modelAgentNotes(agent, sandbox.mode)),
+    ...userAgents.flatMap((agent) => presetNotes(agent, sandbox.mode)),
     // `only` is null for the user's agents. For an agent that a goal brings, it is that goal's name.
     ...spec.agents.flatMap((agent) => (agent.only === null ? placeholderNotes(agent) : [])),
     ...userAgents.flatMap((agent) => unusableProgramNotes(agent, opened.top)),

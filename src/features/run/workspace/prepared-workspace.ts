@@ -1,13 +1,13 @@
 /** The `work.workspace` activity, which gives an attempt a private clone with its dependencies installed. */
 import { existsSync } from 'node:fs';
-import { copyFile, mkdtemp, readFile, realpath, writeFile } from 'node:fs/promises';
-import { tmpdir } from 'node:os';
+import { copyFile, mkdtemp, readFile, writeFile } from 'node:fs/promises';
 import { dirname, join } from 'node:path';
 import type { work } from '../../../core/contracts/index.ts';
 import { singleQuoted } from '../../../core/kernel/shell-quote.ts';
 import { withAgentPython } from '../../../shared/workspace/environment/agent-python.ts';
 import { copyGrantedFiles } from '../../../shared/workspace/environment/granted-files.ts';
 import { provideDependencies } from '../../../shared/workspace/environment/tree-dependencies.ts';
+import { createShortTemp } from '../../../runtime/embedded/short-temp.ts';
 import { ActivityError, type ActivityFunction } from '../../../runtime/embedded/index.ts';
 import { baseIndexPath, earlierIndexPath, workspaceActivity } from '../../../shared/workspace/index.ts';
 import { removeAll } from '../../../runtime/embedded/paths.ts';
@@ -36,7 +36,7 @@ export function preparedWorkspace({
       const request = { clone: tree, repository, prepared: places.prepared, online: installOnline, setup };
       const dependencies = await provideDependencies({ ...options, ...request });
       await copyGrantedFiles(repository, tree, access);
-      const temp = await realpath(await mkdtemp(join(tmpdir(), 'skein-setup-')));
+      const temp = await createShortTemp('skein-setup-');
       const checkout = { directory: tree, source: repository, temp, dependencies };
       try {
         if (sandbox === 'full' && (await runPostinstall(checkout, options)).length > 0) {

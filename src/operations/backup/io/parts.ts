@@ -4,6 +4,7 @@
  */
 import { type Dirent, readdirSync } from 'node:fs';
 import { join, relative } from 'node:path';
+import { isFinderFile } from '../../../runtime/embedded/paths.ts';
 
 /**
  * How a backup treats a file.
@@ -73,7 +74,7 @@ export interface StateFile {
 export function listStateFiles(home: string, below = ''): readonly StateFile[] {
   const entries: readonly Dirent[] = readdirSync(join(home, below), { recursive: true, withFileTypes: true });
   const found = entries.flatMap((entry): StateFile[] => {
-    if (entry.isDirectory()) return [];
+    if (entry.isDirectory() || isFinderFile(entry.name)) return [];
     const path = relative(home, join(entry.parentPath, entry.name));
     const kind = partKind(path);
     return [{ path, kind: entry.isFile() || kind === 'soft' ? kind : null }];

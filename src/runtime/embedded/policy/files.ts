@@ -22,6 +22,7 @@ import { createStateDirectory } from '../state-directory.ts';
 import { isSeedFile } from '../keys.ts';
 import { openPersonalKey } from '../personal-key.ts';
 import { lockFile } from '../file-lock.ts';
+import { isFinderFile } from '../paths.ts';
 
 /** The format version of stored sets, proposals, capabilities and decisions. Data without a `format` has version 1. */
 const FORMAT = 1;
@@ -116,7 +117,11 @@ function combineFiles(names: readonly string[], text: (name: string) => string):
 }
 
 function listFolder(folder: string): readonly string[] | null {
-  return existsSync(folder) ? readdirSync(folder).toSorted() : null;
+  return existsSync(folder)
+    ? readdirSync(folder)
+        .filter((name) => !isFinderFile(name))
+        .toSorted()
+    : null;
 }
 
 /** Parses a guardrail pack. TOML dates become `YYYY-MM-DD` strings, because packs do not use times of day. */

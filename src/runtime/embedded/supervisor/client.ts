@@ -13,6 +13,7 @@ import { chmodSync, mkdirSync, statSync } from 'node:fs';
 import type { Socket } from 'node:net';
 import { join } from 'node:path';
 import { fileURLToPath } from 'node:url';
+import { afterAwake } from '../awake-clock.ts';
 import { compileCache } from '../compile-cache.ts';
 import type { Exec, ExecOptions, ExecResult } from '../exec.ts';
 import { socketHome } from '../places.ts';
@@ -227,7 +228,7 @@ export async function connectSupervisor(options: SupervisorOptions): Promise<Sup
       let stderrText = '';
       let started: SupervisorProcess | null = null;
       child.stderr!.on('data', (chunk: Buffer) => (stderrText = (stderrText + chunk.toString()).slice(-STDERR_BYTES_MAX)));
-      const timer = setTimeout(() => child.kill('SIGKILL'), LAUNCH_MS_MAX);
+      const cancelKill = afterAwake(LAUNCH_MS_MAX, () => child.kill('SIGKILL'));
       channel.on('error', () => undefined); // the child's `close` event follows
       channel.on(
         'data',
@@ -235,7 +236,7 @@ export async function connectSupervisor(options: SupervisorOptions): Promise<Sup
           json: (message) => {
             const incoming = message as ToHost;
             if (incoming.verb !== 'ready') return onMessage(incoming);
-            clearTimeout(timer);
+            cancelKill();
             started = { child, channel, cleaned: incoming.cleaned };
             resolve(started);
           },
@@ -244,7 +245,7 @@ export async function connectSupervisor(options: SupervisorOptions): Promise<Sup
       );
       let hasExited = false;
       const onExit = (): void => {
-        clearTimeout(timer);
+        cancelKill();
         if (hasExited) return;
         hasExited = true;
         reject(
@@ -339,12 +340,12 @@ export async function connectSupervisor(options: SupervisorOptions): Promise<Sup
     signal?.addEventListener('abort', cancel, { once: true });
     const deadlineMs = given.timeoutMs + (options.graceMs ?? GRACE_MS) + UNRESPONSIVE_MS;
     // Kills a stuck supervisor, whose successor then kills its programs.
-    const watchdog = setTimeout(() => supervisor?.child.kill('SIGKILL'), deadlineMs);
+    const cancelWatchdog = afterAwake(deadlineMs, () => supervisor?.child.kill('SIGKILL'));
     const result = await new Promise<ExecResult>((resolve) => {
       pending.set(id, { options: given, stdout: [], stderr: [], began, started: false, owed: 0, resolve });
       supervisor?.channel.write(frame);
     });
-    clearTimeout(watchdog);
+    cancelWatchdog();
     signal?.removeEventListener('abort', cancel);
     return result;
   };

@@ -12,6 +12,7 @@ import { accessSync, constants, existsSync, readFileSync, statSync } from 'node:
 import { join, resolve as resolvePath } from 'node:path';
 import type { Duplex, Readable } from 'node:stream';
 import { setTimeout as sleep } from 'node:timers/promises';
+import { afterAwake, awakeNow } from '../awake-clock.ts';
 import { HeadTailBuffer } from '../exec.ts';
 import type { AllowanceWatch, WatchedProgram } from './allowances.ts';
 import { killMarked, lowerPriority, MARKER, markCommand, signalGroup, signalMembers, readStartTime } from './process-table.ts';
@@ -134,7 +135,7 @@ function readLoginFiles({ refresh }: StartRequest): string {
 
 /** Starts a program and returns its handle. The result is reported through the `ended` callback. */
 export function startExecution(request: StartRequest, context: ExecutionContext): Execution {
-  const began = performance.now();
+  const began = awakeNow();
   let stdout = new HeadTailBuffer(request.keepBytes);
   let stderr = new HeadTailBuffer(request.keepBytes);
   let tries = 0;
@@ -158,8 +159,8 @@ export function startExecution(request: StartRequest, context: ExecutionContext)
   let releaseSandbox: (() => string) | undefined;
   // A warning to append to the program's stderr.
   let warning = '';
-  const timers = new Set<NodeJS.Timeout>();
-  const runAfter = (ms: number, run: () => void): void => void timers.add(setTimeout(run, ms));
+  const cancelTimers: (() => void)[] = [];
+  const runAfter = (ms: number, run: () => void): void => void cancelTimers.push(afterAwake(ms, run));
 
   const loginsAtStart = readLoginFiles(request);
   // A refresh is in progress while its lock file (`turn`) exists and the login files are still unchanged.
@@ -176,7 +177,7 @@ export function startExecution(request: StartRequest, context: ExecutionContext)
   // Cleans up and reports the result, unless the sandbox failed to start and its setup can be retried.
   const finish = (exitCode: number | null, signalName: string | null): void => {
     if (finished) return;
-    for (const timer of timers) clearTimeout(timer);
+    for (const cancel of cancelTimers.splice(0)) cancel();
     if (watched !== null) context.allowances.remove(watched);
     const problems = [warning, releaseSandbox?.() ?? ''].filter((text) => text !== '');
     releaseSandbox = undefined;
@@ -197,7 +198,7 @@ export function startExecution(request: StartRequest, context: ExecutionContext)
         exitCode,
         signalName,
         truncated: stdout.truncated || stderr.truncated,
-        durationMs: Math.round(performance.now() - began),
+        durationMs: Math.round(awakeNow() - began),
         error,
         ...(retryable ? { retryable } : {}),
         ...(over === undefined ? {} : { over }),
@@ -223,7 +224,7 @@ export function startExecution(request: StartRequest, context: ExecutionContext)
       return start;
     },
     get runningMs() {
-      return Math.round(performance.now() - began);
+      return Math.round(awakeNow() - began);
     },
     credit(bytes) {
       credit += bytes;

@@ -20,6 +20,7 @@ import type { ServerFacts } from '../../llm/server-probe.ts';
 import { Spending, type UsageTotals } from './spending.ts';
 import type { Tool } from './tools.ts';
 import type { Pricing, ReportedCall } from '../cost/call-tally.ts';
+import { awakeTimeout } from '../../../runtime/embedded/awake-clock.ts';
 
 export interface ConversationLimits {
   readonly stepsMax: number;
@@ -103,7 +104,7 @@ export async function runConversation(
     window: limits.window,
     note,
   });
-  const signal = AbortSignal.timeout(Math.max(1, Math.min(Math.ceil(limits.deadline - io.now()), 2 ** 31 - 1)));
+  const signal = awakeTimeout(limits.deadline - io.now());
   const spending = new Spending(limits.price, limits.pricing);
   const finishWith = (ok: boolean, why: string, details: EndDetails = { isOwn: true }): ConversationOutcome => {
     io.say({ type: 'end', ok, why, ...(ok ? {} : details) });

@@ -6,6 +6,7 @@
  */
 import { text } from 'node:stream/consumers';
 import { setTimeout as wait } from 'node:timers/promises';
+import { awakeNow } from '../../../runtime/embedded/awake-clock.ts';
 import { followProxyVariables } from '../../../runtime/embedded/proxy/clients.ts';
 import { type Model, resolveContextSettings, parseModelArgv } from './model-config.ts';
 import { runConversation, type ModelAgentEvent } from './conversation.ts';
@@ -62,7 +63,7 @@ followProxyVariables();
 async function runAttempt(): Promise<string> {
   const planned = parseModelArgv(['model', ...process.argv.slice(2)]);
   if (planned === null) return `these arguments name no model: ${process.argv.slice(2).join(' ')}`;
-  const deadline = performance.now() + Math.max(job.timeoutMs - GRACE_MS, job.timeoutMs / 2);
+  const deadline = awakeNow() + Math.max(job.timeoutMs - GRACE_MS, job.timeoutMs / 2);
 
   // The server may have been restarted with other settings since the run was planned.
   const model = await withServerFacts(planned, job.key);
@@ -90,7 +91,7 @@ async function runAttempt(): Promise<string> {
   const outcome = await runConversation(
     job.prompt,
     { stepsMax, tokensMax, price, pricing, budget, idleMs, deadline, prunes, window, server },
-    { ask: askModel, tools, say: printEvent, now: () => performance.now(), wait: (ms) => wait(ms), random: () => Math.random() },
+    { ask: askModel, tools, say: printEvent, now: () => awakeNow(), wait: (ms) => wait(ms), random: () => Math.random() },
     job.prefix,
   );
   return outcome.ok ? '' : outcome.why;

@@ -58,7 +58,16 @@ export interface PresetTraits {
   /** Maps an environment variable to the cloud provider that it selects. The program then needs that cloud's credentials. */
   readonly clouds: Readonly<Record<string, 'aws' | 'google' | 'azure'>> | undefined;
   readonly state: readonly StateFolder[];
-  /** Whether the program stores its login in the macOS keychain. */
+  /**
+   * Variables that move directories which the program otherwise keeps where the macOS sandbox forbids writing. `{temp}` and `{cache}`
+   * are the attempt's own directories.
+   */
+  readonly directories: Readonly<Record<string, string>> | undefined;
+  /** For a program that runs commands only in the full sandbox: the flags to suggest elsewhere, and all flags with that effect. */
+  readonly commands: { readonly allow: string; readonly allowedBy: RegExp } | undefined;
+  /** The paid calls that appear neither in the program's output nor in its `journal`. */
+  readonly uncountedCalls: string | undefined;
+  /** Whether the program may store its login in the macOS keychain, which the sandbox hides from all others. */
   readonly usesKeychain: boolean;
   /** What to do after a login error, for a program whose login is in the Linux credential store, which the sandbox hides. */
   readonly hiddenLoginRemedy: string | undefined;

@@ -86,6 +86,7 @@ export function childEnv(options: ChildEnv): Record<string, string> {
     TMPDIR: temp,
     TMP: temp,
     TEMP: temp,
+    TMPPREFIX: join(temp, 'zsh'), // where zsh writes here-documents, whatever TMPDIR says
     XDG_CACHE_HOME: cache,
     XDG_STATE_HOME: join(temp, 'state'),
     npm_config_cache: join(cache, 'npm'),

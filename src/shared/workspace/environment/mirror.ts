@@ -7,6 +7,7 @@ import { createHash } from 'node:crypto';
 import * as fs from 'node:fs';
 import { dirname, join, resolve } from 'node:path';
 import { setImmediate, setTimeout } from 'node:timers/promises';
+import { direct } from '../../../runtime/embedded/exec.ts';
 import { removeTree } from '../repository/remove-tree.ts';
 
 /**
@@ -38,13 +39,23 @@ const LAUNCHER_BYTES_MAX = 64 * 1024;
  * ctime has a granularity of up to 10 ms. Pausing this long after copying ensures that any later write changes the file's ctime.
  */
 const CLOCK_TICK_MS = 20;
+/** Node clones a file on Linux, but ignores that request on macOS. */
+const CLONE_COMMAND = process.platform === 'darwin' ? ['/bin/cp', '-c', '-p', '-R'] : null;
+const CLONE_MS_MAX = 30 * 60_000;
 
 /**
  * Runs one pass and returns the new signatures. `known` has the signatures of the previous pass. Never follows links in `to`,
  * which an untrusted program may have modified. Files are cloned (reflinked) if the file system supports it, but never
  * hard-linked.
  */
-export async function mirror(from: string, to: string, known: Signatures, rules: MirrorRules): Promise<Signatures> {
+export async function mirror(
+  from: string,
+  to: string,
+  known: Signatures,
+  rules: MirrorRules,
+  cloneCommand: readonly string[] | null = CLONE_COMMAND,
+): Promise<Signatures> {
+  const isCloned = cloneCommand !== null && (await cloneWhole(cloneCommand, from, to));
   const signatures: Record<string, string> = {};
   let entriesSinceYield = 0;
   let hasCopied = false;
@@ -87,6 +98,7 @@ export async function mirror(from: string, to: string, known: Signatures, rules:
     signatures[key] = signature();
     if (files.length > 0 && (adapt !== null || signatures[key] !== known[key])) {
       for (const [index, name] of files.entries()) {
+        if (isCloned && adapt === null && isCopyOf(originals[index], `${copy}/${name}`)) continue;
         await copyFile(`${source}/${name}`, `${copy}/${name}`, originals[index], adapt);
         if (index % ENTRIES_PER_TURN === ENTRIES_PER_TURN - 1) await setImmediate();
       }
@@ -103,6 +115,19 @@ export async function mirror(from: string, to: string, known: Signatures, rules:
   await visit('');
   if (hasCopied) await setTimeout(CLOCK_TICK_MS);
   return signatures;
+}
+
+/** Clones a tree of which there is no copy yet. Returns false if it did not, and the pass then copies every file. */
+async function cloneWhole(command: readonly string[], from: string, to: string): Promise<boolean> {
+  if ((await ensureUsableDirectory(to)).length > 0) return false;
+  const limits = { timeoutMs: CLONE_MS_MAX, keepBytes: 0, outputBytesMax: Number.MAX_SAFE_INTEGER };
+  return (await direct([...command, `${from}/.`, to], { cwd: to, env: {}, ...limits })).exitCode === 0;
+}
+
+/** The original may have changed while the tree was cloned. */
+function isCopyOf(original: fs.Stats | undefined, path: string): boolean {
+  const copy = fs.lstatSync(path, { throwIfNoEntry: false });
+  return copy?.isFile() === true && copy.size === original?.size && Math.abs(copy.mtimeMs - original.mtimeMs) < 1;
 }
 
 /** Ensures that `path` is a real directory that its owner can access, and returns its entries. */

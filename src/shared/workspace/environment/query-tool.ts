@@ -1,8 +1,8 @@
 /** Asks one of the user's tools a question, such as where it keeps a project's virtual environment. */
 import { execFile } from 'node:child_process';
-import { mkdtemp, realpath } from 'node:fs/promises';
-import { homedir, tmpdir } from 'node:os';
-import { delimiter, join } from 'node:path';
+import { homedir } from 'node:os';
+import { delimiter } from 'node:path';
+import { createShortTemp } from '../../../runtime/embedded/short-temp.ts';
 import { ActivityError } from '../../../runtime/embedded/activity.ts';
 import { removeAll } from '../../../runtime/embedded/paths.ts';
 import { detectSandbox, sandboxed } from '../../../runtime/embedded/supervisor/sandbox.ts';
@@ -19,7 +19,7 @@ const OUTPUT_BYTES_MAX = 16 * 1024 * 1024;
  * @throws ActivityError when the tool does not answer in time, since a guess could select the wrong environment.
  */
 export async function queryTool(argv: readonly string[], cwd: string, env: Env): Promise<string | null> {
-  const temp = await realpath(await mkdtemp(join(tmpdir(), 'skein-query-')));
+  const temp = await createShortTemp('skein-query-');
   const releases: ((() => string) | undefined)[] = [];
   try {
     // The macOS sandbox changes this process's working directory, which planning must keep.

@@ -159,7 +159,7 @@ export function isAmong(paths: readonly string[]): (path: string) => boolean {
 }
 
 /** Whether a path from the agent's untrusted index is normalised and passes through no symbolic link. */
-function isInside(tree: string, path: string): boolean {
+export function isInside(tree: string, path: string): boolean {
   if (path.split('/').some((part) => ['', '.', '..'].includes(part))) return false;
   try {
     return realpathSync(join(tree, dirname(path))) === join(realpathSync(tree), dirname(path));

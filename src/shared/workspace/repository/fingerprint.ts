@@ -6,6 +6,7 @@
 import { createHash } from 'node:crypto';
 import { lstat, readdir, readFile } from 'node:fs/promises';
 import { isAbsolute, join, resolve } from 'node:path';
+import { isFinderFile } from '../../../runtime/embedded/paths.ts';
 import { git, type GitIo, repositoryAt } from './git.ts';
 
 export interface Fingerprint {
@@ -57,7 +58,7 @@ export async function fingerprint(io: GitIo, top: string): Promise<Fingerprint> 
   const hookDirectories: [string, string][] = [['hooks', join(commonDir, 'hooks')]];
   if (hooksPath !== null) hookDirectories.push([hooksPath, isAbsolute(hooksPath) ? hooksPath : resolve(top, hooksPath)]);
   for (const [name, directory] of hookDirectories) {
-    for (const hook of await readdir(directory).catch(() => [])) await recordFile(`${name}/${hook}`, join(directory, hook));
+    for (const hook of await listNames(directory)) await recordFile(`${name}/${hook}`, join(directory, hook));
   }
   for (const name of ['config', 'info/exclude', 'info/attributes', 'objects/info/alternates', 'shallow']) {
     await recordFile(name, join(commonDir, name));
@@ -66,7 +67,7 @@ export async function fingerprint(io: GitIo, top: string): Promise<Fingerprint> 
   const heads: Record<string, string> = {};
   const indexes: Record<string, string> = {};
   const headLog: string[] = [];
-  const linked = (await readdir(join(commonDir, 'worktrees')).catch(() => [])).map((name) => join('worktrees', name));
+  const linked = (await listNames(join(commonDir, 'worktrees'))).map((name) => join('worktrees', name));
   for (const name of ['.', ...linked]) {
     const directory = join(commonDir, name);
     heads[name] = (await readFile(join(directory, 'HEAD'), 'utf8').catch(() => '')).trim();
@@ -127,4 +128,8 @@ export function ordinaryChanges(before: Fingerprint, after: Fingerprint): readon
       .filter((ref) => isOrdinaryRefChange(before, after, ref))
       .map((ref) => `commits on ${ref}: ${before.refs[ref] ?? 'nothing'} -> ${after.refs[ref]}`),
   ];
+}
+
+async function listNames(directory: string): Promise<string[]> {
+  return (await readdir(directory).catch(() => [])).filter((name) => !isFinderFile(name));
 }

@@ -128,7 +128,7 @@ export async function openRepository(
   }
   const lines = status.out.split('\0').filter((line) => line !== '');
   const name = lines.find((line) => line.startsWith('# branch.head '))?.slice(14) ?? '(detached)';
-  const changes = lines.filter((line) => !line.startsWith('#')).map(parseStatusPath);
+  const changes = lines.filter((line) => !/^#|^\? (?:.*\/)?\.DS_Store$/.test(line)).map(parseStatusPath);
   const partial = isPartialClone(config);
   const unfetched = partial ? await unfetchedFilesProblem(io, repository, [sha]) : null;
   if (unfetched !== null) return repositoryError(unfetched.message, unfetched.todo);

@@ -60,5 +60,5 @@ export class PathCollisionIndex {
   }
 }
 
-const foldName = (name: string): string => name.normalize('NFC').toLowerCase();
+export const foldName = (name: string): string => name.normalize('NFC').toLowerCase();
 const parentPath = (name: string): string => name.slice(0, Math.max(0, name.lastIndexOf('/')));

@@ -35,6 +35,7 @@ import { changeRef } from './names.ts';
 import { FULL_ID, TextCache } from './objects.ts';
 import { keepRef } from './refs.ts';
 import { classifyChanges, isAmong, tryLstat } from './classify-changes.ts';
+import { spellerOfDisk, withRenames } from './respelled-paths.ts';
 import { refsWithOtherWork } from './side-branches.ts';
 import { stage } from './stage.ts';
 import { baseIndexPath, earlierIndexPath, readAttemptFence } from './workspace.ts';
@@ -256,15 +257,19 @@ async function stageWorkspace(
   // This file lists the paths that installing dependencies created. They are not part of the agent's change.
   const preparedListPath = join(attemptDir, 'prepared');
   const prepared = existsSync(preparedListPath) ? splitNul(readFileSync(preparedListPath, 'utf8')) : [];
+  // What an earlier attempt's change added, and what the agent staged.
+  const stagedEntries = [earlierIndexPath(attemptDir), join(tree, '.git', 'index')].flatMap((index) =>
+    readStagedEntries(index, baseIndex, repository),
+  );
+  const tracked = entries.map(({ path }) => path);
+  const spell = spellerOfDisk(tree, attemptDir, tracked);
   const found = await classifyChanges(
     {
       tree,
-      listing,
+      listing: spell === null ? listing : withRenames(listing, tracked, spell),
       base: entries,
-      // What an earlier attempt's change added, and what the agent staged.
-      staged: [earlierIndexPath(attemptDir), join(tree, '.git', 'index')].flatMap((index) =>
-        readStagedEntries(index, baseIndex, repository),
-      ),
+      // The agent may have renamed a file after staging it. Git on macOS stages a name in composed form.
+      staged: stagedEntries.filter(({ path }) => spell === null || spell(path).normalize('NFC') === path.normalize('NFC')),
       prepared,
       converts: base.hasAttributes || conversions.attributes !== '' || conversions.settings.length > 0,
     },

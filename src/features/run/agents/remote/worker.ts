@@ -4,7 +4,6 @@
  * closes, the worker removes everything that it created.
  */
 import { createHash } from 'node:crypto';
-import { availableParallelism, freemem } from 'node:os';
 import type { work } from '../../../../core/contracts/index.ts';
 import {
   ActivityError,
@@ -21,7 +20,7 @@ import {
 import type { AskMemory } from '../../../../shared/agents/activity-dependencies.ts';
 import { createPack, importPack, listTips } from '../../../../shared/workspace/index.ts';
 import { MachineConnection } from '../../../../shared/agents/index.ts';
-import { AGENT_MEMORY_BYTES } from '../../plan/prepare.ts';
+import { defaultConcurrency } from '../../../../platform/default-limits.ts';
 import { takeTranscript } from '../../history/transcripts.ts';
 import { removeOrphanedRuns, removeUnrecordedRun } from '../../workspace/unrecorded-run-files.ts';
 import { openUnrecordedRun } from '../../unrecorded-run.ts';
@@ -225,8 +224,7 @@ export async function workFor(
     }
   };
 
-  const agentSlots = Math.max(1, Math.min(availableParallelism(), Math.floor(freemem() / AGENT_MEMORY_BYTES)));
-  channel.send({ do: 'hello', version, places: agentSlots, sandbox, tips, confirms: true });
+  channel.send({ do: 'hello', version, places: defaultConcurrency().agentsMax, sandbox, tips, confirms: true });
   await disconnected.promise;
   for (const stop of aborters.values()) stop.abort();
   for (const openRun of openRuns.values()) await (await openRun.catch(() => null))?.close();

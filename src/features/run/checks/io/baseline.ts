@@ -4,6 +4,7 @@
  * check reports either tests or "findings", such as a linter's messages.
  */
 import type { work } from '../../../../core/contracts/index.ts';
+import { awakeNow } from '../../../../runtime/embedded/awake-clock.ts';
 import type { ActivityFunction, ActivityIo } from '../../../../runtime/embedded/activity.ts';
 import { seedingCaches } from '../../../../shared/workspace/environment/build-caches.ts';
 import { readTree } from '../../../../shared/workspace/repository/read-tree.ts';
@@ -49,8 +50,8 @@ export function baselineActivity(checks: Checks): ActivityFunction<work.Baseline
     );
     if (cachedPasses.length === specs.length) return buildResult(cachedPasses, [], false, []);
 
-    const began = performance.now();
-    const hasTimeFor = (ms: number): boolean => ms <= (payload.budget - (performance.now() - began)) * BASELINE_SHARE;
+    const began = awakeNow();
+    const hasTimeFor = (ms: number): boolean => ms <= (payload.budget - (awakeNow() - began)) * BASELINE_SHARE;
     const runs = new BaselineRuns(checks, payload, io);
     const { verdicts, unstable, serial, notes, isOwn } = await measure(runs, specs, hasTimeFor);
     // Cache the passing verdicts, unless the passes disagreed (`serial`) or did not use the tree's own dependencies.

@@ -4,10 +4,10 @@
  */
 import { createHash } from 'node:crypto';
 import { mkdirSync, realpathSync } from 'node:fs';
-import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import type { work } from '../../../../core/contracts/index.ts';
 import { canonicalJson } from '../../../../core/kernel/index.ts';
+import { shortTempParent } from '../../../../runtime/embedded/short-temp.ts';
 import { ActivityError, type ActivityIo } from '../../../../runtime/embedded/activity.ts';
 import type { Places } from '../../../../runtime/embedded/places.ts';
 import { copyGrantedFiles } from '../../../../shared/workspace/environment/granted-files.ts';
@@ -17,7 +17,7 @@ import { releaseCheckout, withdrawCheckout } from '../../../../shared/workspace/
 import { removeInBackground } from '../../../../shared/workspace/repository/remove-tree.ts';
 import { checkConditions, queryNodeVersion } from './conditions.ts';
 import { redetectChecks, isDetected, type PlanOption, treeOnDisk } from './detection/redetect.ts';
-import { PictureCache } from './pictures/picture-cache.ts';
+import { PictureCache, pictureCacheDirectory } from './pictures/picture-cache.ts';
 import { watchPictures } from './pictures/written-pictures.ts';
 import { runPostinstall } from './postinstall.ts';
 import { type Checkout, runCheck, type RunCheckOptions, runInCheckout } from './run.ts';
@@ -145,7 +145,7 @@ export class Checks {
   constructor(options: CheckActivities) {
     this.options = options;
     this.#cache = verdictCache(options.places.verdicts);
-    this.#pictures = new PictureCache(`${options.places.verdicts}-pictures`);
+    this.#pictures = new PictureCache(pictureCacheDirectory(options.places));
     this.env = options.env ?? process.env;
   }
 
@@ -296,8 +296,7 @@ export class Checks {
       .digest('hex')
       .slice(0, 12);
     const checkoutParent = join(places.workspaces(target.run), 'checks', name);
-    // Keep the path short, because tools create sockets in TMPDIR and socket paths are limited to 107 bytes.
-    const temp = join(realpathSync.native(tmpdir()), `skein-${name}`);
+    const temp = join(shortTempParent(), `skein-${name}`);
     try {
       await removeDirectories(places, checkoutParent, temp); // remove what a crashed earlier execution of this activity left behind
       mkdirSync(checkoutParent, { recursive: true });

@@ -143,6 +143,17 @@ export class RunSessions {
     }
   }
 
+  /** Moves the session's deadline by the time that the machine slept. */
+  onSleep({ ms }: work.Sleep): void {
+    const run = this.#state.run;
+    if (run === null || !isActive(run) || run.cancelling) return;
+
+    const deadline = run.deadline + ms;
+    this.#state.putRun({ ...run, deadline });
+    this.#state.effects.timer('deadline', deadline);
+    this.#state.effects.audit({ kind: 'decision', body: { run: run.spec.run, sleptMs: ms } });
+  }
+
   /**
    * Records in the ledger that the run was delivered to a branch. It changes no record, so an ended run's last checkpoint stays
    * valid.

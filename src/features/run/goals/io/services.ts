@@ -5,9 +5,9 @@
  */
 import { createHash } from 'node:crypto';
 import { mkdir, realpath, rm } from 'node:fs/promises';
-import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import type { work } from '../../../../core/contracts/index.ts';
+import { shortTempParent } from '../../../../runtime/embedded/short-temp.ts';
 import type { Exec } from '../../../../runtime/embedded/exec.ts';
 import { childEnv } from '../../../../shared/workspace/environment/env.ts';
 
@@ -40,7 +40,7 @@ export function createServices(options: ServicesOptions): Services {
   // Keep the name short, because socket paths are limited to 107 bytes. It is the same for every session of a run, so crashes
   // leave at most one directory behind.
   const name = createHash('sha256').update(`${options.repository}\0${options.run}`).digest('hex').slice(0, 12);
-  const directory = specs.length === 0 ? null : join(tmpdir(), `skein-s-${name}`);
+  const directory = specs.length === 0 ? null : join(shortTempParent(), `skein-s-${name}`);
   const stop = new AbortController();
   const ended: Promise<unknown>[] = [];
   const alive = new Map<string, Promise<boolean>>();

@@ -16,6 +16,7 @@ import { setTimeout as sleep } from 'node:timers/promises';
 import type { work } from '../../../../core/contracts/index.ts';
 import { watchRun } from '../../../../platform/halt/halt-watch.ts';
 import type { Problem } from '../../../../platform/types.ts';
+import { awakeNow } from '../../../../runtime/embedded/awake-clock.ts';
 import {
   ActivityError,
   type ActivityIo,
@@ -77,7 +78,7 @@ class Drafting {
     this.#agent = prepared.agents[0]!;
     this.#spending = new DraftSpending(run, this.#agent, prepared.limits, places);
     const agentWallTime = prepared.limits.agents?.find(({ name }) => name === this.#agent.name)?.wallTime ?? Infinity;
-    this.#deadline = Date.now() + Math.min(prepared.limits.wallTime, agentWallTime);
+    this.#deadline = awakeNow() + Math.min(prepared.limits.wallTime, agentWallTime);
     this.#draftPath = join(places.home, 'drafts', `${run}.${output.format}`);
   }
 
@@ -173,7 +174,10 @@ class Drafting {
       if (stopped !== null || !budget.ok) return { ...stopped!, details: errors };
       const fence = (this.#attempts += 1);
       onAttempt?.(fence, errors);
-      const agent = { ...this.#agent, timeout: Math.max(1, Math.min(this.#agent.timeout, this.#deadline - Date.now())) };
+      const agent = {
+        ...this.#agent,
+        timeout: Math.max(1, Math.min(this.#agent.timeout, Math.floor(this.#deadline - awakeNow()))),
+      };
       const payload: work.AgentPayload = {
         run,
         repository,
@@ -196,9 +200,9 @@ class Drafting {
       if (fatal !== null) return fatal;
       // The model provider rate-limited the agent. Wait and try again, without counting a failed attempt.
       if (result.provider !== undefined) {
-        const until = rateLimits.recordRateLimit(agent.name, result.provider.retryAfterMs, Date.now()) ?? Infinity;
+        const until = rateLimits.recordRateLimit(agent.name, result.provider.retryAfterMs, Math.floor(awakeNow())) ?? Infinity;
         if (until >= this.#deadline) return providerProblem(agent.name, result.provider);
-        await sleep(until - Date.now(), undefined, { signal: io.signal });
+        await sleep(until - awakeNow(), undefined, { signal: io.signal });
         continue;
       }
       // Do not accept the draft of an agent that failed, because it may be valid and yet incomplete.
@@ -271,7 +275,7 @@ class Drafting {
   }
 
   #timeProblem(): Problem | null {
-    if (Date.now() < this.#deadline) return null;
+    if (awakeNow() < this.#deadline) return null;
     return {
       kind: 'policy',
       what: 'drafting reached its time limit',

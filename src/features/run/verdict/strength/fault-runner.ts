@@ -1,4 +1,5 @@
 /** Runs the tests in one checkout with one fault at a time, and stops at the first test command that notices. */
+import { awakeNow } from '../../../../runtime/embedded/awake-clock.ts';
 import type { ActivityIo } from '../../../../runtime/embedded/index.ts';
 import {
   type EditableCheckout,
@@ -64,7 +65,7 @@ export class FaultRunner {
     this.#checkout = checkout;
     this.#suite = suite;
     const runMs = [...suite.builds, ...suite.tests].reduce((sum, { durationMs }) => sum + durationMs, 0);
-    this.#deadline = performance.now() + Math.min(TIME_LIMIT.msMax, Math.max(TIME_LIMIT.msMin, TIME_LIMIT.runs * runMs));
+    this.#deadline = awakeNow() + Math.min(TIME_LIMIT.msMax, Math.max(TIME_LIMIT.msMin, TIME_LIMIT.runs * runMs));
     this.#io = io;
     this.#editor = new FileEditor(checkout.directory);
     this.#isFresh = isFresh;
@@ -107,7 +108,7 @@ export class FaultRunner {
   }
 
   get isOutOfTime(): boolean {
-    return performance.now() > this.#deadline;
+    return awakeNow() > this.#deadline;
   }
 
   /**

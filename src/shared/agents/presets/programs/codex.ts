@@ -68,7 +68,10 @@ export const codex: PresetTraits = {
       ],
     },
   ],
-  usesKeychain: false,
+  directories: undefined,
+  commands: undefined,
+  uncountedCalls: undefined,
+  usesKeychain: true, // with `cli_auth_credentials_store`
   hiddenLoginRemedy: undefined,
   subscription: undefined,
   readable: undefined,

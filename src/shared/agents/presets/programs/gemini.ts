@@ -75,7 +75,10 @@ export const gemini: PresetTraits = {
       ],
     },
   ],
-  usesKeychain: false,
+  directories: undefined,
+  commands: { allow: '--approval-mode yolo', allowedBy: / (?:-y|--yolo|--approval-mode[ =]yolo|--allowed-tools|--policy)\b/ },
+  uncountedCalls: undefined,
+  usesKeychain: true, // for an API key that was entered in the program
   hiddenLoginRemedy: undefined,
   subscription: undefined,
   readable: undefined,

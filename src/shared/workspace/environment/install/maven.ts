@@ -4,9 +4,9 @@
  * separate local repository. An empty result means that the checkout needs nothing extra.
  */
 import { existsSync } from 'node:fs';
-import { cp, mkdir, mkdtemp, realpath, writeFile } from 'node:fs/promises';
-import { tmpdir } from 'node:os';
+import { cp, mkdir, writeFile } from 'node:fs/promises';
 import { dirname, join } from 'node:path';
+import { createShortTemp } from '../../../../runtime/embedded/short-temp.ts';
 import { removeAll, within } from '../../../../runtime/embedded/paths.ts';
 import { mavenRepository } from '../jvm-options.ts';
 import { changedManifests, findManifests, parentDirectory, readCheckoutText } from './files.ts';
@@ -84,7 +84,7 @@ async function resolveDependencies(
   tool: Omit<PackageManagerCommand, 'argv'>,
   failure: RegExp,
 ): Promise<PackageManagerResult | null> {
-  const scratch = await realpath(await mkdtemp(join(tmpdir(), 'skein-maven-')));
+  const scratch = await createShortTemp('skein-maven-');
   const copy = join(scratch, 'tree');
   const java = join(scratch, 'bin', 'java');
   try {

@@ -3,9 +3,10 @@
  * package registries.
  */
 import { existsSync } from 'node:fs';
-import { mkdtemp, readFile, realpath, writeFile } from 'node:fs/promises';
-import { homedir, tmpdir } from 'node:os';
+import { readFile, writeFile } from 'node:fs/promises';
+import { homedir } from 'node:os';
 import { join } from 'node:path';
+import { createShortTemp } from '../../../../runtime/embedded/short-temp.ts';
 import { ActivityError } from '../../../../runtime/embedded/activity.ts';
 import { removeAll } from '../../../../runtime/embedded/paths.ts';
 import { registryConfiguration, withoutSecrets } from '../credentials.ts';
@@ -52,7 +53,7 @@ export const userCacheDirectory = (request: InstallContext): string =>
   request.env.XDG_CACHE_HOME || join(userHome(request), process.platform === 'darwin' ? 'Library/Caches' : '.cache');
 
 export async function runPackageManager(request: InstallContext, tool: PackageManagerCommand): Promise<PackageManagerResult> {
-  const temp = await realpath(await mkdtemp(join(tmpdir(), 'skein-install-')));
+  const temp = await createShortTemp('skein-install-');
   try {
     const logins = tool.logins === true;
     const npmrc = request.env.npm_config_userconfig ?? request.env.NPM_CONFIG_USERCONFIG ?? join(userHome(request), '.npmrc');

@@ -1,9 +1,9 @@
 /** Gives a program its own services: chooses their ports, provides their directories and templates, and removes them afterwards. */
-import { cp, mkdir, mkdtemp, readFile, realpath, rename, writeFile } from 'node:fs/promises';
-import { tmpdir } from 'node:os';
+import { cp, mkdir, mkdtemp, readFile, rename, writeFile } from 'node:fs/promises';
 import { dirname, join } from 'node:path';
 import type { work } from '../../../../../core/contracts/index.ts';
 import { singleQuoted } from '../../../../../core/kernel/shell-quote.ts';
+import { shortTempParent } from '../../../../../runtime/embedded/short-temp.ts';
 import type { Exec, ExecOptions, ExecResult } from '../../../../../runtime/embedded/exec.ts';
 import type { Lock } from '../../../../../runtime/embedded/file-lock.ts';
 import { entryAt, namesIn } from '../../../../../runtime/embedded/paths.ts';
@@ -146,7 +146,7 @@ async function createTemplate(
 
 /** The path is short, because it holds sockets. Directories of processes that were killed are removed. */
 async function createDirectory(): Promise<string> {
-  const parent = await realpath(tmpdir());
+  const parent = shortTempParent();
   for (const name of namesIn(parent)) {
     const pid = name.startsWith(PREFIX) ? Number.parseInt(name.slice(PREFIX.length)) : 0;
     const isAbandoned = pid > 0 && !isRunning(pid) && entryAt(join(parent, name))?.uid === process.getuid?.();
