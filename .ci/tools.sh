@@ -11,9 +11,9 @@ need_release=(runs watch cluster llm mesh)
 # Prints the tools of the gate or of a capability. A name is a Debian package in debian_command, or has an install_ function.
 tools_for() {
   case "$1" in
-    gate) echo postgresql nats-server iproute2 chromium gitea claude ;;
+    gate) echo postgresql nats-server iproute2 busybox gcc chromium gitea claude ;;
     core) echo postgresql nats-server openssl bubblewrap seaweedfs actionlint ;;
-    runs) echo postgresql redis-server mariadb-server iproute2 bubblewrap oldest_git git-lfs git-crypt gnupg openssh-client python3-pytest python3-pip maven gradle cmake cargo go ruff managers python_managers runners other_runners runner_versions agents actionlint ;;
+    runs) echo postgresql redis-server mariadb-server iproute2 bubblewrap busybox gcc fuse oldest_git git-lfs git-crypt gnupg openssh-client python3-pytest python3-pip maven gradle cmake cargo go ruff managers python_managers runners other_runners runner_versions agents actionlint ;;
     watch) echo postgresql nats-server iproute2 gnupg openssh-client gitea schemas claude ;;
     fleet) echo postgresql nats-server python3-pip maven kafka ;;
     cluster) echo postgresql nats-server iproute2 openssl chromium pgbouncer prometheus deployment kubernetes maven kafka ;;
@@ -37,7 +37,7 @@ debian_command() {
     python3-pytest) echo pytest-3 ;;
     python3-pip) echo pip3 ;;
     maven) echo mvn ;;
-    buildah | cargo | chromium | cmake | curl | debootstrap | fish | git-crypt | git-lfs | nats-server | nginx | openssl | pgbouncer | prometheus | redis-server | zsh) echo "$1" ;;
+    buildah | busybox | cargo | chromium | cmake | curl | debootstrap | fish | gcc | git-crypt | git-lfs | nats-server | nginx | openssl | pgbouncer | prometheus | redis-server | zsh) echo "$1" ;;
     *) return 1 ;;
   esac
 }
@@ -88,6 +88,7 @@ from_conda() {
 
 install_actionlint() { from_conda workflows actionlint actionlint; }
 install_deployment() { from_conda cluster 'vault kubernetes-helm docker-compose' vault helm docker-compose; }
+install_fuse() { [ -d /usr/include/fuse3 ] || install_debian_packages libfuse3-dev; }
 install_gitea() { from_conda forge gitea=1.25.5 gitea; }
 install_go() { from_conda go go go gofmt; }
 install_gradle() { from_conda gradle gradle=9.3.1 gradle; }

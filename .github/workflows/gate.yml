@@ -26,3 +26,40 @@ jobs:
         with:
           cache: gate
       - run: .ci/run
+
+  # The README's two commands, as the runner's ordinary user and with only what the runner has.
+  newcomer:
+    strategy:
+      fail-fast: false
+      matrix:
+        system: [macos-latest, ubuntu-latest]
+    runs-on: ${{ matrix.system }}
+    timeout-minutes: 45
+    steps:
+      - uses: actions/checkout@v5
+        with:
+          persist-credentials: false
+      - run: npm ci
+      - run: npm start
+      - run: npm test
+        env:
+          CI: '' # these systems lack programs for some tests, which the summary names
+      - name: Require the sandbox
+        if: runner.os == 'macOS'
+        run: npm run --silent skein -- doctor | jq -e '.findings[] | select(.about == "sandbox") | .state == "fit"'
+
+  oldest-node:
+    runs-on: ubuntu-latest
+    timeout-minutes: 30
+    steps:
+      - uses: actions/checkout@v5
+        with:
+          persist-credentials: false
+      - uses: actions/setup-node@v5
+        with:
+          node-version: 22.18.0
+      - run: npm ci
+      - name: Replace the pinned Node
+        run: ln -sf "$(command -v node)" node_modules/.bin/node
+      - run: npm start
+      - run: npm test -- test/features/run/conflicts.test.ts test/features/flow/recovery.test.ts

@@ -7,6 +7,7 @@ export const SMOKE: readonly { readonly file: string; readonly name: string }[] 
   { file: 'test/real/one-ticket.test.ts', name: 'one ticket becomes a merged pull request' },
   { file: 'test/cluster/example.test.ts', name: 'finishes the tickets of a killed node once' },
   { file: 'test/surfaces/console/runs-review.test.ts', name: 'with Chromium, a review' },
+  { file: 'test/real/imitated-mac.test.ts', name: 'two conflicting tasks finish and land' },
   { file: 'test/packed/packed.test.ts', name: 'what is published' },
   { file: 'test/packed/packed.test.ts', name: 'installed globally from a git URL' },
 ];
@@ -42,7 +43,7 @@ export const SLOW: readonly string[] = [
   'test/features/forges/{github,github-base,github-tokens,gitlab,gitlab-watch,linear}.test.ts',
   'test/features/models/run.test.ts',
   'test/features/run/model-agent/servers.test.ts',
-  'test/features/run/{catalogue,change-check,check-cost,claims,conflicts,conversations,cost-pool,directory,draft,elsewhere,estimated-cost,land-hooks,land-subsets,merges,pull-request-rewrites,pull-requests,remembered-limits,reputation,review,screening,second-run,taken-change,usage-limits,verdict}.test.ts',
+  'test/features/run/{catalogue,change-check,check-cost,claims,conflicts,conversations,cost-pool,directory,draft,elsewhere,estimated-cost,land-hooks,land-subsets,machines,merges,pull-request-rewrites,pull-requests,remembered-limits,reputation,review,screening,second-run,taken-change,usage-limits,verdict}.test.ts',
   'src/features/run/plan/remaining-tasks.test.ts',
   'test/features/run/checks/{activities,changes,cli-projects,dependencies,guides,known-failures,ordinary-repositories,postinstall,private-copies,strength,unconfigured}.test.ts',
   'test/features/run/evidence/{candidates,reproduction,requirements,revisions}.test.ts',
