@@ -33,13 +33,13 @@ describe.skipIf(!canImitate)('on an imitated Mac', () => {
   it('two conflicting tasks finish and land, and a check refuses a broken change', () => {
     const agent = `
       if grep -q '<<<<' limits.json; then echo '{ "a": 2, "b": 2 }' >limits.json; exit; fi
-      sed -i "s/\\"$SKEIN_TASK\\": 1/\\"$SKEIN_TASK\\": 2/" limits.json
+      sed "s/\\"$SKEIN_TASK\\": 1/\\"$SKEIN_TASK\\": 2/" limits.json >new; mv new limits.json
       touch ~/started-$SKEIN_TASK; until [ -e ~/started-a ] && [ -e ~/started-b ]; do sleep 0.1; done`;
     const read = onMac(
       { ...CALCULATOR, 'limits.json': '{ "a": 1, "b": 1 }\n', 'agent.sh': agent },
       `skein run -m 'a (id: a)' -m 'b (id: b)' --agent 'sh agent.sh' >../run
       skein land; cp limits.json ..
-      sed -i 's/a + b/a - b/' sum.js; skein check >../check || echo $? >../code`,
+      echo 'export const sum = (a, b) => a - b;' >sum.js; skein check >../check || echo $? >../code`,
     );
     const { tasks } = JSON.parse(read('run'));
     expect(tasks.map(({ state }) => state)).toEqual(['landed', 'landed']);

@@ -65,6 +65,7 @@ const NUMBERS = [
   '111 work.intent.reply.v1',
   '112 work.intent.outward.v1',
   '113 work.intent.dismissal.v1',
+  '114 work.intent.sleep.v1',
   '200 fleet.event.offer.v1',
   '201 fleet.intent.need.v1',
   '202 fleet.intent.request.v1',

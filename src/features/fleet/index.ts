@@ -124,3 +124,4 @@ export { answerSentence, type MeshConversation } from './mesh/sentences.ts';
 export { countPlainValues } from './cluster/security/encrypt-stored.ts';
 export { findUsers, type UserPage } from './search/users.ts';
 export type { KeyTable } from './keys/key-table.ts';
+export { showsTimeline } from './cluster/users/restore-notice.ts';

@@ -20,7 +20,7 @@ import { refuse } from '../../platform/problem.ts';
 import type { Outcome } from '../../platform/types.ts';
 import type { RunRow } from '../../features/run/types.ts';
 import { forgetLedger } from '../../platform/witness.ts';
-import { pictureCacheDirectory } from '../../features/run/checks/io/pictures/picture-cache.ts';
+import { pictureCacheDirectory } from '../../runtime/embedded/places.ts';
 import {
   type Site,
   storedRun,

@@ -28,7 +28,16 @@ export {
 export { openAtRest, openCrypto, sealAtRest } from './crypto/index.ts';
 export { type Account, direct, type Exec, type ExecOptions, type ExecResult, type Sandbox } from './exec.ts';
 export { LineFramer } from './line-framer.ts';
-export { cacheHome, cloneHome, type Places, repositoryPlaces, socketHome, witnessPath, mayCreate } from './places.ts';
+export {
+  cacheHome,
+  cloneHome,
+  type Places,
+  repositoryPlaces,
+  socketHome,
+  witnessPath,
+  mayCreate,
+  pictureCacheDirectory,
+} from './places.ts';
 export { readProcessIdentity, isAlive, ownIdentity, type ProcessIdentity, temporaryName } from './process-identity.ts';
 export {
   type LedgerVerdict,

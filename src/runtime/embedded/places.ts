@@ -84,6 +84,11 @@ function isPrivateAndExecutable(directory: string): boolean {
   }
 }
 
+/** Returns the directory for the pictures of cached verdicts. */
+export function pictureCacheDirectory({ verdicts }: Pick<Places, 'verdicts'>): string {
+  return `${verdicts}-pictures`;
+}
+
 /** Returns the path of the witness database for all hosts that share this state directory. */
 export function witnessPath(home: string): string {
   return join(home, 'witness', 'seen.db');

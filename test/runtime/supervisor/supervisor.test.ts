@@ -26,16 +26,22 @@ describe('the process supervisor', () => {
   });
 
   it("returns a program's output, exit status and process identity", async () => {
-    const script = 'pwd; cat; echo no >/dev/stderr; echo "$SKEIN_RUN $SKEIN_EXEC"; nice; exit 3';
+    const script = 'pwd; cat; echo no >/dev/stderr; echo "$SKEIN_RUN $SKEIN_EXEC"; exit 3';
     const result = await warden.exec(['sh', '-c', script], { ...place.options, stdin: 'ünï\n' });
     expect(result).toMatchObject({ ended: 'exit', exitCode: 3, signalName: null, truncated: false, error: '' });
-    expect(result.stdout.toString()).toMatch(/^\/.*wörk dir\nünï\n7 [0-9a-f]{12}-\d+\n-?\d+\n$/);
+    expect(result.stdout.toString()).toMatch(/^\/.*wörk dir\nünï\n7 [0-9a-f]{12}-\d+\n$/);
     expect(result.stderr.toString()).toBe('no\n');
   });
 
   it.for([3, 19])('runs programs at a lower priority than an unprivileged host that was started with nice %i', (level) => {
     const own = world();
-    const request = { record: own.record, sockets: own.sockets, argv: ['nice'], cwd: own.options.cwd, report: true };
+    const request = {
+      record: own.record,
+      sockets: own.sockets,
+      argv: [process.execPath, '-p', 'os.getPriority()'],
+      cwd: own.options.cwd,
+      report: true,
+    };
     const unprivileged = process.platform === 'linux' && process.getuid!() === 0 ? ['setpriv', '--bounding-set=-sys_nice'] : [];
     const host = [process.execPath, join(import.meta.dirname, 'host.ts'), JSON.stringify(request)];
     const { stdout, stderr } = spawnSync('nice', ['-n', String(level), ...unprivileged, ...host], { encoding: 'utf8' });

@@ -2,10 +2,9 @@
  * The PostgreSQL checks of `skein doctor`: whether the database accepts a commit, and whether its settings preserve acknowledged
  * work through a crash and a failover. A finding's state is `fit` (passed), `less` (warning) or `missing` (failed).
  */
-import { SkeinError } from '../../../core/kernel/index.ts';
 import { checkCommit } from '../../../features/fleet/cluster/commit-check.ts';
 import type { Finding } from '../../../operations/repo/index.ts';
-import { IDENTITY_SQL } from '../../../runtime/postgres/restore-sql.ts';
+import { showsTimeline } from '../../../features/fleet/cluster/users/restore-notice.ts';
 
 export type DatabaseSettings = {
   readonly commit: string;
@@ -35,14 +34,8 @@ export async function examineDatabase(database: Parameters<typeof checkCommit>[0
   return [{ about: name, state: ok ? 'fit' : 'missing', what: detail, next: '' }, ...findings];
 }
 
-/** Recovery to a point in time shows as a new timeline. Aurora may refuse to name it, and Neon's never changes. */
 async function restoreFindings(database: Parameters<typeof checkCommit>[0]): Promise<Finding[]> {
-  const query = `SELECT 1 FROM (${IDENTITY_SQL.timeline}) timeline WHERE value IS NOT NULL AND current_setting('neon.timeline_id', true) IS NULL`;
-  const rows = await database.query(query).catch((error: unknown) => {
-    if (error instanceof SkeinError && error.retryable) throw error;
-    return [];
-  });
-  if (rows.length > 0) return [];
+  if (await showsTimeline(database)) return [];
 
   const what = 'PostgreSQL shows no usable timeline, so a restore can look like a restart, and erased users could return';
   const next = 'set SKEIN_TRUST_RESTARTS=false on every node, or run skein forget --apply FILE after every restore';

@@ -6,7 +6,6 @@ import { shellWord } from '../../../core/kernel/index.ts';
 import { isFleetMemory, selectWritableMemories } from '../../../operations/memory/targets.ts';
 import type { Outcome } from '../../../platform/index.ts';
 import { usage } from '../../shared/flags.ts';
-import { isFinderFile } from '../../../runtime/embedded/paths.ts';
 import { memoryOpenOptions, type Target } from './targets.ts';
 
 /**
@@ -24,7 +23,7 @@ export async function findSyncPeer(
   const home = hasMemories(nested) || (isProject && !hasMemories(directory)) ? nested : directory;
   const targets = await selectWritableMemories(home, null);
   if (targets.length === 0) {
-    if (basename(home) === '.skein' || readdirSync(home).every(isFinderFile)) {
+    if (basename(home) === '.skein' || readdirSync(home).every((name) => name === '.DS_Store')) {
       return { ok: true, value: { options: { home }, isNew: true } };
     }
     const reverseSource =

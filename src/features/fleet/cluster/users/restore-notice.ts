@@ -46,6 +46,12 @@ export function describeRestore({ name }: Database): string {
   return `PostgreSQL at ${name} ${WAS_RESTORED}`;
 }
 
+/** Whether recovery to a point in time would show as a new timeline. Aurora may refuse to name it, and Neon's never changes. */
+export async function showsTimeline(database: Database): Promise<boolean> {
+  const query = `SELECT 1 FROM (${IDENTITY_SQL.timeline}) timeline WHERE current_setting('neon.timeline_id', true) IS NULL`;
+  return ((await database.query(query).catch(unlessOutage)) ?? []).length > 0;
+}
+
 export async function hasUsersOrMembers(database: Database, fleet: string): Promise<boolean> {
   return (await hasRows(database, 'record', HAS_USERS, fleet)) || hasRows(database, 'member_key', HAS_MEMBERS, fleet);
 }
@@ -184,13 +190,14 @@ async function hasRows(database: Database, table: string, query: string, fleet: 
 
 async function readIdentity(database: Database): Promise<Identity> {
   const read = async (query: string): Promise<string> => (await database.query<{ value: string }>(query))[0]!.value;
-  const unlessOutage = (error: unknown): null => {
-    if (error instanceof SkeinError && error.retryable) throw error;
-    return null;
-  };
   return {
     copy: await read(IDENTITY_SQL.copy),
     server: await read(IDENTITY_SQL.server).catch(unlessOutage),
     timeline: await read(IDENTITY_SQL.timeline).catch(unlessOutage),
   };
+}
+
+function unlessOutage(error: unknown): null {
+  if (error instanceof SkeinError && error.retryable) throw error;
+  return null;
 }

@@ -31,4 +31,3 @@ export { findServer, installCommand } from './services/installed-servers.ts';
 export { appliesMigrations, projectJob } from './services/jobs.ts';
 export { serviceTitle } from './services/service-table.ts';
 export { withJob } from './services/with-job.ts';
-export { pictureCacheDirectory } from './pictures/picture-cache.ts';

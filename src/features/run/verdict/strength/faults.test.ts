@@ -7,6 +7,7 @@ import { applyMutant, chooseMutants, MUTANTS_MAX } from '../core/strength/mutant
 import { summarizeTrials } from '../core/strength/strength-summary.ts';
 import { trialResult } from '../core/strength/trial-outcome.ts';
 import { findEdits } from './find-edits.ts';
+import { awakeNow } from '../../../../runtime/embedded/awake-clock.ts';
 import { FaultRunner } from './fault-runner.ts';
 import { listFaults, tryFaults } from './try-faults.ts';
 
@@ -160,7 +161,10 @@ it('prepares no reverted hunk once the time budget for mutation testing has run 
   const check = { check: 't', status: 'green', durationMs: 1000, spec: { command: 'make test', directory: '' } };
   const suite = { builds: [], tests: [check], unstable: new Set() };
   const runner = new FaultRunner({ directory: '' }, suite, {}, true);
-  const clock = vi.spyOn(performance, 'now').mockReturnValue(performance.now() + 120_001);
+  // In small steps, because a jump counts as a sleep.
+  let now = performance.now();
+  const clock = vi.spyOn(performance, 'now').mockImplementation(() => now);
+  for (const end = awakeNow() + 120_000; awakeNow() <= end;) now += 1000;
   const tried = vi.spyOn(runner, 'try');
   await tryFaults(faults, runner, () => [], new Set());
   clock.mockRestore();

@@ -7,14 +7,9 @@ import { mkdir, readdir, readFile, stat, unlink, utimes } from 'node:fs/promises
 import { join } from 'node:path';
 import { writeAtomic } from '../../../../../runtime/embedded/atomic-file.ts';
 import type { Blobs } from '../../../../../runtime/embedded/blobs.ts';
-import type { Places } from '../../../../../runtime/embedded/places.ts';
 import type { WrittenPictures } from './written-pictures.ts';
 
 const BYTES_MAX = 512 * 1024 * 1024;
-
-export function pictureCacheDirectory({ verdicts }: Pick<Places, 'verdicts'>): string {
-  return `${verdicts}-pictures`;
-}
 
 export class PictureCache {
   readonly #directory: string;
