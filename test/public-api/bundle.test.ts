@@ -59,8 +59,10 @@ it('loads at most 100 files for each common command', { timeout: 180_000 }, asyn
   const top = repository('loaded-files', { 'a.txt': 'a\n' });
   writeFileSync(join(top, 'b.txt'), 'b\n');
   const run = ['run', '-m', 'Edit', '--agent', 'echo b > a.txt', '--check', 'true'];
+  // The sandbox of macOS is another package, with files of its own.
+  const env = { ...environment(top), ...COMPILED, ...(process.platform === 'darwin' && { SKEIN_SANDBOX_BACKEND: 'none' }) };
   for (const args of [run, ['check', '--check', 'true'], ['status'], ['verify']]) {
-    expect(loadedFiles([BIN, ...args], top, { ...environment(top), ...COMPILED }).length, args[0]).toBeLessThanOrEqual(100);
+    expect(loadedFiles([BIN, ...args], top, env).length, args[0]).toBeLessThanOrEqual(100);
   }
 });
 

@@ -70,7 +70,7 @@ export {
   inspectReplicas,
 } from './cluster/memory/memory-inspection.ts';
 export { addPendingChats, createErasureLog, mergeRevocations, readLog } from './cluster/users/erasure-log.ts';
-export { markErasuresApplied, refuseUnerasedData } from './cluster/users/restore-notice.ts';
+export { markErasuresApplied, refuseUnerasedData, showsTimeline } from './cluster/users/restore-notice.ts';
 export { runJob } from './users/jobs.ts';
 export type { FleetTask, FleetTasks, UserRecords, ChatNote, RevocationNote } from './users/types.ts';
 export { isLive, readRoster } from './cluster/roster.ts';
@@ -124,4 +124,3 @@ export { answerSentence, type MeshConversation } from './mesh/sentences.ts';
 export { countPlainValues } from './cluster/security/encrypt-stored.ts';
 export { findUsers, type UserPage } from './search/users.ts';
 export type { KeyTable } from './keys/key-table.ts';
-export { showsTimeline } from './cluster/users/restore-notice.ts';

@@ -454,7 +454,7 @@ describe('variables and folders of a preset', () => {
     ['~', /contains your home directory/],
     ['/', /contains your home directory/],
     ['state', /neither absolute/],
-    ['~/.cache', /contains Skein's cache/],
+    [process.platform === 'darwin' ? '~/Library' : '~/.cache', /contains Skein's cache/],
   ])('%s is refused as a state folder', (folder, why) => {
     vi.stubEnv('SKEIN_CACHE', '');
     expect(() => agentFor('sh:true', { state: [folder] })).toThrow(why);

@@ -26,7 +26,9 @@ describe('the process supervisor', () => {
   });
 
   it("returns a program's output, exit status and process identity", async () => {
-    const script = 'pwd; cat; echo no >/dev/stderr; echo "$SKEIN_RUN $SKEIN_EXEC"; exit 3';
+    // On Linux, /dev/stderr opens only if the supervisor provides a real pipe.
+    const stderr = process.platform === 'linux' ? '/dev/stderr' : '&2';
+    const script = `pwd; cat; echo no >${stderr}; echo "$SKEIN_RUN $SKEIN_EXEC"; exit 3`;
     const result = await warden.exec(['sh', '-c', script], { ...place.options, stdin: 'ünï\n' });
     expect(result).toMatchObject({ ended: 'exit', exitCode: 3, signalName: null, truncated: false, error: '' });
     expect(result.stdout.toString()).toMatch(/^\/.*wörk dir\nünï\n7 [0-9a-f]{12}-\d+\n$/);

@@ -43,7 +43,7 @@ function twoAgents() {
   const made = repositoryWith(view([working('Parser'), working('987')]));
   made.write('Parser', [
     { type: 'start', text: 'claude', task: 'Parser' },
-    { type: 'message', text: 'Looking\u001b[2J\u0007 now' },
+    { type: 'message', text: 'Looking\u001b[2J \u0007now' },
     { type: 'tool-call', tool: 'Bash', text: 'npm test' },
     { type: 'tool-result', tool: 'Bash', ok: false, text: '1\n2\n3\n4\n5\n6' },
     { type: 'denial', tool: 'Fetch', text: 'not allowed' },

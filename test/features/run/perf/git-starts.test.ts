@@ -2,7 +2,7 @@ import { execFileSync } from 'node:child_process';
 import { readFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { expect, it, onTestFinished, vi } from 'vitest';
-import { direct } from '../../../../src/runtime/embedded/index.ts';
+import { detectSandbox, direct } from '../../../../src/runtime/embedded/index.ts';
 import { openRepository, readObjects } from '../../../../src/shared/workspace/index.ts';
 import { BIN } from '../../../support/cli.ts';
 import { commit, executable, makeRepository, sh, unicodeDirectory, write } from '../repository/support.ts';
@@ -21,7 +21,10 @@ function gitStarts(top: string, ...args: string[]): string[] {
     .split('\n');
 }
 
-it('starts git at most 32 times for a trivial run', async ({ annotate }) => {
+// Without the sandbox, a run also looks for changes to the user's repository.
+const isSandboxed = (await detectSandbox()).mode === 'full';
+
+it.runIf(isSandboxed)('in a sandbox (full), starts git at most 32 times for a trivial run', async ({ annotate }) => {
   await annotate('starts the CLI');
   const top = makeRepository({ 'a.txt': 'a\n' });
   const started = gitStarts(top, 'run', '-m', 'edit', '--agent', 'echo b > a.txt', '--check', 'true');
