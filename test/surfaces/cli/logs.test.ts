@@ -88,7 +88,7 @@ describe('skein logs', () => {
     expect(document.attempts[0].events[1]).toEqual({
       at: expect.stringMatching(/Z$/),
       type: 'message',
-      text: 'Looking\u001b[2J\u0007 now',
+      text: 'Looking\u001b[2J \u0007now',
     });
     const lines = (await call(['logs', '987', '--follow'])).out.trim().split('\n');
     expect(lines.map((line) => JSON.parse(line))).toMatchObject([{ task: '987', fence: 1, type: 'stdout', text: 'one\ntwo' }]);
@@ -116,7 +116,7 @@ describe('progress and status', () => {
   it('show what each agent is doing and its last message', async () => {
     const { call, repository } = twoAgents();
     expect(JSON.parse((await call(['status'])).out).agents).toMatchObject([
-      { task: 'Parser', doing: 'denied: Fetch not allowed', said: 'Looking\u001b[2J\u0007 now' },
+      { task: 'Parser', doing: 'denied: Fetch not allowed', said: 'Looking\u001b[2J \u0007now' },
       { task: '987', doing: null, said: 'two' },
     ]);
     expect((await call(['status'], 'both')).out).toContain('Parser#1  denied: Fetch not allowed · "Looking  now"');
