@@ -1,3 +1,4 @@
+import { statSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join, relative } from 'node:path';
 import { defineConfig } from 'vitest/config';
@@ -13,14 +14,16 @@ for (const name of Object.keys(process.env)) if (/^SKEIN_(?:EMBEDDINGS_|RERANKER
 
 const globalSetup = './test/support/build.ts';
 const PROJECT_ORDER = ['chaos', 'slow', 'system', 'unit'];
+const UNRECORDED = 1e6; // seconds
 
 /** A long file that started last would leave the other workers idle. A project's files stay together, so that they share workers. */
 class LongestFirst extends BaseSequencer {
   override sort(files: TestSpecification[]): Promise<TestSpecification[]> {
     const durations = readDurations();
     const rank = ({ project }: TestSpecification): number => PROJECT_ORDER.indexOf(project.name);
-    // A file without a recorded duration may be long.
-    const seconds = ({ moduleId }: TestSpecification): number => durations[relative(process.cwd(), moduleId)] ?? Number.MAX_VALUE;
+    // A file without a record may be long. Among such files, the size is the best guess.
+    const seconds = ({ moduleId }: TestSpecification): number =>
+      durations[relative(process.cwd(), moduleId)]?.wall ?? UNRECORDED + statSync(moduleId).size;
     return Promise.resolve(files.toSorted((a, b) => rank(a) - rank(b) || seconds(b) - seconds(a)));
   }
 }
@@ -35,7 +38,7 @@ export default defineConfig({
     maxConcurrency: 2, // within a file: each concurrent test starts processes of its own
     sequence: { sequencer: LongestFirst },
     expect: { poll: { timeout: 30_000 } }, // generous, because speed belongs in benchmarks
-    reporters: ['default', './tools/test/closing-line.ts', './tools/test/recorder.ts'],
+    reporters: ['default', './tools/test/recorder.ts', './tools/test/closing-line.ts'],
     // Without `isolate` the files of a worker share one module graph: a graph for each file was an eighth of the time.
     projects: [
       {

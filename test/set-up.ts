@@ -1,12 +1,17 @@
 /** Runs before each system test file: what one file leaves behind, on the machine or in the environment, the next one never sees. */
 import { afterAll } from 'vitest';
+import { readCpuSeconds } from './cpu-time.ts';
 import { clearLeavings } from './leavings.ts';
 
 const CLEARING_MS_MAX = 300_000; // whole installations, on a disk that others use as well
 const environment = { ...process.env };
+const cpuAtStart = readCpuSeconds();
 
-afterAll(() => {
+// oxlint-disable-next-line no-empty-pattern -- vitest reads the names of fixtures from this parameter
+afterAll(({}, file) => {
   clearLeavings();
+  Object.assign(file.meta, { cpuSeconds: readCpuSeconds() - cpuAtStart });
+
   for (const name of Object.keys(process.env)) if (!(name in environment)) delete process.env[name];
   Object.assign(process.env, environment);
 }, CLEARING_MS_MAX);

@@ -1,5 +1,5 @@
 /**
- * Runs a tier of the tests with vitest. `--record` also writes each file's duration to test/durations.json.
+ * Runs a tier of the tests with vitest.
  *
  * - `npm test [-- FILTER...]`: unit tests, properties and quick system tests. A filter selects from all tests.
  * - `npm test -- smoke`: the gate's few tests against real programs.
@@ -70,8 +70,7 @@ function selectFull(args: readonly string[]): Selection {
   };
 }
 
-const given = process.argv.slice(2);
-const { args, env, onFinished } = select(given.filter((arg) => arg !== '--record'));
+const { args, env, onFinished } = select(process.argv.slice(2));
 const scratch = mkdtempSync(join(tmpdir(), 'skein-test-run-'));
 const unfinished = join(scratch, 'unfinished');
 const vitest = fileURLToPath(new URL('../node_modules/vitest/vitest.mjs', import.meta.url));
@@ -80,7 +79,6 @@ const child = spawn(process.execPath, [vitest, 'run', ...args], {
   env: {
     ...process.env,
     ...env,
-    ...(given.includes('--record') ? { SKEIN_TEST_RECORD: '1' } : {}),
     SKEIN_TEST_UNFINISHED: unfinished,
   },
 });

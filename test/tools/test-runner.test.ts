@@ -20,7 +20,14 @@ describe('npm test', () => {
   beforeAll(() => {
     project = temporaryDirectory('tests');
     symlinkSync(join(root, 'node_modules'), join(project, 'node_modules'));
-    const setUp = ['test/set-up.ts', 'test/leavings.ts', 'test/seeds.ts', 'test/support/build.ts', 'vitest.config.ts'];
+    const setUp = [
+      'test/set-up.ts',
+      'test/cpu-time.ts',
+      'test/leavings.ts',
+      'test/seeds.ts',
+      'test/support/build.ts',
+      'vitest.config.ts',
+    ];
     for (const file of ['tools/test.ts', 'tools/test', ...setUp]) {
       cpSync(join(root, file), join(project, file), { recursive: true });
     }
@@ -125,7 +132,7 @@ describe('npm test', () => {
 
   it('continues an interrupted full run of a capability, unless the tree has changed', () => {
     spawnSync('git', ['init', '-q'], { cwd: project });
-    for (const folder of ['.ci', 'test/packed']) mkdirSync(join(project, folder));
+    mkdirSync(join(project, 'test/packed'));
     writeFileSync(join(project, '.gitignore'), 'node_modules\n.ci\n');
     const write = (name: string, body: string) =>
       writeFileSync(
@@ -154,8 +161,32 @@ describe('npm test', () => {
     expect(continued.code).toBe(1);
     interrupt(); // the finished run has left no progress, so the interrupting file runs again
     write('fails', '');
-    expect(run('', 'full', 'surfaces', '--record').lines.at(-1)).toBe('3 passed, 0 failed, 0 skipped');
-    expect(Object.keys(JSON.parse(readFileSync(join(project, 'test/durations.json'), 'utf8')))).toHaveLength(3);
+    expect(run('', 'full', 'surfaces').lines.at(-1)).toBe('3 passed, 0 failed, 0 skipped');
+  });
+
+  it('records the wall and CPU time of each file, and starts the slowest file first in the next run', () => {
+    const folder = join(project, 'test/timed');
+    mkdirSync(folder);
+    const write = (name: string, body: string) =>
+      writeFileSync(
+        join(folder, `${name}.test.ts`),
+        `import { execFileSync } from 'node:child_process';\nimport { appendFileSync } from 'node:fs';\nimport { it } from 'vitest';
+         it('${name}', () => { appendFileSync('.ci/order', '${name} '); ${body} });`,
+      );
+    write('long', "execFileSync(process.execPath, ['-e', 'while (process.cpuUsage().user < 1e6);']);");
+    write('short', `/* ${'a larger file '.repeat(20)} */`);
+    const record = join(project, '.ci/durations/quick.json');
+
+    const { lines } = run('', 'test/timed', '--maxWorkers=1');
+    const { cpu, wall } = JSON.parse(readFileSync(record, 'utf8'))['test/timed/long.test.ts'];
+    expect(wall).toBeGreaterThan(0);
+    expect(cpu).toBeGreaterThanOrEqual(process.platform === 'linux' ? 1 : 0); // only Linux reports the programs' time
+    expect(lines).toContainEqual(expect.stringMatching(/ s +[\d.]+ s {2}test\/timed\/long.test.ts$/));
+
+    writeFileSync(record, JSON.stringify({ 'test/timed/long.test.ts': { wall: 9 }, 'test/timed/short.test.ts': { wall: 1 } }));
+    run('', 'test/timed', '--maxWorkers=1');
+    expect(readFileSync(join(project, '.ci/order'), 'utf8')).toBe('short long long short ');
+    rmSync(folder, { recursive: true });
   });
 
   it('does not count a file with an unhandled error as passed when it continues', () => {

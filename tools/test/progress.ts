@@ -5,7 +5,6 @@
 import { execFileSync } from 'node:child_process';
 import { createHash } from 'node:crypto';
 import { existsSync, readFileSync, writeFileSync } from 'node:fs';
-import { DURATIONS_FILE } from './durations.ts';
 
 export const PROGRESS_FILE = '.ci/progress';
 
@@ -29,7 +28,7 @@ function hashWorkingTree(): string {
   const paths = execFileSync('git', list, { encoding: 'utf8' }).split('\0').toSorted();
   const hash = createHash('sha256');
   for (const path of paths) {
-    if (path !== DURATIONS_FILE && existsSync(path)) hash.update(`${path}\0`).update(readFileSync(path)).update('\0');
+    if (existsSync(path)) hash.update(`${path}\0`).update(readFileSync(path)).update('\0');
   }
   return hash.digest('hex');
 }
