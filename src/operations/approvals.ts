@@ -3,7 +3,7 @@
  * grouped by flow, the engine that runs a fleet's agents.
  */
 import { type DeliveredDecision, findApproval, openDecider } from '../features/flow/approvals/approval-store.ts';
-import { failure, ProblemError, unwrap } from '../platform/problem.ts';
+import { ProblemError, unwrap } from '../platform/problem.ts';
 import type { Deployment } from './deployment.ts';
 import type { StoredApprovals, Signer } from './types.ts';
 
@@ -25,7 +25,11 @@ export function isApprovalId(word: string): boolean {
 export async function findApprovals(deployment: Deployment, ids: readonly string[], withData: boolean): Promise<StoredApprovals> {
   const other = ids.find((word) => !isApprovalId(word));
   if (other !== undefined) {
-    throw failure('usage', `"${other}" is not an approval id: name either messages or the tasks of a run`, 'skein review');
+    throw new ProblemError({
+      kind: 'usage',
+      what: `"${other}" is not an approval id: name either messages or the tasks of a run`,
+      next: 'skein review',
+    });
   }
   const isWanted = (id: string): boolean => ids.length === 0 || ids.includes(id);
   const stored = await deployment.approvals((id) => withData && isWanted(id));

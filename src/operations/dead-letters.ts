@@ -8,7 +8,7 @@ import type { LetterPosition, LetterTally, RecordQuery } from '../core/ports/ind
 import { recordValue } from '../core/ports/tables.ts';
 import type { FleetSource, RetryPlan } from '../features/fleet/index.ts';
 import type { DeadLetterDone, Outcome } from '../platform/index.ts';
-import { failure } from '../platform/problem.ts';
+import { ProblemError } from '../platform/problem.ts';
 import { recordPages } from '../runtime/embedded/pages.ts';
 
 const PAGE = 500;
@@ -125,7 +125,7 @@ export async function findLetter({ place, main, hosts }: LetterStores, suffix: s
     found.length <= 1
       ? `${only === undefined ? place : only.replace(/^(?=\d+$)/, 'run ')} has no dead letter "${suffix}"`
       : `"${suffix}" matches ${found.length} dead letters: use a longer suffix`;
-  throw failure('usage', what, `skein dlq list${only === undefined ? '' : ` --run ${only}`}`);
+  throw new ProblemError({ kind: 'usage', what, next: `skein dlq list${only === undefined ? '' : ` --run ${only}`}` });
 }
 
 /**
@@ -135,7 +135,8 @@ export async function findLetter({ place, main, hosts }: LetterStores, suffix: s
 export async function planRetry({ store, letter }: FoundLetter, from?: string): Promise<RetryPlan | null> {
   const { planRetry: retryPlanOf } = await import('../features/fleet/inspect/retry-plan.ts');
   const plan = await retryPlanOf(() => store.source(), store.host, letter, from);
-  if (typeof plan === 'string') throw failure('usage', plan, `skein dlq show ${letter.key} --run ${store.host}`);
+  if (typeof plan === 'string')
+    throw new ProblemError({ kind: 'usage', what: plan, next: `skein dlq show ${letter.key} --run ${store.host}` });
   return plan;
 }
 

@@ -6,7 +6,7 @@ import { existsSync } from 'node:fs';
 import { SkeinError } from '../core/kernel/index.ts';
 import type { ConnectClusterOptions, FleetConnection } from '../features/fleet/index.ts';
 import { locateHome } from '../platform/home-location.ts';
-import { failure, unwrap } from '../platform/problem.ts';
+import { ProblemError, unwrap } from '../platform/problem.ts';
 import type { Deployment, DirectoryDeployment, PostgresDeployment } from './deployment.ts';
 import { directoryDeployment } from './directory/deployment.ts';
 import { findCluster, fleetsWithNode, type Location, openDirectory, namesRun } from './location.ts';
@@ -51,7 +51,11 @@ function clusterOfTarget(location: Location, { reach, fleet }: Target): ConnectC
 async function openLocal(location: Location, target: Target): Promise<DirectoryDeployment> {
   const { reach, subject, fleet = null } = target;
   if (reach === 'fleet' && target.requiresCluster === true) {
-    throw failure('usage', `this is not the home of a node of the fleet ${fleet}`, 'pass --store, or leave out --fleet');
+    throw new ProblemError({
+      kind: 'usage',
+      what: `this is not the home of a node of the fleet ${fleet}`,
+      next: 'pass --store, or leave out --fleet',
+    });
   }
   if (target.withoutRuns === true) return directoryDeployment(location, unwrap(locateHome(location)));
   const runs = unwrap(await openDirectory(location, namesRun(subject)));
@@ -59,8 +63,11 @@ async function openLocal(location: Location, target: Target): Promise<DirectoryD
 }
 
 function clusterProblem({ code, message }: SkeinError, { reach }: Target, isConnected: boolean): Error {
-  if (code === 'invalid-option') return failure('usage', message, reach === 'fleet' ? '' : 'skein doctor');
-  return isConnected ? failure('refused', message, '') : failure('missing', message, 'skein doctor');
+  if (code === 'invalid-option')
+    return new ProblemError({ kind: 'usage', what: message, next: reach === 'fleet' ? '' : 'skein doctor' });
+  return isConnected
+    ? new ProblemError({ kind: 'refused', what: message, next: '' })
+    : new ProblemError({ kind: 'missing', what: message, next: 'skein doctor' });
 }
 
 /**

@@ -7,7 +7,7 @@ import type { work } from '../core/contracts/index.ts';
 import { SkeinError } from '../core/kernel/index.ts';
 import { completionLabel } from '../core/protocol/runs/completion.ts';
 import { type AgentState, listStates } from '../features/fleet/inspect/states.ts';
-import { failure } from '../platform/problem.ts';
+import { ProblemError } from '../platform/problem.ts';
 import type { CodingRequest } from './coding/contract.ts';
 import type { TaskState } from './coding/task-state.ts';
 import type { StoredFleet } from './deployment.ts';
@@ -137,7 +137,11 @@ export function buildContinuationMessage(
   action: Pick<CodingRequest, 'reply' | 'approve'>,
 ): { readonly contract: string; readonly data: unknown; readonly user?: string } {
   if (ticket?.isOpen === false) {
-    throw failure('refused', `the ticket ${ticket.id} is closed or has lost its label`, 'reopen it first');
+    throw new ProblemError({
+      kind: 'refused',
+      what: `the ticket ${ticket.id} is closed or has lost its label`,
+      next: 'reopen it first',
+    });
   }
   const request = { task, ...call?.terms, ...action };
   if (ticket !== null) return { contract: Work.type, data: { ticket: ticket.id, key: FROM_PERSON, request } };

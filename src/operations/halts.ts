@@ -3,7 +3,7 @@ import { HALT_SCOPES, isHaltScope } from '../core/protocol/halts/halt-order.ts';
 import { findFreezes } from '../platform/halt/orders.ts';
 import { hostId, storedName } from '../platform/host-address.ts';
 import type { HaltRequest, HaltRow, ResumeReport } from '../platform/index.ts';
-import { failure, unwrap } from '../platform/problem.ts';
+import { ProblemError, unwrap } from '../platform/problem.ts';
 import type { Deployment } from './deployment.ts';
 import type { Deployments } from './deployments.ts';
 import { formatHalt } from './halt-text.ts';
@@ -35,7 +35,7 @@ export function haltScope(target: string | undefined, isScope: (scope: string) =
   // Use the host's id, since its name may have characters that a scope cannot.
   if (realm !== undefined) return `host/${hostId(realm, name!)}`;
   const what = `"${target}" is not a halt target: use all, a run number, fleet/NAME, agent:FLEET/NAME, or a name that starts with ${HALT_SCOPES.join('/, ')}/`;
-  throw failure('usage', what, 'skein halt agent/a17');
+  throw new ProblemError({ kind: 'usage', what, next: 'skein halt agent/a17' });
 }
 
 /** Orders a halt of any level for a scope, and waits up to five seconds for the acknowledgements. */
@@ -78,7 +78,12 @@ export async function isLocalHalt(deployment: Deployment, id: string): Promise<b
   const shared = rows.find((row) => !row.local);
   if (local === undefined || shared === undefined) return local !== undefined;
   const details = [`this state directory: ${formatHalt(local)}`, `the cluster: ${formatHalt(shared)}`];
-  throw failure('usage', `two halts are called ${id}`, 'add --local for the first, or --store URL for the second', details);
+  throw new ProblemError({
+    kind: 'usage',
+    what: `two halts are called ${id}`,
+    next: 'add --local for the first, or --store URL for the second',
+    details,
+  });
 }
 
 /** The halts of a state directory and of its cluster, each with the deployment that can lift it. Writes nothing. */

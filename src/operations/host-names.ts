@@ -2,7 +2,7 @@
 import { hint } from '../core/kernel/edit-distance.ts';
 import { hostId, storedName } from '../platform/host-address.ts';
 import type { StoredHost } from '../platform/index.ts';
-import { failure, type ProblemError } from '../platform/problem.ts';
+import { ProblemError } from '../platform/problem.ts';
 
 const NAMES_MAX = 20;
 
@@ -33,5 +33,5 @@ export function unknownHost(hosts: readonly StoredHost[], input: string, home: s
   const names = input.startsWith('host/') ? labels : [...new Set(labels.map((label) => owningFleet(label, flows) ?? label))];
   const shown = `${names.slice(0, NAMES_MAX).join(', ')}${names.length > NAMES_MAX ? ', ...' : ''}`;
   const what = `${home} has no run, fleet, flow or host "${input}"${hint(input, names)}`;
-  return failure('usage', what, 'skein status', names.length === 0 ? [] : [`it has ${shown}`]);
+  return new ProblemError({ kind: 'usage', what, next: 'skein status', details: names.length === 0 ? [] : [`it has ${shown}`] });
 }

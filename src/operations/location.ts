@@ -5,7 +5,7 @@ import { readRecord, recordPaths } from '../features/fleet/cluster/node-record.t
 import type { ConnectClusterOptions } from '../features/fleet/index.ts';
 import { locateHome } from '../platform/home-location.ts';
 import type { Outcome } from '../platform/index.ts';
-import { failure } from '../platform/problem.ts';
+import { ProblemError } from '../platform/problem.ts';
 import type { Runs, OpenRuns } from './repo/index.ts';
 
 /**
@@ -63,7 +63,7 @@ export function findCluster(location: Location, fleet: string | null): ConnectCl
     const regionStores = { ...record?.regionStores, ...given.regionStores };
     return record && { store: record.store, regionStores, nats: record.nats, security, fleet: record.fleet, home };
   } catch (error) {
-    throw failure('usage', errorMessage(error), 'pass --fleet NAME');
+    throw new ProblemError({ kind: 'usage', what: errorMessage(error), next: 'pass --fleet NAME' });
   }
 }
 

@@ -3,7 +3,7 @@
  */
 import { errorMessage, SkeinError } from '../core/kernel/index.ts';
 import type { FleetConnection, MessageFilter } from '../features/fleet/index.ts';
-import { failure } from '../platform/problem.ts';
+import { ProblemError } from '../platform/problem.ts';
 import type { Deployment } from './deployment.ts';
 import { searchMessages } from './message-search.ts';
 
@@ -33,7 +33,11 @@ export async function planCancel(deployment: Deployment, fleet: string, filter: 
   const { isFinal } = await import('../features/fleet/inspect/rows.ts');
   const { state = 'open' } = filter;
   if (isFinal(state)) {
-    throw failure('usage', `a ${state} message cannot be cancelled`, state === 'failed' ? 'skein dlq drop --all' : '');
+    throw new ProblemError({
+      kind: 'usage',
+      what: `a ${state} message cannot be cancelled`,
+      next: state === 'failed' ? 'skein dlq drop --all' : '',
+    });
   }
   const { items, next, notes, isComplete } = await searchMessages(deployment, fleet, { ...filter, state }, { limit: PLAN_MAX });
   const groups = Map.groupBy(items, (one) => `${one.agent} ${one.state}`);

@@ -1,6 +1,6 @@
 /** Parses the filter of a message search from the text of command-line flags or query parameters. */
 import type { MessageFilter } from '../features/fleet/index.ts';
-import { failure } from '../platform/problem.ts';
+import { ProblemError } from '../platform/problem.ts';
 import { parseAge } from './age.ts';
 
 const STATES = ['open', 'queued', 'running', 'waiting', 'approval', 'completed', 'failed', 'cancelled'] as const;
@@ -23,7 +23,8 @@ export function parseFilter<T extends FilterText>({
   ...rest
 }: T): MessageFilter & Omit<T, keyof FilterText> {
   const known = STATES.find((one) => one === state);
-  if (state !== known) throw failure('usage', `"${state}" is not a state: use ${STATES.join(', ')}`, '');
+  if (state !== known)
+    throw new ProblemError({ kind: 'usage', what: `"${state}" is not a state: use ${STATES.join(', ')}`, next: '' });
   const parsed: MessageFilter = {
     ...(known !== undefined && { state: known }),
     ...(attribute.length > 0 && { attributes: attribute.map(parseAttribute) }),
@@ -35,7 +36,7 @@ export function parseFilter<T extends FilterText>({
 
 function parseAttribute(text: string): readonly [name: string, value: string] {
   const at = text.indexOf('=');
-  if (at < 1) throw failure('usage', `the attribute "${text}" must have the form name=value`, '');
+  if (at < 1) throw new ProblemError({ kind: 'usage', what: `the attribute "${text}" must have the form name=value`, next: '' });
   return [text.slice(0, at), text.slice(at + 1)];
 }
 
@@ -51,5 +52,5 @@ function parseTime(name: string, text: string): number {
   const day = iso.slice(0, 10); // checked below, because JavaScript accepts 30 February as a day in March
   if (!Number.isNaN(time) && new Date(day).toISOString().startsWith(day)) return time;
   const forms = 'an age such as 2h, a time such as 2026-01-31T09:00Z, or milliseconds since the epoch';
-  throw failure('usage', `${name} must be ${forms}, not "${text}"`, '');
+  throw new ProblemError({ kind: 'usage', what: `${name} must be ${forms}, not "${text}"`, next: '' });
 }

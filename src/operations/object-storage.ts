@@ -5,7 +5,7 @@ import { buffer } from 'node:stream/consumers';
 import type * as S3 from '@aws-sdk/client-s3';
 import type * as Storage from '@aws-sdk/lib-storage';
 import { errorMessage } from '../core/kernel/index.ts';
-import { failure } from '../platform/problem.ts';
+import { ProblemError } from '../platform/problem.ts';
 import type { ArchiveSink, ArchiveStorage } from './backup/index.ts';
 
 const MIB = 2 ** 20;
@@ -139,7 +139,8 @@ function httpStatus(error: unknown): number | undefined {
 
 function parseObjectUrl(url: string): { readonly Bucket: string; readonly Key: string } {
   const [, Bucket, Key] = /^s3:\/\/([^/]+)\/(.*[^/])$/s.exec(url) ?? [];
-  if (Bucket === undefined || Key === undefined) throw failure('usage', `${url} does not name an object`, 'use s3://BUCKET/KEY');
+  if (Bucket === undefined || Key === undefined)
+    throw new ProblemError({ kind: 'usage', what: `${url} does not name an object`, next: 'use s3://BUCKET/KEY' });
   return { Bucket, Key };
 }
 
@@ -153,18 +154,23 @@ async function request<T>(
   try {
     return await send(object);
   } catch (error) {
-    if ((error as Error).name === 'PreconditionFailed') throw failure('refused', `${url} already exists`, 'choose another key');
-    throw failure(
-      'missing',
-      `${url} cannot be ${errorVerb}: ${errorMessage(error)}`,
-      'check the URL and the AWS_ environment variables',
-    );
+    if ((error as Error).name === 'PreconditionFailed')
+      throw new ProblemError({ kind: 'refused', what: `${url} already exists`, next: 'choose another key' });
+    throw new ProblemError({
+      kind: 'missing',
+      what: `${url} cannot be ${errorVerb}: ${errorMessage(error)}`,
+      next: 'check the URL and the AWS_ environment variables',
+    });
   }
 }
 
 async function withClient<T>(use: (connection: Connection) => Promise<T>): Promise<T> {
   const [base, { Upload }] = await Promise.all([import('@aws-sdk/client-s3'), import('@aws-sdk/lib-storage')]).catch(() => {
-    throw failure('missing', 'S3 needs two optional packages', 'npm install @aws-sdk/client-s3 @aws-sdk/lib-storage');
+    throw new ProblemError({
+      kind: 'missing',
+      what: 'S3 needs two optional packages',
+      next: 'npm install @aws-sdk/client-s3 @aws-sdk/lib-storage',
+    });
   });
   const { AWS_ENDPOINT_URL, AWS_ENDPOINT_URL_S3, AWS_REGION } = process.env;
   // Servers other than AWS usually have no host name per bucket, and often no regions.

@@ -10,7 +10,7 @@ const MATCHES_SHOWN = 20;
 export function runNumber(name: string): Outcome<string> {
   const number = /^(?:run\/|skein\/|refs\/heads\/skein\/)?([1-9][0-9]{0,8})$/.exec(name)?.[1];
   if (number !== undefined) return { ok: true, value: number };
-  return refuse('usage', `"${name}" is not a run number, such as 12`, [], 'skein runs');
+  return refuse({ kind: 'usage', what: `"${name}" is not a run number, such as 12`, next: 'skein runs' });
 }
 
 /** The run that was named, else the newest. */
@@ -18,7 +18,7 @@ export async function chosenRun(runs: Runs, name: string | null | undefined): Pr
   if (name !== undefined && name !== null) return runNumber(name);
   const newest = (await runs.list())[0];
   if (newest !== undefined) return { ok: true, value: newest.run };
-  return refuse('missing', 'this repository has no run yet', [], 'skein run');
+  return refuse({ kind: 'missing', what: 'this repository has no run yet', next: 'skein run' });
 }
 
 /**
@@ -49,7 +49,7 @@ export async function newestRunWithTask(runs: Runs, task: string): Promise<Outco
     if (!read.ok) {
       const { kind, what, details, next } = read.problem;
       if (kind !== 'missing') break;
-      return refuse(kind, `cannot search for the task ${task}: ${what}`, details, next);
+      return refuse({ kind, what: `cannot search for the task ${task}: ${what}`, details, next });
     }
     if (read.value.view.tasks.some(({ spec }) => spec.id === task)) return { ok: true, value: run };
   }
@@ -77,12 +77,12 @@ export async function completeTaskIds(
     const isWhole = /^\d*$/.test(word) || all.has(word) || all.has(word.replace(/\.\d+$/, ''));
     const matches = isWhole ? [] : searched.filter((id) => id.startsWith(word));
     if (matches.length > 1) {
-      return refuse(
-        'usage',
-        `${matches.length} task ids begin with ${word}`,
-        matches.slice(0, MATCHES_SHOWN),
-        'type more of the id',
-      );
+      return refuse({
+        kind: 'usage',
+        what: `${matches.length} task ids begin with ${word}`,
+        details: matches.slice(0, MATCHES_SHOWN),
+        next: 'type more of the id',
+      });
     }
     ids.push(matches[0] ?? word);
   }
@@ -116,7 +116,12 @@ export async function chosenRunForTask(
   const chosen = fitting.length === 1 ? fitting[0]! : ((await ask?.(fitting)) ?? null);
   if (chosen !== null) return { ok: true, value: chosen.run };
   const next = `put the run's number before the task, such as: ${fitting[0]!.run} ${shellWord(task)}`;
-  return refuse('usage', `which task ${task} do you mean? ${fitting.length} runs have one`, fitting.map(describeFit), next);
+  return refuse({
+    kind: 'usage',
+    what: `which task ${task} do you mean? ${fitting.length} runs have one`,
+    details: fitting.map(describeFit),
+    next,
+  });
 }
 
 /** What a task needs, as people read it. */

@@ -3,7 +3,7 @@
  * fleet's daily budget. `skein status`, the API and the console all get their figures here.
  */
 import { errorMessage } from '../core/kernel/errors.ts';
-import { failure } from '../platform/problem.ts';
+import { ProblemError } from '../platform/problem.ts';
 import type { Deployment } from './deployment.ts';
 import type { SpendingEntry, SpendingRange, SpendingSheet } from './spending-sources.ts';
 
@@ -154,19 +154,24 @@ function negate(entry: SpendingEntry): SpendingEntry {
 
 /** Returns the start of the first day and the end of the last. */
 function parseRange({ from: first, to, days }: SpendingQuery, now: number): { readonly from: number; readonly until: number } {
-  if (first !== undefined && days !== undefined) throw failure('usage', '"from" excludes "days"', 'pass one of them');
+  if (first !== undefined && days !== undefined)
+    throw new ProblemError({ kind: 'usage', what: '"from" excludes "days"', next: 'pass one of them' });
   const until = (to === undefined ? now - (now % DAY_MS) : parseDay('to', to)) + DAY_MS;
   const from = first === undefined ? until - (days ?? DAYS_DEFAULT) * DAY_MS : parseDay('from', first);
   const count = (until - from) / DAY_MS;
   if (count >= 1 && count <= DAYS_MAX) return { from, until };
   const what = count < 1 ? `the range ends on ${formatDay(until - DAY_MS)}, before it starts` : `the range has ${count} days`;
-  throw failure('usage', what, `choose a range of 1 to ${DAYS_MAX} days`);
+  throw new ProblemError({ kind: 'usage', what, next: `choose a range of 1 to ${DAYS_MAX} days` });
 }
 
 function parseDay(name: string, text: string): number {
   const at = /^2\d{3}-\d\d-\d\d$/.test(text) ? Date.parse(text) : Number.NaN;
   if (!Number.isNaN(at) && formatDay(at) === text) return at;
-  throw failure('usage', `"${name}" must be a date such as 2026-03-14, got ${JSON.stringify(text)}`, '');
+  throw new ProblemError({
+    kind: 'usage',
+    what: `"${name}" must be a date such as 2026-03-14, got ${JSON.stringify(text)}`,
+    next: '',
+  });
 }
 
 function formatDay(at: number): string {

@@ -109,7 +109,7 @@ export async function commandLetters(
     else {
       for (const [i, key] of some.entries()) {
         const error = answer.ok ? ((answer['errors'] as readonly (string | null)[] | undefined)?.[i] ?? null) : answer.detail;
-        outcomes.push(error === null ? done : refuse('refused', error, [], next(key)));
+        outcomes.push(error === null ? done : refuse({ kind: 'refused', what: error, next: next(key) }));
       }
     }
   }
@@ -155,16 +155,23 @@ export async function retryOrDropLetters(
       records.flatMap((record) => {
         const letter = parseStored(record) as unknown as host.DeadLetter;
         const futile = command.action === 'drop' ? null : host.findFutileRetry(letter, command.from);
-        outcomes.set(record.key, futile === null ? { ok: true, value: done } : refuse('refused', futile, [], next(record.key)));
+        outcomes.set(
+          record.key,
+          futile === null ? { ok: true, value: done } : refuse({ kind: 'refused', what: futile, next: next(record.key) }),
+        );
         return futile === null ? [storedChange(record, letter, command)] : [];
       }),
     );
   } catch (error) {
     if (!(error instanceof StoreError)) throw error;
-    for (const key of rest) outcomes.set(key, refuse('refused', error.message, [], next(key)));
+    for (const key of rest) outcomes.set(key, refuse({ kind: 'refused', what: error.message, next: next(key) }));
   }
   const missing = (key: string): Outcome<DeadLetterDone> =>
-    refuse('refused', `dead letter ${key} does not exist: it may already have been retried or dropped`, [], 'skein dlq');
+    refuse({
+      kind: 'refused',
+      what: `dead letter ${key} does not exist: it may already have been retried or dropped`,
+      next: 'skein dlq',
+    });
   return [...answered, ...rest.map((key) => outcomes.get(key) ?? missing(key))];
 }
 

@@ -33,12 +33,12 @@ export function locateHome({ cwd, env, home, create = false }: HomeQuery): Outco
   const place = findProjectRoot(resolve(cwd));
   const found = join(place, '.skein');
   if (create || existsSync(found) || existsSync(join(place, '.git'))) return { ok: true, value: found };
-  return refuse(
-    'missing',
-    `no state directory was found: ${cwd} has no .skein above it and is not in a git repository`,
-    [],
-    'change to the directory of your project, or name the state directory with --home DIR or SKEIN_HOME',
-  );
+  return refuse({
+    kind: 'missing',
+    what: `no state directory was found: ${cwd} has no .skein above it and is not in a git repository`,
+
+    next: 'change to the directory of your project, or name the state directory with --home DIR or SKEIN_HOME',
+  });
 }
 
 function namedHome(path: string, source: string, create: boolean): Outcome<string> {
@@ -46,15 +46,20 @@ function namedHome(path: string, source: string, create: boolean): Outcome<strin
   if (!existsSync(path)) {
     const isOfRepository = basename(path) === '.skein' && existsSync(join(dirname(path), '.git'));
     if (create || isOfRepository) return { ok: true, value: path };
-    return refuse('missing', `the state directory ${path} (from ${source}) does not exist`, [], next);
+    return refuse({ kind: 'missing', what: `the state directory ${path} (from ${source}) does not exist`, next });
   }
-  if (!statSync(path).isDirectory()) return refuse('missing', `${path} (from ${source}) is not a directory`, [], next);
+  if (!statSync(path).isDirectory())
+    return refuse({ kind: 'missing', what: `${path} (from ${source}) is not a directory`, next });
   if (create || basename(path) === '.skein' || readdirSync(path).some((entry) => STATE_ENTRIES.includes(entry))) {
     return { ok: true, value: path };
   }
   const inner = join(path, '.skein');
   const hint = existsSync(inner) ? `${source}${source === '--home' ? ' ' : '='}${shellWord(inner)}` : next;
-  return refuse('missing', `${path} (from ${source}) is not a state directory: Skein has stored nothing in it`, [], hint);
+  return refuse({
+    kind: 'missing',
+    what: `${path} (from ${source}) is not a state directory: Skein has stored nothing in it`,
+    next: hint,
+  });
 }
 
 /**

@@ -39,7 +39,7 @@ export {
 export { isDiskFull, untilSpace } from './disk-space.ts';
 export { storePath, storeDirectory } from './mesh-store-path.ts';
 export { POLICY_LEDGER, policyStore, appendPolicy, policyVersion } from './policy/ledger.ts';
-export { failure, ProblemError, refuse, unwrap } from './problem.ts';
+export { ProblemError, refuse, unwrap } from './problem.ts';
 export { forgetLedger } from './witness.ts';
 export { commitOnce } from './commit-once.ts';
 export { StagedAgents, watchRun } from './halt/halt-watch.ts';

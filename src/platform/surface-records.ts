@@ -34,12 +34,12 @@ export async function openSurfaceRecords(repository: string, name: string): Prom
     );
   } catch (error) {
     if (!(error instanceof StoreError)) throw error;
-    return refuse('refused', error.message, [], '');
+    return refuse({ kind: 'refused', what: error.message, next: '' });
   }
   const newer = opened.records.find(({ version }) => version > RECORD_VERSION);
   if (newer !== undefined) {
     await new Promise<void>((resolve) => store.close(resolve));
-    return refuse('refused', new NewerFormatError(path, newer.version, RECORD_VERSION).message, [], '');
+    return refuse({ kind: 'refused', what: new NewerFormatError(path, newer.version, RECORD_VERSION).message, next: '' });
   }
   let sequence = 0;
   return {

@@ -109,7 +109,8 @@ export async function restoreBackup(file: string, home: string): Promise<Outcome
 }
 
 function readBackup(file: string): Outcome<Body & { readonly sha256: string; readonly bytes: number }> {
-  const invalid = (why: string) => refuse('missing', `cannot restore ${file}: ${why}`, [], 'skein mesh backup FILE');
+  const invalid = (why: string) =>
+    refuse({ kind: 'missing', what: `cannot restore ${file}: ${why}`, next: 'skein mesh backup FILE' });
   let bytes: Buffer;
   try {
     bytes = readFileSync(file);

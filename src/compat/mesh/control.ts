@@ -96,12 +96,18 @@ export async function callMesh(place: string, request: MeshCommandRequest): Prom
   if (reply.kind === 'answer') {
     return reply.answer.ok
       ? { ok: true, value: reply.answer['answer'] as MeshCommandReply }
-      : refuse('refused', reply.answer.detail, [], 'skein status mesh');
+      : refuse({ kind: 'refused', what: reply.answer.detail, next: 'skein status mesh' });
   }
-  if (reply.kind === 'no-answer') return refuse('missing', reply.detail.replace('the host', 'the mesh'), [], 'skein mesh up');
+  if (reply.kind === 'no-answer')
+    return refuse({ kind: 'missing', what: reply.detail.replace('the host', 'the mesh'), next: 'skein mesh up' });
   return FLEET_COMMANDS.includes(request.verb)
-    ? refuse('missing', 'no mesh is running here', ['the members of a running fleet form a mesh'], 'skein up')
-    : refuse('missing', 'no mesh is running here', [], 'skein mesh up');
+    ? refuse({
+        kind: 'missing',
+        what: 'no mesh is running here',
+        details: ['the members of a running fleet form a mesh'],
+        next: 'skein up',
+      })
+    : refuse({ kind: 'missing', what: 'no mesh is running here', next: 'skein mesh up' });
 }
 
 function meshHostFile(place: string): string {

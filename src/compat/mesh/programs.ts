@@ -231,15 +231,15 @@ export function programsFor(
   for (const agentArg of agentArgs) {
     const [, capability, spec] = /^([a-z][\w-]*)=(.+)$/s.exec(agentArg) ?? [];
     if (capability === undefined || spec === undefined) {
-      return refuse(
-        'usage',
-        `invalid --agent "${agentArg}": expected CAPABILITY=AGENT`,
-        [],
-        "skein mesh up --agent 'reasoning=./analyse.sh {task}'",
-      );
+      return refuse({
+        kind: 'usage',
+        what: `invalid --agent "${agentArg}": expected CAPABILITY=AGENT`,
+
+        next: "skein mesh up --agent 'reasoning=./analyse.sh {task}'",
+      });
     }
     const found = resolveAgent({ name: capability, spec, args: [], passEnv, timeoutMs: null, attemptPrice: null }, from);
-    if (!found.ok) return refuse('missing', found.what, [], found.next);
+    if (!found.ok) return refuse({ kind: 'missing', what: found.what, next: found.next });
     programs[capability] = found.agent;
   }
   return { ok: true, value: programs };

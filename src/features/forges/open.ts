@@ -4,7 +4,7 @@
  */
 import { resolve } from 'node:path';
 import { errorMessage } from '../../core/kernel/index.ts';
-import { failure } from '../../platform/problem.ts';
+import { ProblemError } from '../../platform/problem.ts';
 import { isLoopback } from '../../runtime/embedded/http-guard.ts';
 import { Connection } from './connection.ts';
 import { APP_ID, APP_KEY_FILE, AppConnection } from './github-app.ts';
@@ -50,7 +50,11 @@ export async function openForge(options: {
   if (kind === 'github' && (env[APP_ID] || env[APP_KEY_FILE])) {
     if (isUsualHost) return openGitHubApp(server, repository, env);
     const next = `if the app is registered there, set SKEIN_FORGE_URL=${server}; otherwise unset ${APP_ID} and ${APP_KEY_FILE}`;
-    throw failure('usage', `the GitHub App's credentials would go to ${host}, which only the remote names`, next);
+    throw new ProblemError({
+      kind: 'usage',
+      what: `the GitHub App's credentials would go to ${host}, which only the remote names`,
+      next,
+    });
   }
   variables.push(...(kind === 'gitea' ? ['GITEA_TOKEN'] : isUsualHost ? ['GITHUB_TOKEN', 'GH_TOKEN'] : []));
   const connection = connect(`${kind === 'gitea' ? 'Gitea' : 'GitHub'} at ${host}`, env, variables, (token) => `token ${token}`);
@@ -97,7 +101,11 @@ export async function openLinear(options: {
   const url = parseServer('SKEIN_LINEAR_URL', env.SKEIN_LINEAR_URL || 'https://api.linear.app');
   if (url.pathname === '/') url.pathname = '/graphql';
   if (url.protocol === 'http:' && !isLoopback(url.hostname)) {
-    throw failure('usage', `the API key would travel to ${url.host} unencrypted`, 'use https in SKEIN_LINEAR_URL');
+    throw new ProblemError({
+      kind: 'usage',
+      what: `the API key would travel to ${url.host} unencrypted`,
+      next: 'use https in SKEIN_LINEAR_URL',
+    });
   }
   const connection = connect('Linear', env, ['LINEAR_API_KEY_FILE', 'LINEAR_API_KEY'], (key) =>
     key.startsWith('lin_oauth_') ? `Bearer ${key}` : key,
@@ -124,7 +132,11 @@ export function locateRepository(
   const names = repository.split('/');
   if ((isNested ? names.length < 2 : names.length !== 2) || !names.every((name) => /^(?!\.+$)[\w.-]+$/.test(name))) {
     const origin = env.SKEIN_FORGE_REPOSITORY ? 'SKEIN_FORGE_REPOSITORY' : "the remote's URL";
-    throw failure('usage', `${origin} does not name a repository`, 'set SKEIN_FORGE_REPOSITORY to OWNER/NAME');
+    throw new ProblemError({
+      kind: 'usage',
+      what: `${origin} does not name a repository`,
+      next: 'set SKEIN_FORGE_REPOSITORY to OWNER/NAME',
+    });
   }
   let url: URL | null = null;
   if (env.SKEIN_FORGE_URL) url = parseServer('SKEIN_FORGE_URL', env.SKEIN_FORGE_URL);
@@ -133,11 +145,15 @@ export function locateRepository(
     url = new URL(remote.origin + (isOtherProject ? '' : segments.slice(0, -names.length).join('/')));
     if (url.protocol === 'http:' && !isLoopback(url.hostname)) {
       const next = `use an https remote, or set SKEIN_FORGE_URL=${url.href} to allow it`;
-      throw failure('usage', `the token would travel to ${url.host} unencrypted`, next);
+      throw new ProblemError({ kind: 'usage', what: `the token would travel to ${url.host} unencrypted`, next });
     }
   } else if (remote !== null) url = URL.parse(`https://${remote.hostname}`);
   if (url === null) {
-    throw failure('usage', "the remote's URL does not name a server", 'set SKEIN_FORGE_URL to the address of the forge');
+    throw new ProblemError({
+      kind: 'usage',
+      what: "the remote's URL does not name a server",
+      next: 'set SKEIN_FORGE_URL to the address of the forge',
+    });
   }
   const origin = url.origin.replace(/^https:\/\/(?:ssh|altssh|www|api)\.(github|gitlab)\.com$/, 'https://$1.com');
   return { server: origin + serverPath(url), repository };
@@ -159,14 +175,18 @@ async function openGitHubApp(server: string, repository: string, env: Environmen
   const id = env[APP_ID]?.trim() ?? '';
   const keyFile = env[APP_KEY_FILE];
   if (id === '' || !keyFile) {
-    throw failure(
-      'missing',
-      'a GitHub App needs both its id and its private key',
-      `set ${APP_ID} and ${APP_KEY_FILE}, or neither`,
-    );
+    throw new ProblemError({
+      kind: 'missing',
+      what: 'a GitHub App needs both its id and its private key',
+      next: `set ${APP_ID} and ${APP_KEY_FILE}, or neither`,
+    });
   }
   if (!/^[\w.]{1,64}$/.test(id)) {
-    throw failure('usage', `${APP_ID} is not the id of an app`, "use the App ID or the Client ID from the app's settings");
+    throw new ProblemError({
+      kind: 'usage',
+      what: `${APP_ID} is not the id of an app`,
+      next: "use the App ID or the Client ID from the app's settings",
+    });
   }
   const [{ openGitHub }, { apiRoot }] = await Promise.all([import('./github.ts'), import('./github-api.ts')]);
   const settings = { id, keyFile: resolve(keyFile), root: apiRoot(server), repository };
@@ -174,7 +194,7 @@ async function openGitHubApp(server: string, repository: string, env: Environmen
   try {
     connection = new AppConnection(`GitHub at ${new URL(server).host}`, settings);
   } catch (error) {
-    throw failure('missing', errorMessage(error), `correct ${APP_KEY_FILE}`);
+    throw new ProblemError({ kind: 'missing', what: errorMessage(error), next: `correct ${APP_KEY_FILE}` });
   }
   return {
     ...openGitHub(await loadPackage('@octokit/rest', 'GitHub'), connection, server, repository),
@@ -188,7 +208,11 @@ async function openGitHubApp(server: string, repository: string, env: Environmen
 function parseServer(variable: string, text: string): URL {
   const url = URL.parse(text);
   if (url !== null && /^https?:$/.test(url.protocol) && url.username + url.password + url.search + url.hash === '') return url;
-  throw failure('usage', `${variable} is not an http or https URL without credentials or a query`, `correct ${variable}`);
+  throw new ProblemError({
+    kind: 'usage',
+    what: `${variable} is not an http or https URL without credentials or a query`,
+    next: `correct ${variable}`,
+  });
 }
 
 /**
@@ -197,7 +221,12 @@ function parseServer(variable: string, text: string): URL {
  */
 function connect(name: string, env: Environment, variables: readonly string[], header: (token: string) => string): Connection {
   const variable = variables.find((each) => env[each]);
-  if (variable === undefined) throw failure('missing', `there is no token for ${name}`, `set one of ${variables.join(', ')}`);
+  if (variable === undefined)
+    throw new ProblemError({
+      kind: 'missing',
+      what: `there is no token for ${name}`,
+      next: `set one of ${variables.join(', ')}`,
+    });
   const value = env[variable]!;
   const connection = new Connection(
     name,
@@ -207,7 +236,7 @@ function connect(name: string, env: Environment, variables: readonly string[], h
   try {
     connection.token();
   } catch (error) {
-    throw failure('missing', errorMessage(error), `correct ${variable}`);
+    throw new ProblemError({ kind: 'missing', what: errorMessage(error), next: `correct ${variable}` });
   }
   return connection;
 }
@@ -215,7 +244,12 @@ function connect(name: string, env: Environment, variables: readonly string[], h
 /** Imports an optional SDK. The specifier is a variable, which keeps megabytes of the SDKs' types out of the build. */
 function loadPackage<T>(name: string, service: string): Promise<T> {
   return (import(name) as Promise<T>).catch((cause: unknown) => {
-    throw failure('missing', `${service} requires an optional package`, `npm install ${name}`, [errorMessage(cause)]);
+    throw new ProblemError({
+      kind: 'missing',
+      what: `${service} requires an optional package`,
+      next: `npm install ${name}`,
+      details: [errorMessage(cause)],
+    });
   });
 }
 

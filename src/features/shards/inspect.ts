@@ -84,16 +84,29 @@ export async function retireShard(home: string, { name, address }: ShardReading,
   const answer = await askHost(path, { verb: 'shard-retire', reason });
   if (typeof answer === 'string' || !answer.ok) {
     const why = typeof answer === 'string' ? answer : answer.detail;
-    return refuse('refused', `${name} did not accept the command to retire`, [why], 'skein shards status');
+    return refuse({
+      kind: 'refused',
+      what: `${name} did not accept the command to retire`,
+      details: [why],
+      next: 'skein shards status',
+    });
   }
   for (const until = Date.now() + RETIRED_MS_MAX; Date.now() < until; await after(POLL_MS)) {
     const { owner, records } = readStore(path, [[fleet.FLEET_ACTOR, fleet.ENDED_TABLE]]);
     // `owner` is the id of the process that has the store open. A shard that has retired leaves a record in `ENDED_TABLE`.
     if (owner !== null) continue;
     if (records.length > 0) return { ok: true, value: null };
-    return refuse('refused', `${name} stopped before it had handed over its work`, [], 'reopen it to resume its requests');
+    return refuse({
+      kind: 'refused',
+      what: `${name} stopped before it had handed over its work`,
+      next: 'reopen it to resume its requests',
+    });
   }
-  return refuse('refused', `${name} is still retiring after ${RETIRED_MS_MAX / 1000} s`, [], 'skein shards status');
+  return refuse({
+    kind: 'refused',
+    what: `${name} is still retiring after ${RETIRED_MS_MAX / 1000} s`,
+    next: 'skein shards status',
+  });
 }
 
 function storePath(home: string, host: string): string {

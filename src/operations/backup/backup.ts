@@ -84,13 +84,25 @@ export async function backUp(repository: string, options: BackupOptions): Promis
   const site = await findBackupSite(repository, options.home);
   const places = repositoryPlaces(site.top, process.env, site.home);
   if (!existsSync(places.home)) {
-    return refuse('missing', 'there is nothing to back up: this repository has no .skein directory', [], 'skein run');
+    return refuse({
+      kind: 'missing',
+      what: 'there is nothing to back up: this repository has no .skein directory',
+      next: 'skein run',
+    });
   }
   if (storage === FILE_STORAGE && existsSync(file)) {
-    return refuse('usage', `${file} already exists, and a backup never overwrites a file`, [], 'choose another file name');
+    return refuse({
+      kind: 'usage',
+      what: `${file} already exists, and a backup never overwrites a file`,
+      next: 'choose another file name',
+    });
   }
   if (storage === FILE_STORAGE && !existsSync(dirname(file))) {
-    return refuse('missing', `directory ${dirname(file)} does not exist`, [], 'create it, or choose another path');
+    return refuse({
+      kind: 'missing',
+      what: `directory ${dirname(file)} does not exist`,
+      next: 'create it, or choose another path',
+    });
   }
   const staging = join(places.home, `backup-${process.pid}`);
   clearStagings(places.home);
@@ -106,21 +118,29 @@ export async function backUp(repository: string, options: BackupOptions): Promis
       const report = await new Backup(places, site, staging, options, base).write(tries === TRIES_MAX);
       if (report !== null) return { ok: true, value: report };
       if (tries === TRIES_MAX) {
-        return refuse('refused', 'no consistent backup could be taken: runs or keys kept changing', [], 'run skein backup again');
+        return refuse({
+          kind: 'refused',
+          what: 'no consistent backup could be taken: runs or keys kept changing',
+          next: 'run skein backup again',
+        });
       }
     }
   } catch (error) {
     const { code, message } = error as NodeJS.ErrnoException;
     if (error instanceof ArchiveError && since !== undefined) {
-      return refuse('missing', `the backup was not written: ${message}`, [], `fix the error above, or ${START_CHAIN}`);
+      return refuse({
+        kind: 'missing',
+        what: `the backup was not written: ${message}`,
+        next: `fix the error above, or ${START_CHAIN}`,
+      });
     }
     if (error instanceof ArchiveError || error instanceof ActivityError || error instanceof StoreError || code !== undefined) {
-      return refuse(
-        'missing',
-        `the backup was not written: ${message}`,
-        [],
-        'nothing was changed; free disk space or fix the error above, then run skein backup again',
-      );
+      return refuse({
+        kind: 'missing',
+        what: `the backup was not written: ${message}`,
+
+        next: 'nothing was changed; free disk space or fix the error above, then run skein backup again',
+      });
     }
     throw error;
   } finally {

@@ -30,17 +30,17 @@ export async function openBase(storage: ArchiveStorage, file: string, since: str
   const real = (path: string): string => (storage === FILE_STORAGE && existsSync(path) ? realpathSync(path) : path);
   const [directory, name] = splitName(real(since));
   if (real(directory || '.') !== real(splitName(file)[0] || '.')) {
-    return refuse(
-      'usage',
-      `${file} is not in the same directory as ${directory}${name}, where a restore looks for its chain`,
-      [],
-      'keep the backups of a chain together',
-    );
+    return refuse({
+      kind: 'usage',
+      what: `${file} is not in the same directory as ${directory}${name}, where a restore looks for its chain`,
+
+      next: 'keep the backups of a chain together',
+    });
   }
   let archive: Archive | undefined;
   try {
     const source = await storage.open(since);
-    if (source === null) return refuse('missing', `the earlier backup ${since} is missing`, [], START_CHAIN);
+    if (source === null) return refuse({ kind: 'missing', what: `the earlier backup ${since} is missing`, next: START_CHAIN });
     archive = await Archive.open(source, `the earlier backup ${since} is damaged: `);
     const manifest = archive.says as unknown as BackupManifest;
     if (manifest.schema !== CHAIN_SCHEMA) {
@@ -53,6 +53,6 @@ export async function openBase(storage: ArchiveStorage, file: string, since: str
   } catch (error) {
     await archive?.close();
     if (!(error instanceof ArchiveError)) throw error;
-    return refuse('missing', `${since} cannot be continued: ${error.message}`, [], START_CHAIN);
+    return refuse({ kind: 'missing', what: `${since} cannot be continued: ${error.message}`, next: START_CHAIN });
   }
 }

@@ -137,16 +137,13 @@ interface Plan {
 
 const io: GitIo = { exec: direct };
 
-/**
- * Carries a failed outcome out of nested calls. Its arguments are the kind of problem, the message, further details and the
- * suggested next step.
- */
+/** Carries a failed outcome out of nested calls. */
 class Refused extends Error {
   readonly outcome: ReturnType<typeof refuse>;
 
-  constructor(...args: Parameters<typeof refuse>) {
-    super(args[1]);
-    this.outcome = refuse(...args);
+  constructor(fields: Parameters<typeof refuse>[0]) {
+    super(fields.what);
+    this.outcome = refuse(fields);
   }
 }
 
@@ -162,13 +159,18 @@ export async function restore(directory: string, options: RestoreOptions): Promi
     await finishRestore(top, home);
     const { file, storage = FILE_STORAGE } = options;
     const source = await storage.open(file);
-    if (source === null) throw new Refused('missing', `file ${file} does not exist`, [], 'pass a file that skein backup wrote');
+    if (source === null)
+      throw new Refused({ kind: 'missing', what: `file ${file} does not exist`, next: 'pass a file that skein backup wrote' });
     archive = await Archive.open(source);
     const manifest = readManifest(archive);
     chain = await Chain.open(storage, storage === FILE_STORAGE ? realpathSync(file) : file, archive);
     for (const link of chain.links.slice(0, -1)) readManifest(link);
     if (!existsSync(top)) {
-      throw new Refused('missing', `directory ${top} does not exist`, [], 'create it, or choose another --home');
+      throw new Refused({
+        kind: 'missing',
+        what: `directory ${top} does not exist`,
+        next: 'create it, or choose another --home',
+      });
     }
     const isCheck = options.check === true;
     const refs = isCheck ? {} : await planRefs(site, manifest, options.replace);
@@ -190,15 +192,23 @@ export async function restore(directory: string, options: RestoreOptions): Promi
   } catch (error) {
     if (error instanceof Refused) return error.outcome;
     if (error instanceof ArchiveError) {
-      return refuse('missing', `${options.file} cannot be restored: ${error.message}`, [], 'use another copy of the backup');
+      return refuse({
+        kind: 'missing',
+        what: `${options.file} cannot be restored: ${error.message}`,
+        next: 'use another copy of the backup',
+      });
     }
     if (!isExpected(error)) throw error;
     if (error instanceof NewerStoreError && !isCommitted) {
-      return refuse('refused', `nothing was restored: ${error.message}`, [], UPGRADE_HINT);
+      return refuse({ kind: 'refused', what: `nothing was restored: ${error.message}`, next: UPGRADE_HINT });
     }
     return isCommitted
       ? incompleteRestore(error)
-      : refuse('missing', `nothing was restored: ${error.message}`, [], 'fix the error, then run skein restore again');
+      : refuse({
+          kind: 'missing',
+          what: `nothing was restored: ${error.message}`,
+          next: 'fix the error, then run skein restore again',
+        });
   } finally {
     await (chain ?? archive)?.close();
     if (lock !== null && !isCommitted) rmSync(staging, { recursive: true, force: true });
@@ -218,12 +228,12 @@ function isExpected(error: unknown): error is Error {
 }
 
 function incompleteRestore({ message }: Error): ReturnType<typeof refuse> {
-  return refuse(
-    'missing',
-    `a restore is incomplete: ${message}`,
-    [],
-    'fix the error; the next skein command completes the restore',
-  );
+  return refuse({
+    kind: 'missing',
+    what: `a restore is incomplete: ${message}`,
+
+    next: 'fix the error; the next skein command completes the restore',
+  });
 }
 
 /** Completes a restore whose process was killed after the commit point. */
@@ -287,7 +297,12 @@ async function finishLocked(site: BackupSite): Promise<void> {
 function readManifest({ says: manifest, parts }: Archive): BackupManifest {
   const read = manifest as unknown as BackupManifest;
   const format = Number(/^skein\.backup\.v(\d+)$/.exec(String(manifest['schema']))?.[1]);
-  if (format > 2) throw new Refused('refused', `the backup has format ${format}, this version reads 1 and 2`, [], UPGRADE_HINT);
+  if (format > 2)
+    throw new Refused({
+      kind: 'refused',
+      what: `the backup has format ${format}, this version reads 1 and 2`,
+      next: UPGRADE_HINT,
+    });
   const isLink = read.schema === CHAIN_SCHEMA;
   if (!isLink && read.schema !== 'skein.backup.v1') {
     throw new ArchiveError(`unsupported backup format: ${String(manifest['schema'])}`);
@@ -307,23 +322,27 @@ async function planRefs({ top, home, hasGit }: BackupSite, { refs }: BackupManif
   if (!hasGit) {
     if (Object.keys(refs).length === 0) return {};
     const what = `the backup has the branches of runs, and ${home} is not the .skein of a git repository`;
-    throw new Refused('missing', what, [], 'run skein restore in a clone of the repository, or after git init');
+    throw new Refused({ kind: 'missing', what, next: 'run skein restore in a clone of the repository, or after git init' });
   }
   const currentRefs = await ownRefs(io, top);
   const differingRefs = Object.entries(refs).filter(([ref, to]) => currentRefs.has(ref) && currentRefs.get(ref) !== to);
   if (differingRefs.length > 0 && !replace) {
     const names = differingRefs.slice(0, 5).map(([ref]) => ref);
-    throw new Refused(
-      'refused',
-      `${differingRefs.length} refs in this repository differ from the backup`,
-      names,
-      'skein restore FILE --replace saves the current ones under refs/skein/before',
-    );
+    throw new Refused({
+      kind: 'refused',
+      what: `${differingRefs.length} refs in this repository differ from the backup`,
+      details: names,
+      next: 'skein restore FILE --replace saves the current ones under refs/skein/before',
+    });
   }
   const branches = differingRefs.flatMap(([ref]) => (ref.startsWith('refs/heads/') ? [ref] : []));
   const inUse = await findCheckedOutRef(io, top, branches);
   if (inUse !== null) {
-    throw new Refused('refused', `${inUse} is checked out and differs from the backup`, [], 'switch to another branch first');
+    throw new Refused({
+      kind: 'refused',
+      what: `${inUse} is checked out and differs from the backup`,
+      next: 'switch to another branch first',
+    });
   }
   // Git cannot have both the branch `7` and a folder `7/` for that run's other refs.
   const folder = `refs/skein/before/${Date.now()}/`;
@@ -368,33 +387,30 @@ function checkTarget({ top, home, hasGit }: BackupSite, replace: boolean): void 
   const places = repositoryPlaces(top, process.env, home);
   if (!existsSync(home)) return;
   if (lstatSync(home).dev !== statSync(top).dev) {
-    throw new Refused(
-      'refused',
-      `${home} is a mount point, and a restore has to rename it`,
-      [],
-      `skein restore FILE --home ${join(home, '.skein')}`,
-    );
+    throw new Refused({
+      kind: 'refused',
+      what: `${home} is a mount point, and a restore has to rename it`,
+      next: `skein restore FILE --home ${join(home, '.skein')}`,
+    });
   }
   const halts = new Halts(places);
   const dataFiles = listStateFiles(places.home).filter(isUserData);
   const stores = dataFiles.filter(({ kind }) => kind === 'store');
   const busy = stores.find(({ path }) => isOpen(join(places.home, path)));
   if (busy !== undefined || halts.isBusy()) {
-    throw new Refused(
-      'refused',
-      `cannot restore while a run or host is running${busy === undefined ? '' : `: ${busy.path}`}`,
-      [],
-      'skein status shows it; restore after it has ended',
-    );
+    throw new Refused({
+      kind: 'refused',
+      what: `cannot restore while a run or host is running${busy === undefined ? '' : `: ${busy.path}`}`,
+      next: 'skein status shows it; restore after it has ended',
+    });
   }
   const isEmpty = dataFiles.length === 0 && hasNoActiveHalts(halts);
   if (!isEmpty && !replace) {
-    throw new Refused(
-      'refused',
-      `${hasGit ? 'this repository' : home} already has Skein state (ledgers: ${stores.length}, files: ${dataFiles.length})`,
-      [],
-      'skein restore FILE --replace moves the current state aside',
-    );
+    throw new Refused({
+      kind: 'refused',
+      what: `${hasGit ? 'this repository' : home} already has Skein state (ledgers: ${stores.length}, files: ${dataFiles.length})`,
+      next: 'skein restore FILE --replace moves the current state aside',
+    });
   }
 }
 
@@ -410,16 +426,18 @@ function isOpen(store: string): boolean {
 function lockStaging(staging: string, needed: number): Lock {
   if (existsSync(staging)) {
     const staleLock = lockFile(join(staging, LOCK), 0);
-    if (staleLock === null) throw new Refused('refused', 'another restore is in progress', [], 'wait until it has ended');
+    if (staleLock === null)
+      throw new Refused({ kind: 'refused', what: 'another restore is in progress', next: 'wait until it has ended' });
     staleLock.close();
     rmSync(staging, { recursive: true });
   }
   const { bavail, bsize } = statfsSync(dirname(staging));
   const what = `the restore needs ${Math.ceil(needed / 1e6)} MB, which is more than the free space at ${dirname(staging)}`;
-  if (needed > bavail * bsize) throw new Refused('missing', what, [], 'free some space');
+  if (needed > bavail * bsize) throw new Refused({ kind: 'missing', what, next: 'free some space' });
   createStateDirectory(staging);
   const lock = lockFile(join(staging, LOCK), 0);
-  if (lock === null) throw new Refused('refused', 'another restore is in progress', [], 'wait until it has ended');
+  if (lock === null)
+    throw new Refused({ kind: 'refused', what: 'another restore is in progress', next: 'wait until it has ended' });
   return lock;
 }
 
@@ -482,7 +500,11 @@ class Restore {
     const { ledgers, findings } = verified.value;
     const newer = ledgers.find(({ finding }) => finding?.endsWith(UPGRADE_HINT) === true);
     if (newer !== undefined) {
-      throw new Refused('refused', `a later version of Skein wrote ${newer.name} in this backup`, [], UPGRADE_HINT);
+      throw new Refused({
+        kind: 'refused',
+        what: `a later version of Skein wrote ${newer.name} in this backup`,
+        next: UPGRADE_HINT,
+      });
     }
     const ledgersByName = new Map(ledgers.map((one) => [one.name, one]));
     const damaged: string[] = [];
@@ -534,7 +556,12 @@ class Restore {
       return;
     }
     const { keys } = this.#manifest;
-    if (keys === null) throw new Refused('missing', 'there are no keys in this backup', [], 'skein restore FILE, without --keys');
+    if (keys === null)
+      throw new Refused({
+        kind: 'missing',
+        what: 'there are no keys in this backup',
+        next: 'skein restore FILE, without --keys',
+      });
     const sealed = await this.#chain.links.at(-1)!.read(KEYS);
     const opened = openAtRest(
       deriveMasterKey(passphrase, `backup ${keys}`),
@@ -543,12 +570,11 @@ class Restore {
       sealed.subarray(12),
     );
     if (opened === null) {
-      throw new Refused(
-        'missing',
-        'SKEIN_BACKUP_KEY does not decrypt the keys in this backup',
-        [],
-        'set it to the passphrase that was used for the backup',
-      );
+      throw new Refused({
+        kind: 'missing',
+        what: 'SKEIN_BACKUP_KEY does not decrypt the keys in this backup',
+        next: 'set it to the passphrase that was used for the backup',
+      });
     }
     for (const [path, text] of Object.entries(JSON.parse(fromUtf8(opened)) as Record<string, string>)) {
       if (partKind(path) !== 'secret') throw new ArchiveError(`${path} is not a key file`);

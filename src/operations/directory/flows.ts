@@ -3,7 +3,7 @@ import { readApprovals, openSigners } from '../../features/flow/approvals/approv
 import { decideEdition, readFlows } from '../../features/flow/inspection/inspect.ts';
 import { listHosts } from '../../platform/stored-hosts.ts';
 import { readDecisions } from '../../platform/host-decisions.ts';
-import { failure } from '../../platform/problem.ts';
+import { ProblemError } from '../../platform/problem.ts';
 import type { FlowLogs, Flows, StoredFleet } from '../deployment.ts';
 import { findHost, unknownHost } from '../host-names.ts';
 import type { StoredApprovals } from '../types.ts';
@@ -22,7 +22,11 @@ export async function openLogs({ home, runs }: Directory, subject: string | null
   const all = hosts.filter(({ realm }) => realm === 'flow');
   const named = subject === null ? null : findHost(hosts, subject);
   if (named !== null && !all.includes(named)) {
-    throw failure('usage', `${named.label} is not a fleet or flow, so it has no logs`, 'skein explain MESSAGE');
+    throw new ProblemError({
+      kind: 'usage',
+      what: `${named.label} is not a fleet or flow, so it has no logs`,
+      next: 'skein explain MESSAGE',
+    });
   }
   if (named === null && (all.length === 0 || (await (await runs()).list()).length > 0)) return null;
   if (named === null && subject !== null) throw unknownHost(all, subject, home);

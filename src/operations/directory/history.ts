@@ -5,7 +5,7 @@ import { extname, join } from 'node:path';
 import { Worker } from 'node:worker_threads';
 import { storedName } from '../../platform/host-address.ts';
 import type { Explanation, Outcome } from '../../platform/index.ts';
-import { failure, unwrap } from '../../platform/problem.ts';
+import { ProblemError, unwrap } from '../../platform/problem.ts';
 import { FLOW_HOST } from '../host-names.ts';
 import type { EntryProofReport, FleetLedgers } from '../ledger/index.ts';
 import type { Runs } from '../repo/index.ts';
@@ -27,7 +27,11 @@ export async function verify(directory: Directory, request: VerifyRequest): Prom
   const runs = await directory.runs();
   if (all || (ledger === null && (await runs.list()).length === 0 && existsSync(join(home, 'hosts')))) {
     if (keys !== null) {
-      throw failure('usage', '--keys applies to one ledger and cannot be combined with --all', 'skein verify RUN --keys FILE');
+      throw new ProblemError({
+        kind: 'usage',
+        what: '--keys applies to one ledger and cannot be combined with --all',
+        next: 'skein verify RUN --keys FILE',
+      });
     }
     const report = unwrap(await (request.inBackground === true ? verifyInThread(home, against) : runs.verifyAll(against, since)));
     return { of: 'directory', report };

@@ -53,8 +53,8 @@ export async function findPartitions(
   const named = all.filter((head) => head.name === name || ledgerName(head) === storedName(name));
   if (named.length > 0) return { ok: true, value: named };
   const unreachedRegion = unreached.find((one) => one.partitions.includes(name) || unreachedLedgers([one]).has(storedName(name)));
-  if (unreachedRegion !== undefined) return refuse('missing', unreachedRegion.problem, [], 'skein doctor');
-  return refuse('missing', `the fleet ${fleet.name} has no partition ${name}`, [], 'skein verify --all');
+  if (unreachedRegion !== undefined) return refuse({ kind: 'missing', what: unreachedRegion.problem, next: 'skein doctor' });
+  return refuse({ kind: 'missing', what: `the fleet ${fleet.name} has no partition ${name}`, next: 'skein verify --all' });
 }
 
 /** Records that the signed checkpoints in this text are being saved. */

@@ -46,12 +46,12 @@ export async function explainAcross(
   const trace = new Trace(hosts);
   await trace.follow(subject);
   if (trace.scopes.size > 1) {
-    return refuse(
-      'refused',
-      `messages of several users have the id or key ${subject}`,
-      [],
-      `skein explain ${shellWord(subject)} --user ID`,
-    );
+    return refuse({
+      kind: 'refused',
+      what: `messages of several users have the id or key ${subject}`,
+
+      next: `skein explain ${shellWord(subject)} --user ID`,
+    });
   }
   const all = orderCausally(trace);
   const shown = all.length <= LINES_MAX ? all : excerpt(all, subject);
@@ -68,19 +68,24 @@ export async function explainAcross(
     if (before > 0) prunings.push({ name, before });
   }
   if (problems.length > 0) {
-    return refuse(
-      'refused',
-      `message ${subject} cannot be explained: a ledger that refers to it was changed`,
-      problems,
-      'skein verify --all',
-    );
+    return refuse({
+      kind: 'refused',
+      what: `message ${subject} cannot be explained: a ledger that refers to it was changed`,
+      details: problems,
+      next: 'skein verify --all',
+    });
   }
   const describePruning = ({ before }: { readonly before: number }): string =>
     `history before ${new Date(before).toISOString()} was pruned`;
   if (shown.length === 0) {
     const what = `no ${hostDescription} has a record of message ${subject}`;
     const details = prunings.map((one) => `${one.name}: ${describePruning(one)}`);
-    return refuse('missing', details.length === 0 ? what : `${what}; it may have been pruned`, details, 'skein verify --all');
+    return refuse({
+      kind: 'missing',
+      what: details.length === 0 ? what : `${what}; it may have been pruned`,
+      details,
+      next: 'skein verify --all',
+    });
   }
   const lines = shown.map(({ line }) => line);
   const noteLine = (beside: ExplanationLine, kind: string, who: string, what: string): ExplanationLine => ({

@@ -74,15 +74,15 @@ export function explainRun(places: Places, run: string, subject: string): Outcom
   const last = lines.at(-1);
   if (last === undefined || (last === fork && task === undefined)) {
     const names = tasks.slice(0, TASKS_MAX).map(({ spec }) => spec.id);
-    return refuse(
-      'missing',
-      `run ${run} has no task or message named ${subject}`,
-      [
+    return refuse({
+      kind: 'missing',
+      what: `run ${run} has no task or message named ${subject}`,
+      details: [
         ...(names.length === 0 ? [] : [`tasks: ${names.join(', ')}${tasks.length > TASKS_MAX ? ', ...' : ''}`]),
         ...(fork === null ? [] : [`the run was ${fork.what}`]),
       ],
-      `skein runs show ${run}`,
-    );
+      next: `skein runs show ${run}`,
+    });
   }
   // If a fleet's coding agent started this run, begin with the fleet messages that called that agent.
   const { agent, calls = [] } = (task === undefined ? null : readCaller(places, run)) ?? {};

@@ -48,12 +48,12 @@ export function stateAt(places: Places, repository: string, run: string, entry: 
   const headers = entries.map(({ header }) => decodeLedgerHeader(header)!);
   const header = headers[entry];
   if (header === undefined) {
-    return refuse(
-      'missing',
-      `run ${run} has no ledger entry ${entry}: its ledger has ${entries.length} entries`,
-      [],
-      `skein explain TASK --run ${run} --trace`,
-    );
+    return refuse({
+      kind: 'missing',
+      what: `run ${run} has no ledger entry ${entry}: its ledger has ${entries.length} entries`,
+
+      next: `skein explain TASK --run ${run} --trace`,
+    });
   }
   const { incarnation, commit } = header;
   const incarnationLog = lives.find((one) => one.incarnation === incarnation);
@@ -83,7 +83,7 @@ export function stateAt(places: Places, repository: string, run: string, entry: 
     const rebuilt = view === null ? [] : rebuildRunRecords(view, { entries: entries.slice(0, end), lives });
     if (rebuilt !== null) return { ok: true, value: rebuilt };
     const what = `run ${run} is a fork that an earlier version of Skein recorded: it can be forked only where it had stopped or finished`;
-    return refuse('refused', what, [], `skein explain TASK --run ${run} --trace`);
+    return refuse({ kind: 'refused', what, next: `skein explain TASK --run ${run} --trace` });
   }
   return mismatch === null ? { ok: true, value: state } : refuseLedgerMismatch(run, 'forked', [mismatch], 'replay');
 }

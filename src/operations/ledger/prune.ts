@@ -72,7 +72,7 @@ export async function pruneHosts(options: PruneOptions): Promise<Outcome<readonl
     }
   } catch (error) {
     if (!(error instanceof StoreError)) throw error;
-    return refuse('missing', `nothing was pruned: ${error.message}`, [], 'skein verify --all');
+    return refuse({ kind: 'missing', what: `nothing was pruned: ${error.message}`, next: 'skein verify --all' });
   }
   const pruned: PrunedHost[] = [];
   for (const [name, path] of stores) pruned.push(await pruneHost(name, path, places.witness, options));
@@ -86,17 +86,22 @@ export async function pruneHosts(options: PruneOptions): Promise<Outcome<readonl
 }
 
 function unknownHost(host: string, stores: readonly (readonly [string, string])[]): Outcome<never> {
-  if (/^(?:run\/)?\d+$/.test(host)) return refuse('usage', 'a run is removed as a whole, not pruned', [], 'skein runs prune');
+  if (/^(?:run\/)?\d+$/.test(host))
+    return refuse({ kind: 'usage', what: 'a run is removed as a whole, not pruned', next: 'skein runs prune' });
   if (host === POLICY_LEDGER || host.startsWith('mesh/')) {
-    return refuse('usage', `the ledger ${host} cannot be pruned: all of its entries stay in use`, [], 'skein prune --help');
+    return refuse({
+      kind: 'usage',
+      what: `the ledger ${host} cannot be pruned: all of its entries stay in use`,
+      next: 'skein prune --help',
+    });
   }
   const names = stores.map(([name]) => displayName(name)).join(', ');
-  return refuse(
-    'missing',
-    `this state directory has no host ${host}`,
-    names === '' ? [] : [`hosts: ${names}`],
-    'skein verify --all',
-  );
+  return refuse({
+    kind: 'missing',
+    what: `this state directory has no host ${host}`,
+    details: names === '' ? [] : [`hosts: ${names}`],
+    next: 'skein verify --all',
+  });
 }
 
 /**

@@ -54,12 +54,12 @@ export function verifyAllLedgers(
     const notes = splitNotes(against);
     const fleet = notes.find((note) => note.startsWith(`${WITNESS_NAME}\n`));
     if (fleet === undefined) {
-      return refuse(
-        'usage',
-        `the ${isContinued ? '--since' : '--against'} file is not a checkpoint of all ledgers`,
-        [],
-        'skein verify --all --checkpoint > checkpoint.txt',
-      );
+      return refuse({
+        kind: 'usage',
+        what: `the ${isContinued ? '--since' : '--against'} file is not a checkpoint of all ledgers`,
+
+        next: 'skein verify --all --checkpoint > checkpoint.txt',
+      });
     }
     for (const note of notes) if (note !== fleet) saved.set(parseNote(note)?.checkpoint.origin ?? '', note);
     findings.push(...checkCombinedRoot(places, fleet, [...saved.values()], 'the saved checkpoint'));

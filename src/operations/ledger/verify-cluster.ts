@@ -72,12 +72,12 @@ export async function verifyCluster(cluster: Cluster, options: VerifyClusterOpti
   // before the fleet moved to the cluster, and the cluster does not have that witness.
   const saved = splitNotes(options.against ?? '').filter((note) => !note.startsWith(`${WITNESS_NAME}\n`));
   if (options.against !== null && (saved.length === 0 || saved.some((note) => parseNote(note) === null))) {
-    return refuse(
-      'usage',
-      `the ${isContinued ? '--since' : '--against'} file is not a checkpoint`,
-      [],
-      'skein verify --checkpoint > checkpoint.txt',
-    );
+    return refuse({
+      kind: 'usage',
+      what: `the ${isContinued ? '--since' : '--against'} file is not a checkpoint`,
+
+      next: 'skein verify --checkpoint > checkpoint.txt',
+    });
   }
   const witnesses = await collectWitnesses(cluster, options.home);
   const heads = await findPartitions(cluster, options.partition);
@@ -193,16 +193,16 @@ export async function proveInCluster(
   if (!heads.ok) return heads;
   const [head, ...more] = heads.value;
   if (head === undefined || more.length > 0) {
-    return refuse(
-      'usage',
-      '--proof requires the name of one partition',
-      [],
-      `skein verify fleet/${cluster.fleet.name} --proof ${index}`,
-    );
+    return refuse({
+      kind: 'usage',
+      what: '--proof requires the name of one partition',
+
+      next: `skein verify fleet/${cluster.fleet.name} --proof ${index}`,
+    });
   }
   const proof = await issueProof(head.database, { ...head, cipher: await cipherIfAvailable(cluster) }, index);
   return proof === null
-    ? refuse('missing', `${ledgerName(head)} has no entry ${index}`, [], 'skein verify')
+    ? refuse({ kind: 'missing', what: `${ledgerName(head)} has no entry ${index}`, next: 'skein verify' })
     : { ok: true, value: proof };
 }
 

@@ -3,7 +3,7 @@ import { randomUUID } from 'node:crypto';
 import { memory } from '../../core/contracts/index.ts';
 import { userHash, userKey } from '../../core/protocol/index.ts';
 import { type MemoryTarget, personAgent, scopeOfUserHash, withMemory } from '../../features/memory/index.ts';
-import { failure } from '../../platform/problem.ts';
+import { ProblemError } from '../../platform/problem.ts';
 import { type Destination, writeDestination, findScope, isFleetMemory, memoryFailure } from './targets.ts';
 
 const FACT_CHARS_MAX = 200;
@@ -44,7 +44,7 @@ export async function learnIn(
   }).catch((error: unknown) => {
     throw memoryFailure(error);
   });
-  if (!answer.ok) throw failure('refused', answer.message, '');
+  if (!answer.ok) throw new ProblemError({ kind: 'refused', what: answer.message, next: '' });
   return {
     id: answer.id ?? '',
     scope: answer.scope ?? '',
@@ -60,15 +60,15 @@ export function learnRequest(
 ): memory.LearnRequest {
   const text = statement.text.trim();
   if (text === '') {
-    throw failure(
-      'usage',
-      `skein memory ${action} requires text`,
-      `skein memory ${action === 'learn' ? action : 'revise ID'} 'the build needs node 24'`,
-    );
+    throw new ProblemError({
+      kind: 'usage',
+      what: `skein memory ${action} requires text`,
+      next: `skein memory ${action === 'learn' ? action : 'revise ID'} 'the build needs node 24'`,
+    });
   }
   if (text.length > memory.TEXT_CHARS_MAX) {
     const what = `the text has ${text.length} characters; the limit is ${memory.TEXT_CHARS_MAX}`;
-    throw failure('usage', what, 'store it in a file, and learn a summary with the path');
+    throw new ProblemError({ kind: 'usage', what, next: 'store it in a file, and learn a summary with the path' });
   }
   return {
     text,
@@ -85,11 +85,15 @@ function parseFact(text: string): { readonly subject: string; readonly relation:
   const subject = text.slice(0, Math.max(0, at)).trim();
   const object = text.slice(at + 1).trim();
   if (subject === '' || object === '') {
-    throw failure('usage', '--fact must have the form SUBJECT = VALUE', "--fact 'default branch = main'");
+    throw new ProblemError({
+      kind: 'usage',
+      what: '--fact must have the form SUBJECT = VALUE',
+      next: "--fact 'default branch = main'",
+    });
   }
   if (subject.length > FACT_CHARS_MAX || object.length > FACT_CHARS_MAX) {
     const what = `the subject and the value of --fact have at most ${FACT_CHARS_MAX} characters each`;
-    throw failure('usage', what, 'put the details in the text');
+    throw new ProblemError({ kind: 'usage', what, next: 'put the details in the text' });
   }
   return { subject, relation: 'is', object };
 }

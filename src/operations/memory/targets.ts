@@ -17,7 +17,7 @@ import {
   memoryTargets,
   storedGroup,
 } from '../../features/memory/index.ts';
-import { failure, ProblemError } from '../../platform/problem.ts';
+import { ProblemError } from '../../platform/problem.ts';
 import { listHosts } from '../../platform/stored-hosts.ts';
 
 /** The memory that a write went to, as its result reports it. */
@@ -39,11 +39,11 @@ export function selectMemories(
   const host = [named, `fleet-${named}`].find((name) => names.includes(name));
   if (host !== undefined) return all.filter(({ options }) => options.host === host);
   const namesHint = names.length === 0 ? '' : ` (named memories: ${names.join(', ')})`;
-  throw failure(
-    'usage',
-    `there is no memory with the host name "${named}" in ${home}${hint(named, names)}${namesHint}`,
-    'skein status',
-  );
+  throw new ProblemError({
+    kind: 'usage',
+    what: `there is no memory with the host name "${named}" in ${home}${hint(named, names)}${namesHint}`,
+    next: 'skein status',
+  });
 }
 
 /**
@@ -58,7 +58,11 @@ export async function selectWritableMemories(home: string, named: string | null)
   const unused = fleets.map((fleet) => `fleet-${fleet}`).filter((host) => !has(host));
   const all = [...stored, ...unused.map((host) => ({ options: { home, host }, stored: null }))];
   if (unreadable.length > 0 && all.length === 0) {
-    throw failure('missing', `cannot tell whether ${home} has a fleet whose memory to use: ${unreadable[0]}`, '');
+    throw new ProblemError({
+      kind: 'missing',
+      what: `cannot tell whether ${home} has a fleet whose memory to use: ${unreadable[0]}`,
+      next: '',
+    });
   }
   return selectMemories(home, named, all);
 }
@@ -90,7 +94,11 @@ export function chooseMemory(
   const candidates = skipsPrograms ? targets.filter((one) => one.options.host === undefined || isFleetMemory(one)) : targets;
   if (candidates.length > 1 && candidates[0]!.options.host !== undefined) {
     const hosts = candidates.map(({ options }) => options.host);
-    throw failure('usage', `${home} has several memories: ${hosts.join(', ')}`, `skein memory ${action} --host ${hosts[0]}`);
+    throw new ProblemError({
+      kind: 'usage',
+      what: `${home} has several memories: ${hosts.join(', ')}`,
+      next: `skein memory ${action} --host ${hosts[0]}`,
+    });
   }
   return candidates[0] ?? { options: { home }, stored: null };
 }
@@ -145,12 +153,16 @@ export async function findScope(opened: MemoryAccess, named: string | null, amon
   const scope = await expandScopeName(opened, named);
   if (among === undefined ? /^(instance|agent|universal|collective\/[!-~]+)$/.test(scope) : among.includes(scope)) return scope;
   const known = among ?? [...(await opened.scopes()), 'instance', 'agent', 'universal'];
-  throw failure('usage', `there is no scope ${scope} here${hint(scope, [...known])}`, 'skein memory scopes');
+  throw new ProblemError({
+    kind: 'usage',
+    what: `there is no scope ${scope} here${hint(scope, [...known])}`,
+    next: 'skein memory scopes',
+  });
 }
 
 /** Converts any error from opening or using a memory to a `ProblemError`. */
 export function memoryFailure(error: unknown): ProblemError {
   if (error instanceof ProblemError) return error;
   const { name, message } = error as Error;
-  return failure(name === 'MemoryRefused' ? 'refused' : 'missing', message, '');
+  return new ProblemError({ kind: name === 'MemoryRefused' ? 'refused' : 'missing', what: message, next: '' });
 }

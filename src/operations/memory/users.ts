@@ -9,7 +9,7 @@ import {
   scopeOfUserHash,
   withMemory,
 } from '../../features/memory/index.ts';
-import { failure } from '../../platform/problem.ts';
+import { ProblemError } from '../../platform/problem.ts';
 import { learnRequest, type Statement } from './learn.ts';
 import { isFleetMemory, memoryFailure } from './targets.ts';
 
@@ -52,11 +52,20 @@ export async function reviseIn(
   for (const result of results) {
     if (result.status === 'fulfilled') continue;
     const { kind, what, next } = memoryFailure(result.reason).problem;
-    throw failure(kind, what, next, revised.length === 0 ? [] : [`${id} was revised in another memory of this directory`]);
+    throw new ProblemError({
+      kind,
+      what,
+      next,
+      details: revised.length === 0 ? [] : [`${id} was revised in another memory of this directory`],
+    });
   }
   const merged = (list: keyof Amended): string[] => [...new Set(revised.flatMap((one) => one[list]))];
   if (revised.length > 0) {
     return { hosts: revised.map(({ host }) => host), changed: merged('changed'), remaining: merged('remaining') };
   }
-  throw failure('usage', `there is no memory ${id}${user === null ? '' : ' of this user'} here`, 'skein memory list');
+  throw new ProblemError({
+    kind: 'usage',
+    what: `there is no memory ${id}${user === null ? '' : ' of this user'} here`,
+    next: 'skein memory list',
+  });
 }

@@ -7,7 +7,7 @@ import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import type { ConnectClusterOptions } from '../../features/fleet/index.ts';
 import type { Problem } from '../../platform/index.ts';
-import { failure, type ProblemError, unwrap } from '../../platform/problem.ts';
+import { ProblemError, unwrap } from '../../platform/problem.ts';
 import type { PostgresDeployment, StoredPolicy } from '../deployment.ts';
 import type { Location } from '../location.ts';
 import { Cluster, type ControlPlane } from './cluster.ts';
@@ -100,5 +100,5 @@ async function withPolicyCopy<T>({ database }: ControlPlane, use: (policy: Store
 
 function unsupportedInCluster(command: string, action: string, tools: string): ProblemError {
   const what = `skein ${command} does not cover a cluster, whose data is in PostgreSQL`;
-  return failure('refused', what, `use ${tools}; pass --local to ${action} only the state directory`);
+  return new ProblemError({ kind: 'refused', what, next: `use ${tools}; pass --local to ${action} only the state directory` });
 }

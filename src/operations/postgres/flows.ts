@@ -23,7 +23,7 @@ import { clusterSource } from '../../features/fleet/inspect/cluster-source.ts';
 import { readOutline } from '../../features/fleet/inspect/source.ts';
 import { approvingSigners } from '../../features/flow/approvals/approval-signature.ts';
 import { loadPayload } from '../../features/flow/storage/payloads.ts';
-import { failure } from '../../platform/problem.ts';
+import { ProblemError } from '../../platform/problem.ts';
 import { readOldestLetters, tallyLetters } from '../../runtime/postgres/letter-order.ts';
 import type { LetterQuery, LetterStore, LetterStores } from '../dead-letters.ts';
 import type { FlowLogs, Flows, StoredFleet } from '../deployment.ts';
@@ -93,9 +93,10 @@ export async function openLetters(link: ClusterClient, { host, isWord }: LetterQ
   const unreadable = unreached.flatMap((one) =>
     selectedPartition === null || one.partitions.includes(selectedPartition) ? [one.problem] : [],
   );
-  if (isWord && selectedPartition !== null && unreadable.length > 0) throw failure('missing', unreadable[0]!, 'skein doctor');
+  if (isWord && selectedPartition !== null && unreadable.length > 0)
+    throw new ProblemError({ kind: 'missing', what: unreadable[0]!, next: 'skein doctor' });
   if (isWord && selectedPartition !== null && partitions.length === 0) {
-    throw failure('usage', `${place} has no partition ${selectedPartition}`, 'skein status');
+    throw new ProblemError({ kind: 'usage', what: `${place} has no partition ${selectedPartition}`, next: 'skein status' });
   }
   const hosts = partitions.map((partition): LetterStore => ({
     host: FLOW_HOST + partition.name,

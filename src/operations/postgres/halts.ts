@@ -13,7 +13,7 @@ import { openSigner, type Operator } from '../../features/flow/approvals/signer.
 import { isHomeBusy } from '../../platform/halt/halts.ts';
 import { changeOperators, onBehalfOf, buildOperatorsReport, resumeHalt, toHaltRow } from '../../platform/halt/orders.ts';
 import type { HaltAnswer, HaltRequest, ResumeReport } from '../../platform/index.ts';
-import { failure, ProblemError, unwrap } from '../../platform/problem.ts';
+import { ProblemError, unwrap } from '../../platform/problem.ts';
 import type { HaltControl } from '../deployment.ts';
 import { directoryDeployment } from '../directory/deployment.ts';
 import { resumeTerms } from '../resume-terms.ts';
@@ -35,7 +35,7 @@ export function clusterHalts(cluster: Cluster): HaltControl {
         if (!(error instanceof SkeinError)) throw error;
         if (recorded.length === 0) return orderLocally(cluster, request, person, error.message);
         const what = `${recorded[0]} is recorded, but the answers of the nodes could not be read: ${error.message}`;
-        throw failure('refused', what, 'skein status');
+        throw new ProblemError({ kind: 'refused', what, next: 'skein status' });
       }
     },
     active,
@@ -75,7 +75,11 @@ export function clusterHalts(cluster: Cluster): HaltControl {
       // The operators did not change (`isStored`), and no change is `waiting` for more confirmations. That means that this key
       // may only order halts.
       if (unwrap(changed).waiting === null && !isStored) {
-        throw failure('usage', 'changing the operators requires the key of an operator', 'repeat the command with --key FILE');
+        throw new ProblemError({
+          kind: 'usage',
+          what: 'changing the operators requires the key of an operator',
+          next: 'repeat the command with --key FILE',
+        });
       }
       return unwrap(changed);
     },
@@ -101,7 +105,7 @@ async function order(
   const [appended, authority] = await halts.change(
     (record) => [record.append(draft, operator.sign), record.read().authority] as const,
   );
-  if (!appended.ok) throw failure('refused', appended.refusal.detail, 'skein halt --list');
+  if (!appended.ok) throw new ProblemError({ kind: 'refused', what: appended.refusal.detail, next: 'skein halt --list' });
   const id = haltId(appended.order.epoch);
   onRecorded(id);
   const durableMs = Math.round(performance.now() - began);
@@ -142,7 +146,12 @@ async function orderLocally(
   databaseError: string,
 ): Promise<RecordedHalt> {
   const nothingHaltedError = (details: readonly string[]): ProblemError =>
-    failure('missing', `nothing was halted: ${databaseError}`, 'run skein halt in the home of each node', details);
+    new ProblemError({
+      kind: 'missing',
+      what: `nothing was halted: ${databaseError}`,
+      next: 'run skein halt in the home of each node',
+      details,
+    });
   if (home === null || (!isNode && !isHomeBusy(home))) throw nothingHaltedError([]);
   try {
     // Drop `unknown`, the warning that the scope matched nothing. A node that cannot reach the database loses its lease and

@@ -20,7 +20,7 @@ import {
   resolveCommit,
 } from '../../shared/workspace/index.ts';
 import { unwritableCacheProblem } from '../../features/run/plan/disk-space.ts';
-import { failure, ProblemError, refuse, unwrap } from '../../platform/problem.ts';
+import { ProblemError, refuse, unwrap } from '../../platform/problem.ts';
 import type { Outcome } from '../../platform/types.ts';
 import type { Site } from './run-records.ts';
 
@@ -28,7 +28,7 @@ const CONFIG_FILE = 'skein.yaml';
 
 export async function check(site: Site, options: CheckOptions): Promise<Outcome<CheckReport>> {
   const located = await locateRepository(site.io, site.repository);
-  if (!located.ok) return refuse('missing', located.message, [], located.todo);
+  if (!located.ok) return refuse({ kind: 'missing', what: located.message, next: located.todo });
   const problem = unwritableCacheProblem();
   if (problem !== null) return { ok: false, problem };
   return catchProblem(() => checkIn(site, located.top, options));
@@ -40,15 +40,23 @@ async function checkIn({ io }: Site, top: string, options: CheckOptions): Promis
   // The working tree of a sparse checkout has its other files from HEAD.
   const changed = range.change.commit ?? (await resolveCommit(io, top, 'HEAD')) ?? head;
   const unfetched = await checkPartialClone(io, await repositoryAt(io, top), [head, changed]);
-  if (unfetched !== null) throw failure('missing', unfetched.message, unfetched.todo);
+  if (unfetched !== null) throw new ProblemError({ kind: 'missing', what: unfetched.message, next: unfetched.todo });
   const reproduction = await readUserReproduction(io, top, range.change.commit, options);
   if (options.reproductionCommand !== undefined && reproduction.length === 0) {
-    throw failure('usage', 'a reproduction command needs the test files that it runs', 'name them with --reproduction');
+    throw new ProblemError({
+      kind: 'usage',
+      what: 'a reproduction command needs the test files that it runs',
+      next: 'name them with --reproduction',
+    });
   }
 
   // All settings come from the base, so that a change can neither excuse itself nor open the sandbox for its own code.
   const baseTree = await readTree(io, top, head).catch((error: unknown) => {
-    throw failure('missing', errorMessage(error), 'fetch the files of the base commit, then repeat the command');
+    throw new ProblemError({
+      kind: 'missing',
+      what: errorMessage(error),
+      next: 'fetch the files of the base commit, then repeat the command',
+    });
   });
   const text = await baseTree.readFile(CONFIG_FILE);
   const file = text === null ? {} : await parseBaseConfig(text, head);

@@ -22,12 +22,12 @@ const TASK = 'Split a specification into tasks for coding agents (id: plan)';
 export async function draftPlan(site: Site, request: RunRequest, options: DraftOptions): Promise<Outcome<PlanDraft>> {
   const { from, out = 'tasks.md', force = false, ...hooks } = options;
   if (request.agents?.length !== 1) {
-    return refuse(
-      'usage',
-      `drafting needs exactly one agent, but got ${request.agents?.length ?? 0}`,
-      [],
-      'name one with --agent, such as --agent claude',
-    );
+    return refuse({
+      kind: 'usage',
+      what: `drafting needs exactly one agent, but got ${request.agents?.length ?? 0}`,
+
+      next: 'name one with --agent, such as --agent claude',
+    });
   }
   const output = await checkOutput(request.cwd, from, out, force);
   if (!output.ok) return output;

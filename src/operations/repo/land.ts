@@ -9,7 +9,7 @@ import { setTimeout as sleep } from 'node:timers/promises';
 import type { work } from '../../core/contracts/index.ts';
 import { errorMessage } from '../../core/kernel/index.ts';
 import { shellWord } from '../../core/kernel/shell-quote.ts';
-import { failure as problem, refuse, unwrap } from '../../platform/problem.ts';
+import { ProblemError, refuse, unwrap } from '../../platform/problem.ts';
 import type { Outcome } from '../../platform/types.ts';
 import type {
   CheckChoice,
@@ -51,7 +51,11 @@ export async function land(
   const resolve = resolverFor(site, run, options);
   if (by === '' || dryRun) return landRun({ ...site, parseChecks }, stored.value.view, tasks, options, resolve);
   if (stored.value.reading.owner === null && stored.value.view.run.endedAt === null) {
-    return refuse('refused', `run ${run} was interrupted, so its ledger cannot record a landing`, [], `skein resume ${run}`);
+    return refuse({
+      kind: 'refused',
+      what: `run ${run} was interrupted, so its ledger cannot record a landing`,
+      next: `skein resume ${run}`,
+    });
   }
   const landed = await landRun({ ...site, parseChecks }, stored.value.view, tasks, options, resolve);
   if (!landed.ok || landed.value.how === 'already there') return landed;
@@ -79,18 +83,23 @@ export async function dismiss(site: Site, run: string, id: string, by = ''): Pro
   return catchProblem(async () => {
     const task = findTask(view, id);
     if (reading.owner !== null && !SETTLED.has(task.state)) {
-      throw problem('refused', `task ${id} is still in progress`, `skein task cancel ${shellWord(id)} --run ${run}`);
+      throw new ProblemError({
+        kind: 'refused',
+        what: `task ${id} is still in progress`,
+        next: `skein task cancel ${shellWord(id)} --run ${run}`,
+      });
     }
     if (reading.owner === null && view.run.endedAt === null) {
-      throw problem(
-        'refused',
-        `run ${run} was interrupted, so its ledger cannot record that`,
-        `skein resume ${run}, or skein runs drop ${run}`,
-      );
+      throw new ProblemError({
+        kind: 'refused',
+        what: `run ${run} was interrupted, so its ledger cannot record that`,
+        next: `skein resume ${run}, or skein runs drop ${run}`,
+      });
     }
     const dismissal = { run, task: originalId(task), mark: progressMark(task) };
     const failure = await recordInLedger(site, by, (person) => ({ kind: 'dismissal', dismissal: { ...dismissal, by: person } }));
-    if (failure !== null) throw problem('refused', `task ${id} was not dismissed: ${failure}`, `skein status ${run}`);
+    if (failure !== null)
+      throw new ProblemError({ kind: 'refused', what: `task ${id} was not dismissed: ${failure}`, next: `skein status ${run}` });
     return task;
   });
 }

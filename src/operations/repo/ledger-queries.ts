@@ -40,7 +40,7 @@ export function verifyOne(site: Site, run: string, options: VerifyOptions = {}):
     // If the only finding is `unnamed`, the ledger is intact, but the checkpoint in `options.against` does not mention it.
     if (first?.problem !== 'unnamed' || others.length > 0) return { ok: true, value };
     const what = `the saved checkpoint does not cover ${isRun ? `run ${run}` : run}: it is older, or from another repository`;
-    return refuse('missing', what, [], `skein verify ${run}`);
+    return refuse({ kind: 'missing', what, next: `skein verify ${run}` });
   });
 }
 
@@ -54,7 +54,11 @@ export async function verifyAll(site: Site, against: string | null, isContinued 
     return { ok: true, value: withMemories(report, await verifyMemories(site.places.home, () => true)) };
   } catch (error) {
     if (!(error instanceof StoreError)) throw error;
-    return refuse('missing', `the witness cannot be read: ${error.message}`, [], `the file is ${site.places.witness}`);
+    return refuse({
+      kind: 'missing',
+      what: `the witness cannot be read: ${error.message}`,
+      next: `the file is ${site.places.witness}`,
+    });
   }
 }
 
@@ -63,12 +67,12 @@ export function prove(site: Site, run: string, entry: number): Promise<Outcome<E
     const value = await issueProof(ledgerPath(site, run), entry);
     if (value !== null) return { ok: true, value };
     const what = `run ${run} has no ledger entry ${entry} that can be proven`;
-    return refuse(
-      'missing',
+    return refuse({
+      kind: 'missing',
       what,
-      ['a run from an earlier version of Skein has proofs only after it is resumed'],
-      `skein verify ${run}`,
-    );
+      details: ['a run from an earlier version of Skein has proofs only after it is resumed'],
+      next: `skein verify ${run}`,
+    });
   });
 }
 
@@ -92,7 +96,11 @@ async function explainAcrossLedgers(site: Site, message: string): Promise<Outcom
     return await explainMessage(findLedgerStores(site.places, await runsWithStore(site)).stores, message);
   } catch (error) {
     if (!(error instanceof StoreError)) throw error;
-    return refuse('missing', `a ledger in this state directory cannot be read: ${error.message}`, [], 'skein verify --all');
+    return refuse({
+      kind: 'missing',
+      what: `a ledger in this state directory cannot be read: ${error.message}`,
+      next: 'skein verify --all',
+    });
   }
 }
 
@@ -105,7 +113,7 @@ export async function fork(site: Site, from: string, entry: number): Promise<Out
   const view = viewFromRecords(records);
   if (view === null) {
     const what = `run ${from} cannot be forked at entry ${entry}: it had not started yet`;
-    return refuse('refused', what, [], `skein explain TASK --run ${from} --trace`);
+    return refuse({ kind: 'refused', what, next: `skein explain TASK --run ${from} --trace` });
   }
   const run = await allocateRun(site.io, site.repository, view.run.spec.userBase ?? view.run.spec.base);
   await ensureBranch(site.io, site.repository, run, view.run.tip);
@@ -120,7 +128,11 @@ export async function readLetters(site: Site, run: string): Promise<Outcome<read
     return { ok: true, value: readDeadLetterRecords(path) };
   } catch (error) {
     if (!(error instanceof StoreError)) throw error;
-    return refuse('missing', `the dead letters of ${run} cannot be read: ${error.message}`, [], `the file is ${path}`);
+    return refuse({
+      kind: 'missing',
+      what: `the dead letters of ${run} cannot be read: ${error.message}`,
+      next: `the file is ${path}`,
+    });
   }
 }
 
@@ -143,17 +155,21 @@ async function withLedger<T>(site: Site, run: string, read: () => Outcome<T> | P
   const path = ledgerPath(site, run);
   if ((await stat(path).catch(() => null)) === null) {
     if (run !== POLICY_LEDGER) return missingRun(site, run);
-    return refuse('missing', 'no policy has been activated in this repository', [], 'skein policy activate --key FILE');
+    return refuse({
+      kind: 'missing',
+      what: 'no policy has been activated in this repository',
+      next: 'skein policy activate --key FILE',
+    });
   }
   try {
     return await read();
   } catch (error) {
     if (!(error instanceof StoreError)) throw error;
-    return refuse(
-      'missing',
-      `the ledger of ${/^\d+$/.test(run) ? `run ${run}` : run} cannot be read: ${error.message}`,
-      [],
-      `the file is ${path}`,
-    );
+    return refuse({
+      kind: 'missing',
+      what: `the ledger of ${/^\d+$/.test(run) ? `run ${run}` : run} cannot be read: ${error.message}`,
+
+      next: `the file is ${path}`,
+    });
   }
 }

@@ -69,7 +69,7 @@ async function openRepository(cwd: string): Promise<Outcome<Runs>> {
   const io: GitIo = { exec: direct };
   const { locateRepository } = await import('../../shared/workspace/repository/open.ts');
   const found = await locateRepository(io, cwd);
-  if (!found.ok) return refuse('missing', found.message, [], found.todo);
+  if (!found.ok) return refuse({ kind: 'missing', what: found.message, next: found.todo });
   const { top } = found;
   if (isRestoring(top)) {
     const restored = await (await import('../backup/restore.ts')).finishRestore(top);

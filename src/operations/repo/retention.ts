@@ -62,14 +62,15 @@ export async function dropRun(
     }
   } catch (error) {
     const what = `what run ${run} showed about its agents could not be saved: ${(error as Error).message}`;
-    if (!options.force) return refuse('refused', what, [], `fix the cause, or give it up: skein runs drop ${run} --force`);
+    if (!options.force)
+      return refuse({ kind: 'refused', what, next: `fix the cause, or give it up: skein runs drop ${run} --force` });
   }
   if (options.isUnused !== true) writeTombstone(site.places.home, run, readCaller(site.places, run)?.calls?.[0]?.message ?? '');
   try {
     await removeRun(site.io, site.repository, run);
   } catch (error) {
     if (!(error instanceof ActivityError)) throw error;
-    return refuse('refused', error.message, [], `fix the cause, then repeat skein runs drop ${run}`);
+    return refuse({ kind: 'refused', what: error.message, next: `fix the cause, then repeat skein runs drop ${run}` });
   }
   await removeCheckouts(site, run);
   new PolicyFiles(site.places.home).forgetDecisions(run);
@@ -99,34 +100,34 @@ async function checkDroppable(site: Site, run: string, force: boolean): Promise<
   const held = tasks.filter(({ state }) => state === 'held').length;
   if (held > 0 && !force) {
     const what = `run ${run} has ${held} ${held === 1 ? 'change that needs' : 'changes that need'} review`;
-    return refuse('refused', what, [], `skein review ${run}, or skein runs drop ${run} --force`);
+    return refuse({ kind: 'refused', what, next: `skein review ${run}, or skein runs drop ${run} --force` });
   }
   const taskNeedingInput = tasks.find(({ state }) => state === 'needs-input');
   if (taskNeedingInput !== undefined && !force) {
-    return refuse(
-      'refused',
-      `task ${taskNeedingInput.spec.id} of run ${run} needs input`,
-      [],
-      `skein reply ${run} ${taskNeedingInput.spec.id} -m TEXT, or skein runs drop ${run} --force`,
-    );
+    return refuse({
+      kind: 'refused',
+      what: `task ${taskNeedingInput.spec.id} of run ${run} needs input`,
+
+      next: `skein reply ${run} ${taskNeedingInput.spec.id} -m TEXT, or skein runs drop ${run} --force`,
+    });
   }
   const edited = force ? [] : await editedCheckouts(site, run);
   if (edited.length > 0) {
-    return refuse(
-      'refused',
-      `a checkout of run ${run} has edits that were not handed in`,
-      edited,
-      `skein reply ${run} TASK, or skein runs drop ${run} --force`,
-    );
+    return refuse({
+      kind: 'refused',
+      what: `a checkout of run ${run} has edits that were not handed in`,
+      details: edited,
+      next: `skein reply ${run} TASK, or skein runs drop ${run} --force`,
+    });
   }
   const unmerged = await unlandedCommits(site.io, site.repository, run, dismissed);
   if (unmerged > 0 && !force) {
-    return refuse(
-      'refused',
-      `run ${run} has ${unmerged} ready ${unmerged === 1 ? 'commit' : 'commits'} not merged into any other branch`,
-      [],
-      `skein land ${run}, or skein runs drop ${run} --force`,
-    );
+    return refuse({
+      kind: 'refused',
+      what: `run ${run} has ${unmerged} ready ${unmerged === 1 ? 'commit' : 'commits'} not merged into any other branch`,
+
+      next: `skein land ${run}, or skein runs drop ${run} --force`,
+    });
   }
   return { ok: true, value: null };
 }

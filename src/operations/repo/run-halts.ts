@@ -16,7 +16,7 @@ export async function orderHalt(site: Site, request: HaltRequest): Promise<Outco
   const run = /^run\/(.*)/.exec(request.scope)?.[1];
   // A halt of a mistyped run would look successful and stop nothing. If the run cannot be looked up, halt anyway.
   if (run !== undefined && !(await isKnownRun(site, run).catch(() => true))) {
-    return refuse('usage', `there is no run ${run} in this repository; nothing was halted`, [], 'skein halt');
+    return refuse({ kind: 'usage', what: `there is no run ${run} in this repository; nothing was halted`, next: 'skein halt' });
   }
   const ordered = await site.halts.order(request);
   if (!ordered.ok) return ordered;

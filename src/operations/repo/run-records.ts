@@ -120,7 +120,11 @@ export async function saveReport(site: Site, run: string, page: string): Promise
     await writeAtomic(path, page);
     return { ok: true, value: path };
   } catch (error) {
-    return refuse('missing', `the report of run ${run} could not be written: ${(error as Error).message}`, [], '');
+    return refuse({
+      kind: 'missing',
+      what: `the report of run ${run} could not be written: ${(error as Error).message}`,
+      next: '',
+    });
   }
 }
 
@@ -147,7 +151,7 @@ export async function storedRun(site: Site, run: string): Promise<Outcome<Stored
       error instanceof NewerStoreError
         ? 'upgrade Skein; the run is intact'
         : `skein runs drop ${run} --force removes it; its commits stay on skein/${run} until then`;
-    return refuse('missing', `the records of run ${run} cannot be read: ${error.message}`, [], next);
+    return refuse({ kind: 'missing', what: `the records of run ${run} cannot be read: ${error.message}`, next });
   }
 }
 
@@ -182,14 +186,14 @@ export async function missingRun(site: Site, run: string): Promise<{ readonly ok
 async function notStarted(site: Site, run: string): Promise<{ readonly ok: false; readonly problem: Problem }> {
   const claimedAt = await emptyRunClaimTime(site.io, site.repository, run);
   if (claimedAt !== null && claimedAt > Date.now() - STARTING_MS) {
-    return refuse('refused', `run ${run} is still starting and has no record yet`, [], `skein status ${run}`);
+    return refuse({ kind: 'refused', what: `run ${run} is still starting and has no record yet`, next: `skein status ${run}` });
   }
-  return refuse(
-    'refused',
-    `run ${run} has no record: it never started, or its directory was removed`,
-    [],
-    `skein runs drop ${run}`,
-  );
+  return refuse({
+    kind: 'refused',
+    what: `run ${run} has no record: it never started, or its directory was removed`,
+
+    next: `skein runs drop ${run}`,
+  });
 }
 
 export async function otherWorkingTrees(site: Site): Promise<readonly string[]> {
@@ -222,18 +226,18 @@ export function allRunAgents({ agents, reviewer }: Pick<work.RunSpec, 'agents' |
 
 export function unknownRun(site: Site, run: string): { readonly ok: false; readonly problem: Problem } {
   if (run.startsWith('host/')) {
-    return refuse('usage', `there is no ledger ${run} in this state directory`, [], 'skein verify --all');
+    return refuse({ kind: 'usage', what: `there is no ledger ${run} in this state directory`, next: 'skein verify --all' });
   }
   const message = readTombstone(site.places.home, run);
-  if (message === '') return refuse('usage', `run ${run} was removed`, [], 'skein runs');
+  if (message === '') return refuse({ kind: 'usage', what: `run ${run} was removed`, next: 'skein runs' });
   if (message !== null) {
     const where = 'the fleet that started it can explain the work for as long as it keeps that history';
-    return refuse('usage', `run ${run} was removed`, [where], `skein explain ${message}`);
+    return refuse({ kind: 'usage', what: `run ${run} was removed`, details: [where], next: `skein explain ${message}` });
   }
-  return refuse('usage', `there is no run ${run} in this repository`, [], 'skein runs');
+  return refuse({ kind: 'usage', what: `there is no run ${run} in this repository`, next: 'skein runs' });
 }
 
 export function alreadyRunningProblem(run: string, pid: number | null): { readonly ok: false; readonly problem: Problem } {
   const who = pid === null ? 'another process' : `process ${pid}`;
-  return refuse('refused', `run ${run} is already running in ${who}`, [], `skein status ${run}`);
+  return refuse({ kind: 'refused', what: `run ${run} is already running in ${who}`, next: `skein status ${run}` });
 }

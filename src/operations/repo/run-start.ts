@@ -51,7 +51,7 @@ const DAYS_KEPT = 7;
 
 export async function prepareRun(site: Site, request: RunRequest): Promise<Outcome<Prepared>> {
   const opened = await openRepository(site.io, site.repository, request.base);
-  if (!opened.ok) return refuse('missing', opened.message, [], opened.todo);
+  if (!opened.ok) return refuse({ kind: 'missing', what: opened.message, next: opened.todo });
   const { prepare } = await import('../../features/run/plan/prepare.ts');
   return prepare(site.io, opened, request, (agents) => withReputations(site, agents));
 }
@@ -270,19 +270,23 @@ async function openRun(site: Site, options: LiveOptions): Promise<Outcome<LiveRu
   } catch (error) {
     await options.machines?.close();
     if (error instanceof RunIsLive || (error instanceof StoreError && error.code === 'busy')) {
-      return refuse('refused', error.message, [], `skein status ${options.run}`);
+      return refuse({ kind: 'refused', what: error.message, next: `skein status ${options.run}` });
     }
     if (error instanceof CannotStart && error.problem !== null) return { ok: false, problem: error.problem };
     if (error instanceof CannotStart) {
-      return refuse(
-        'missing',
-        error.message,
-        [],
-        `fix the cause, then repeat skein ${options.beginning.kind === 'start' ? 'run' : 'resume'}`,
-      );
+      return refuse({
+        kind: 'missing',
+        what: error.message,
+
+        next: `fix the cause, then repeat skein ${options.beginning.kind === 'start' ? 'run' : 'resume'}`,
+      });
     }
     if (error instanceof StoreError) {
-      return refuse('missing', error.message, [], `the records of run ${options.run} are in ${site.places.store(options.run)}`);
+      return refuse({
+        kind: 'missing',
+        what: error.message,
+        next: `the records of run ${options.run} are in ${site.places.store(options.run)}`,
+      });
     }
     throw error;
   }

@@ -14,7 +14,11 @@ const TRIES_MAX = 1200; // two minutes; a start takes seconds
 /** Calls `start`, which must commit the run with the key `id`, unless a run has that key already. */
 export async function startOnce<T>(site: Site, id: string, start: () => Promise<Outcome<T>>): Promise<Outcome<T>> {
   if (!/^[!-~]{1,100}$/.test(id)) {
-    return refuse('usage', 'the id of a start has 1 to 100 printable ASCII characters, without spaces', [], 'use another id');
+    return refuse({
+      kind: 'usage',
+      what: 'the id of a start has 1 to 100 printable ASCII characters, without spaces',
+      next: 'use another id',
+    });
   }
   createStateDirectory(site.places.home);
   const path = join(site.places.home, 'run', 'start.lock');
@@ -24,12 +28,12 @@ export async function startOnce<T>(site: Site, id: string, start: () => Promise<
     await sleep(POLL_MS);
     lock = lockFile(path, 0);
   }
-  if (lock === null) return refuse('refused', `nothing was started: ${path} cannot be locked`, [], 'try again');
+  if (lock === null) return refuse({ kind: 'refused', what: `nothing was started: ${path} cannot be locked`, next: 'try again' });
   try {
     for (const run of await runsWithStore(site)) {
       const stored = await storedRun(site, run);
       if (stored.ok && stored.value.view.run.spec.request?.id === id) {
-        return refuse('refused', `nothing was started: run ${run} has the id ${id}`, [], `skein status ${run}`);
+        return refuse({ kind: 'refused', what: `nothing was started: run ${run} has the id ${id}`, next: `skein status ${run}` });
       }
     }
     return await start();

@@ -6,7 +6,7 @@ import { once } from 'node:events';
 import { canonicalJson, sha256Hex } from '../../core/kernel/index.ts';
 import { parseSkeinText, type SkeinFile } from '../../features/run/config/index.ts';
 import { asUser } from '../../features/run/index.ts';
-import { failure, ProblemError, unwrap } from '../../platform/problem.ts';
+import { ProblemError, unwrap } from '../../platform/problem.ts';
 import { Remote, type Tip } from '../coding/remote.ts';
 import { changedKeys, withinAccepted } from './accepted-settings.ts';
 import { ticketBranch } from './observation.ts';
@@ -152,7 +152,11 @@ export class BaseSettings implements SettingsSource {
     const refs = [`refs/heads/${prefix}*`, `refs/remotes/*/${prefix}*`];
     const branch = await this.#git('for-each-ref', '--count=1', '--format=%(refname:short)', '--contains', edit, ...refs);
     if (branch !== '') {
-      throw failure('policy', `the ${FILE} that is checked out comes from ${branch.trim()}`, 'check out the base branch');
+      throw new ProblemError({
+        kind: 'policy',
+        what: `the ${FILE} that is checked out comes from ${branch.trim()}`,
+        next: 'check out the base branch',
+      });
     }
   }
 

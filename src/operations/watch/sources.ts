@@ -16,7 +16,7 @@ import {
 } from '../../features/forges/index.ts';
 import type { SkeinFile } from '../../features/run/config/index.ts';
 import { asUser, tokenFiles } from '../../features/run/index.ts';
-import { failure } from '../../platform/problem.ts';
+import { ProblemError } from '../../platform/problem.ts';
 import type { Runs } from '../repo/index.ts';
 import { FILE_AUTHOR, type TaskFileOptions, taskFileTracker } from './task-file-tracker.ts';
 import type { WatchOptions } from './watch-fleet.ts';
@@ -55,7 +55,7 @@ export async function openWatchSources(
   const linearTeam = LINEAR.exec(source ?? '')?.[1];
   const isFile = source !== undefined && linearTeam === undefined;
   const configError = (what: string, next: string): Error =>
-    failure('missing', `${join(repository, 'skein.yaml')}: ${what}`, next);
+    new ProblemError({ kind: 'missing', what: `${join(repository, 'skein.yaml')}: ${what}`, next });
   if (isFile && isClustered) {
     throw configError('a cluster cannot take tickets from a file, which only one node has', 'remove --store');
   }
@@ -69,18 +69,18 @@ export async function openWatchSources(
   // directory cannot be hidden. A path that does not exist is not quoted, because it may be a secret in the wrong variable.
   const exposed = tokenFiles(env, repository).find(({ directory }) => directory === null);
   if (exposed !== undefined) {
-    throw failure(
-      'policy',
-      `the sandbox cannot hide the directory of ${existsSync(exposed.file) ? exposed.file : 'a token file that does not exist'}`,
-      'move the file to a directory of its own',
-    );
+    throw new ProblemError({
+      kind: 'policy',
+      what: `the sandbox cannot hide the directory of ${existsSync(exposed.file) ? exposed.file : 'a token file that does not exist'}`,
+      next: 'move the file to a directory of its own',
+    });
   }
 
   const git = async (...args: string[]): Promise<string> => (await asUser(repository, ['git', ...args])).stdout.toString().trim();
   const remotes = (await git('remote')).split('\n').filter((line) => line !== '');
   const remoteName = remotes.length === 1 ? remotes[0] : remotes.find((candidate) => candidate === 'origin');
   if (kind !== undefined && remoteName === undefined) {
-    throw failure('missing', `${repository} has no remote "origin"`, 'git remote add origin URL');
+    throw new ProblemError({ kind: 'missing', what: `${repository} has no remote "origin"`, next: 'git remote add origin URL' });
   }
   const remoteUrl = remoteName === undefined ? repository : await git('remote', 'get-url', '--', remoteName);
   // Without a forge, nothing leaves the machine: the branches are local.
@@ -134,7 +134,7 @@ export function readSteering({ forge, watch = {} }: SkeinFile, name: string): { 
   const label = (watch.label ?? 'skein').normalize('NFC').replaceAll('\u00A0', ' ');
   const people = (watch.people ?? []).map((person) => person.replace(/^@(?=.)/, ''));
   const isFile = tickets !== undefined && !LINEAR.test(tickets);
-  const configError = (what: string): Error => failure('missing', `${name}: ${what}`, EXAMPLE);
+  const configError = (what: string): Error => new ProblemError({ kind: 'missing', what: `${name}: ${what}`, next: EXAMPLE });
   if (forge === undefined && tickets === undefined) {
     throw configError('neither "forge" nor "watch.tickets" says where tickets come from');
   }
@@ -153,11 +153,16 @@ async function checkToken(service: string, client: ServiceClient, needs: AccessN
   };
   const report = await client.checkAccess?.(needs).catch(unchecked);
   if (report !== undefined && report.missing.length > 0) {
-    throw failure('missing', `the token for ${service} lacks: ${report.missing.join(', ')}`, 'grant that, or use another token');
+    throw new ProblemError({
+      kind: 'missing',
+      what: `the token for ${service} lacks: ${report.missing.join(', ')}`,
+      next: 'grant that, or use another token',
+    });
   }
   await client.account().catch((error: unknown) => {
     if (!(error instanceof ForgeError)) throw error;
-    if (error.code === 'token' || error.code === 'refused') throw failure('missing', error.message, 'check the token');
+    if (error.code === 'token' || error.code === 'refused')
+      throw new ProblemError({ kind: 'missing', what: error.message, next: 'check the token' });
   });
   return report?.warnings ?? [];
 }

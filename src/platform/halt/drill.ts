@@ -123,7 +123,11 @@ export async function drill(places: Places): Promise<Outcome<DrillReport>> {
     return { ok: true, value: report };
   } catch (error) {
     if (!(error instanceof HaltRecordError || error instanceof KeysError)) throw error;
-    return refuse('missing', error.message, [], 'fix the error and run skein drill again; until then a halt may not work');
+    return refuse({
+      kind: 'missing',
+      what: error.message,
+      next: 'fix the error and run skein drill again; until then a halt may not work',
+    });
   } finally {
     for (const close of cleanups.toReversed()) await close();
   }

@@ -60,12 +60,12 @@ export class Halts {
     if (ordered.ok || ordered.problem.kind !== 'missing') return ordered;
     const { problem } = ordered;
     if (abortsWork(request)) return haltWithoutRecord(this.#places.haltRecord, problem);
-    return refuse(
-      'missing',
-      `nothing is ${request.level}: ${problem.what}`,
-      [],
-      '`skein halt` stops everything even when the halt record cannot be written',
-    );
+    return refuse({
+      kind: 'missing',
+      what: `nothing is ${request.level}: ${problem.what}`,
+
+      next: '`skein halt` stops everything even when the halt record cannot be written',
+    });
   }
 
   /** Appends the order, waits for acknowledgements, kills the programs that no supervisor stopped, and builds the report. */
@@ -77,7 +77,7 @@ export class Halts {
       // If the record rejects the directory's own key, the key that created the record is lost. Stopping must still work, so
       // write an alarm: an order that needs no valid signature and halts everything.
       const isAlarm = !appended.ok && appended.refusal.reason === 'bad-signature' && key === null && abortsWork(asked);
-      if (!appended.ok && !isAlarm) return refuse('refused', appended.refusal.detail, [], LIST_COMMAND);
+      if (!appended.ok && !isAlarm) return refuse({ kind: 'refused', what: appended.refusal.detail, next: LIST_COMMAND });
       const { epoch, scope, by } = appended.ok ? appended.order : register.alarm(draft);
       const level = appended.ok ? asked.level : 'HALTED';
       const durableMs = performance.now() - began;
@@ -190,7 +190,7 @@ export class Halts {
       return { ok: true, value: activeHaltRows(register) };
     } catch (error) {
       if (!(error instanceof HaltRecordError)) throw error;
-      return refuse('missing', error.message, [], repairHint(path, error));
+      return refuse({ kind: 'missing', what: error.message, next: repairHint(path, error) });
     } finally {
       register?.close();
     }
@@ -201,7 +201,8 @@ export class Halts {
     return this.#withRecord(null, async (register) => {
       const epoch = haltEpoch(id);
       const log = register.read();
-      if (epoch === null || log.halt(epoch) === null) return refuse('usage', `${id} does not exist`, [], LIST_COMMAND);
+      if (epoch === null || log.halt(epoch) === null)
+        return refuse({ kind: 'usage', what: `${id} does not exist`, next: LIST_COMMAND });
       const line = (at: number, kind: string, who: string, what: string): ExplanationLine => {
         return { entry: null, at, incarnation: 0, commit: 0, kind, who, what };
       };
@@ -280,7 +281,7 @@ export class Halts {
     try {
       const directoryKey = openHome(this.#places);
       if (key !== null && !existsSync(key)) {
-        return refuse('missing', `key file ${key} does not exist`, [], `skein operators key ${key}`);
+        return refuse({ kind: 'missing', what: `key file ${key} does not exist`, next: `skein operators key ${key}` });
       }
       const operator = onBehalfOf(key === null ? directoryKey : openOperator(key), this.#person);
       register = new HaltRegister({ path: this.#places.haltRecord, authority: directoryKey.alone });
@@ -291,7 +292,7 @@ export class Halts {
       if (!(isFull || error instanceof HaltRecordError || error instanceof KeysError)) throw error;
       const next =
         error instanceof KeysError ? 'skein operators lists the accepted keys' : repairHint(this.#places.haltRecord, error);
-      return refuse('missing', error.message, [], next);
+      return refuse({ kind: 'missing', what: error.message, next });
     } finally {
       register?.close();
     }
@@ -399,7 +400,7 @@ export function operatorKey(path: string): Outcome<string> {
     return { ok: true, value: openOperator(path).publicKey };
   } catch (error) {
     if (!(error instanceof KeysError)) throw error;
-    return refuse('missing', error.message, [], 'pass a key file in a directory that you own');
+    return refuse({ kind: 'missing', what: error.message, next: 'pass a key file in a directory that you own' });
   }
 }
 

@@ -35,9 +35,9 @@ export function onBehalfOf(operator: Operator, person: string | undefined): Oper
 /** Confirms the resume of one halt. The halt is lifted once enough operators have confirmed. */
 export function resumeHalt(record: OrderRecord, operator: Operator, id: string, reason: string): Outcome<ResumeReport> {
   const haltedEpoch = haltEpoch(id);
-  if (haltedEpoch === null) return refuse('usage', `"${id}" is not a halt id such as halt/7`, [], LIST_COMMAND);
+  if (haltedEpoch === null) return refuse({ kind: 'usage', what: `"${id}" is not a halt id such as halt/7`, next: LIST_COMMAND });
   const halt = record.read().halt(haltedEpoch);
-  if (halt === null) return refuse('usage', `${id} does not exist`, [], LIST_COMMAND);
+  if (halt === null) return refuse({ kind: 'usage', what: `${id} does not exist`, next: LIST_COMMAND });
   const { scope, level } = halt;
   const at = Date.now();
   const share = HALT_MODES[level!].liftedBy === 'thaw' ? 100 : RESUME_STAGES[0]!;
@@ -48,10 +48,10 @@ export function resumeHalt(record: OrderRecord, operator: Operator, id: string, 
   if (!isOwnFreeze && signerRoles(resumers, operator.publicKey).length === 0) {
     const who = [...new Set(resumers.map(({ role }) => role))].join(', ');
     const what = `this key cannot lift ${id}: it requires the key of one of these roles: ${who}`;
-    return refuse('refused', what, [], `skein resume ${id} --key FILE`);
+    return refuse({ kind: 'refused', what, next: `skein resume ${id} --key FILE` });
   }
   const appended = record.append(draft, operator.sign);
-  if (!appended.ok) return refuse('refused', appended.refusal.detail, [], LIST_COMMAND);
+  if (!appended.ok) return refuse({ kind: 'refused', what: appended.refusal.detail, next: LIST_COMMAND });
   const log = record.read();
   const { roles: confirmed, needs, until } = log.confirmed(haltedEpoch, at);
   const otherHalts = log
@@ -68,12 +68,12 @@ export function findFreezes(rows: readonly HaltRow[], scope: string): Outcome<re
   const frozen = freezes.filter((row) => row.scope === scope);
   if (frozen.length > 0) return { ok: true, value: frozen };
   const others = freezes.map((row) => `${row.id} froze ${displayName(row.scope)}: skein thaw ${displayName(row.scope)}`);
-  return refuse(
-    'refused',
-    scope === 'global' ? 'there is no global freeze' : `${displayName(scope)} is not frozen`,
-    others,
-    LIST_COMMAND,
-  );
+  return refuse({
+    kind: 'refused',
+    what: scope === 'global' ? 'there is no global freeze' : `${displayName(scope)} is not frozen`,
+    details: others,
+    next: LIST_COMMAND,
+  });
 }
 
 /** Confirms a new set of operators. The public key `haltOnlyKey` keeps the right to halt even if it is not in the set. */
@@ -89,10 +89,11 @@ export function changeOperators(
   const problem = signers.some(({ publicKey }) => publicKey === ANY_KEY)
     ? 'a public key cannot be all zeros'
     : authorityProblem(authority);
-  if (problem !== null) return refuse('usage', problem, [], 'skein operators set risk=<key> compliance=<key> --needs 2');
+  if (problem !== null)
+    return refuse({ kind: 'usage', what: problem, next: 'skein operators set risk=<key> compliance=<key> --needs 2' });
   const commonFields = { scope: 'global', level: null, names: null, share: 0, by: operator.name, reason: '' } as const;
   const appended = record.append({ ...commonFields, kind: 'operators', at: Date.now(), authority }, operator.sign);
-  if (!appended.ok) return refuse('refused', appended.refusal.detail, [], 'skein operators');
+  if (!appended.ok) return refuse({ kind: 'refused', what: appended.refusal.detail, next: 'skein operators' });
   return { ok: true, value: buildOperatorsReport(record.read(), operator, authority) };
 }
 

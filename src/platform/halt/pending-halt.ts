@@ -81,7 +81,12 @@ export async function haltWithoutRecord(path: string, recordProblem: Problem): P
         : [],
     ),
   ];
-  return refuse('missing', `the halt did not take effect: ${recordProblem.what}`, details, recordProblem.next);
+  return refuse({
+    kind: 'missing',
+    what: `the halt did not take effect: ${recordProblem.what}`,
+    details,
+    next: recordProblem.next,
+  });
 }
 
 /**

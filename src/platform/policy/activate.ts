@@ -80,7 +80,7 @@ export async function activatePolicy(
   if (!state.ok) return state;
   const { active: previous, changes } = state.value;
   if (previous === set.hash) {
-    return refuse('usage', `policy ${set.hash.slice(0, 12)} is already active`, [], 'skein policy explain');
+    return refuse({ kind: 'usage', what: `policy ${set.hash.slice(0, 12)} is already active`, next: 'skein policy explain' });
   }
   // The reviewers of the active set must sign. Only the first set is signed by its own reviewers.
   const reviewers = previous === null ? set.reviewers : (storedReviewers(files, previous) ?? []);
@@ -88,24 +88,28 @@ export async function activatePolicy(
   if (!signer.ok) return signer;
   const tested = testPolicy(loaded);
   if (tested.failed.length > 0) {
-    return refuse('refused', `${tested.failed.length} of ${tested.cases} test cases fail`, [], 'skein policy test');
+    return refuse({
+      kind: 'refused',
+      what: `${tested.failed.length} of ${tested.cases} test cases fail`,
+      next: 'skein policy test',
+    });
   }
   if (tested.coverage < COVERAGE_MIN) {
-    return refuse(
-      'refused',
-      `the test cases cover ${tested.coverage} % of the policies (minimum: ${COVERAGE_MIN} %)`,
-      tested.unreached,
-      'add test cases for these policies in policy/tests',
-    );
+    return refuse({
+      kind: 'refused',
+      what: `the test cases cover ${tested.coverage} % of the policies (minimum: ${COVERAGE_MIN} %)`,
+      details: tested.unreached,
+      next: 'add test cases for these policies in policy/tests',
+    });
   }
   const difference = compareWithEngine(loaded, compared);
   if (difference !== null) {
-    return refuse(
-      'refused',
-      'the compiled policies and the Cedar engine disagree',
-      [difference],
-      'report this as a bug in Skein; the set was not activated',
-    );
+    return refuse({
+      kind: 'refused',
+      what: 'the compiled policies and the Cedar engine disagree',
+      details: [difference],
+      next: 'report this as a bug in Skein; the set was not activated',
+    });
   }
   const contracts = contractChanges((previous === null ? null : storedSet(files, previous))?.contracts ?? [], set.contracts);
   const breaking = contracts.flatMap(({ problem }) => problem ?? []);
@@ -114,7 +118,12 @@ export async function activatePolicy(
   const exchanged = exchangeContracts(breaking.length === 0 ? contracts : [], set.hash);
   const incompatible = [...breaking, ...exchanged.refused];
   if (incompatible.length > 0) {
-    return refuse('refused', 'the contract changes are not compatible with the active versions', incompatible, CONTRACTS_HINT);
+    return refuse({
+      kind: 'refused',
+      what: 'the contract changes are not compatible with the active versions',
+      details: incompatible,
+      next: CONTRACTS_HINT,
+    });
   }
   const proposal = files.proposal(set.hash) as {
     readonly evidence: Evidence;
@@ -146,12 +155,12 @@ export async function activatePolicy(
   const signed = validReviews(change, signatures, reviewers, PRIMITIVES);
   files.putSet(set.hash, loaded.stored);
   if (storedReviewers(files, set.hash) === null) {
-    return refuse(
-      'refused',
-      'the stored policy set does not match the compiled one',
-      [],
-      'report this as a bug in Skein; the set was not activated',
-    );
+    return refuse({
+      kind: 'refused',
+      what: 'the stored policy set does not match the compiled one',
+
+      next: 'report this as a bug in Skein; the set was not activated',
+    });
   }
   const active = signed.length >= SIGNATURES_MIN;
   if (!active) files.putProposal(set.hash, { previous, evidence, signatures, decided });
@@ -165,12 +174,12 @@ const CONTRACTS_HINT = 'skein contracts check <old> <new> shows what breaks';
 
 /** The problem to return if another activation or rollback was recorded first. */
 function concurrentChange(): Outcome<never> {
-  return refuse(
-    'refused',
-    'the policy was changed by another command in the meantime',
-    [],
-    'check skein policy explain, then repeat the command',
-  );
+  return refuse({
+    kind: 'refused',
+    what: 'the policy was changed by another command in the meantime',
+
+    next: 'check skein policy explain, then repeat the command',
+  });
 }
 
 /** Restores the previous set. One signature is enough, because two reviewers signed that set. */
@@ -179,12 +188,12 @@ export async function rollbackPolicy(files: PolicyFiles, { key, now }: ActivateO
   if (!state.ok) return state;
   const { active, previous, changes } = state.value;
   if (active === null || previous === null) {
-    return refuse(
-      'refused',
-      'there is no previous policy to roll back to',
-      [],
-      'correct the set and have two reviewers activate it',
-    );
+    return refuse({
+      kind: 'refused',
+      what: 'there is no previous policy to roll back to',
+
+      next: 'correct the set and have two reviewers activate it',
+    });
   }
   const change = { kind: 'rollback', policy: previous, previous: active, evidence: null } as const;
   const reviewers = storedReviewers(files, active) ?? [];
@@ -201,10 +210,16 @@ type Signer = (change: Parameters<typeof reviewStatement>[0]) => ReviewSignature
 
 function loadSigner(path: string, reviewers: readonly Reviewer[]): Outcome<Signer> {
   const key = readReviewerKey(path);
-  if (typeof key === 'string') return refuse('missing', key, [], 'openssl genpkey -algorithm ed25519 -out reviewer.pem');
+  if (typeof key === 'string')
+    return refuse({ kind: 'missing', what: key, next: 'openssl genpkey -algorithm ed25519 -out reviewer.pem' });
   if (!reviewers.some((each) => each.key === key.publicKey)) {
     const who = reviewers.map((each) => `${each.name} ${each.key}`);
-    return refuse('policy', `${key.publicKey} is not the key of a reviewer`, who, 'sign with the key of one of these reviewers');
+    return refuse({
+      kind: 'policy',
+      what: `${key.publicKey} is not the key of a reviewer`,
+      details: who,
+      next: 'sign with the key of one of these reviewers',
+    });
   }
   return { ok: true, value: (change) => ({ key: key.publicKey, signature: key.sign(reviewStatement(change)) }) };
 }

@@ -56,9 +56,11 @@ export interface GrantOptions {
 
 export function grantCapability({ key, to, terms, from, authorities, now }: GrantOptions): Outcome<CapabilityFile> {
   const signingKey = readReviewerKey(key);
-  if (typeof signingKey === 'string') return refuse('missing', signingKey, [], 'openssl genpkey -algorithm ed25519 -out key.pem');
+  if (typeof signingKey === 'string')
+    return refuse({ kind: 'missing', what: signingKey, next: 'openssl genpkey -algorithm ed25519 -out key.pem' });
   const holder = /^[0-9a-f]{64}$/.test(to) ? to : readPublicKey(to);
-  if (holder === null) return refuse('missing', `${to} is not an Ed25519 public key`, [], 'openssl pkey -in key.pem -pubout');
+  if (holder === null)
+    return refuse({ kind: 'missing', what: `${to} is not an Ed25519 public key`, next: 'openssl pkey -in key.pem -pubout' });
   const chain = delegate(from?.chain ?? [], { ...terms, holder }, (bytes) => fromHex(signingKey.sign(bytes))!);
   const checked = verifyCapability(chain, reviewerPublicKeys(authorities), now, PRIMITIVES);
   if (checked.ok) return { ok: true, value: { schema: 'skein.capability.v1', chain } };
@@ -66,7 +68,7 @@ export function grantCapability({ key, to, terms, from, authorities, now }: Gran
     from === null
       ? 'sign with the key of a reviewer of the active policy'
       : 'delegate only a subset of the capability, with the key of its holder';
-  return refuse('policy', `the capability would be invalid: ${checked.problem}`, [], next);
+  return refuse({ kind: 'policy', what: `the capability would be invalid: ${checked.problem}`, next });
 }
 
 /** Verifies a capability and stores the holder's acceptance, so that the policy gate applies it to `principal`. */
@@ -81,12 +83,14 @@ export function acceptCapability(
   }: { readonly key: string; readonly principal: string } & Pick<GrantOptions, 'authorities' | 'now'>,
 ): Outcome<Capability> {
   const signingKey = readReviewerKey(key);
-  if (typeof signingKey === 'string') return refuse('missing', signingKey, [], 'pass the private key of the capability holder');
+  if (typeof signingKey === 'string')
+    return refuse({ kind: 'missing', what: signingKey, next: 'pass the private key of the capability holder' });
   const checked = verifyCapability(chain, reviewerPublicKeys(authorities), now, PRIMITIVES);
-  if (!checked.ok) return refuse('policy', `the capability is invalid: ${checked.problem}`, [], 'ask for a new one');
+  if (!checked.ok)
+    return refuse({ kind: 'policy', what: `the capability is invalid: ${checked.problem}`, next: 'ask for a new one' });
   const { capability } = checked;
   if (capability.holder !== signingKey.publicKey) {
-    return refuse('policy', 'the capability was granted to another key', [], 'use the key of its holder');
+    return refuse({ kind: 'policy', what: 'the capability was granted to another key', next: 'use the key of its holder' });
   }
   const signature = signingKey.sign(acceptanceStatement(capability.id, principal));
   files.putCapability(capability.id, { chain, principal, signature } satisfies Accepted);

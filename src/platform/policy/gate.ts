@@ -70,7 +70,7 @@ export function openActiveGate(
   if (unreviewed.length > 0) {
     const details = unreviewed.map((one) => `${one.type}: ${files.putUnreviewed(one.type, contractDocument(one))}`);
     const next = 'copy these files into policy/contracts; then two reviewers run skein policy activate --key FILE';
-    return refuse('policy', 'this host uses contracts that two reviewers have not signed', details, next);
+    return refuse({ kind: 'policy', what: 'this host uses contracts that two reviewers have not signed', details, next });
   }
   return { ok: true, value: new ActiveGate(files, ownWork, opened.value, onLimitExceeded) };
 }

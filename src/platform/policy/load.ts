@@ -46,7 +46,13 @@ export interface LoadedPolicy {
 export async function loadPolicy(folder: string, now: number): Promise<Outcome<LoadedPolicy>> {
   checkArgument('loadPolicy', 'folder', folder, is.path);
   const read = await readPolicySources(folder);
-  if (!read.ok) return refuse('missing', `cannot load policies from ${folder}`, read.problems, 'skein policy --help');
+  if (!read.ok)
+    return refuse({
+      kind: 'missing',
+      what: `cannot load policies from ${folder}`,
+      details: read.problems,
+      next: 'skein policy --help',
+    });
   const {
     cedar: policySource,
     schema: schemaSource,
@@ -144,5 +150,10 @@ function reviewProblem(pack: GuardrailPack, now: number): readonly string[] {
 
 function invalidPolicySet(folder: string, problems: readonly string[]): Outcome<never> {
   const errorCount = problems.length === 1 ? '1 error' : `${problems.length} errors`;
-  return refuse('refused', `${folder}: ${errorCount} in the policy set`, problems, 'fix the errors, then run skein policy check');
+  return refuse({
+    kind: 'refused',
+    what: `${folder}: ${errorCount} in the policy set`,
+    details: problems,
+    next: 'fix the errors, then run skein policy check',
+  });
 }

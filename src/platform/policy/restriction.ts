@@ -50,10 +50,15 @@ export function loadRestriction(owner: string, source: string | URL, vocabulary:
     text = isFile ? readFileSync(source, 'utf8') : source;
   } catch (error) {
     const next = "pass Cedar text, or a file such as new URL('policy.cedar', import.meta.url)";
-    return refuse('missing', `cannot read the policy of ${owner}`, [errorMessage(error)], next);
+    return refuse({ kind: 'missing', what: `cannot read the policy of ${owner}`, details: [errorMessage(error)], next });
   }
   const invalid = (problems: readonly string[]): Outcome<never> =>
-    refuse('usage', `the policy of ${owner} is invalid`, [...new Set(problems)], 'see docs/guides/policy.md for examples');
+    refuse({
+      kind: 'usage',
+      what: `the policy of ${owner} is invalid`,
+      details: [...new Set(problems)],
+      next: 'see docs/guides/policy.md for examples',
+    });
   const engine = cedarEngine();
   const parsed = engine.parse(text);
   if (!parsed.ok) {

@@ -58,7 +58,7 @@ export function policyState(files: PolicyFiles): Outcome<PolicyState> {
     const { active, previous, signed } = history;
     return { ok: true, value: { active, previous, changes: changes.map((each, i) => ({ ...each, by: signed[i]! })) } };
   } catch (error) {
-    if (error instanceof NewerPolicyFormatError) return refuse('policy', error.message, [], 'upgrade Skein');
+    if (error instanceof NewerPolicyFormatError) return refuse({ kind: 'policy', what: error.message, next: 'upgrade Skein' });
     return untrusted((error as Error).message); // a tampered ledger or a malformed set
   }
 }
@@ -67,7 +67,7 @@ const SET_LOST = 'missing or changed since it was signed: policy set';
 
 function untrusted(problem: string): Outcome<never> {
   const next = 'restore .skein from a backup; until then nothing can start';
-  return refuse('policy', 'the policy ledger cannot be trusted', [problem], next);
+  return refuse({ kind: 'policy', what: 'the policy ledger cannot be trusted', details: [problem], next });
 }
 
 /**
@@ -86,12 +86,12 @@ export function activeReviewers(files: PolicyFiles): Outcome<readonly Reviewer[]
   if (!state.ok) return state;
   const reviewers = state.value.active === null ? null : storedReviewers(files, state.value.active);
   if (reviewers !== null) return { ok: true, value: reviewers };
-  return refuse(
-    'policy',
-    'no policy is active, so there are no reviewers who can grant a capability',
-    [],
-    'skein policy activate --key FILE',
-  );
+  return refuse({
+    kind: 'policy',
+    what: 'no policy is active, so there are no reviewers who can grant a capability',
+
+    next: 'skein policy activate --key FILE',
+  });
 }
 
 export function storedReviewers(files: PolicyFiles, hash: string): readonly Reviewer[] | null {

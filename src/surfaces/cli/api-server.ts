@@ -39,10 +39,10 @@ export async function startApiServer(
   } catch (error) {
     if (command === 'up' && isDiskFull(error, home)) throw error; // the caller waits for space
     if (error instanceof SkeinError && error.code === 'missing-package') {
-      return refuse('missing', error.message, [], `skein help ${command}`);
+      return refuse({ kind: 'missing', what: error.message, next: `skein help ${command}` });
     }
     if (error instanceof SkeinError) return usage(error.message, `skein help ${command}`);
     if ((error as NodeJS.ErrnoException).path !== undefined) throw error;
-    return refuse('missing', errorMessage(error), [], 'pass another address to --listen');
+    return refuse({ kind: 'missing', what: errorMessage(error), next: 'pass another address to --listen' });
   }
 }

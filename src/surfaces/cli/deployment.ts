@@ -3,7 +3,7 @@ import { withDeployment } from '../../operations/deployments.ts';
 import type { Deployment, Target } from '../../operations/index.ts';
 import { type ClusterSettings, findCluster } from '../../operations/location.ts';
 import type { Outcome } from '../../platform/index.ts';
-import { failure, ProblemError, unwrap } from '../../platform/problem.ts';
+import { ProblemError, unwrap } from '../../platform/problem.ts';
 import type { Parsed } from '../shared/flags.ts';
 import { locationFromFlags } from '../shared/home.ts';
 import type { Surface } from '../shared/surface.ts';
@@ -19,7 +19,8 @@ type Operation<T> = (deployment: Deployment) => T | Promise<T>;
 
 /** Opens the selected deployment and calls `use` with it. `--fleet` must name a fleet in a cluster. */
 export async function operate<T>(flags: Parsed, surface: Surface, target: CommandTarget, use: Operation<T>): Promise<T> {
-  if (flags.on('local') && flags.text('store') !== null) throw failure('usage', '--local excludes --store', 'pass one of them');
+  if (flags.on('local') && flags.text('store') !== null)
+    throw new ProblemError({ kind: 'usage', what: '--local excludes --store', next: 'pass one of them' });
   return operateOnHistory(flags, surface, { ...target, requiresCluster: flags.text('fleet') !== null }, use);
 }
 

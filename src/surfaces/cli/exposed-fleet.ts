@@ -38,6 +38,10 @@ export async function exposedFleet(command: string, flags: Parsed, surface: Surf
     return { ok: true, value: { client: await MessageClient.open(link.connection, command), env, close: () => link.close() } };
   } catch (error) {
     if (!(error instanceof SkeinError)) throw error;
-    return refuse('missing', error.message, [], error.code === 'not-running' ? 'skein up' : `skein help ${command}`);
+    return refuse({
+      kind: 'missing',
+      what: error.message,
+      next: error.code === 'not-running' ? 'skein up' : `skein help ${command}`,
+    });
   }
 }

@@ -14,7 +14,7 @@ import type { Deployment, StoredApprovals } from '../../operations/index.ts';
 import type { Runs, WaitingTask } from '../../operations/repo/index.ts';
 import { listTasks } from '../../operations/repo/open.ts';
 import type { TaskSearch } from '../../operations/run-names.ts';
-import { failure, unwrap } from '../../platform/problem.ts';
+import { ProblemError, unwrap } from '../../platform/problem.ts';
 import { attemptMarks, shownCommit, withoutShifted } from './diff-marks.ts';
 import { heldRecords, namedRecords, namedTasks } from './held-tasks.ts';
 import { iso, taskDocument } from './summary.ts';
@@ -190,6 +190,8 @@ function listMessages({ flows, unreadable }: StoredApprovals, flags: readonly st
     }));
     return { approvals, unreadable };
   } catch (error) {
-    throw error instanceof StorageError ? failure('missing', error.message, 'skein verify --all') : error;
+    throw error instanceof StorageError
+      ? new ProblemError({ kind: 'missing', what: error.message, next: 'skein verify --all' })
+      : error;
   }
 }

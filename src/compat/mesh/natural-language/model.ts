@@ -47,12 +47,16 @@ export async function translateSentence(
   const chosen = chooseModel(name, `model:${name}`, modelOptions, from);
   if (!chosen.ok) {
     const next = chosen.next.replace('--agent model:', '--model ').replace('example model:', 'example ');
-    return refuse(chosen.kind === 'missing' ? 'missing' : 'usage', chosen.what.replace(/^agent/, 'model'), [], next);
+    return refuse({ kind: chosen.kind === 'missing' ? 'missing' : 'usage', what: chosen.what.replace(/^agent/, 'model'), next });
   }
   const key = from.env[chosen.model.keyFrom] ?? '';
   const withoutKey = (message: string): string => (key.length < KEY_LENGTH_MIN ? message : message.replaceAll(key, '[key]'));
   const failed = (why: string): Outcome<never> =>
-    refuse('refused', `the model ${name} failed: ${withoutKey(why)}`, [], 'say it again, or without the model: --model none');
+    refuse({
+      kind: 'refused',
+      what: `the model ${name} failed: ${withoutKey(why)}`,
+      next: 'say it again, or without the model: --model none',
+    });
   const tools = Object.entries(TOOLS).map(([tool, input]) => [tool, { says: Reflect.get(input, 'description'), input }]);
   try {
     const answer = await askModelOnce(chosen.model, key, from.cwd, {

@@ -209,9 +209,14 @@ export function findApproval(
     // `findUndecidable` compares a decision's hash with the record's. Pass the record as both, to check only that it is
     // undecided.
     const problem = findUndecidable(record, record);
-    return problem === null ? { ok: true, value: { flow, record } } : refuse('refused', problem, [], REVIEW);
+    return problem === null ? { ok: true, value: { flow, record } } : refuse({ kind: 'refused', what: problem, next: REVIEW });
   }
-  return refuse('refused', `${id} is not waiting: it was already decided, or there is no such request`, unreadable, REVIEW);
+  return refuse({
+    kind: 'refused',
+    what: `${id} is not waiting: it was already decided, or there is no such request`,
+    details: unreadable,
+    next: REVIEW,
+  });
 }
 
 /** The operators who may decide (`approvers`), and the default signing key (`own`). */
@@ -233,27 +238,32 @@ export function openDecider(
   { comment = '', key = null, person }: DecisionOptions,
 ): Outcome<Decider> {
   if (comment.length > COMMENT_CHARS_MAX) {
-    return refuse('usage', `the comment has ${comment.length} characters; the limit is ${COMMENT_CHARS_MAX}`, [], 'shorten it');
+    return refuse({
+      kind: 'usage',
+      what: `the comment has ${comment.length} characters; the limit is ${COMMENT_CHARS_MAX}`,
+      next: 'shorten it',
+    });
   }
-  if (key !== null && !existsSync(key)) return refuse('missing', `key file ${key} does not exist`, [], 'skein operators');
+  if (key !== null && !existsSync(key))
+    return refuse({ kind: 'missing', what: `key file ${key} does not exist`, next: 'skein operators' });
   try {
     const { own, approvers } = signers();
     const operator = key === null ? own : openOperator(key);
     const [role] = signerRoles(approvers, operator.publicKey);
     if (role === undefined) {
       const roles = [...new Set(approvers.map((one) => one.role))].join(', ');
-      return refuse(
-        'policy',
-        `this key cannot ${decision}: it requires the key of one of these roles: ${roles}`,
-        [],
-        `skein ${decision} ID --key FILE`,
-      );
+      return refuse({
+        kind: 'policy',
+        what: `this key cannot ${decision}: it requires the key of one of these roles: ${roles}`,
+
+        next: `skein ${decision} ID --key FILE`,
+      });
     }
     const decider: Decider = async (flow, { id, message }) => {
       // Recompute the hash instead of trusting the stored one, so that the signature covers the data that the operator saw.
       const hash = messageHash(flow.address, message);
       if (approvalId(hash) !== id) {
-        return refuse('refused', `the message of ${id} was changed in the store`, [], 'skein verify --all');
+        return refuse({ kind: 'refused', what: `the message of ${id} was changed in the store`, next: 'skein verify --all' });
       }
       const fields = { message: message.id, hash, decision, comment, at: Date.now() };
       return flow.deliver(signDecision(fields, operator, role, person));
@@ -261,7 +271,7 @@ export function openDecider(
     return { ok: true, value: decider };
   } catch (error) {
     if (!(error instanceof KeysError || error instanceof HaltRecordError)) throw error;
-    return refuse('missing', error.message, [], 'skein operators');
+    return refuse({ kind: 'missing', what: error.message, next: 'skein operators' });
   }
 }
 
@@ -271,7 +281,9 @@ async function deliver(store: string, decision: ApprovalDecision, attemptsLeft: 
   const answer = await askHost(store, { verb: 'approval', decision: { ...decision } });
   // A string means that no running host answered.
   if (typeof answer !== 'string') {
-    return answer.ok ? { ok: true, value: { by, applied: 'now' } } : refuse('refused', answer.detail, [], REVIEW);
+    return answer.ok
+      ? { ok: true, value: { by, applied: 'now' } }
+      : refuse({ kind: 'refused', what: answer.detail, next: REVIEW });
   }
   let problem: string | null = null;
   try {
@@ -289,9 +301,11 @@ async function deliver(store: string, decision: ApprovalDecision, attemptsLeft: 
     });
   } catch (error) {
     if (!(error instanceof StoreError)) throw error;
-    if (error.code !== 'busy' || attemptsLeft === 1) return refuse('refused', error.message, [], REVIEW);
+    if (error.code !== 'busy' || attemptsLeft === 1) return refuse({ kind: 'refused', what: error.message, next: REVIEW });
     await sleep(BUSY_MS);
     return deliver(store, decision, attemptsLeft - 1);
   }
-  return problem === null ? { ok: true, value: { by, applied: 'on-next-start' } } : refuse('refused', problem, [], REVIEW);
+  return problem === null
+    ? { ok: true, value: { by, applied: 'on-next-start' } }
+    : refuse({ kind: 'refused', what: problem, next: REVIEW });
 }

@@ -95,7 +95,7 @@ export async function decideEdition(
   const answer = await askHost(store, { verb: 'decide', agent, edition, to, by });
   // A string means that no host has answered. The decision is then written to the canary's record in the store.
   if (typeof answer !== 'string') {
-    return answer.ok ? { ok: true, value: 'live' } : refuse('refused', answer.detail, [], nextCommand);
+    return answer.ok ? { ok: true, value: 'live' } : refuse({ kind: 'refused', what: answer.detail, next: nextCommand });
   }
   try {
     await changeStored(store, (records, now) => {
@@ -113,6 +113,6 @@ export async function decideEdition(
     return { ok: true, value: 'noted' };
   } catch (error) {
     if (!(error instanceof StoreError)) throw error;
-    return refuse('refused', error.message, [], nextCommand);
+    return refuse({ kind: 'refused', what: error.message, next: nextCommand });
   }
 }

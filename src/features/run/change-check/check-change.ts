@@ -6,7 +6,7 @@ import { existsSync, mkdirSync } from 'node:fs';
 import { dirname, join } from 'node:path';
 import { setTimeout as sleep } from 'node:timers/promises';
 import { Halts } from '../../../platform/halt/halts.ts';
-import { failure, ProblemError } from '../../../platform/problem.ts';
+import { ProblemError } from '../../../platform/problem.ts';
 import type { Problem } from '../../../platform/types.ts';
 import { type Lock, lockFile } from '../../../runtime/embedded/file-lock.ts';
 import { isHaltPending } from '../../../runtime/embedded/halt/pending.ts';
@@ -76,8 +76,11 @@ export async function checkChange(job: CheckJob): Promise<CheckReport> {
     return report;
   } catch (error) {
     if (signal.aborted) throw new ProblemError((await watching) ?? INTERRUPTED);
-    if (error instanceof InterruptedError) throw failure('policy', error.message, INTERRUPTED.next);
-    throw error instanceof ActivityError ? failure('missing', error.message, 'fix the cause, then repeat the command') : error;
+    if (error instanceof InterruptedError)
+      throw new ProblemError({ kind: 'policy', what: error.message, next: INTERRUPTED.next });
+    throw error instanceof ActivityError
+      ? new ProblemError({ kind: 'missing', what: error.message, next: 'fix the cause, then repeat the command' })
+      : error;
   } finally {
     stop.abort();
     await watching;
@@ -97,7 +100,11 @@ function claimRunName({ home }: Places): { readonly run: string; readonly lock: 
     if (lock !== null) return { run: `checking-${slot}`, lock };
   }
   const what = `no lock in ${locks} is free: ${CONCURRENT_CHECKS_MAX} checks are running, or its files cannot be written`;
-  throw failure('missing', what, 'wait for the other checks, or correct the permissions or the space on that disk');
+  throw new ProblemError({
+    kind: 'missing',
+    what,
+    next: 'wait for the other checks, or correct the permissions or the space on that disk',
+  });
 }
 
 /** The halt record is polled, because registering in it like a run would create or modify `.skein`. */

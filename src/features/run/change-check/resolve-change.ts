@@ -1,7 +1,7 @@
 /** Determines the two commits that `skein check` compares, from its argument and `--base`. */
 import { existsSync } from 'node:fs';
 import { join } from 'node:path';
-import { failure, type ProblemError } from '../../../platform/problem.ts';
+import { ProblemError } from '../../../platform/problem.ts';
 import { contains, type GitIo, mergeBase, repositoryAt, resolveCommit } from '../../../shared/workspace/index.ts';
 import type { CheckOptions, CheckReport } from './types.ts';
 
@@ -16,10 +16,19 @@ export async function resolveChange(io: GitIo, top: string, { change, base }: Ch
   const options = { cwd: top, asUser: true };
   const isShallow = existsSync(join((await repositoryAt(io, top)).commonDir, 'shallow'));
   const unknown = (name: string): ProblemError => {
-    if (name === 'HEAD') return failure('missing', `${top} has no commits`, 'commit the state before the change first');
+    if (name === 'HEAD')
+      return new ProblemError({
+        kind: 'missing',
+        what: `${top} has no commits`,
+        next: 'commit the state before the change first',
+      });
     return isShallow
-      ? failure('missing', `this shallow clone has no commit "${name}"`, FETCH_HISTORY)
-      : failure('usage', `"${name}" is not a branch or commit of this repository`, 'correct the name, or fetch it first');
+      ? new ProblemError({ kind: 'missing', what: `this shallow clone has no commit "${name}"`, next: FETCH_HISTORY })
+      : new ProblemError({
+          kind: 'usage',
+          what: `"${name}" is not a branch or commit of this repository`,
+          next: 'correct the name, or fetch it first',
+        });
   };
   const resolve = async (name: string): Promise<Revision> => {
     const commit = await resolveCommit(io, top, name);
@@ -30,7 +39,11 @@ export async function resolveChange(io: GitIo, top: string, { change, base }: Ch
     const commit = await mergeBase(io, options, from.commit, to.commit);
     if (commit !== null) return { name: from.name, commit };
     const what = `${from.name} and ${to.name} have no common ancestor${isShallow ? ' in this shallow clone' : ''}`;
-    throw failure('missing', what, isShallow ? FETCH_HISTORY : 'name the commit before the change with --base');
+    throw new ProblemError({
+      kind: 'missing',
+      what,
+      next: isShallow ? FETCH_HISTORY : 'name the commit before the change with --base',
+    });
   };
 
   if (change === undefined) {
@@ -42,7 +55,8 @@ export async function resolveChange(io: GitIo, top: string, { change, base }: Ch
   }
   const [, left = '', dots, right = ''] = /^(.*?)(\.{2,3})(.*)$/s.exec(change) ?? [];
   if (dots !== undefined) {
-    if (base !== undefined) throw failure('usage', `the range ${change} already names a base`, 'remove --base');
+    if (base !== undefined)
+      throw new ProblemError({ kind: 'usage', what: `the range ${change} already names a base`, next: 'remove --base' });
     const from = await resolve(left || 'HEAD');
     const to = await resolve(right || 'HEAD');
     return { base: dots === '..' ? from : await forkPoint(from, to), change: to };
@@ -56,5 +70,9 @@ export async function resolveChange(io: GitIo, top: string, { change, base }: Ch
     if (commit !== null) return { base: await forkPoint({ name, commit }, tip), change: tip };
   }
   const what = `${change} is part of what is checked out, and there is no default branch to compare it with`;
-  throw failure('missing', what, `name the base with --base${isShallow ? `, after ${FETCH_HISTORY}` : ''}`);
+  throw new ProblemError({
+    kind: 'missing',
+    what,
+    next: `name the base with --base${isShallow ? `, after ${FETCH_HISTORY}` : ''}`,
+  });
 }

@@ -1,7 +1,7 @@
 /** Reads the test files that the user names as an independent reproduction. */
 import { lstat, readFile } from 'node:fs/promises';
 import { isAbsolute, join, relative, resolve } from 'node:path';
-import { failure } from '../../../platform/problem.ts';
+import { ProblemError } from '../../../platform/problem.ts';
 import { realPath } from '../../../runtime/embedded/paths.ts';
 import type { ReproductionFile } from '../verdict/reproduction/reproduction-files.ts';
 import { git, type GitIo, gitOk } from '../../../shared/workspace/index.ts';
@@ -19,7 +19,11 @@ export async function readUserReproduction(
   const files = new Map<string, ReproductionFile>();
   for (const given of reproduction) {
     const refuse = (why: string): Error =>
-      failure('usage', `the reproduction ${given} ${why}`, 'name each test file with its own --reproduction');
+      new ProblemError({
+        kind: 'usage',
+        what: `the reproduction ${given} ${why}`,
+        next: 'name each test file with its own --reproduction',
+      });
     const absolute = resolve(realPath(cwd) ?? cwd, given);
     const path = relative(top, isAbsolute(given) ? (realPath(absolute) ?? absolute) : absolute);
     if (path.split('/').some((part) => part === '..' || part.toLowerCase() === '.git')) {

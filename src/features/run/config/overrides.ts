@@ -14,5 +14,5 @@ export interface Overrides {
 }
 
 export function usage(what: string, next: string): { readonly ok: false; readonly problem: Problem } {
-  return refuse('usage', what, [], next);
+  return refuse({ kind: 'usage', what, next });
 }

@@ -41,15 +41,20 @@ export async function addTask(site: Site, run: string, task: NewTask, options: A
     );
     if (!parsed.ok) {
       const details = parsed.problems.map(({ what, todo }) => `${what}; ${todo}`);
-      return refuse('usage', `the task was not added: ${parsed.problems[0]!.what}`, details, 'correct it and add it again');
+      return refuse({
+        kind: 'usage',
+        what: `the task was not added: ${parsed.problems[0]!.what}`,
+        details,
+        next: 'correct it and add it again',
+      });
     }
     const spec = parsed.tasks[0]!;
     // Keep the given id, which the parser would rename if it is taken.
     const request = toAddTaskRequest(run, by, { ...spec, id: task.id || spec.id });
     const tooLarge = whyTooLarge(request);
-    if (tooLarge !== null) return refuse('usage', `the task ${tooLarge}`, [], 'shorten it, or point to a file');
+    if (tooLarge !== null) return refuse({ kind: 'usage', what: `the task ${tooLarge}`, next: 'shorten it, or point to a file' });
     if (ids.includes(request.task)) {
-      return refuse('refused', `run ${run} already has a task ${request.task}`, [], `skein status ${run}`);
+      return refuse({ kind: 'refused', what: `run ${run} already has a task ${request.task}`, next: `skein status ${run}` });
     }
     const added = await enqueue(site, [request], options);
     if (added.ok) return { ok: true, value: added.value[0]! };
@@ -78,7 +83,12 @@ export async function addTasks(site: Site, run: string, file: string, options: A
     return why === null ? [] : [`task ${spec.id} ${why}`];
   });
   if (problems.length > 0) {
-    return refuse('usage', `no task was added: ${problems[0]}`, problems.slice(1), 'correct the file, or give it to a new run');
+    return refuse({
+      kind: 'usage',
+      what: `no task was added: ${problems[0]}`,
+      details: problems.slice(1),
+      next: 'correct the file, or give it to a new run',
+    });
   }
   const added = await enqueue(site, requests, options);
   if (!added.ok) return added;
@@ -96,10 +106,10 @@ export async function cancelTask(site: Site, run: string, id: string, options: T
     const task = view.tasks.find(({ spec }) => spec.id === id);
     if (tries > 0 && task?.cancelledBy === by) return { ok: true, value: task };
     const why = task === undefined ? `run ${run} has no task ${id}` : whyNotCancelled(view.run, task);
-    if (why !== null) return refuse('refused', why, [], `skein status ${run}`);
-    if (!live) return refuse('refused', `run ${run} was interrupted`, [], `skein resume ${run}`);
+    if (why !== null) return refuse({ kind: 'refused', what: why, next: `skein status ${run}` });
+    if (!live) return refuse({ kind: 'refused', what: `run ${run} was interrupted`, next: `skein resume ${run}` });
     if (failure !== '' || tries === TRIES_MAX) {
-      return refuse('refused', failure || `run ${run} did not take the request`, [], `skein status ${run}`);
+      return refuse({ kind: 'refused', what: failure || `run ${run} did not take the request`, next: `skein status ${run}` });
     }
     if (tries > 0) await sleep(POLL_MS);
     failure = (await send(site, 'cancel-task', { run, task: id, by })) ?? '';
@@ -133,7 +143,7 @@ async function enqueue(
     }
     const progressNote = `${requests.length - missing.length} of ${requests.length} tasks are in the run; adding the file again skips them`;
     const refused = (what: string, next = `skein status ${run}`): Outcome<never> =>
-      refuse('refused', what, missing.length < requests.length ? [progressNote] : [], next);
+      refuse({ kind: 'refused', what, details: missing.length < requests.length ? [progressNote] : [], next });
     const why = whyNotAdded(view.run, view.tasks, missing);
     if (why !== null) return refused(why);
     if (!live) return refused(`run ${run} was interrupted`, `skein resume ${run}`);

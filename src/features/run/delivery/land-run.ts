@@ -19,7 +19,7 @@ import { shellWord } from '../../../core/kernel/shell-quote.ts';
 import { comparisonNotes, completionText } from '../../../core/protocol/runs/completion.ts';
 import { RECHECKED_TRAILER, completionTrailer, verdictText } from './core/commit-message.ts';
 import type { LocalLandSite } from './land-site.ts';
-import { failure, ProblemError } from '../../../platform/problem.ts';
+import { ProblemError } from '../../../platform/problem.ts';
 import type { LandOptions, LandReport, RunView } from '../types.ts';
 import { installHints } from './install-hint.ts';
 import { originalId } from './dismissals.ts';
@@ -52,7 +52,11 @@ export function landRun(
     const { run } = view.run.spec;
     await refuseIfHalted(site, view);
     if (view.run.landed === 0) {
-      throw failure('refused', `run ${run} has no ready changes to put on your branch`, `skein runs open ${run}`);
+      throw new ProblemError({
+        kind: 'refused',
+        what: `run ${run} has no ready changes to put on your branch`,
+        next: `skein runs open ${run}`,
+      });
     }
     const chosen = tasks.length === 0 ? await undismissedTasks(site.repository, view) : tasks;
     const report = await new Lander(site, view, chosen === null ? undefined : withMerges(view, chosen), options, resolve).land();
@@ -185,7 +189,12 @@ class Lander {
       return;
     }
     const { kind, what, details, next } = resolved.problem;
-    throw failure(kind, `${refusal.message}, and ${what}`, [next, ...nextSteps(this.#view, refusal)].join('; or '), details);
+    throw new ProblemError({
+      kind,
+      what: `${refusal.message}, and ${what}`,
+      next: [next, ...nextSteps(this.#view, refusal)].join('; or '),
+      details,
+    });
   }
 
   #requirePass(plan: LandPlan, { violations, untested, review = [] }: Checked): void {
@@ -194,32 +203,32 @@ class Lander {
     const branch = `the current ${branchName(plan.branch)}`;
     if (violations.length > 0) {
       const leftOut = plan.leftOut.length === 0 ? '' : `, without ${plan.leftOut.join(', ')}`;
-      throw failure(
-        'refused',
-        `${changes} fail the checks on ${branch}${leftOut}`,
-        `skein runs show ${run}`,
-        violations.map(violationText),
-      );
+      throw new ProblemError({
+        kind: 'refused',
+        what: `${changes} fail the checks on ${branch}${leftOut}`,
+        next: `skein runs show ${run}`,
+        details: violations.map(violationText),
+      });
     }
 
     const unchecked = `${changes} could not be checked on ${branch}`;
     if (untested !== undefined) {
-      throw failure(
-        'refused',
-        unchecked,
-        `install the changed dependencies with network access once, then: ${this.#command(plan)}`,
-        [untested],
-      );
+      throw new ProblemError({
+        kind: 'refused',
+        what: unchecked,
+        next: `install the changed dependencies with network access once, then: ${this.#command(plan)}`,
+        details: [untested],
+      });
     }
     const unusable = review.flatMap(({ kind, detail }) => (kind === 'unusable-check' ? detail : []));
     if (unusable.length > 0 && !acceptsUnusableChecks(this.#view)) {
       const merge = `git merge ${plan.leftOut.length === 0 ? `skein/${run}` : plan.to.slice(0, 12)}`;
-      throw failure(
-        'refused',
-        unchecked,
-        `repair the check and run ${this.#command(plan)} again, or merge without checks: ${merge}`,
-        unusable,
-      );
+      throw new ProblemError({
+        kind: 'refused',
+        what: unchecked,
+        next: `repair the check and run ${this.#command(plan)} again, or merge without checks: ${merge}`,
+        details: unusable,
+      });
     }
   }
 
@@ -279,13 +288,18 @@ class Lander {
       steps.push(`let its agent resolve the conflict: ${this.#command(conflict)}`);
     }
     const why = conflict?.rejection === undefined ? [] : conflict.rejection.split('\n');
-    return failure('refused', message, steps.join('; or ') || `skein status ${this.#view.run.spec.run}`, [...paths, ...why]);
+    return new ProblemError({
+      kind: 'refused',
+      what: message,
+      next: steps.join('; or ') || `skein status ${this.#view.run.spec.run}`,
+      details: [...paths, ...why],
+    });
   }
 
   #planChanged(branch: string): ProblemError {
     const { run } = this.#view.run.spec;
     const what = `${branchName(branch)} or run ${run} has changed since that plan was made; nothing was landed`;
-    return failure('refused', what, `skein land ${run} --dry-run`);
+    return new ProblemError({ kind: 'refused', what, next: `skein land ${run} --dry-run` });
   }
 
   /** The command that lands the same tasks. */

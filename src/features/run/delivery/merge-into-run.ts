@@ -3,7 +3,7 @@
  * run if it has ended.
  */
 import type { work } from '../../../core/contracts/index.ts';
-import { failure, unwrap } from '../../../platform/problem.ts';
+import { ProblemError, unwrap } from '../../../platform/problem.ts';
 import type { Outcome } from '../../../platform/types.ts';
 import { repositoryAt } from '../../../shared/workspace/repository/git.ts';
 import { contains, mergeBase, mergeCommits, objectStoreOptions } from '../../../shared/workspace/repository/merge-commits.ts';
@@ -30,7 +30,8 @@ export function mergeIntoRun(
   return catchProblem(async () => {
     const { io, repository } = site;
     const commit = await resolveCommit(io, repository, revision);
-    if (commit === null) throw failure('missing', `${repository} has no commit ${revision}`, 'fetch it first');
+    if (commit === null)
+      throw new ProblemError({ kind: 'missing', what: `${repository} has no commit ${revision}`, next: 'fetch it first' });
     const id = checkedId(options.id ?? `merge-${commit}`);
     const by = await resolvePersonName(repository, options.by);
     let resumed: LiveRun | null = null;
@@ -42,11 +43,11 @@ export function mergeIntoRun(
       const mergeBaseCommit = await mergeBase(io, objects, view.run.tip, commit);
       if (mergeBaseCommit === commit && options.isForced !== true && picked === undefined) return { run, resumed };
       if (mergeBaseCommit === null) {
-        throw failure(
-          'refused',
-          `${revision} and run ${run} have no commit in common`,
-          'in a shallow clone: git fetch --unshallow',
-        );
+        throw new ProblemError({
+          kind: 'refused',
+          what: `${revision} and run ${run} have no commit in common`,
+          next: 'in a shallow clone: git fetch --unshallow',
+        });
       }
       // An earlier merge may have been given up (`open`). If the new commit contains its commit, the new merge replaces it.
       const failed = view.tasks.findLast(({ merge, state }) => merge !== undefined && state === 'open');
@@ -64,12 +65,12 @@ export function mergeIntoRun(
       const merge = { commit, ...picked, ...(replaces === undefined ? {} : { replaces }) };
       const reply = { run, task: task.spec.id, id, by, text: '', merge };
       const why = replyRejectionReason(view.run, view.tasks.length, task, reply);
-      if (why !== null) throw failure('refused', why, `skein status ${run}`);
+      if (why !== null) throw new ProblemError({ kind: 'refused', what: why, next: `skein status ${run}` });
       await keepRef(io, await repositoryAt(io, repository), `refs/skein/${run}/merge.${commit}`, commit);
       const opened: LiveRun | null = await deliverReply(site, reply, live);
       resumed ??= opened;
     }
-    throw failure('refused', `run ${run} did not take the request`, `skein status ${run}`);
+    throw new ProblemError({ kind: 'refused', what: `run ${run} did not take the request`, next: `skein status ${run}` });
   });
 }
 
@@ -87,6 +88,7 @@ function chooseResolvingTask({ run, tasks }: RunView, conflicts: readonly string
     landed.findLast((task) => current(task).state === 'landed') ??
     landed.at(-1) ??
     tasks.at(-1);
-  if (chosen === undefined) throw failure('refused', `run ${run.spec.run} has no task`, `skein status ${run.spec.run}`);
+  if (chosen === undefined)
+    throw new ProblemError({ kind: 'refused', what: `run ${run.spec.run} has no task`, next: `skein status ${run.spec.run}` });
   return current(chosen);
 }

@@ -4,7 +4,7 @@
  */
 import type { work } from '../../../core/contracts/index.ts';
 import { shellWord } from '../../../core/kernel/shell-quote.ts';
-import { failure } from '../../../platform/problem.ts';
+import { ProblemError } from '../../../platform/problem.ts';
 import { currentTask } from '../agents/core/conversation.ts';
 import type { RunView } from '../types.ts';
 import { buildCommit, writeCommit } from '../../../shared/workspace/repository/commits.ts';
@@ -21,14 +21,16 @@ export async function editsOfAttempt(site: CheckoutSite, view: RunView, id: stri
   const current = currentTask(view.tasks, id)!;
   const next = `skein explain ${run} ${shellWord(id)}`;
   const picked = task.attempts.find((attempt) => attempt.fence === fence);
-  if (picked?.change == null) throw failure('usage', `task ${id} has no attempt ${fence} with a change`, next);
-  if (picked.outcome === task.state) throw failure('refused', `task ${id} has the change of attempt ${fence} already`, next);
+  if (picked?.change == null)
+    throw new ProblemError({ kind: 'usage', what: `task ${id} has no attempt ${fence} with a change`, next });
+  if (picked.outcome === task.state)
+    throw new ProblemError({ kind: 'refused', what: `task ${id} has the change of attempt ${fence} already`, next });
   if (current !== task) {
-    throw failure(
-      'refused',
-      `task ${id} has been continued as ${current.spec.id}`,
-      `skein reply ${run} ${shellWord(id)} -m TEXT`,
-    );
+    throw new ProblemError({
+      kind: 'refused',
+      what: `task ${id} has been continued as ${current.spec.id}`,
+      next: `skein reply ${run} ${shellWord(id)} -m TEXT`,
+    });
   }
   const edit = task.state === 'landed' ? await swapOnTip(site, view, task, picked) : { change: picked.change, base: picked.base };
   return { edit: { ...edit, step: task.step }, markHandedIn: async () => {} };
@@ -51,7 +53,12 @@ async function swapOnTip(
     const merged = await mergeTrees(io, options, { ...step, onto: change });
     if (!merged.ok) {
       const what = `the change of attempt ${picked.fence} conflicts with later work on skein/${spec.run}`;
-      throw failure('refused', what, `skein reply ${spec.run} ${shellWord(task.spec.id)} -m TEXT`, merged.conflicts);
+      throw new ProblemError({
+        kind: 'refused',
+        what,
+        next: `skein reply ${spec.run} ${shellWord(task.spec.id)} -m TEXT`,
+        details: merged.conflicts,
+      });
     }
     change = await writeCommit(
       options.objects,

@@ -1,5 +1,5 @@
 /** Implements `skein pr RUN`: it pushes a run's branch, and opens or updates its pull request. */
-import { failure, unwrap } from '../../../platform/problem.ts';
+import { ProblemError, unwrap } from '../../../platform/problem.ts';
 import type { Outcome } from '../../../platform/types.ts';
 import { derivedCommitMatcher, RunHistory } from '../../../shared/workspace/repository/landed.ts';
 import { contains, mergeBase, mergeCommits, objectStoreOptions } from '../../../shared/workspace/repository/merge-commits.ts';
@@ -28,10 +28,18 @@ export function publishRun(
     const branch = `skein/${run}`;
     const retryCommand = formatRetryCommand([run], options);
     if ((await undismissedTasks(site.repository, view)) !== null) {
-      throw failure('refused', `${branch} also has the commits of dismissed tasks`, `skein pr ${run} --each, or name the tasks`);
+      throw new ProblemError({
+        kind: 'refused',
+        what: `${branch} also has the commits of dismissed tasks`,
+        next: `skein pr ${run} --each, or name the tasks`,
+      });
     }
     if (amendingPicks(view.tasks).size > 0) {
-      throw failure('refused', `${branch} lacks what a reply changed in the resolution of a conflict`, `skein pr ${run} --each`);
+      throw new ProblemError({
+        kind: 'refused',
+        what: `${branch} lacks what a reply changed in the resolution of a conflict`,
+        next: `skein pr ${run} --each`,
+      });
     }
     const service = await PullRequestService.open(site, view, options, retryCommand);
     if (typeof service === 'string') {
@@ -76,7 +84,8 @@ async function updateBranch(context: Context, view: RunView): Promise<RunView> {
   const { run } = view.run.spec;
   const readHistory = async (): Promise<RunHistory> => {
     const history = await RunHistory.read(site.io, site.repository, run);
-    if (history === null) throw failure('missing', `run ${run} has no branch skein/${run}`, 'skein runs');
+    if (history === null)
+      throw new ProblemError({ kind: 'missing', what: `run ${run} has no branch skein/${run}`, next: 'skein runs' });
     return history;
   };
   let history = await readHistory();

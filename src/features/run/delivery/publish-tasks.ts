@@ -8,7 +8,7 @@
 import { violationText } from '../../../core/structures/plain-names.ts';
 import { hint } from '../../../core/kernel/edit-distance.ts';
 import { shellWord } from '../../../core/kernel/shell-quote.ts';
-import { failure, ProblemError } from '../../../platform/problem.ts';
+import { ProblemError } from '../../../platform/problem.ts';
 import type { Outcome } from '../../../platform/types.ts';
 import { repositoryAt } from '../../../shared/workspace/repository/git.ts';
 import { derivedCommitMatcher, RunHistory } from '../../../shared/workspace/repository/landed.ts';
@@ -57,8 +57,10 @@ export function tasksToPublish({ run: { spec }, tasks }: RunView, named: readonl
   const originals = named.map((id) => {
     const task = tasks.find((one) => one.spec.id === id);
     const next = `skein status ${spec.run}`;
-    if (task === undefined) throw failure('usage', `run ${spec.run} has no task ${id}${hint(id, landed)}`, next);
-    if (!landed.includes(task.follows ?? id)) throw failure('refused', `task ${id} of run ${spec.run} is not ready`, next);
+    if (task === undefined)
+      throw new ProblemError({ kind: 'usage', what: `run ${spec.run} has no task ${id}${hint(id, landed)}`, next });
+    if (!landed.includes(task.follows ?? id))
+      throw new ProblemError({ kind: 'refused', what: `task ${id} of run ${spec.run} is not ready`, next });
     return task.follows ?? id;
   });
   return named.length === 0 ? landed : [...new Set(originals)];
@@ -88,7 +90,7 @@ export function publishTasks(
     const base = await service.fetchBase();
     if (base === null) {
       const what = `${service.target.receiving} has no branch ${service.target.base ?? 'to propose the change for'}`;
-      throw failure('missing', what, 'push it, or name another one with --base');
+      throw new ProblemError({ kind: 'missing', what, next: 'push it, or name another one with --base' });
     }
     const objects = await objectStoreOptions(site.io, site.repository);
     const publisher = new TaskPublisher({ site, service, objects, base, resolve, tasks }, view);
@@ -136,7 +138,11 @@ class TaskPublisher {
         const { problem } = error;
         const failed = { published: false as const, why: problem.what, commands: [problem.next], problem };
         this.results.push({ task, ...pullRequestText(this.#view, task), ...failed });
-        throw failure(problem.kind, `it needs task ${task}, which was not published`, problem.next);
+        throw new ProblemError({
+          kind: problem.kind,
+          what: `it needs task ${task}, which was not published`,
+          next: problem.next,
+        });
       });
     this.#stacks.set(task, stack);
     return stack;
@@ -169,7 +175,8 @@ class TaskPublisher {
       const stack = { open: dependencyStack.open, merged: [...merged, ...dependencyStack.merged], mergedInto };
       const { base, wanted, kept } = await this.#chooseBase(pulls, stack);
       const history = await RunHistory.read(site.io, site.repository, run);
-      if (history === null) throw failure('missing', `run ${run} has no branch skein/${run}`, 'skein runs');
+      if (history === null)
+        throw new ProblemError({ kind: 'missing', what: `run ${run} has no branch skein/${run}`, next: 'skein runs' });
       const taskCommits = history.landings.filter((one) => this.#originalTaskId(one.task) === task);
       // These predicates recognize copies of the run's commits by their Skein trailers, even after a cherry-pick or squash.
       const isMerged = derivedCommitMatcher(await history.since(base.commit, ...merged));
@@ -177,7 +184,11 @@ class TaskPublisher {
       const absent = history.landings.find((one) => carried.includes(one.task) && !isMerged(one));
       if (absent !== undefined) {
         const what = `task ${task} needs ${absent.task} of an earlier run, which ${base.name} does not have`;
-        throw failure('refused', what, `merge that task first, or publish both together: skein pr ${run}`);
+        throw new ProblemError({
+          kind: 'refused',
+          what,
+          next: `merge that task first, or publish both together: skein pr ${run}`,
+        });
       }
       const isPushed = derivedCommitMatcher(pushed === null ? [] : await history.since(pushed));
       if (await remote.isRewritten(history)) this.#rewritten.set(task, remote);
@@ -187,11 +198,11 @@ class TaskPublisher {
       const newWork = pending.filter((one) => !this.#isMergeTask(one.task));
       if (merged.length === 0 && dropped.some((one) => !this.#isMergeTask(one.task))) throw remote.refusal(newWork);
       if (pushed !== null && openUrl === undefined && merged.length === 0 && !taskCommits.some(isPushed)) {
-        throw failure(
-          'refused',
-          `${service.target.remote} has a branch ${branch} that is not from this run`,
-          'delete or rename it there',
-        );
+        throw new ProblemError({
+          kind: 'refused',
+          what: `${service.target.remote} has a branch ${branch} that is not from this run`,
+          next: 'delete or rename it there',
+        });
       }
       const isDone = taskCommits.every((one) => isMerged(one) || dropped.includes(one) || this.#isMergeTask(one.task));
       // After a force push, lines that the branch lacks were removed on purpose.
@@ -214,12 +225,12 @@ class TaskPublisher {
         }
         const details = [...violations.map(violationText), ...(untested === undefined ? [] : [untested])];
         if (built.commit !== pushed && details.length > 0) {
-          throw failure(
-            'refused',
-            `task ${task} fails the checks on a branch of its own`,
-            this.#adviceForInseparable(task),
+          throw new ProblemError({
+            kind: 'refused',
+            what: `task ${task} fails the checks on a branch of its own`,
+            next: this.#adviceForInseparable(task),
             details,
-          );
+          });
         }
         const commit = await this.#push(remote, built.commit, [base, ...stack.open]);
         const { title, body } = pullRequestText(this.#view, task, verdicts);
@@ -282,12 +293,12 @@ class TaskPublisher {
       const other = blocked.entangled === undefined ? 'newer commits' : `task ${this.#originalTaskId(blocked.entangled)}`;
       const what = `task ${task} cannot be put on a branch of its own: ${blocked.failure ?? `it conflicts with ${other}`}`;
       const canResolve = resolve === undefined && (merge ?? pick) !== undefined;
-      throw failure(
-        'refused',
+      throw new ProblemError({
+        kind: 'refused',
         what,
-        canResolve ? `skein pr ${spec.run} ${shellWord(task)}` : this.#adviceForInseparable(task),
-        conflicts,
-      );
+        next: canResolve ? `skein pr ${spec.run} ${shellWord(task)}` : this.#adviceForInseparable(task),
+        details: conflicts,
+      });
     }
   }
 
@@ -327,7 +338,12 @@ class TaskPublisher {
       for (const { commit } of branch.removed) {
         if (!(await contains(site.io, objects, head, commit))) continue;
         const what = `${own.name} would contain commits that a force push removed from ${branch.name}; nothing was pushed`;
-        throw failure('refused', what, 'remove them from every branch of the stack, then publish again', branch.listRemoved());
+        throw new ProblemError({
+          kind: 'refused',
+          what,
+          next: 'remove them from every branch of the stack, then publish again',
+          details: branch.listRemoved(),
+        });
       }
     }
   }
@@ -368,7 +384,11 @@ class TaskPublisher {
     let head = pushed ?? bases[0]!.commit;
     const upstream = await mergeBase(io, objects, bases[0]!.commit, base.commit);
     if (upstream === null || (await mergeBase(io, objects, tip, upstream)) === null) {
-      throw failure('refused', `${base.name} and the run have no commit in common`, 'name another branch with --base');
+      throw new ProblemError({
+        kind: 'refused',
+        what: `${base.name} and the run have no commit in common`,
+        next: 'name another branch with --base',
+      });
     }
     const included = new Set([task, ...this.#needs.get(task)!]);
     const transplant = new Transplant(io, objects, {

@@ -3,7 +3,7 @@
  * finds the branch is kept in a ref. Whatever those commits contain and the branch now lacks was removed by a force push.
  */
 import { shellWord } from '../../../core/kernel/shell-quote.ts';
-import { failure } from '../../../platform/problem.ts';
+import { ProblemError } from '../../../platform/problem.ts';
 import { git, gitOk, repositoryAt } from '../../../shared/workspace/repository/git.ts';
 import { derivedCommitMatcher, type RunHistory } from '../../../shared/workspace/repository/landed.ts';
 import { type LoggedCommit, readLog } from '../../../shared/workspace/repository/landing.ts';
@@ -78,7 +78,7 @@ export class PublishedBranch {
       next = `to add only the newer commits: ${checkOut} && git cherry-pick ${newer.join(' ')} && git push ${shellWord(remote)} HEAD:${this.name}`;
     }
     const what = `${this.name} on ${remote} was force-pushed, and publishing could bring back what was removed; nothing was pushed`;
-    return failure('refused', what, next, this.listRemoved());
+    return new ProblemError({ kind: 'refused', what, next, details: this.listRemoved() });
   }
 
   listRemoved(): string[] {

@@ -2,7 +2,7 @@
  * The remote operations of `skein pr`: fetching and pushing branches, and managing pull requests through `gh` or a configured
  * forge (GitHub, GitLab or Gitea).
  */
-import { failure, unwrap } from '../../../platform/problem.ts';
+import { ProblemError, unwrap } from '../../../platform/problem.ts';
 import { type Forge, ForgeError, type ForgePullRequest, mergeDescription, openForge } from '../../forges/index.ts';
 import { findOnPath } from '../../../shared/agents/presets/resolve-agent.ts';
 import { taskSlug } from '../../../shared/workspace/repository/names.ts';
@@ -184,9 +184,12 @@ export class PullRequestService {
       // and that pull request is updated below.
       url = /already exists:\s+(https?:\/\/\S+)/.exec(stderr.toString())?.[1];
       if (url === undefined) {
-        throw failure('missing', `gh pr create failed with exit code ${exitCode}`, this.#retryCommand, [
-          stderr.toString().trim(),
-        ]);
+        throw new ProblemError({
+          kind: 'missing',
+          what: `gh pr create failed with exit code ${exitCode}`,
+          next: this.#retryCommand,
+          details: [stderr.toString().trim()],
+        });
       }
     }
     const current = await this.#ghView(url, 'title,body,baseRefName');
@@ -207,7 +210,7 @@ export class PullRequestService {
     try {
       return JSON.parse(text) as Record<string, string>;
     } catch {
-      throw failure('missing', `gh pr view ${pullRequest} did not print JSON`, 'update gh');
+      throw new ProblemError({ kind: 'missing', what: `gh pr view ${pullRequest} did not print JSON`, next: 'update gh' });
     }
   }
 
@@ -235,7 +238,12 @@ export class PullRequestService {
     const variables = await this.#forge?.gitEnvironment().catch((error: unknown) => this.#rethrow(error));
     const { exitCode, stdout, stderr } = await asUser(this.#site.repository, argv, stdin, undefined, variables);
     if (exitCode !== 0) {
-      throw failure('missing', `${name} failed with exit code ${exitCode}`, suggestedCommand, [stderr.toString().trim()]);
+      throw new ProblemError({
+        kind: 'missing',
+        what: `${name} failed with exit code ${exitCode}`,
+        next: suggestedCommand,
+        details: [stderr.toString().trim()],
+      });
     }
     return stdout.toString();
   }
@@ -246,7 +254,9 @@ export class PullRequestService {
   }
 
   #rethrow(error: unknown): never {
-    throw error instanceof ForgeError ? failure('missing', error.message, this.#retryCommand) : error;
+    throw error instanceof ForgeError
+      ? new ProblemError({ kind: 'missing', what: error.message, next: this.#retryCommand })
+      : error;
   }
 }
 

@@ -43,22 +43,28 @@ export async function pullRequestTarget(
   const known = remotes.length === 0 ? [] : [`remotes: ${remotes.join(', ')}`];
   if (remote === undefined && remotes.length === 0) return { ok: true, value: null };
   if (remote === undefined) {
-    return refuse(
-      'usage',
-      'there are several remotes, and none is the default for pushing',
-      known,
-      `skein pr ${run} --remote NAME`,
-    );
+    return refuse({
+      kind: 'usage',
+      what: 'there are several remotes, and none is the default for pushing',
+      details: known,
+      next: `skein pr ${run} --remote NAME`,
+    });
   }
   // A branch may track a URL instead of a named remote, as after `gh pr checkout`.
   const isNested = options.forge === 'gitlab';
   if (!remotes.includes(remote) && (options.remote !== undefined || parseHostedUrl(remote, isNested) === null)) {
-    return refuse('usage', `there is no remote "${remote}"`, known, `skein pr ${run} --remote NAME`);
+    return refuse({
+      kind: 'usage',
+      what: `there is no remote "${remote}"`,
+      details: known,
+      next: `skein pr ${run} --remote NAME`,
+    });
   }
 
   const base =
     options.base ?? (tracked === undefined ? undefined : branchConfig('merge')?.replace(/^refs\/heads\//, '')) ?? baseBranch;
-  if (base === '') return refuse('usage', '--base needs the name of a branch', [], `skein pr ${run} --base BRANCH`);
+  if (base === '')
+    return refuse({ kind: 'usage', what: '--base needs the name of a branch', next: `skein pr ${run} --base BRANCH` });
   // When the user works in a fork, the pull request goes to the parent repository. The receiving remote is the first of these:
   // 1. the remote that the branch tracks, if that is not the push remote;
   // 2. gh's default repository;

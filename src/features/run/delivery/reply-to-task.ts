@@ -13,7 +13,7 @@ import { editsOfAttempt } from './other-attempt.ts';
 import { resolvePersonName, sendSigned, wellFormed } from './signed-commands.ts';
 import { type CheckoutSite, collectEdits, openCheckout } from './task-checkout.ts';
 import type { LiveRun, Replied, ReplyOptions, RunView, TaskCheckout } from '../types.ts';
-import { failure, ProblemError, unwrap } from '../../../platform/problem.ts';
+import { ProblemError, unwrap } from '../../../platform/problem.ts';
 import type { Outcome } from '../../../platform/types.ts';
 import type { ReviewSite } from './review-run.ts';
 
@@ -41,22 +41,26 @@ export function replyToTask(
     const id = checkedId(options.id ?? randomUUID());
     const text = wellFormed(message).trim();
     if (text.length > work.REPLY_CHARS_MAX) {
-      throw failure(
-        'usage',
-        `the reply has ${text.length} characters; the limit is ${work.REPLY_CHARS_MAX}`,
-        'shorten it, or point to a file',
-      );
+      throw new ProblemError({
+        kind: 'usage',
+        what: `the reply has ${text.length} characters; the limit is ${work.REPLY_CHARS_MAX}`,
+        next: 'shorten it, or point to a file',
+      });
     }
     if (options.attempt !== undefined && text !== '') {
-      throw failure('usage', 'a reply has either a message or an attempt', 'pick the attempt first, and then send the message');
+      throw new ProblemError({
+        kind: 'usage',
+        what: 'a reply has either a message or an attempt',
+        next: 'pick the attempt first, and then send the message',
+      });
     }
     const images = unwrap(await readImages(options.images ?? []));
     if (images.contents.length > 0 && text === '') {
-      throw failure(
-        'usage',
-        'an image needs a message that says what to do with it',
-        `skein reply ${run} ${task} -m TEXT --attach FILE`,
-      );
+      throw new ProblemError({
+        kind: 'usage',
+        what: 'an image needs a message that says what to do with it',
+        next: `skein reply ${run} ${task} -m TEXT --attach FILE`,
+      });
     }
     const by = await resolvePersonName(site.repository, options.by);
     let edits: Awaited<ReturnType<typeof collectEdits>> = null;
@@ -70,7 +74,11 @@ export function replyToTask(
         // space, so an empty stored text matches anything.
         const hasSameImages = imageNames(stored) === imageNames(images.field);
         if (stored === undefined || (stored.text !== '' && stored.text !== text) || !hasSameImages) {
-          throw failure('refused', `nothing was sent: another reply of run ${run} has the id ${id}`, 'use a new id');
+          throw new ProblemError({
+            kind: 'refused',
+            what: `nothing was sent: another reply of run ${run} has the id ${id}`,
+            next: 'use a new id',
+          });
         }
         await edits?.markHandedIn();
         return { task: current, edited: edits !== null, resumed };
@@ -78,21 +86,21 @@ export function replyToTask(
       if (options.attempt !== undefined) edits = await editsOfAttempt(site, view, task, options.attempt);
       else edits = options.edits === false ? null : await collectEdits(site, view.run, current);
       if (text === '' && edits === null) {
-        throw failure(
-          'usage',
-          `there is no message, and task ${task} has no new edits to hand in`,
-          `skein reply ${run} ${task} -m TEXT`,
-        );
+        throw new ProblemError({
+          kind: 'usage',
+          what: `there is no message, and task ${task} has no new edits to hand in`,
+          next: `skein reply ${run} ${task} -m TEXT`,
+        });
       }
       const reply = { run, task, id, by, text, ...images.field, ...(edits === null ? {} : { edit: edits.edit }) };
       const why = replyRejectionReason(view.run, view.tasks.length, current, reply);
-      if (why !== null) throw failure('refused', why, `skein status ${run}`);
+      if (why !== null) throw new ProblemError({ kind: 'refused', what: why, next: `skein status ${run}` });
       await refuseObsoletePick(site, view, current);
       await storeImages(site.places, run, images.contents);
       const opened: LiveRun | null = await deliverReply(site, reply, live);
       resumed ??= opened;
     }
-    throw failure('refused', `run ${run} did not take the reply`, `skein status ${run}`);
+    throw new ProblemError({ kind: 'refused', what: `run ${run} did not take the reply`, next: `skein status ${run}` });
   });
 }
 
@@ -108,11 +116,11 @@ async function refuseObsoletePick(
   const head = await resolveCommit(io, repository, 'HEAD');
   const commits = { base: spec.base, tasks: new Map([[picked.spec.id, picked.commit!]]) };
   if (head === null || (await findTasksOn(io, repository, spec.run, commits, head)).size === 0) return;
-  throw failure(
-    'refused',
-    `task ${follows} has landed without the resolution that would receive this reply`,
-    'give it as a new task: skein run -m TEXT',
-  );
+  throw new ProblemError({
+    kind: 'refused',
+    what: `task ${follows} has landed without the resolution that would receive this reply`,
+    next: 'give it as a new task: skein run -m TEXT',
+  });
 }
 
 export function openTask(site: Omit<ReplySite, 'resume'>, task: string): Promise<Outcome<TaskCheckout>> {
@@ -130,7 +138,11 @@ interface RunState {
 
 export function checkedId(id: string): string {
   if (/^[!-~]{1,100}$/.test(id)) return id;
-  throw failure('usage', 'the id of a reply has 1 to 100 printable ASCII characters, without spaces', '');
+  throw new ProblemError({
+    kind: 'usage',
+    what: 'the id of a reply has 1 to 100 printable ASCII characters, without spaces',
+    next: '',
+  });
 }
 
 /** Makes one attempt to deliver a reply. Returns the run if it had to be resumed, and otherwise null. */
@@ -146,7 +158,8 @@ async function send({ places }: ReplySite, reply: work.Reply): Promise<void> {
   const detail =
     answer.kind === 'no-answer' ? answer.detail : answer.kind === 'answer' && !answer.answer.ok ? answer.answer.detail : null;
   // A run that has just ended rejects the reply, and is resumed on the next try.
-  if (detail !== null && !detail.endsWith('is closed')) throw failure('refused', detail, `skein status ${reply.run}`);
+  if (detail !== null && !detail.endsWith('is closed'))
+    throw new ProblemError({ kind: 'refused', what: detail, next: `skein status ${reply.run}` });
   await sleep(answer.kind === 'answer' ? 20 : RETRY_MS);
 }
 
@@ -154,7 +167,11 @@ export function findTask({ run, tasks }: RunView, id: string): work.TaskRecord {
   const task = currentTask(tasks, id);
   if (task !== undefined) return task;
   const ids = tasks.map(({ spec }) => spec.id);
-  throw failure('usage', `run ${run.spec.run} has no task ${id}${hint(id, ids)}`, `skein status ${run.spec.run}`);
+  throw new ProblemError({
+    kind: 'usage',
+    what: `run ${run.spec.run} has no task ${id}${hint(id, ids)}`,
+    next: `skein status ${run.spec.run}`,
+  });
 }
 
 /** Runs an operation, and converts a thrown `ProblemError` to a failed outcome. */

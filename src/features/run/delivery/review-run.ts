@@ -49,8 +49,9 @@ export async function reviewRun(site: ReviewSite, run: string, request: ReviewDe
     }
     if (!isApplied && sentInSession !== view.run.sittings) {
       const reply = await sendSigned(site.places, 'review', review);
-      if (reply.kind === 'no-answer') return refuse('refused', reply.detail, [], `skein status ${run}`);
-      if (reply.kind === 'answer' && !reply.answer.ok) return refuse('refused', reply.answer.detail, [], `skein status ${run}`);
+      if (reply.kind === 'no-answer') return refuse({ kind: 'refused', what: reply.detail, next: `skein status ${run}` });
+      if (reply.kind === 'answer' && !reply.answer.ok)
+        return refuse({ kind: 'refused', what: reply.answer.detail, next: `skein status ${run}` });
       if (reply.kind === 'answer') sentInSession = view.run.sittings;
     }
     await sleep(POLL_MS);
@@ -71,14 +72,18 @@ function confirmDecision(view: RunView, { run, task, decision, comment }: work.R
   const recorded =
     decision === 'approve' ? approval !== undefined : rejection !== undefined && comment.startsWith(rejection.detail);
   if (recorded) return { ok: true, value: view };
-  return refuse('refused', `another decision about task ${task} came first; the task is now ${state}`, [], `skein status ${run}`);
+  return refuse({
+    kind: 'refused',
+    what: `another decision about task ${task} came first; the task is now ${state}`,
+    next: `skein status ${run}`,
+  });
 }
 
 async function decideByReopening(site: ReviewSite, view: RunView, review: work.Review): Promise<Outcome<RunView>> {
   const { phase } = view.run;
   if (phase !== 'stopped' && phase !== 'finished') {
     const next = `skein resume ${review.run}, then ${review.decision} it`;
-    return refuse('refused', `run ${review.run} was interrupted, and opening it would restart its agents`, [], next);
+    return refuse({ kind: 'refused', what: `run ${review.run} was interrupted, and opening it would restart its agents`, next });
   }
   const policy = (await import('../../../platform/policy/policy.ts')).activePolicyReference(site.repository);
   const dismissed = await dismissedField(site.repository, view, review.task);
@@ -91,25 +96,34 @@ async function buildReview(repository: string, view: RunView, request: ReviewDec
   const { decision } = request;
   const comment = wellFormed(request.comment ?? '');
   const task = findTaskRecord(view, request.task);
-  if (task === undefined) return refuse('usage', `run ${run} has no task ${request.task}`, [], `skein review ${run}`);
+  if (task === undefined)
+    return refuse({ kind: 'usage', what: `run ${run} has no task ${request.task}`, next: `skein review ${run}` });
   if (task.state !== 'held') {
-    return refuse('refused', `task ${request.task} does not need review: it is ${task.state}`, [], `skein review ${run}`);
+    return refuse({
+      kind: 'refused',
+      what: `task ${request.task} does not need review: it is ${task.state}`,
+      next: `skein review ${run}`,
+    });
   }
   const change = task.attempts.at(-1)!.change!;
   if (request.change !== undefined && (request.change.length < 7 || !change.startsWith(request.change))) {
     const what = `task ${request.task} holds the change ${change.slice(0, 12)}, not ${request.change}`;
-    return refuse('refused', what, [], `skein review ${run}`);
+    return refuse({ kind: 'refused', what, next: `skein review ${run}` });
   }
   if (decision === 'reject' && comment.trim() === '') {
-    return refuse(
-      'usage',
-      'a rejection needs a reason, which the next attempt receives',
-      [],
-      `skein reject ${run} TASK -m REASON`,
-    );
+    return refuse({
+      kind: 'usage',
+      what: 'a rejection needs a reason, which the next attempt receives',
+
+      next: `skein reject ${run} TASK -m REASON`,
+    });
   }
   if (comment.length > COMMENT_MAX) {
-    return refuse('usage', `the reason has ${comment.length} characters; the limit is ${COMMENT_MAX}`, [], 'shorten it');
+    return refuse({
+      kind: 'usage',
+      what: `the reason has ${comment.length} characters; the limit is ${COMMENT_MAX}`,
+      next: 'shorten it',
+    });
   }
   const by = await resolvePersonName(repository, request.by);
   return { ok: true, value: { run, task: request.task, change, decision, comment, by, reopen: false } };

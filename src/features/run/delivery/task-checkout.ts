@@ -8,7 +8,7 @@ import { copyFile, mkdtemp, readdir, readFile, rm } from 'node:fs/promises';
 import { tmpdir } from 'node:os';
 import { basename, dirname, join } from 'node:path';
 import type { work } from '../../../core/contracts/index.ts';
-import { failure } from '../../../platform/problem.ts';
+import { ProblemError } from '../../../platform/problem.ts';
 import type { Places } from '../../../runtime/embedded/index.ts';
 import { buildCommit, writeCommit } from '../../../shared/workspace/repository/commits.ts';
 import { mergeTrees, runtimeGit } from '../../../shared/workspace/repository/compose.ts';
@@ -89,7 +89,7 @@ export async function collectEdits(site: CheckoutSite, run: work.RunRecord, task
   if (!merged.ok) {
     const what = `your edits conflict with newer work on task ${task.spec.id}; nothing was sent`;
     const next = `git -C ${path} stash --include-untracked, then skein open ${run.spec.run} ${task.spec.id}, then git -C ${path} stash pop`;
-    throw failure('refused', what, next, merged.conflicts);
+    throw new ProblemError({ kind: 'refused', what, next, details: merged.conflicts });
   }
   const change = await commit(merged.tree, latest.base);
   await git(repository, 'update-ref', `${ref}-edits`, change);
@@ -142,7 +142,11 @@ function latestWork({ tip }: work.RunRecord, task: work.TaskRecord): { readonly 
 async function editedTree(path: string, ref: string): Promise<string | null> {
   // Without its .git file, git would act on the repository around the checkout.
   if (!existsSync(join(path, '.git'))) {
-    throw failure('refused', `${path} is no longer a git checkout`, 'move it away, then open the task again');
+    throw new ProblemError({
+      kind: 'refused',
+      what: `${path} is no longer a git checkout`,
+      next: 'move it away, then open the task again',
+    });
   }
   const scratch = await mkdtemp(join(tmpdir(), 'skein-index-'));
   try {
@@ -184,6 +188,12 @@ async function gitWith(variables: readonly string[], cwd: string, args: readonly
     'core.hooksPath=/dev/null',
     ...args,
   ]);
-  if (exitCode !== 0) throw failure('refused', `git ${args[0]} failed in ${cwd}`, '', [stderr.toString().trim()]);
+  if (exitCode !== 0)
+    throw new ProblemError({
+      kind: 'refused',
+      what: `git ${args[0]} failed in ${cwd}`,
+      next: '',
+      details: [stderr.toString().trim()],
+    });
   return stdout.toString().trim();
 }

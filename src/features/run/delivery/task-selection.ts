@@ -1,6 +1,6 @@
 /** Decides which commits of a run go to the user's branch or into a pull request. */
 import { shellWord } from '../../../core/kernel/shell-quote.ts';
-import { failure } from '../../../platform/problem.ts';
+import { ProblemError } from '../../../platform/problem.ts';
 import type { RunView } from '../types.ts';
 import { dismissedTasks, originalId } from './dismissals.ts';
 
@@ -34,10 +34,14 @@ export async function undismissedTasks(repository: string, view: RunView): Promi
   const kept = finished.filter((id) => !dismissed.has(id));
   if (kept.length === finished.length) return null;
   if (kept.length === 0) {
-    throw failure('refused', `the finished tasks of run ${run} were dismissed`, `skein land ${run} ${shellWord(finished[0]!)}`);
+    throw new ProblemError({
+      kind: 'refused',
+      what: `the finished tasks of run ${run} were dismissed`,
+      next: `skein land ${run} ${shellWord(finished[0]!)}`,
+    });
   }
   const needed = withRelatedTasks(view, kept).find((id) => dismissed.has(id));
   if (needed === undefined) return kept;
   const what = `other tasks of run ${run} need ${needed}, which was dismissed`;
-  throw failure('refused', what, `dismiss those too, or name the tasks: skein land ${run} TASK...`);
+  throw new ProblemError({ kind: 'refused', what, next: `dismiss those too, or name the tasks: skein land ${run} TASK...` });
 }

@@ -26,7 +26,7 @@ export async function changedFiles(repository: ObjectSource, commit: string): Pr
   const { code, out, outputLimit } = await diffTree(repository, ['-z', '--raw', '--numstat', commit]);
   if (outputLimit || code !== 0) {
     const why = outputLimit ? 'has too many files to list' : 'is no longer in the repository';
-    return refuse('missing', `the change ${commit.slice(0, 12)} ${why}`, [], `git show --stat ${commit}`);
+    return refuse({ kind: 'missing', what: `the change ${commit.slice(0, 12)} ${why}`, next: `git show --stat ${commit}` });
   }
   // The output has two parts, with NUL between fields. The first has `:modes ids status` and one or two paths for each file. The
   // second has `added removed path` for each file, with two more fields for a rename.

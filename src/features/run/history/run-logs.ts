@@ -118,10 +118,15 @@ export function refuseLedgerMismatch(
   shownBy = 'verify',
 ): Outcome<never> {
   const what = `run ${run} cannot be ${action}: its stored data does not match its ledger`;
-  return refuse('refused', what, details.slice(0, 10), `skein ${shownBy} ${run}`);
+  return refuse({ kind: 'refused', what, details: details.slice(0, 10), next: `skein ${shownBy} ${run}` });
 }
 
 export function refuseIncompleteJournal(run: string, action: string, gaps: readonly string[]): Outcome<never> {
   const what = `run ${run} cannot be ${action}: its journal is incomplete`;
-  return refuse('missing', what, gaps.slice(0, 10), 'start the next run with --record to journal every input');
+  return refuse({
+    kind: 'missing',
+    what,
+    details: gaps.slice(0, 10),
+    next: 'start the next run with --record to journal every input',
+  });
 }

@@ -86,7 +86,7 @@ export async function readTaskChange(
     return { ok: true, value };
   } catch (error) {
     const next = `git show ${parts.map(({ commit }) => commit.slice(0, 12)).join(' ')}`;
-    return refuse('missing', `the whole change of the task cannot be read: ${errorMessage(error)}`, [], next);
+    return refuse({ kind: 'missing', what: `the whole change of the task cannot be read: ${errorMessage(error)}`, next });
   }
 }
 

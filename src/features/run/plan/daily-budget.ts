@@ -64,7 +64,7 @@ export async function reserveDailyBudget(
       const time = `${String(releasedAt.getHours()).padStart(2, '0')}:${String(releasedAt.getMinutes()).padStart(2, '0')}`;
       const raise = `${again} --max-cost-day ${suggestedUsd(max, Math.max(1, least) - left)}`;
       const wait = used.length === 0 ? [] : [`the oldest spending leaves the 24-hour window at ${time}`];
-      return [null, refuse('policy', what, [...details, ...wait], raise)];
+      return [null, refuse({ kind: 'policy', what, details: [...details, ...wait], next: raise })];
     }
     const share = Math.min(amount ?? left, left);
     return [
@@ -73,7 +73,7 @@ export async function reserveDailyBudget(
     ];
   }).catch((error: unknown) => {
     if (!(error instanceof RegisterError)) throw error;
-    return refuse('missing', `the daily budget cannot be read: ${error.message}`, [], '');
+    return refuse({ kind: 'missing', what: `the daily budget cannot be read: ${error.message}`, next: '' });
   });
 }
 

@@ -20,15 +20,15 @@ export interface EvidencePlan {
 /** `path` is the user's PATH. */
 export async function planEvidence(request: RunRequest, path: string): Promise<Outcome<EvidencePlan>> {
   const problem = findProblem(request);
-  if (problem !== null) return refuse('usage', problem.what, [], problem.next);
+  if (problem !== null) return refuse({ kind: 'usage', what: problem.what, next: problem.next });
   const { require: label = 'none', reproduce = label === 'confirmed', candidates = 1 } = request;
   if (typeof reproduce === 'object' && (await isTaskSource(reproduce.spec, request.cwd, path))) {
-    return refuse(
-      'usage',
-      `--reproduce is followed by ${reproduce.spec}, which names a file or folder that cannot be run`,
-      ["the word after --reproduce is the agent that writes the reproduction, such as codex or 'sh script.sh'"],
-      `if it is the command's argument, put it first: ${shellWord(reproduce.spec)} --reproduce`,
-    );
+    return refuse({
+      kind: 'usage',
+      what: `--reproduce is followed by ${reproduce.spec}, which names a file or folder that cannot be run`,
+      details: ["the word after --reproduce is the agent that writes the reproduction, such as codex or 'sh script.sh'"],
+      next: `if it is the command's argument, put it first: ${shellWord(reproduce.spec)} --reproduce`,
+    });
   }
 
   // The reproducing agent costs money, so it joins only a run for which the user selected an agent.
@@ -36,7 +36,11 @@ export async function planEvidence(request: RunRequest, path: string): Promise<O
   const author = typeof reproduce === 'object' && workers.length > 0 ? reproduce : null;
   const namesake = workers.find(({ name }) => name === author?.name);
   if (namesake !== undefined && namesake.spec !== author?.spec) {
-    return refuse('usage', `the reproducing agent has the name of another agent: ${namesake.name}`, [], 'give it its own name');
+    return refuse({
+      kind: 'usage',
+      what: `the reproducing agent has the name of another agent: ${namesake.name}`,
+      next: 'give it its own name',
+    });
   }
   const reserved = author === null || namesake !== undefined ? [] : [author];
 

@@ -34,18 +34,26 @@ export function planRouting(
 ): Outcome<Pick<work.RunSpec, 'routing'>> {
   const { routing: strategy = 'reputation', senior } = request;
   if (!ROUTING_STRATEGIES.includes(strategy)) {
-    return refuse('usage', `"${strategy}" is not a routing strategy`, [], `use one of ${ROUTING_STRATEGIES.join(', ')}`);
+    return refuse({
+      kind: 'usage',
+      what: `"${strategy}" is not a routing strategy`,
+      next: `use one of ${ROUTING_STRATEGIES.join(', ')}`,
+    });
   }
   if (agents.length === 0) return { ok: true, value: {} }; // planning needs no agent; `skein run` requires one before it starts
   const [unmatched, ...others] = tasks.flatMap((task) => capabilityProblem(agents, task) ?? []);
   if (unmatched !== undefined) {
     const more = others.length > UNMATCHED_SHOWN ? [`and ${others.length - UNMATCHED_SHOWN} more tasks`] : [];
     const next = 'select an agent that has them with --agent, or list them under agents.NAME.capabilities in skein.yaml';
-    return refuse('missing', unmatched, [...others.slice(0, UNMATCHED_SHOWN), ...more], next);
+    return refuse({ kind: 'missing', what: unmatched, details: [...others.slice(0, UNMATCHED_SHOWN), ...more], next });
   }
   if (senior === undefined) return { ok: true, value: agents.length > 1 ? { routing: { strategy } } : {} };
   if (request.agents.some(({ name, spec }) => name === senior.name && spec !== senior.spec)) {
-    return refuse('usage', `the senior agent has the name of another agent: ${senior.name}`, [], 'give it a name of its own');
+    return refuse({
+      kind: 'usage',
+      what: `the senior agent has the name of another agent: ${senior.name}`,
+      next: 'give it a name of its own',
+    });
   }
   // A senior agent that is not also a regular agent is reserved: it takes no other work.
   const reserved = agents.length > request.agents.length;

@@ -89,7 +89,11 @@ export async function prepare(
   if (!reviewers.ok) return reviewers;
   const template = request.commitMessage === undefined ? null : templateProblem(request.commitMessage);
   if (template !== null) {
-    return refuse('missing', `commit-message in skein.yaml: ${template}`, [], 'correct skein.yaml; nothing was started');
+    return refuse({
+      kind: 'missing',
+      what: `commit-message in skein.yaml: ${template}`,
+      next: 'correct skein.yaml; nothing was started',
+    });
   }
   const identity = request.commitAsUser === true ? await checkUserIdentity(io, opened.top) : null;
   if (identity?.ok === false) return identity;
@@ -131,26 +135,26 @@ export async function prepare(
   // A linter that cannot run only gets a note, but a command without its package manager or tests that nothing runs refuse the run.
   const fatal = detected.missingManager;
   if (fatal !== null) {
-    return refuse(
-      'missing',
-      fatal.cause,
-      detected.unavailable.map((each) => `${each.check}: ${each.cause}`),
-      fatal.todo,
-    );
+    return refuse({
+      kind: 'missing',
+      what: fatal.cause,
+      details: detected.unavailable.map((each) => `${each.check}: ${each.cause}`),
+      next: fatal.todo,
+    });
   }
   const { refusal } = detected;
   if (refusal !== null && request.allow?.includes('unusable-check') !== true) {
-    return refuse('missing', refusal.what, refusal.details, refusal.next);
+    return refuse({ kind: 'missing', what: refusal.what, details: refusal.details, next: refusal.next });
   }
 
   const sandbox = request.sandbox ? await detectSandbox() : { mode: 'none' as const, why: 'disabled by --no-sandbox' };
   if (request.sandboxRequired === true && sandbox.mode !== 'full') {
-    return refuse(
-      'policy',
-      `skein.yaml requires a full sandbox, but the sandbox of this run would be: ${sandbox.mode}${sandbox.why === '' ? '' : ` (${sandbox.why})`}`,
-      [],
-      'run skein doctor to find the cause, or remove "sandbox: full" from "policies" in skein.yaml',
-    );
+    return refuse({
+      kind: 'policy',
+      what: `skein.yaml requires a full sandbox, but the sandbox of this run would be: ${sandbox.mode}${sandbox.why === '' ? '' : ` (${sandbox.why})`}`,
+
+      next: 'run skein doctor to find the cause, or remove "sandbox: full" from "policies" in skein.yaml',
+    });
   }
   const sandboxProblem = await agentSandboxProblem([...userAgents, ...reviewers.value], sandbox.mode);
   if (sandboxProblem !== null) return { ok: false, problem: sandboxProblem };
@@ -173,12 +177,12 @@ export async function prepare(
     ({ mends }) => mends !== null && !checks.some(({ name, command }) => name === mends || command === mends),
   );
   if (taskWithUnknownCheck !== undefined) {
-    return refuse(
-      'missing',
-      `task ${taskWithUnknownCheck.id} repairs "${taskWithUnknownCheck.mends}", which is not a check of this run`,
-      checks.map(({ name }) => `check: ${name}`),
-      'name one of these checks after repairs:',
-    );
+    return refuse({
+      kind: 'missing',
+      what: `task ${taskWithUnknownCheck.id} repairs "${taskWithUnknownCheck.mends}", which is not a check of this run`,
+      details: checks.map(({ name }) => `check: ${name}`),
+      next: 'name one of these checks after repairs:',
+    });
   }
   const isOpenEnded = !hasTasks || goals.probes.length > 0;
   const concurrency = defaultConcurrency();
@@ -199,7 +203,12 @@ export async function prepare(
   const { durations, failures, hasTaughtMemories } = await loadPlanningHistory(opened.top, tasks.value.list);
   const plan = makePlan(planned, { agents: userAgents, checks, limits, durations, ...routing.value, ...evidence.value.settings });
   if (!plan.ok) {
-    return refuse('missing', 'the tasks cannot be scheduled', plan.problems, 'correct the task file; nothing was started');
+    return refuse({
+      kind: 'missing',
+      what: 'the tasks cannot be scheduled',
+      details: plan.problems,
+      next: 'correct the task file; nothing was started',
+    });
   }
   const byId = new Map(markCritical(placed.value.tasks, plan).map((task) => [task.id, task]));
   const ordered = sortByDependencies(plan.order.map((id) => byId.get(id)!)).map((task) => ({
@@ -242,7 +251,7 @@ export async function prepare(
     ...(request.waitForUsageLimit === false ? { waitForUsageLimit: false as const } : {}),
   };
   const exposed = userAgents.length === 0 ? undefined : await findExposedServer(spec);
-  if (exposed !== undefined) return refuse('missing', exposed.what, [], `${exposed.next}; nothing was started`);
+  if (exposed !== undefined) return refuse({ kind: 'missing', what: exposed.what, next: `${exposed.next}; nothing was started` });
 
   const critical = new Set(plan.criticalPath);
   const rows = new Map(plan.rows.map((row) => [row.id, row]));
@@ -331,7 +340,8 @@ async function resolveAgents(
   const agents: work.AgentSpec[] = [];
   for (const choice of choices) {
     const answer = resolveAgent(choice, { cwd: request.cwd, path, env: process.env, read: request.access?.read });
-    if (!answer.ok) return refuse(answer.kind === 'unknown' ? 'usage' : 'missing', answer.what, [], answer.next);
+    if (!answer.ok)
+      return refuse({ kind: answer.kind === 'unknown' ? 'usage' : 'missing', what: answer.what, next: answer.next });
     const scopes = choice.scopes === undefined || choice.scopes.length === 0 ? {} : { scopes: [...choice.scopes] };
     const card = buildAgentCard(choice);
     if (!card.ok) return card;

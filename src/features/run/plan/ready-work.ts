@@ -95,7 +95,12 @@ export class ReadyWork {
         const picked = await transplant.pick(commit.commit, onto);
         if (!picked.ok) {
           const what = `other tasks need ${id}, which is ready on ${branch.name} but conflicts with the starting commit`;
-          return refuse('refused', what, picked.conflicts, `skein land ${shellWord(task)}, or run every task again with --rerun`);
+          return refuse({
+            kind: 'refused',
+            what,
+            details: picked.conflicts,
+            next: `skein land ${shellWord(task)}, or run every task again with --rerun`,
+          });
         }
         if (picked.commit !== onto) tasks.set(id, [...(tasks.get(id) ?? []), task]);
         onto = picked.commit;

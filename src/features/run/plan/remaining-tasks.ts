@@ -85,7 +85,12 @@ export async function readRemainingTasks(
   } catch (error) {
     if (!(error instanceof ActivityError)) throw error;
     const next = 'repair the repository, or run every task with --rerun';
-    return refuse('missing', 'the history cannot be searched for tasks that have already landed', [error.message], next);
+    return refuse({
+      kind: 'missing',
+      what: 'the history cannot be searched for tasks that have already landed',
+      details: [error.message],
+      next,
+    });
   }
 }
 

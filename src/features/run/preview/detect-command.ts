@@ -1,6 +1,6 @@
 /** Finds the command that serves a project's application, by the conventions of Django, FastAPI, package scripts and Procfiles. */
 import { posix } from 'node:path';
-import { failure } from '../../../platform/problem.ts';
+import { ProblemError } from '../../../platform/problem.ts';
 import type { ReadTree } from '../../../shared/workspace/index.ts';
 import { programArgs } from '../checks/io/index.ts';
 
@@ -59,11 +59,11 @@ export async function detectCommand(tree: ReadTree, preferred: readonly string[]
   if (below.length === 1) return below[0]!;
   if (below.length === 0) {
     const searched = 'there is no dev or start script in package.json, no manage.py, no FastAPI application and no Procfile';
-    throw failure('missing', 'found no application to preview', HOW_TO_SET, [searched]);
+    throw new ProblemError({ kind: 'missing', what: 'found no application to preview', next: HOW_TO_SET, details: [searched] });
   }
   const next = `choose one in skein.yaml, as in: preview: { directory: ${below[0]!.directory} }`;
   const choices = below.map(({ directory, command }) => `${directory}: ${command}`);
-  throw failure('missing', 'found several applications to preview', next, choices);
+  throw new ProblemError({ kind: 'missing', what: 'found several applications to preview', next, details: choices });
 }
 
 /** A Python project often has a package.json only for its assets, so a script that names no known server comes last. */

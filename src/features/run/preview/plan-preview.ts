@@ -1,7 +1,7 @@
 /** Decides what the preview of a task serves: which commit, and with which command. */
 import { posix } from 'node:path';
 import type { work } from '../../../core/contracts/index.ts';
-import { failure } from '../../../platform/problem.ts';
+import { ProblemError } from '../../../platform/problem.ts';
 import { type GitIo, type ReadTree, readTree } from '../../../shared/workspace/index.ts';
 import { appliesMigrations, projectJob } from '../checks/io/index.ts';
 import { findTask } from '../delivery/reply-to-task.ts';
@@ -77,7 +77,11 @@ function shownCommit({ run }: RunView, task: work.TaskRecord): string {
   const { id } = task.spec;
   const commit = task.state === 'held' ? taskContent(task)?.commit : undefined;
   if (commit === undefined) {
-    throw failure('refused', `task ${id} has no ready or held change to preview`, `skein status ${run.spec.run}`);
+    throw new ProblemError({
+      kind: 'refused',
+      what: `task ${id} has no ready or held change to preview`,
+      next: `skein status ${run.spec.run}`,
+    });
   }
   return commit;
 }
@@ -88,9 +92,18 @@ async function findCommand(tree: ReadTree, settings: PreviewSettings, taskDirect
 
   const directory = posix.join('.', settings.directory ?? '').replace(/^\.\/?$|\/$/, '');
   if (directory !== '' && !tree.treeFiles.some((path) => path.startsWith(`${directory}/`))) {
-    throw failure('missing', `the change has no directory ${settings.directory}`, 'correct preview.directory in skein.yaml');
+    throw new ProblemError({
+      kind: 'missing',
+      what: `the change has no directory ${settings.directory}`,
+      next: 'correct preview.directory in skein.yaml',
+    });
   }
   const found = command === undefined ? await detectIn(tree, directory) : { command, directory };
-  if (found === null) throw failure('missing', `found no application to preview in ${settings.directory}`, HOW_TO_SET);
+  if (found === null)
+    throw new ProblemError({
+      kind: 'missing',
+      what: `found no application to preview in ${settings.directory}`,
+      next: HOW_TO_SET,
+    });
   return found;
 }

@@ -7,7 +7,7 @@ import { join } from 'node:path';
 import { StringDecoder } from 'node:string_decoder';
 import { errorMessage } from '../../../core/kernel/errors.ts';
 import type { Halts } from '../../../platform/halt/halts.ts';
-import { failure, ProblemError } from '../../../platform/problem.ts';
+import { ProblemError } from '../../../platform/problem.ts';
 import { type Lock, lockFile } from '../../../runtime/embedded/file-lock.ts';
 import type { ActivityIo, Exec, ExecResult, Places } from '../../../runtime/embedded/index.ts';
 import { checkOutTree, type GitIo } from '../../../shared/workspace/index.ts';
@@ -83,7 +83,11 @@ function takeSlot(places: Places): Slot {
     const lock = lockFile(join(directory, `${slot}.lock`), 0);
     if (lock !== null) return { name: `preview-${slot}`, lock };
   }
-  throw failure('policy', `this repository has ${PREVIEWS_MAX} previews running, which is the limit`, 'stop one of them');
+  throw new ProblemError({
+    kind: 'policy',
+    what: `this repository has ${PREVIEWS_MAX} previews running, which is the limit`,
+    next: 'stop one of them',
+  });
 }
 
 class RunningPreview implements Preview {

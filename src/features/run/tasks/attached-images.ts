@@ -25,7 +25,11 @@ const REMEDY = 'attach another file, or leave it out';
 /** An image's name ends with a part of its hash, because two replies may attach different files of the same name. */
 export async function readImages(paths: readonly string[]): Promise<Outcome<ReadImages>> {
   if (paths.length > work.IMAGES_MAX) {
-    return refuse('usage', `${paths.length} images are attached; the limit is ${work.IMAGES_MAX}`, [], 'attach fewer images');
+    return refuse({
+      kind: 'usage',
+      what: `${paths.length} images are attached; the limit is ${work.IMAGES_MAX}`,
+      next: 'attach fewer images',
+    });
   }
   const images: work.AttachedImage[] = [];
   const contents: Buffer[] = [];
@@ -34,7 +38,7 @@ export async function readImages(paths: readonly string[]): Promise<Outcome<Read
     const format = typeof content === 'string' ? undefined : imageFormat(content);
     if (typeof content === 'string' || format === undefined) {
       const why = typeof content === 'string' ? content : NOT_AN_IMAGE;
-      return refuse('usage', `${path} cannot be attached: ${why}`, [], REMEDY);
+      return refuse({ kind: 'usage', what: `${path} cannot be attached: ${why}`, next: REMEDY });
     }
     const sha256 = hash('sha256', content);
     const name = `${safeStem(parse(path).name)}-${sha256.slice(0, NAME_HASH_DIGITS)}.${format}`;
@@ -61,7 +65,8 @@ export async function withImageFiles<T>(
     for (const [at, { name, content }] of images.entries()) {
       const format = imageFormat(content);
       const why = format === undefined ? NOT_AN_IMAGE : content.length > IMAGE_BYTES_MAX ? IMAGE_TOO_LARGE : null;
-      if (why !== null) return refuse('usage', `${JSON.stringify(name)} cannot be attached: ${why}`, [], REMEDY);
+      if (why !== null)
+        return refuse({ kind: 'usage', what: `${JSON.stringify(name)} cannot be attached: ${why}`, next: REMEDY });
       // Two images may have the same name.
       await mkdir(join(directory, String(at)));
       const path = join(directory, String(at), `${safeStem(parse(name).name)}.${format}`);

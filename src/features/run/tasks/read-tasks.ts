@@ -52,12 +52,12 @@ export async function readTasks(
       const details = parsed.problems.map((problem) => formatProblem(problem, shown));
       const mayBeProse = !isPiped && /\.(?:md|markdown|txt|rst|adoc)$/i.test(path);
       const draft = mayBeProse ? `. To draft tasks from a specification: skein plan --from ${shellWord(shown)}` : '';
-      return refuse(
-        'missing',
-        `${shown} cannot be used as a task file`,
+      return refuse({
+        kind: 'missing',
+        what: `${shown} cannot be used as a task file`,
         details,
-        `correct ${shown}; nothing was started${draft}`,
-      );
+        next: `correct ${shown}; nothing was started${draft}`,
+      });
     }
     list.push(...parsed.tasks);
     notes.push(...parsed.notes);
@@ -71,7 +71,7 @@ export async function readTasks(
     );
     if (!parsed.ok) {
       const todo = [...new Set(parsed.problems.map((problem) => problem.todo))].join('; ');
-      return refuse('usage', parsed.problems.map(({ what }) => what).join('; '), [], todo);
+      return refuse({ kind: 'usage', what: parsed.problems.map(({ what }) => what).join('; '), next: todo });
     }
     list.push(...parsed.tasks);
     notes.push(...parsed.notes);
@@ -80,7 +80,8 @@ export async function readTasks(
     const { inherited, isFollowUp, hasReply, continues } = earlier;
     const { taskFromFields } = await import('./core/task-file.ts');
     const ids = list.map((task) => task.id);
-    if (id !== undefined && ids.includes(id)) return refuse('usage', `two tasks have the id ${id}`, [], 'give each its own id');
+    if (id !== undefined && ids.includes(id))
+      return refuse({ kind: 'usage', what: `two tasks have the id ${id}`, next: 'give each its own id' });
     // The API's attribute `mends` is called `repairs` in a task file.
     const { mends: repairs, ...others } = attributes;
     const fields = {
@@ -94,7 +95,8 @@ export async function readTasks(
       ...others,
     };
     const parsed = taskFromFields(fields, ids, directory);
-    if (!parsed.ok) return refuse('usage', parsed.problems.map(({ what }) => what).join('; '), [], parsed.problems[0]!.todo);
+    if (!parsed.ok)
+      return refuse({ kind: 'usage', what: parsed.problems.map(({ what }) => what).join('; '), next: parsed.problems[0]!.todo });
     list.push(
       ...parsed.tasks.map((task) => ({
         ...task,
@@ -120,14 +122,15 @@ export async function parseSource(
     if (path !== null && (await stat(path)).isDirectory()) source = readFolder(path);
     else source = await readBounded(path ?? process.stdin);
   } catch (error) {
-    return refuse(
-      'missing',
-      (error as NodeJS.ErrnoException).code === 'ENOENT' && (error as NodeJS.ErrnoException).path === path
-        ? `there is no task file ${path}`
-        : `the task file ${shown} cannot be read: ${(error as Error).message}`,
-      [],
-      "correct the path, or give the task directly: skein run -m 'fix the parser' --agent <agent>",
-    );
+    return refuse({
+      kind: 'missing',
+      what:
+        (error as NodeJS.ErrnoException).code === 'ENOENT' && (error as NodeJS.ErrnoException).path === path
+          ? `there is no task file ${path}`
+          : `the task file ${shown} cannot be read: ${(error as Error).message}`,
+
+      next: "correct the path, or give the task directly: skein run -m 'fix the parser' --agent <agent>",
+    });
   }
   if (Buffer.isBuffer(source)) return { ok: true, value: await parseTaskFile(source, shown, otherIds, options) };
   if ('files' in source) return { ok: true, value: (await import('./core/task-file.ts')).parseFolder(source, otherIds, options) };

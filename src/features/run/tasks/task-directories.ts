@@ -29,12 +29,12 @@ export async function resolveRunDirectories(
   if (directory === undefined) return { ok: true, value: { directory: '', startedIn: (await relativeToTop(top, cwd)) ?? '' } };
   const found = typeof directory === 'string' && directory !== '' ? await relativeToTop(top, resolve(cwd, directory)) : null;
   if (found !== null) return { ok: true, value: { directory: found, startedIn: '' } };
-  return refuse(
-    'usage',
-    `the working directory "${directory}" is not inside the repository ${top}`,
-    [],
-    'name a directory of this repository, such as --directory apps/shop',
-  );
+  return refuse({
+    kind: 'usage',
+    what: `the working directory "${directory}" is not inside the repository ${top}`,
+
+    next: 'name a directory of this repository, such as --directory apps/shop',
+  });
 }
 
 /**
@@ -60,12 +60,12 @@ export function checkTaskDirectories(
       ? undefined
       : tasksHere.find(({ needs }) => needs.length === 0 || blockingFile !== undefined);
     if (impossibleTask !== undefined) {
-      return refuse(
-        'missing',
-        `${name}, the working directory of ${name === directory ? 'the run' : `task ${impossibleTask.id}`}, is not a directory in the last commit`,
-        blockingFile === undefined ? [] : [`${blockingFile} is a file, a link or a submodule`],
-        'correct the path or commit the directory; in a task file and in skein.yaml it is relative to the top of the repository',
-      );
+      return refuse({
+        kind: 'missing',
+        what: `${name}, the working directory of ${name === directory ? 'the run' : `task ${impossibleTask.id}`}, is not a directory in the last commit`,
+        details: blockingFile === undefined ? [] : [`${blockingFile} is a file, a link or a submodule`],
+        next: 'correct the path or commit the directory; in a task file and in skein.yaml it is relative to the top of the repository',
+      });
     }
     const subject =
       tasksHere.length === tasks.length

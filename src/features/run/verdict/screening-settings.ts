@@ -14,7 +14,7 @@ const REGENERATE_TIMEOUT_MS = 600_000;
 export function screeningSettings(request: RunRequest): Outcome<Pick<work.RunSpec, 'hold' | 'quarantine' | 'regenerate'>> {
   const { hold = [], quarantine = 0, regenerate } = request;
   const problem = findSettingsProblem(request);
-  if (problem !== null) return refuse('missing', problem, [], 'correct that setting; nothing was started');
+  if (problem !== null) return refuse({ kind: 'missing', what: problem, next: 'correct that setting; nothing was started' });
   const value = { ...(hold.length === 0 ? {} : { hold: [...new Set(hold)] }), ...(quarantine === 0 ? {} : { quarantine }) };
   if (regenerate === undefined) return { ok: true, value };
   const { command, paths, timeoutMs = REGENERATE_TIMEOUT_MS } = regenerate;

@@ -11,15 +11,16 @@ import type { Period, Postmortem } from './types.ts';
 export async function localPostmortem(home: string, subject: string | null, period: Period): Promise<Outcome<Postmortem>> {
   const all = localLedgers(home);
   const sources = all.filter(({ name }) => subject === null || belongsToSubject(name, subject));
-  if (all.length === 0) return refuse('missing', `${home} has no ledgers yet`, [], 'pass --home DIR for another state directory');
+  if (all.length === 0)
+    return refuse({ kind: 'missing', what: `${home} has no ledgers yet`, next: 'pass --home DIR for another state directory' });
   if (sources.length === 0) {
     const names = all.map(({ name }) => name).join(', ');
-    return refuse(
-      'missing',
-      `there is no run, fleet or ledger named ${subject}`,
-      [`the ledgers are ${names}`],
-      'skein postmortem',
-    );
+    return refuse({
+      kind: 'missing',
+      what: `there is no run, fleet or ledger named ${subject}`,
+      details: [`the ledgers are ${names}`],
+      next: 'skein postmortem',
+    });
   }
   const { places, runs } = storedRuns(home);
   if (subject === null) {

@@ -3,7 +3,7 @@ import { resolve } from 'node:path';
 import { TOOL_TYPE } from '../../../core/structures/data-summary.ts';
 import { decideApprovals } from '../../../operations/approvals.ts';
 import type { StoredApprovals } from '../../../operations/index.ts';
-import { failure } from '../../../platform/problem.ts';
+import { ProblemError } from '../../../platform/problem.ts';
 import type { Parsed } from '../../shared/flags.ts';
 import type { Surface, Reply } from '../../shared/surface.ts';
 import { clean, plural } from '../../shared/terminal.ts';
@@ -20,13 +20,20 @@ export async function decideMessages(
   const { flows, unreadable } = waiting;
   const comment = flags.text('message') ?? '';
   const count = flows.reduce((sum, { records }) => sum + records.length, 0);
-  if (count === 0) throw failure('refused', 'no message waits for approval', review, unreadable);
+  if (count === 0)
+    throw new ProblemError({ kind: 'refused', what: 'no message waits for approval', next: review, details: unreadable });
   // Even a single message must be named, because it may have arrived after the operator last reviewed the list.
   if (flags.words.length === 0 && !flags.on('all')) {
-    throw failure('usage', `${plural(count, 'message')} to review: name the ids, or add --all`, review);
+    throw new ProblemError({
+      kind: 'usage',
+      what: `${plural(count, 'message')} to review: name the ids, or add --all`,
+      next: review,
+    });
   }
-  if (flags.text('change') !== null) throw failure('usage', '--change applies to the task of a run, not to a message', review);
-  if (decision === 'reject' && comment.trim() === '') throw failure('usage', 'a rejection needs a reason: add -m REASON', review);
+  if (flags.text('change') !== null)
+    throw new ProblemError({ kind: 'usage', what: '--change applies to the task of a run, not to a message', next: review });
+  if (decision === 'reject' && comment.trim() === '')
+    throw new ProblemError({ kind: 'usage', what: 'a rejection needs a reason: add -m REASON', next: review });
   const key = flags.text('key');
   const approvals = await decideApprovals(waiting, decision, { comment, key: key === null ? null : resolve(surface.cwd, key) });
   const text: Reply['text'] = (style) => [

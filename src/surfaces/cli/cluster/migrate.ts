@@ -1,7 +1,7 @@
 /** `skein migrate`: moves an embedded fleet into PostgreSQL. */
 import { importFleet, undoImport } from '../../../features/fleet/cluster/import.ts';
 import { SkeinError } from '../../../core/kernel/index.ts';
-import { failure, unwrap } from '../../../platform/problem.ts';
+import { ProblemError, unwrap } from '../../../platform/problem.ts';
 import type { Parsed } from '../../shared/flags.ts';
 import { resolveHome } from '../../shared/home.ts';
 import type { Reply, Surface } from '../../shared/surface.ts';
@@ -12,7 +12,8 @@ const EXAMPLE = 'skein migrate support --store postgres://...';
 
 export async function migrateCommand(flags: Parsed, surface: Surface): Promise<Reply> {
   const [fleet] = flags.words;
-  if (fleet === undefined) throw failure('usage', 'skein migrate requires the name of a fleet', EXAMPLE);
+  if (fleet === undefined)
+    throw new ProblemError({ kind: 'usage', what: 'skein migrate requires the name of a fleet', next: EXAMPLE });
   const home = unwrap(resolveHome(flags, surface));
   try {
     if (flags.on('undo')) {
@@ -27,7 +28,8 @@ export async function migrateCommand(flags: Parsed, surface: Surface): Promise<R
       };
     }
     const address = unwrap(readClusterAddress(flags, surface));
-    if (address === null) throw failure('usage', 'skein migrate requires --store or SKEIN_STORE', EXAMPLE);
+    if (address === null)
+      throw new ProblemError({ kind: 'usage', what: 'skein migrate requires --store or SKEIN_STORE', next: EXAMPLE });
     const { database, copied } = await importFleet({ ...address, home, fleet });
     return {
       document: { schema: 'skein.migrated.v1', fleet, database, copied },
@@ -45,6 +47,6 @@ export async function migrateCommand(flags: Parsed, surface: Surface): Promise<R
   } catch (error) {
     if (!(error instanceof SkeinError)) throw error;
     const kind = error.code === 'invalid-option' ? 'usage' : 'refused';
-    throw failure(kind, error.message, 'skein help migrate');
+    throw new ProblemError({ kind, what: error.message, next: 'skein help migrate' });
   }
 }

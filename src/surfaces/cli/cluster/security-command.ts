@@ -6,7 +6,7 @@ import { rotateKeys } from '../../../features/fleet/cluster/security/keyring.ts'
 import { createToken, listMembers, revokeNode, unlockFleet } from '../../../features/fleet/cluster/security/members.ts';
 import type { ClusterLink } from '../../../features/fleet/cluster/types.ts';
 import { KeyTable } from '../../../features/fleet/keys/key-table.ts';
-import { failure } from '../../../platform/problem.ts';
+import { ProblemError } from '../../../platform/problem.ts';
 import type { Parsed } from '../../shared/flags.ts';
 import { hint } from '../../shared/nearest.ts';
 import type { ExitCode, Reply, Surface } from '../../shared/surface.ts';
@@ -19,7 +19,7 @@ const ACTIONS = ['members', 'token', 'revoke', 'unlock', 'rotate-key'];
 type Report = readonly [document: object, lines: readonly string[]];
 
 export async function clusterCommand(flags: Parsed, surface: Surface): Promise<ExitCode | Reply> {
-  const refuse = (what: string, next = 'skein help cluster'): Error => failure('usage', what, next);
+  const refuse = (what: string, next = 'skein help cluster'): Error => new ProblemError({ kind: 'usage', what, next });
   const [action = 'members', node] = flags.words;
   const ttl = flags.number('ttl-seconds');
   const to = flags.text('to');

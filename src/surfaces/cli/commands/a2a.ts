@@ -1,7 +1,7 @@
 /** `skein a2a`: accepts tasks over the Agent2Agent protocol until it receives a signal. */
 import { randomBytes } from 'node:crypto';
 import { isUnspecified, serveA2a } from '../../a2a/index.ts';
-import { failure, ProblemError, unwrap } from '../../../platform/problem.ts';
+import { ProblemError, unwrap } from '../../../platform/problem.ts';
 import { runFlagArguments } from '../../shared/calls.ts';
 import { type Address, LOOPBACK } from '../../shared/flag-types.ts';
 import type { Parsed } from '../../shared/flags.ts';
@@ -14,11 +14,19 @@ export async function a2aCommand(flags: Parsed, surface: Surface): Promise<ExitC
   const listen = flags.value<Address>('listen') ?? { host: LOOPBACK, port: 0 };
   const publicUrl = flags.text('public-url');
   if (publicUrl !== null && isUnspecified(publicUrl)) {
-    throw failure('usage', `no client can connect to --public-url ${publicUrl}`, "pass this machine's name or address");
+    throw new ProblemError({
+      kind: 'usage',
+      what: `no client can connect to --public-url ${publicUrl}`,
+      next: "pass this machine's name or address",
+    });
   }
   const runFlags = runFlagArguments(flags);
   if (flags.text('fleet') !== null && runFlags.length > 0) {
-    throw failure('usage', `--fleet starts no runs, so ${runFlags[0]!.split('=')[0]} does not apply`, 'skein help a2a');
+    throw new ProblemError({
+      kind: 'usage',
+      what: `--fleet starts no runs, so ${runFlags[0]!.split('=')[0]} does not apply`,
+      next: 'skein help a2a',
+    });
   }
   const exposed = unwrap(await exposedFleet('a2a', flags, surface));
   const fleet = exposed?.client;

@@ -3,7 +3,7 @@ import { displayName } from '../../../core/structures/plain-names.ts';
 import { resolve } from 'node:path';
 import type { ArchiveStorage, BackupReport } from '../../../operations/backup/index.ts';
 import { isObjectUrl, withObjectStorage } from '../../../operations/object-storage.ts';
-import { failure } from '../../../platform/problem.ts';
+import { ProblemError } from '../../../platform/problem.ts';
 import type { Parsed } from '../../shared/flags.ts';
 import { operate } from '../deployment.ts';
 import { backupPassphrase, stepProgress } from '../backup-support.ts';
@@ -12,20 +12,25 @@ import { bytes, clean, plural } from '../../shared/terminal.ts';
 
 export async function backupCommand(flags: Parsed, surface: Surface): Promise<Reply> {
   const [name] = flags.words;
-  if (name === undefined) throw failure('usage', 'skein backup needs the file to write', 'skein backup FILE');
+  if (name === undefined)
+    throw new ProblemError({ kind: 'usage', what: 'skein backup needs the file to write', next: 'skein backup FILE' });
   const passphrase = backupPassphrase(surface, flags.on('keys'));
   if (passphrase === undefined) {
-    throw failure(
-      'usage',
-      '--keys encrypts the private keys with SKEIN_BACKUP_KEY, which is not set',
-      'set SKEIN_BACKUP_KEY to a long passphrase',
-    );
+    throw new ProblemError({
+      kind: 'usage',
+      what: '--keys encrypts the private keys with SKEIN_BACKUP_KEY, which is not set',
+      next: 'set SKEIN_BACKUP_KEY to a long passphrase',
+    });
   }
   const steps = stepProgress(surface, 'backup');
   const locate = (one: string): string => (isObjectUrl(one) ? one : resolve(surface.cwd, one));
   const earlier = flags.text('since');
   if (earlier !== null && isObjectUrl(earlier) !== isObjectUrl(name)) {
-    throw failure('usage', `${name} is not in the same place as ${earlier}`, 'keep the backups of a chain together');
+    throw new ProblemError({
+      kind: 'usage',
+      what: `${name} is not in the same place as ${earlier}`,
+      next: 'keep the backups of a chain together',
+    });
   }
   const options = {
     file: locate(name),

@@ -11,7 +11,7 @@ import type { host } from '../../../core/contracts/index.ts';
 import { hostTarget } from '../../../operations/targets.ts';
 import type { RetryPlan } from '../../../features/fleet/index.ts';
 import { displayName } from '../../../platform/host-address.ts';
-import { failure, unwrap } from '../../../platform/problem.ts';
+import { ProblemError, unwrap } from '../../../platform/problem.ts';
 import { errorLines } from '../../shared/error-text.ts';
 import { operate } from '../deployment.ts';
 import { readMessageFilter } from '../fleet/filter-flags.ts';
@@ -34,22 +34,40 @@ export async function dlqCommand(flags: Parsed, surface: Surface): Promise<Reply
   // Undefined continues at the step that failed.
   const from = flags.on('restart') ? '' : (flags.text('from') ?? undefined);
   if (!ACTIONS.includes(action)) {
-    throw failure('usage', `unknown dlq action "${action}"${hint(action, ACTIONS)}`, `skein dlq [${ACTIONS.join('|')}] [letter]`);
+    throw new ProblemError({
+      kind: 'usage',
+      what: `unknown dlq action "${action}"${hint(action, ACTIONS)}`,
+      next: `skein dlq [${ACTIONS.join('|')}] [letter]`,
+    });
   }
   const isListing = action === 'list' || action === 'groups';
   const filter = readMessageFilter(flags);
   const isFiltered = Object.keys(filter).length > 0;
   if (isAll && (!['retry', 'drop'].includes(action) || keySuffix !== undefined)) {
-    throw failure('usage', '--all is for retry and drop, in place of a key', 'skein dlq retry --all');
+    throw new ProblemError({
+      kind: 'usage',
+      what: '--all is for retry and drop, in place of a key',
+      next: 'skein dlq retry --all',
+    });
   }
-  if (isFiltered && !isListing && !isAll) throw failure('usage', 'filters are for list, groups and --all', 'skein help dlq');
+  if (isFiltered && !isListing && !isAll)
+    throw new ProblemError({ kind: 'usage', what: 'filters are for list, groups and --all', next: 'skein help dlq' });
   if (!isListing && keySuffix === undefined && !isAll) {
-    throw failure('usage', `skein dlq ${action} requires the key of a dead letter, or a unique suffix of it`, 'skein dlq list');
+    throw new ProblemError({
+      kind: 'usage',
+      what: `skein dlq ${action} requires the key of a dead letter, or a unique suffix of it`,
+      next: 'skein dlq list',
+    });
   }
   if (from !== undefined && (action !== 'retry' || isAll)) {
-    throw failure('usage', '--restart and --from are for the retry of one dead letter', 'skein help dlq');
+    throw new ProblemError({
+      kind: 'usage',
+      what: '--restart and --from are for the retry of one dead letter',
+      next: 'skein help dlq',
+    });
   }
-  if (isDryRun && action !== 'retry' && !isAll) throw failure('usage', '--dry-run is for retry and --all', 'skein help dlq');
+  if (isDryRun && action !== 'retry' && !isAll)
+    throw new ProblemError({ kind: 'usage', what: '--dry-run is for retry and --all', next: 'skein help dlq' });
   return operate(flags, surface, hostTarget(flags.text('run')), async (deployment): Promise<Reply | ExitCode> => {
     // `isWord` marks `host` as a name that the user typed, which has to be resolved, instead of an exact name.
     const stores = await deployment.deadLetters({ host: flags.text('run'), isWord: true });

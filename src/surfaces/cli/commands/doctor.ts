@@ -9,7 +9,7 @@ import { basename, dirname, join } from 'node:path';
 import type { Runs, Finding } from '../../../operations/repo/index.ts';
 import { listHosts } from '../../../platform/stored-hosts.ts';
 import type { HaltRow } from '../../../platform/index.ts';
-import { failure, ProblemError } from '../../../platform/problem.ts';
+import { ProblemError } from '../../../platform/problem.ts';
 import { resolveHome, isHomeNamed } from '../../shared/home.ts';
 import { clusterAddress } from '../deployment.ts';
 import { buildRunRequest, definedAgents, resolveSettings } from '../config/config.ts';
@@ -47,7 +47,11 @@ export async function doctorCommand(flags: Parsed, surface: Surface): Promise<Ex
   }
   const clusterOnlyFlag = ['store', 'nats', 'node', 'fleet'].find((name) => flags.text(name) !== null);
   if (clusterOnlyFlag !== undefined) {
-    throw failure('usage', `--${clusterOnlyFlag} is for a cluster`, 'pass --store postgres://..., without --local');
+    throw new ProblemError({
+      kind: 'usage',
+      what: `--${clusterOnlyFlag} is for a cluster`,
+      next: 'pass --store postgres://..., without --local',
+    });
   }
   if (!home.ok && isHomeNamed(flags, surface)) throw new ProblemError(home.problem);
   // The state directory is not the `.skein` folder of a git repository.

@@ -7,7 +7,7 @@ import { participantName } from '../../../operations/halt-text.ts';
 import type { Explained } from '../../../operations/index.ts';
 import { explainTarget } from '../../../operations/targets.ts';
 import { explainSubject } from '../../../operations/timelines.ts';
-import { failure } from '../../../platform/problem.ts';
+import { ProblemError } from '../../../platform/problem.ts';
 import { explanationDocument } from '../../shared/documents.ts';
 import type { Parsed } from '../../shared/flags.ts';
 import { iso } from '../../shared/summary.ts';
@@ -27,14 +27,18 @@ export async function explainCommand(given: Parsed, surface: Surface): Promise<R
   const subject = flags.words.at(-1);
   const named = flags.words.at(-2) ?? flags.text('run');
   if (flags.words.length === 2 && flags.text('run') !== null) {
-    throw failure('usage', 'the run is given twice: as an argument and with --run', 'remove one of them');
+    throw new ProblemError({
+      kind: 'usage',
+      what: 'the run is given twice: as an argument and with --run',
+      next: 'remove one of them',
+    });
   }
   if (subject === undefined) {
-    throw failure(
-      'usage',
-      'skein explain requires a task id, a halt id, or the id or idempotency key of a message',
-      'skein explain 3',
-    );
+    throw new ProblemError({
+      kind: 'usage',
+      what: 'skein explain requires a task id, a halt id, or the id or idempotency key of a message',
+      next: 'skein explain 3',
+    });
   }
   const [explained, followUps] = await operateOnHistory(flags, surface, explainTarget(subject, named), async (deployment) => {
     const first = await explainSubject(deployment, subject, named, flags.text('user'));

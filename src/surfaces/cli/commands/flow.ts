@@ -17,7 +17,7 @@ import { flowAttention } from '../../../operations/attention.ts';
 import type { Deployment } from '../../../operations/index.ts';
 import { hostTarget } from '../../../operations/targets.ts';
 import type { Outcome } from '../../../platform/index.ts';
-import { failure, ProblemError, unwrap } from '../../../platform/problem.ts';
+import { ProblemError, unwrap } from '../../../platform/problem.ts';
 import { type Parsed, usage } from '../../shared/flags.ts';
 import { flowDocument } from '../../shared/status-document.ts';
 import { confirmRelaxation } from '../confirmation.ts';
@@ -41,11 +41,11 @@ export async function flowCommand(flags: Parsed, surface: Surface): Promise<Exit
   const json = wantsJson(surface, flags.on('json'));
   const [action = 'list', name = null] = flags.words;
   if (!ACTIONS.includes(action)) {
-    throw failure(
-      'usage',
-      `unknown flow command "${action}"${hint(action, ACTIONS)}`,
-      `skein flow [${ACTIONS.join('|')}] [flow]`,
-    );
+    throw new ProblemError({
+      kind: 'usage',
+      what: `unknown flow command "${action}"${hint(action, ACTIONS)}`,
+      next: `skein flow [${ACTIONS.join('|')}] [flow]`,
+    });
   }
   if (action === 'fuzz') return fuzz(name ?? undefined, flags, surface, json);
   // With `create`, the state directory need not exist, so that the output can name it and say that it has no flows. `withoutRuns`
@@ -126,7 +126,7 @@ async function loadModule<T>(file: string, example: string, load: () => Promise<
   try {
     return await load();
   } catch (error) {
-    throw failure('missing', `cannot load ${file}: ${(error as Error).message}`, example);
+    throw new ProblemError({ kind: 'missing', what: `cannot load ${file}: ${(error as Error).message}`, next: example });
   }
 }
 
@@ -142,7 +142,8 @@ function chosenAgents(agents: readonly Agent[], file: string, flags: Parsed, exa
 /** `skein flow fuzz`: sends generated messages to each agent, and reports errors and nondeterminism. */
 async function fuzz(file: string | undefined, flags: Parsed, surface: Surface, json: boolean): Promise<ExitCode> {
   const example = 'skein flow fuzz ./agents.ts';
-  if (file === undefined) throw failure('usage', 'fuzz requires a module that exports agents', example);
+  if (file === undefined)
+    throw new ProblemError({ kind: 'usage', what: 'fuzz requires a module that exports agents', next: example });
   const messages = flags.number('messages') ?? 2000;
   const { importAgents } = await import('../../../features/flow/testing/replay.ts');
   const exported = await loadModule(file, example, () => importAgents(resolve(surface.cwd, file)));
@@ -177,7 +178,11 @@ async function replay(
 ): Promise<ExitCode> {
   const example = `skein flow replay ${name} ./agents.ts`;
   if (file === undefined) {
-    throw failure('usage', 'replay requires a module that exports agents and does not open the flow', example);
+    throw new ProblemError({
+      kind: 'usage',
+      what: 'replay requires a module that exports agents and does not open the flow',
+      next: example,
+    });
   }
   const { exportedAgents, isSystemAgent, replayFlow } = await import('../../../features/flow/index.ts');
   const exported = await loadModule(file, example, async () =>
@@ -191,13 +196,13 @@ async function replay(
   const fleet = fleets.find((one) => one.name === name);
   const agents = fleet?.agents.filter(({ plan }) => !isSystemAgent(plan.name)) ?? exportedAgents(exported);
   if (agents.length === 0 && fleets.length > 0) {
-    throw failure('usage', `${file} exports the fleet ${fleets[0]!.name}, not ${name}`, example);
+    throw new ProblemError({ kind: 'usage', what: `${file} exports the fleet ${fleets[0]!.name}, not ${name}`, next: example });
   }
   const chosen = unwrap(chosenAgents(agents, file, flags, example));
   // `--next` runs every message through its agent's canary version.
   const next = flags.on('next');
   const range = { from: flags.number('from') ?? 0, to: flags.number('to') ?? Number.MAX_SAFE_INTEGER };
-  if (range.from > range.to) throw failure('usage', '--from is later than --to', example);
+  if (range.from > range.to) throw new ProblemError({ kind: 'usage', what: '--from is later than --to', next: example });
   const replayAgents = isOfFleet ? (await import('../../../features/fleet/replay.ts')).replayAgents : replayFlow;
   const options = { home, canary: next, ...range };
   const agent = flags.text('agent');
@@ -206,7 +211,7 @@ async function replay(
   const result = await replaying.catch((error: unknown) => {
     // Recognized by its code, because the fleet may come from another copy of this package.
     const { code, message } = error as Error & { readonly code?: string };
-    throw code === 'busy' ? failure('refused', message, flags.commandLine()) : error;
+    throw code === 'busy' ? new ProblemError({ kind: 'refused', what: message, next: flags.commandLine() }) : error;
   });
   const { messages, missing, first, prunedBefore, failing = [] } = result;
   // `failing` lists the unfinished messages that would fail. `result.differing` includes them, but they are reported separately.

@@ -1,7 +1,7 @@
 /** `skein models serve`: load-balances the user's model servers behind one address, until a signal stops it. */
 import type { ModelServers, ModelsOptions } from '../../../features/models/index.ts';
 import type { Outcome } from '../../../platform/index.ts';
-import { failure, unwrap } from '../../../platform/problem.ts';
+import { ProblemError, unwrap } from '../../../platform/problem.ts';
 import { type Address, LOOPBACK, type Pair } from '../../shared/flag-types.ts';
 import { type Parsed, usage } from '../../shared/flags.ts';
 import { Painter } from '../run/progress.ts';
@@ -14,7 +14,7 @@ const SERVERS_MAX = 64; // each gets a health check every five seconds
 const REPAINT_MS = 1_000;
 
 export async function modelsCommand(flags: Parsed, surface: Surface): Promise<Reply> {
-  const usageError = (what: string, next = EXAMPLE): Error => failure('usage', what, next);
+  const usageError = (what: string, next = EXAMPLE): Error => new ProblemError({ kind: 'usage', what, next });
   const [what = 'nothing', ...addresses] = flags.words;
   if (what !== 'serve') throw usageError(`expected "serve" and the URLs of your model servers, got ${what}`);
   if (addresses.length === 0 || addresses.length > SERVERS_MAX) {
@@ -46,7 +46,7 @@ export async function modelsCommand(flags: Parsed, surface: Surface): Promise<Re
   } catch (error) {
     const { message } = error as Error;
     const next = `${EXAMPLE} ${message.includes('KV cache') ? '--kv-budget 131072' : '--listen 0'}`;
-    throw failure('missing', message, next);
+    throw new ProblemError({ kind: 'missing', what: message, next });
   }
   const url = `${models.address}/v1`;
   const style = streamStyle(surface, surface.stderr);

@@ -20,7 +20,7 @@ import type {
   Problem,
 } from '../../../platform/index.ts';
 import { NewerPolicyFormatError } from '../../../platform/policy/state.ts';
-import { failure, ProblemError, unwrap } from '../../../platform/problem.ts';
+import { ProblemError, unwrap } from '../../../platform/problem.ts';
 import type { Parsed } from '../../shared/flags.ts';
 import { isHomeNamed } from '../../shared/home.ts';
 import { hint } from '../../shared/nearest.ts';
@@ -50,7 +50,7 @@ export async function policyCommand(flags: Parsed, surface: Surface): Promise<Ex
   const [subcommand = 'check', argument] = flags.words;
   if (!SUBCOMMANDS.includes(subcommand)) {
     const what = `unknown policy command "${subcommand}"${hint(subcommand, SUBCOMMANDS)}`;
-    throw failure('usage', what, 'skein policy --help');
+    throw new ProblemError({ kind: 'usage', what, next: 'skein policy --help' });
   }
   // Some subcommands use the local state directory even in a cluster:
   // - `check` and `test` need no stored state.
@@ -78,7 +78,7 @@ export async function policyCommand(flags: Parsed, surface: Surface): Promise<Ex
     );
   } catch (error) {
     if (!(error instanceof NewerPolicyFormatError)) throw error;
-    throw failure('policy', error.message, 'upgrade Skein');
+    throw new ProblemError({ kind: 'policy', what: error.message, next: 'upgrade Skein' });
   }
 }
 
@@ -220,7 +220,7 @@ async function grantOrAccept(
 ): Promise<ExitCode> {
   const { files, flags, json, surface } = context;
   const { acceptCapability, grantCapability, activeReviewers } = await loadPlatform();
-  const usageError = (what: string): Error => failure('usage', what, 'skein policy --help');
+  const usageError = (what: string): Error => new ProblemError({ kind: 'usage', what, next: 'skein policy --help' });
   const [key, to, principal] = ['key', 'to', 'as'].map((name) => flags.text(name));
   if (key == null || (subcommand === 'grant' ? to : principal) == null) {
     throw usageError(`policy ${subcommand} needs --key FILE and ${subcommand === 'grant' ? '--to KEY' : '--as PRINCIPAL'}`);

@@ -6,7 +6,7 @@ import { copyJson, type Json, errorMessage, SkeinError } from '../../../core/ker
 import { checkMessageProof } from '../../../features/fleet/inspect/proof-check.ts';
 import { matchesAnswer, type SentMessage, withSignaturesOf } from '../../../features/fleet/inspect/proof-senders.ts';
 import { proveHistory } from '../../../operations/history.ts';
-import { failure, unwrap } from '../../../platform/problem.ts';
+import { ProblemError, unwrap } from '../../../platform/problem.ts';
 import type { Parsed } from '../../shared/flags.ts';
 import { iso } from '../../shared/summary.ts';
 import type { ExitCode, Reply, Surface } from '../../shared/surface.ts';
@@ -22,7 +22,11 @@ export async function proofCommand(flags: Parsed, surface: Surface): Promise<Exi
   const id = flags.words[0];
   const file = flags.text('check');
   if ((id === undefined) === (file === null)) {
-    throw failure('usage', 'skein proof takes either the id of a message or --check FILE', 'skein help proof');
+    throw new ProblemError({
+      kind: 'usage',
+      what: 'skein proof takes either the id of a message or --check FILE',
+      next: 'skein help proof',
+    });
   }
   const sender = flags.text('sender');
   const answer = readExpectedAnswer(flags);
@@ -39,7 +43,9 @@ export async function proofCommand(flags: Parsed, surface: Surface): Promise<Exi
   const proof = await operateOnHistory(flags, surface, { reach: 'fleet', subject: id, withoutRuns: true }, (deployment) =>
     proveHistory(deployment, flags.text('fleet'), id, period),
   ).catch((error: unknown) => {
-    throw error instanceof SkeinError ? failure('missing', error.message, 'skein help proof') : error;
+    throw error instanceof SkeinError
+      ? new ProblemError({ kind: 'missing', what: error.message, next: 'skein help proof' })
+      : error;
   });
   surface.stdout.write(`${JSON.stringify(proof, null, 2)}\n`);
   for (const detail of proof.missing) surface.stderr.write(`not proved: ${clean(detail)}\n`);
@@ -57,7 +63,11 @@ function readExpectedAnswer(flags: Parsed): ExpectedAnswer | undefined {
   try {
     return { text, value: copyJson(parseExactJson(text), 'the value') };
   } catch (error) {
-    throw failure('usage', `--answer is not JSON: ${errorMessage(error)}`, `write a string as '"yes"'`);
+    throw new ProblemError({
+      kind: 'usage',
+      what: `--answer is not JSON: ${errorMessage(error)}`,
+      next: `write a string as '"yes"'`,
+    });
   }
 }
 

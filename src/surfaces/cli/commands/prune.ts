@@ -2,7 +2,7 @@
 import { pruneHistory } from '../../../operations/history.ts';
 import type { PrunedHost } from '../../../operations/ledger/prune.ts';
 import { displayName } from '../../../platform/host-address.ts';
-import { failure } from '../../../platform/problem.ts';
+import { ProblemError } from '../../../platform/problem.ts';
 import type { Parsed } from '../../shared/flags.ts';
 import { iso } from '../../shared/summary.ts';
 import type { Surface, Reply } from '../../shared/surface.ts';
@@ -17,8 +17,14 @@ export async function pruneCommand(flags: Parsed, surface: Surface): Promise<Rep
   const host = flags.words[0] ?? null;
   const dryRun = flags.on('dry-run');
   const ageMs = parseAge(age);
-  if (ageMs === null) throw failure('usage', `--older-than takes a number with the unit s, m, h, d or w, not "${age}"`, EXAMPLE);
-  if (host !== null && flags.on('all')) throw failure('usage', 'name one host or pass --all, not both', EXAMPLE);
+  if (ageMs === null)
+    throw new ProblemError({
+      kind: 'usage',
+      what: `--older-than takes a number with the unit s, m, h, d or w, not "${age}"`,
+      next: EXAMPLE,
+    });
+  if (host !== null && flags.on('all'))
+    throw new ProblemError({ kind: 'usage', what: 'name one host or pass --all, not both', next: EXAMPLE });
   const target = { reach: 'fleet', subject: host, withoutRuns: true } as const;
   const { before, hosts, freedBytes } = await operateOnHistory(flags, surface, target, (deployment) =>
     pruneHistory(deployment, { host, ageMs, dryRun }),

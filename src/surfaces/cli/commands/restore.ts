@@ -2,7 +2,7 @@
 import { resolve } from 'node:path';
 import type { ArchiveStorage, RestoreReport } from '../../../operations/backup/index.ts';
 import { isObjectUrl, withObjectStorage } from '../../../operations/object-storage.ts';
-import { failure } from '../../../platform/problem.ts';
+import { ProblemError } from '../../../platform/problem.ts';
 import type { Parsed } from '../../shared/flags.ts';
 import { operate } from '../deployment.ts';
 import { backupPassphrase, stepProgress } from '../backup-support.ts';
@@ -11,14 +11,15 @@ import { clean, plural } from '../../shared/terminal.ts';
 
 export async function restoreCommand(flags: Parsed, surface: Surface): Promise<Reply> {
   const [name] = flags.words;
-  if (name === undefined) throw failure('usage', 'skein restore requires a backup file', 'skein restore FILE');
+  if (name === undefined)
+    throw new ProblemError({ kind: 'usage', what: 'skein restore requires a backup file', next: 'skein restore FILE' });
   const passphrase = backupPassphrase(surface, flags.on('keys'));
   if (passphrase === undefined) {
-    throw failure(
-      'usage',
-      '--keys decrypts the private keys with SKEIN_BACKUP_KEY, which is not set',
-      'set SKEIN_BACKUP_KEY to the passphrase of the backup',
-    );
+    throw new ProblemError({
+      kind: 'usage',
+      what: '--keys decrypts the private keys with SKEIN_BACKUP_KEY, which is not set',
+      next: 'set SKEIN_BACKUP_KEY to the passphrase of the backup',
+    });
   }
   const steps = stepProgress(surface, 'restore');
   const options = { replace: flags.on('replace'), check: flags.on('check'), passphrase, onStep: steps.onStep };

@@ -2,7 +2,7 @@
 import { resolve } from 'node:path';
 import { compareUnderFaults, type Comparison } from '../../../features/fleet/testing/compare.ts';
 import { errorMessage, shellWord } from '../../../core/kernel/index.ts';
-import { failure, unwrap } from '../../../platform/problem.ts';
+import { ProblemError, unwrap } from '../../../platform/problem.ts';
 import type { Parsed } from '../../shared/flags.ts';
 import { emit, type ExitCode, type Surface, wantsJson } from '../../shared/surface.ts';
 import { clean, plural } from '../../shared/terminal.ts';
@@ -20,7 +20,8 @@ export async function simulateUserFleet(flags: Parsed, surface: Surface): Promis
   const json = wantsJson(surface, flags.on('json'));
   const file = flags.words[0]!;
   const misplaced = BUILT_IN_ONLY.find((name) => flags.text(name) !== null || flags.on(name));
-  if (misplaced !== undefined) throw failure('usage', `--${misplaced} applies only without a fleet file`, HELP);
+  if (misplaced !== undefined)
+    throw new ProblemError({ kind: 'usage', what: `--${misplaced} applies only without a fleet file`, next: HELP });
   const numbers = {
     seed: flags.number('seed') ?? 1,
     seeds: flags.number('seeds') ?? 20,
@@ -34,7 +35,7 @@ export async function simulateUserFleet(flags: Parsed, surface: Surface): Promis
   try {
     result = await compareUnderFaults(loaded, inputs, numbers);
   } catch (error) {
-    throw failure('refused', errorMessage(error), HELP);
+    throw new ProblemError({ kind: 'refused', what: errorMessage(error), next: HELP });
   }
   const source = inputFile === null ? `--messages ${numbers.messages}` : `--input ${shellWord(inputFile)}`;
   const reproductionCommand = (seed: number): string => `skein simulate ${shellWord(file)} ${source} --seed ${seed} --seeds 1`;

@@ -7,7 +7,7 @@
  * acting when the message arrives. `extra` counts additional messages to standby agents.
  */
 import { type SimulatedOperation, simulateMesh } from '../../../compat/mesh/simulate.ts';
-import { failure } from '../../../platform/problem.ts';
+import { ProblemError } from '../../../platform/problem.ts';
 import type { Parsed } from '../../shared/flags.ts';
 import { emit, type ExitCode, type Surface, wantsJson } from '../../shared/surface.ts';
 import { clean, plural } from '../../shared/terminal.ts';
@@ -20,7 +20,11 @@ export async function simulateMeshCommand(flags: Parsed, surface: Surface): Prom
   const json = wantsJson(surface, flags.on('json'));
   const inapplicable = INAPPLICABLE_FLAGS.find((name) => flags.text(name) !== null || flags.on(name));
   if (inapplicable !== undefined) {
-    throw failure('usage', `--${inapplicable} does not apply to skein simulate mesh`, 'skein help simulate');
+    throw new ProblemError({
+      kind: 'usage',
+      what: `--${inapplicable} does not apply to skein simulate mesh`,
+      next: 'skein help simulate',
+    });
   }
   const number = (name: keyof typeof DEFAULTS): number => flags.number(name) ?? DEFAULTS[name];
   const seed = flags.text('seed') ?? '1';

@@ -7,7 +7,7 @@
  */
 import { createHash } from 'node:crypto';
 import type { FaultClass, FleetRequest, SimulatedFailure, SimulatedSeed } from '../../../features/simulate/index.ts';
-import { failure } from '../../../platform/problem.ts';
+import { ProblemError } from '../../../platform/problem.ts';
 import type { Parsed } from '../../shared/flags.ts';
 import { emit, type ExitCode, type Surface, wantsJson } from '../../shared/surface.ts';
 import { plural, type Style, symbol } from '../../shared/terminal.ts';
@@ -22,7 +22,8 @@ export async function simulateCommand(flags: Parsed, surface: Surface): Promise<
   if (flags.words[0] === 'mesh') return (await import('./simulate-mesh.ts')).simulateMeshCommand(flags, surface);
   const json = wantsJson(surface, flags.on('json'));
   const meshOnlyFlag = ['operations', 'warm-up', 'protocol'].find((name) => flags.text(name) !== null || flags.on(name));
-  if (meshOnlyFlag !== undefined) throw failure('usage', `--${meshOnlyFlag} is for a mesh`, 'skein simulate mesh');
+  if (meshOnlyFlag !== undefined)
+    throw new ProblemError({ kind: 'usage', what: `--${meshOnlyFlag} is for a mesh`, next: 'skein simulate mesh' });
   if (flags.words.length > 0) return (await import('./simulate-fleet.ts')).simulateUserFleet(flags, surface);
   const { simulateSeed, shrinkSeed, SIMULATION, simulatedCode, simulationCrypto } =
     await import('../../../features/simulate/index.ts');
@@ -34,7 +35,7 @@ export async function simulateCommand(flags: Parsed, surface: Surface): Promise<
   const outOfRange = request.only?.find((index) => index >= incidentCount);
   if (outOfRange !== undefined) {
     const what = `--only ${outOfRange} is out of range: seed ${request.seed} has ${plural(incidentCount, 'incident')}, numbered from 0`;
-    throw failure('usage', what, `skein simulate --seed ${request.seed}`);
+    throw new ProblemError({ kind: 'usage', what, next: `skein simulate --seed ${request.seed}` });
   }
   const crypto = await simulationCrypto();
   const build = { ...surface.versions, code: simulatedCode() };
@@ -152,7 +153,7 @@ function reportLines(
  * `only` selects incidents by index, and `codec` turns on the real wire encoding.
  */
 function readRequest(flags: Parsed, seeds: number): FleetRequest {
-  const usageError = (what: string): Error => failure('usage', what, 'skein help simulate');
+  const usageError = (what: string): Error => new ProblemError({ kind: 'usage', what, next: 'skein help simulate' });
   const misplaced = ['input', 'messages'].find((name) => flags.text(name) !== null);
   if (misplaced !== undefined) throw usageError(`--${misplaced} needs a fleet file, as in skein simulate fleet.ts`);
   const seed = flags.text('seed') ?? '1';

@@ -9,7 +9,7 @@ import type { LedgerReport } from '../../../features/run/index.ts';
 import type { Verification } from '../../../operations/index.ts';
 import type { EntryProofReport } from '../../../operations/ledger/index.ts';
 import { getObject, isObjectUrl, putObject } from '../../../operations/object-storage.ts';
-import { failure } from '../../../platform/problem.ts';
+import { ProblemError } from '../../../platform/problem.ts';
 import type { Parsed } from '../../shared/flags.ts';
 import type { ExitCode, Surface } from '../../shared/surface.ts';
 import { readText } from '../fleet/text-file.ts';
@@ -30,14 +30,14 @@ export async function printCheckpoint(
   surface: Surface,
 ): Promise<ExitCode> {
   const [unreachable] = verified.of === 'cluster' ? verified.report.unreached : [];
-  if (unreachable !== undefined) throw failure('missing', unreachable.problem, 'skein doctor');
+  if (unreachable !== undefined) throw new ProblemError({ kind: 'missing', what: unreachable.problem, next: 'skein doctor' });
   const [run, sound] = 'name' in verified ? [verified.name, isLedgerSound(verified.report)] : ['--all', verified.report.sound];
   const { checkpoint } = verified.report;
   if (!sound || checkpoint === null) {
     const what = sound
       ? `${run === '--all' ? 'no ledger' : `no entry of run ${run}`} is signed yet; a running host signs every 10 s`
       : `${run === '--all' ? 'a ledger' : `the ledger of run ${run}`} failed verification, so no checkpoint is printed`;
-    throw failure(sound ? 'missing' : 'refused', what, `skein verify ${run}`);
+    throw new ProblemError({ kind: sound ? 'missing' : 'refused', what, next: `skein verify ${run}` });
   }
   // A reader without the right to write still gets the checkpoint.
   await keep(checkpoint).catch((error: unknown) => {
@@ -58,7 +58,8 @@ export async function printProof(
   surface: Surface,
 ): Promise<ExitCode> {
   const example = `skein verify ${ledger === null ? '' : `${ledger} `}--proof 12`;
-  if (!/^\d{1,15}$/.test(entry)) throw failure('usage', `--proof takes the number of a ledger entry, not "${entry}"`, example);
+  if (!/^\d{1,15}$/.test(entry))
+    throw new ProblemError({ kind: 'usage', what: `--proof takes the number of a ledger entry, not "${entry}"`, next: example });
   // A proof is for a third party, so it is JSON even on a terminal.
   surface.stdout.write(`${JSON.stringify({ schema: 'skein.proof.v1', ...(await prove(Number(entry))) }, null, 2)}\n`);
   return 0;
@@ -70,6 +71,10 @@ export async function readFileOrObject(surface: Surface, file: string | null): P
   try {
     return file === null ? null : readText(resolve(surface.cwd, file));
   } catch (error) {
-    throw failure('missing', `${file} cannot be read: ${(error as Error).message}`, 'check the path and its permissions');
+    throw new ProblemError({
+      kind: 'missing',
+      what: `${file} cannot be read: ${(error as Error).message}`,
+      next: 'check the path and its permissions',
+    });
   }
 }

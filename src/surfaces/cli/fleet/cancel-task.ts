@@ -1,6 +1,6 @@
 /** `skein cancel TASK`: finds the live run that has a coding task, and cancels the task as `skein task cancel` does. */
 import { shellWord } from '../../../core/kernel/shell-quote.ts';
-import { failure } from '../../../platform/problem.ts';
+import { ProblemError } from '../../../platform/problem.ts';
 import type { Parsed } from '../../shared/flags.ts';
 import type { Reply, Surface } from '../../shared/surface.ts';
 
@@ -21,7 +21,11 @@ export async function cancelLiveTask(task: string, flags: Parsed, surface: Surfa
     read.ok && read.value.view.tasks.some(({ spec }) => spec.id === task) ? [read.value.view.run.spec.run] : [],
   );
   if (owners.length > 1) {
-    throw failure('usage', `the runs ${owners.join(', ')} each have a task ${task}`, `skein cancel ${shellWord(task)} --run N`);
+    throw new ProblemError({
+      kind: 'usage',
+      what: `the runs ${owners.join(', ')} each have a task ${task}`,
+      next: `skein cancel ${shellWord(task)} --run N`,
+    });
   }
   return owners.length === 0 ? null : cancelTask(task, owners[0]!, flags, surface);
 }

@@ -37,7 +37,7 @@ export function applyEnvFiles(named: readonly string[], cwd: string): Outcome<re
       for (const [name, value] of parse(readText(path), path)) variables.set(name, value);
     } catch (error) {
       const what = `the environment file ${path} cannot be read: ${errorMessage(error)}`;
-      if (!isDefault) return refuse('missing', what, [], 'correct --env-file or SKEIN_ENV_FILE');
+      if (!isDefault) return refuse({ kind: 'missing', what, next: 'correct --env-file or SKEIN_ENV_FILE' });
       warnOnce(what);
     }
   }

@@ -33,7 +33,11 @@ export function importModule(file: string, cwd: string): Promise<Readonly<Record
 /** Imports `file` and returns the fleet that it exports by default. `file` and `envFiles` are relative to `cwd`. */
 export async function loadFleet(file: string, cwd: string, envFiles: readonly string[] = []): Promise<Outcome<FleetDefinition>> {
   if (!isFile(resolve(cwd, file))) {
-    return refuse('missing', `there is no file ${resolve(cwd, file)}`, [], 'skein init --fleet writes a starter');
+    return refuse({
+      kind: 'missing',
+      what: `there is no file ${resolve(cwd, file)}`,
+      next: 'skein init --fleet writes a starter',
+    });
   }
   const applied = applyEnvFiles(envFiles, cwd);
   if (!applied.ok) return applied;
@@ -43,20 +47,21 @@ export async function loadFleet(file: string, cwd: string, envFiles: readonly st
     exported = await importModule(file, cwd);
   } catch (error) {
     const details = [...userStackFrames(error), ...loader.configs.problems];
-    return refuse('usage', `${file} did not load: ${errorMessage(error)}`, details, adviceFor(error, file));
+    return refuse({ kind: 'usage', what: `${file} did not load: ${errorMessage(error)}`, details, next: adviceFor(error, file) });
   }
   // A compiler that targets CommonJS puts the default export under `default.default`.
   const found = [exported.default, (exported.default as typeof exported | null | undefined)?.default].find(isFleet);
   if (found !== undefined) return { ok: true, value: found };
   const named = Object.keys(exported).find((name) => isFleet(exported[name]));
-  return refuse(
-    'usage',
-    'default' in exported
-      ? `the default export of ${file} is ${describeValue(exported.default)}, not the result of fleet()`
-      : `${file} has no default export`,
-    [],
-    `end the file with: export default ${named ?? "fleet({ name: 'app', agents: [...] })"}`,
-  );
+  return refuse({
+    kind: 'usage',
+    what:
+      'default' in exported
+        ? `the default export of ${file} is ${describeValue(exported.default)}, not the result of fleet()`
+        : `${file} has no default export`,
+
+    next: `end the file with: export default ${named ?? "fleet({ name: 'app', agents: [...] })"}`,
+  });
 }
 
 /** The lines of a stack trace that are in the user's files, without the `?load=N` query that the loader adds on a reload. */

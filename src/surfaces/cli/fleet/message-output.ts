@@ -6,7 +6,7 @@ import { remoteAccess } from '../../../features/fleet/client/remote-access.ts';
 import { type DescribesForUser, type MessageMethods, messageMethods } from '../../../features/flow/client/message-methods.ts';
 import type { EndEvent } from '../../../features/flow/streams/stream-events.ts';
 import { requireOwnMessage } from '../../../features/flow/client/user-view.ts';
-import { failure } from '../../../platform/problem.ts';
+import { ProblemError } from '../../../platform/problem.ts';
 import type { Parsed } from '../../shared/flags.ts';
 import { emit, type ExitCode, type Surface } from '../../shared/surface.ts';
 import { clean } from '../../shared/terminal.ts';
@@ -14,7 +14,7 @@ import { clean } from '../../shared/terminal.ts';
 /** The `userKey` of the end user that `--user` names. */
 export function flagUser(flags: Parsed): string | undefined {
   const id = flags.text('user');
-  if (id === '') throw failure('usage', '--user is empty', 'pass the id of an end user');
+  if (id === '') throw new ProblemError({ kind: 'usage', what: '--user is empty', next: 'pass the id of an end user' });
   return id === null ? undefined : userKey(id);
 }
 

@@ -13,7 +13,7 @@ import { checkArgument, copyJson, InvalidOptionError, isId, errorMessage, SkeinE
 import { shellWord } from '../../../core/kernel/shell-quote.ts';
 import { connectToFleet, type RunningFleetLink } from '../../../operations/running-fleet.ts';
 import type { Outcome, Problem } from '../../../platform/index.ts';
-import { failure, unwrap } from '../../../platform/problem.ts';
+import { ProblemError, unwrap } from '../../../platform/problem.ts';
 import { type Parsed, usage } from '../../shared/flags.ts';
 import { resolveHome } from '../../shared/home.ts';
 import { type ExitCode, fail, type Surface, wantsJson } from '../../shared/surface.ts';
@@ -57,15 +57,16 @@ export async function withFleet(
   } catch (error) {
     if (!(error instanceof SkeinError)) throw error;
     const { code, message: what } = error;
-    if (USAGE_CODES.has(code)) throw failure('usage', what, next);
-    if (code === 'degraded') throw failure('policy', what, 'skein mesh status');
-    if (code === 'no-members') throw failure('missing', what, 'skein mesh members');
-    if (code === 'denied' && ['ask', 'delegate', 'mesh'].includes(command)) throw failure('policy', what, 'skein status');
-    if (code === 'over-budget') throw failure('policy', what, 'skein status');
+    if (USAGE_CODES.has(code)) throw new ProblemError({ kind: 'usage', what, next });
+    if (code === 'degraded') throw new ProblemError({ kind: 'policy', what, next: 'skein mesh status' });
+    if (code === 'no-members') throw new ProblemError({ kind: 'missing', what, next: 'skein mesh members' });
+    if (code === 'denied' && ['ask', 'delegate', 'mesh'].includes(command))
+      throw new ProblemError({ kind: 'policy', what, next: 'skein status' });
+    if (code === 'over-budget') throw new ProblemError({ kind: 'policy', what, next: 'skein status' });
     const isUnavailable = code === 'not-running' || code === 'closed';
     const advice =
       code === 'outputs-expired' ? flags.commandLine('--from', 'earliest') : code === 'message-failed' ? 'skein dlq' : '';
-    throw failure(isUnavailable ? 'missing' : 'refused', what, isUnavailable ? 'skein up' : advice);
+    throw new ProblemError({ kind: isUnavailable ? 'missing' : 'refused', what, next: isUnavailable ? 'skein up' : advice });
   } finally {
     await link?.close();
   }

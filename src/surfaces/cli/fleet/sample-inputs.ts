@@ -26,12 +26,12 @@ export async function sampleInputs(
 function generated(definition: FleetDefinition, count: number): Outcome<readonly SimulatedInput[]> {
   const inputs = generateInputs(definition, count);
   if (inputs.length > 0) return { ok: true, value: inputs };
-  return refuse(
-    'usage',
-    `no input for the fleet ${definition.name} can be generated from its contracts`,
-    [],
-    'give some with --input FILE',
-  );
+  return refuse({
+    kind: 'usage',
+    what: `no input for the fleet ${definition.name} can be generated from its contracts`,
+
+    next: 'give some with --input FILE',
+  });
 }
 
 /** One `{ "type": ..., "data": ... }` per line. The type may be left out if the fleet accepts only one. */
@@ -44,7 +44,7 @@ async function readInputs(
   try {
     text = await readFile(path, 'utf8');
   } catch (error) {
-    return refuse('missing', `cannot read ${path}: ${errorMessage(error)}`, [], `skein help ${command}`);
+    return refuse({ kind: 'missing', what: `cannot read ${path}: ${errorMessage(error)}`, next: `skein help ${command}` });
   }
   const accepted = [...inputs, ...offers];
   const found: SimulatedInput[] = [];
@@ -61,8 +61,14 @@ async function readInputs(
       const parsed = contract.parse(fill === undefined ? data : fill(data));
       found.push({ contract, data: fill === undefined ? parsed : data });
     } catch (error) {
-      return refuse('usage', `${path}:${index + 1}: ${errorMessage(error)}`, [], 'write one {"type": ..., "data": ...} per line');
+      return refuse({
+        kind: 'usage',
+        what: `${path}:${index + 1}: ${errorMessage(error)}`,
+        next: 'write one {"type": ..., "data": ...} per line',
+      });
     }
   }
-  return found.length > 0 ? { ok: true, value: found } : refuse('usage', `${path} has no inputs`, [], `skein help ${command}`);
+  return found.length > 0
+    ? { ok: true, value: found }
+    : refuse({ kind: 'usage', what: `${path} has no inputs`, next: `skein help ${command}` });
 }

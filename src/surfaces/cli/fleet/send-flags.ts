@@ -1,7 +1,7 @@
 /** Reads the flags of `skein send` that are options of the message. */
 import { errorMessage } from '../../../core/kernel/index.ts';
 import { acceptSendOptions, type DeliveryOptions, type SendOptions } from '../../../features/flow/client/send-options.ts';
-import { failure } from '../../../platform/problem.ts';
+import { ProblemError } from '../../../platform/problem.ts';
 import type { Pair } from '../../shared/flag-types.ts';
 import type { Parsed } from '../../shared/flags.ts';
 
@@ -18,7 +18,7 @@ export function sendOptions(flags: Parsed): SendOptions {
   try {
     acceptSendOptions(options, false);
   } catch (error) {
-    throw failure('usage', errorMessage(error), 'skein help send');
+    throw new ProblemError({ kind: 'usage', what: errorMessage(error), next: 'skein help send' });
   }
   return options;
 }

@@ -6,7 +6,7 @@ import { existsSync, lstatSync, readdirSync } from 'node:fs';
 import { cp, mkdir, readFile, symlink, writeFile } from 'node:fs/promises';
 import { dirname, join } from 'node:path';
 import { fileURLToPath } from 'node:url';
-import { failure } from '../../../platform/problem.ts';
+import { ProblemError } from '../../../platform/problem.ts';
 
 export const PACKAGE_ROOT: string = fileURLToPath(new URL('../../../../', import.meta.url));
 const VENDORED = 'vendor/skein';
@@ -53,7 +53,11 @@ export async function writeProject(cwd: string, starter: Starter): Promise<Writt
   const written = [...files.keys(), ...(copiesSkein ? [VENDORED] : [])];
   const existing = written.find(exists);
   if (existing !== undefined) {
-    throw failure('usage', `${join(cwd, existing)} already exists, and skein init never overwrites it`, starter.whenOccupied);
+    throw new ProblemError({
+      kind: 'usage',
+      what: `${join(cwd, existing)} already exists, and skein init never overwrites it`,
+      next: starter.whenOccupied,
+    });
   }
 
   await Promise.all([...files].map(([name, content]) => writeFile(join(cwd, name), content, { flag: 'wx' })));

@@ -165,13 +165,13 @@ function startProblem(error: unknown, name: string, home: string): Problem {
   const { code, problem } = (error ?? {}) as { readonly code?: string; readonly problem?: Problem | null };
   if (problem != null) return problem;
   if (isInUse(error)) {
-    return refuse(
-      'refused',
-      `the fleet ${name} is already up in ${home}`,
-      [errorMessage(error)],
-      'stop that process, or pass another --home',
-    ).problem;
+    return refuse({
+      kind: 'refused',
+      what: `the fleet ${name} is already up in ${home}`,
+      details: [errorMessage(error)],
+      next: 'stop that process, or pass another --home',
+    }).problem;
   }
   const kind = code === 'invalid-option' ? 'usage' : 'refused';
-  return refuse(kind, `the fleet ${name} did not start: ${errorMessage(error)}`, [], '').problem;
+  return refuse({ kind, what: `the fleet ${name} did not start: ${errorMessage(error)}`, next: '' }).problem;
 }

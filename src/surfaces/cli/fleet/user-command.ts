@@ -4,7 +4,7 @@ import { SkeinError } from '../../../core/kernel/index.ts';
 import { recordPaths } from '../../../features/fleet/cluster/node-record.ts';
 import type { ServedUsers } from '../../../features/fleet/users/methods.ts';
 import { withUsers } from '../../../operations/users.ts';
-import { failure, unwrap } from '../../../platform/problem.ts';
+import { ProblemError, unwrap } from '../../../platform/problem.ts';
 import type { Parsed } from '../../shared/flags.ts';
 import { resolveHome } from '../../shared/home.ts';
 import type { Surface } from '../../shared/surface.ts';
@@ -46,7 +46,7 @@ export async function inEachFleet<T extends FleetResult>(
       unreached.push(...result.unreached.map((detail) => `${result.fleet}: ${detail}`));
     } catch (error) {
       if (!(error instanceof SkeinError)) throw error;
-      if (names.length === 1) throw failure('missing', error.message, `skein help ${command}`);
+      if (names.length === 1) throw new ProblemError({ kind: 'missing', what: error.message, next: `skein help ${command}` });
       unreached.push(`${name}: ${error.message}`);
     }
   }
@@ -61,6 +61,7 @@ async function fleetsIn(
   const target = { reach: 'directory', subject: null, withoutRuns: true } as const;
   const { flows, unreadable } = await operateOnHistory(flags, surface, target, (deployment) => deployment.flows());
   const names = [...new Set([...flows.map(({ name }) => name), ...recordPaths(home).map((path) => basename(dirname(path)))])];
-  if (names.length + unreadable.length === 0) throw failure('missing', `there is no fleet in ${home}`, 'pass --home or --store');
+  if (names.length + unreadable.length === 0)
+    throw new ProblemError({ kind: 'missing', what: `there is no fleet in ${home}`, next: 'pass --home or --store' });
   return { names, unreadable };
 }

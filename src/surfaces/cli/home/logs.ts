@@ -2,7 +2,7 @@
 import { agentName, approvalReason } from '../../../core/structures/plain-names.ts';
 import type { FlowLedger, FlowLogs } from '../../../operations/index.ts';
 import type { Outcome } from '../../../platform/index.ts';
-import { failure, unwrap } from '../../../platform/problem.ts';
+import { ProblemError, unwrap } from '../../../platform/problem.ts';
 import { type Parsed, usage } from '../../shared/flags.ts';
 import { hint } from '../../shared/nearest.ts';
 import { iso } from '../../shared/summary.ts';
@@ -73,7 +73,7 @@ export async function printLogs(
     return 0;
   } catch (error) {
     if ((error as Error).name !== 'StoreError') throw error;
-    throw failure('missing', (error as Error).message, 'skein verify --all');
+    throw new ProblemError({ kind: 'missing', what: (error as Error).message, next: 'skein verify --all' });
   }
 }
 

@@ -3,7 +3,7 @@ import { formatSpending } from '../../../core/kernel/cost-estimate.ts';
 import { FLOW_HOST } from '../../../operations/host-names.ts';
 import type { Deployment, Spending, SpendingTable, Status } from '../../../operations/index.ts';
 import { readSpending } from '../../../operations/spending.ts';
-import { failure } from '../../../platform/problem.ts';
+import { ProblemError } from '../../../platform/problem.ts';
 import { hideLogins } from '../../shared/surface.ts';
 import { type Cell, clean, money, plural, type Style, table } from '../../shared/terminal.ts';
 
@@ -23,7 +23,11 @@ export async function statusSpending(
     : undefined;
   if (isNamed && fleet === undefined) {
     if (days === null) return null;
-    throw failure('usage', `--spending applies to everything or to one fleet, not to ${subject}`, 'skein status --spending');
+    throw new ProblemError({
+      kind: 'usage',
+      what: `--spending applies to everything or to one fleet, not to ${subject}`,
+      next: 'skein status --spending',
+    });
   }
   const range = days === null ? { days: SUMMARY_DAYS, groupBy: ['day', 'agent', 'model'] as const } : { days };
   const spending = await readSpending([deployment], { ...range, fleet });

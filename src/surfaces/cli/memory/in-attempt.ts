@@ -3,7 +3,7 @@
  * searches the run's memory, and `learn` only proposes a memory.
  */
 import { callMemoryTool } from '../../../features/run/agents/context/attempt-memory.ts';
-import { failure } from '../../../platform/problem.ts';
+import { ProblemError } from '../../../platform/problem.ts';
 import type { Parsed } from '../../shared/flags.ts';
 import type { ExitCode } from '../../shared/surface.ts';
 import { clean } from '../../shared/terminal.ts';
@@ -14,12 +14,12 @@ export async function runInAttempt(socket: string, flags: Parsed, print: PrintRe
   const [action, ...words] = flags.words;
   if ((action !== 'recall' && action !== 'learn') || givenFlags(flags).length > 0 || flags.text('host') !== null) {
     const what = 'in the clone of a task, skein memory has only recall and learn, without flags';
-    throw failure('usage', what, "skein memory recall WORDS, or skein memory learn 'TEXT'");
+    throw new ProblemError({ kind: 'usage', what, next: "skein memory recall WORDS, or skein memory learn 'TEXT'" });
   }
   const given = words.join(' ');
   const { ok, text, found } = await (action === 'recall'
     ? callMemoryTool(socket, 'recall', { question: given })
     : callMemoryTool(socket, 'propose', { text: given }));
-  if (!ok) throw failure('refused', text, '');
+  if (!ok) throw new ProblemError({ kind: 'refused', what: text, next: '' });
   return print({ schema: 'skein.task-memory.v1', text, found }, () => text.split('\n').map((line) => clean(line)));
 }

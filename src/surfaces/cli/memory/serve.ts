@@ -7,7 +7,7 @@ import {
   type SyncHooks,
   syncOverStream,
 } from '../../../features/memory/index.ts';
-import { failure } from '../../../platform/problem.ts';
+import { ProblemError } from '../../../platform/problem.ts';
 import { startTraceExport } from '../../../platform/tracing/export.ts';
 import type { Parsed } from '../../shared/flags.ts';
 import type { ExitCode, Surface } from '../../shared/surface.ts';
@@ -16,7 +16,11 @@ import type { ExitCode, Surface } from '../../shared/surface.ts';
 export async function serve(options: MemoryOptions, flags: Parsed): Promise<ExitCode> {
   if (process.stdout.isTTY) {
     const next = "skein memory sync 'ssh host skein memory serve --home DIR' (on the other machine)";
-    throw failure('usage', 'skein memory serve is the remote end of a sync and cannot run in a terminal', next);
+    throw new ProblemError({
+      kind: 'usage',
+      what: 'skein memory serve is the remote end of a sync and cannot run in a terminal',
+      next,
+    });
   }
   const shared = withNamedScope(sharing(options), flags.text('scope'));
   await syncOverStream({ readable: process.stdin, writable: process.stdout }, options, shared, 'serves', readTrust(flags));
@@ -28,7 +32,12 @@ export function readTrust(flags: Parsed): Pick<SyncHooks, 'trust'> {
   const trust = flags.all('trust');
   if (trust.length === 1 && trust[0] === 'any') return { trust: 'any' };
   const invalid = trust.find((card) => readCard(card) === null);
-  if (invalid !== undefined) throw failure('usage', `--trust: "${invalid}" is not a card`, 'skein memory card (on the peer)');
+  if (invalid !== undefined)
+    throw new ProblemError({
+      kind: 'usage',
+      what: `--trust: "${invalid}" is not a card`,
+      next: 'skein memory card (on the peer)',
+    });
   return trust.length === 0 ? {} : { trust };
 }
 

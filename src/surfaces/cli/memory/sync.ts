@@ -15,7 +15,7 @@ import {
   type SyncHooks,
   syncOverStream,
 } from '../../../features/memory/index.ts';
-import { failure, ProblemError } from '../../../platform/problem.ts';
+import { ProblemError } from '../../../platform/problem.ts';
 import type { Parsed } from '../../shared/flags.ts';
 import { emit, type ExitCode, type Surface } from '../../shared/surface.ts';
 import { bytes, type Cell, clean, plural, symbol, table } from '../../shared/terminal.ts';
@@ -34,12 +34,16 @@ export async function sync(
   const [peerArgument] = words;
   if (peerArgument === undefined) {
     const next = "skein memory sync ../other-clone, or 'ssh host skein memory serve --home /path/.skein'";
-    throw failure('usage', 'skein memory sync requires a directory or a command', next);
+    throw new ProblemError({ kind: 'usage', what: 'skein memory sync requires a directory or a command', next });
   }
   const directory = resolve(surface.cwd, peerArgument);
   const isDirectory = existsSync(directory) && statSync(directory).isDirectory();
   if (!isDirectory && !peerArgument.includes(' ')) {
-    throw failure('usage', `${peerArgument} is neither a directory nor a command`, 'skein memory sync ../other-clone');
+    throw new ProblemError({
+      kind: 'usage',
+      what: `${peerArgument} is neither a directory nor a command`,
+      next: 'skein memory sync ../other-clone',
+    });
   }
   const localPeer = isDirectory ? await findSyncPeer(directory, options) : null;
   if (localPeer?.ok === false) throw new ProblemError(localPeer.problem);
@@ -101,12 +105,21 @@ export async function sync(
     progress.end();
     const details = peerStderr.trim() === '' ? [] : peerStderr.trim().split('\n').slice(-3);
     const what = `sync with ${peerArgument} failed: ${(error as Error).message}`;
-    throw failure('missing', what, 'check the peer, then run the sync again; it resumes where it stopped', details);
+    throw new ProblemError({
+      kind: 'missing',
+      what,
+      next: 'check the peer, then run the sync again; it resumes where it stopped',
+      details,
+    });
   }
   progress.end();
   const { results, peer, agent, key, authenticated, sentBytes, receivedBytes } = result;
   if (results.length === 0 && scope !== null) {
-    throw failure('usage', `neither replica shares a scope ${scope} with the other`, 'skein memory scopes');
+    throw new ProblemError({
+      kind: 'usage',
+      what: `neither replica shares a scope ${scope} with the other`,
+      next: 'skein memory scopes',
+    });
   }
   emit(
     surface,

@@ -15,7 +15,7 @@ import {
 } from '../../../compat/mesh/index.ts';
 import { normalizeMeshTarget } from '../../../operations/mesh-targets.ts';
 import { findProjectRoot, type Problem } from '../../../platform/index.ts';
-import { failure, ProblemError, unwrap } from '../../../platform/problem.ts';
+import { ProblemError, unwrap } from '../../../platform/problem.ts';
 import { meshDocument } from '../../shared/documents.ts';
 import type { Quorum, TargetTime } from '../../shared/flag-types.ts';
 import type { Parsed } from '../../shared/flags.ts';
@@ -67,10 +67,18 @@ export async function askAgents(
   const stages = flags.value<string[]>('stages') ?? undefined;
   const strategy = flags.value<MeshCommandRequest['strategy']>('strategy') ?? (stages === undefined ? undefined : 'pipeline');
   if (stages !== undefined && strategy !== 'pipeline') {
-    throw failure('usage', `--stages requires the pipeline strategy, not ${strategy}`, `skein help ${request.verb}`);
+    throw new ProblemError({
+      kind: 'usage',
+      what: `--stages requires the pipeline strategy, not ${strategy}`,
+      next: `skein help ${request.verb}`,
+    });
   }
   if (quorum !== null && request.verb === 'delegate' && [undefined, 'direct', 'pipeline'].includes(strategy)) {
-    throw failure('usage', '--quorum needs a --strategy that addresses every agent', 'skein help delegate');
+    throw new ProblemError({
+      kind: 'usage',
+      what: '--quorum needs a --strategy that addresses every agent',
+      next: 'skein help delegate',
+    });
   }
   const fullRequest: MeshCommandRequest = {
     ...request,

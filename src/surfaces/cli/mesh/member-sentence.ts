@@ -9,7 +9,7 @@ import { createMeshClient } from '../../../features/fleet/client/connect.ts';
 import { gatherThrough } from '../../../features/fleet/mesh/gather/gather-client.ts';
 import { answerSentence, type MeshConversation } from '../../../features/fleet/mesh/sentences.ts';
 import { createStateDirectory } from '../../../platform/index.ts';
-import { failure, unwrap } from '../../../platform/problem.ts';
+import { ProblemError, unwrap } from '../../../platform/problem.ts';
 import type { Parsed } from '../../shared/flags.ts';
 import { resolveHome } from '../../shared/home.ts';
 import { emit, type ExitCode, type Surface } from '../../shared/surface.ts';
@@ -31,7 +31,7 @@ export function sendSentenceToMembers(text: string, flags: Parsed, surface: Surf
     const file = join(home, `mesh-conversation-${fleetKey}.json`);
     const before = takeConversation(file, surface.now());
     if ((flags.text('model') ?? 'none') !== 'none') {
-      throw failure('usage', '--model works only in a standalone mesh', 'skein help mesh');
+      throw new ProblemError({ kind: 'usage', what: '--model works only in a standalone mesh', next: 'skein help mesh' });
     }
     createStateDirectory(home);
     const gather = gatherThrough(connection, announcePeople(surface));

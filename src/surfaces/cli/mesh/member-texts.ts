@@ -13,7 +13,7 @@ import type {
   MeshDelegateOptions,
   MeshTextMethods,
 } from '../../../features/fleet/mesh/verb-types.ts';
-import { failure } from '../../../platform/problem.ts';
+import { ProblemError } from '../../../platform/problem.ts';
 import type { Pair, TargetTime } from '../../shared/flag-types.ts';
 import type { Parsed } from '../../shared/flags.ts';
 import { emit, type ExitCode, type Surface } from '../../shared/surface.ts';
@@ -42,7 +42,7 @@ export interface TextReport {
 
 export function sendText(verb: Verb, flags: Parsed, surface: Surface): Promise<ExitCode> {
   const text = flags.words.join(' ');
-  if (text === '') throw failure('usage', `skein ${verb} needs a text`, `skein help ${verb}`);
+  if (text === '') throw new ProblemError({ kind: 'usage', what: `skein ${verb} needs a text`, next: `skein help ${verb}` });
   const options = textOptions(verb, flags, surface);
   return withFleet(verb, flags, surface, async (connection, json) => {
     const interrupted = new AbortController();
@@ -124,7 +124,8 @@ function textOptions(verb: Verb, flags: Parsed, surface: Surface): Options {
   const stray = UNSUPPORTED[verb].find(
     (name) => flags.text(name) !== null && !(name === 'strategy' && /^(?:gather|direct)$/.test(flags.text(name)!)),
   );
-  if (stray !== undefined) throw failure('usage', `--${stray} works only in a standalone mesh`, `skein help ${verb}`);
+  if (stray !== undefined)
+    throw new ProblemError({ kind: 'usage', what: `--${stray} works only in a standalone mesh`, next: `skein help ${verb}` });
   const to = flags.text('to') ?? 'all';
   const labels = flags.values<Pair>('label');
   const minutes = flags.number('minutes');

@@ -1,13 +1,18 @@
 /** `skein mesh "..."`: sends a natural-language request to the mesh. If a model is named, it translates the sentence first. */
 import { callMesh, meshIsLive, type SentenceModel, translateSentence } from '../../../compat/mesh/index.ts';
 import { findProjectRoot, type Outcome } from '../../../platform/index.ts';
-import { failure, ProblemError } from '../../../platform/problem.ts';
+import { ProblemError } from '../../../platform/problem.ts';
 import { type Parsed, usage } from '../../shared/flags.ts';
 import { type ExitCode, skeinFile, type Surface } from '../../shared/surface.ts';
 import { askMesh, memberCommandsIfFleet } from './client.ts';
 
 export async function sendSentence(flags: Parsed, surface: Surface): Promise<ExitCode> {
-  if (flags.on('dry-run')) throw failure('usage', 'a sentence always shows its plan first: remove --dry-run', 'skein help mesh');
+  if (flags.on('dry-run'))
+    throw new ProblemError({
+      kind: 'usage',
+      what: 'a sentence always shows its plan first: remove --dry-run',
+      next: 'skein help mesh',
+    });
   const text = flags.words.join(' ');
   if ((await memberCommandsIfFleet(flags, surface)) !== null) {
     return (await import('./member-sentence.ts')).sendSentenceToMembers(text, flags, surface);

@@ -2,7 +2,7 @@
 import { shellWord } from '../../../core/kernel/shell-quote.ts';
 import type { Runs } from '../../../operations/repo/index.ts';
 import { chosenRunForTask, describeFit, runNumber, type TaskSearch, completeTaskIds } from '../../../operations/run-names.ts';
-import { failure, unwrap } from '../../../platform/problem.ts';
+import { ProblemError, unwrap } from '../../../platform/problem.ts';
 import type { Parsed } from '../../shared/flags.ts';
 import type { Surface } from '../../shared/surface.ts';
 import { clean } from '../../shared/terminal.ts';
@@ -39,13 +39,14 @@ export async function chosenTask(
   surface: Surface,
 ): Promise<{ readonly runs: Runs; readonly run: string; readonly task: string }> {
   const task = words.at(-1);
-  if (task === undefined) throw failure('usage', `skein ${command} needs the id of a task`, 'skein status');
+  if (task === undefined)
+    throw new ProblemError({ kind: 'usage', what: `skein ${command} needs the id of a task`, next: 'skein status' });
   if (command === 'reply' && words.length === 2 && !runNumber(words[0]!).ok) {
-    throw failure(
-      'usage',
-      `"${words[0]}" is not a run number; the text of a reply goes after -m`,
-      `skein reply ${shellWord(words[0]!)} -m ${shellWord(task)}`,
-    );
+    throw new ProblemError({
+      kind: 'usage',
+      what: `"${words[0]}" is not a run number; the text of a reply goes after -m`,
+      next: `skein reply ${shellWord(words[0]!)} -m ${shellWord(task)}`,
+    });
   }
   // A checkout made by `skein open` is a separate working tree. Inside it, use the main repository and default to the checkout's
   // run.

@@ -8,7 +8,7 @@ import { shellWord } from '../../../core/kernel/shell-quote.ts';
 import { listTasks } from '../../../operations/repo/open.ts';
 import type { Runs } from '../../../operations/repo/index.ts';
 import type { ReviewDecision, RunView } from '../../../features/run/index.ts';
-import { failure, ProblemError } from '../../../platform/problem.ts';
+import { ProblemError } from '../../../platform/problem.ts';
 import type { Parsed } from '../../shared/flags.ts';
 import { waitingMessages } from '../../shared/review.ts';
 import { decideMessages } from '../approvals/decision.ts';
@@ -57,7 +57,11 @@ async function decideChanges(
 ): Promise<ExitCode> {
   const json = wantsJson(surface, flags.on('json'));
   if (flags.text('key') !== null) {
-    throw failure('usage', '--key signs a decision about a message, not about a change', 'skein review');
+    throw new ProblemError({
+      kind: 'usage',
+      what: '--key signs a decision about a message, not about a change',
+      next: 'skein review',
+    });
   }
   if (!held.ok) throw new ProblemError(held.problem);
   const { run, tasks, named } = held.value;
@@ -65,22 +69,26 @@ async function decideChanges(
   if (ids.length === 0) {
     const elsewhere = (await listTasks(runs)).waiting.filter(({ kind }) => kind === 'change');
     const commands = elsewhere.slice(0, 10).map((one) => `skein ${decision} ${one.run} ${shellWord(one.task)}`);
-    throw failure(
-      'refused',
-      `run ${run} has no change that needs review`,
-      commands.length === 0 ? `skein status ${run}` : 'skein review',
-      commands,
-    );
+    throw new ProblemError({
+      kind: 'refused',
+      what: `run ${run} has no change that needs review`,
+      next: commands.length === 0 ? `skein status ${run}` : 'skein review',
+      details: commands,
+    });
   }
   if (ids.length > 1 && !named && !flags.on('all')) {
-    throw failure(
-      'usage',
-      `${ids.length} changes need review: ${ids.join(', ')}; name the tasks, or add --all`,
-      `skein review ${run}`,
-    );
+    throw new ProblemError({
+      kind: 'usage',
+      what: `${ids.length} changes need review: ${ids.join(', ')}; name the tasks, or add --all`,
+      next: `skein review ${run}`,
+    });
   }
   if (ids.length > 1 && flags.text('change') !== null) {
-    throw failure('usage', '--change identifies the change of one task', `skein ${decision} ${run} TASK --change COMMIT`);
+    throw new ProblemError({
+      kind: 'usage',
+      what: '--change identifies the change of one task',
+      next: `skein ${decision} ${run} TASK --change COMMIT`,
+    });
   }
   let { view } = held.value;
   // What the run added to the repository's memory while it carried out each decision.

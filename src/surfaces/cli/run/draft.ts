@@ -2,7 +2,7 @@
 import { relative } from 'node:path';
 import type { PlanDraft } from '../../../features/run/index.ts';
 import { shellWord } from '../../../core/kernel/shell-quote.ts';
-import { failure, unwrap } from '../../../platform/problem.ts';
+import { ProblemError, unwrap } from '../../../platform/problem.ts';
 import { EVIDENCE, type Parsed } from '../../shared/flags.ts';
 import { emit, EXIT, type ExitCode, skeinFile, type Surface } from '../../shared/surface.ts';
 import { clean, costAmount, plural, type Style } from '../../shared/terminal.ts';
@@ -26,9 +26,14 @@ const RUN_ONLY = [
 
 export async function draftTasks(flags: Parsed, surface: Surface, json: boolean): Promise<ExitCode> {
   const extra = RUN_ONLY.find((name) => flags.all(name).length > 0 || flags.text(name) !== null || flags.on(name));
-  if (extra !== undefined) throw failure('usage', `--from cannot be combined with --${extra}`, `remove --${extra}`);
+  if (extra !== undefined)
+    throw new ProblemError({ kind: 'usage', what: `--from cannot be combined with --${extra}`, next: `remove --${extra}` });
   if (flags.words.length > 0) {
-    throw failure('usage', '--from writes a task file and reads none', `use --out ${shellWord(flags.words[0]!)}`);
+    throw new ProblemError({
+      kind: 'usage',
+      what: '--from writes a task file and reads none',
+      next: `use --out ${shellWord(flags.words[0]!)}`,
+    });
   }
   const runs = unwrap(await surface.openRuns(surface.cwd));
   const file = unwrap(await skeinFile(runs.repository));

@@ -4,7 +4,7 @@
  */
 import { readReproduceAnswer, saveReproduceAnswer } from '../../../features/run/config/reproduce-answer.ts';
 import type { Prepared, RunRequest } from '../../../features/run/index.ts';
-import { failure } from '../../../platform/problem.ts';
+import { ProblemError } from '../../../platform/problem.ts';
 import type { Surface } from '../../shared/surface.ts';
 import { money } from '../../shared/terminal.ts';
 
@@ -45,7 +45,11 @@ async function ask(surface: Surface, price: number | null): Promise<boolean | nu
     const answer = await surface.ask(question, CLOSED);
     if (answer === null) return null;
     if (answer === CLOSED) {
-      throw failure('policy', 'nothing was started', 'repeat the command with --reproduce or --no-reproduce');
+      throw new ProblemError({
+        kind: 'policy',
+        what: 'nothing was started',
+        next: 'repeat the command with --reproduce or --no-reproduce',
+      });
     }
     if (/^(?:|y|yes|n|no)$/i.test(answer.trim())) return !/n/i.test(answer);
     question = 'Answer y or n: ';

@@ -1,7 +1,7 @@
 /** `skein open --serve`: runs a task's preview until it ends. Its URL goes to stdout, and its log to stderr. */
 import { stripVTControlCharacters } from 'node:util';
 import { previewTask } from '../../../operations/repo/open.ts';
-import { failure } from '../../../platform/problem.ts';
+import { ProblemError } from '../../../platform/problem.ts';
 import type { Parsed } from '../../shared/flags.ts';
 import { emit, type ExitCode, type Surface, wantsJson } from '../../shared/surface.ts';
 import { clean } from '../../shared/terminal.ts';
@@ -30,7 +30,11 @@ export async function servePreview(flags: Parsed, surface: Surface): Promise<Exi
   const { reason, detail } = await preview.ended;
   if (url === null) {
     const next = reason === 'failed' ? 'read the log above; `preview:` in skein.yaml sets another command' : '';
-    throw failure(reason === 'halted' ? 'policy' : 'refused', `the preview did not start: ${detail}`, next);
+    throw new ProblemError({
+      kind: reason === 'halted' ? 'policy' : 'refused',
+      what: `the preview did not start: ${detail}`,
+      next,
+    });
   }
   log(`skein: ${clean(detail)}\n`);
   return EXIT_CODES[reason];

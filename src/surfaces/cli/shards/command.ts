@@ -5,7 +5,7 @@ import { readShards, retireShard, type ShardReading } from '../../../features/sh
 import { errorMessage } from '../../../core/kernel/errors.ts';
 import { shellWord } from '../../../core/kernel/shell-quote.ts';
 import { readFleetShards } from '../../../operations/fleet-shards.ts';
-import { failure, ProblemError, unwrap } from '../../../platform/problem.ts';
+import { ProblemError, unwrap } from '../../../platform/problem.ts';
 import type { Parsed } from '../../shared/flags.ts';
 import { resolveHome, locationFromFlags } from '../../shared/home.ts';
 import { hint } from '../../shared/nearest.ts';
@@ -28,7 +28,7 @@ const REASON_CHARS_MAX = 200;
 export async function shardsCommand(flags: Parsed, surface: Surface): Promise<ExitCode | Reply> {
   const json = wantsJson(surface, flags.on('json'));
   const [action = 'status', ...words] = flags.words;
-  const usageError = (what: string): Error => failure('usage', what, 'skein help shards');
+  const usageError = (what: string): Error => new ProblemError({ kind: 'usage', what, next: 'skein help shards' });
   if (!Object.hasOwn(ACTIONS, action)) {
     throw usageError(`unknown shards command "${action}"${hint(action, Object.keys(ACTIONS))}`);
   }
@@ -48,7 +48,7 @@ export async function shardsCommand(flags: Parsed, surface: Surface): Promise<Ex
   }
   const reason = flags.text('reason') ?? `skein shards ${action}, by ${surface.env['USER'] ?? 'an operator'}`;
   if (reason.length > REASON_CHARS_MAX) {
-    throw failure('usage', `--reason is longer than ${REASON_CHARS_MAX} characters`, 'shorten it');
+    throw new ProblemError({ kind: 'usage', what: `--reason is longer than ${REASON_CHARS_MAX} characters`, next: 'shorten it' });
   }
   const rejectFleetFlags = (...names: string[]): void => {
     const given = names.find(isGiven);
@@ -82,7 +82,11 @@ export async function shardsCommand(flags: Parsed, surface: Surface): Promise<Ex
     const matches = matchFleetShards(fleetShards, words[0]!);
     if (matches.length > 0) return scaleShard(action, matches, reason, flags, surface);
     if (unreadable.length > 0) {
-      throw failure('refused', `cannot read ${unreadable[0]!.path}: ${unreadable[0]!.detail}`, 'skein status');
+      throw new ProblemError({
+        kind: 'refused',
+        what: `cannot read ${unreadable[0]!.path}: ${unreadable[0]!.detail}`,
+        next: 'skein status',
+      });
     }
     return action === 'spawn' ? spawnFile(home) : retireStandalone();
   }
@@ -114,7 +118,7 @@ function init(file: string, surface: Surface, json: boolean): ExitCode {
   } catch (error) {
     const exists = (error as NodeJS.ErrnoException).code === 'EEXIST';
     const what = exists ? `${file} exists already and was left as it is` : `cannot write ${file}: ${errorMessage(error)}`;
-    throw failure('refused', what, 'skein shards init OTHER-FILE');
+    throw new ProblemError({ kind: 'refused', what, next: 'skein shards init OTHER-FILE' });
   }
   const names = [file, ...writeGitignore(surface, json)];
   emit(surface, json, { schema: 'skein.shards-init.v1', file: path, next }, (style) => [
@@ -133,7 +137,7 @@ async function retire(
   surface: Surface,
 ): Promise<ExitCode> {
   const json = wantsJson(surface, flags.on('json'));
-  const usageError = (what: string, next = 'skein shards status'): Error => failure('usage', what, next);
+  const usageError = (what: string, next = 'skein shards status'): Error => new ProblemError({ kind: 'usage', what, next });
   const chosen: ShardReading[] = [];
   for (const name of new Set(flags.words.slice(1))) {
     const [shard, other] = all.filter((each) => each.name === name);
@@ -144,7 +148,7 @@ async function retire(
     }
     if (shard.state === 'stopped') {
       const what = `${name} is not running, so it cannot hand over its work`;
-      throw failure('refused', what, 'start it, then retire it');
+      throw new ProblemError({ kind: 'refused', what, next: 'start it, then retire it' });
     }
     chosen.push(shard);
   }

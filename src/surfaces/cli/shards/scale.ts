@@ -2,7 +2,7 @@
 import { randomUUID } from 'node:crypto';
 import type { FleetConnection, ScaleOutcome } from '../../../features/fleet/index.ts';
 import type { FleetShardReading } from '../../../operations/fleet-shards.ts';
-import { failure } from '../../../platform/problem.ts';
+import { ProblemError } from '../../../platform/problem.ts';
 import type { Parsed } from '../../shared/flags.ts';
 import { emit, type ExitCode, type Surface } from '../../shared/surface.ts';
 import { clean, plural } from '../../shared/terminal.ts';
@@ -26,16 +26,20 @@ export function scaleShard(
 ): Promise<ExitCode> {
   const { fleet, name, state, instances } = shard!;
   const refuse = (why: string, next = 'skein shards status'): Error =>
-    failure('refused', `cannot ${action} an instance of ${fleet}/${name}: ${why}`, next);
+    new ProblemError({ kind: 'refused', what: `cannot ${action} an instance of ${fleet}/${name}: ${why}`, next });
   if (other !== undefined) {
-    throw failure('usage', `the fleets ${fleet} and ${other.fleet} both have a shard "${name}"`, 'add --fleet NAME');
+    throw new ProblemError({
+      kind: 'usage',
+      what: `the fleets ${fleet} and ${other.fleet} both have a shard "${name}"`,
+      next: 'add --fleet NAME',
+    });
   }
   if (flags.words.length > 2 || flags.on('foreground') || flags.text('name') !== null) {
-    throw failure(
-      'usage',
-      `skein shards ${action} takes one shard of a fleet, and neither --name nor --foreground`,
-      'skein help shards',
-    );
+    throw new ProblemError({
+      kind: 'usage',
+      what: `skein shards ${action} takes one shard of a fleet, and neither --name nor --foreground`,
+      next: 'skein help shards',
+    });
   }
   if (instances === undefined) {
     throw refuse(

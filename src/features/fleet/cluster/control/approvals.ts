@@ -66,17 +66,17 @@ export async function askPartition(
 ): Promise<Outcome<ControlAnswer>> {
   try {
     if (!(await link.nodes()).some(isLive)) {
-      return refuse(
-        'refused',
-        `no node of the fleet ${link.fleet.name} is running`,
-        [],
-        'start one with skein up, then repeat the command',
-      );
+      return refuse({
+        kind: 'refused',
+        what: `no node of the fleet ${link.fleet.name} is running`,
+
+        next: 'start one with skein up, then repeat the command',
+      });
     }
     const answer = await link.ask({ host }, request);
-    return answer.ok ? { ok: true, value: answer } : refuse('refused', answer.detail, [], next);
+    return answer.ok ? { ok: true, value: answer } : refuse({ kind: 'refused', what: answer.detail, next });
   } catch (error) {
     if (!(error instanceof SkeinError)) throw error;
-    return refuse('refused', error.message, [], 'skein status');
+    return refuse({ kind: 'refused', what: error.message, next: 'skein status' });
   }
 }

@@ -258,7 +258,7 @@ export class Machines {
     if (problems.length === 0) return { ok: true, value: all };
     await all.close();
     const next = 'run skein doctor on that machine, in its clone of this repository';
-    return refuse('missing', problems[0]!, problems.slice(1), next);
+    return refuse({ kind: 'missing', what: problems[0]!, details: problems.slice(1), next });
   }
 
   /** The total number of remote agent slots. */

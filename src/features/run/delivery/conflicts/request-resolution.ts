@@ -7,7 +7,7 @@ import { work } from '../../../../core/contracts/index.ts';
 import { sha256Hex } from '../../../../core/kernel/index.ts';
 import type { Outcome } from '../../../../platform/types.ts';
 import { shellWord } from '../../../../core/kernel/shell-quote.ts';
-import { failure, unwrap } from '../../../../platform/problem.ts';
+import { ProblemError, unwrap } from '../../../../platform/problem.ts';
 import { currentTask } from '../../agents/core/conversation.ts';
 import { isBusy, isOver } from '../../core/records.ts';
 import { clip } from '../../core/record-size.ts';
@@ -112,7 +112,7 @@ export async function resolveApproved(
   const resumed = await site.resume();
   if (resumed.ok) return resumed.value.ended;
   const { kind, what, next, details } = resumed.problem;
-  throw failure(kind, `task ${task} was approved, but has a ${settled.detail}, and ${what}`, next, details);
+  throw new ProblemError({ kind, what: `task ${task} was approved, but has a ${settled.detail}, and ${what}`, next, details });
 }
 
 /** Waits until the task has ended or needs a person, or until the run is no longer live. */
@@ -141,17 +141,24 @@ function unfinishedTaskError(record: work.RunRecord, { spec, state, detail }: wo
   const { run } = record.spec;
   const name = `task ${spec.id}`;
   const task = `${run} ${shellWord(spec.id)}`;
-  if (state === 'held') return failure('refused', `${name} needs review: ${detail}`, `skein review ${task}`);
-  if (state === 'needs-input') return failure('refused', `${name} needs input: ${detail}`, `skein reply ${task} -m TEXT`);
-  if (isOver(state)) return failure('refused', `${name} is not done: ${detail}`, `skein reply ${task} -m TEXT`);
+  if (state === 'held')
+    return new ProblemError({ kind: 'refused', what: `${name} needs review: ${detail}`, next: `skein review ${task}` });
+  if (state === 'needs-input')
+    return new ProblemError({ kind: 'refused', what: `${name} needs input: ${detail}`, next: `skein reply ${task} -m TEXT` });
+  if (isOver(state))
+    return new ProblemError({ kind: 'refused', what: `${name} is not done: ${detail}`, next: `skein reply ${task} -m TEXT` });
   if (reason === 'budget') {
     const { names, flags } = reachedCostLimits(record.spec, record.spent);
-    return failure('policy', `${name} was stopped by ${names}: ${why}`, `skein resume ${run} ${flags} --yes`);
+    return new ProblemError({
+      kind: 'policy',
+      what: `${name} was stopped by ${names}: ${why}`,
+      next: `skein resume ${run} ${flags} --yes`,
+    });
   }
   const isLimit = reason === 'time' || reason === 'limit' || reason === 'quota';
-  return failure(
-    isLimit ? 'policy' : 'refused',
-    `${name} has not finished${why === '' ? '' : `: ${why}`}`,
-    `skein resume ${run}`,
-  );
+  return new ProblemError({
+    kind: isLimit ? 'policy' : 'refused',
+    what: `${name} has not finished${why === '' ? '' : `: ${why}`}`,
+    next: `skein resume ${run}`,
+  });
 }

@@ -54,7 +54,11 @@ export async function withGoalModules(request: RunRequest, where: GoalLocations)
       const earlier = loaded.get(goal.name);
       if (builtIn.has(goal.name) || goal.name === RESERVED || (earlier !== undefined && earlier.url !== url.value)) {
         const other = earlier === undefined ? 'a built-in goal' : `a goal in ${earlier.source}`;
-        return refuse('usage', `goal ${goal.name} in ${source} has the same name as ${other}`, [], `rename it in ${source}`);
+        return refuse({
+          kind: 'usage',
+          what: `goal ${goal.name} in ${source} has the same name as ${other}`,
+          next: `rename it in ${source}`,
+        });
       }
       if (earlier === undefined) packs.push({ name: source, goals: [goal] });
       loaded.set(goal.name, { url: url.value, source });
@@ -72,12 +76,21 @@ async function locate(source: string, { cwd, repository }: GoalLocations): Promi
     const entry = await stat(path).catch(() => null);
     if (entry?.isFile() === true && EXTENSION.test(source)) return { ok: true, value: pathToFileURL(path).href };
     if (isPath && entry !== null) {
-      return refuse('usage', `goal module ${source} is not a .ts, .js or .mjs file`, [], 'name the file that exports the goal');
+      return refuse({
+        kind: 'usage',
+        what: `goal module ${source} is not a .ts, .js or .mjs file`,
+        next: 'name the file that exports the goal',
+      });
     }
   }
   const installed = isPath ? null : locatePackage(source, repository);
   if (installed !== null || !(isPath || EXTENSION.test(source))) return installed;
-  return refuse('missing', `goal module ${source} does not exist`, [`looked for ${path}`], 'correct the path after --goal');
+  return refuse({
+    kind: 'missing',
+    what: `goal module ${source} does not exist`,
+    details: [`looked for ${path}`],
+    next: 'correct the path after --goal',
+  });
 }
 
 function locatePackage(name: string, repository: string): Outcome<string> | null {
@@ -91,7 +104,12 @@ function locatePackage(name: string, repository: string): Outcome<string> | null
     return url.startsWith('file:') ? { ok: true, value: url } : null;
   } catch (error) {
     if (errorCode(error) === 'ERR_MODULE_NOT_FOUND') return null;
-    return refuse('missing', `cannot resolve the goal package ${name}`, [errorMessage(error)], 'name a module that it exports');
+    return refuse({
+      kind: 'missing',
+      what: `cannot resolve the goal package ${name}`,
+      details: [errorMessage(error)],
+      next: 'name a module that it exports',
+    });
   } finally {
     hooks.deregister();
   }
@@ -106,7 +124,12 @@ async function load(url: string, source: string, timeoutMs: number): Promise<Out
       errorCode(error) === 'ERR_UNSUPPORTED_NODE_MODULES_TYPE_STRIPPING'
         ? 'publish the package as JavaScript: Node does not run TypeScript under node_modules'
         : 'fix the module; nothing was started';
-    return refuse('missing', `cannot load the goal module ${source}`, errorMessage(error).split('\n'), next);
+    return refuse({
+      kind: 'missing',
+      what: `cannot load the goal module ${source}`,
+      details: errorMessage(error).split('\n'),
+      next,
+    });
   }
   try {
     const goals = goalsIn(module).map((goal): Goal => ({
@@ -117,7 +140,7 @@ async function load(url: string, source: string, timeoutMs: number): Promise<Out
     if (duplicate !== undefined) throw new TypeError(`two of its goals are named ${duplicate.name}`);
     return { ok: true, value: goals };
   } catch (error) {
-    return refuse('missing', `${source} is not a valid goal module: ${errorMessage(error)}`, [], GUIDE);
+    return refuse({ kind: 'missing', what: `${source} is not a valid goal module: ${errorMessage(error)}`, next: GUIDE });
   }
 }
 
@@ -134,12 +157,12 @@ function goalsIn(module: Readonly<Record<string, unknown>>): Goal[] {
 function select(goals: readonly Goal[], source: string, name: string | undefined): Outcome<readonly Goal[]> {
   const selected = goals.filter((goal) => (name === undefined ? goals.length === 1 || goal.unasked : goal.name === name));
   if (selected.length > 0) return { ok: true, value: selected };
-  return refuse(
-    'usage',
-    name === undefined ? `${source} has ${goals.length} goals and none runs by default` : `${source} has no goal "${name}"`,
-    goals.map((goal) => `--goal ${source}#${goal.name}    ${goal.says}`),
-    'choose one of these',
-  );
+  return refuse({
+    kind: 'usage',
+    what: name === undefined ? `${source} has ${goals.length} goals and none runs by default` : `${source} has no goal "${name}"`,
+    details: goals.map((goal) => `--goal ${source}#${goal.name}    ${goal.says}`),
+    next: 'choose one of these',
+  });
 }
 
 /** Adds a timeout to a promise. Without the timer, a promise that never settles would let the process exit silently. */

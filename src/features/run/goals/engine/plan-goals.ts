@@ -28,7 +28,12 @@ export function wantedGoals(
     const goal = known.find((each) => each.name === name);
     if (goal === undefined) {
       const lines = known.map((each) => `--goal ${each.name}`.padEnd(20) + each.says);
-      return refuse('usage', `unknown goal "${name}"`, lines, 'choose one of these, or name your own module: --goal ./goal.ts');
+      return refuse({
+        kind: 'usage',
+        what: `unknown goal "${name}"`,
+        details: lines,
+        next: 'choose one of these, or name your own module: --goal ./goal.ts',
+      });
     }
     if (!wanted.some((each) => each.goal === goal && each.argument === (rest.join(' ') || null))) {
       wanted.push({ goal, argument: rest.join(' ') || null });
@@ -83,7 +88,7 @@ export async function planGoalPrograms(
       };
     } catch (error) {
       const next = 'fix the goal or leave it out; nothing was started';
-      return refuse('missing', `cannot plan goal ${goal.name}: ${errorMessage(error)}`, [], next);
+      return refuse({ kind: 'missing', what: `cannot plan goal ${goal.name}: ${errorMessage(error)}`, next });
     }
   }
   return { ok: true, value: all };

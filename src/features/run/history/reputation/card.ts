@@ -29,7 +29,7 @@ export function buildAgentCard({
   capabilities = [],
   description = '',
 }: AgentChoice): Outcome<Pick<work.AgentSpec, 'card'>> {
-  const invalid = (what: string, next: string): Outcome<never> => refuse('usage', `agent ${name}: ${what}`, [], next);
+  const invalid = (what: string, next: string): Outcome<never> => refuse({ kind: 'usage', what: `agent ${name}: ${what}`, next });
   const labels = [...new Set(capabilities.map((label) => label.toLowerCase()))];
   const wrong = labels.find((label) => !isCapability(label));
   if (wrong !== undefined) {

@@ -121,17 +121,17 @@ export async function resetAgent(site: ReputationSite, name: string): Promise<Ou
   // Reverts and repairs do not matter here, so git is not asked.
   const { runs, attempts } = await readEvidence({ ...site, hasGit: false }, []);
   if (!runs.some((run) => run.attempts.some(({ agent }) => agent === name))) {
-    return refuse('usage', `agent ${name} has no reputation in this repository`, [], 'skein agents');
+    return refuse({ kind: 'usage', what: `agent ${name} has no reputation in this repository`, next: 'skein agents' });
   }
   try {
     await writeRecord(join(resetDirectory(site.places), `${sha256Hex(name).slice(0, 16)}.json`), { agent: name, at: Date.now() });
   } catch (error) {
-    return refuse(
-      'missing',
-      `the reset could not be stored: ${errorMessage(error)}`,
-      [],
-      'fix the cause, then repeat the command',
-    );
+    return refuse({
+      kind: 'missing',
+      what: `the reset could not be stored: ${errorMessage(error)}`,
+
+      next: 'fix the cause, then repeat the command',
+    });
   }
   const counted = attempts.filter((attempt) => attempt.name === name && attempt.isCostOnly !== true);
   return { ok: true, value: { attempts: counted.length } };

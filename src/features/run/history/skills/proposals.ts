@@ -83,7 +83,7 @@ export function readSkill({ path }: Skill): Promise<Outcome<string>> {
       return { ok: true, value: new TextDecoder('utf-8', { fatal: true }).decode(await readFile(path)) };
     } catch (error) {
       if (!(error instanceof TypeError)) throw error;
-      return refuse('missing', `${path} is not UTF-8 text`, [], 'save it as UTF-8');
+      return refuse({ kind: 'missing', what: `${path} is not UTF-8 text`, next: 'save it as UTF-8' });
     }
   });
 }
@@ -94,24 +94,24 @@ export async function acceptSkill(site: LessonSite, skill: Skill, directory: str
   if (!text.ok) return text;
   const parsed = parseSkill(skill.name, text.value);
   if ('problem' in parsed) {
-    return refuse(
-      'missing',
-      `${skill.path} is not a valid skill: ${parsed.problem}`,
-      [],
-      'correct it, or delete it to get a new proposal',
-    );
+    return refuse({
+      kind: 'missing',
+      what: `${skill.path} is not a valid skill: ${parsed.problem}`,
+
+      next: 'correct it, or delete it to get a new proposal',
+    });
   }
   const target = resolve(site.repository, directory, skill.name, 'SKILL.md');
   return withFileErrors(async () => {
     await mkdir(dirname(target), { recursive: true });
     if (!existsSync(target)) await writeFile(target, text.value, { flag: 'wx' });
     else if ((await readFile(target, 'utf8')) !== text.value) {
-      return refuse(
-        'refused',
-        `${target} already exists with other content`,
-        [],
-        'remove it, or choose another place with --dir',
-      );
+      return refuse({
+        kind: 'refused',
+        what: `${target} already exists with other content`,
+
+        next: 'remove it, or choose another place with --dir',
+      });
     }
     await move(site, skill, 'accepted');
     return { ok: true, value: target };
@@ -142,6 +142,10 @@ async function withFileErrors<T>(act: () => Promise<Outcome<T>>): Promise<Outcom
   } catch (error) {
     const { code, message } = error as NodeJS.ErrnoException;
     if (typeof code !== 'string') throw error;
-    return refuse('missing', `the skills cannot be read or written: ${message}`, [], 'fix the cause, then repeat the command');
+    return refuse({
+      kind: 'missing',
+      what: `the skills cannot be read or written: ${message}`,
+      next: 'fix the cause, then repeat the command',
+    });
   }
 }

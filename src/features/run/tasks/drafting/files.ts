@@ -37,7 +37,8 @@ export interface Output {
 /** Reads the specification from the path `from`, or from standard input if `from` is `-`. */
 export async function readSpec(cwd: string, from: string): Promise<Outcome<Spec>> {
   const shown = from === '-' ? 'on standard input' : from;
-  const unusable = (why: string, next: string): Outcome<Spec> => refuse('missing', `the specification ${shown} ${why}`, [], next);
+  const unusable = (why: string, next: string): Outcome<Spec> =>
+    refuse({ kind: 'missing', what: `the specification ${shown} ${why}`, next });
   let bytes: Buffer | null;
   try {
     bytes = await readBounded(from === '-' ? process.stdin : createReadStream(resolve(cwd, from)));
@@ -61,25 +62,34 @@ export async function checkOutput(cwd: string, from: string, out: string, force:
   const path = resolve(cwd, out);
   const format = FORMATS.get(extname(path).toLowerCase());
   if (format === undefined) {
-    return refuse('usage', `the task file ${out} must end in .md, .yaml or .json`, [], 'use --out tasks.md');
+    return refuse({ kind: 'usage', what: `the task file ${out} must end in .md, .yaml or .json`, next: 'use --out tasks.md' });
   }
   const [existing, spec] = await Promise.all([path, resolve(cwd, from)].map((each) => stat(each).catch(() => null)));
   if (existing != null && existing.ino === spec?.ino && existing.dev === spec.dev) {
-    return refuse('usage', `the task file ${out} is the specification itself`, [], 'choose another file with --out');
+    return refuse({
+      kind: 'usage',
+      what: `the task file ${out} is the specification itself`,
+      next: 'choose another file with --out',
+    });
   }
-  if (existing?.isFile() === false) return refuse('usage', `${out} is not a regular file`, [], 'choose another file with --out');
+  if (existing?.isFile() === false)
+    return refuse({ kind: 'usage', what: `${out} is not a regular file`, next: 'choose another file with --out' });
   if (!force && (await lstat(path).catch(() => null)) !== null) {
-    return refuse('usage', `${out} already exists`, [], 'choose another file with --out, or replace it with --force');
+    return refuse({
+      kind: 'usage',
+      what: `${out} already exists`,
+      next: 'choose another file with --out, or replace it with --force',
+    });
   }
   try {
     await access(`${dirname(path)}/.`, constants.W_OK);
   } catch (error) {
-    return refuse(
-      'missing',
-      `${out} cannot be written: ${(error as Error).message}`,
-      [],
-      'create its directory, or choose another file with --out',
-    );
+    return refuse({
+      kind: 'missing',
+      what: `${out} cannot be written: ${(error as Error).message}`,
+
+      next: 'create its directory, or choose another file with --out',
+    });
   }
   return { ok: true, value: { path, format, force } };
 }

@@ -48,19 +48,19 @@ export class DraftSpending {
   allot(): Outcome<number | null> {
     const { name } = this.#agent;
     if (isCostLimitExplicit(this.#spec.limits) && this.unknown > 0) {
-      return refuse(
-        'policy',
-        `agent ${name} reported no cost, so the cost limit cannot be enforced`,
-        [],
-        'declare its price in skein.yaml',
-      );
+      return refuse({
+        kind: 'policy',
+        what: `agent ${name} reported no cost, so the cost limit cannot be enforced`,
+
+        next: 'declare its price in skein.yaml',
+      });
     }
     // Reuse the imported `allot`, with which a run budgets its attempts, by describing this job as a run with one task and one
     // concurrent agent. Its result is of kind `go` with a budget, or `over` with the limit that was exceeded.
     const spender = { spec: this.#spec, spent: this.spent, used: { [name]: { cost: this.spent, tokens: this.tokens } } };
     const allotted = allot(spender, [{ state: 'ready', attempts: this.#attempts }], name);
     const exceeded = allotted.kind === 'over' ? allotted.over : findExhaustedLimit(spender, name);
-    if (exceeded !== null) return refuse('policy', this.describeLimit(exceeded), [], '');
+    if (exceeded !== null) return refuse({ kind: 'policy', what: this.describeLimit(exceeded), next: '' });
     return { ok: true, value: spendingCap(spender, [], this.#agent) };
   }
 

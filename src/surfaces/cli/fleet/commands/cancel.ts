@@ -1,6 +1,6 @@
 /** `skein cancel`: cancels a task of a live run, one message of a running fleet, or all messages that match. */
 import { runNumber } from '../../../../operations/run-names.ts';
-import { failure, ProblemError, unwrap } from '../../../../platform/problem.ts';
+import { ProblemError, unwrap } from '../../../../platform/problem.ts';
 import { MESSAGE_ONLY_FLAGS, type Parsed } from '../../../shared/flags.ts';
 import { emit, type ExitCode, type Reply, type Surface } from '../../../shared/surface.ts';
 import { clean } from '../../../shared/terminal.ts';
@@ -14,11 +14,11 @@ export async function cancelCommand(flags: Parsed, surface: Surface): Promise<Ex
   const filter = readMessageFilter(flags);
   const hasFilter = Object.keys(filter).some((name) => name !== 'user') || flags.on('dry-run');
   if (flags.on('all') ? flags.words.length > 0 : hasFilter || flags.words.length === 0) {
-    throw failure(
-      'usage',
-      'pass either the id of a task or message, or --all with any filters and --dry-run',
-      'skein help cancel',
-    );
+    throw new ProblemError({
+      kind: 'usage',
+      what: 'pass either the id of a task or message, or --all with any filters and --dry-run',
+      next: 'skein help cancel',
+    });
   }
   if (flags.on('all')) return (await import('../cancel-all.ts')).cancelAll(filter, flags, surface);
   const id = unwrap(messageId(flags.words[0], 'cancel'));
@@ -54,8 +54,18 @@ async function withRunAdvice(error: ProblemError, id: string, surface: Surface):
   const { kind, what, details, next } = error.problem;
   const number = runNumber(id);
   if (!number.ok || !rows.some(({ run }) => run === number.value)) {
-    return failure(kind, what, kind === 'missing' ? 'skein status' : next, [...details, `no live run has a task ${id}`]);
+    return new ProblemError({
+      kind,
+      what,
+      next: kind === 'missing' ? 'skein status' : next,
+      details: [...details, `no live run has a task ${id}`],
+    });
   }
   const advice = `skein halt run/${number.value} stops the run; skein cancel TASK --run ${number.value} cancels one of its tasks`;
-  return failure(kind, what, advice, [...details, `skein cancel is for tasks and messages, and ${id} is a run`]);
+  return new ProblemError({
+    kind,
+    what,
+    next: advice,
+    details: [...details, `skein cancel is for tasks and messages, and ${id} is a run`],
+  });
 }

@@ -1,7 +1,7 @@
 /** `skein forget --list`, `--apply` and `--none`: carry the erasures over a restore. */
 import { getField } from '../../../../core/kernel/index.ts';
 import { applyErasures, emptyErasureList, type ErasureList, exportErasures } from '../../../../operations/erasure-list.ts';
-import { failure, unwrap } from '../../../../platform/problem.ts';
+import { ProblemError, unwrap } from '../../../../platform/problem.ts';
 import type { Parsed } from '../../../shared/flags.ts';
 import { resolveHome } from '../../../shared/home.ts';
 import type { Reply, Surface } from '../../../shared/surface.ts';
@@ -23,7 +23,11 @@ export async function erasureListCommand(flags: Parsed, surface: Surface): Promi
     return { document, text: () => JSON.stringify(document, null, 2).split('\n'), exit: document.unreached.length === 0 ? 0 : 4 };
   }
   if (file === null && cluster?.store === undefined) {
-    throw failure('usage', '--none is for a restored cluster, and requires its database', 'skein forget --none --store URL');
+    throw new ProblemError({
+      kind: 'usage',
+      what: '--none is for a restored cluster, and requires its database',
+      next: 'skein forget --none --store URL',
+    });
   }
   const { gaps, ...list } =
     file === null
@@ -88,9 +92,9 @@ function parseList(file: string, text: string): ErasureList & { readonly gaps: r
   } catch {
     // Reported below.
   }
-  throw failure(
-    'usage',
-    `${file} is not a complete list of erasures, so none was applied`,
-    'skein forget --list > erasures-$(date -u +%FT%H%M%S).json',
-  );
+  throw new ProblemError({
+    kind: 'usage',
+    what: `${file} is not a complete list of erasures, so none was applied`,
+    next: 'skein forget --list > erasures-$(date -u +%FT%H%M%S).json',
+  });
 }

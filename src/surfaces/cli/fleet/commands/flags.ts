@@ -1,7 +1,7 @@
 /** `skein flags`: lists, sets and resets the feature flags of a running fleet. */
 import { createFleetClient } from '../../../../features/fleet/client/connect.ts';
 import type { FlagStatus } from '../../../../features/fleet/index.ts';
-import { failure } from '../../../../platform/problem.ts';
+import { ProblemError } from '../../../../platform/problem.ts';
 import { DECIMAL } from '../../../shared/flag-types.ts';
 import type { Parsed } from '../../../shared/flags.ts';
 import { emit, type ExitCode, type Surface } from '../../../shared/surface.ts';
@@ -20,7 +20,7 @@ export async function flagsCommand(flags: Parsed, surface: Surface): Promise<Exi
   const percent = flags.number('percent') ?? 100;
   const reason = flags.text('reason') ?? '';
   const mistake = findUsageError(action, flags);
-  if (mistake !== null) throw failure('usage', mistake, 'skein help flags');
+  if (mistake !== null) throw new ProblemError({ kind: 'usage', what: mistake, next: 'skein help flags' });
   return withFleet('flags', flags, surface, async (connection, json) => {
     const client = createFleetClient(connection);
     if (action === 'reset') await client.resetFlag(name, { reason });

@@ -1,5 +1,5 @@
 /** `skein forget`: erases an end user. */
-import { failure } from '../../../../platform/problem.ts';
+import { ProblemError } from '../../../../platform/problem.ts';
 import type { Parsed } from '../../../shared/flags.ts';
 import type { Reply, Surface } from '../../../shared/surface.ts';
 import { clean, plural } from '../../../shared/terminal.ts';
@@ -10,7 +10,11 @@ export async function forgetCommand(flags: Parsed, surface: Surface): Promise<Re
     return (await import('./erasure-list.ts')).erasureListCommand(flags, surface);
   }
   if (flags.text('user') === null) {
-    throw failure('usage', 'skein forget requires --user with the id of an end user', 'skein forget --user ID');
+    throw new ProblemError({
+      kind: 'usage',
+      what: 'skein forget requires --user with the id of an end user',
+      next: 'skein forget --user ID',
+    });
   }
   const options = { person: 'skein forget', common: flags.on('common') };
   const { fleets: asked, unreached } = await inEachFleet('forget', flags, surface, (users, user) =>

@@ -4,7 +4,7 @@ import { SkeinError } from '../../../../core/kernel/index.ts';
 import type { MessageFilter } from '../../../../features/fleet/index.ts';
 import { Deployments } from '../../../../operations/deployments.ts';
 import { type FleetMessage, type MessagePage, searchEverywhere, searchMessages } from '../../../../operations/message-search.ts';
-import { failure, unwrap } from '../../../../platform/problem.ts';
+import { ProblemError, unwrap } from '../../../../platform/problem.ts';
 import type { Parsed } from '../../../shared/flags.ts';
 import { resolveHome, locationFromFlags } from '../../../shared/home.ts';
 import { iso } from '../../../shared/summary.ts';
@@ -17,7 +17,8 @@ export async function messagesCommand(flags: Parsed, surface: Surface): Promise<
   const [q] = flags.words;
   const filter = readMessageFilter(flags);
   const limit = flags.number('limit') ?? 50;
-  if (q !== undefined && filter.q !== undefined) throw failure('usage', 'pass either a text or --search', 'skein help messages');
+  if (q !== undefined && filter.q !== undefined)
+    throw new ProblemError({ kind: 'usage', what: 'pass either a text or --search', next: 'skein help messages' });
   const page = await search(flags, surface, q === undefined ? filter : { ...filter, q }, limit);
   const { items, next } = page;
   const notes = page.notes.map(hideLogins);
@@ -42,7 +43,7 @@ async function search(flags: Parsed, surface: Surface, filter: MessageFilter, li
     if (fleet === null) return await searchEverywhere(deployments, filter, { limit });
     return await searchMessages(await deployments.forFleet(fleet), fleet, filter, { limit });
   } catch (error) {
-    throw error instanceof SkeinError ? failure('missing', error.message, 'skein status') : error;
+    throw error instanceof SkeinError ? new ProblemError({ kind: 'missing', what: error.message, next: 'skein status' }) : error;
   } finally {
     await deployments.close();
   }

@@ -1,6 +1,6 @@
 /** `skein signal`: answers a `ctx.waitForSignal` in a running fleet, or shows what a message waits for. */
 import { randomUUID } from 'node:crypto';
-import { failure, unwrap } from '../../../../platform/problem.ts';
+import { ProblemError, unwrap } from '../../../../platform/problem.ts';
 import type { Parsed } from '../../../shared/flags.ts';
 import { hint } from '../../../shared/nearest.ts';
 import { emit, type ExitCode, type Surface, wantsJson } from '../../../shared/surface.ts';
@@ -14,12 +14,18 @@ export async function signalCommand(flags: Parsed, surface: Surface): Promise<Ex
   const [word, name, text = '{}'] = flags.words;
   const id = unwrap(messageId(word, 'signal'));
   if (flags.on('status')) {
-    if (name !== undefined) throw failure('usage', '--status sends no signal, so it takes only the id', 'skein help signal');
+    if (name !== undefined)
+      throw new ProblemError({
+        kind: 'usage',
+        what: '--status sends no signal, so it takes only the id',
+        next: 'skein help signal',
+      });
     return withFleet('signal', flags, surface, async (connection) =>
       printMessage(connection, await addressedId(connection, id, flags), surface, json),
     );
   }
-  if (name === undefined) throw failure('usage', 'skein signal needs the name of a signal', 'skein help signal');
+  if (name === undefined)
+    throw new ProblemError({ kind: 'usage', what: 'skein signal needs the name of a signal', next: 'skein help signal' });
   const data = unwrap(await jsonArgument(text));
   return withFleet('signal', flags, surface, async (connection) => {
     const fleet = connection.fleet.name;

@@ -3,7 +3,7 @@
  * written.
  */
 import { consume } from '../../../../features/fleet/subscriptions.ts';
-import { failure } from '../../../../platform/problem.ts';
+import { ProblemError } from '../../../../platform/problem.ts';
 import type { Parsed } from '../../../shared/flags.ts';
 import type { ExitCode, Surface } from '../../../shared/surface.ts';
 import { typeNamed, withFleet } from '../running-fleet.ts';
@@ -12,11 +12,11 @@ export async function subscribeCommand(flags: Parsed, surface: Surface): Promise
   const [name, ...words] = flags.words;
   const from = flags.value<'earliest' | 'latest'>('from');
   if (name === undefined) {
-    throw failure(
-      'usage',
-      'skein subscribe needs a name for the subscription, under which its cursor is stored',
-      'skein help subscribe',
-    );
+    throw new ProblemError({
+      kind: 'usage',
+      what: 'skein subscribe needs a name for the subscription, under which its cursor is stored',
+      next: 'skein help subscribe',
+    });
   }
   return withFleet('subscribe', flags, surface, async (connection) => {
     const role = `an output of the fleet ${connection.fleet.name}`;

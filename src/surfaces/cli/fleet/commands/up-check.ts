@@ -4,7 +4,7 @@ import { clusterSource } from '../../../../features/fleet/inspect/cluster-source
 import { embeddedSource, type FleetSource } from '../../../../features/fleet/inspect/source.ts';
 import { checkFleet } from '../../../../features/fleet/replay.ts';
 import { SkeinError } from '../../../../core/kernel/index.ts';
-import { failure, type ProblemError } from '../../../../platform/problem.ts';
+import { ProblemError } from '../../../../platform/problem.ts';
 import type { Parsed } from '../../../shared/flags.ts';
 import { emit, type ExitCode, type Surface } from '../../../shared/surface.ts';
 import { clean, plural } from '../../../shared/terminal.ts';
@@ -33,7 +33,7 @@ export async function checkOpenMessages(
   };
   const target = { reach: 'fleet', subject: null, fleet: name, withoutRuns: true, create: true } as const;
   return operateOnHistory(flags, surface, target, async (deployment) => {
-    const missing = (what: string): ProblemError => failure('missing', what, 'pass --home or --store');
+    const missing = (what: string): ProblemError => new ProblemError({ kind: 'missing', what, next: 'pass --home or --store' });
     try {
       const source =
         deployment.kind === 'postgres' ? await clusterSource(await deployment.link()) : embeddedSource(deployment.home, name);

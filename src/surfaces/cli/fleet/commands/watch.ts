@@ -14,7 +14,7 @@ import { openWatchSources, readSteering, removeTokens, type WatchSources } from 
 import { reportStartChanges } from '../../../../operations/watch/start-changes.ts';
 import { watchFleet, withinRateLimits } from '../../../../operations/watch/watch-fleet.ts';
 import type { Outcome } from '../../../../platform/index.ts';
-import { failure, refuse, unwrap } from '../../../../platform/problem.ts';
+import { ProblemError, refuse, unwrap } from '../../../../platform/problem.ts';
 import type { Parsed } from '../../../shared/flags.ts';
 import { type ExitCode, type Surface, wantsJson } from '../../../shared/surface.ts';
 import { type EventLog, eventLog } from '../event-log.ts';
@@ -27,14 +27,19 @@ export async function watchCommand(flags: Parsed, surface: Surface): Promise<Exi
   const settings = unwrap(serviceSettings(flags, surface));
   const directories = flags.words.length === 0 ? ['.'] : flags.words;
   if (settings.address !== null && directories.length > 1) {
-    throw failure('usage', '--listen serves one repository', 'run skein console in each repository instead');
+    throw new ProblemError({
+      kind: 'usage',
+      what: '--listen serves one repository',
+      next: 'run skein console in each repository instead',
+    });
   }
   const log = eventLog(surface, wantsJson(surface, flags.on('json')));
   const fleets: ServedFleet[] = [];
   for (const directory of directories) {
     const isClustered = settings.cluster.store !== undefined;
     const fleet = await createWatchFleet(resolve(surface.cwd, directory), directories.length, isClustered, log, flags, surface);
-    if (fleets.some(({ home }) => home === fleet.home)) throw failure('usage', `${directory} is named twice`, 'name it once');
+    if (fleets.some(({ home }) => home === fleet.home))
+      throw new ProblemError({ kind: 'usage', what: `${directory} is named twice`, next: 'name it once' });
     fleets.push(fleet);
   }
   for (const name of removeTokens(process.env)) log({ kind: 'warning', detail: `agents do not get ${name}: it holds the token` });
@@ -85,11 +90,11 @@ async function createWatchFleet(
       // Prepare a placeholder ticket, so that a problem that would fail every ticket is reported once.
       const { spec } = unwrap(await runs.prepare({ ...request, ...(base && { base }), tasks: [{ title: 'A ticket' }] }));
       if (first.clients.length > 0 && spec.sandbox !== 'full' && request.sandbox) {
-        throw failure(
-          'policy',
-          'without the full sandbox, agents could read the token',
-          'skein doctor; or accept that with --no-sandbox',
-        );
+        throw new ProblemError({
+          kind: 'policy',
+          what: 'without the full sandbox, agents could read the token',
+          next: 'skein doctor; or accept that with --no-sandbox',
+        });
       }
       if (base === undefined) costNotes(spec).forEach(onWarning);
       return resolved;
@@ -137,7 +142,7 @@ async function createWatchFleet(
   const load = (): Promise<Outcome<FleetDefinition>> =>
     define().then(
       (value) => ({ ok: true, value }),
-      (error: unknown) => refuse('refused', errorMessage(error), [], ''),
+      (error: unknown) => refuse({ kind: 'refused', what: errorMessage(error), next: '' }),
     );
   return { definition: await define(), home, load, log: filtered, onStart: (given) => (reload = given) };
 }
@@ -153,7 +158,11 @@ function resolveWatchSettings(
   const limits = unwrap(resolveSettings(flags, env, file));
   const configured = unwrap(buildRunRequest(cwd, { ...flags, words: [] }, env, file, limits));
   if (configured.agents.length === 0) {
-    throw failure('missing', 'Skein starts an agent only if you name it with --agent', flags.commandLine('--agent', 'claude'));
+    throw new ProblemError({
+      kind: 'missing',
+      what: 'Skein starts an agent only if you name it with --agent',
+      next: flags.commandLine('--agent', 'claude'),
+    });
   }
   // `costMax` and `costDayMax` are in millionths of a USD.
   const { costDayMax, agentsMax } = limits;

@@ -54,7 +54,7 @@ async function start({ file, input, home }: SoakTarget): Promise<Outcome<string>
     serve(await definition.open({ home, onEvent, ...isolated }), definition, samples.value);
     return { ok: true, value: definition.name };
   } catch (error) {
-    return refuse('refused', `the fleet ${definition.name} did not start: ${errorMessage(error)}`, [], '');
+    return refuse({ kind: 'refused', what: `the fleet ${definition.name} did not start: ${errorMessage(error)}`, next: '' });
   }
 }
 

@@ -57,7 +57,7 @@ export async function runSoak(options: SoakOptions): Promise<Outcome<SoakRun>> {
     return { ok: true, value: await soak.run(opened.value) };
   } catch (error) {
     if (!(error instanceof ProcessGone)) throw error;
-    return refuse('refused', `${error.message} before the fleet was up`, [], `skein up ${options.file}`);
+    return refuse({ kind: 'refused', what: `${error.message} before the fleet was up`, next: `skein up ${options.file}` });
   } finally {
     await soak.kill();
   }

@@ -6,7 +6,7 @@
 import { existsSync } from 'node:fs';
 import { join, resolve } from 'node:path';
 import type { NatsLeases } from '../../../../platform/index.ts';
-import { failure, ProblemError, unwrap } from '../../../../platform/problem.ts';
+import { ProblemError, unwrap } from '../../../../platform/problem.ts';
 import type { Parsed } from '../../../shared/flags.ts';
 import { operatorKeyPath } from '../halting.ts';
 import { confirmRelaxation } from '../../confirmation.ts';
@@ -21,7 +21,7 @@ export async function leaseCommand(flags: Parsed, surface: Surface): Promise<Exi
   const [action = 'nothing', source] = flags.words;
   // `serve` prints no JSON, because its stdout carries the lease protocol to the follower.
   const json = action !== 'serve' && wantsJson(surface, flags.on('json'));
-  const usageError = (why: string): Error => failure('usage', why, FOLLOW_EXAMPLE);
+  const usageError = (why: string): Error => new ProblemError({ kind: 'usage', what: why, next: FOLLOW_EXAMPLE });
   if (!['follow', 'serve', 'end'].includes(action)) throw usageError(`skein lease takes follow, serve or end, not ${action}`);
   const nats = flags.text('nats');
   if (nats !== null && (action === 'end' || source !== undefined)) {
@@ -50,7 +50,7 @@ export async function leaseCommand(flags: Parsed, surface: Surface): Promise<Exi
       await serveLeases(home, { readable: process.stdin, writable: process.stdout });
       return 0;
     } catch (error) {
-      throw failure('refused', (error as Error).message, '');
+      throw new ProblemError({ kind: 'refused', what: (error as Error).message, next: '' });
     }
   }
   if (action === 'end') {
@@ -104,16 +104,21 @@ function resolveLeaseSource(
   source: string | undefined,
   { cwd }: Surface,
 ): { readonly home: string } | { readonly command: string } {
-  if (source === undefined) throw failure('usage', '`lease follow` requires a directory or a command, or --nats', FOLLOW_EXAMPLE);
+  if (source === undefined)
+    throw new ProblemError({
+      kind: 'usage',
+      what: '`lease follow` requires a directory or a command, or --nats',
+      next: FOLLOW_EXAMPLE,
+    });
   const other = resolve(cwd, source);
   if (existsSync(other)) return { home: existsSync(join(other, '.git')) ? join(other, '.skein') : other };
   if (source.includes(' ')) return { command: source };
-  throw failure('usage', `${source} is neither a directory nor a command`, FOLLOW_EXAMPLE);
+  throw new ProblemError({ kind: 'usage', what: `${source} is neither a directory nor a command`, next: FOLLOW_EXAMPLE });
 }
 
 async function connectNatsLeases(home: string, url: string, role: 'serve' | 'follow', { stderr }: Surface): Promise<NatsLeases> {
   const { openNatsLeases } = await import('../../../../platform/index.ts');
   return openNatsLeases(home, url, role, (detail) => stderr.write(`${clean(detail)}\n`)).catch((error: Error) => {
-    throw failure('refused', error.message, '');
+    throw new ProblemError({ kind: 'refused', what: error.message, next: '' });
   });
 }

@@ -6,7 +6,7 @@ import { resolve } from 'node:path';
 import { haltTarget } from '../../../../operations/targets.ts';
 import type { OperatorsReport } from '../../../../platform/index.ts';
 import { ANY_KEY, HALTS_ONLY } from '../../../../core/protocol/halts/halt-order.ts';
-import { failure, unwrap, ProblemError } from '../../../../platform/problem.ts';
+import { unwrap, ProblemError } from '../../../../platform/problem.ts';
 import type { Parsed } from '../../../shared/flags.ts';
 import { operate } from '../../deployment.ts';
 import { operatorKeyPath } from '../halting.ts';
@@ -19,12 +19,20 @@ const SET_EXAMPLE = 'skein operators set risk=<key> compliance=<key> --needs 2';
 export async function operatorsCommand(flags: Parsed, surface: Surface): Promise<Reply> {
   const [action = 'list', ...words] = flags.words;
   if (action !== 'list' && action !== 'key' && action !== 'set') {
-    throw failure('usage', `unknown operators command "${action}": use list, key or set`, 'skein operators');
+    throw new ProblemError({
+      kind: 'usage',
+      what: `unknown operators command "${action}": use list, key or set`,
+      next: 'skein operators',
+    });
   }
   if (action === 'key') {
     const [path] = words;
     if (path === undefined) {
-      throw failure('usage', '`operators key` requires the path of a private key file', 'skein operators key ~/.skein-operator');
+      throw new ProblemError({
+        kind: 'usage',
+        what: '`operators key` requires the path of a private key file',
+        next: 'skein operators key ~/.skein-operator',
+      });
     }
     // Creating or reading a key file needs no deployment, so this subcommand works on the operator's own machine.
     const { operatorKey } = await import('../../../../platform/index.ts');
@@ -34,7 +42,11 @@ export async function operatorsCommand(flags: Parsed, surface: Surface): Promise
   const signers = words.map((word) => ({ role: word.split('=', 1)[0]!, publicKey: word.slice(word.indexOf('=') + 1) }));
   const key = operatorKeyPath(flags, surface);
   if (action === 'set' && signers.length === 0) {
-    throw failure('usage', '`operators set` requires at least one ROLE=PUBLIC_KEY argument', SET_EXAMPLE);
+    throw new ProblemError({
+      kind: 'usage',
+      what: '`operators set` requires at least one ROLE=PUBLIC_KEY argument',
+      next: SET_EXAMPLE,
+    });
   }
   const report = await operate(flags, surface, haltTarget('global'), ({ halts }) =>
     action === 'list' ? halts.operators(key) : halts.setOperators({ signers, resumeNeeds: flags.number('needs') ?? 1 }, key),

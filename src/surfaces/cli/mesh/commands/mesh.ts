@@ -19,7 +19,7 @@ import {
 } from '../../../../compat/mesh/index.ts';
 import { normalizeMeshTarget } from '../../../../operations/mesh-targets.ts';
 import { findProjectRoot } from '../../../../platform/index.ts';
-import { failure, ProblemError, unwrap } from '../../../../platform/problem.ts';
+import { ProblemError, unwrap } from '../../../../platform/problem.ts';
 import { checkLimitTargets } from '../../../../features/run/config/limits.ts';
 import { resolveSettings } from '../../config/config.ts';
 import type { Parsed } from '../../../shared/flags.ts';
@@ -73,21 +73,29 @@ export async function meshCommand(flags: Parsed, surface: Surface): Promise<Exit
   unwrap(checkFlags(ACTIONS.includes(action) ? action : 'status', flags)); // a sentence accepts the same flags as `status`
   switch (action) {
     case 'members':
-      if (first !== undefined) throw failure('usage', `unexpected argument "${first}"`, 'skein mesh members');
+      if (first !== undefined)
+        throw new ProblemError({ kind: 'usage', what: `unexpected argument "${first}"`, next: 'skein mesh members' });
       return (await import('../members.ts')).listMembers(flags, surface);
     case 'revoke':
       if (first === undefined) {
-        throw failure('usage', 'revoke needs a name, a public key or a token', 'skein mesh members --json');
+        throw new ProblemError({
+          kind: 'usage',
+          what: 'revoke needs a name, a public key or a token',
+          next: 'skein mesh members --json',
+        });
       }
       return (await import('../members.ts')).revokeKeys(words, flags, surface);
     case 'clear':
-      if (words.length !== 1) throw failure('usage', 'clear needs one contract', 'skein mesh members');
+      if (words.length !== 1)
+        throw new ProblemError({ kind: 'usage', what: 'clear needs one contract', next: 'skein mesh members' });
       return (await import('../members.ts')).clearValues(first!, flags, surface);
     case 'register':
-      if (words.length !== 2) throw failure('usage', 'register needs a name and a URL', 'skein mesh --help');
+      if (words.length !== 2)
+        throw new ProblemError({ kind: 'usage', what: 'register needs a name and a URL', next: 'skein mesh --help' });
       return (await import('../function-members.ts')).registerFunction(first!, words[1]!, flags, surface);
     case 'public-key':
-      if (first !== undefined) throw failure('usage', `unexpected argument "${first}"`, 'skein mesh public-key');
+      if (first !== undefined)
+        throw new ProblemError({ kind: 'usage', what: `unexpected argument "${first}"`, next: 'skein mesh public-key' });
       return (await import('../function-members.ts')).printPublicKey(flags, surface);
     case 'token':
       return (await import('../member-token.ts')).createMemberToken(flags, surface);
@@ -110,7 +118,8 @@ export async function meshCommand(flags: Parsed, surface: Surface): Promise<Exit
     case 'daily':
     case 'kpis':
       if ((await memberCommandsIfFleet(flags, surface)) === null) return askMesh({ verb: action }, flags, surface);
-      if (first !== undefined) throw failure('usage', `unexpected argument "${first}"`, `skein mesh ${action}`);
+      if (first !== undefined)
+        throw new ProblemError({ kind: 'usage', what: `unexpected argument "${first}"`, next: `skein mesh ${action}` });
       return (await import('../member-reports.ts')).printReport(action, flags, surface);
     case 'incidents':
       return askMesh({ verb: action }, flags, surface);
@@ -130,14 +139,19 @@ export async function meshCommand(flags: Parsed, surface: Surface): Promise<Exit
     }
     case 'resolve':
       if (words.length < 2) {
-        throw failure('usage', 'resolve needs a conflict id and a note on how it was resolved', 'skein mesh conflicts --open');
+        throw new ProblemError({
+          kind: 'usage',
+          what: 'resolve needs a conflict id and a note on how it was resolved',
+          next: 'skein mesh conflicts --open',
+        });
       }
       return askMesh({ verb: 'resolve', target: words[0]!, text: words.slice(1).join(' ') }, flags, surface);
     case 'freeze':
     case 'thaw': {
       const members = await memberCommandsIfFleet(flags, surface);
       if (members === null) return askMesh({ verb: action, target: normalizeMeshTarget(first) ?? 'mesh' }, flags, surface);
-      if (words.length > 1) throw failure('usage', `unexpected argument "${words[1]}"`, 'skein help mesh');
+      if (words.length > 1)
+        throw new ProblemError({ kind: 'usage', what: `unexpected argument "${words[1]}"`, next: 'skein help mesh' });
       return members.changeMembers(action === 'thaw' ? 'heal' : 'quarantine', first, flags, surface);
     }
     case 'calibrate':
@@ -145,7 +159,11 @@ export async function meshCommand(flags: Parsed, surface: Surface): Promise<Exit
     case 'add': {
       const count = Number(words[0] ?? 1_000);
       if (!Number.isInteger(count) || count < 1 || count > AGENTS_MAX) {
-        throw failure('usage', `invalid agent count "${words[0]}": expected 1 to ${AGENTS_MAX}`, 'skein mesh add 1000');
+        throw new ProblemError({
+          kind: 'usage',
+          what: `invalid agent count "${words[0]}": expected 1 to ${AGENTS_MAX}`,
+          next: 'skein mesh add 1000',
+        });
       }
       const agentClass = flags.value<string>('class') ?? 'A';
       // With `existing`, the new agents fill existing clusters first.
@@ -159,10 +177,18 @@ export async function meshCommand(flags: Parsed, surface: Surface): Promise<Exit
       const share = words.find((word) => /^\d+(\.\d+)?%$/.test(word));
       const target = normalizeMeshTarget(words.find((word) => word !== share)) ?? 'mesh';
       if (Number.parseFloat(share ?? '0') > 100) {
-        throw failure('usage', `cannot kill ${share} of the agents: the maximum is 100%`, 'skein mesh kill 1%');
+        throw new ProblemError({
+          kind: 'usage',
+          what: `cannot kill ${share} of the agents: the maximum is 100%`,
+          next: 'skein mesh kill 1%',
+        });
       }
       if (share === undefined && target === 'mesh') {
-        throw failure('usage', 'kill needs a percentage, a sector, a cluster, an agent or a host', 'skein mesh kill 1%');
+        throw new ProblemError({
+          kind: 'usage',
+          what: 'kill needs a percentage, a sector, a cluster, an agent or a host',
+          next: 'skein mesh kill 1%',
+        });
       }
       return askMesh(
         { verb: 'kill', target, ...(share === undefined ? {} : { count: Number.parseFloat(share) }) },
@@ -172,7 +198,8 @@ export async function meshCommand(flags: Parsed, surface: Surface): Promise<Exit
     }
     case 'jobs': {
       const job = Number(first ?? 0);
-      if (!Number.isInteger(job)) throw failure('usage', `invalid job number "${first}"`, 'skein mesh jobs');
+      if (!Number.isInteger(job))
+        throw new ProblemError({ kind: 'usage', what: `invalid job number "${first}"`, next: 'skein mesh jobs' });
       return askMesh(first === undefined ? { verb: 'jobs' } : { verb: 'job', job }, flags, surface);
     }
     case 'answer':
@@ -180,11 +207,11 @@ export async function meshCommand(flags: Parsed, surface: Surface): Promise<Exit
       const job = Number(first);
       const text = words.slice(1).join(' ');
       if (!Number.isInteger(job) || (action === 'answer' && text === '')) {
-        throw failure(
-          'usage',
-          `${action} needs a job number${action === 'answer' ? ' and an answer' : ''}`,
-          `skein mesh ${action} 3 "yes"`,
-        );
+        throw new ProblemError({
+          kind: 'usage',
+          what: `${action} needs a job number${action === 'answer' ? ' and an answer' : ''}`,
+          next: `skein mesh ${action} 3 "yes"`,
+        });
       }
       const name = surface.env['USER'] ?? 'operator';
       return askMesh({ verb: action, job, text, name }, flags, surface);
@@ -192,11 +219,11 @@ export async function meshCommand(flags: Parsed, surface: Surface): Promise<Exit
     case 'on-call': {
       const windows = parseOnCallHours(words.slice(1).join(' ') || 'always');
       if (first === undefined || windows === null) {
-        throw failure(
-          'usage',
-          'on-call needs a name and hours such as "mon-fri 9-17", "always" or "off"',
-          'skein mesh on-call ann "mon-fri 9:00-17:00"',
-        );
+        throw new ProblemError({
+          kind: 'usage',
+          what: 'on-call needs a name and hours such as "mon-fri 9-17", "always" or "off"',
+          next: 'skein mesh on-call ann "mon-fri 9:00-17:00"',
+        });
       }
       const capability = flags.text('capability');
       return askMesh(
@@ -216,7 +243,8 @@ export async function meshCommand(flags: Parsed, surface: Surface): Promise<Exit
       return report(path(surface.cwd, first ?? 'mesh-report.html'), json, surface);
     case 'backup':
     case 'restore':
-      if (first === undefined) throw failure('usage', `${action} needs a file`, `skein mesh ${action} mesh.backup`);
+      if (first === undefined)
+        throw new ProblemError({ kind: 'usage', what: `${action} needs a file`, next: `skein mesh ${action} mesh.backup` });
       if (action === 'restore' && !meshIsLive(findProjectRoot(surface.cwd))) {
         return restore(path(surface.cwd, first), json, surface);
       }
@@ -224,11 +252,11 @@ export async function meshCommand(flags: Parsed, surface: Surface): Promise<Exit
     default: {
       // A single word is probably a mistyped subcommand, unless it answers the mesh's request for confirmation.
       if (flags.words.length === 1 && !action.includes(' ') && !/^(yes|yeah|no|nope|ok|okay|sure)\W*$/i.test(action)) {
-        throw failure(
-          'usage',
-          `unknown mesh command "${action}"${hint(action, ACTIONS)}`,
-          `skein mesh [${ACTIONS.join('|')}], or a sentence`,
-        );
+        throw new ProblemError({
+          kind: 'usage',
+          what: `unknown mesh command "${action}"${hint(action, ACTIONS)}`,
+          next: `skein mesh [${ACTIONS.join('|')}], or a sentence`,
+        });
       }
       return sendSentence(flags, surface);
     }
@@ -312,7 +340,7 @@ async function up(flags: Parsed, surface: Surface): Promise<ExitCode> {
       if (port !== null) address = await mesh.listen(port);
     } catch (error) {
       await mesh.close();
-      throw failure('missing', (error as Error).message, 'skein mesh up --listen 0');
+      throw new ProblemError({ kind: 'missing', what: (error as Error).message, next: 'skein mesh up --listen 0' });
     }
     server.up(mesh);
     const stopListening = surface.onSignal(() => requestStop());

@@ -5,7 +5,7 @@
  */
 import { HALF_LIFE_DAYS, WEIGHTS } from '../../../../features/run/history/reputation/score.ts';
 import type { AgentProfile } from '../../../../features/run/history/reputation/types.ts';
-import { failure, unwrap } from '../../../../platform/problem.ts';
+import { ProblemError, unwrap } from '../../../../platform/problem.ts';
 import type { Parsed } from '../../../shared/flags.ts';
 import { hint } from '../../../shared/nearest.ts';
 import { iso } from '../../../shared/summary.ts';
@@ -16,7 +16,7 @@ import { definedAgents } from '../../config/config.ts';
 const ACTIONS = ['list', 'show', 'reset'];
 
 export async function agentsCommand(flags: Parsed, surface: Surface): Promise<Reply> {
-  const usageError = (what: string, next: string): Error => failure('usage', what, next);
+  const usageError = (what: string, next: string): Error => new ProblemError({ kind: 'usage', what, next });
   const [action = 'list', name] = flags.words;
   if (!ACTIONS.includes(action)) {
     throw usageError(

@@ -1,6 +1,6 @@
 /** `skein check`: judges the working tree, a branch or a range like an agent's change in a run, and changes nothing. */
 import type { CheckOptions, CheckReport } from '../../../../features/run/index.ts';
-import { failure, unwrap } from '../../../../platform/problem.ts';
+import { ProblemError, unwrap } from '../../../../platform/problem.ts';
 import { evidenceDocument } from '../../../shared/evidence-schema.ts';
 import type { Parsed } from '../../../shared/flags.ts';
 import type { CheckDocument } from '../../../shared/schema.ts';
@@ -12,9 +12,11 @@ const STAGES = { baseline: 'running the checks on the base', change: 'running th
 
 export async function checkCommand(flags: Parsed, surface: Surface): Promise<ExitCode | Reply> {
   const isMarkdown = flags.on('markdown');
-  if (isMarkdown && flags.on('json')) throw failure('usage', '--markdown cannot be combined with --json', 'remove one of them');
+  if (isMarkdown && flags.on('json'))
+    throw new ProblemError({ kind: 'usage', what: '--markdown cannot be combined with --json', next: 'remove one of them' });
   // An unset shell variable must not silently select the working tree.
-  if (flags.words[0] === '') throw failure('usage', 'the argument is empty', 'name a branch, a commit or a range');
+  if (flags.words[0] === '')
+    throw new ProblemError({ kind: 'usage', what: 'the argument is empty', next: 'name a branch, a commit or a range' });
   const interrupt = new AbortController();
   const stopListening = surface.onSignal(() => interrupt.abort());
   const onStage = (stage: keyof typeof STAGES): void => {

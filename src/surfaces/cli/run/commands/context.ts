@@ -3,7 +3,7 @@
  * changes nothing.
  */
 import { sharedPromptPrefixes, resultLines, landedResults } from '../../../../features/run/agents/context/run-context.ts';
-import { failure, unwrap } from '../../../../platform/problem.ts';
+import { ProblemError, unwrap } from '../../../../platform/problem.ts';
 import type { Parsed } from '../../../shared/flags.ts';
 import { openState } from '../../../shared/home.ts';
 import type { Reply, Surface } from '../../../shared/surface.ts';
@@ -19,11 +19,16 @@ export async function contextCommand(given: Parsed, surface: Surface): Promise<R
   const { view } = reading;
   const { run, base } = view.run.spec;
   if (flags.on('prefix')) {
-    if (task !== null) throw failure('usage', '--prefix takes no task: all tasks share it', `skein context ${run} --prefix`);
+    if (task !== null)
+      throw new ProblemError({
+        kind: 'usage',
+        what: '--prefix takes no task: all tasks share it',
+        next: `skein context ${run} --prefix`,
+      });
     const prefixes = await sharedPromptPrefixes(runs.repository, view);
     if (prefixes === null) {
       const what = `the base commit ${base} of run ${run} is no longer in this repository`;
-      throw failure('missing', what, `git fetch origin ${base}`);
+      throw new ProblemError({ kind: 'missing', what, next: `git fetch origin ${base}` });
     }
     return {
       document: { schema: 'skein.context-prefix.v1', run, base, prefixes },

@@ -3,7 +3,7 @@ import { lstat, readFile, writeFile } from 'node:fs/promises';
 import { join } from 'node:path';
 import { buildRunRequest, resolveSettings } from '../../config/config.ts';
 import { isOutsideGit } from '../../git-directory.ts';
-import { failure, unwrap } from '../../../../platform/problem.ts';
+import { ProblemError, unwrap } from '../../../../platform/problem.ts';
 import type { Parsed } from '../../../shared/flags.ts';
 import type { InitDocument } from '../../../shared/schema.ts';
 import { changedLines, skeinYaml } from '../../config/skein-yaml.ts';
@@ -38,17 +38,19 @@ export async function initCommand(flags: Parsed, surface: Surface): Promise<Exit
   } catch (error) {
     const { code, message } = error as NodeJS.ErrnoException;
     const exists = (await lstat(path).catch(() => null)) !== null;
-    if (code !== 'EEXIST' && !exists) throw failure('missing', `skein.yaml cannot be written: ${message}`, 'skein init --print');
+    if (code !== 'EEXIST' && !exists)
+      throw new ProblemError({ kind: 'missing', what: `skein.yaml cannot be written: ${message}`, next: 'skein init --print' });
     const changes = changedLines(await readFile(path, 'utf8').catch(() => ''), text);
     const more = changes.length > LINES_MAX ? [`and ${changes.length - LINES_MAX} more lines`] : [];
-    throw failure(
-      'usage',
-      `${path} already exists, and skein init never overwrites it`,
-      'skein init --print shows the generated file; rename yours to write it',
-      changes.length === 0
-        ? ['it is identical to the generated file']
-        : ['the generated file differs in these lines:', ...changes.slice(0, LINES_MAX), ...more],
-    );
+    throw new ProblemError({
+      kind: 'usage',
+      what: `${path} already exists, and skein init never overwrites it`,
+      next: 'skein init --print shows the generated file; rename yours to write it',
+      details:
+        changes.length === 0
+          ? ['it is identical to the generated file']
+          : ['the generated file differs in these lines:', ...changes.slice(0, LINES_MAX), ...more],
+    });
   }
   return {
     document: initDocument(path, true, text),

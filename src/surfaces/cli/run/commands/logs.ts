@@ -12,7 +12,7 @@ import { operate } from '../../deployment.ts';
 import type { RunReading } from '../../../../features/run/index.ts';
 import { storedOutput } from '../../../../features/run/history/stored-output.ts';
 import { RunTranscripts, type Transcript, type TranscriptEvent } from '../../../../features/run/history/transcripts.ts';
-import { failure, unwrap } from '../../../../platform/problem.ts';
+import { ProblemError, unwrap } from '../../../../platform/problem.ts';
 import { attemptRole, byNumber } from '../../../shared/attempt-text.ts';
 import { type Parsed, usage } from '../../../shared/flags.ts';
 import { hint } from '../../../shared/nearest.ts';
@@ -63,7 +63,11 @@ export async function logsCommand(given: Parsed, surface: Surface): Promise<Exit
 async function printRun({ repository }: Runs, selected: Selection, flags: Parsed, surface: Surface): Promise<ExitCode> {
   const json = wantsJson(surface, flags.on('json'));
   if (flags.text('last') !== null) {
-    throw failure('usage', '--last applies to a fleet or flow, not to a run', 'skein logs FLEET --last N');
+    throw new ProblemError({
+      kind: 'usage',
+      what: '--last applies to a fleet or flow, not to a run',
+      next: 'skein logs FLEET --last N',
+    });
   }
   const { reading, task } = selected;
   const { run } = reading.view.run.spec;

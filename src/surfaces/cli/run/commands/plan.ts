@@ -3,7 +3,7 @@
  * `--from`, it has an agent draft the tasks instead.
  */
 import { planId } from '../../../../features/run/plan/plan-id.ts';
-import { failure, unwrap } from '../../../../platform/problem.ts';
+import { ProblemError, unwrap } from '../../../../platform/problem.ts';
 import type { Parsed } from '../../../shared/flags.ts';
 import { planText } from '../plan-text.ts';
 import { estimateLines, estimateRun } from '../estimate.ts';
@@ -15,7 +15,11 @@ export async function planCommand(flags: Parsed, surface: Surface): Promise<Exit
   const json = wantsJson(surface, flags.on('json'));
   if (flags.text('from') !== null) return (await import('../draft.ts')).draftTasks(flags, surface, json);
   if (flags.text('out') !== null || flags.on('force')) {
-    throw failure('usage', '--out and --force need --from', 'skein plan --from SPEC.md --agent claude');
+    throw new ProblemError({
+      kind: 'usage',
+      what: '--out and --force need --from',
+      next: 'skein plan --from SPEC.md --agent claude',
+    });
   }
   const ready = unwrap(await prepareRunFromFlags(flags, surface));
   const { fleet, prepared, settings } = ready;

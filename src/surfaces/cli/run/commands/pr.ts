@@ -2,7 +2,7 @@
 import { tasksToPublish } from '../../../../features/run/delivery/publish-tasks.ts';
 import { pullRequestText } from '../../../../features/run/delivery/pull-request-text.ts';
 import type { PullRequest, TaskPullRequest } from '../../../../features/run/index.ts';
-import { failure, unwrap } from '../../../../platform/problem.ts';
+import { ProblemError, unwrap } from '../../../../platform/problem.ts';
 import type { Parsed } from '../../../shared/flags.ts';
 import { type Reply, skeinFile, type Surface } from '../../../shared/surface.ts';
 import { clean } from '../../../shared/terminal.ts';
@@ -18,12 +18,17 @@ export async function prCommand(flags: Parsed, surface: Surface): Promise<Reply>
   const { run, ids: tasks } = await tasksToDeliver(runs, flags, surface, false);
   const { view } = unwrap(await runs.read(run));
   if (view.run.landed === 0) {
-    throw failure('refused', `run ${run} has no ready changes to put in a pull request`, `skein runs open ${run}`);
+    throw new ProblemError({
+      kind: 'refused',
+      what: `run ${run} has no ready changes to put in a pull request`,
+      next: `skein runs open ${run}`,
+    });
   }
   const isPrinting = flags.on('print');
   const remote = flags.text('remote');
   const base = flags.text('base');
-  if (tasks.length > 0 && flags.on('each')) throw failure('usage', '--each takes no tasks', `skein pr ${run} --each`);
+  if (tasks.length > 0 && flags.on('each'))
+    throw new ProblemError({ kind: 'usage', what: '--each takes no tasks', next: `skein pr ${run} --each` });
   const { forge } = isPrinting ? {} : unwrap(await skeinFile(runs.repository));
   const options = {
     ...(remote === null ? {} : { remote }),

@@ -2,7 +2,7 @@
 import type { Prepared } from '../../../../features/run/index.ts';
 import type { Problem } from '../../../../platform/index.ts';
 import { planId } from '../../../../features/run/plan/plan-id.ts';
-import { failure, unwrap } from '../../../../platform/problem.ts';
+import { ProblemError, unwrap } from '../../../../platform/problem.ts';
 import type { Parsed } from '../../../shared/flags.ts';
 import { prepareRunFromFlags } from '../request.ts';
 import { failUnprepared, failWithEstimate } from '../estimate.ts';
@@ -19,11 +19,11 @@ export async function runCommand(flags: Parsed, surface: Surface): Promise<ExitC
   if (missingAgent !== null) return failWithEstimate(ready.value, missingAgent, surface, json);
 
   if ((flags.text('plan') ?? planId(prepared)) !== planId(prepared)) {
-    throw failure(
-      'refused',
-      'nothing was started: the tasks, the commit, the agents or the settings have changed since the plan was made',
-      'review the new plan, then start it',
-    );
+    throw new ProblemError({
+      kind: 'refused',
+      what: 'nothing was started: the tasks, the commit, the agents or the settings have changed since the plan was made',
+      next: 'review the new plan, then start it',
+    });
   }
 
   const display = createRunDisplay(surface, json);

@@ -3,7 +3,7 @@ import type { Runs } from '../../../../operations/repo/index.ts';
 import type { RunCost, RunRow } from '../../../../features/run/index.ts';
 import { listTasks } from '../../../../operations/repo/open.ts';
 import { chosenRun } from '../../../../operations/run-names.ts';
-import { failure, ProblemError, unwrap } from '../../../../platform/problem.ts';
+import { ProblemError, unwrap } from '../../../../platform/problem.ts';
 import { runsDocument } from '../../../shared/documents.ts';
 import { type Parsed, usage } from '../../../shared/flags.ts';
 import { hint } from '../../../shared/nearest.ts';
@@ -32,7 +32,11 @@ export async function runsCommand(flags: Parsed, surface: Surface): Promise<Exit
   if (action === 'list') return list(runs, json, surface);
   if (action === 'prune') return prune(runs, flags, json, surface);
   if (action === 'drop' && flags.words[1] === undefined) {
-    throw failure('usage', 'skein runs drop needs the number of the run to remove', 'skein runs drop 12');
+    throw new ProblemError({
+      kind: 'usage',
+      what: 'skein runs drop needs the number of the run to remove',
+      next: 'skein runs drop 12',
+    });
   }
   const run = unwrap(await chosenRun(runs, flags.words[1]));
   if (action === 'drop') {

@@ -13,7 +13,7 @@ import {
   skillSite,
 } from '../../../../features/run/history/skills/proposals.ts';
 import { shellWord } from '../../../../core/kernel/shell-quote.ts';
-import { failure, unwrap } from '../../../../platform/problem.ts';
+import { ProblemError, unwrap } from '../../../../platform/problem.ts';
 import type { Parsed } from '../../../shared/flags.ts';
 import { hint } from '../../../shared/nearest.ts';
 import type { Reply, Surface } from '../../../shared/surface.ts';
@@ -22,7 +22,7 @@ import { clean, plural, type Style, wrap } from '../../../shared/terminal.ts';
 const ACTIONS = ['list', 'show', 'accept', 'reject'];
 
 export async function skillsCommand(flags: Parsed, surface: Surface): Promise<Reply> {
-  const usageError = (what: string, next: string): Error => failure('usage', what, next);
+  const usageError = (what: string, next: string): Error => new ProblemError({ kind: 'usage', what, next });
   const [action = 'list', name = ''] = flags.words;
   const directory = flags.text('dir');
   if (!ACTIONS.includes(action)) {

@@ -4,7 +4,7 @@
  */
 import { namesMesh, normalizeMeshTarget } from '../../../../operations/mesh-targets.ts';
 import { hostTarget } from '../../../../operations/targets.ts';
-import { failure } from '../../../../platform/problem.ts';
+import { ProblemError } from '../../../../platform/problem.ts';
 import type { Parsed } from '../../../shared/flags.ts';
 import type { ExitCode, Reply, Surface } from '../../../shared/surface.ts';
 import { clean } from '../../../shared/terminal.ts';
@@ -37,7 +37,8 @@ export async function statusCommand(flags: Parsed, surface: Surface): Promise<Ex
 
 function dismissLoss(flags: Parsed, surface: Surface): Promise<Reply> {
   return operate(flags, surface, hostTarget(flags.words[0] ?? null), async (deployment) => {
-    if (deployment.kind !== 'postgres') throw failure('usage', '--dismiss-loss needs a cluster', 'pass --store');
+    if (deployment.kind !== 'postgres')
+      throw new ProblemError({ kind: 'usage', what: '--dismiss-loss needs a cluster', next: 'pass --store' });
     const notes = await deployment.dismissLoss(surface.env['SKEIN_ON_BEHALF_OF']);
     return { document: { schema: 'skein.loss-dismissed.v1', notes }, text: () => notes.map((note) => clean(note)) };
   });

@@ -6,7 +6,7 @@ import { askWhichTask } from '../chosen-task.ts';
 import { parseReadingOptions } from '../../config/config.ts';
 import { resolve } from 'node:path';
 import { shellWord } from '../../../../core/kernel/shell-quote.ts';
-import { failure, unwrap } from '../../../../platform/problem.ts';
+import { ProblemError, unwrap } from '../../../../platform/problem.ts';
 import type { Parsed } from '../../../shared/flags.ts';
 import { taskDocument } from '../../../shared/summary.ts';
 import type { Reply, Surface } from '../../../shared/surface.ts';
@@ -14,7 +14,7 @@ import { clean, plural } from '../../../shared/terminal.ts';
 
 export async function taskCommand(flags: Parsed, surface: Surface): Promise<Reply> {
   const misuse = findUsageError(flags);
-  if (misuse !== null) throw failure('usage', misuse, 'skein task --help');
+  if (misuse !== null) throw new ProblemError({ kind: 'usage', what: misuse, next: 'skein task --help' });
   const runs = unwrap(await surface.openRuns(surface.cwd));
   const [action, word = ''] = flags.words;
   if (action === 'dismiss') return dismiss(runs, flags, surface);
