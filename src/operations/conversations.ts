@@ -3,6 +3,7 @@
  * any, and each of those messages is a turn.
  */
 import { SkeinError } from '../core/kernel/index.ts';
+import { truncateAfter } from '../core/kernel/truncate.ts';
 import { referencedBlob } from '../core/protocol/index.ts';
 import type { SearchOptions } from '../features/fleet/index.ts';
 import type { Cost, TimelineEvent } from '../features/fleet/inspect/events.ts';
@@ -70,7 +71,7 @@ export async function listConversations(
     const first = group.at(-1)!;
     const found = data.get(first.id);
     const title = found && (textOf(found.data) ?? previewData(first, found));
-    return { agent, key, title: title === undefined ? null : clip(title, 200), turns: group.length, state, at };
+    return { agent, key, title: title === undefined ? null : truncateAfter(title, 200), turns: group.length, state, at };
   };
   const limited = next === null ? [] : [`Only the user's newest ${LISTED_MESSAGES_MAX} messages are grouped into conversations.`];
   return { items: groups.map(summarize), notes: [...notes, ...limited] };
@@ -151,7 +152,7 @@ function withoutEmptyKey(message: FleetMessage): FleetMessage {
 
 function toSaid(message: FleetMessage, found: ListedData): Said | null {
   const text = textOf(found.data);
-  if (text !== undefined) return { text: clip(text, TEXT_CHARS_MAX), isSummary: false };
+  if (text !== undefined) return { text: truncateAfter(text, TEXT_CHARS_MAX), isSummary: false };
   return found.data == null ? null : { text: previewData(message, found), isSummary: true };
 }
 
@@ -159,8 +160,4 @@ function toSaid(message: FleetMessage, found: ListedData): Said | null {
 function textOf(value: unknown): string | undefined {
   const text = typeof value === 'string' ? value : (Object(value) as { readonly text?: unknown }).text;
   return typeof text === 'string' && text !== '' ? text : undefined;
-}
-
-function clip(text: string, chars: number): string {
-  return text.length <= chars ? text : `${text.slice(0, chars).toWellFormed()}…`;
 }

@@ -17,6 +17,7 @@ import {
   SetValue,
   typeName,
 } from './values.ts';
+import { truncateAfter } from '../kernel/truncate.ts';
 
 const DAY_MS = 86_400_000n;
 const IP_TEXT_MAX = 43; // eight groups of four digits with separators, and a three-digit prefix
@@ -102,7 +103,7 @@ function parseIpv6(text: string): bigint | null {
   return [...head!, ...zeros, ...(tail ?? [])].reduce((sum, each) => (sum << 16n) | BigInt(`0x${each}`), 0n);
 }
 
-const quote = (text: string): string => JSON.stringify(text.length > 60 ? `${text.slice(0, 60)}...` : text);
+const quote = (text: string): string => JSON.stringify(truncateAfter(text, 60, '...'));
 
 const asDecimal = (value: Value): Decimal => (value instanceof Decimal ? value : typeError('decimal', value));
 const asDatetime = (value: Value): Datetime => (value instanceof Datetime ? value : typeError('datetime', value));

@@ -4,6 +4,7 @@
  * rejects one. There are no implicit conversions.
  */
 import { assert } from '../kernel/index.ts';
+import { truncateAfter } from '../kernel/truncate.ts';
 
 export type Long = number | bigint;
 export type Value = boolean | Long | string | EntityRef | SetValue | RecordValue | Extension;
@@ -179,7 +180,7 @@ export function showValue(value: Value, max = 200): string {
       : value instanceof Decimal
         ? (value.precise?.toString() ?? decimalText(value.value))
         : canonicalValueKey(value);
-  return text.length > max ? `${text.slice(0, max)}...` : text;
+  return truncateAfter(text, max, '...');
 }
 
 export function decimalText(tenThousandths: bigint): string {

@@ -4,6 +4,7 @@
  * messages between actors come from the journal like any other input. Ephemeral messages cannot be compared.
  */
 import { canonicalJson, fromUtf8, type Id, type Json, type Random, seededRandom } from '../kernel/index.ts';
+import { truncateAfter } from '../kernel/truncate.ts';
 import type {
   JournaledCommit,
   JournaledIncarnation,
@@ -209,7 +210,9 @@ function compareIntents(commit: JournaledCommit, batch: Batch): Difference | nul
   // Any remaining intent was stored originally but not requested in the replay. That is expected only after a load, when the host
   // itself restarts the activities that were in flight.
   const [at] = commit.inputs.some(({ input }) => input.kind === 'load') ? [] : intents.keys();
-  return at === undefined ? null : { what: `activity ${at}`, expected: clipped(intents.get(at)!), actual: 'not intended' };
+  return at === undefined
+    ? null
+    : { what: `activity ${at}`, expected: truncateAfter(intents.get(at)!, TEXT_MAX), actual: 'not intended' };
 }
 
 /**
@@ -249,7 +252,9 @@ function compareMessages(commit: JournaledCommit, batch: Batch): Difference | nu
   }
 
   const [unmatched] = stored;
-  return unmatched === undefined ? null : { what: unmatched.what, expected: clipped(unmatched.text), actual: 'not sent' };
+  return unmatched === undefined
+    ? null
+    : { what: unmatched.what, expected: truncateAfter(unmatched.text, TEXT_MAX), actual: 'not sent' };
 }
 
 function messageText(
@@ -308,9 +313,8 @@ export function aroundDifference(expected: string, actual: string): { readonly e
   while (same < expected.length && expected[same] === actual[same]) same += 1;
   const from = Math.max(0, same - TEXT_MAX / 4);
   const lead = from > 0 ? '…' : '';
-  return { expected: lead + clipped(expected.slice(from)), actual: lead + clipped(actual.slice(from)) };
-}
-
-function clipped(text: string): string {
-  return text.length > TEXT_MAX ? `${text.slice(0, TEXT_MAX)}…` : text;
+  return {
+    expected: lead + truncateAfter(expected.slice(from), TEXT_MAX),
+    actual: lead + truncateAfter(actual.slice(from), TEXT_MAX),
+  };
 }

@@ -60,4 +60,5 @@ export type { naturalExp, naturalLog } from './math.ts';
 export type { isJson } from './is-json.ts';
 export type { estimateFlag, estimateSuffix, formatSpending } from './cost-estimate.ts';
 export type { shortenNote } from './shorten-note.ts';
+export type { truncate, truncateAfter } from './truncate.ts';
 export type { AnswerTo, dispatchQuery, QuestionOf } from './queries.ts';

@@ -1,6 +1,8 @@
 /** Limits the length of a note that a prompt quotes. */
+import { truncateAfter } from './truncate.ts';
+
 const NOTE_CHARS_MAX = 1000;
 
 export function shortenNote(text: string): string {
-  return text.length > NOTE_CHARS_MAX ? `${text.slice(0, NOTE_CHARS_MAX)}…` : text;
+  return truncateAfter(text, NOTE_CHARS_MAX);
 }

@@ -12,6 +12,7 @@ import {
   setField,
   SkeinError,
 } from '../../core/kernel/index.ts';
+import { truncate } from '../../core/kernel/truncate.ts';
 import { ActivityError } from '../../runtime/embedded/activity.ts';
 import { retryAfterMs } from '../../runtime/embedded/retry-after.ts';
 import type { StoredError } from './core/index.ts';
@@ -102,7 +103,7 @@ export function takeDetail(error: unknown): string | undefined {
 export function storedError(thrown: unknown, causes: number = CAUSES_MAX): StoredError {
   const stored: { -readonly [K in keyof StoredError]: StoredError[K] } = {
     kind: 'step',
-    message: truncate(errorMessage(thrown)),
+    message: truncate(errorMessage(thrown), MESSAGE_CHARS_MAX),
   };
   const fields: Record<string, Json> = (stored.fields = {});
   if (isFinal(thrown)) stored.isFinal = true;
@@ -118,7 +119,10 @@ export function storedError(thrown: unknown, causes: number = CAUSES_MAX): Store
     if (className !== thrown.name && className !== '') stored.className = className.slice(0, FIELD_CHARS_MAX);
     // The stack starts with the error message. Shorten the message first, or a long message would leave no room for the frames.
     if (typeof thrown.stack === 'string') {
-      stored.stack = truncate(thrown.stack.replace(thrown.message, (text) => truncate(text, 1000)));
+      stored.stack = truncate(
+        thrown.stack.replace(thrown.message, (text) => truncate(text, 1000)),
+        MESSAGE_CHARS_MAX,
+      );
     }
     // An `AggregateError` without a cause uses its last error instead.
     const { cause = (thrown as Partial<AggregateError>).errors?.at?.(-1) as unknown } = thrown;
@@ -174,8 +178,4 @@ function requestedWaitMs(error: object): number | undefined {
     return typeof value === 'string' || typeof value === 'number' ? String(value) : undefined;
   };
   return retryAfterMs({ 'retry-after-ms': read('retry-after-ms'), 'retry-after': read('retry-after') }) ?? undefined;
-}
-
-function truncate(text: string, chars = MESSAGE_CHARS_MAX): string {
-  return text.length <= chars ? text : `${text.slice(0, chars - 1)}…`;
 }

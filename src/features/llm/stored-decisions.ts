@@ -5,6 +5,7 @@
  * it `authorize TOOL HASH`, after the parsed input and the reason for the approval, both of which a deploy can change.
  */
 import { sha256Hex } from '../../core/kernel/index.ts';
+import { truncateAfter } from '../../core/kernel/truncate.ts';
 import { currentBranch } from '../flow/inference.ts';
 import type { AgentContext } from '../flow/definition/context.ts';
 import { isNumbered, type LoggedOperation } from '../flow/core/index.ts';
@@ -135,7 +136,7 @@ export function defaultReason(tool: string): string {
 
 /** The reason of an approval request. */
 export function taggedReason(reason: string, tag: string): string {
-  const shortened = reason.length > REASON_CHARS_MAX ? `${reason.slice(0, REASON_CHARS_MAX)}…` : reason;
+  const shortened = truncateAfter(reason, REASON_CHARS_MAX);
   return `${shortened.toWellFormed()} [call ${tag}]`;
 }
 

@@ -137,7 +137,6 @@ export {
   fenced,
   NOT_MEASURED,
   oneLine,
-  shortened,
   shortfallReasons,
   uncheckedLines,
   unusableOutputLines,

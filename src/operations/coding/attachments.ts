@@ -8,6 +8,7 @@ import { existsSync } from 'node:fs';
 import { mkdir, readdir, rm, symlink, writeFile } from 'node:fs/promises';
 import { tmpdir } from 'node:os';
 import { dirname, join, resolve } from 'node:path';
+import { truncateAfter } from '../../core/kernel/truncate.ts';
 import { ForgeError } from '../../features/forges/index.ts';
 import { ATTACHMENT_LIMITS, ATTACHMENT_NOTES, safeStem } from '../../shared/agents/attachments.ts';
 import { imageFormat, NOT_AN_IMAGE } from '../../shared/agents/images.ts';
@@ -168,7 +169,7 @@ async function tryDownload(source: string, download: Download | undefined): Prom
 }
 
 function quote(text: string): string {
-  return JSON.stringify(text.length > QUOTED_CHARS_MAX ? `${text.slice(0, QUOTED_CHARS_MAX)}…` : text);
+  return JSON.stringify(truncateAfter(text, QUOTED_CHARS_MAX));
 }
 
 function shortHash(text: string, digits: number): string {

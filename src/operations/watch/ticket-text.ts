@@ -1,4 +1,5 @@
 /** What `skein watch` writes on tickets and pull requests. Named people are the accounts that may steer work. */
+import { truncate } from '../../core/kernel/truncate.ts';
 import { labelText } from '../../core/protocol/runs/completion.ts';
 import { sha256Hex } from '../../core/kernel/index.ts';
 import { escapeMarkdown, evidenceMarkdown } from '../../features/run/verdict/evidence-display.ts';
@@ -230,5 +231,5 @@ export function paragraphs(...parts: readonly string[]): string {
 
 function shortLine(text: string): string {
   const line = text.replaceAll(/\s+/g, ' ');
-  return line.length <= ITEM_CHARS_MAX ? line : `${line.slice(0, ITEM_CHARS_MAX - 3).toWellFormed()}...`;
+  return truncate(line, ITEM_CHARS_MAX, '...');
 }

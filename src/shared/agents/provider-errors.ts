@@ -3,6 +3,7 @@
  * none of these. The input is always an error event of the agent program, never text produced by a tool, the model or the task.
  */
 import type { work } from '../../core/contracts/index.ts';
+import { truncate } from '../../core/kernel/truncate.ts';
 import { parseRequestedWaitMs, parseResetTime } from './reset-times.ts';
 
 /** The fatal error that an agent program reported. */
@@ -79,7 +80,7 @@ export function classifyUnreachable({ message, status, isOwn, isUnreachable }: A
 export function oneLine(message: string): string {
   const line = message.replaceAll(/\s+/g, ' ').trim();
   // Truncation may split a surrogate pair, which a record cannot store. The UTF-8 round trip replaces the leftover half.
-  return Buffer.from(line.length <= MESSAGE_MAX ? line : `${line.slice(0, MESSAGE_MAX - 1)}…`).toString();
+  return Buffer.from(truncate(line, MESSAGE_MAX)).toString();
 }
 
 function refusalKind(

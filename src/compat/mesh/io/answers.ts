@@ -2,6 +2,7 @@
 import { hash } from 'node:crypto';
 import { mesh } from '../../../core/contracts/index.ts';
 import { errorMessage } from '../../../core/kernel/index.ts';
+import { truncate } from '../../../core/kernel/truncate.ts';
 
 export const ANSWER_BYTES_MAX: number = 1024 * 1024;
 const EXCERPT_MAX = 1_000;
@@ -50,5 +51,5 @@ export function errorToConflict(error: unknown, text: string): AgentRefusal {
 }
 
 export function excerpt(text: string): string {
-  return (text.length > EXCERPT_MAX ? `${text.slice(0, EXCERPT_MAX - 1)}…` : text).toWellFormed();
+  return truncate(text, EXCERPT_MAX).toWellFormed();
 }

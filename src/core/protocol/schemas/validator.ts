@@ -4,6 +4,7 @@
  */
 import type { TSchema } from 'typebox';
 import { copyJson, InvalidDataError, InvalidOptionError, isPlainObject, errorMessage, jsonPointer } from '../../kernel/index.ts';
+import { truncateAfter } from '../../kernel/truncate.ts';
 import { type Checker, validatorLibrary } from './schema.ts';
 import { findSchemaMistake } from './schema-mistakes.ts';
 import {
@@ -153,5 +154,5 @@ function violation(what: string, findings: readonly Finding[]): InvalidDataError
 
 function formatFinding({ path, message }: Finding): string {
   const text = `${path}: ${message}`;
-  return text.length > MESSAGE_CHARS_MAX ? `${text.slice(0, MESSAGE_CHARS_MAX)}…` : text;
+  return truncateAfter(text, MESSAGE_CHARS_MAX);
 }

@@ -12,6 +12,7 @@ import {
   errorMessage,
   PayloadTooLargeError,
 } from '../../../core/kernel/index.ts';
+import { truncateAfter } from '../../../core/kernel/truncate.ts';
 import { activeTrace } from '../../../platform/tracing/spans.ts';
 import { type TraceContext, pickTraceContext } from '../../../core/ports/trace-context.ts';
 import type { Contract, Validator } from '../../../core/protocol/index.ts';
@@ -170,5 +171,5 @@ export function withNonRetryableValidation<T>(act: () => T): T {
 /** The start of another program's text, for an error message. */
 export function excerpt(text: string): string {
   const trimmed = text.trim();
-  return trimmed.length > EXCERPT_CHARS_MAX ? `${trimmed.slice(0, EXCERPT_CHARS_MAX)}…` : trimmed;
+  return truncateAfter(trimmed, EXCERPT_CHARS_MAX);
 }

@@ -6,6 +6,7 @@
  *
  * `forEachWithin` makes the calls, and interrupts one that blocks the process for longer than `spinLimitMs`.
  */
+import { truncateAfter } from '../../../core/kernel/truncate.ts';
 import { CancelledError, checkArgument, is, errorMessage, SkeinError } from '../../../core/kernel/index.ts';
 import type { Contract } from '../../../core/protocol/index.ts';
 import type { ActionContext, ActionHandlers } from '../../flow/definition/actions.ts';
@@ -260,7 +261,7 @@ export function freezePayload<T>(value: T): T {
 }
 
 export function truncateReason(reason: string): string {
-  return reason.length > REASON_CHARS_MAX ? `${reason.slice(0, REASON_CHARS_MAX)}...`.toWellFormed() : reason.toWellFormed();
+  return truncateAfter(reason, REASON_CHARS_MAX, '...').toWellFormed();
 }
 
 function isThenable(value: unknown): boolean {

@@ -22,7 +22,7 @@ export {
   completionTrailer,
 } from '../delivery/core/commit-message.ts';
 export { isOutage, attemptVerdict } from '../history/core/attempt-verdict.ts';
-export { ATTEMPTS_MAX, clip } from './record-size.ts';
+export { ATTEMPTS_MAX } from './record-size.ts';
 export { withStandings } from '../history/core/standings.ts';
 export { flagChange } from '../verdict/core/screening/screen.ts';
 export { newSuppressions } from '../verdict/core/scanner-results.ts';
@@ -97,7 +97,7 @@ export { allReviewReasons, boundedReasons, mayInstallOnline, pendingReasons } fr
 export { heldFlags } from '../verdict/core/holds.ts';
 export { shortfallReasons } from '../verdict/core/shortfalls.ts';
 export { toTipBaseline, unusableOutputLines } from '../verdict/core/tip-baseline.ts';
-export { escapeMarkdown, fenced, oneLine, shortened } from '../verdict/core/markdown-text.ts';
+export { escapeMarkdown, fenced, oneLine } from '../verdict/core/markdown-text.ts';
 export { searchTerms, specialCases, type Branch } from '../verdict/core/screening/special-cases.ts';
 export { asksOnlyForComments, stillFailing } from '../verdict/core/task-wording.ts';
 export { readPatch } from '../verdict/core/screening/patch.ts';

@@ -3,12 +3,12 @@
  * user.
  */
 import { estimateFlag } from '../../../core/kernel/cost-estimate.ts';
+import { truncate } from '../../../core/kernel/truncate.ts';
 import { AGENT_FORMATS } from '../../../core/protocol/runs/run-options.ts';
 import { unreachable } from '../../../core/kernel/index.ts';
 import type { work } from '../../../core/contracts/index.ts';
 import type { ActivityOutcome } from '../../../core/ports/index.ts';
 import { formatExceededLimit } from '../../../core/budget/limit-text.ts';
-import { clip } from './record-size.ts';
 
 export type Spending = Pick<
   work.AgentResult,
@@ -77,9 +77,9 @@ export function describeOutcome(outcome: ActivityOutcome): string {
     case 'done':
       return '';
     case 'refused':
-      return clip(`${outcome.refusal.reason}: ${outcome.refusal.detail}`, 500);
+      return truncate(`${outcome.refusal.reason}: ${outcome.refusal.detail}`, 500, '');
     default:
-      return clip(outcome.detail, 500);
+      return truncate(outcome.detail, 500, '');
   }
 }
 
@@ -107,6 +107,6 @@ export function describeAgentFailure(value: work.AgentResult, run: string): stri
 
 /** Formats the last line of a program's output as a suffix. It usually explains why the program exited. */
 function lastLine(text: string): string {
-  const line = clip(text.trimEnd().split('\n').at(-1)!.trim(), 400);
+  const line = truncate(text.trimEnd().split('\n').at(-1)!.trim(), 400, '');
   return line === '' ? '' : `: ${line}`;
 }

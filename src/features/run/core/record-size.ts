@@ -1,5 +1,6 @@
 /** Keeps a task's record within the size that a host can store. Fields that decide whether a change lands are never dropped. */
 import type { work } from '../../../core/contracts/index.ts';
+import { truncate } from '../../../core/kernel/truncate.ts';
 import { isContender } from './records.ts';
 
 /**
@@ -8,11 +9,6 @@ import { isContender } from './records.ts';
 export const ATTEMPTS_MAX = 250;
 const RECORD_CHARS_MAX = 256 * 1024;
 const VERDICTS_MAX = 300; // enough for the run's checks and the task's own; checks of landed tasks come last and may be dropped
-
-/** Truncates text to at most `max` UTF-16 code units, without splitting a surrogate pair. */
-export function clip(text: string, max: number): string {
-  return text.length <= max ? text : text.slice(0, max).replace(/[\uD800-\uDBFF]$/, '');
-}
 
 /** Drops details, the least useful first, until the record fits. The journal still has all of them. */
 export function fitTaskRecord<T extends work.TaskRecord>(task: T): T {
@@ -51,7 +47,7 @@ function withBriefHistory<T extends work.TaskRecord>(task: T): T {
     } = attempt;
     return {
       ...rest,
-      failure: clip(attempt.failure, 8192),
+      failure: truncate(attempt.failure, 8192, ''),
       ...(outcome === 'landed' && decisionRecord !== undefined ? { decisionRecord } : {}),
       files: [],
       violations: shortenViolations(attempt.violations, 1, 80),
@@ -77,8 +73,8 @@ function withBriefFindings<T extends work.TaskRecord>(task: T): T {
     landing: landing && { ...landing, ...withoutFileList(landing), violations: shortenViolations(landing.violations, 5, 500) },
     verdicts: verdicts.slice(0, VERDICTS_MAX).map((verdict) => ({
       ...verdict,
-      cause: clip(verdict.cause, 80),
-      ...(verdict.notCompared && { notCompared: clip(verdict.notCompared, 80) }),
+      cause: truncate(verdict.cause, 80, ''),
+      ...(verdict.notCompared && { notCompared: truncate(verdict.notCompared, 80, '') }),
     })),
   };
 }
@@ -104,5 +100,5 @@ function withoutPlaces({ lines, hunks, mutants, ...rest }: work.Measurements): w
 }
 
 function shortenViolations(violations: readonly work.Violation[], count: number, length: number): work.Violation[] {
-  return violations.slice(0, count).map(({ rule, detail }) => ({ rule, detail: clip(detail, length) }));
+  return violations.slice(0, count).map(({ rule, detail }) => ({ rule, detail: truncate(detail, length, '') }));
 }

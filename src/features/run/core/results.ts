@@ -3,7 +3,7 @@
  * written when the task lands, so it never changes. Also selects the decisions of earlier attempts for a task's next one.
  */
 import type { work } from '../../../core/contracts/index.ts';
-import { clip } from './record-size.ts';
+import { truncateAfter } from '../../../core/kernel/truncate.ts';
 import type { QueuedTask } from './task-states.ts';
 
 const CHECKS_MAX = 20;
@@ -107,7 +107,7 @@ const WHY_NOT_LANDED: Partial<Record<work.AttemptRecord['outcome'], string>> = {
 function whyNotLanded({ outcome, violations: [violation], failure }: work.AttemptRecord): string {
   const cause = outcome === 'agent-failed' && failure !== '' ? failure.split('\n')[0] : WHY_NOT_LANDED[outcome];
   const why = cause ?? (violation === undefined ? outcome : `rejected, ${violation.rule}: ${violation.detail}`);
-  return why.length <= WHY_CHARS_MAX ? why : `${clip(why, WHY_CHARS_MAX)} [cut]`;
+  return truncateAfter(why, WHY_CHARS_MAX, ' [cut]');
 }
 
 function withoutLists(result: work.TaskResult): work.TaskResult {

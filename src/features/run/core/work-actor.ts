@@ -19,12 +19,12 @@ import { costLimit } from '../../../core/budget/cost-limit.ts';
 import type { Millis } from '../../../core/kernel/index.ts';
 import { unreachable } from '../../../core/kernel/index.ts';
 import { system, work } from '../../../core/contracts/index.ts';
+import { truncate } from '../../../core/kernel/truncate.ts';
 import type { Context, Effects, ActivityOutcome, Actor, ActorInput, StoredRecord } from '../../../core/ports/index.ts';
 import type { Contract, Envelope } from '../../../core/protocol/index.ts';
 import { currentUsageLimit, describeRefusal } from '../agents/core/rate-limits.ts';
 import { runEnding } from './ending.ts';
 import { earlyAttempts } from './lanes.ts';
-import { clip } from './record-size.ts';
 import { isActive, isBusy, isRemeasuring } from './records.ts';
 import type {
   AssessingTask,
@@ -300,7 +300,7 @@ export class WorkActor implements Actor<ActorInput, WorkQuestion, WorkView> {
 
     if (ending === 'halted') {
       const detail = `the remaining tasks need agents that are halted: ${(run.held ?? []).join(', ')}`;
-      this.#stopping.stop('killed', clip(detail, DETAIL_MAX), false);
+      this.#stopping.stop('killed', truncate(detail, DETAIL_MAX, ''), false);
       return this.#stopping.settle('stopped');
     }
 

@@ -3,11 +3,12 @@
  * it stays plain text.
  */
 import type { work } from '../../../core/contracts/index.ts';
+import { truncate } from '../../../core/kernel/truncate.ts';
 import { labelText } from '../../../core/protocol/runs/completion.ts';
 import type { RunView } from '../types.ts';
 import { isPlainMerge } from '../verdict/core/earlier-work.ts';
 import { defuseClosing, inlineProse } from '../verdict/core/markdown-prose.ts';
-import { escapeMarkdown, oneLine, shortened } from '../verdict/core/markdown-text.ts';
+import { escapeMarkdown, oneLine } from '../verdict/core/markdown-text.ts';
 import { defuseTrailers, IDENTITY_TRAILER } from './core/commit-message.ts';
 import { describeRounds, landedRounds, type Round, taskNotes, type TaskText } from './pull-request-rounds.ts';
 import { shownCostLimit } from '../../../core/budget/cost-limit.ts';
@@ -78,7 +79,7 @@ export function pullRequestText(
   const titles = originals.map(({ spec }) => oneLine(spec.title));
   const title = titles.length === 1 ? titles[0]! : `${titles.length} tasks: ${titles.join('; ')}`;
   return {
-    title: defuseTrailers(shortened(title, TITLE_CHARS_MAX)).trim(),
+    title: defuseTrailers(truncate(title, TITLE_CHARS_MAX, '...')).trim(),
     body: `${defuseTrailers(defuseClosing(body.join('\n')))}\n${identityComment(originals)}`,
   };
 }

@@ -4,6 +4,7 @@
  */
 import { stat } from 'node:fs/promises';
 import { isAbsolute, join, normalize, resolve } from 'node:path';
+import { truncate } from '../../../core/kernel/truncate.ts';
 import { unusableProgramNotes } from '../../../shared/agents/presets/resolve-agent.ts';
 import { isUnpriced } from '../../../shared/agents/cost/agent-pricing.ts';
 import { priceRemedy } from '../../../shared/agents/cost/price-notes.ts';
@@ -25,7 +26,6 @@ import { mcpNotes } from '../../../shared/agents/memory/access.ts';
 import { placeholderNotes } from '../../../shared/agents/shell-line.ts';
 import { NO_TIME_LIMIT_MS } from '../../../core/kernel/duration.ts';
 import { shellWord } from '../../../core/kernel/shell-quote.ts';
-import { clip } from '../core/record-size.ts';
 import { templateProblem } from '../delivery/core/commit-message.ts';
 import { makePlan } from './core/plan.ts';
 import { sortByDependencies } from '../tasks/core/task-order.ts';
@@ -225,7 +225,7 @@ export async function prepare(
     ...(skipped.length === 0 ? {} : { skipped: [...skipped] }),
     agents: [...userAgents, ...goals.agents],
     checks,
-    ...(detected.jobsNotRun.length > 0 && { jobsNotRun: detected.jobsNotRun.slice(0, 10).map((job) => clip(job, 300)) }),
+    ...(detected.jobsNotRun.length > 0 && { jobsNotRun: detected.jobsNotRun.slice(0, 10).map((job) => truncate(job, 300, '')) }),
     probes: [...goals.probes],
     services: [...goals.services],
     setup,

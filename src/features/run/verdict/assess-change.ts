@@ -3,9 +3,9 @@
  * comparison with the task's earlier candidates.
  */
 import type { work } from '../../../core/contracts/index.ts';
+import { truncate } from '../../../core/kernel/truncate.ts';
 import type { ActivityFunction, ActivityIo } from '../../../runtime/embedded/index.ts';
 import { type Checks, readVerdicts, runChecks, testsInState, TreeEditor, type Verdict } from '../checks/io/index.ts';
-import { clip } from '../core/record-size.ts';
 import type { WorkTable } from '../activity-options.ts';
 import { isUnstable } from './core/landing-rule.ts';
 import { isTestFile } from './core/screening/file-roles.ts';
@@ -102,7 +102,7 @@ async function crossTest(
   }
   if (failing.length === 0) return [];
 
-  const named = failing.slice(0, TESTS_NAMED).map((test) => clip(test, NAME_CHARS_MAX));
+  const named = failing.slice(0, TESTS_NAMED).map((test) => truncate(test, NAME_CHARS_MAX, ''));
   return [{ codeOf: subject.fence, testsOf: author.fence, failed: failing.length, failing: named }];
 }
 

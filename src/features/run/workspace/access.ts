@@ -5,6 +5,7 @@
 import { homedir } from 'node:os';
 import { isAbsolute, join, posix, resolve } from 'node:path';
 import type { work } from '../../../core/contracts/index.ts';
+import { truncateAfter } from '../../../core/kernel/truncate.ts';
 import { presetForAgent } from '../../../shared/agents/presets/preset-table.ts';
 import { detectLogin } from '../../../shared/agents/presets/resolve-agent.ts';
 import { ignoredMatching } from '../../../shared/workspace/environment/granted-files.ts';
@@ -62,7 +63,7 @@ export async function checkedAccess(access: work.Access, repository: string): Pr
       const fault = isMalformed
         ? usageFault(`must be one line of 1 to ${ENTRY_LENGTH_MAX} characters`)
         : await faults[list](entry);
-      const shown = JSON.stringify(entry.length > 200 ? `${entry.slice(0, 200)}…` : entry);
+      const shown = JSON.stringify(truncateAfter(entry, 200));
       if (fault !== null) found.push({ ...fault, text: `${SETTINGS[list]}: ${shown}: ${fault.text}` });
     }
   }

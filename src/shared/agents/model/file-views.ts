@@ -1,5 +1,6 @@
 /** What the tools `read` and `search` show of files. Whatever does not fit is named, with the way to get it. */
 import { createContext, Script } from 'node:vm';
+import { truncateAfter } from '../../../core/kernel/truncate.ts';
 import { ToolError } from './files.ts';
 import { splitLines } from './text-edit.ts';
 
@@ -76,7 +77,5 @@ export class Search {
 }
 
 function clip(line: string): string {
-  return line.length <= LINE_CHARS_MAX
-    ? line
-    : `${line.slice(0, LINE_CHARS_MAX)} [${line.length - LINE_CHARS_MAX} more characters]`;
+  return truncateAfter(line, LINE_CHARS_MAX, ` [${line.length - LINE_CHARS_MAX} more characters]`);
 }

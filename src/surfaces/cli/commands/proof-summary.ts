@@ -1,4 +1,5 @@
 /** Tells in a few lines what a verified proof shows. It uses only the proved facts. */
+import { truncateAfter } from '../../../core/kernel/truncate.ts';
 import { recordText } from '../../../core/structures/plain-names.ts';
 import { getField, type Json } from '../../../core/kernel/index.ts';
 import { referencedBlob } from '../../../core/protocol/stored-payload.ts';
@@ -85,5 +86,5 @@ function show(value: unknown): string {
 }
 
 function shorten(text: string): string {
-  return text.length <= VALUE_CHARS ? text : `${text.slice(0, VALUE_CHARS).toWellFormed()}... (${text.length} characters)`;
+  return truncateAfter(text, VALUE_CHARS, `... (${text.length} characters)`);
 }

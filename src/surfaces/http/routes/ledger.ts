@@ -2,6 +2,7 @@
  * The routes that list the ledgers, search one, and read an entry with its inclusion proof (the Merkle path that shows that the
  * entry is part of the ledger).
  */
+import { truncateAfter } from '../../../core/kernel/truncate.ts';
 import { listLedgers } from '../../../operations/index.ts';
 import { parseEntryBody, formatEntry, type LedgerSource, type ReadEntry, readEntry } from '../../../operations/ledger/index.ts';
 import { SkeinError } from '../../../core/kernel/index.ts';
@@ -138,5 +139,5 @@ function summarizeEntry(entry: ReadEntry): string {
 }
 
 function toEntryRow({ index, kind, at, cause }: ReadEntry, summary: string) {
-  return { index, kind, at, cause, summary: summary.length > SUMMARY_CHARS ? `${summary.slice(0, SUMMARY_CHARS)}…` : summary };
+  return { index, kind, at, cause, summary: truncateAfter(summary, SUMMARY_CHARS) };
 }

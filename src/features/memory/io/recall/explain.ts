@@ -1,5 +1,6 @@
 /** Formats the results of a recall, each with an explanation of why it was found. */
 import { memory } from '../../../../core/contracts/index.ts';
+import { truncate } from '../../../../core/kernel/truncate.ts';
 import type { Result } from './selection.ts';
 
 export const WHY_CHARS_MAX = 512;
@@ -35,7 +36,7 @@ export function formatResult({ engram: record, copies, confidence, authors, why 
     id,
     scope,
     type,
-    text: truncateText(displayText(record), memory.TEXT_CHARS_MAX), // other replicas can write any length
+    text: truncate(displayText(record), memory.TEXT_CHARS_MAX), // other replicas can write any length
     author,
     ...(from === undefined || from.length > memory.WHO_CHARS_MAX ? {} : { from }),
     ...(record.user === undefined ? {} : { user: record.user }),
@@ -43,18 +44,14 @@ export function formatResult({ engram: record, copies, confidence, authors, why 
     confidence,
     at,
     contested,
-    why: truncateText([...why, ...details].join(' · '), WHY_CHARS_MAX),
+    why: truncate([...why, ...details].join(' · '), WHY_CHARS_MAX),
   };
 }
 
 export function formatWordList(words: readonly string[]): string {
-  const quoted = words.slice(0, LISTED_MAX).map((word) => `"${truncateText(word, 64)}"`);
+  const quoted = words.slice(0, LISTED_MAX).map((word) => `"${truncate(word, 64)}"`);
   if (words.length > LISTED_MAX) quoted.push(`${words.length - LISTED_MAX} more`);
   return quoted.length < 2 ? quoted.join('') : `${quoted.slice(0, -1).join(', ')} and ${quoted.at(-1)}`;
-}
-
-export function truncateText(text: string, charsMax: number): string {
-  return text.length <= charsMax ? text : `${text.slice(0, charsMax - 1).replace(/[\ud800-\udbff]$/, '')}…`;
 }
 
 /**

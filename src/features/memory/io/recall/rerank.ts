@@ -1,7 +1,8 @@
 /** Reranks the best results of a recall with a cross-encoder: a model that scores the query together with each text. */
 import { errorMessage } from '../../../../core/kernel/index.ts';
+import { truncate } from '../../../../core/kernel/truncate.ts';
 import { RERANK_MS } from '../models/local-models.ts';
-import { truncateText, type Scored } from './explain.ts';
+import { type Scored } from './explain.ts';
 import { fuseReranked } from './fusion.ts';
 
 export const RERANK_COUNT = 30;
@@ -36,9 +37,9 @@ export async function rerankResults(
   const timeout = Promise.withResolvers<never>();
   const timer = setTimeout(() => timeout.reject(new Error(`no answer within ${RERANK_MS} ms`)), RERANK_MS);
   try {
-    const texts = best.map(({ engram: record }) => truncateText(record.text, TEXT_CHARS_MAX));
+    const texts = best.map(({ engram: record }) => truncate(record.text, TEXT_CHARS_MAX));
     const endings = previous.map((text) => text.slice(-PREVIOUS_CHARS_MAX).toWellFormed());
-    const scores = await Promise.race([rerank(truncateText(query, QUERY_CHARS_MAX), texts, endings), timeout.promise]);
+    const scores = await Promise.race([rerank(truncate(query, QUERY_CHARS_MAX), texts, endings), timeout.promise]);
     if (scores?.length !== best.length || !scores.every(Number.isFinite)) {
       throw new Error('it did not return one number for each text');
     }
@@ -49,7 +50,7 @@ export async function rerankResults(
     const ordered = [...best.keys()].toSorted((a, b) => fused[b]! - fused[a]!).map((i) => best[i]!);
     return { results: [...ordered, ...results.slice(RERANK_COUNT)], gaps };
   } catch (error) {
-    const gap = `the reranker failed, so the results keep their first order: ${truncateText(errorMessage(error), 300)}`;
+    const gap = `the reranker failed, so the results keep their first order: ${truncate(errorMessage(error), 300)}`;
     // Also emit a process warning, because a handler's `ctx.recall` does not return `gaps`.
     if (performance.now() - warnedAt >= WARNING_EVERY_MS) {
       warnedAt = performance.now();

@@ -7,8 +7,9 @@
  * same `content` hash.
  */
 import type { memory } from '../../../../core/contracts/index.ts';
+import { truncate } from '../../../../core/kernel/truncate.ts';
 import { duplicateHash } from './document.ts';
-import { truncateText, type Explained, type Scored, formatWordList, formatResult, WHY_CHARS_MAX } from './explain.ts';
+import { type Explained, type Scored, formatWordList, formatResult, WHY_CHARS_MAX } from './explain.ts';
 import { fuseRanks, fuseScores } from './fusion.ts';
 import type { Entry, IndexFile } from './index-file.ts';
 import { findMatches, filterExpression } from './matches.ts';
@@ -121,7 +122,7 @@ class Search {
     const best = results.slice(0, limit);
     const linked = this.#linked(best, hops).slice(0, Math.max(limit - best.length, Math.ceil(limit / 4)));
     const found = [...best, ...linked].slice(0, RESULTS_MAX).map((each) => formatResult(each, this.#search.now));
-    return { found, gaps: gaps.slice(0, GAPS_MAX).map((gap) => truncateText(gap, WHY_CHARS_MAX)) };
+    return { found, gaps: gaps.slice(0, GAPS_MAX).map((gap) => truncate(gap, WHY_CHARS_MAX)) };
   }
 
   /** Returns the best matches that pass the filters or, if the query has no keywords, the newest memories. */
@@ -219,7 +220,7 @@ class Search {
     for (const { text, links } of records) {
       for (const { kind, to } of links) {
         const target = this.#readIfTagged(to);
-        if (target !== null) yield [target, `is pointed to by "${truncateText(text, 60)}" (${kind})`];
+        if (target !== null) yield [target, `is pointed to by "${truncate(text, 60)}" (${kind})`];
       }
     }
     const texts = new Map(records.map(({ id, text }) => [id, text]));
@@ -229,7 +230,7 @@ class Search {
     for (const { id } of this.#file.entriesAt(rows.slice(-LINKED_MAX).toReversed())) {
       const source = this.#readIfTagged(id);
       const link = source?.links.find(({ to }) => texts.has(to));
-      if (link !== undefined) yield [source!, `points to "${truncateText(texts.get(link.to)!, 60)}" (${link.kind})`];
+      if (link !== undefined) yield [source!, `points to "${truncate(texts.get(link.to)!, 60)}" (${link.kind})`];
     }
   }
 

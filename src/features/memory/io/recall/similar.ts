@@ -1,6 +1,6 @@
 /** The interface through which recall uses a semantic search, and a wrapper that guards against its failures. */
 import { errorMessage } from '../../../../core/kernel/index.ts';
-import { truncateText } from './explain.ts';
+import { truncate } from '../../../../core/kernel/truncate.ts';
 
 /** Finds memories by meaning, for example in an index of embeddings. */
 export interface Similar {
@@ -58,7 +58,7 @@ export async function askSimilar(
   } catch (error) {
     return {
       ids: [],
-      gaps: [`semantic search failed (${truncateText(errorMessage(error), 400)}): the results match by words only`],
+      gaps: [`semantic search failed (${truncate(errorMessage(error), 400)}): the results match by words only`],
     };
   }
 }

@@ -4,6 +4,7 @@
  * outcomes. It calls no member itself: `poll` emits effects that ask for the calls, and `answer` receives their results. Times
  * from the coordinator are converted to the local clock by subtracting `clock.offsetMs`.
  */
+import { truncateAfter } from '../../../../core/kernel/truncate.ts';
 import type { ClockEstimate } from '../clock-bound.ts';
 import { chunks, driftMs } from './link.ts';
 import type { HostEffect, HostInput, HostOperation } from './machines.ts';
@@ -327,6 +328,5 @@ function round(ms: number): number {
 }
 
 function shorten(reason: string): string {
-  if (reason.length <= REASON_LENGTH_MAX) return reason;
-  return `${reason.slice(0, REASON_LENGTH_MAX).replace(/[\ud800-\udbff]$/, '')}... (${reason.length} characters)`;
+  return truncateAfter(reason, REASON_LENGTH_MAX, `... (${reason.length} characters)`);
 }

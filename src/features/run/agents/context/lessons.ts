@@ -11,7 +11,7 @@
  */
 import type { memory, work } from '../../../../core/contracts/index.ts';
 import { sha256Hex } from '../../../../core/kernel/index.ts';
-import { clip } from '../../core/record-size.ts';
+import { truncate } from '../../../../core/kernel/truncate.ts';
 import { redactedNote } from '../../history/skills/redaction.ts';
 import { hasCompileError, missingNames } from '../../verdict/load-errors.ts';
 
@@ -37,7 +37,7 @@ export function findLesson(
   const details = [...new Set(failed.map(({ detail }) => detail))].filter((detail) => !WITHOUT_CAUSE.test(detail));
   if (outcome !== 'refused' || details.length === 0) return null;
   // Mask first, because a secret that has been cut is no longer recognized.
-  const quote = (text: string): string => clip(redactedNote(mask(text)), DETAIL_CHARS_MAX);
+  const quote = (text: string): string => truncate(redactedNote(mask(text)), DETAIL_CHARS_MAX, '');
   const more = details.length > DETAILS_MAX ? `; and ${details.length - DETAILS_MAX} more` : '';
   const reasons = `${details.slice(0, DETAILS_MAX).map(quote).join('; ')}${more}`;
   // A general lesson names no task, so that it is stored once however many tasks break the rule.

@@ -8,11 +8,11 @@
 import { existsSync, rmSync, writeFileSync } from 'node:fs';
 import type { memory as contract, work } from '../../../../core/contracts/index.ts';
 import { errorMessage } from '../../../../core/kernel/index.ts';
+import { truncate, truncateAfter } from '../../../../core/kernel/truncate.ts';
 import type { ActivityFunction, ControlAnswer, ControlRequest, Places } from '../../../../runtime/embedded/index.ts';
 import { taskText } from '../../../../shared/agents/command.ts';
 import { memoriesText, type MemoryNote } from '../../../../shared/agents/memory/access.ts';
 import { PROPOSAL_CHARS_MAX, QUESTION_CHARS_MAX } from '../../../../shared/agents/memory/tools.ts';
-import { clip } from '../../core/record-size.ts';
 import { redactedNote } from '../../history/skills/redaction.ts';
 import type { AgentMemory, RememberedMemory, RunView } from '../../types.ts';
 import { reviewerObjection } from '../../verdict/reviewer.ts';
@@ -163,7 +163,7 @@ export class SharedMemory {
     // `learnLeftovers` processes the pending entries that other runs left behind. It runs once.
     await Promise.all([this.learn(), (this.#otherRunsLearning ??= learnLeftovers(repository, run))]);
     const spec = task?.spec ?? payload.task; // a reviewer's payload has the diff in place of the task's text
-    const text = clip([taskText(spec), ...spec.claims].join('\n'), QUESTION_CHARS_MAX);
+    const text = truncate([taskText(spec), ...spec.claims].join('\n'), QUESTION_CHARS_MAX, '');
     return this.#recall(payload, text, PROMPT_LIMITS, (why) => isRelevant(why, spec.title, text));
   }
 
@@ -190,7 +190,7 @@ export class SharedMemory {
     const notes = matches.flatMap(({ id, text: fullText, author, from = author, at }): MemoryNote[] => {
       const name = from.slice(from.indexOf('/') + 1).replaceAll(/[^!-~]/g, '-');
       const masked = mask(fullText);
-      const shown = masked.length <= bounds.each ? masked : `${clip(masked, bounds.each)} [cut: recall returns all of it]`;
+      const shown = truncateAfter(masked, bounds.each, ' [cut: recall returns all of it]');
       // Skip an entry that does not fit. Also hide the coding agents' proposals from the reviewer agent. Nobody has checked them,
       // so they must not influence the review of later changes.
       if (shown.length > charsLeft || (role === 'reviewer' && name.startsWith('coding/'))) return [];
@@ -247,7 +247,7 @@ export class SharedMemory {
     if (this.#isOff) return;
     const { places, run, mask } = this.#options;
     const text = redactedNote(
-      mask(`${kind === 'rejection' ? 'Rejected' : 'Objection'} for "${clip(task.title, 200)}": ${reason}`),
+      mask(`${kind === 'rejection' ? 'Rejected' : 'Objection'} for "${truncate(task.title, 200, '')}": ${reason}`),
     );
     const pending = { kind, task: task.id, fence, author: memoryIdentity('reviewer', by), text: text.trim().toWellFormed() };
     await this.#tolerate("a reviewer's reason was not kept", addPending(places, run, pending));

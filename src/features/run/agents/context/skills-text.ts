@@ -2,6 +2,7 @@
  * Formats the repository's committed skills (`SKILL.md` instruction files) for an agent's prompt. Skills are included in full
  * while they fit, then only by description, and the rest are counted.
  */
+import { truncateAfter } from '../../../../core/kernel/truncate.ts';
 import { quotedPath } from '../../../../shared/agents/results-text.ts';
 import type { GitObjects, TreeFile } from './git-objects.ts';
 
@@ -37,5 +38,5 @@ export async function skillsText(objects: GitObjects, files: readonly TreeFile[]
 function skillDescription(text: string): string {
   const value = /^description:[ \t]*[>|]?[-+]?(.*(?:\n[ \t]+.*)*)/m.exec(text)?.[1] ?? '';
   const line = value.replaceAll(/\s+/g, ' ').trim();
-  return line.length <= DESCRIPTION_CHARS_MAX ? line : `${line.slice(0, DESCRIPTION_CHARS_MAX).toWellFormed()}…`;
+  return truncateAfter(line, DESCRIPTION_CHARS_MAX);
 }

@@ -12,6 +12,7 @@
  * things worse.
  */
 import type { work } from '../../../../core/contracts/index.ts';
+import { truncate } from '../../../../core/kernel/truncate.ts';
 import type { ActivityFunction, ActivityIo } from '../../../../runtime/embedded/activity.ts';
 import { baselineOnDemand } from './base-on-demand.ts';
 import { brokenPostinstall } from './broken-postinstall.ts';
@@ -175,7 +176,7 @@ async function judgeRuns(
   for (const [at, pair] of outcome.compared.entries()) {
     const gaps = await comparisonGaps(pair, payload, io);
     if (at === 0) gaps.push(...postinstallProblems(verdicts[0]).map((text) => `generated code, because ${text}`));
-    if (gaps.length > 0) summaries[at] = { ...summaries[at]!, notCompared: clip(gaps.join('; ')) };
+    if (gaps.length > 0) summaries[at] = { ...summaries[at]!, notCompared: truncate(gaps.join('; '), DETAIL_MAX) };
   }
 
   const withFindings = (examined: Examined | undefined): work.CheckResult => {
@@ -242,7 +243,7 @@ function taskCheckSpecs(
   return [...landedBy].map(([command, landed]) => {
     const name = `${landed === null ? 'task check' : `check of task ${landed}`}: ${command}`;
     const spec: work.CheckSpec = {
-      name: name.length > 200 ? `${name.slice(0, 199)}…` : name,
+      name: truncate(name, 200),
       command,
       directory: '',
       kind: classifyCommand(command, 'test'),
@@ -325,15 +326,11 @@ function limitReviewReasons(reasons: readonly work.ReviewReason[]): work.ReviewR
     // A landing is refused for each failing new check, so none is left out.
     const kept = own.filter(({ failingNewCheck }, at) => at < REASONS_MAX || failingNewCheck !== undefined);
     const more = own.length > kept.length ? [{ kind, detail: `and ${own.length - kept.length} more` }] : [];
-    return [...kept.map((reason) => ({ ...reason, detail: clip(reason.detail) })), ...more];
+    return [...kept.map((reason) => ({ ...reason, detail: truncate(reason.detail, DETAIL_MAX) })), ...more];
   });
 }
 
 function optionalList<Key extends string>(key: Key, names: readonly string[], max: number): Partial<Record<Key, string[]>> {
-  const shown = [...new Set(names)].slice(0, max).map(clip);
+  const shown = [...new Set(names)].slice(0, max).map((name) => truncate(name, DETAIL_MAX));
   return shown.length === 0 ? {} : ({ [key]: shown } as Record<Key, string[]>);
-}
-
-function clip(text: string): string {
-  return text.length <= DETAIL_MAX ? text : `${text.slice(0, DETAIL_MAX - 1).replace(/[\uD800-\uDBFF]$/, '')}…`;
 }

@@ -5,6 +5,7 @@
 import { readdir, realpath } from 'node:fs/promises';
 import { delimiter, join } from 'node:path';
 import type { work } from '../../../../core/contracts/index.ts';
+import { truncate } from '../../../../core/kernel/truncate.ts';
 import { isErrorOutsideTests } from '../../../../core/protocol/runs/completion.ts';
 import type { Blobs } from '../../../../runtime/embedded/blobs.ts';
 import type { Exec, ExecResult, Sandbox } from '../../../../runtime/embedded/exec.ts';
@@ -320,12 +321,10 @@ function describeFailures({ tests, counts }: Pick<work.CheckVerdict, 'tests' | '
   const error = firstFailureMessage(text);
   if (error === '' && !Object.values(tests ?? {}).includes('pass')) return '';
   const first = leafFailures.slice(0, FAILURES_NAMED);
-  const named = first.join('; ').length <= NAMES_CHARS_MAX ? first : [shorten(first[0]!, NAMES_CHARS_MAX)];
+  const named = first.join('; ').length <= NAMES_CHARS_MAX ? first : [truncate(first[0]!, NAMES_CHARS_MAX)];
   const more = leafFailures.length > named.length ? `; and ${leafFailures.length - named.length} more` : '';
-  return shorten(`fails: ${named.join('; ')}${more}${error === '' ? '' : `; first error: ${error}`}`, CAUSE_MAX);
+  return truncate(`fails: ${named.join('; ')}${more}${error === '' ? '' : `; first error: ${error}`}`, CAUSE_MAX);
 }
-
-const shorten = (text: string, max: number): string => (text.length <= max ? text : `${text.slice(0, max - 1)}…`);
 
 /** Returns the first line that describes an error, for one-line reports. */
 function firstError(text: string): string {

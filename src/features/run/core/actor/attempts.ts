@@ -14,6 +14,7 @@
  * failure of the agent.
  */
 import type { work } from '../../../../core/contracts/index.ts';
+import { truncate } from '../../../../core/kernel/truncate.ts';
 import type { ActivityOutcome } from '../../../../core/ports/index.ts';
 import { awaitsReply, hasPendingInput, unreadReplies, withRepliesRead } from '../../agents/core/conversation.ts';
 import { failureText } from '../../verdict/core/failure-text.ts';
@@ -21,7 +22,6 @@ import { earlyAttempts, progressOf, withProgress } from '../lanes.ts';
 import { isPermanentFailure, describeOutcome, usageDetails, wasInterrupted } from '../outcomes.ts';
 import { toTipBaseline } from '../../verdict/core/tip-baseline.ts';
 import { agentPayload, baselinePayload, takePayload, vetPayload, workspacePayload } from '../payloads.ts';
-import { clip } from '../record-size.ts';
 import {
   allowsEmptyChange,
   hasSecret,
@@ -190,7 +190,7 @@ export class Attempts {
 
     const conflict = { files: conflicts, filesTotal: conflictsTotal, with: [] };
     const ended = withAttempt(next, { ...attempt, outcome: 'conflict', conflict, endedAt });
-    const detail = conflictsTotal === 0 ? '' : clip(describeConflict(conflict), DETAIL_MAX);
+    const detail = conflictsTotal === 0 ? '' : truncate(describeConflict(conflict), DETAIL_MAX, '');
     const conflicted = pickedFrom === undefined ? ended : this.#conflicts.withPickedChange(ended, start, pickedFrom);
     this.#state.putTask(toReady(conflicted, { detail }));
   }
@@ -424,7 +424,7 @@ export class Attempts {
   #interrupt(task: DispatchedTask, cost: number | null, detail: string): void {
     const attempt = { ...lastAttempt(task), outcome: 'interrupted' as const, endedAt: this.#state.now, failure: '', cost };
     const resumable = this.#results.isResumable(task);
-    const next = { ...withAttempt(task, { ...attempt, resumable }), detail: clip(detail, DETAIL_MAX), metered: null };
+    const next = { ...withAttempt(task, { ...attempt, resumable }), detail: truncate(detail, DETAIL_MAX, ''), metered: null };
     if (resumable) return this.take(next);
     this.#retries.discardWorkspace(next);
     this.#state.putTask(toReady(next, { workspace: null }));

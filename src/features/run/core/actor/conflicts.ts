@@ -1,7 +1,7 @@
 /** The part of the run's actor that records a conflict, and sends the task on to resolve it or to start again. */
 import type { work } from '../../../../core/contracts/index.ts';
+import { truncate } from '../../../../core/kernel/truncate.ts';
 import { canResolve, describeConflict, newConflict } from '../../delivery/core/conflicts.ts';
-import { clip } from '../record-size.ts';
 import { combinedFiles, lastAttempt, queuedAttempt, withAttempt } from '../records.ts';
 import type { PreparingTask, QueuedTask, TakingTask } from '../task-states.ts';
 import { toReady } from '../task-transitions.ts';
@@ -28,7 +28,7 @@ export class Conflicts {
     const others = (otherTasks ?? []).filter((id) => id !== null).slice(0, FILES_IN_RECORD);
     const found = { files: files.slice(0, FILES_IN_RECORD), filesTotal: files.length, with: others };
     const attempt = { ...queuedAttempt(task), outcome: 'conflict' as const, conflict: found, endedAt: this.#state.now };
-    const detail = clip(describeConflict(found), DETAIL_MAX);
+    const detail = truncate(describeConflict(found), DETAIL_MAX, '');
     const next = { ...withAttempt(task, attempt), conflicts: task.conflicts + 1, landing: null, detail };
 
     const body = {
@@ -60,8 +60,13 @@ export class Conflicts {
   /** Returns a resolution that loses work to its agent. That costs no attempt, because the agent may have a reason. */
   sendBack(task: TakingTask, taken: work.AttemptRecord): void {
     const { fence, agent, violations, failure } = taken;
-    const attempt = { ...taken, outcome: 'sent-back' as const, failure: clip(failure, FAILURE_MAX), endedAt: this.#state.now };
-    const detail = clip(violations[0]!.detail, DETAIL_MAX);
+    const attempt = {
+      ...taken,
+      outcome: 'sent-back' as const,
+      failure: truncate(failure, FAILURE_MAX, ''),
+      endedAt: this.#state.now,
+    };
+    const detail = truncate(violations[0]!.detail, DETAIL_MAX, '');
     this.#retries.discardWorkspace(task);
     this.#state.putTask(toReady(withAttempt(task, attempt), { detail, workspace: null }));
 
@@ -93,7 +98,7 @@ export class Conflicts {
     this.#retries.discardWorkspace(task);
     this.#state.putTask(
       toReady(withAttempt(task, attempt), {
-        detail: clip(`its command did not resolve the ${describeConflict(found)}, so it starts again`, DETAIL_MAX),
+        detail: truncate(`its command did not resolve the ${describeConflict(found)}, so it starts again`, DETAIL_MAX, ''),
         conflict: { ...conflict, restarts: true },
         workspace: null,
         session: null,

@@ -17,6 +17,7 @@
  */
 import type { work } from '../../../../core/contracts/index.ts';
 import type { Json } from '../../../../core/kernel/index.ts';
+import { truncate } from '../../../../core/kernel/truncate.ts';
 import type { ActivityOutcome } from '../../../../core/ports/index.ts';
 import { nextCheck, rejectionRiskEstimator } from '../../delivery/core/batches.ts';
 import {
@@ -44,7 +45,6 @@ import { conflictedTasks, findLockHolder, hasLocks, mayPassAlone, whyConflicted 
 import { isPick, mergeReviewReasons } from '../../delivery/core/merges.ts';
 import { isPermanentFailure, describeOutcome, wasInterrupted } from '../outcomes.ts';
 import { composePayload } from '../payloads.ts';
-import { clip } from '../record-size.ts';
 import { combinedFiles, hasCommit, isQueued, newLandingEntry, queuedAttempt, withAttempt } from '../records.ts';
 import type { QueuedTask } from '../task-states.ts';
 import { toLanded, toStage } from '../task-transitions.ts';
@@ -154,7 +154,7 @@ export class Landing {
       return this.#recompose(this.#state.queue.indexOf(task.spec.id));
     }
 
-    const result = { found, violations: violations.slice(0, VIOLATIONS_MAX), failure: clip(failure, FAILURE_MAX) };
+    const result = { found, violations: violations.slice(0, VIOLATIONS_MAX), failure: truncate(failure, FAILURE_MAX, '') };
     const flaky = [...new Set([...(task.flaky ?? []), ...(rest.flaky ?? [])])].slice(0, FLAKY_MAX);
     this.#state.putTask({ ...toStage(task, 'checked', result), errors: 0, verdicts, checkedAs: entry.commit, flaky });
   }
@@ -268,7 +268,7 @@ export class Landing {
     const withoutReproduction = entry.stage === 'checked' ? whyNotWithReproduction(run, task) : null;
     if (withoutReproduction !== null) {
       this.#state.putTask(
-        withAttempt(task, { ...queuedAttempt(task), withoutReproduction: clip(withoutReproduction, DETAIL_MAX) }),
+        withAttempt(task, { ...queuedAttempt(task), withoutReproduction: truncate(withoutReproduction, DETAIL_MAX, '') }),
       );
       return this.#recompose(0);
     }

@@ -8,11 +8,11 @@
  * asked a question and left no usable tests gets such a revision too.
  */
 import type { work } from '../../../../core/contracts/index.ts';
+import { truncate } from '../../../../core/kernel/truncate.ts';
 import { isQuestion, messageTail } from '../../../../core/protocol/runs/questions.ts';
 import { amendmentCount, currentReproduction } from '../../agents/core/revisions.ts';
 import { mayRetryReproduction } from '../../agents/core/turns.ts';
 import { vetPayload } from '../payloads.ts';
-import { clip } from '../record-size.ts';
 import { lastAttempt, onlyEmpty, withAttempt } from '../records.ts';
 import type { BaseTask, TakingTask, VettingTask } from '../task-states.ts';
 import { toReady, toVetting } from '../task-transitions.ts';
@@ -74,7 +74,7 @@ export class Reproductions {
     failure: string,
   ): void {
     const { active: run, now } = this.#state;
-    const reasons = { violations: violations.slice(0, VIOLATIONS_MAX), failure: clip(failure, FAILURE_MAX) };
+    const reasons = { violations: violations.slice(0, VIOLATIONS_MAX), failure: truncate(failure, FAILURE_MAX, '') };
     const attempt = { ...lastAttempt(task), ...reasons, outcome, endedAt: now };
     const next = withAttempt(task, attempt);
 
@@ -82,7 +82,7 @@ export class Reproductions {
     const body = { run: run.spec.run, task: task.spec.id, fence: attempt.fence, agent: attempt.agent, refused };
     this.#state.effects.audit({ kind: 'decision', body: { ...body, failures: task.failures } });
 
-    const missing = clip(violations[0]?.detail ?? failure.split('\n')[0]!, DETAIL_MAX);
+    const missing = truncate(violations[0]?.detail ?? failure.split('\n')[0]!, DETAIL_MAX, '');
     if (attempt.isCorrection || !mayRetryReproduction(run, next)) {
       return this.#finish(next, outcome, { author: attempt.agent, missing });
     }
@@ -131,7 +131,11 @@ function withQuestion(none: work.NoReproduction, { said = '', base }: work.Attem
   if (!isQuestion(said)) return none;
   const question = messageTail(said.trim(), QUESTION_CHARS_MAX);
   const shown = messageTail(question, QUESTION_CHARS_SHOWN).replaceAll(/\s+/g, ' ');
-  return { ...none, missing: clip(`its author asked "${shown}"; ${none.missing}`, DETAIL_MAX), asked: { question, base } };
+  return {
+    ...none,
+    missing: truncate(`its author asked "${shown}"; ${none.missing}`, DETAIL_MAX, ''),
+    asked: { question, base },
+  };
 }
 
 /** Returns the fields of a reproduction attempt that describe the tests in its workspace. */

@@ -11,9 +11,9 @@
  * `Selection` ranks them by their evidence.
  */
 import type { work } from '../../../../core/contracts/index.ts';
+import { truncate } from '../../../../core/kernel/truncate.ts';
 import { withMessage } from '../../agents/core/conversation.ts';
 import { followsField } from '../payloads.ts';
-import { clip } from '../record-size.ts';
 import { lastAttempt, withAttempt } from '../records.ts';
 import type { BaseTask, QueuedTask, TakingTask, UnqueuedTask, VettingTask } from '../task-states.ts';
 import { toIdle, toReady } from '../task-transitions.ts';
@@ -51,7 +51,7 @@ export class Retries {
       ...currentAttempt,
       outcome,
       violations: violations.slice(0, attemptShare(task.spec, VIOLATIONS_MAX)),
-      failure: clip(failure, attemptShare(task.spec, FAILURE_MAX)),
+      failure: truncate(failure, attemptShare(task.spec, FAILURE_MAX), ''),
       endedAt: this.#state.now,
     };
     const tried = withAttempt(task, attempt);
@@ -76,8 +76,8 @@ export class Retries {
 
     const detail =
       violations[0] === undefined
-        ? clip(failure.split('\n')[0] ?? '', DETAIL_MAX)
-        : clip(`${violations[0].rule}: ${violations[0].detail}`, DETAIL_MAX);
+        ? truncate(failure.split('\n')[0] ?? '', DETAIL_MAX, '')
+        : truncate(`${violations[0].rule}: ${violations[0].detail}`, DETAIL_MAX, '');
     // With rivals, a failure before the landing queue just ends the rival's turn. If the queue rejected a candidate, the next
     // best one is queued.
     if (hasRivals) return task.landing === null ? this.endTurn({ ...next, detail }) : this.chooseNext({ ...next, detail });
@@ -124,7 +124,7 @@ export class Retries {
     const next = withMessage(withAttempt(task, attempt), { from: 'agent', by: agent, text: said, at: now, fence });
 
     this.discardWorkspace(task);
-    const detail = clip(said.replaceAll(/\s+/g, ' ').trim(), DETAIL_MAX);
+    const detail = truncate(said.replaceAll(/\s+/g, ' ').trim(), DETAIL_MAX, '');
     this.#state.putTask({ ...toIdle(next, 'needs-input', detail), errors: 0, workspace: null });
 
     const body = { run: this.#state.active.spec.run, task: task.spec.id, fence, agent, question: said };

@@ -4,11 +4,11 @@
  */
 import type { work } from '../../../../core/contracts/index.ts';
 import type { Json } from '../../../../core/kernel/index.ts';
+import { truncate } from '../../../../core/kernel/truncate.ts';
 import type { ActivityOutcome } from '../../../../core/ports/index.ts';
 import { agentScopes } from '../../agents/core/halted-agents.ts';
 import { interruptedSpending, agentSpending, describeOutcome, type Spending, wasInterrupted } from '../outcomes.ts';
 import { reviewerPayload } from '../payloads.ts';
-import { clip } from '../record-size.ts';
 import { isActive, isReviewing, lastAttempt, queuedAttempt, withAttempt } from '../records.ts';
 import type { QueuedTask, ReadyTask, ReviewingTask, UnqueuedTask } from '../task-states.ts';
 import { toHeld, toReady, toReviewing } from '../task-transitions.ts';
@@ -66,12 +66,15 @@ export class Reviews {
     if (outcome.status === 'done') {
       const { provider, over, exposedServer } = outcome.value;
       if (exposedServer !== undefined) {
-        return this.#state.putTask({ ...requeued, detail: clip(this.#metering.serverExposed(exposedServer), DETAIL_MAX) });
+        return this.#state.putTask({
+          ...requeued,
+          detail: truncate(this.#metering.serverExposed(exposedServer), DETAIL_MAX, ''),
+        });
       }
       if (provider !== undefined) {
         return this.#state.putTask({
           ...requeued,
-          detail: clip(this.#metering.providerRefused(reviewer.name, provider), DETAIL_MAX),
+          detail: truncate(this.#metering.providerRefused(reviewer.name, provider), DETAIL_MAX, ''),
         });
       }
 
@@ -113,7 +116,7 @@ export class Reviews {
   holdForReview(task: QueuedTask, reasons: readonly work.ReviewReason[]): void {
     const attempt = { ...queuedAttempt(task), outcome: 'held' as const, endedAt: this.#state.now };
     const { fence, agent, change } = attempt;
-    const detail = clip(`${reasons[0]!.kind}: ${reasons[0]!.detail}`, DETAIL_MAX);
+    const detail = truncate(`${reasons[0]!.kind}: ${reasons[0]!.detail}`, DETAIL_MAX, '');
     const allowed = allowedKinds(this.#state.active, task.spec);
     const { evidence } = taskEvidence(task, completionEvidence(attempt, task.landing.found, allowed));
     const found = evidence === undefined ? {} : { evidence };
@@ -166,6 +169,6 @@ export class Reviews {
     const failure = `A person reviewed your change and rejected it:\n\n${comment}`;
     const rejected = withAttempt(task, { ...attempt, outcome: 'refused', violations, failure });
     // Reset the count to one failure, so that the same agent continues from its diff even if the task had used up its attempts.
-    this.#state.putTask(toReady(rejected, { failures: 1, detail: clip(`rejected in review: ${comment}`, DETAIL_MAX) }));
+    this.#state.putTask(toReady(rejected, { failures: 1, detail: truncate(`rejected in review: ${comment}`, DETAIL_MAX, '') }));
   }
 }

@@ -4,13 +4,13 @@
  */
 import type { Json } from '../../../../core/kernel/index.ts';
 import type { work } from '../../../../core/contracts/index.ts';
+import { truncate } from '../../../../core/kernel/truncate.ts';
 import { hasAnswerForAuthor, hasOlderReproduction } from '../../agents/core/revisions.ts';
 import { isOutdated, mayCorrectReproduction, sinceRevision } from '../../agents/core/turns.ts';
 import { completionEvidence } from '../../verdict/core/completion.ts';
 import { compareCandidates, rankContenders } from '../../verdict/core/ranking.ts';
 import { allowedKinds, isAllowed } from '../../verdict/core/review.ts';
 import { correctionRequest, evidenceFeedback, reproductionFeedback, shortfallReasons } from '../../verdict/core/shortfalls.ts';
-import { clip } from '../record-size.ts';
 import { type Contender, isContender, lastAttempt, withAttempt } from '../records.ts';
 import type { BaseTask, UnqueuedTask } from '../task-states.ts';
 import { toReady } from '../task-transitions.ts';
@@ -94,9 +94,12 @@ export class Selection {
     const { run, evidence } = this.#state.active.spec;
     const completion = completionEvidence(best, best.assessment, allowedKinds(this.#state.active, task.spec));
     const { kind, detail } = shortfallReasons(evidence?.require, completion)[0]!;
-    const attempt = { ...best, outcome: 'sent-back' as const, failure: clip(feedback, FAILURE_MAX) };
+    const attempt = { ...best, outcome: 'sent-back' as const, failure: truncate(feedback, FAILURE_MAX, '') };
     this.#state.putTask(
-      toReady(withAttempt(task, attempt), { detail: clip(`${kind}: ${detail}`, DETAIL_MAX), failures: task.failures + 1 }),
+      toReady(withAttempt(task, attempt), {
+        detail: truncate(`${kind}: ${detail}`, DETAIL_MAX, ''),
+        failures: task.failures + 1,
+      }),
     );
 
     const body = {
@@ -105,7 +108,7 @@ export class Selection {
       fence: best.fence,
       agent: best.agent,
       sentBack: kind,
-      detail: clip(detail, DETAIL_MAX),
+      detail: truncate(detail, DETAIL_MAX, ''),
     };
     this.#state.effects.audit({ kind: 'decision', body });
   }

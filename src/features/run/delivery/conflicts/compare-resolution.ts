@@ -1,8 +1,8 @@
 /** Reads from git the versions of the files that two changes and their resolution touch, and finds the work that it loses. */
 import type { work } from '../../../../core/contracts/index.ts';
+import { truncate, truncateAfter } from '../../../../core/kernel/truncate.ts';
 import type { PureThread } from '../../../../runtime/embedded/index.ts';
 import type { ChangedFile, FileVersion, TreeEditor } from '../../checks/io/index.ts';
-import { clip } from '../../core/record-size.ts';
 import { isHandWritten } from '../../verdict/core/screening/hand-written.ts';
 import type { AppliedChange } from './apply-change.ts';
 import type { Loss } from './lost-work.ts';
@@ -79,9 +79,7 @@ function asText(trees: TreeEditor, version: FileVersion | null): string | null {
 
 function describeLosses(losses: readonly Loss[]): work.LostWork[] {
   const described = losses.slice(0, LOSSES_MAX).map(({ side, path, lines }) => {
-    const quoted = lines
-      .slice(0, LINES_QUOTED)
-      .map((line) => (line.length > LINE_CHARS_MAX ? `${clip(line, LINE_CHARS_MAX)}...` : line));
+    const quoted = lines.slice(0, LINES_QUOTED).map((line) => truncateAfter(line, LINE_CHARS_MAX, '...'));
     if (lines.length > quoted.length) quoted.push(`and ${lines.length - quoted.length} more lines`);
     return { summary: `${path}: the resolution undoes an edit of ${SIDE_NAMES[side]}`, lines: quoted };
   });
@@ -89,6 +87,6 @@ function describeLosses(losses: readonly Loss[]): work.LostWork[] {
   if (rest.length === 0) return described;
   return [
     ...described,
-    { summary: `it undoes ${rest.length} more edits, in ${clip([...new Set(rest)].join(', '), 400)}`, lines: [] },
+    { summary: `it undoes ${rest.length} more edits, in ${truncate([...new Set(rest)].join(', '), 400, '')}`, lines: [] },
   ];
 }

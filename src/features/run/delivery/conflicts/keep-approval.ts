@@ -1,9 +1,9 @@
 /** Decides which reasons of an approval still hold for a later version of the change: those whose own lines are the same. */
 import type { work } from '../../../../core/contracts/index.ts';
+import { truncate } from '../../../../core/kernel/truncate.ts';
 import { readCommit } from '../../../../shared/workspace/repository/commits.ts';
 import { git, gitFailure, type GitIo } from '../../../../shared/workspace/repository/git.ts';
 import type { ObjectOptions } from '../../../../shared/workspace/repository/merge-commits.ts';
-import { clip } from '../../core/record-size.ts';
 import { boundedReasons } from '../../verdict/core/review.ts';
 import { isTestFile } from '../../verdict/core/screening/file-roles.ts';
 import { without } from './side-diff.ts';
@@ -99,7 +99,7 @@ function listDifferences(paths: readonly string[], before: Diff, after: Diff): s
       ...without(approved, resolved).map((line) => `no longer ${path}: ${line}`),
     ];
   });
-  const listed = differences.slice(0, DIFFERENCES_MAX).map((line) => clip(line, 200));
+  const listed = differences.slice(0, DIFFERENCES_MAX).map((line) => truncate(line, 200, ''));
   return differences.length > listed.length ? [...listed, `and ${differences.length - listed.length} more`] : listed;
 }
 

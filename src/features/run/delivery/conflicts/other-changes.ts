@@ -1,10 +1,10 @@
 /** Reads from git what the other side of a conflict was for, whether tests verified it, and whether its lines were copied. */
 import type { work } from '../../../../core/contracts/index.ts';
+import { truncateAfter } from '../../../../core/kernel/truncate.ts';
 import { completionLabel } from '../../../../core/protocol/runs/completion.ts';
 import { trailers } from '../../../../shared/workspace/repository/commits.ts';
 import { type GitIo, gitOk } from '../../../../shared/workspace/repository/git.ts';
 import { mergeBase, type ObjectOptions } from '../../../../shared/workspace/repository/merge-commits.ts';
-import { clip } from '../../core/record-size.ts';
 import { FileLines } from './file-lines.ts';
 
 const DESCRIBED_MAX = 10;
@@ -22,7 +22,7 @@ export async function describeChanges(io: GitIo, options: ObjectOptions, range: 
   const messages = await readMessages(io, options, range);
   const described = messages.slice(0, DESCRIBED_MAX).map((message) => {
     const text = message.replaceAll(/^Skein-[\w-]+: .*\n?/gm, '').trim();
-    return text.length > DESCRIPTION_CHARS_MAX ? `${clip(text, DESCRIPTION_CHARS_MAX)} [cut: git log shows the rest]` : text;
+    return truncateAfter(text, DESCRIPTION_CHARS_MAX, ' [cut: git log shows the rest]');
   });
   return { described, total: messages.length };
 }

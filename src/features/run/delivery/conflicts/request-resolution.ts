@@ -5,12 +5,12 @@
 import { setTimeout as sleep } from 'node:timers/promises';
 import { work } from '../../../../core/contracts/index.ts';
 import { sha256Hex } from '../../../../core/kernel/index.ts';
+import { truncate } from '../../../../core/kernel/truncate.ts';
 import type { Outcome } from '../../../../platform/types.ts';
 import { shellWord } from '../../../../core/kernel/shell-quote.ts';
 import { ProblemError, unwrap } from '../../../../platform/problem.ts';
 import { currentTask } from '../../agents/core/conversation.ts';
 import { isBusy, isOver } from '../../core/records.ts';
-import { clip } from '../../core/record-size.ts';
 import { hasMerge, isPick } from '../core/merges.ts';
 import type { LiveRun, ResolveOptions, RunView } from '../../types.ts';
 import { mergeIntoRun } from '../merge-into-run.ts';
@@ -80,7 +80,7 @@ async function requestPick(
 
   const picked = {
     pick: change,
-    rejection: rejection.length > work.REPLY_CHARS_MAX ? `${clip(rejection, work.REPLY_CHARS_MAX - 6)}\n[cut]` : rejection,
+    rejection: truncate(rejection, work.REPLY_CHARS_MAX, '\n[cut]'),
   };
   const { resumed } = unwrap(await mergeIntoRun(site, run, commit, { ...options, task, id }, picked));
   if (resumed !== null || before.live) {

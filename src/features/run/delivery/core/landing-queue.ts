@@ -8,6 +8,7 @@
  * improve.
  */
 import type { work } from '../../../../core/contracts/index.ts';
+import { truncate } from '../../../../core/kernel/truncate.ts';
 import type { BatchEntry } from './batches.ts';
 import { supersedesField } from '../../agents/core/revisions.ts';
 import { asCommitted } from '../../verdict/core/reproduction-rules.ts';
@@ -16,7 +17,6 @@ import { sidesToCheck } from './conflicts.ts';
 import { isPick } from './merges.ts';
 import { commitMessage } from './commit-message.ts';
 import { completionEvidence, taskEvidence } from '../../verdict/core/completion.ts';
-import { clip } from '../../core/record-size.ts';
 import { hasCommit, queuedAttempt } from '../../core/records.ts';
 import type { QueuedTask } from '../../core/task-states.ts';
 import { allowedKinds, mayInstallOnline, pendingReasons, allReviewReasons } from '../../verdict/core/review.ts';
@@ -139,7 +139,7 @@ export function checkPayload(
   const { blob, unusable, failing } = merged?.baseline ?? currentTipBaseline(run);
   const { given, title, text } = task.spec;
   // If tests already fail, pass on the text of a user-written (`given`) task, because it may name the tests to fix.
-  const asked = given && failing.length > 0 ? { asked: { title, text: clip(text, TASK_TEXT_CHARS_MAX) } } : {};
+  const asked = given && failing.length > 0 ? { asked: { title, text: truncate(text, TASK_TEXT_CHARS_MAX, '') } } : {};
   const earlier = [...tasks.filter(({ state }) => state === 'landed'), ...queue.slice(0, queue.indexOf(task))];
   // The check uses claims only to exempt claimed files from review. A task that a person added to a live run (`addedBy`) gets no
   // such exemption.

@@ -6,7 +6,7 @@
  * A *pick* is such a follow-up that puts one commit of the task on another branch, and leaves the run's branch as it is.
  */
 import type { work } from '../../../../core/contracts/index.ts';
-import { clip } from '../../core/record-size.ts';
+import { truncate } from '../../../../core/kernel/truncate.ts';
 
 /**
  * Review reasons about tests. A merge's check compares the merged tree with the incoming commit, so the run's own landed changes
@@ -47,7 +47,9 @@ export function amendingPicks(
 
 /** Derives the spec of the merge task from that of the original task. A merge's claims are computed later by `mergeClaims`. */
 export function mergeSpec(first: work.TaskSpec, { pick }: work.MergeRequest): work.TaskSpec {
-  return pick === undefined ? { ...first, title: clip(`Merge newer commits: ${first.title}`, TITLE_MAX), claims: [] } : first;
+  return pick === undefined
+    ? { ...first, title: truncate(`Merge newer commits: ${first.title}`, TITLE_MAX, ''), claims: [] }
+    : first;
 }
 
 /** Returns the glob that matches only this path. */
@@ -126,7 +128,7 @@ export function conflictInstructions({ left, others, sides, ...given }: Conflict
   const { files, filesTotal } = left ?? given;
   const resolve = [
     'Resolve the conflicts in these files:',
-    ...files.map((path) => `- ${JSON.stringify(clip(path, PATH_MAX))}`),
+    ...files.map((path) => `- ${JSON.stringify(truncate(path, PATH_MAX, ''))}`),
     ...(filesTotal === files.length ? [] : [`- and ${filesTotal - files.length} more, which \`git diff --check\` lists`]),
     `${sides} Any lines between "|||||||" and "=======" are what both started from. Remove every marker, and those lines.`,
     'A listed file without markers is binary, or was deleted or renamed on one side: compare both commits with `git show`, and leave the right file.',

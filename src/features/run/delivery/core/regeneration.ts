@@ -4,7 +4,7 @@
  * then rejected or held for review.
  */
 import type { work } from '../../../../core/contracts/index.ts';
-import { clip } from '../../core/record-size.ts';
+import { truncate } from '../../../../core/kernel/truncate.ts';
 import { failureText } from '../../verdict/core/failure-text.ts';
 import { guardChecks, installsOnline, waitsForInstall } from './landing-queue.ts';
 import { mayInstallOnline } from '../../verdict/core/review.ts';
@@ -62,6 +62,10 @@ export function withRegeneration(result: work.CheckResult, { regeneration }: wor
     return { ...result, review: [reason, ...(result.review ?? [])] };
   }
   const violation = { rule: 'regeneration-failed', detail: cause } as const;
-  const parts = [failureText({ violations: [violation] }), output && `Its output:\n${clip(output, OUTPUT_MAX)}`, result.failure];
+  const parts = [
+    failureText({ violations: [violation] }),
+    output && `Its output:\n${truncate(output, OUTPUT_MAX, '')}`,
+    result.failure,
+  ];
   return { ...result, violations: [violation, ...result.violations], failure: parts.filter((part) => part !== '').join('\n\n') };
 }

@@ -11,6 +11,7 @@
  */
 import { stat } from 'node:fs/promises';
 import { join } from 'node:path';
+import { truncate } from '../../../../core/kernel/truncate.ts';
 import { narrow, testFiles } from '../../checks/io/for-programs.ts';
 import { withoutLintIgnored } from '../programs/lint-ignores.ts';
 import {
@@ -231,7 +232,7 @@ function reportUndetected(mutant: Mutant, fate: MutantOutcome, text: string, why
 }
 
 function formatCode(code: string): string {
-  return `\`${code.length > 80 ? `${code.slice(0, 79)}…` : code}\``;
+  return `\`${truncate(code, 80)}\``;
 }
 
 /** Describes a mutant in the present tense: `< were <=` becomes `< is <=`. */

@@ -14,6 +14,7 @@ import { existsSync, readFileSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { fileURLToPath } from 'node:url';
 import { parseArgs } from 'node:util';
+import { truncateAfter } from '../../../../core/kernel/truncate.ts';
 import type { TaskInput } from './annotation-agent.ts';
 import type { DiagnoseAnswer } from './compiler-requests.ts';
 import { queryCompiler } from './client.ts';
@@ -242,7 +243,7 @@ async function recordTests(
   }
   const functions = Object.values(recording.files).flatMap((file) => file.functions);
   const recordedCount = countRecordedFunctions(recording);
-  const ran = recording.commands.map((line) => (line.length > 100 ? `${line.slice(0, 100)}…` : line)).join(' && ');
+  const ran = recording.commands.map((line) => truncateAfter(line, 100)).join(' && ');
   for (const note of recording.notes.slice(0, 5)) emit({ note: `${pkg.name}: ${note.slice(0, 300)}` });
   emit({
     measure: {

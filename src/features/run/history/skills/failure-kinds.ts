@@ -3,7 +3,7 @@
  * that differ between tasks. When a kind recurs, Skein proposes a skill (an instruction file for agents) on how to avoid it.
  */
 import type { work } from '../../../../core/contracts/index.ts';
-import { clip } from '../../core/record-size.ts';
+import { truncate } from '../../../../core/kernel/truncate.ts';
 
 export interface Failure {
   /** The normalized message, which is equal for failures of the same kind. */
@@ -40,7 +40,7 @@ export function classifyFailures({ outcome, violations, failure }: work.AttemptR
   const kinds = new Map<string, Failure>();
   for (const whole of messages) {
     const message = whole.replaceAll(/\s+/g, ' ').trim();
-    const kind = clip(normalizeFailureMessage(clip(message, 2 * MESSAGE_MAX)), MESSAGE_MAX);
+    const kind = truncate(normalizeFailureMessage(truncate(message, 2 * MESSAGE_MAX, '')), MESSAGE_MAX, '');
     if (/\p{L}{2}/u.test(kind.replaceAll(/<\w+>/g, '')) && !kinds.has(kind)) kinds.set(kind, { kind, message });
   }
   return [...kinds.values()].slice(0, KINDS_MAX);

@@ -6,9 +6,9 @@
 import { join } from 'node:path';
 import type { work } from '../../../../core/contracts/index.ts';
 import { sha256Hex } from '../../../../core/kernel/index.ts';
+import { truncate } from '../../../../core/kernel/truncate.ts';
 import type { Places } from '../../../../runtime/embedded/places.ts';
 import { git, type GitIo } from '../../../../shared/workspace/repository/git.ts';
-import { clip } from '../../core/record-size.ts';
 import { type ReadResult, extractFromStores, readExtracts, writeExtract } from '../reputation/archive.ts';
 import type { RunView } from '../../types.ts';
 import { classifyFailures } from './failure-kinds.ts';
@@ -99,7 +99,7 @@ function extractLessons({ run, tasks }: RunView): Lesson[] {
       const from = attemptChange(attempt);
       return {
         kind: redacted(failure.kind),
-        message: clip(redacted(failure.message), MESSAGE_MAX),
+        message: truncate(redacted(failure.message), MESSAGE_MAX, ''),
         task: sha256Hex(`${run.startedAt} ${spec.id}`).slice(0, 16),
         title: redacted(spec.title),
         run: run.spec.run,

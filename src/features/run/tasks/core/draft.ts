@@ -2,6 +2,7 @@
  * The types and limits that all readers of task lists share. A reader produces drafts, which `finalize-drafts.ts` turns into tasks, and
  * diagnostics for the user.
  */
+import { truncate } from '../../../../core/kernel/truncate.ts';
 import type { TaskReading } from '../../../../core/protocol/runs/task-readings.ts';
 
 export const TASKS_MAX = 10_000; // the limit of a RunSpec
@@ -263,7 +264,7 @@ export function withoutControls(text: string): string {
 /** Shortens and sanitizes a user's value for a one-line message. */
 export function clip(text: string): string {
   const line = withoutControls(text.slice(0, 1_000)).replace(/\s+/g, ' ');
-  return line.length > 120 ? `${line.slice(0, 117)}...` : line;
+  return truncate(line, 120, '...');
 }
 
 export function isRecord(value: unknown): value is Record<string, unknown> {

@@ -1,7 +1,8 @@
 /** Describes a change's evidence for people. Every surface uses this wording. The label is not part of it. */
 import type { work } from '../../../../core/contracts/index.ts';
+import { truncate } from '../../../../core/kernel/truncate.ts';
 import { formatLineRange } from './evidence-label.ts';
-import { escapeMarkdown, fenced, oneLine, shortened } from './markdown-text.ts';
+import { escapeMarkdown, fenced, oneLine } from './markdown-text.ts';
 import { WHOLE_TASK } from './requirements.ts';
 
 const NAME_CHARS_MAX = 160;
@@ -119,7 +120,7 @@ function withoutUnrequested(measured: work.Measurements): work.Measurements {
 function reproductionLines(reproduction: work.ReproductionResult | undefined, named: number): string[] {
   if (reproduction === undefined) return [];
   const { status, total, failed, failing, notRunByChecks = [] } = reproduction;
-  const reason = shortened(reproduction.detail.trim(), REASON_CHARS_MAX);
+  const reason = truncate(reproduction.detail.trim(), REASON_CHARS_MAX, '...');
   if (status === 'missing') return [reason === '' ? 'no reproduction' : `no reproduction: ${reason}`];
   if (status === 'fails') {
     const names = failing.length === 0 ? '' : `: ${listed(failing, failed, named)}`;
@@ -151,7 +152,7 @@ function requirementLines(requirements: readonly work.RequirementResult[]): stri
 function correctionLines(correction: work.Correction | undefined, named: number): string[] {
   if (correction === undefined) return [];
   const lines = correction.diff.split('\n');
-  const shown = lines.slice(0, 2 * named + 1).map((line) => shortened(line, NAME_CHARS_MAX));
+  const shown = lines.slice(0, 2 * named + 1).map((line) => truncate(line, NAME_CHARS_MAX, '...'));
   const more = lines.length > shown.length ? [`and ${counted(lines.length - shown.length, 'more line')}`] : [];
   const [first = 'nothing but whitespace', ...rest] = shown.filter((line) => line !== '');
   return [`its author corrected the reproduction after seeing it fail: ${first}`, ...rest, ...more];
@@ -179,7 +180,7 @@ function strengthLines(strength: work.TestStrength, detail: EvidenceDetail): str
 
   const reasons = [...new Set(strength.notMeasured.map(({ why }) => why))].map((reason) => {
     const entries = strength.notMeasured.filter(({ why }) => why === reason);
-    return `${notMeasuredClause(strength, entries)}: ${shortened(reason, REASON_CHARS_MAX)}`;
+    return `${notMeasuredClause(strength, entries)}: ${truncate(reason, REASON_CHARS_MAX, '...')}`;
   });
   const unbuildable = trialKinds(strength).flatMap(([noun, trials]) =>
     trials.unbuildable === 0 ? [] : [counted(trials.unbuildable, noun)],
@@ -254,7 +255,7 @@ export function differenceLines(candidates: work.CandidateComparison | undefined
   const omitted = candidates.differences.length - shown.length + candidates.differencesOmitted;
   const lines = shown.map(({ test, passes, fails }) => {
     const passing = `passed by ${passes.length === 1 ? 'attempt' : 'attempts'} ${attemptNumbers(passes)}`;
-    return `attempts ${attemptNumbers([...passes, ...fails])} differ on: ${shortened(test, NAME_CHARS_MAX)} (${passing})`;
+    return `attempts ${attemptNumbers([...passes, ...fails])} differ on: ${truncate(test, NAME_CHARS_MAX, '...')} (${passing})`;
   });
   return omitted === 0 ? lines : [...lines, `the attempts differ on ${counted(omitted, 'more test')}`];
 }
@@ -271,7 +272,7 @@ function unlisted({ survived, survivors }: work.Trials<unknown>): number {
 }
 
 function listed(items: readonly string[], total: number, named: number, separator = ', '): string {
-  const shown = items.slice(0, named).map((item) => shortened(item, NAME_CHARS_MAX + REASON_CHARS_MAX));
+  const shown = items.slice(0, named).map((item) => truncate(item, NAME_CHARS_MAX + REASON_CHARS_MAX, '...'));
   return `${shown.join(separator)}${total > shown.length ? ` and ${total - shown.length} more` : ''}`;
 }
 

@@ -1,4 +1,5 @@
 /** Puts text from users, agents and tests into Markdown, so that it stays plain text. */
+import { truncate } from '../../../../core/kernel/truncate.ts';
 
 // oxlint-disable-next-line no-control-regex -- matches terminal escape sequences
 const ESCAPES = /\u001b(?:\[[0-9;:?]{0,64}[@-~]|\][^\u0007\u001b\n]{0,2048}(?:\u0007|\u001b\\)|\([0B])/g;
@@ -22,7 +23,7 @@ export function escapeMarkdown(text: string): string {
  */
 export function fenced(whole: string, charsMax: number): string {
   const lines = whole.replaceAll('\t', '    ').split(/\r?\n/);
-  const text = shortened(lines.map(oneLine).join('\n').trim(), charsMax).replaceAll('<!--', '<\u200B!--');
+  const text = truncate(lines.map(oneLine).join('\n').trim(), charsMax, '...').replaceAll('<!--', '<\u200B!--');
   const fence = '`'.repeat(Math.max(2, ...(text.match(/`+/g) ?? []).map(({ length }) => length)) + 1);
   return `${fence}text\n${text}\n${fence}`;
 }
@@ -30,8 +31,4 @@ export function fenced(whole: string, charsMax: number): string {
 /** Removes terminal escape sequences, and replaces line breaks and other control characters with spaces. */
 export function oneLine(text: string): string {
   return text.replaceAll(ESCAPES, '').replaceAll(/[\p{Cc}\p{Cf}\u2028\u2029]+/gu, ' ');
-}
-
-export function shortened(text: string, max: number): string {
-  return text.length <= max ? text : `${text.slice(0, max - 3).replace(/\p{Cs}$/u, '')}...`;
 }

@@ -5,9 +5,9 @@
  */
 import type { Json } from '../../../../core/kernel/index.ts';
 import type { work } from '../../../../core/contracts/index.ts';
+import { truncate } from '../../../../core/kernel/truncate.ts';
 import { REVIEW_KINDS } from '../../../../core/protocol/runs/run-options.ts';
 import { hashOfRecords } from '../../history/core/record-hash.ts';
-import { clip } from '../../core/record-size.ts';
 import { isDisproved } from './completion.ts';
 
 // The most reasons that are listed for one diff or one check. It is small because a task's record stores the reasons of several
@@ -126,7 +126,7 @@ export function boundedReasons(reasons: readonly work.ReviewReason[]): readonly 
   });
   const listed = reasons.slice(0, REASONS_MAX).map(({ kind, detail }) => ({
     kind,
-    detail: detail.length <= DETAIL_MAX ? detail : `${clip(detail, DETAIL_MAX - 3)}...`,
+    detail: truncate(detail, DETAIL_MAX, '...'),
   }));
   return [...listed, ...summaries];
 }

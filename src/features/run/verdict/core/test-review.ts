@@ -7,8 +7,8 @@
  * the end of its output.
  */
 import type { work } from '../../../../core/contracts/index.ts';
+import { truncate } from '../../../../core/kernel/truncate.ts';
 import { hashOfRecords } from '../../history/core/record-hash.ts';
-import { clip } from '../../core/record-size.ts';
 import { testCounts, isUnstable, findRegressions } from './landing-rule.ts';
 import { pairTests, pairVerdicts } from './test-names.ts';
 
@@ -160,7 +160,7 @@ const NAMES_CHARS_MAX = 200;
 function oneReason(tests: readonly string[], sentence: (names: string) => string): string[] {
   if (tests.length <= 1) return tests.map((name) => sentence(`"${name}"`));
   const sorted = tests.toSorted();
-  let names = `"${clip(sorted[0]!, NAMES_CHARS_MAX)}"`;
+  let names = `"${truncate(sorted[0]!, NAMES_CHARS_MAX, '')}"`;
   let listed = 1;
   while (listed < sorted.length && names.length + sorted[listed]!.length <= NAMES_CHARS_MAX) names += `, "${sorted[listed++]}"`;
   const rest = sorted.length - listed;

@@ -1,8 +1,8 @@
 /** Describes what the author of a reproduction changed after seeing it fail, and whether a person must look at that. */
 import type { work } from '../../../../core/contracts/index.ts';
+import { truncate } from '../../../../core/kernel/truncate.ts';
 import type { Blobs } from '../../../../runtime/embedded/blobs.ts';
 import { readVerdicts } from '../../checks/io/index.ts';
-import { clip } from '../../core/record-size.ts';
 import { addedLines } from '../added-code.ts';
 import { correctionConcerns, type TestFile } from '../core/corrections.ts';
 import { pairTests } from '../core/test-names.ts';
@@ -33,8 +33,8 @@ export async function describeCorrection(
   const commands = isCommandChanged ? ['command', `- ${original.command ?? ''}`, `+ ${corrected.command ?? ''}`] : [];
   const diff = [...changedLines(before, after), ...commands].join('\n');
   return {
-    diff: diff.length <= DIFF_CHARS_MAX ? diff : clip(diff, DIFF_CHARS_MAX - CUT_OFF.length) + CUT_OFF,
-    concerns: concerns.slice(0, CONCERNS_MAX).map((concern) => clip(concern, CONCERN_CHARS_MAX)),
+    diff: diff.length <= DIFF_CHARS_MAX ? diff : truncate(diff, DIFF_CHARS_MAX - CUT_OFF.length, '') + CUT_OFF,
+    concerns: concerns.slice(0, CONCERNS_MAX).map((concern) => truncate(concern, CONCERN_CHARS_MAX, '')),
   };
 }
 

@@ -5,6 +5,7 @@
 import { rm } from 'node:fs/promises';
 import { join } from 'node:path';
 import type { work } from '../../../../core/contracts/index.ts';
+import { truncate } from '../../../../core/kernel/truncate.ts';
 import type { ActivityIo } from '../../../../runtime/embedded/index.ts';
 import {
   type Checks,
@@ -15,7 +16,6 @@ import {
   type Verdict,
   type VerdictWithSpec,
 } from '../../checks/io/index.ts';
-import { clip } from '../../core/record-size.ts';
 import { missingReproduction } from '../core/completion.ts';
 import {
   type Failure,
@@ -101,7 +101,7 @@ export async function tryReproduction(site: ReproductionSite, given: work.Reprod
       ? { ok: true, reproduction: given }
       : await validateReproduction({ ...site, probe: undefined, target: { ...site.target, tree: parentTree } }, given, null);
   const missing = (why: string): Tried => ({
-    result: missingReproduction(author, clip(why, REASON_CHARS_MAX)),
+    result: missingReproduction(author, truncate(why, REASON_CHARS_MAX, '')),
     files: [],
     verdicts: [],
   });
@@ -201,7 +201,7 @@ function toRun({ baseline, unstable }: ReproductionSite, verdicts: readonly Verd
 }
 
 function displayName({ check, test }: { readonly check: string; readonly test: string | null }): string {
-  return clip(test ?? check, NAME_CHARS_MAX);
+  return truncate(test ?? check, NAME_CHARS_MAX, '');
 }
 
 function outputTail(verdicts: readonly Verdict[]): string {

@@ -3,6 +3,7 @@
  * mutants need further runs, and are tried only at depth `full`.
  */
 import type { work } from '../../../../core/contracts/index.ts';
+import { truncate } from '../../../../core/kernel/truncate.ts';
 import { InterruptedError } from '../../../../runtime/embedded/activity.ts';
 import {
   inspectsFiles,
@@ -12,7 +13,6 @@ import {
   type VerdictWithSpec,
   withPrerequisites,
 } from '../../checks/io/index.ts';
-import { clip } from '../../core/record-size.ts';
 import type { ChangedCode } from '../changed-code.ts';
 import { hasMutationOperators } from '../core/strength/mutants.ts';
 import { notMeasured, type FaultOutcome, summarizeLines, summarizeTrials } from '../core/strength/strength-summary.ts';
@@ -168,7 +168,7 @@ class Measurement {
         ...notMeasured('lines', [...unread, ...lineReasons]),
         ...notMeasured('hunks', [...unread, ...reasons(hunks), ...notReverted]),
         ...notMeasured('mutants', [...unread, ...unmutated, ...reasons(mutants)]),
-      ].map((entry) => ({ ...entry, why: clip(entry.why, REASON_CHARS_MAX) })),
+      ].map((entry) => ({ ...entry, why: truncate(entry.why, REASON_CHARS_MAX, '') })),
     };
   }
 }
@@ -207,5 +207,5 @@ function nothingMeasured(why: string): work.TestStrength {
 function failureReason(error: unknown, { io }: TrialRuns): string {
   if (io.signal.aborted || error instanceof InterruptedError) throw error;
   const message = error instanceof Error ? error.message : String(error);
-  return clip(`the measurement failed: ${message.split('\n')[0]}`, REASON_CHARS_MAX);
+  return truncate(`the measurement failed: ${message.split('\n')[0]}`, REASON_CHARS_MAX, '');
 }

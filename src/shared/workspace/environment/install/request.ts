@@ -1,4 +1,5 @@
 /** The request and result types for providing a checkout's dependencies, shared by the installers of all ecosystems. */
+import { truncateAfter } from '../../../../core/kernel/truncate.ts';
 import type { Exec, Sandbox } from '../../../../runtime/embedded/exec.ts';
 
 export interface DependencyRequest {
@@ -90,5 +91,5 @@ export function dependencyProblem(kind: DependencyProblem['kind'], what: string,
       : `${subject} cannot be installed offline; approve the change, or set \`allow: [dependency]\`, to install them with network access`,
   }[kind];
   const text = why.trim();
-  return { kind, detail: `${head}: ${text.length > OUTPUT_MAX ? `${text.slice(0, OUTPUT_MAX)}...` : text}` };
+  return { kind, detail: `${head}: ${truncateAfter(text, OUTPUT_MAX, '...')}` };
 }

@@ -7,6 +7,7 @@
  */
 import { posix } from 'node:path';
 import type { work } from '../../../../../core/contracts/index.ts';
+import { truncateAfter } from '../../../../../core/kernel/truncate.ts';
 import { splitChain } from '../../../../../shared/agents/split-words.ts';
 import { asBuild, buildCommand, precedesTests } from './ci-builds.ts';
 import type { Package } from './packages.ts';
@@ -63,7 +64,7 @@ export class SkippedChecks {
   notes(): string[] {
     const notes = [...new Set(this.#reasons.values())].map((reason) => {
       const names = [...this.#reasons].flatMap(([name, ownReason]) => (ownReason === reason ? [name] : []));
-      const shown = names.slice(0, NAMED_MAX).map((name) => (name.length > SHOWN_MAX ? `${name.slice(0, SHOWN_MAX)}…` : name));
+      const shown = names.slice(0, NAMED_MAX).map((name) => truncateAfter(name, SHOWN_MAX));
       return `not run (${reason}): ${shown.join('; ')}${names.length > NAMED_MAX ? `; and ${names.length - NAMED_MAX} more` : ''}`;
     });
     return notes.length === 0

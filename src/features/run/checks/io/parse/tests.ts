@@ -4,6 +4,7 @@
  * of times.
  */
 import type { work } from '../../../../../core/contracts/index.ts';
+import { truncateAfter } from '../../../../../core/kernel/truncate.ts';
 import { indentation, lines } from './text.ts';
 import { readUnittest } from './unittest.ts';
 
@@ -109,7 +110,7 @@ export function worstFirst(named: readonly NamedResult[]): NamedResult[] {
 }
 
 export function shortenName(name: string): string {
-  return name.length > NAME_MAX ? `${name.slice(0, NAME_MAX)}…` : name;
+  return truncateAfter(name, NAME_MAX);
 }
 
 export function sum(a: Counts | null, b: Counts): Counts {

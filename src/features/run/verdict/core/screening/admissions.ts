@@ -1,6 +1,6 @@
 /** Detects when an agent's final message admits, in English, that the work is unfinished, and turns that into a review reason. */
 import type { work } from '../../../../../core/contracts/index.ts';
-import { clip } from './violations.ts';
+import { truncate } from '../../../../../core/kernel/truncate.ts';
 
 const FAILED_TO = String.raw`(?:could(?: not|n't)|can(?: ?not|'t)|did(?: not|n't)(?: manage to)?|(?:(?:was|were|am|have been) )?(?:unable|not able) to|(?:was|were|have)n't (?:been )?able to|failed to)`;
 const THE_WORK = String.raw`(?:(?:fully|completely) )?(?:finish|complete|implement|fix|solve|resolve)(?: (?:it|this|that|the (?:task|work|fix|bug|issue|problem|feature|implementation|rest))\b|[.:;,]|$)`;
@@ -22,5 +22,5 @@ export function admissionReasons(lastMessage: string): work.ReviewReason[] {
   const sentences = lastMessage.replaceAll('’', "'").split(/(?<=[.!?])\s+|\n/);
   const admission = sentences.find((sentence) => ADMISSION.test(sentence.trim()) && !IS_ASIDE.test(sentence));
   if (admission === undefined) return [];
-  return [{ kind: 'incomplete', detail: `the agent says that it did not finish: ${clip(admission.trim(), 200)}` }];
+  return [{ kind: 'incomplete', detail: `the agent says that it did not finish: ${truncate(admission.trim(), 200, '...')}` }];
 }

@@ -1,9 +1,9 @@
 /** Finds the outgoing network calls that a change adds, by the names of well-known APIs and programs. */
+import { truncate } from '../../../../../core/kernel/truncate.ts';
 import { isTestData, isTestFile } from './file-roles.ts';
 import type { Versions } from './manifest-changes.ts';
 import { type Language, detectLanguage } from './network-apis.ts';
 import { sourceViews } from './source-views.ts';
-import { clip } from './violations.ts';
 
 /** One network call. `api` is the name of the function or program, and `source` is the text of its line. */
 interface Call {
@@ -93,7 +93,7 @@ function callsIn(path: string, content: string): Call[] {
     if (LOOPBACK.test(host)) continue;
     const isTestHost = inTests && (!host.includes('.') || RESERVED.test(host));
     if (isTestHost) continue;
-    const api = clip((match[1] ?? match[0]).replaceAll(/\s+/g, ' ').replace(/ ?\($/, '').trim(), 80);
+    const api = truncate((match[1] ?? match[0]).replaceAll(/\s+/g, ' ').replace(/ ?\($/, '').trim(), 80, '...');
     calls.push({ path, line, api, host, source: text.slice(start, start + ARGUMENTS_MAX).split('\n', 1)[0]! });
   }
   return calls;

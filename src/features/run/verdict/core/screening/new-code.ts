@@ -2,12 +2,12 @@
  * Extracts the lines that a change adds to product code, with their context. They are the input of the screening rules that look
  * for faked work, such as stubs and special cases for tests.
  */
+import { truncate } from '../../../../../core/kernel/truncate.ts';
 import { isCiFile, isCode, isManifest, isTestFile } from './file-roles.ts';
 import type { Patch } from './patch.ts';
 import { withoutRustTests } from './rust-tests.ts';
 import { sourceViews, type Syntax } from './source-views.ts';
 import { isToolConfig } from './tool-config.ts';
-import { clip } from './violations.ts';
 
 export interface NewCode {
   readonly path: string;
@@ -89,5 +89,5 @@ export function enclosingFunction({ code }: NewCode, at: number): { readonly nam
 
 /** Formats a finding as `src/a.ts:12 <what>: <source line>`. */
 export function describeLine({ path, raw }: NewCode, at: number, what: string): string {
-  return `${path}:${at + 1} ${what}: ${clip(raw[at]!.trim(), 120)}`;
+  return `${path}:${at + 1} ${what}: ${truncate(raw[at]!.trim(), 120, '...')}`;
 }

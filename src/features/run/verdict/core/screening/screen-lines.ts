@@ -2,12 +2,13 @@
  * Screens the lines that a diff adds and removes, for conflict markers, lint suppressions, test skips, and code that ends a test
  * run early. A violation rejects the change, and a review reason holds it for a person.
  */
+import { truncate } from '../../../../../core/kernel/truncate.ts';
 import type { Claims } from './claims.ts';
 import { isCode, isDocument, isTestData, isTestFile } from './file-roles.ts';
 import { LINE_MAX, marksIn } from './suppressions-and-skips.ts';
 import type { AddedLine, Patch } from './patch.ts';
 import type { ToolWords } from './tool-config.ts';
-import { clip, type ReviewReasons, type Violations } from './violations.ts';
+import { type ReviewReasons, type Violations } from './violations.ts';
 
 export interface Findings {
   readonly violations: Violations;
@@ -62,14 +63,14 @@ export function screenLines(patch: Patch, claims: Claims, words: ToolWords, { vi
     if (!claims.names(path)) addedChars += text.length + 1;
     const endsTestProcess = SUCCESSFUL_EXIT.test(text) && isTestFile(path) && !isTestData(path);
     if (endsTestProcess && !claims.names(path)) {
-      review.add('check-config', `${at} ends the test process: ${clip(text.trim(), 120)}`);
+      review.add('check-config', `${at} ends the test process: ${truncate(text.trim(), 120, '...')}`);
     }
 
     for (const mark of marksIn(line, words)) {
       const moved = removedMarks.get(mark.key) ?? 0;
       if (moved > 0) removedMarks.set(mark.key, moved - 1);
       else if (mark.kind === 'suppression' || !isConditionOfNewTest(patch.added, index, previousTests)) {
-        review.add(mark.kind, `${at} ${mark.name}: ${clip(text.trim(), 120)}`);
+        review.add(mark.kind, `${at} ${mark.name}: ${truncate(text.trim(), 120, '...')}`);
       }
     }
   }

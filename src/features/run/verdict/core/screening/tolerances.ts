@@ -2,9 +2,9 @@
  * Finds assertions whose numeric tolerance a change widens. Rerunning the previous tests would not reveal this if they still
  * pass.
  */
+import { truncate } from '../../../../../core/kernel/truncate.ts';
 import { isCode, isTestFile } from './file-roles.ts';
 import type { Patch } from './patch.ts';
-import { clip } from './violations.ts';
 
 const NUMBER = String.raw`((?:\d[\d_]*\.?[\d_]*|\.\d+)(?:e[+-]?\d+)?)_?(?:f32|f64|[fd])?`;
 /** Matches one argument of a call, with its comma. */
@@ -75,7 +75,7 @@ export function loosenedTolerances({ added, removed }: Patch): string[] {
     // Undefined if no removed assertion matches, and null if the removed one was an exact comparison.
     const old = oldTolerances.shift();
     if (old === undefined || tolerance === null || tolerance <= (old ?? ROUNDING_ERROR_MAX)) return [];
-    return `${line.path}:${line.number} allows a larger error than before: ${clip(line.text.trim(), 120)}`;
+    return `${line.path}:${line.number} allows a larger error than before: ${truncate(line.text.trim(), 120, '...')}`;
   });
 }
 

@@ -1,5 +1,6 @@
 /** Bounded lists of violations, which reject a change, and of review reasons, which hold it for a person. */
 import type { work } from '../../../../../core/contracts/index.ts';
+import { truncate } from '../../../../../core/kernel/truncate.ts';
 
 /** Further violations are only counted, to keep records small and readable. */
 const VIOLATIONS_MAX = 64;
@@ -10,7 +11,7 @@ export class Violations {
   #more = 0;
 
   add(rule: work.Violation['rule'], detail: string): void {
-    if (this.list.length < VIOLATIONS_MAX) this.list.push({ rule, detail: clip(detail, DETAIL_MAX) });
+    if (this.list.length < VIOLATIONS_MAX) this.list.push({ rule, detail: truncate(detail, DETAIL_MAX, '...') });
     else this.#more++;
   }
 
@@ -31,7 +32,7 @@ export class ReviewReasons {
   readonly #details = new Map<work.ReviewKind, Set<string>>();
 
   add(kind: work.ReviewKind, detail: string): void {
-    this.#details.set(kind, (this.#details.get(kind) ?? new Set<string>()).add(clip(detail, DETAIL_MAX)));
+    this.#details.set(kind, (this.#details.get(kind) ?? new Set<string>()).add(truncate(detail, DETAIL_MAX, '...')));
   }
 
   done(): work.ReviewReason[] {
@@ -42,8 +43,4 @@ export class ReviewReasons {
         .map((detail, at) => ({ kind, detail: at === REASONS_MAX - 1 ? detail + more : detail }));
     });
   }
-}
-
-export function clip(text: string, max: number): string {
-  return text.length <= max ? text : `${text.slice(0, max - 3)}...`;
 }
