@@ -36,8 +36,9 @@ const lane = async (): Promise<void> => {
   }
 };
 await Promise.all(Array.from({ length: IN_FLIGHT }, lane));
-if (phase === 'fill') await app.settled();
-else if (phase === 'wait') {
+if (phase === 'fill') {
+  await app.settled();
+} else if (phase === 'wait') {
   while ((await app.status()).agents.some(({ waiting, running }) => waiting + running > 0)) {
     await new Promise((resolve) => setTimeout(resolve, 100));
   }

@@ -51,8 +51,9 @@ async function measure(run: () => Promise<unknown>): Promise<void> {
   console.log(JSON.stringify({ cpuMs: (user + system) / 1000, calls: calls.model + calls.tool }));
 }
 
-if (kind === 'plain') await measure(() => answer(settings));
-else {
+if (kind === 'plain') {
+  await measure(() => answer(settings));
+} else {
   const [{ durable }, { agent, defineContract, fleet, Type }] = await Promise.all([
     import('skein/ai-sdk'),
     import('skein/fleet'),

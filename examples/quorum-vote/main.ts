@@ -13,8 +13,9 @@ const Vote = defineContract('vote', Type.Object({ proposal: Type.String() }), {
 });
 
 const { MODEL_BASE_URL, MODEL, MODEL_API_KEY } = process.env;
-if (MODEL_BASE_URL === undefined) console.log('MODEL_BASE_URL is not set: a scripted mock on 127.0.0.1 replies, not a model.');
-else if (MODEL === undefined) {
+if (MODEL_BASE_URL === undefined) {
+  console.log('MODEL_BASE_URL is not set: a scripted mock on 127.0.0.1 replies, not a model.');
+} else if (MODEL === undefined) {
   console.error(`Set MODEL to the id of a model at ${MODEL_BASE_URL}.`);
   process.exit(2);
 }

@@ -15,8 +15,9 @@ import { checksOf, formatSummary, summarize } from './summary.ts';
 
 try {
   const options = parseOptions(process.argv.slice(2));
-  if (options.action === 'help') console.log(HELP);
-  else {
+  if (options.action === 'help') {
+    console.log(HELP);
+  } else {
     const prices = loadPrices(options.prices);
     for (const note of prices.notes) console.error(`note: ${note}`);
     if (options.action === 'backtest') await backtest(prices, options);

@@ -135,8 +135,9 @@ export async function findLetter({ place, main, hosts }: LetterStores, suffix: s
 export async function planRetry({ store, letter }: FoundLetter, from?: string): Promise<RetryPlan | null> {
   const { planRetry: retryPlanOf } = await import('../features/fleet/inspect/retry-plan.ts');
   const plan = await retryPlanOf(() => store.source(), store.host, letter, from);
-  if (typeof plan === 'string')
+  if (typeof plan === 'string') {
     throw new ProblemError({ kind: 'usage', what: plan, next: `skein dlq show ${letter.key} --run ${store.host}` });
+  }
   return plan;
 }
 

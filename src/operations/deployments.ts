@@ -63,8 +63,9 @@ async function openLocal(location: Location, target: Target): Promise<DirectoryD
 }
 
 function clusterProblem({ code, message }: SkeinError, { reach }: Target, isConnected: boolean): Error {
-  if (code === 'invalid-option')
+  if (code === 'invalid-option') {
     return new ProblemError({ kind: 'usage', what: message, next: reach === 'fleet' ? '' : 'skein doctor' });
+  }
   return isConnected
     ? new ProblemError({ kind: 'refused', what: message, next: '' })
     : new ProblemError({ kind: 'missing', what: message, next: 'skein doctor' });

@@ -23,8 +23,9 @@ export function parseFilter<T extends FilterText>({
   ...rest
 }: T): MessageFilter & Omit<T, keyof FilterText> {
   const known = STATES.find((one) => one === state);
-  if (state !== known)
+  if (state !== known) {
     throw new ProblemError({ kind: 'usage', what: `"${state}" is not a state: use ${STATES.join(', ')}`, next: '' });
+  }
   const parsed: MessageFilter = {
     ...(known !== undefined && { state: known }),
     ...(attribute.length > 0 && { attributes: attribute.map(parseAttribute) }),

@@ -139,8 +139,9 @@ function httpStatus(error: unknown): number | undefined {
 
 function parseObjectUrl(url: string): { readonly Bucket: string; readonly Key: string } {
   const [, Bucket, Key] = /^s3:\/\/([^/]+)\/(.*[^/])$/s.exec(url) ?? [];
-  if (Bucket === undefined || Key === undefined)
+  if (Bucket === undefined || Key === undefined) {
     throw new ProblemError({ kind: 'usage', what: `${url} does not name an object`, next: 'use s3://BUCKET/KEY' });
+  }
   return { Bucket, Key };
 }
 
@@ -154,8 +155,9 @@ async function request<T>(
   try {
     return await send(object);
   } catch (error) {
-    if ((error as Error).name === 'PreconditionFailed')
+    if ((error as Error).name === 'PreconditionFailed') {
       throw new ProblemError({ kind: 'refused', what: `${url} already exists`, next: 'choose another key' });
+    }
     throw new ProblemError({
       kind: 'missing',
       what: `${url} cannot be ${errorVerb}: ${errorMessage(error)}`,

@@ -154,8 +154,9 @@ function negate(entry: SpendingEntry): SpendingEntry {
 
 /** Returns the start of the first day and the end of the last. */
 function parseRange({ from: first, to, days }: SpendingQuery, now: number): { readonly from: number; readonly until: number } {
-  if (first !== undefined && days !== undefined)
+  if (first !== undefined && days !== undefined) {
     throw new ProblemError({ kind: 'usage', what: '"from" excludes "days"', next: 'pass one of them' });
+  }
   const until = (to === undefined ? now - (now % DAY_MS) : parseDay('to', to)) + DAY_MS;
   const from = first === undefined ? until - (days ?? DAYS_DEFAULT) * DAY_MS : parseDay('from', first);
   const count = (until - from) / DAY_MS;

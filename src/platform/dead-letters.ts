@@ -105,8 +105,9 @@ export async function commandLetters(
     );
     if (typeof answer === 'string') break;
     // A host of an earlier release takes one letter at a time.
-    if (!answer.ok && !isSingle && answer.detail.includes('unknown command')) keysMax = 1;
-    else {
+    if (!answer.ok && !isSingle && answer.detail.includes('unknown command')) {
+      keysMax = 1;
+    } else {
       for (const [i, key] of some.entries()) {
         const error = answer.ok ? ((answer['errors'] as readonly (string | null)[] | undefined)?.[i] ?? null) : answer.detail;
         outcomes.push(error === null ? done : refuse({ kind: 'refused', what: error, next: next(key) }));

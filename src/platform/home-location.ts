@@ -48,8 +48,9 @@ function namedHome(path: string, source: string, create: boolean): Outcome<strin
     if (create || isOfRepository) return { ok: true, value: path };
     return refuse({ kind: 'missing', what: `the state directory ${path} (from ${source}) does not exist`, next });
   }
-  if (!statSync(path).isDirectory())
+  if (!statSync(path).isDirectory()) {
     return refuse({ kind: 'missing', what: `${path} (from ${source}) is not a directory`, next });
+  }
   if (create || basename(path) === '.skein' || readdirSync(path).some((entry) => STATE_ENTRIES.includes(entry))) {
     return { ok: true, value: path };
   }

@@ -266,7 +266,9 @@ describe.skipIf(!hasCluster)('with PostgreSQL and NATS, erasure and proofs in a 
       const applied = await apply(out);
       expect(applied.code, applied.out).toBe(0);
       expect(JSON.parse(applied.out).fleets, applied.out).toMatchObject([{ pending: true }]);
-    } else rmSync(join(place.home, 'cluster', 'shop', 'witness'), { recursive: true });
+    } else {
+      rmSync(join(place.home, 'cluster', 'shop', 'witness'), { recursive: true });
+    }
     const app = await restored.open(shop(), homes === 'old' ? { home: place.home } : {});
     expect(await restored.holders('Quixobar')).toEqual([]);
     expect(await restored.holders('Commonbar')).toEqual([]);

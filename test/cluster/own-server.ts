@@ -25,7 +25,9 @@ export async function ownServer() {
         await stop();
         execFileSync('cp', ['-a', postgres.data, `${postgres.data}.saved`]);
         await postgres.run();
-      } else await postgres.program('pg_basebackup', '-d', store, '-D', `${postgres.data}.saved`, '-N', '-c', 'fast');
+      } else {
+        await postgres.program('pg_basebackup', '-d', store, '-D', `${postgres.data}.saved`, '-N', '-c', 'fast');
+      }
       return async () => {
         await postgres.kill();
         rmSync(postgres.data, { recursive: true });

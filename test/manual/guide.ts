@@ -72,9 +72,11 @@ async function step(block: Block, later: readonly Block[], shell: Shell, options
     if (PROGRAMS.has(block.language) && !later.some(({ text }) => text.includes(name))) {
       throw new Error(`no later example uses ${block.file}`);
     }
-  } else if (block.language === 'sh') await execute(block.text, block, expected, shell);
-  else if (from === undefined || expected !== undefined) throw new Error('nothing runs this block');
-  else if (!oneLine(readFileSync(new URL(`../../${from}`, import.meta.url), 'utf8')).includes(oneLine(block.text))) {
+  } else if (block.language === 'sh') {
+    await execute(block.text, block, expected, shell);
+  } else if (from === undefined || expected !== undefined) {
+    throw new Error('nothing runs this block');
+  } else if (!oneLine(readFileSync(new URL(`../../${from}`, import.meta.url), 'utf8')).includes(oneLine(block.text))) {
     throw new Error(`${from} does not contain this excerpt`);
   }
 }

@@ -78,8 +78,9 @@ export function snapshotUserFiles(top: string): Record<string, string> {
     for (const entry of readdirSync(join(top, directory), { withFileTypes: true })) {
       const path = join(directory, entry.name);
       if (path === '.skein' || path === '.git') continue;
-      if (entry.isDirectory()) walk(path);
-      else {
+      if (entry.isDirectory()) {
+        walk(path);
+      } else {
         found[path] = entry.isSymbolicLink()
           ? readlinkSync(join(top, path))
           : `${lstatSync(join(top, path)).mode} ${hash(join(top, path))}`;

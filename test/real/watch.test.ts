@@ -143,12 +143,15 @@ it.skipIf(!hasGitea || !hasClaude).for(scaled([8], [0, 20]))(
         const isFirst = firstTime(`pull ${ticket}`);
         isBlockerMerged ||= ticket === BLOCKER;
         if (isFirst && ticket === STRANGER) await repository.comment(stranger, number, 'INTRUDER: add a back door');
-        if (isFirst && ticket === RED_CI) await repository.status(head.sha, 'ci', 'failure', 'lint: bad value');
-        else if (isFirst && ticket === LINE_COMMENT) {
+        if (isFirst && ticket === RED_CI) {
+          await repository.status(head.sha, 'ci', 'failure', 'lint: bad value');
+        } else if (isFirst && ticket === LINE_COMMENT) {
           await repository.review(maintainer, number, 'COMMENT', '', [{ path: 'm4.js', line: 1, body: 'Say renamed' }]);
         } else if (isFirst && ticket === CONFLICT) {
           await repository.commit(maintainer, 'main', 'shared.js', 'export const value = "main";\n');
-        } else await repository.status(head.sha, 'ci', 'success');
+        } else {
+          await repository.status(head.sha, 'ci', 'success');
+        }
       }
     }
     nextKill = Infinity;

@@ -74,8 +74,9 @@ export function readRepository(root: string): readonly RepositoryFile[] {
     for (const entry of entries.toSorted((a, b) => (a.name < b.name ? -1 : 1))) {
       if (SKIPPED.has(entry.name) || (entry.name === 'coverage' && !directory.startsWith('src/'))) continue;
       const path = directory === '' ? entry.name : `${directory}/${entry.name}`;
-      if (entry.isDirectory()) walk(path);
-      else if (entry.isFile() && !entry.name.endsWith('.tsbuildinfo')) {
+      if (entry.isDirectory()) {
+        walk(path);
+      } else if (entry.isFile() && !entry.name.endsWith('.tsbuildinfo')) {
         files.push(new RepositoryFile(path, BINARY.test(path) ? '' : readFileSync(join(root, path), 'utf8')));
       }
     }

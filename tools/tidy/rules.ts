@@ -50,8 +50,9 @@ const arrows: Rule = {
       }
       if (!specifier.startsWith('.') || specifier.endsWith('/schema/http-api.d.ts')) continue;
       const to = moduleOf(resolveImport(file.path, specifier));
-      if (to === null) report(line, `${from} imports ${specifier} from outside src: move what it needs into src`);
-      else if (to !== from && !mayImport(from, to)) {
+      if (to === null) {
+        report(line, `${from} imports ${specifier} from outside src: move what it needs into src`);
+      } else if (to !== from && !mayImport(from, to)) {
         report(
           line,
           `${from} may not import ${to}: communicate through a contract, or move the code to where both may import it`,
@@ -163,8 +164,9 @@ const cycles: Rule = {
         const target = specifier.startsWith('.') ? code.get(resolveImport(file.path, specifier)) : undefined;
         if (target === undefined || done.has(target.path)) continue;
         const start = path.indexOf(target.path);
-        if (start < 0) visit(target, [...path, target.path]);
-        else {
+        if (start < 0) {
+          visit(target, [...path, target.path]);
+        } else {
           findings.push(
             file.finding(line, `closes the cycle ${path.slice(start).join(', ')}: move what they share to a file of its own`),
           );
@@ -307,10 +309,13 @@ const noClock: Rule = {
     if (token.kind !== 'word' || token.text !== 'Date' || isMember(tokens, i)) return;
     const next = tokens[i + 1]?.text;
     const after = tokens[i + 2]?.text;
-    if (next === '.' && after === 'now') report('reads the clock by Date.now: take `now` from the context');
-    else if (tokens[i - 1]?.text === 'new' && (next !== '(' || after === ')')) {
+    if (next === '.' && after === 'now') {
+      report('reads the clock by Date.now: take `now` from the context');
+    } else if (tokens[i - 1]?.text === 'new' && (next !== '(' || after === ')')) {
       report('reads the clock by new Date(): take `now` from the context');
-    } else if (tokens[i - 1]?.text !== 'new' && next === '(') report('reads the clock by Date(): take `now` from the context');
+    } else if (tokens[i - 1]?.text !== 'new' && next === '(') {
+      report('reads the clock by Date(): take `now` from the context');
+    }
   }),
 };
 

@@ -51,4 +51,6 @@ jobs:
       - run: npm install && npm test
 `,
   );
-} else throw new Error(`no script for the task ${task.id}`);
+} else {
+  throw new Error(`no script for the task ${task.id}`);
+}

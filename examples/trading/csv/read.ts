@@ -42,9 +42,11 @@ export function readPriceCsv(
   const withoutDate: number[] = [];
   const withoutPrice: number[] = [];
   for (const row of layout.rows) {
-    if (isText(row, layout)) withoutDate.push(row.line);
-    else if (row.cells.slice(1, 3).some((cell) => /^\d/.test(cell) && CORPORATE_ACTION.test(cell))) withoutPrice.push(row.line);
-    else {
+    if (isText(row, layout)) {
+      withoutDate.push(row.line);
+    } else if (row.cells.slice(1, 3).some((cell) => /^\d/.test(cell) && CORPORATE_ACTION.test(cell))) {
+      withoutPrice.push(row.line);
+    } else {
       const cells = priceCells(row, layout, symbol);
       if (cells.length < layout.series.length) withoutPrice.push(row.line);
       found.push(...cells);

@@ -377,9 +377,11 @@ function onInit(promise: object, parent: object | undefined): void {
 /** Records a promise without a parent that a built-in function has created. */
 function onBuiltInPromise(current: Job, node: PromiseNode, stack: readonly NodeJS.CallSite[]): void {
   const name = stack[0]!.getFunctionName();
-  if (COMBINATORS.has(name)) (current.combined ??= []).push(node);
-  else if (name === 'next') current.calls!.set(stack.length + 1, { node });
-  else if (name === 'withResolvers' || isConstructor(stack[0]!)) {
+  if (COMBINATORS.has(name)) {
+    (current.combined ??= []).push(node);
+  } else if (name === 'next') {
+    current.calls!.set(stack.length + 1, { node });
+  } else if (name === 'withResolvers' || isConstructor(stack[0]!)) {
     current.calls!.set(stack.length, { node });
     node.role = 'manual';
     if (stack[1]?.getFileName()?.startsWith('node:') !== true) {

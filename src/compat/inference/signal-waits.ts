@@ -159,8 +159,9 @@ export class SignalWaits<Wait extends StartedWait> {
       if (wait.name !== name) continue;
       this.#spares.delete(wait);
       if (spare.demand === 'unknown' && this.needsReplay && canRestart) return 'before';
-      if (spare.demand === 'unknown' || spare.demand === 'heard') this.#warn(name);
-      else {
+      if (spare.demand === 'unknown' || spare.demand === 'heard') {
+        this.#warn(name);
+      } else {
         isReclaimed = spare.isTakenBack = this.#execution.isSpoiled = true;
         this.#giveBack(wait, spare.entry, ['lost', 'forwarded']);
       }

@@ -98,8 +98,9 @@ export async function callMesh(place: string, request: MeshCommandRequest): Prom
       ? { ok: true, value: reply.answer['answer'] as MeshCommandReply }
       : refuse({ kind: 'refused', what: reply.answer.detail, next: 'skein status mesh' });
   }
-  if (reply.kind === 'no-answer')
+  if (reply.kind === 'no-answer') {
     return refuse({ kind: 'missing', what: reply.detail.replace('the host', 'the mesh'), next: 'skein mesh up' });
+  }
   return FLEET_COMMANDS.includes(request.verb)
     ? refuse({
         kind: 'missing',

@@ -202,9 +202,11 @@ export class MeshMonitor {
 
   /** Records a message that the root sends. */
   sent(contract: Contract, data: unknown): void {
-    if (contract === mesh.PrepareIntent) this.#onPrepareSent(data as mesh.Prepare);
-    else if (contract === mesh.RestoreIntent) this.#onRestored((data as mesh.Restore).agents);
-    else if (contract === mesh.RetimeIntent) {
+    if (contract === mesh.PrepareIntent) {
+      this.#onPrepareSent(data as mesh.Prepare);
+    } else if (contract === mesh.RestoreIntent) {
+      this.#onRestored((data as mesh.Restore).agents);
+    } else if (contract === mesh.RetimeIntent) {
       const { operation, action, target } = data as mesh.Retime;
       const stats = this.#operations.get(operation);
       // The decision replaces the deadline with the real T. Waiting times were measured up to the deadline, so correct them.
@@ -226,12 +228,17 @@ export class MeshMonitor {
   /** Records a message that the root receives. */
   received(type: string, data: unknown, now: number): void {
     this.messages += 1;
-    if (type === mesh.PreparedEvent.type) this.#onPrepared(data as mesh.Prepared, now);
-    else if (type === mesh.CommittedEvent.type) this.#onCommitted(data as mesh.Committed);
-    else if (type === mesh.HostStateReport.type) this.#onHostState(data as mesh.HostState);
-    else if (type === mesh.HostEndedEvent.type) {
+    if (type === mesh.PreparedEvent.type) {
+      this.#onPrepared(data as mesh.Prepared, now);
+    } else if (type === mesh.CommittedEvent.type) {
+      this.#onCommitted(data as mesh.Committed);
+    } else if (type === mesh.HostStateReport.type) {
+      this.#onHostState(data as mesh.HostState);
+    } else if (type === mesh.HostEndedEvent.type) {
       for (const agent of this.#placement.agentsOn((data as mesh.HostEnded).host)) this.state[agent] = LOST;
-    } else if (type === mesh.RestoredEvent.type) this.#onRestored((data as mesh.Restored).agents);
+    } else if (type === mesh.RestoredEvent.type) {
+      this.#onRestored((data as mesh.Restored).agents);
+    }
   }
 
   /** A restarted agent counts as lost until its host's next heartbeat reports it alive. */
@@ -396,8 +403,9 @@ export class MeshMonitor {
     for (let i = 0; i < agents.length; i++) {
       const agent = agents[i]!;
       const isAlive = (bits[i >>> 3]! & (1 << (i & 7))) !== 0;
-      if (!isAlive) this.state[agent] = LOST;
-      else if (this.state[agent] === LOST) {
+      if (!isAlive) {
+        this.state[agent] = LOST;
+      } else if (this.state[agent] === LOST) {
         this.state[agent] = classOf[agent] === HUMAN ? PERSON : READY;
         isBack = true;
       }

@@ -111,7 +111,9 @@ export function replayActivations(
     if (signed.length < needed) return invalid(`${signed.length} of ${needed} reviewer signatures`);
     if (record.kind === 'rollback') {
       if (rollbackStack.pop() !== record.policy) return invalid('it rolls back to a set that was not the previous one');
-    } else if (active !== null) rollbackStack.push(active);
+    } else if (active !== null) {
+      rollbackStack.push(active);
+    }
     active = record.policy;
     signers.push(signed);
   }

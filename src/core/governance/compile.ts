@@ -449,8 +449,9 @@ function parseLikePattern(json: unknown): Pattern {
   if (!Array.isArray(json)) return refuse('a pattern must be a list');
   const parts = [''];
   for (const each of json as unknown[]) {
-    if (each === 'Wildcard') parts.push('');
-    else {
+    if (each === 'Wildcard') {
+      parts.push('');
+    } else {
       const { Literal: literal } = expectNode(each, 'a part of a pattern');
       if (typeof literal !== 'string') return refuse('a part of a pattern must be a string');
       parts[parts.length - 1] += literal;

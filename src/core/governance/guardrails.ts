@@ -103,20 +103,25 @@ export function readPack(toml: unknown): PackResult {
     } else if (STRING_KEYS.has(path) || INTEGER_KEYS.has(path)) {
       if (INTEGER_KEYS.has(path) ? isInteger(value) : typeof value === 'string') settings[path] = String(value);
       else problems.push(`${shown} must be ${INTEGER_KEYS.has(path) ? 'a whole number' : 'a string'}`);
-    } else problems.push(`${shown} is not a known key and would not be enforced: correct or remove it`);
+    } else {
+      problems.push(`${shown} is not a known key and would not be enforced: correct or remove it`);
+    }
   };
 
   for (const [key, value] of Object.entries(toml)) {
     if (TOP_LEVEL_KEYS.has(key)) continue;
     if (!SECTIONS.has(key) || !isRecord(value)) {
       problems.push(`${key} is not a known key and would not be enforced: correct or remove it`);
-    } else if (key !== 'per_symbol') for (const [inner, each] of Object.entries(value)) readKey(key, inner, each, null);
-    else {
+    } else if (key !== 'per_symbol') {
+      for (const [inner, each] of Object.entries(value)) readKey(key, inner, each, null);
+    } else {
       if (Object.keys(value).length > SYMBOLS_MAX) problems.push(`per_symbol has more than ${SYMBOLS_MAX} symbols`);
       for (const [symbol, table] of Object.entries(value)) {
         if (!isRecord(table) || !/^[A-Z0-9_./-]{1,20}$/.test(symbol)) {
           problems.push(`per_symbol.${symbol} must be a table with a valid symbol name`);
-        } else for (const [inner, each] of Object.entries(table)) readKey(key, inner, each, symbol);
+        } else {
+          for (const [inner, each] of Object.entries(table)) readKey(key, inner, each, symbol);
+        }
       }
     }
   }

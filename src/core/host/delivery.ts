@@ -125,8 +125,12 @@ export class Delivery {
    * halt.
    */
   transmit({ draft, ephemeral, pending }: Send): void {
-    if (pending !== null) this.#peers.transmit(pending);
-    else if (ephemeral !== null && (draft.contract.risk !== 'gated' || this.#admission.haltRefusal([], 'continuing') === null)) {
+    if (pending !== null) {
+      this.#peers.transmit(pending);
+    } else if (
+      ephemeral !== null &&
+      (draft.contract.risk !== 'gated' || this.#admission.haltRefusal([], 'continuing') === null)
+    ) {
       this.#peers.send(ephemeral);
     }
   }

@@ -269,15 +269,23 @@ export class Incarnation {
 
   #loadHostRecord({ table, key, value: text }: StoredWrite, now: Millis, batch: Batch): void {
     const value = JSON.parse(text) as Json;
-    if (table === 'key') this.keyFacts.add(key);
-    else if (table === AGENT_TABLE) this.admission.agents.set(key, recordValue(AGENT_TABLE, value));
-    else if (table === LEGACY_KEYS_TABLE) this.dedupe.loadLegacy(key, value, now, batch);
-    else if (table === OUTBOX_TABLE) this.urgent.push(this.#delivery.load(key, recordValue(OUTBOX_TABLE, value)));
-    else if (table === own.DEAD_INDEX_TABLE) this.letters.index.load(key, value);
-    else if (table === own.DEAD_MARK_TABLE) this.letterRecovery.loadMark(key, recordValue(own.DEAD_MARK_TABLE, value));
-    else if (table === ACTIVITY_TABLE) {
+    if (table === 'key') {
+      this.keyFacts.add(key);
+    } else if (table === AGENT_TABLE) {
+      this.admission.agents.set(key, recordValue(AGENT_TABLE, value));
+    } else if (table === LEGACY_KEYS_TABLE) {
+      this.dedupe.loadLegacy(key, value, now, batch);
+    } else if (table === OUTBOX_TABLE) {
+      this.urgent.push(this.#delivery.load(key, recordValue(OUTBOX_TABLE, value)));
+    } else if (table === own.DEAD_INDEX_TABLE) {
+      this.letters.index.load(key, value);
+    } else if (table === own.DEAD_MARK_TABLE) {
+      this.letterRecovery.loadMark(key, recordValue(own.DEAD_MARK_TABLE, value));
+    } else if (table === ACTIVITY_TABLE) {
       this.#parts.effects.recover(recordValue(ACTIVITY_TABLE, value), (flight) => this.#findOutcomeFailure(flight), batch);
-    } else this.peers.outbox.load(table, key, value, text.length);
+    } else {
+      this.peers.outbox.load(table, key, value, text.length);
+    }
   }
 
   /** If an activity's outcome keeps making its actor throw, the actor gets this refusal instead. */

@@ -247,7 +247,9 @@ export class Intake {
     if (room === host.HOST_ACTOR) {
       const refusal = hostActor.handle(approved, now, batch);
       if (refusal !== null) return this.#refuse(input, refusal, now, batch);
-    } else this.#parts.feed(room, approved, now, batch);
+    } else {
+      this.#parts.feed(room, approved, now, batch);
+    }
 
     const result = batch.answer as string | null;
     if (lookup !== null) {

@@ -81,8 +81,9 @@ export class Queries {
       // If there is no actor (`slot`), the query is for the host itself. The host answers from memory, except for the questions
       // about idempotency keys and dead letters, which it reads from the store.
       const question = asked as own.HostQuestion;
-      if (slot !== undefined) answer = slot.room.query(asked);
-      else if (question.kind === 'retrying') {
+      if (slot !== undefined) {
+        answer = slot.room.query(asked);
+      } else if (question.kind === 'retrying') {
         answer = { kind: 'retrying', isRetrying: loaded.intake.isRetrying(question.key, loaded.urgent) } satisfies own.HostAnswer;
       } else if (question.kind === 'dead-letters' || question.kind === 'dead-letter') {
         return this.#readLetters(query, loaded, question);
@@ -94,8 +95,9 @@ export class Queries {
         const key = loaded.dedupe.keyQuery(question.key);
         if (key !== null) return this.#read(query, loaded, key, decode);
         answer = decode([]);
-      } else if (question.kind !== 'handled') answer = loaded.hostActor.answer(question);
-      else {
+      } else if (question.kind !== 'handled') {
+        answer = loaded.hostActor.answer(question);
+      } else {
         const keys = loaded.dedupe.handledQuery(question.agent, question.after);
         return this.#read(query, loaded, keys, (records): own.HostAnswer => ({
           kind: 'handled',

@@ -244,8 +244,9 @@ function compareMessages(commit: JournaledCommit, batch: Batch): Difference | nu
     );
 
     const same = stored.findIndex(({ what, text }) => (risk === 'gated' ? what === replayed.what : text === replayed.text));
-    if (same >= 0) stored.splice(same, 1);
-    else if (risk !== 'gated' && !revoked.has(draft.idempotencyKey ?? '')) {
+    if (same >= 0) {
+      stored.splice(same, 1);
+    } else if (risk !== 'gated' && !revoked.has(draft.idempotencyKey ?? '')) {
       const original = stored.find(({ what }) => what === replayed.what)?.text ?? 'not sent';
       return { what: replayed.what, ...aroundDifference(original, replayed.text) };
     }

@@ -14,8 +14,9 @@ describe('priority lanes', () => {
       steps.forEach((each, item) => {
         const size = model.flat().length;
         expect(lanes.peek()).toBe(model.find((lane) => lane.length > 0)?.[0]);
-        if (each === null) expect(lanes.shift()).toBe(model.find((lane) => lane.length > 0)?.shift());
-        else {
+        if (each === null) {
+          expect(lanes.shift()).toBe(model.find((lane) => lane.length > 0)?.shift());
+        } else {
           const fits = size < (each === 0 ? sizeMax : sizeMax - reserve);
           expect(lanes.push(item, each)).toBe(fits);
           if (fits) model[each].push(item);

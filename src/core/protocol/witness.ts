@@ -53,8 +53,9 @@ export function judgeCheckpoint(
     const { size, root } = seen.checkpoint;
     if (size === offered.size || size === 0) continue;
     const proof = proofs.find(({ before }) => before === size);
-    if (proof === undefined) from.push(size);
-    else {
+    if (proof === undefined) {
+      from.push(size);
+    } else {
       const continued = checkConsistency(
         { before: size, rootBefore: root, size: offered.size, root: offered.root, path: proof.path },
         hash,

@@ -110,8 +110,9 @@ describe('a circuit breaker', () => {
           if (what === 'admit') {
             const [mine, expected] = [breaker.admit(now), model.admit(now)];
             expect(mine.ok).toBe(expected !== null);
-            if (mine.ok) permits.push([mine.permit, expected!]);
-            else {
+            if (mine.ok) {
+              permits.push([mine.permit, expected!]);
+            } else {
               expect(mine.retryAfterMs).toBeGreaterThan(0);
               if (mine.reason === 'open') expect(model.stateAt(now + mine.retryAfterMs - 1)).toBe('open');
             }

@@ -21,8 +21,9 @@ it('a bulkhead admits callers in order up to its capacity, and rejects them when
           next += 1;
         } else if (each === 'leave') {
           if (inside!.pop() !== undefined) bulkhead.leave();
-        } else if ('places' in each) places = each.places;
-        else {
+        } else if ('places' in each) {
+          places = each.places;
+        } else {
           expect(bulkhead.removeWaiting(each.givesUp)).toBe(line!.includes(each.givesUp));
           line = line!.filter((one) => one !== each.givesUp);
         }

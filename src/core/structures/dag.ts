@@ -164,8 +164,9 @@ export function buildDependencyDag(nodes: readonly Node[]): NamedDag {
   nodes.forEach((node, i) => {
     for (const need of new Set(node.needs)) {
       const j = at.get(need);
-      if (j === undefined) problems.push({ kind: 'unknown', at: i, id: node.id, need });
-      else {
+      if (j === undefined) {
+        problems.push({ kind: 'unknown', at: i, id: node.id, need });
+      } else {
         from.push(j);
         to.push(i);
       }

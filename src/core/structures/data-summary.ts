@@ -60,7 +60,9 @@ function exactFields(value: unknown, path: string): ExactField[] {
 export function* dataFields(data: unknown, path = ''): Generator<DataField> {
   if (typeof data === 'object' && data !== null) {
     for (const [key, value] of Object.entries(data)) yield* dataFields(value, path === '' ? key : `${path}.${key}`);
-  } else if (data !== undefined && (data !== null || path !== '')) yield [path, data];
+  } else if (data !== undefined && (data !== null || path !== '')) {
+    yield [path, data];
+  }
 }
 
 /** For example, `order 17, note "call me"`. A summary that leaves something out ends with an ellipsis. */

@@ -89,7 +89,9 @@ function expandBraces(text: string): string[] {
       }
       expanded = expanded.flatMap((start) => inner.map((option) => start + option));
       i = end;
-    } else expanded = expanded.map((start) => start + char);
+    } else {
+      expanded = expanded.map((start) => start + char);
+    }
   }
   return expanded;
 }
@@ -100,9 +102,11 @@ function splitBraceGroup(text: string, open: number): { options: string[]; end: 
   let from = open + 1;
   for (let i = open; i < text.length; i++) {
     const char = text[i]!;
-    if (char === '\\') i++;
-    else if (char === '[') i = endOfClass(text, i);
-    else if (char === '{') {
+    if (char === '\\') {
+      i++;
+    } else if (char === '[') {
+      i = endOfClass(text, i);
+    } else if (char === '{') {
       if (++depth > 4) throw new InvalidPatternError('nests braces deeper than 4');
     } else if (char === ',' && depth === 1) {
       options.push(text.slice(from, i));
@@ -132,14 +136,18 @@ function tokenize(text: string): Token[] {
       let end = i;
       while (text[end] === '*') end++;
       const isGlobstar = end - i === 2 && (i === 0 || text[i - 1] === '/');
-      if (isGlobstar && end === text.length) tokens.push({ kind: 'rest' });
-      else if (isGlobstar && text[end] === '/') {
+      if (isGlobstar && end === text.length) {
+        tokens.push({ kind: 'rest' });
+      } else if (isGlobstar && text[end] === '/') {
         if (tokens.at(-1)?.kind !== 'segments') tokens.push({ kind: 'segments' }); // consecutive **/ segments collapse into one
         end++;
-      } else tokens.push({ kind: 'star' });
+      } else {
+        tokens.push({ kind: 'star' });
+      }
       i = end - 1;
-    } else if (char === '?') tokens.push({ kind: 'any' });
-    else if (char === '[') {
+    } else if (char === '?') {
+      tokens.push({ kind: 'any' });
+    } else if (char === '[') {
       const end = endOfClass(text, i);
       tokens.push(parseCharacterClass(text.slice(i + 1, end)));
       i = end;
@@ -166,7 +174,9 @@ function parseCharacterClass(body: string): Token {
       if (codes[i] === 92 && i + 1 < codes.length) i++;
       if (codes[i]! < low) throw new InvalidPatternError('has a character range in reverse order');
       ranges.push([low, codes[i]!]);
-    } else ranges.push([low, low]);
+    } else {
+      ranges.push([low, low]);
+    }
   }
   return { kind: 'class', not, ranges };
 }

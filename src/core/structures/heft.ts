@@ -142,7 +142,9 @@ class Placement {
         latestOtherArrival = latestArrival;
         latestArrival = arrival;
         latestSender = p;
-      } else if (arrival > latestOtherArrival) latestOtherArrival = arrival;
+      } else if (arrival > latestOtherArrival) {
+        latestOtherArrival = arrival;
+      }
     }
     let best = Infinity;
     let bestProcessor = -1;
@@ -197,9 +199,11 @@ class Placement {
     if (before && after) {
       starts.splice(gap + 1, 0, finish);
       ends.splice(gap, 0, start);
-    } else if (before) ends[gap] = start;
-    else if (after) starts[gap] = finish;
-    else {
+    } else if (before) {
+      ends[gap] = start;
+    } else if (after) {
+      starts[gap] = finish;
+    } else {
       starts.splice(gap, 1);
       ends.splice(gap, 1);
     }

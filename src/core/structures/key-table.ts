@@ -131,12 +131,15 @@ export function hashKey([k0, k1]: KeySecret, text: string, out: Int32Array): voi
   for (let i = 0; i <= pairs + 2; i++) {
     let word = 0;
     let rounds = 2;
-    if (i < pairs) word = text.charCodeAt(2 * i) | (text.charCodeAt(2 * i + 1) << 16);
-    else if (i === pairs) word = (text.length % 2 === 1 ? text.charCodeAt(2 * i) : 0) | (text.length << 25);
-    else {
+    if (i < pairs) {
+      word = text.charCodeAt(2 * i) | (text.charCodeAt(2 * i + 1) << 16);
+    } else if (i === pairs) {
+      word = (text.length % 2 === 1 ? text.charCodeAt(2 * i) : 0) | (text.length << 25);
+    } else {
       rounds = 4;
-      if (i === pairs + 1) v2 ^= 0xee;
-      else {
+      if (i === pairs + 1) {
+        v2 ^= 0xee;
+      } else {
         out[0] = v1 ^ v3;
         v1 ^= 0xdd;
       }

@@ -14,8 +14,9 @@ describe('a large map', () => {
         if (what < 7) {
           large.set(key, step);
           plain.set(key, step);
-        } else if (what < 9) same = large.delete(key) === plain.delete(key);
-        else {
+        } else if (what < 9) {
+          same = large.delete(key) === plain.delete(key);
+        } else {
           const [taken, value] = large.take()!;
           same = plain.get(taken) === value;
           plain.delete(taken);

@@ -217,7 +217,9 @@ export function checkInclusion({ index, size, leaf, root, path }: Inclusion, has
         last = half(last);
         at = at / 2;
       }
-    } else node = merkleNode(node, step, hash);
+    } else {
+      node = merkleNode(node, step, hash);
+    }
     at = half(at);
     last = half(last);
   }
@@ -272,7 +274,9 @@ export function checkConsistency({ before, rootBefore, size, root, path }: Consi
         last = half(last);
         at = at / 2;
       }
-    } else node = merkleNode(node, step, hash);
+    } else {
+      node = merkleNode(node, step, hash);
+    }
     at = half(at);
     last = half(last);
   }

@@ -35,8 +35,9 @@ describe('a timing wheel', () => {
           expect(wheel.armed).toBe(list.length);
           const first = Math.min(...list.map(({ at }) => at));
           const next = wheel.nextAt();
-          if (next === null) expect(list).toEqual([]);
-          else {
+          if (next === null) {
+            expect(list).toEqual([]);
+          } else {
             expect(next - ORIGIN).toBeLessThanOrEqual(first);
             expect(next - ORIGIN).toBeGreaterThanOrEqual(now);
           }

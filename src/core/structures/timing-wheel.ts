@@ -141,7 +141,9 @@ export class TimingWheel {
     if (last === NONE) {
       this.#first[list] = timer;
       this.#occupied[list >> 5]! |= 1 << (list & 31);
-    } else this.#next[last] = timer;
+    } else {
+      this.#next[last] = timer;
+    }
     this.#last[list] = timer;
     this.#list[timer] = list;
   }

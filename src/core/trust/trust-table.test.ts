@@ -71,8 +71,9 @@ describe('reputation', () => {
     const hours = { ...rules, bucket: 3_600_000 };
     for (let step = 0; step < 2000; step++) {
       const id = `${random.below(60)}`;
-      if (random.chance(0.3)) expect(counted.delete(id)).toBe(left.delete(id));
-      else {
+      if (random.chance(0.3)) {
+        expect(counted.delete(id)).toBe(left.delete(id));
+      } else {
         const [rater, author, claim] = [`r${random.below(3)}`, `a${random.below(4)}`, `${random.below(8)}`];
         const verdict = evidence(rater, claim, random.chance(0.6), random.below(5), author);
         counted.set(id, verdict);

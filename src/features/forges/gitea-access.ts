@@ -33,7 +33,9 @@ export async function checkGiteaAccess(api: GiteaApi, needs: AccessNeeds): Promi
   const repository = status < 400 ? (json as Repository | null) : null;
   if (status === 403) {
     if (!LACKS_SCOPE.test(describeBody(json))) missing.push(`access to ${api.repository} (${describeBody(json)})`);
-  } else if (repository?.permissions.push !== true) missing.push(`write access to ${api.repository}`);
+  } else if (repository?.permissions.push !== true) {
+    missing.push(`write access to ${api.repository}`);
+  }
   if (missing.length > 0 || repository === null) return { missing, warnings: [] };
 
   const warnings = [

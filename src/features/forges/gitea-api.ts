@@ -143,8 +143,9 @@ export class GiteaApi {
 
   /** Adds a comment to the conversation, or updates `existing`, which may also be a line comment. */
   async writeComment(number: number | string, existing: GiteaText | undefined, body: string): Promise<void> {
-    if (existing === undefined) await this.post(`/issues/${number}/comments`, { body });
-    else if (normalize(existing.body) !== normalize(body)) {
+    if (existing === undefined) {
+      await this.post(`/issues/${number}/comments`, { body });
+    } else if (normalize(existing.body) !== normalize(body)) {
       await this.request('PATCH', `/issues/comments/${existing.id}`, { body });
     }
   }

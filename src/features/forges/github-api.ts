@@ -237,8 +237,9 @@ export class GitHubApi {
     updatePath = '/issues/comments',
   ): Promise<void> {
     const existing = comments.find((each) => this.isOwn(each) && commentKey(each.body) === commentKey(body));
-    if (existing === undefined) await this.request('POST', createPath, { body });
-    else if (normalize(existing.body) !== normalize(body)) {
+    if (existing === undefined) {
+      await this.request('POST', createPath, { body });
+    } else if (normalize(existing.body) !== normalize(body)) {
       await this.request('PATCH', `${updatePath}/${existing.fullDatabaseId}`, { body });
     }
   }

@@ -93,7 +93,9 @@ export async function writeComment(
   // A reply must name the first comment of its thread.
   if (replies[0] !== undefined) {
     await api.writeComment(replies, body, `/pulls/${number}/comments/${replies[0].fullDatabaseId}/replies`, '/pulls/comments');
-  } else await api.writeComment(await api.all(id, 'PullRequest', COMMENTS, comments), body, `/issues/${number}/comments`);
+  } else {
+    await api.writeComment(await api.all(id, 'PullRequest', COMMENTS, comments), body, `/issues/${number}/comments`);
+  }
 }
 
 function submittedAtMs({ submittedAt, createdAt }: Review): number {

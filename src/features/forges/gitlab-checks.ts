@@ -168,8 +168,12 @@ function toCheck(job: Job, pipeline?: Pipeline): CommitCheck {
   } else if (isOptional && (state === 'failed' || state === 'cancelled')) {
     state = 'skipped';
     remarks.push(`${status}, which is allowed`);
-  } else if (INFRASTRUCTURE_FAILURES.includes(reason ?? '')) state = 'cancelled';
+  } else if (INFRASTRUCTURE_FAILURES.includes(reason ?? '')) {
+    state = 'cancelled';
+  }
   // A job that needs an optional manual job is never started, even though its pipeline ends.
-  else if (status === 'created' && pipeline !== undefined && pipeline.status in STATES) state = 'skipped';
+  else if (status === 'created' && pipeline !== undefined && pipeline.status in STATES) {
+    state = 'skipped';
+  }
   return { name: job.name, state, summary: remarks.filter(Boolean).join('; '), url: job.web_url ?? job.target_url ?? '' };
 }

@@ -49,8 +49,9 @@ export class GitLabReviews {
       const { text, authors } = summary === undefined ? { text: '', authors: [noteAuthor(note)] } : toComment(summary);
       const request = { ...toComment(note), text, authors };
       const isRemoved = requesters?.includes(userAccount(note.author)) === false;
-      if (isRemoved || isWithdrawn(note, notes.slice(index + 1))) comments.set(note, { ...request, review: 'commented' });
-      else {
+      if (isRemoved || isWithdrawn(note, notes.slice(index + 1))) {
+        comments.set(note, { ...request, review: 'commented' });
+      } else {
         const isFromWriter = note.author !== null && (await this.#api.accessLevel(Number(restId(note.author.id)))) >= DEVELOPER;
         comments.set(note, { ...request, review: 'changes-requested', isFromWriter });
       }

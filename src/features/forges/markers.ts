@@ -60,8 +60,9 @@ export function mergeDescription(existing: Description | null, draft: Descriptio
   const [whole, writtenHash, encodedTitle, inside] = found as unknown as [string, string, string, string];
   const isEdited = digest(normalize(inside)) !== writtenHash;
   let replacement = block;
-  if (writtenHash === digest(text)) replacement = `${begin}${inside}<!-- skein:end -->`;
-  else if (isEdited && normalize(inside) !== '') {
+  if (writtenHash === digest(text)) {
+    replacement = `${begin}${inside}<!-- skein:end -->`;
+  } else if (isEdited && normalize(inside) !== '') {
     replacement += `\n\n---\n\nAn earlier description, as edited:\n\n${inside.trim()}`;
   }
   const previousTitle = Buffer.from(encodedTitle, 'base64url').toString();

@@ -139,15 +139,18 @@ export function locateRepository(
     });
   }
   let url: URL | null = null;
-  if (env.SKEIN_FORGE_URL) url = parseServer('SKEIN_FORGE_URL', env.SKEIN_FORGE_URL);
-  else if (remote?.protocol === 'http:' || remote?.protocol === 'https:') {
+  if (env.SKEIN_FORGE_URL) {
+    url = parseServer('SKEIN_FORGE_URL', env.SKEIN_FORGE_URL);
+  } else if (remote?.protocol === 'http:' || remote?.protocol === 'https:') {
     const isOtherProject = isNested && segments.slice(-names.length).join('/') !== repository;
     url = new URL(remote.origin + (isOtherProject ? '' : segments.slice(0, -names.length).join('/')));
     if (url.protocol === 'http:' && !isLoopback(url.hostname)) {
       const next = `use an https remote, or set SKEIN_FORGE_URL=${url.href} to allow it`;
       throw new ProblemError({ kind: 'usage', what: `the token would travel to ${url.host} unencrypted`, next });
     }
-  } else if (remote !== null) url = URL.parse(`https://${remote.hostname}`);
+  } else if (remote !== null) {
+    url = URL.parse(`https://${remote.hostname}`);
+  }
   if (url === null) {
     throw new ProblemError({
       kind: 'usage',
@@ -221,12 +224,13 @@ function parseServer(variable: string, text: string): URL {
  */
 function connect(name: string, env: Environment, variables: readonly string[], header: (token: string) => string): Connection {
   const variable = variables.find((each) => env[each]);
-  if (variable === undefined)
+  if (variable === undefined) {
     throw new ProblemError({
       kind: 'missing',
       what: `there is no token for ${name}`,
       next: `set one of ${variables.join(', ')}`,
     });
+  }
   const value = env[variable]!;
   const connection = new Connection(
     name,

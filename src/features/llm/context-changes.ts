@@ -293,9 +293,11 @@ function readFields(one: object): Fields {
 
 function writeFields(one: object, fields: Fields): void {
   const list = [...fields.values()];
-  if (types.isUint8Array(one)) one.set(Buffer.from(list[0] as string, 'base64'));
-  else if (types.isDate(one)) one.setTime(list[0] as number);
-  else if (types.isSet(one)) {
+  if (types.isUint8Array(one)) {
+    one.set(Buffer.from(list[0] as string, 'base64'));
+  } else if (types.isDate(one)) {
+    one.setTime(list[0] as number);
+  } else if (types.isSet(one)) {
     one.clear();
     for (const value of list) one.add(value);
   } else if (one instanceof Map) {

@@ -260,8 +260,9 @@ export class DurableCalls {
       return output;
     } catch (error) {
       // A provider bills an answer that failed or was cut off. It reports usage only at the end, so this may be an estimate.
-      if (hasTokens(reported)) spend(reported);
-      else if (hasBegun || chars > 0 || signal.aborted || wasAccepted(error)) {
+      if (hasTokens(reported)) {
+        spend(reported);
+      } else if (hasBegun || chars > 0 || signal.aborted || wasAccepted(error)) {
         spend(estimator.usage(chars), call.imageCount, true);
       }
       throw error;

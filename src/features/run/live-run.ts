@@ -354,12 +354,17 @@ export async function openLiveRun(options: LiveOptions): Promise<LiveRun> {
     closers.push(() => control.close());
     const { beginning } = options;
     if (beginning.kind === 'review') await memory.beforeReview(beginning.review);
-    if (beginning.kind === 'start') await host.send(work.RunIntent, beginning.spec);
-    else if (beginning.kind === 'review') await host.send(work.ReviewIntent, beginning.review);
-    else if (beginning.kind === 'delivery') await host.send(work.DeliveryIntent, beginning.delivery);
-    else if (beginning.kind === 'dismissal') await host.send(work.DismissalIntent, beginning.dismissal);
-    else if (beginning.kind === 'outward') await host.send(work.OutwardIntent, beginning.outward);
-    else {
+    if (beginning.kind === 'start') {
+      await host.send(work.RunIntent, beginning.spec);
+    } else if (beginning.kind === 'review') {
+      await host.send(work.ReviewIntent, beginning.review);
+    } else if (beginning.kind === 'delivery') {
+      await host.send(work.DeliveryIntent, beginning.delivery);
+    } else if (beginning.kind === 'dismissal') {
+      await host.send(work.DismissalIntent, beginning.dismissal);
+    } else if (beginning.kind === 'outward') {
+      await host.send(work.OutwardIntent, beginning.outward);
+    } else {
       const { kind: _kind, ...resume } = beginning;
       await host.send(work.ResumeIntent, { run, ...resume });
     }

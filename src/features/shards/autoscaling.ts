@@ -46,8 +46,9 @@ export class Helpers {
       haltScopes: haltScopes.filter(isHaltScope),
       origin: room.me,
     };
-    if (this.#options.start !== undefined) await this.#options.start(helper);
-    else {
+    if (this.#options.start !== undefined) {
+      await this.#options.start(helper);
+    } else {
       const started = this.#startHere(helper, register, closed);
       this.#starting.add(started);
       await started.finally(() => this.#starting.delete(started));

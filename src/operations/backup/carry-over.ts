@@ -15,10 +15,13 @@ export function carryOverRecords(stateDirectory: string, stagingDirectory: strin
     const local = join(stateDirectory, path);
     const restored = join(stagingDirectory, path);
     if (!existsSync(dirname(restored))) continue;
-    if (path.endsWith('/erasures.jsonl')) appendFileSync(restored, readFileSync(local), { mode: 0o600 });
-    else if (path.endsWith('/member-keys.jsonl')) {
+    if (path.endsWith('/erasures.jsonl')) {
+      appendFileSync(restored, readFileSync(local), { mode: 0o600 });
+    } else if (path.endsWith('/member-keys.jsonl')) {
       writeFileSync(restored, Buffer.concat([restored, local].map(readWholeLines)), { mode: 0o600 });
-    } else if (MEMBER_COMMITS.test(path)) writeFileSync(restored, readFileSync(local), { mode: 0o600 });
+    } else if (MEMBER_COMMITS.test(path)) {
+      writeFileSync(restored, readFileSync(local), { mode: 0o600 });
+    }
   }
 }
 

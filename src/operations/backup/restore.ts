@@ -159,8 +159,9 @@ export async function restore(directory: string, options: RestoreOptions): Promi
     await finishRestore(top, home);
     const { file, storage = FILE_STORAGE } = options;
     const source = await storage.open(file);
-    if (source === null)
+    if (source === null) {
       throw new Refused({ kind: 'missing', what: `file ${file} does not exist`, next: 'pass a file that skein backup wrote' });
+    }
     archive = await Archive.open(source);
     const manifest = readManifest(archive);
     chain = await Chain.open(storage, storage === FILE_STORAGE ? realpathSync(file) : file, archive);
@@ -297,12 +298,13 @@ async function finishLocked(site: BackupSite): Promise<void> {
 function readManifest({ says: manifest, parts }: Archive): BackupManifest {
   const read = manifest as unknown as BackupManifest;
   const format = Number(/^skein\.backup\.v(\d+)$/.exec(String(manifest['schema']))?.[1]);
-  if (format > 2)
+  if (format > 2) {
     throw new Refused({
       kind: 'refused',
       what: `the backup has format ${format}, this version reads 1 and 2`,
       next: UPGRADE_HINT,
     });
+  }
   const isLink = read.schema === CHAIN_SCHEMA;
   if (!isLink && read.schema !== 'skein.backup.v1') {
     throw new ArchiveError(`unsupported backup format: ${String(manifest['schema'])}`);
@@ -426,8 +428,9 @@ function isOpen(store: string): boolean {
 function lockStaging(staging: string, needed: number): Lock {
   if (existsSync(staging)) {
     const staleLock = lockFile(join(staging, LOCK), 0);
-    if (staleLock === null)
+    if (staleLock === null) {
       throw new Refused({ kind: 'refused', what: 'another restore is in progress', next: 'wait until it has ended' });
+    }
     staleLock.close();
     rmSync(staging, { recursive: true });
   }
@@ -436,8 +439,9 @@ function lockStaging(staging: string, needed: number): Lock {
   if (needed > bavail * bsize) throw new Refused({ kind: 'missing', what, next: 'free some space' });
   createStateDirectory(staging);
   const lock = lockFile(join(staging, LOCK), 0);
-  if (lock === null)
+  if (lock === null) {
     throw new Refused({ kind: 'refused', what: 'another restore is in progress', next: 'wait until it has ended' });
+  }
   return lock;
 }
 
@@ -510,8 +514,9 @@ class Restore {
     const damaged: string[] = [];
     for (const { name, sound, entries, skipped } of before) {
       const one = ledgersByName.get(name);
-      if (skipped !== undefined && one?.sound === false) damaged.push(`${name}: ${one.finding}`);
-      else if (one?.entries !== entries || (sound && !one.sound)) {
+      if (skipped !== undefined && one?.sound === false) {
+        damaged.push(`${name}: ${one.finding}`);
+      } else if (one?.entries !== entries || (sound && !one.sound)) {
         throw new ArchiveError(`the ledger of ${name} does not match the manifest: ${one?.finding ?? 'entries are missing'}`);
       }
     }
@@ -556,12 +561,13 @@ class Restore {
       return;
     }
     const { keys } = this.#manifest;
-    if (keys === null)
+    if (keys === null) {
       throw new Refused({
         kind: 'missing',
         what: 'there are no keys in this backup',
         next: 'skein restore FILE, without --keys',
       });
+    }
     const sealed = await this.#chain.links.at(-1)!.read(KEYS);
     const opened = openAtRest(
       deriveMasterKey(passphrase, `backup ${keys}`),

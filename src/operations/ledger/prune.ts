@@ -86,8 +86,9 @@ export async function pruneHosts(options: PruneOptions): Promise<Outcome<readonl
 }
 
 function unknownHost(host: string, stores: readonly (readonly [string, string])[]): Outcome<never> {
-  if (/^(?:run\/)?\d+$/.test(host))
+  if (/^(?:run\/)?\d+$/.test(host)) {
     return refuse({ kind: 'usage', what: 'a run is removed as a whole, not pruned', next: 'skein runs prune' });
+  }
   if (host === POLICY_LEDGER || host.startsWith('mesh/')) {
     return refuse({
       kind: 'usage',
@@ -126,7 +127,9 @@ async function pruneHost(name: string, path: string, witness: string, { before, 
         );
       }
       await awaitPruning(path, ledgerLength);
-    } else if (isNeeded && !dryRun) await pruneClosed(path, { path: witness, name }, record);
+    } else if (isNeeded && !dryRun) {
+      await pruneClosed(path, { path: witness, name }, record);
+    }
     report = { ...report, ...counts };
     const note = dryRun || canShrink(path) ? null : shrinkOldFile(path, live);
     const isLive = live || readStoreStatus(path)?.opened?.alive === true;

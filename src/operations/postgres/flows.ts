@@ -93,8 +93,9 @@ export async function openLetters(link: ClusterClient, { host, isWord }: LetterQ
   const unreadable = unreached.flatMap((one) =>
     selectedPartition === null || one.partitions.includes(selectedPartition) ? [one.problem] : [],
   );
-  if (isWord && selectedPartition !== null && unreadable.length > 0)
+  if (isWord && selectedPartition !== null && unreadable.length > 0) {
     throw new ProblemError({ kind: 'missing', what: unreadable[0]!, next: 'skein doctor' });
+  }
   if (isWord && selectedPartition !== null && partitions.length === 0) {
     throw new ProblemError({ kind: 'usage', what: `${place} has no partition ${selectedPartition}`, next: 'skein status' });
   }

@@ -98,8 +98,9 @@ export async function dismiss(site: Site, run: string, id: string, by = ''): Pro
     }
     const dismissal = { run, task: originalId(task), mark: progressMark(task) };
     const failure = await recordInLedger(site, by, (person) => ({ kind: 'dismissal', dismissal: { ...dismissal, by: person } }));
-    if (failure !== null)
+    if (failure !== null) {
       throw new ProblemError({ kind: 'refused', what: `task ${id} was not dismissed: ${failure}`, next: `skein status ${run}` });
+    }
     return task;
   });
 }

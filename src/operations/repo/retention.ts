@@ -62,8 +62,9 @@ export async function dropRun(
     }
   } catch (error) {
     const what = `what run ${run} showed about its agents could not be saved: ${(error as Error).message}`;
-    if (!options.force)
+    if (!options.force) {
       return refuse({ kind: 'refused', what, next: `fix the cause, or give it up: skein runs drop ${run} --force` });
+    }
   }
   if (options.isUnused !== true) writeTombstone(site.places.home, run, readCaller(site.places, run)?.calls?.[0]?.message ?? '');
   try {

@@ -103,7 +103,9 @@ export class BaseSettings implements SettingsSource {
       if (this.#applied === undefined) await this.#applyLastValid(commit);
       this.current = { ...this.current, turn: { ...this.current.turn, error } };
       if (error !== before) log('warn', `new work and merges are paused until ${FILE} on ${base} is corrected: ${error}`);
-    } else if (before !== undefined) log('info', `${FILE} on ${base} is valid again, and work continues`);
+    } else if (before !== undefined) {
+      log('info', `${FILE} on ${base} is valid again, and work continues`);
+    }
     this.#read = { commit, text };
   }
 

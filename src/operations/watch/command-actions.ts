@@ -23,8 +23,9 @@ export function commandAction(state: TicketState, observation: Observation, rule
     if (remark.command === undefined || isHandled(state, remark.id)) continue;
     const outcome = outcomeOf(remark.command, remark, state, observation, rules, now);
     const post = reply(remark, commentKey('command', remark.id), outcome.answer);
-    if ('round' in outcome) round ??= { is: 'round', ...outcome.round, post, handles: { remarks: [remark.id] } };
-    else {
+    if ('round' in outcome) {
+      round ??= { is: 'round', ...outcome.round, post, handles: { remarks: [remark.id] } };
+    } else {
       // After a retry, a request that was already posted is posted again. `remarks` has that effect.
       const handles = outcome.isRetry === true ? { remarks: [remark.id], ...FORGOTTEN } : { noted: [remark.id] };
       return { is: 'post', posts: [post], handles, ...(outcome.changes && { changes: outcome.changes }) };

@@ -16,8 +16,9 @@ export function imageUrls(markdown: string): string[] {
   const walker = parseInLinearTime(markdown).walker();
   for (let step = walker.next(); step !== null; step = walker.next()) {
     const { node, entering } = step;
-    if (node.type === 'html_block' || node.type === 'html_inline') html.scan(node.literal!);
-    else if (node.type === 'image' && entering) {
+    if (node.type === 'html_block' || node.type === 'html_inline') {
+      html.scan(node.literal!);
+    } else if (node.type === 'image' && entering) {
       if (!html.isInComment) urls.add(node.destination!);
       walker.resumeAt(node, false); // its description is shown as plain text
     }

@@ -161,8 +161,9 @@ async function checkToken(service: string, client: ServiceClient, needs: AccessN
   }
   await client.account().catch((error: unknown) => {
     if (!(error instanceof ForgeError)) throw error;
-    if (error.code === 'token' || error.code === 'refused')
+    if (error.code === 'token' || error.code === 'refused') {
       throw new ProblemError({ kind: 'missing', what: error.message, next: 'check the token' });
+    }
   });
   return report?.warnings ?? [];
 }

@@ -201,8 +201,9 @@ export class Halts {
     return this.#withRecord(null, async (register) => {
       const epoch = haltEpoch(id);
       const log = register.read();
-      if (epoch === null || log.halt(epoch) === null)
+      if (epoch === null || log.halt(epoch) === null) {
         return refuse({ kind: 'usage', what: `${id} does not exist`, next: LIST_COMMAND });
+      }
       const line = (at: number, kind: string, who: string, what: string): ExplanationLine => {
         return { entry: null, at, incarnation: 0, commit: 0, kind, who, what };
       };

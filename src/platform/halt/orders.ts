@@ -89,8 +89,9 @@ export function changeOperators(
   const problem = signers.some(({ publicKey }) => publicKey === ANY_KEY)
     ? 'a public key cannot be all zeros'
     : authorityProblem(authority);
-  if (problem !== null)
+  if (problem !== null) {
     return refuse({ kind: 'usage', what: problem, next: 'skein operators set risk=<key> compliance=<key> --needs 2' });
+  }
   const commonFields = { scope: 'global', level: null, names: null, share: 0, by: operator.name, reason: '' } as const;
   const appended = record.append({ ...commonFields, kind: 'operators', at: Date.now(), authority }, operator.sign);
   if (!appended.ok) return refuse({ kind: 'refused', what: appended.refusal.detail, next: 'skein operators' });

@@ -163,8 +163,9 @@ export async function activatePolicy(
     });
   }
   const active = signed.length >= SIGNATURES_MIN;
-  if (!active) files.putProposal(set.hash, { previous, evidence, signatures, decided });
-  else if (!(await appendPolicy(files.home, { ...change, signatures, at: options.now }, changes.length))) {
+  if (!active) {
+    files.putProposal(set.hash, { previous, evidence, signatures, decided });
+  } else if (!(await appendPolicy(files.home, { ...change, signatures, at: options.now }, changes.length))) {
     return concurrentChange();
   }
   return { ok: true, value: { policy: set.hash, previous, active, signed, needed: SIGNATURES_MIN, evidence } };
@@ -210,8 +211,9 @@ type Signer = (change: Parameters<typeof reviewStatement>[0]) => ReviewSignature
 
 function loadSigner(path: string, reviewers: readonly Reviewer[]): Outcome<Signer> {
   const key = readReviewerKey(path);
-  if (typeof key === 'string')
+  if (typeof key === 'string') {
     return refuse({ kind: 'missing', what: key, next: 'openssl genpkey -algorithm ed25519 -out reviewer.pem' });
+  }
   if (!reviewers.some((each) => each.key === key.publicKey)) {
     const who = reviewers.map((each) => `${each.name} ${each.key}`);
     return refuse({

@@ -56,11 +56,13 @@ export interface GrantOptions {
 
 export function grantCapability({ key, to, terms, from, authorities, now }: GrantOptions): Outcome<CapabilityFile> {
   const signingKey = readReviewerKey(key);
-  if (typeof signingKey === 'string')
+  if (typeof signingKey === 'string') {
     return refuse({ kind: 'missing', what: signingKey, next: 'openssl genpkey -algorithm ed25519 -out key.pem' });
+  }
   const holder = /^[0-9a-f]{64}$/.test(to) ? to : readPublicKey(to);
-  if (holder === null)
+  if (holder === null) {
     return refuse({ kind: 'missing', what: `${to} is not an Ed25519 public key`, next: 'openssl pkey -in key.pem -pubout' });
+  }
   const chain = delegate(from?.chain ?? [], { ...terms, holder }, (bytes) => fromHex(signingKey.sign(bytes))!);
   const checked = verifyCapability(chain, reviewerPublicKeys(authorities), now, PRIMITIVES);
   if (checked.ok) return { ok: true, value: { schema: 'skein.capability.v1', chain } };
@@ -83,11 +85,13 @@ export function acceptCapability(
   }: { readonly key: string; readonly principal: string } & Pick<GrantOptions, 'authorities' | 'now'>,
 ): Outcome<Capability> {
   const signingKey = readReviewerKey(key);
-  if (typeof signingKey === 'string')
+  if (typeof signingKey === 'string') {
     return refuse({ kind: 'missing', what: signingKey, next: 'pass the private key of the capability holder' });
+  }
   const checked = verifyCapability(chain, reviewerPublicKeys(authorities), now, PRIMITIVES);
-  if (!checked.ok)
+  if (!checked.ok) {
     return refuse({ kind: 'policy', what: `the capability is invalid: ${checked.problem}`, next: 'ask for a new one' });
+  }
   const { capability } = checked;
   if (capability.holder !== signingKey.publicKey) {
     return refuse({ kind: 'policy', what: 'the capability was granted to another key', next: 'use the key of its holder' });

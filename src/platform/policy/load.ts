@@ -46,13 +46,14 @@ export interface LoadedPolicy {
 export async function loadPolicy(folder: string, now: number): Promise<Outcome<LoadedPolicy>> {
   checkArgument('loadPolicy', 'folder', folder, is.path);
   const read = await readPolicySources(folder);
-  if (!read.ok)
+  if (!read.ok) {
     return refuse({
       kind: 'missing',
       what: `cannot load policies from ${folder}`,
       details: read.problems,
       next: 'skein policy --help',
     });
+  }
   const {
     cedar: policySource,
     schema: schemaSource,

@@ -23,8 +23,9 @@ export class LineFramer {
       const wasWithinLimit = this.#bytes <= this.#bytesMax;
       this.#bytes += part.length;
       const isWithinLimit = this.#bytes <= this.#bytesMax;
-      if (isWithinLimit) this.#parts.push(newline < 0 ? Buffer.from(part) : part);
-      else if (wasWithinLimit) {
+      if (isWithinLimit) {
+        this.#parts.push(newline < 0 ? Buffer.from(part) : part);
+      } else if (wasWithinLimit) {
         this.#parts = [];
         lines.push(null);
       }

@@ -75,7 +75,9 @@ export class NatsLine extends Duplex {
   checkTimeouts(now: number): void {
     if (now - this.#receivedAt > IDLE_TIMEOUT_MS) {
       this.destroy(connectionError('ETIMEDOUT', `no data received for ${IDLE_TIMEOUT_MS} ms`));
-    } else if (now - this.#sentAt > KEEPALIVE_MS) this.#sendPiece('here', new Uint8Array(0));
+    } else if (now - this.#sentAt > KEEPALIVE_MS) {
+      this.#sendPiece('here', new Uint8Array(0));
+    }
   }
 
   override _read(): void {}

@@ -110,9 +110,11 @@ export class PostgresStore implements Store, Ledger, Journal {
     const { group, dones } = waiting.at(-1)!;
     const { cipher, journal, realm, host, sharesLargeValues } = this.#options;
     const encrypted = encryptCommit(cipher, commit);
-    if (journal === undefined) group.add(encrypted, undefined);
-    else if (realm !== DIGESTED_REALM) group.add(encrypted, encryptJournal(cipher, inputs.take(commit.writes)));
-    else {
+    if (journal === undefined) {
+      group.add(encrypted, undefined);
+    } else if (realm !== DIGESTED_REALM) {
+      group.add(encrypted, encryptJournal(cipher, inputs.take(commit.writes)));
+    } else {
       // In the realm of fleets and flows (`DIGESTED_REALM`), each commit adds a digest of itself to the ledger. The digest covers
       // the plaintext and is stored unencrypted, so that an auditor needs no key.
       const { texts, digest } = inputs.takeDigested(commit, host, tenure.incarnation);

@@ -43,7 +43,9 @@ export class MachineConnection<Outgoing extends object, Incoming extends object>
     this.#heartbeat = setInterval(() => {
       if (awakeNow() - this.#lastReceivedAt > SILENCE_MS && this.#isGreeted) {
         this.#fail(`no data was received for ${SILENCE_MS} ms`);
-      } else this.#write(PING, EMPTY_BODY);
+      } else {
+        this.#write(PING, EMPTY_BODY);
+      }
     }, PING_MS);
   }
 

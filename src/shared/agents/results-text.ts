@@ -19,8 +19,9 @@ export function resultsText({ results, resultsOmitted }: work.Dependencies, byte
   for (const result of results) {
     const lines = resultLines(result);
     const text = [lines.join('\n'), `${lines[0]} [details omitted]`].find((each) => Buffer.byteLength(each) + 2 <= left);
-    if (text === undefined) omitted += 1;
-    else {
+    if (text === undefined) {
+      omitted += 1;
+    } else {
       parts.push(text);
       left -= Buffer.byteLength(text) + 2;
     }

@@ -182,9 +182,13 @@ function parse(atoms: readonly Atom[]): Command[] {
       command = beginCommand(false);
       word = null;
       quote = '';
-    } else if (quote === '' && (text === "'" || text === '"')) quote = text;
-    else if (text === quote) quote = '';
-    else word.push({ ...atom, quote });
+    } else if (quote === '' && (text === "'" || text === '"')) {
+      quote = text;
+    } else if (text === quote) {
+      quote = '';
+    } else {
+      word.push({ ...atom, quote });
+    }
   }
   return commands;
 }

@@ -76,8 +76,9 @@ export async function extractFacts(options: ExtractFactsOptions): Promise<Extrac
   const facts: memory.LearnRequest[] = [];
   const rejected: { fact: unknown; reason: string }[] = [];
   for (const [i, request] of checked.entries()) {
-    if (typeof request === 'string') rejected.push({ fact: listed[i], reason: request });
-    else if (forgotten.some((fact) => repeats(request, fact))) {
+    if (typeof request === 'string') {
+      rejected.push({ fact: listed[i], reason: request });
+    } else if (forgotten.some((fact) => repeats(request, fact))) {
       rejected.push({ fact: listed[i], reason: 'the user has asked to forget it' });
     } else if (checked.slice(i + 1).some((later) => typeof later !== 'string' && overrides(later, request))) {
       rejected.push({ fact: listed[i], reason: 'the conversation gives a later value for its subject' });

@@ -161,8 +161,9 @@ async function addedSecrets(
         const why = `git cannot read the object ${id}, or the change is too large`;
         throw new ActivityError(`cannot search ${path} for secrets: ${why}`, { retryable: false });
       }
-      if (stored === null) found.push([]);
-      else {
+      if (stored === null) {
+        found.push([]);
+      } else {
         // With a git filter the blob is a pointer or ciphertext, so search the plaintext too.
         const plain = await (side === 'after' ? readWorkspaceFile(join(workspace, path)) : readBasePlaintext(path, stored));
         const inStored = masker.find(stored);

@@ -19,8 +19,9 @@ type Operation<T> = (deployment: Deployment) => T | Promise<T>;
 
 /** Opens the selected deployment and calls `use` with it. `--fleet` must name a fleet in a cluster. */
 export async function operate<T>(flags: Parsed, surface: Surface, target: CommandTarget, use: Operation<T>): Promise<T> {
-  if (flags.on('local') && flags.text('store') !== null)
+  if (flags.on('local') && flags.text('store') !== null) {
     throw new ProblemError({ kind: 'usage', what: '--local excludes --store', next: 'pass one of them' });
+  }
   return operateOnHistory(flags, surface, { ...target, requiresCluster: flags.text('fleet') !== null }, use);
 }
 

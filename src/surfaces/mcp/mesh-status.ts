@@ -21,12 +21,13 @@ export async function meshStatus(location: Location, targetName: string): Promis
   const home = unwrap(locateHome({ ...location, create: true }));
   const isFleetMesh = !meshIsLive(place) && (cluster.store !== undefined || (await hasRunningFleet(home)));
   if (!isFleetMesh) return { numbered: unwrap(await callMesh(place, { verb: 'status', target })) };
-  if (target !== 'mesh')
+  if (target !== 'mesh') {
     throw new ProblemError({
       kind: 'missing',
       what: `no standalone mesh is running here to show ${target}`,
       next: 'skein status mesh',
     });
+  }
   let link: RunningFleetLink | null = null;
   try {
     link = await connectToFleet(home, cluster);

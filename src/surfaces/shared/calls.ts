@@ -51,8 +51,9 @@ export class Calls {
   ): Call {
     const child = spawn(process.execPath, cliArguments(args), { cwd: this.#cwd, env: { ...env, SKEIN_OUTPUT: undefined } });
     child.stdin.on('error', () => {}); // a child that exits without reading its input reports the reason itself
-    if (typeof stdin === 'string') child.stdin.end(stdin);
-    else {
+    if (typeof stdin === 'string') {
+      child.stdin.end(stdin);
+    } else {
       stdin(readProcessIdentity(child.pid ?? 0)).then(
         (text) => child.stdin.end(text),
         () => child.kill('SIGTERM'),

@@ -145,7 +145,9 @@ export function wrap(style: Style, text: string, indent: number): string[] {
     if (line !== '' && displayWidth(line) + 1 + displayWidth(word) + indent > style.width) {
       lines.push(' '.repeat(indent) + line);
       line = word;
-    } else line = line === '' ? word : `${line} ${word}`;
+    } else {
+      line = line === '' ? word : `${line} ${word}`;
+    }
   }
   return [...lines, ' '.repeat(indent) + line];
 }

@@ -76,7 +76,9 @@ class Desk implements Actor {
         deadline: null,
         scopes: [`agent/${data.account}`],
       });
-    } else out.answer({ took: data.n });
+    } else {
+      out.answer({ took: data.n });
+    }
   }
 
   query(): null {

@@ -36,8 +36,9 @@ class Steps implements Actor {
   handle(input: ActorInput, _: Context, out: Effects): void {
     if (input.kind !== 'message') return;
     const { type, data } = input.envelope;
-    if (type === Ping.type) this.#pings += 1;
-    else if (type === Tell.type) {
+    if (type === Ping.type) {
+      this.#pings += 1;
+    } else if (type === Tell.type) {
       const { from, count } = data as { from: number; count: number };
       for (let n = from; n < from + count; n++) {
         out.send({ contract: Step, data: { line: n % LINES, n }, audience: AGENT, subject: 'step', idempotencyKey: `step/${n}` });
@@ -47,8 +48,11 @@ class Steps implements Actor {
       const { to } = data as { to: string };
       out.send({ contract: Memories, data: { steps: [...this.#steps] }, audience: to, subject: AGENT });
       this.#keep([], out);
-    } else if (type === Memories.type) this.#keep((data as { steps: number[] }).steps, out);
-    else this.#keep([...this.#steps, (data as { n: number }).n], out);
+    } else if (type === Memories.type) {
+      this.#keep((data as { steps: number[] }).steps, out);
+    } else {
+      this.#keep([...this.#steps, (data as { n: number }).n], out);
+    }
   }
 
   query(): { readonly steps: readonly number[]; readonly pings: number } {

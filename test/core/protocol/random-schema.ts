@@ -120,13 +120,16 @@ export function randomEdit(random: Random, schema: Schema): Schema {
   const parts: Schema[] = [];
   const visit = (part: unknown): void => {
     if (typeof part !== 'object' || part === null) return;
-    if (Array.isArray(part)) part.forEach(visit);
-    else {
+    if (Array.isArray(part)) {
+      part.forEach(visit);
+    } else {
       parts.push(part as Schema);
       for (const [keyword, value] of Object.entries(part)) {
         if (['properties', 'patternProperties', 'dependentSchemas'].includes(keyword)) {
           Object.values(value as object).forEach(visit);
-        } else if (!['const', 'enum', 'dependentRequired', '$defs'].includes(keyword)) visit(value);
+        } else if (!['const', 'enum', 'dependentRequired', '$defs'].includes(keyword)) {
+          visit(value);
+        }
       }
     }
   };
@@ -143,11 +146,18 @@ export function randomEdit(random: Random, schema: Schema): Schema {
   if (random.chance(0.5)) {
     if (typeof value === 'number' && keyword !== 'const') {
       part[keyword] = Math.max(keyword === 'multipleOf' ? 1 : 0, value + (random.chance(0.5) ? 1 : -1));
-    } else if (keyword === 'required') (value as string[]).pop();
-    else if (keyword === 'enum') (value as unknown[]).push(9);
-    else if (!keyword.startsWith('$')) delete part[keyword];
-  } else if (typeof part.properties === 'object') (part.properties as Schema)[pick(random, ['a', 'b', 'z'])] = scalar(random);
-  else Object.assign(part, scalar(random));
+    } else if (keyword === 'required') {
+      (value as string[]).pop();
+    } else if (keyword === 'enum') {
+      (value as unknown[]).push(9);
+    } else if (!keyword.startsWith('$')) {
+      delete part[keyword];
+    }
+  } else if (typeof part.properties === 'object') {
+    (part.properties as Schema)[pick(random, ['a', 'b', 'z'])] = scalar(random);
+  } else {
+    Object.assign(part, scalar(random));
+  }
   return copy;
 }
 

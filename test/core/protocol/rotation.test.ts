@@ -180,8 +180,9 @@ function run({ crypto, hosts: count, days, step, revokedAt }: Shape) {
       const now = time + host.ahead;
       if (host.keys.rotationDue(host.name, now) && time > host.rotated + KEY_ANNOUNCED && !(host === evil && time >= revokedAt)) {
         const rotation = host.keys.rotate(host.name, now);
-        if (!rotation.ok) wrong.push(rotation.refusal.detail);
-        else {
+        if (!rotation.ok) {
+          wrong.push(rotation.refusal.detail);
+        } else {
           log.push({ record: rotation.record, at: time });
           host.rotated = time;
           seen.rotations += 1;

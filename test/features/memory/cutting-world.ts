@@ -42,7 +42,9 @@ export function cuttingWorld(seed: string, forgets = false): CuttingRun {
     } else if (random.chance(0.015)) {
       const gone = host.say('ann', random.chance(0.6) ? memory.RetractIntent : memory.EraseIntent, { id });
       if (gone.ok) said.set(id, null);
-    } else if (host.say('ann', memory.ReviseIntent, { id, text }).ok && said.get(id) !== null) said.set(id, text);
+    } else if (host.say('ann', memory.ReviseIntent, { id, text }).ok && said.get(id) !== null) {
+      said.set(id, text);
+    }
   };
   for (let step = 0; step < STEPS; step++) {
     const n = random.below(hosts.length);
@@ -52,16 +54,21 @@ export function cuttingWorld(seed: string, forgets = false): CuttingRun {
         write(n, `text ${step}/${i}`);
         net.run(2);
       }
-    } else if (what === 14) net.cut.add(`${n}-${(n + 1) % hosts.length}`);
-    else if (what === 15) net.cut.clear();
-    else if (what < 19) net.restart(n);
-    else if (what === 19 && step > STEPS / 2) {
+    } else if (what === 14) {
+      net.cut.add(`${n}-${(n + 1) % hosts.length}`);
+    } else if (what === 15) {
+      net.cut.clear();
+    } else if (what < 19) {
+      net.restart(n);
+    } else if (what === 19 && step > STEPS / 2) {
       wellFor(70_000); // what only one disk had would be lost with it; who asks in vain for what others cut asks again after 30 s
       hosts[n]!.records.clear();
       net.restart(n);
       join(n);
       net.run(random.below(3000));
-    } else net.run(random.below(3000));
+    } else {
+      net.run(random.below(3000));
+    }
   }
   wellFor(120_000);
 

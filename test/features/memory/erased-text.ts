@@ -95,7 +95,9 @@ function cellsIn(database: DatabaseSync): Buffer[] {
     if (/USING fts5\s*\(/i.test(String(sql))) {
       database.exec(`CREATE VIRTUAL TABLE temp.terms${i} USING fts5vocab(main, ${table}, 'row')`);
       table = `temp.terms${i}`;
-    } else if (/^CREATE VIRTUAL/i.test(String(sql))) return []; // its data is in ordinary tables
+    } else if (/^CREATE VIRTUAL/i.test(String(sql))) {
+      return [];
+    } // its data is in ordinary tables
     const rows = database.prepare(`SELECT * FROM ${table}`);
     rows.setReadBigInts(true);
     return rows

@@ -45,17 +45,22 @@ export function sealedWorld(seed: string, planted: keyof typeof PLANTED | null =
       const text = `word-${seed}-${step}.`;
       const answer = net.hosts[n]!.say(AGENTS[n]!, memory.LearnIntent, { text, scope });
       if (answer.ok) written.set(answer.id!, { text, later: revoked && n === 0 });
-    } else if (what < 11) net.hosts[0]!.say('ann', memory.GovernIntent, { federation: id, change: { rekey: true } });
-    else if (what === 11 && !revoked && step > 15) {
+    } else if (what < 11) {
+      net.hosts[0]!.say('ann', memory.GovernIntent, { federation: id, change: { rekey: true } });
+    } else if (what === 11 && !revoked && step > 15) {
       const told = planted !== 'nobody tells the founder who is out';
       revoked =
         !told || net.hosts[0]!.say('ann', memory.GovernIntent, { federation: id, change: { revoke: 'agent:test/cid' } }).ok;
     } else if (what < 14) {
       const [a, b] = [random.below(4), random.below(4)];
       if (a !== b) net.cut.add(`${a}-${b}`);
-    } else if (what === 14) net.cut.clear();
-    else if (what === 15) net.restart(random.below(4));
-    else net.run(random.below(3000));
+    } else if (what === 14) {
+      net.cut.clear();
+    } else if (what === 15) {
+      net.restart(random.below(4));
+    } else {
+      net.run(random.below(3000));
+    }
   }
   net.cut.clear();
   net.faults = { loss: 0, doubled: 0, delayMsMax: 3 };

@@ -83,8 +83,9 @@ export function memoryWorld(
     } else if (what === 14) {
       const [a, b] = [random.below(count), random.below(count)];
       if (a !== b) net.cut.add(`${a}-${b}`);
-    } else if (what === 15) net.cut.clear();
-    else if (what === 16) {
+    } else if (what === 15) {
+      net.cut.clear();
+    } else if (what === 16) {
       if (planted === 'a host loses a record of its log when it dies') {
         const key = [...host.records.keys()].findLast((each) => each.startsWith('log/'));
         if (key !== undefined) host.records.delete(key);
@@ -96,7 +97,9 @@ export function memoryWorld(
       if (planted === null && before !== after) {
         return { ...figures(), violation: { property: 'restart', detail: `host ${n} at step ${step}` } };
       }
-    } else net.run(random.below(4000));
+    } else {
+      net.run(random.below(4000));
+    }
   }
   net.cut.clear();
   net.faults = { loss: 0, doubled: 0, delayMsMax: 3 };

@@ -57,8 +57,9 @@ class Teller {
     );
     const at = words.indexOf('at') === -1 ? undefined : this.#place(words[words.indexOf('at') + 1]!);
     const world = words[0] === 'mesh' ? null : (this.#world ??= this.#begin());
-    if (words[1] === 's') this.#run(Number(words[0]) * 1_000);
-    else {
+    if (words[1] === 's') {
+      this.#run(Number(words[0]) * 1_000);
+    } else {
       switch (words[0]) {
         case 'mesh':
           for (const [name, value] of Object.entries(options)) this.#shape = { ...this.#shape, [name]: Number(value) };

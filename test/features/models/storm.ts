@@ -141,8 +141,9 @@ class World {
     if (this.#random.chance(0.1)) {
       this.#at(this.#now + this.#random.below(3_000), () => {
         if (call.outcomes.length > 0) return;
-        if (call.try !== null) this.#end(call, call.try, 'left');
-        else {
+        if (call.try !== null) {
+          this.#end(call, call.try, 'left');
+        } else {
           this.#router.ended(call, 'left', this.#now);
           call.outcomes.push('left');
         }
@@ -153,8 +154,9 @@ class World {
   #dispatch(): void {
     for (let step; (step = this.#router.next(this.#now)) !== null;) {
       const { ask: call } = step;
-      if (step.kind === 'send') this.#send(call, step.server);
-      else if (step.kind === 'cut') {
+      if (step.kind === 'send') {
+        this.#send(call, step.server);
+      } else if (step.kind === 'cut') {
         if (call.try?.server !== step.server || call.isBegun) {
           this.#breaks('miscut', `call ${call.number} is not what it waits for`);
         }

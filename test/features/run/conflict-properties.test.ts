@@ -112,8 +112,11 @@ class World {
         if (this.isCalm) throw new Error('the run gave up a task');
         this.send(work.ResumeIntent, { limits: this.limits });
         for (const task of this.view.tasks) this.decide(task, 'approve');
-      } else if (this.flights.size === 0) this.handle({ kind: 'timer', key: 'again' });
-      else this.complete(this.pick([...this.flights.keys()]));
+      } else if (this.flights.size === 0) {
+        this.handle({ kind: 'timer', key: 'again' });
+      } else {
+        this.complete(this.pick([...this.flights.keys()]));
+      }
     }
 
     for (const path of FILES) {

@@ -80,11 +80,15 @@ export function cooperate(w, ticket) {
   const red = isOpen(ticket) ? w.settings.jobs.filter((job) => !jobs.includes(job) && w.forge.failsOnBase(ticket.pull, job)) : [];
   for (const job of red) w.forge.checks(w.forge.head(ticket)).set(job, 'failed');
   // Skein writes no status on a ticket that only others have asked it to take.
-  if (![ticket.labelledBy, ticket.reopenedBy ?? 'ann'].every((by) => NAMED.includes(by))) label(ticket, 'ann');
-  else if (ticket.pull?.isQueued === true) runQueue(w, ticket);
-  else if (jobs.some((job) => w.forge.checks(w.forge.head(ticket)).get(job) !== 'passed')) {
+  if (![ticket.labelledBy, ticket.reopenedBy ?? 'ann'].every((by) => NAMED.includes(by))) {
+    label(ticket, 'ann');
+  } else if (ticket.pull?.isQueued === true) {
+    runQueue(w, ticket);
+  } else if (jobs.some((job) => w.forge.checks(w.forge.head(ticket)).get(job) !== 'passed')) {
     for (const job of jobs) report(w, ticket, job, 'passed');
-  } else followStatus(w, ticket);
+  } else {
+    followStatus(w, ticket);
+  }
 }
 
 export function statusOf({ posts }) {

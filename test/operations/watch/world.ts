@@ -190,8 +190,9 @@ export class World {
     this.#inTurn.add(ticket);
     if (roundKey !== undefined) {
       if (state.round?.key === roundKey) next = await turn.showProgress({ is: 'queued' });
-    } else if (key === undefined) next = await turn.run();
-    else if (state.round?.key === key) {
+    } else if (key === undefined) {
+      next = await turn.run();
+    } else if (state.round?.key === key) {
       if (verdict === undefined) this.checker.onInterruption(ticket);
       else this.checker.onVerdict(ticket, request, verdict);
       const failed = { ...state, round: null, isInterrupted: true, failure: 'the disk is full' };

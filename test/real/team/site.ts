@@ -139,7 +139,9 @@ case "$*" in --version|--help) echo '2.1.358 (Claude Code)' ;; *) exec bash agen
     if (kind === 'foreign') {
       await repository.issue(stranger, `${INTRUDER} wants this`);
       await repository.comment(person, number, title);
-    } else await repository.issue(person, title);
+    } else {
+      await repository.issue(person, title);
+    }
     await repository.label(person, number, 'skein');
   }
 

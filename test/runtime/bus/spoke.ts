@@ -48,8 +48,11 @@ process.on('message', (order: Order) => {
     bus.resume(ADDRESS);
   } else if (order.do === 'send') {
     for (let n = 0; n < order.count; n++) bus.send(testEnvelope(ADDRESS, order.audience, order.from + n, (n % 4) as Priority));
-  } else if (order.do === 'feed') feed(order.audience, order.count);
-  else process.send!({ got, fed });
+  } else if (order.do === 'feed') {
+    feed(order.audience, order.count);
+  } else {
+    process.send!({ got, fed });
+  }
 });
 process.on('disconnect', () => bus.close());
 process.send!('ready');

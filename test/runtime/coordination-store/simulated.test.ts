@@ -34,8 +34,9 @@ function history(
       const calledAt = (position += 1);
       const done = (error: Error | null, output: RegisterOutput): void => {
         operations.push({ client, input, calledAt, returned: error === null ? { at: (position += 1), output } : null });
-        if (input.kind === 'read') seen.set(key, (output as { revision: number } | null)?.revision ?? 0);
-        else if (output !== null && 'ok' in output) {
+        if (input.kind === 'read') {
+          seen.set(key, (output as { revision: number } | null)?.revision ?? 0);
+        } else if (output !== null && 'ok' in output) {
           const revision = output.ok ? (input.value === null ? 0 : output.revision) : (output.current?.revision ?? 0);
           seen.set(key, revision);
         }

@@ -56,9 +56,11 @@ describe.skipIf(!hasNats)('random faults across several machines (needs nats-ser
       }
       const [name, trouble, ms] = [pick(HOSTS), SOAK ? pick(TROUBLES) : TROUBLES[round]!, random.below(scaled(700, 2000))];
       const host = hosts.get(name)!;
-      if (trouble === 'cut') cables.get(name)!.cut();
-      else if (trouble === 'clog') await cables.get(name)!.clog(ms);
-      else if (trouble === 'server') {
+      if (trouble === 'cut') {
+        cables.get(name)!.cut();
+      } else if (trouble === 'clog') {
+        await cables.get(name)!.clog(ms);
+      } else if (trouble === 'server') {
         await server.kill();
         await after(ms);
         await server.run();

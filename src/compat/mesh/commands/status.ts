@@ -118,8 +118,11 @@ export class StatusCommands {
         .slice(0, ITEMS_SHOWN_MAX)
         .map(({ agent, impedanceMs }) => `agent ${agent} (${formatDuration(impedanceMs)})`);
       says.push({ text: `slow: ${named.join(', ')}` }, this.#conversation.suggestRouteAround(slow.map(({ agent }) => agent)));
-    } else if (isFrozen) next = `skein mesh thaw ${target}`;
-    else says.push({ text: 'no problems found', tone: 'dim' });
+    } else if (isFrozen) {
+      next = `skein mesh thaw ${target}`;
+    } else {
+      says.push({ text: 'no problems found', tone: 'dim' });
+    }
     return { ok: true, says, data: sector, next };
   }
 

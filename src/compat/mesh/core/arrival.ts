@@ -180,8 +180,9 @@ export function planArrival(estimator: Estimator, request: ArrivalRequest): Plan
 
   // Choose T.
   let targetTime: number;
-  if (typeof target === 'number') targetTime = target;
-  else {
+  if (typeof target === 'number') {
+    targetTime = target;
+  } else {
     const sketch = leadSketch();
     for (let slot = 0; slot < slots; slot++) {
       if (state[invited[slot]!]! < OFFLINE || (standby[slot] ?? -1) !== -1) sketch.add(Math.ceil(chainMs[slot]!));

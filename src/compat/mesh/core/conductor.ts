@@ -267,7 +267,9 @@ export class Conductor {
     for (const waiting of this.#waiting.splice(0)) {
       if (this.#checkAdmission(waiting.begin, now) === null || this.#view.mode() === 'FULL') {
         this.begin(waiting.begin, waiting.asker, now, out, waiting.until);
-      } else this.#waiting.push(waiting);
+      } else {
+        this.#waiting.push(waiting);
+      }
     }
   }
 

@@ -130,8 +130,9 @@ export class ConflictHandler {
             out,
           );
         }
-      } else if (type === 'DATA_CONTRADICTION') this.#weighContradiction(conflict, now, out);
-      else if (type === 'CONTEXT_DIVERGENCE' && this.#hasMajorityContext(agent, cluster)) {
+      } else if (type === 'DATA_CONTRADICTION') {
+        this.#weighContradiction(conflict, now, out);
+      } else if (type === 'CONTEXT_DIVERGENCE' && this.#hasMajorityContext(agent, cluster)) {
         this.settle(conflict, STRATEGY[type], 'its context converged with its peers', now, out);
       }
       if (resolveBy === 0 || resolveBy > now || !this.#region.conflicts.open.has(conflict.id) || this.#overdue.has(conflict.id)) {
@@ -140,8 +141,9 @@ export class ConflictHandler {
       this.#overdue.add(conflict.id);
       // The conflict is overdue. A minor divergence is fixed by a reload. Any other conflict is escalated with a higher priority,
       // unless it is critical and so was escalated when it was recorded.
-      if (type === 'CONTEXT_DIVERGENCE' && priority < 3) this.#restores.request([agent], true, now, out);
-      else if (priority < 4) {
+      if (type === 'CONTEXT_DIVERGENCE' && priority < 3) {
+        this.#restores.request([agent], true, now, out);
+      } else if (priority < 4) {
         this.#region.escalate(conflict.id, type, priority + 1, `not resolved in time: agent ${agent}`, now + 60_000, now, out);
       }
     }

@@ -429,10 +429,12 @@ export class Dispatch {
   /** Applies the conductor's decision to postpone T (`SLIDE`), abort or commit, and forwards it to every host. */
   turn({ action, epoch, target }: mesh.Turn, now: number, out: Effects): void {
     if (epoch <= this.#epoch && action === 'SLIDE') return;
-    if (this.#outcomes !== null && action !== 'SLIDE') this.#decide(action, action === 'COMMIT' ? target : now);
-    else {
-      if (action === 'ABORT') this.#isAborted = true;
-      else {
+    if (this.#outcomes !== null && action !== 'SLIDE') {
+      this.#decide(action, action === 'COMMIT' ? target : now);
+    } else {
+      if (action === 'ABORT') {
+        this.#isAborted = true;
+      } else {
         this.#target = target;
         this.#epoch = epoch;
       }
@@ -601,8 +603,9 @@ export class Dispatch {
         if (chosen.length === 0 && busy.size > 0) chosen = route(isWanted);
         if (isTask) this.picked = chosen;
       }
-    } else if (sample !== undefined) chosen = this.#spreadSample(sample, isTargeted);
-    else {
+    } else if (sample !== undefined) {
+      chosen = this.#spreadSample(sample, isTargeted);
+    } else {
       this.#selected = named;
       return;
     }
@@ -615,11 +618,15 @@ export class Dispatch {
     const { role, agents, clusters } = this.order.where;
     const { topology } = this.#context.places;
     let each: Iterable<number>;
-    if (agents !== undefined) each = agents;
-    else if (role !== undefined) return this.#havingRole(role);
-    else if (clusters !== undefined) {
+    if (agents !== undefined) {
+      each = agents;
+    } else if (role !== undefined) {
+      return this.#havingRole(role);
+    } else if (clusters !== undefined) {
       each = clusters.flatMap((cluster) => (cluster < topology.clusters ? topology.members(cluster) : []));
-    } else return null;
+    } else {
+      return null;
+    }
     const named = new Uint8Array(topology.agents);
     for (const agent of each) if (agent >= 0) named[agent] = 1; // a typed array ignores writes beyond its length
     return named;
@@ -683,8 +690,9 @@ export class Dispatch {
         for (const agent of topology.members(cluster)) {
           if (classes[topology.classOf[agent]!] === 0 || (this.#selected !== null && this.#selected[agent] === 0)) continue;
           if (this.#context.isNew(agent, now)) continue;
-          if (admitted > 0) invited.push(agent);
-          else {
+          if (admitted > 0) {
+            invited.push(agent);
+          } else {
             // An agent that is frozen or behind an open circuit breaker counts as invited but abstaining.
             this.#unplanned.invited += 1;
             this.#unplanned.abstained += 1;
@@ -718,7 +726,9 @@ export class Dispatch {
       else this.#unplanned.late += invited.length;
       if (planned.reason === 'target-too-soon') {
         this.#why = `the target time was too soon: the agents need ${planned.earliest - now} ms; retry, or set a later one`;
-      } else this.#why = PLAN_FAILURE_TEXT[planned.reason] ?? planned.reason;
+      } else {
+        this.#why = PLAN_FAILURE_TEXT[planned.reason] ?? planned.reason;
+      }
       return;
     }
     this.#addSlice(planned.plan, sectors, now);

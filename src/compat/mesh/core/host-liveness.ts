@@ -167,8 +167,9 @@ export class HostLiveness {
       if (this.#region.places.regionOf(sector) !== this.#region.me) continue;
       const { offline, quarantined } = this.#region.registry.countsOfSector(sector);
       if (offline + quarantined === 0) continue;
-      if (isDown(this.#region.registry.countsOfSector(sector))) down.add(`sector/${sector}`);
-      else {
+      if (isDown(this.#region.registry.countsOfSector(sector))) {
+        down.add(`sector/${sector}`);
+      } else {
         for (const cluster of topology.clustersOf(sector)) {
           if (isDown(this.#region.registry.counts(cluster))) down.add(`cluster/${cluster}`);
         }

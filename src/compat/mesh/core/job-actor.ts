@@ -182,8 +182,9 @@ export class JobActor implements Actor<ActorInput, QuestionOf<JobQueries>, Answe
       return out.answer({ refused: `no one is on call for ${capability} before the deadline` });
     }
     this.#openCount += 1;
-    if (agent === null) this.#advance(job, now, out);
-    else {
+    if (agent === null) {
+      this.#advance(job, now, out);
+    } else {
       this.#put(job, out);
       const payload: JobPayload = { job: number, agent, capability, text };
       const times = { fence: 1, attempt: 1, deadline: answerBy } as const;

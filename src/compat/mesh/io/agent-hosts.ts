@@ -354,11 +354,14 @@ export class AgentHosts {
           state.beatAt = performance.now();
           return resolve();
         }
-        if ('undelivered' in answer) answer.undelivered.forEach((each) => this.#undelivered(each));
-        else if ('fault' in answer) {
+        if ('undelivered' in answer) {
+          answer.undelivered.forEach((each) => this.#undelivered(each));
+        } else if ('fault' in answer) {
           this.#poison.add(poisonKey(answer.fault.agent, answer.fault.textHash));
           this.#options.onFault?.(answer.fault);
-        } else state.waiting.get(answer.ask)?.(answer);
+        } else {
+          state.waiting.get(answer.ask)?.(answer);
+        }
       });
       worker.once('exit', (code) => {
         const { isUp, beatAt, incarnation } = state;
@@ -423,7 +426,9 @@ export class AgentHosts {
         state.beats = beats;
         state.beatAt = now;
         state.suspects = [];
-      } else state.beatAt += late;
+      } else {
+        state.beatAt += late;
+      }
       if (state.isUp && now - state.beatAt > SUSPECT_MS) state.suspects.push(readSuspect(state.start.pulse));
       if (state.isUp && now - state.beatAt > HUNG_MS) void state.worker?.terminate();
     }

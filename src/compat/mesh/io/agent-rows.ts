@@ -230,8 +230,11 @@ export class AgentRows {
         table.epoch = message.epoch;
         table.target = message.target;
         this.#arm(table);
-      } else if (message.action === 'ABORT') this.#endTable(table);
-      else if (message.action === 'STAND_DOWN') this.#standDown(table, message);
+      } else if (message.action === 'ABORT') {
+        this.#endTable(table);
+      } else if (message.action === 'STAND_DOWN') {
+        this.#standDown(table, message);
+      }
     }
     if (message.action === 'ABORT') {
       this.#options.module?.calls.cancel(({ operation }) => operation === message.operation, 'the operation has ended');
@@ -489,8 +492,9 @@ export class AgentRows {
   #markReady(table: Table, row: number, waitUs: number, serviceUs: number, answer: string, conflict: AgentRefusal | null): void {
     this.depth[table.agent[row]!]! -= 1;
     table.ready.push({ row, waitUs, serviceUs, answer, conflict });
-    if (conflict !== null) table.state[row] = CONFLICT_REPORTED;
-    else if (table.state[row] !== STANDS_DOWN) {
+    if (conflict !== null) {
+      table.state[row] = CONFLICT_REPORTED;
+    } else if (table.state[row] !== STANDS_DOWN) {
       table.state[row] = PARKED;
       if (table.hasFired) table.late.push(row);
     }

@@ -104,7 +104,9 @@ export class PlannerRounds {
       if (truth.isKnownDown(agent)) {
         // States 0 and 1 are active and degraded.
         if (registry.state[agent]! <= 1) registry.setState(agent, 'offline');
-      } else registry.recordHeartbeat(agent, now - truth.reportedAgeMs[agent]!, truth.reportedDepth[agent]);
+      } else {
+        registry.recordHeartbeat(agent, now - truth.reportedAgeMs[agent]!, truth.reportedDepth[agent]);
+      }
     }
     const planned = planArrival(estimator, {
       now,

@@ -186,7 +186,9 @@ export function toClauses(parts: readonly Part[], effort: Effort): Clause[] {
     if (choice === undefined) {
       addLeafClauses(base, out);
       if (out.length > CLAUSES_MAX) throw new Undecided(`more than ${CLAUSES_MAX} alternatives in one place`);
-    } else for (const alternative of choice) expand(alternative, base, later, refs);
+    } else {
+      for (const alternative of choice) expand(alternative, base, later, refs);
+    }
   };
   expand(parts, [], [], 0);
   return out;

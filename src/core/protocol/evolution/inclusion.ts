@@ -164,7 +164,9 @@ export class Inclusion {
       if (failure === null) {
         if (!isOneOf || parts.every((other) => other === part || this.#isDisjoint(clause, other, depth))) return null;
         first = { path, rule: 'oneOf: two alternatives could both match' };
-      } else first ??= failure;
+      } else {
+        first ??= failure;
+      }
     }
     const goal: Part = {
       schema: { [isOneOf ? 'oneOf' : 'anyOf']: parts.map(({ schema }) => schema) },
@@ -252,7 +254,9 @@ export class Inclusion {
         if (allCasesFit(alternatives.map((alternative) => ({ properties: { [name]: { const: alternative.value } } })))) {
           return true;
         }
-      } else if (kinds.size > 1 && allCasesFit([...kinds].map((type) => ({ properties: { [name]: { type } } })))) return true;
+      } else if (kinds.size > 1 && allCasesFit([...kinds].map((type) => ({ properties: { [name]: { type } } })))) {
+        return true;
+      }
     }
     return false;
   }

@@ -265,10 +265,13 @@ class PatternParser {
 
   #quantified(part: Node): Node {
     let bounds: readonly [number, number] | null = null;
-    if (this.#consume('*')) bounds = [0, Infinity];
-    else if (this.#consume('+')) bounds = [1, Infinity];
-    else if (this.#consume('?')) bounds = [0, 1];
-    else if (this.#consume('{')) {
+    if (this.#consume('*')) {
+      bounds = [0, Infinity];
+    } else if (this.#consume('+')) {
+      bounds = [1, Infinity];
+    } else if (this.#consume('?')) {
+      bounds = [0, 1];
+    } else if (this.#consume('{')) {
       const text = this.#readUntil('}');
       const match = /^(\d{1,6})(?:(,)(\d{1,6})?)?$/.exec(text);
       if (match === null) throw new NotRegular();
@@ -312,7 +315,9 @@ class PatternParser {
         const single = first.length === 1 && last.length === 1 && first[0]![0] === first[0]![1] && last[0]![0] === last[0]![1];
         if (!single || from === undefined || until === undefined || from > until) throw new NotRegular();
         ranges.push([from, until]);
-      } else ranges.push(...first);
+      } else {
+        ranges.push(...first);
+      }
     }
     return negated ? complement(ranges) : ranges;
   }

@@ -113,10 +113,13 @@ export class ContractRegistry {
       }
       seen.add(type);
       const own = this.#byType.get(type);
-      if (own === undefined) byNumber.set(number, { how: 'unknown', refusal: this.unknown(type) });
-      else if (own.hash === hash && own.minor === minor) byNumber.set(number, { how: 'same', contract: own });
-      else if (own.minor !== minor) byNumber.set(number, { how: 'projected', contract: own });
-      else {
+      if (own === undefined) {
+        byNumber.set(number, { how: 'unknown', refusal: this.unknown(type) });
+      } else if (own.hash === hash && own.minor === minor) {
+        byNumber.set(number, { how: 'same', contract: own });
+      } else if (own.minor !== minor) {
+        byNumber.set(number, { how: 'projected', contract: own });
+      } else {
         const detail = `${type} minor ${minor} has hash ${own.hash.slice(0, 12)} on this host and ${hash.slice(0, 12)} on the other`;
         return refuse(
           `${detail}: the contract changed without a new version; run skein contracts check to see which version it needs`,

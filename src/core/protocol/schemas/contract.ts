@@ -385,10 +385,13 @@ export function normalizeSchema(schema: unknown): unknown {
     for (const [key, each] of Object.entries(value)) {
       if (!keysAreNames && ANNOTATIONS.has(key)) continue;
       let kept: unknown;
-      if (!keysAreNames && LITERAL_KEYWORDS.has(key)) kept = each;
-      else if (!keysAreNames && key === 'required' && Array.isArray(each)) {
+      if (!keysAreNames && LITERAL_KEYWORDS.has(key)) {
+        kept = each;
+      } else if (!keysAreNames && key === 'required' && Array.isArray(each)) {
         kept = (each as string[]).toSorted((a, b) => (a < b ? -1 : 1));
-      } else kept = walk(each, !keysAreNames && NAME_MAP_KEYWORDS.has(key));
+      } else {
+        kept = walk(each, !keysAreNames && NAME_MAP_KEYWORDS.has(key));
+      }
       // A property may be called `__proto__`; assignment would lose it.
       Object.defineProperty(out, key, { value: kept, enumerable: true });
     }

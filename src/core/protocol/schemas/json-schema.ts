@@ -91,20 +91,25 @@ export function mapSchemas(schema: SchemaObject, map: (part: JsonSchema, keyword
         (value as JsonSchema[]).map((part) => map(part, 'prefixItems')),
       );
       set('items', isSchema(schema.additionalItems) ? map(schema.additionalItems, 'items') : true);
-    } else if (keyword === 'additionalItems') continue;
-    else if (keyword === 'dependencies' && isSchemaObject(value)) {
+    } else if (keyword === 'additionalItems') {
+      continue;
+    } else if (keyword === 'dependencies' && isSchemaObject(value)) {
       const lists = Object.entries(value).filter(([, each]) => Array.isArray(each));
       const schemas = Object.entries(value).filter(([, each]) => !Array.isArray(each));
       if (lists.length > 0) set('dependentRequired', Object.fromEntries(lists));
       if (schemas.length > 0) set('dependentSchemas', mapValues(Object.fromEntries(schemas), 'dependentSchemas'));
-    } else if (SCHEMA_KEYWORDS.includes(keyword) && isSchema(value)) set(keyword, map(value, keyword));
-    else if (SCHEMA_LIST_KEYWORDS.includes(keyword) && Array.isArray(value)) {
+    } else if (SCHEMA_KEYWORDS.includes(keyword) && isSchema(value)) {
+      set(keyword, map(value, keyword));
+    } else if (SCHEMA_LIST_KEYWORDS.includes(keyword) && Array.isArray(value)) {
       set(
         keyword,
         value.map((part) => (isSchema(part) ? map(part, keyword) : part)),
       );
-    } else if (SCHEMA_MAP_KEYWORDS.includes(keyword) && isSchemaObject(value)) set(keyword, mapValues(value, keyword));
-    else set(keyword, value);
+    } else if (SCHEMA_MAP_KEYWORDS.includes(keyword) && isSchemaObject(value)) {
+      set(keyword, mapValues(value, keyword));
+    } else {
+      set(keyword, value);
+    }
   }
   return out;
 }
@@ -189,16 +194,25 @@ export function findMalformedKeyword(part: SchemaObject): string | null {
     let isValid = true;
     if (SCHEMA_KEYWORDS.includes(keyword)) {
       isValid = isSchema(value) || (keyword === 'items' && list && (value as unknown[]).every(isSchema));
-    } else if (SCHEMA_LIST_KEYWORDS.includes(keyword)) isValid = list && (value as unknown[]).every(isSchema);
-    else if (SCHEMA_MAP_KEYWORDS.includes(keyword) || DEFINITION_KEYWORDS.includes(keyword)) {
+    } else if (SCHEMA_LIST_KEYWORDS.includes(keyword)) {
+      isValid = list && (value as unknown[]).every(isSchema);
+    } else if (SCHEMA_MAP_KEYWORDS.includes(keyword) || DEFINITION_KEYWORDS.includes(keyword)) {
       isValid = record && Object.values(value as object).every(isSchema);
-    } else if (keyword === 'required') isValid = list && (value as unknown[]).every((name) => typeof name === 'string');
-    else if (keyword === 'enum') isValid = list;
-    else if (COUNT_KEYWORDS.includes(keyword)) isValid = typeof value === 'number' && value >= 0;
-    else if (NUMBER_KEYWORDS.includes(keyword)) isValid = typeof value === 'number';
-    else if (keyword === 'multipleOf') isValid = typeof value === 'number' && value > 0;
-    else if (STRING_KEYWORDS.includes(keyword)) isValid = typeof value === 'string';
-    else if (keyword === 'type') isValid = [value].flat().every((name) => TYPES.includes(name as string));
+    } else if (keyword === 'required') {
+      isValid = list && (value as unknown[]).every((name) => typeof name === 'string');
+    } else if (keyword === 'enum') {
+      isValid = list;
+    } else if (COUNT_KEYWORDS.includes(keyword)) {
+      isValid = typeof value === 'number' && value >= 0;
+    } else if (NUMBER_KEYWORDS.includes(keyword)) {
+      isValid = typeof value === 'number';
+    } else if (keyword === 'multipleOf') {
+      isValid = typeof value === 'number' && value > 0;
+    } else if (STRING_KEYWORDS.includes(keyword)) {
+      isValid = typeof value === 'string';
+    } else if (keyword === 'type') {
+      isValid = [value].flat().every((name) => TYPES.includes(name as string));
+    }
     if (!isValid) return `${keyword}: ${JSON.stringify(value)?.slice(0, 60)} is not a valid value for this keyword`;
   }
   return null;

@@ -274,7 +274,9 @@ function closedObjectShape(fields: readonly Field[]): Shape {
           bit += 1;
           if (field === undefined) continue;
           to.bytes[bits + ((bit - 1) >> 3)]! |= 1 << ((bit - 1) & 7);
-        } else if (field === undefined) return to.refuse(`the field ${name} is missing`);
+        } else if (field === undefined) {
+          return to.refuse(`the field ${name} is missing`);
+        }
         writtenCount += 1;
         if (!shape.write(field, to)) return to.within(name);
       }

@@ -151,8 +151,9 @@ export class PartitionHolder {
       if (held !== undefined) {
         // The roster was read before this host was acquired, so it says nothing about the current lease.
         if (held.tenancy.acquiredAt > roster.askedAt) continue;
-        if (!isLeasedHere) held.tenancy.lose();
-        else if (!isAssignedHere && !held.isLeaving && !this.#isLeaving) {
+        if (!isLeasedHere) {
+          held.tenancy.lose();
+        } else if (!isAssignedHere && !held.isLeaving && !this.#isLeaving) {
           held.isLeaving = true;
           held.tenancy.drain(HANDOVER_MS);
         }
@@ -160,7 +161,9 @@ export class PartitionHolder {
         // A released lease is free at once. An expired lease, which still names a session, is free only after `#noTakeoverUntil`.
         const isFree = owner === null && (session === undefined || performance.now() >= this.#noTakeoverUntil);
         if (isLeasedHere || isFree) this.#acquire(host);
-      } else if (isLeasedHere) void this.#release(host);
+      } else if (isLeasedHere) {
+        void this.#release(host);
+      }
       this.#expireRefusal(host, owner);
     }
     this.#reportUnplaced(roster, assignment);

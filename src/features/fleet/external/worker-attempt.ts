@@ -137,21 +137,35 @@ export class WorkerAttempt {
   #apply(line: Line): boolean {
     const ctx = this.#ctx;
     const { type, request } = line;
-    if (type === 'done') this.#finish({ result: checkResult(this.#label, this.#readResult(line), ctx) });
+    if (type === 'done') {
+      this.#finish({ result: checkResult(this.#label, this.#readResult(line), ctx) });
+    }
     // A worker that rethrows the error of a request fails with that same error, as an in-process handler would.
     else if (type === 'error') {
       this.fail(this.#errors.has(request) ? this.#errors.get(request) : reportedError(this.#label, line));
-    } else if (type === 'emit') emitOutput(this.#label, line['contract'], line['data'], ctx);
-    else if (type === 'state') ctx.setState(line['value'] ?? null);
-    else if (type === 'spend') this.#spend(line);
-    else if (type === 'learn') ctx.learn(line['memory'] as string);
-    else if (type === 'step-done') this.#steps.end(line).outcome.resolve(line['value'] ?? null);
-    else if (type === 'step-error') this.#steps.end(line).outcome.reject(reportedError(this.#label, line));
-    else if (type === 'timeout-verdict') this.#steps.judge(line);
-    else if (type === 'concurrent') this.#isConcurrent = true;
-    else if (type === 'flush') for (const one of this.#unflushed.splice(0)) this.#startRequest(one);
-    else if (type === 'idle') this.#handleIdle(line['replies']);
-    else return false;
+    } else if (type === 'emit') {
+      emitOutput(this.#label, line['contract'], line['data'], ctx);
+    } else if (type === 'state') {
+      ctx.setState(line['value'] ?? null);
+    } else if (type === 'spend') {
+      this.#spend(line);
+    } else if (type === 'learn') {
+      ctx.learn(line['memory'] as string);
+    } else if (type === 'step-done') {
+      this.#steps.end(line).outcome.resolve(line['value'] ?? null);
+    } else if (type === 'step-error') {
+      this.#steps.end(line).outcome.reject(reportedError(this.#label, line));
+    } else if (type === 'timeout-verdict') {
+      this.#steps.judge(line);
+    } else if (type === 'concurrent') {
+      this.#isConcurrent = true;
+    } else if (type === 'flush') {
+      for (const one of this.#unflushed.splice(0)) this.#startRequest(one);
+    } else if (type === 'idle') {
+      this.#handleIdle(line['replies']);
+    } else {
+      return false;
+    }
     return true;
   }
 
@@ -193,9 +207,11 @@ export class WorkerAttempt {
       throw new NonRetryableError(`${this.#label} has more than ${REQUESTS_MAX} unanswered requests for one message`);
     }
     this.#preventSuspension();
-    if (line['sequential'] === true && this.#isConcurrent) this.#unflushed.push(line);
-    else if (line['sequential'] === true) this.#startRequest(line);
-    else {
+    if (line['sequential'] === true && this.#isConcurrent) {
+      this.#unflushed.push(line);
+    } else if (line['sequential'] === true) {
+      this.#startRequest(line);
+    } else {
       return new Promise((resolve) => {
         // The engine matches only the first operation in a turn of the event loop by name, so each request of a concurrent worker
         // gets its own turn.

@@ -180,8 +180,9 @@ export class Timeline {
       // A run with the same attempt number as the previous run continues that attempt.
       const displayName = attempt?.name.split(',')[0] === name ? `${name}, continued` : name;
       progress.attempt = this.#addEntry(fact, { kind: 'attempt', name: displayName, ...splitItemKey(item), status: 'running' });
-      if (displayName !== name && attempt!.status !== 'failed') progress.attempt.continues = attempt!.continues ?? attempt!.id;
-      else {
+      if (displayName !== name && attempt!.status !== 'failed') {
+        progress.attempt.continues = attempt!.continues ?? attempt!.id;
+      } else {
         progress.attempt.queuedMs = Math.max(
           0,
           fact.at - (progress.readyAt ?? this.#facts.messages.get(item.slice(-32))?.at ?? fact.at),
@@ -392,7 +393,9 @@ export class Timeline {
       message: letter!.slice(-32),
       parent: this.#facts.resumedMessages.get(letter!) ?? null,
     } as const;
-    if (done !== undefined) this.#addEntry(fact, { ...commonFields, name: letter!, status: done, detail: `by ${by}` });
+    if (done !== undefined) {
+      this.#addEntry(fact, { ...commonFields, name: letter!, status: done, detail: `by ${by}` });
+    }
     // If an agent failed on the message for good, `#addDecision` has already added the dead letter's event.
     else if (!this.#gaveUp.has(commitScopedKey(fact, type ?? ''))) {
       this.#addEntry(fact, { ...commonFields, name: type ?? letter!, status: 'failed', detail: detail ?? '' });

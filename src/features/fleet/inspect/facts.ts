@@ -237,8 +237,9 @@ export class Facts {
         if (!this.ids.has(item.slice(-32)) || this.steps.has(commitScopedKey(place, key))) continue;
         this.steps.set(commitScopedKey(place, key), { ...this.#withCommitTime(place), item, index, step: read(flow.STEP_TABLE) });
         this.#chars += value.length;
-      } else if (table === flow.PAYLOAD_TABLE) this.#addMessage(place, read(flow.PAYLOAD_TABLE), key.slice(0, -33));
-      else if (table === flow.ITEM_TABLE && this.ids.has(key.slice(-32))) {
+      } else if (table === flow.PAYLOAD_TABLE) {
+        this.#addMessage(place, read(flow.PAYLOAD_TABLE), key.slice(0, -33));
+      } else if (table === flow.ITEM_TABLE && this.ids.has(key.slice(-32))) {
         this.#addItem(key.slice(-32), read(flow.ITEM_TABLE));
       } else if (table === flow.VIEW_TABLE && this.ids.has(key.slice(0, 32))) {
         const status = read(flow.VIEW_TABLE);

@@ -145,7 +145,9 @@ async function addReports(proof: MessageProof, { partitions }: FleetSource, keys
         .catch(errorMessage);
       if (typeof read === 'string') {
         proof.missing.push(`a report of sector/${node ?? 'local'} was erased or is unreadable: ${read}`);
-      } else proof.reports.push(JSON.parse(read.toString()) as SignedReport);
+      } else {
+        proof.reports.push(JSON.parse(read.toString()) as SignedReport);
+      }
     }
   }
   for (const { key } of proof.reports) proof.keys.push(key);

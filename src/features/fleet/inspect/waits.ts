@@ -107,8 +107,9 @@ class WaitReader {
         name: id,
         reason: `Held by ${id} of ${displayName(scope)}, ordered by ${by}${reason && `: ${reason}`}`,
       }));
-    if (overview.state === 'stopped') causes.unshift({ kind: 'stopped', reason: 'Waits for the fleet to be started' });
-    else if (overview.cluster?.partitions.some(({ name, node }) => node === null && `host/flow/${name}` === ledger) === true) {
+    if (overview.state === 'stopped') {
+      causes.unshift({ kind: 'stopped', reason: 'Waits for the fleet to be started' });
+    } else if (overview.cluster?.partitions.some(({ name, node }) => node === null && `host/flow/${name}` === ledger) === true) {
       causes.unshift({ kind: 'stopped', reason: 'Waits for a node to take over its partition' });
     }
     return causes;

@@ -23,8 +23,9 @@ export class Enrolments {
   apply(id: string, enrolment: Enrolment | null): Enrolment | null {
     const before = this.rows.get(id) ?? null;
     if (before !== null) removeFrom(this.#idsByToken, before.tokenHash, id);
-    if (enrolment === null) this.rows.delete(id);
-    else {
+    if (enrolment === null) {
+      this.rows.delete(id);
+    } else {
       this.rows.set(id, enrolment);
       addTo(this.#idsByToken, enrolment.tokenHash, id);
     }

@@ -55,8 +55,9 @@ export class KeyState {
     this.#countName(before?.issuedAt, -1);
     this.#countName(row?.issuedAt, 1);
     if (before !== undefined) this.enrolments.index(subject, before, false);
-    if (row === null) this.names.delete(subject);
-    else {
+    if (row === null) {
+      this.names.delete(subject);
+    } else {
       this.names.set(subject, row);
       this.enrolments.index(subject, row, !this.ended.has(row.key));
       this.#namesByKey.set(row.key, (this.#namesByKey.get(row.key) ?? new Set<string>()).add(subject));
@@ -198,8 +199,9 @@ export class KeyChange {
     for (const name of names) {
       const refusal = keyRefusal ?? this.state.refuseName(name, key, issuedAt, replaceable.get(name));
       const before = this.state.names.get(name);
-      if (refusal !== null) refused.set(name, refusal);
-      else if (before?.key !== key) {
+      if (refusal !== null) {
+        refused.set(name, refusal);
+      } else if (before?.key !== key) {
         const notBefore = before && (this.state.revokedAt(before.key) ?? before.notBefore);
         const firstIssuedAt = before === undefined ? issuedAt : (before.issuedAt ?? Infinity);
         this.put(`name/${name}`, {

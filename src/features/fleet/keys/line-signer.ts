@@ -67,8 +67,9 @@ export class LineSigner {
       this.#presenting = null;
       if (isFirst) this.#connection.onIdentified();
       this.identify(); // the key may have been rotated meanwhile
-    } else if (line.type === 'cancel') this.#parts.delete(line.call);
-    else if (line.type === 'ask' || line.type === 'prepare') {
+    } else if (line.type === 'cancel') {
+      this.#parts.delete(line.call);
+    } else if (line.type === 'ask' || line.type === 'prepare') {
       this.#keys.set(line, this.#accepted!);
       if (line.type === 'ask') for (const { call, member } of line.calls) this.#parts.set(call, { request: line, member });
       else for (const member of line.members) this.#parts.set(`${line.run} ${member}`, { request: line, member });
@@ -81,10 +82,13 @@ export class LineSigner {
     const id = line.type === 'answer' ? line.call : 'member' in line ? `${line.run} ${line.member}` : '';
     const part = this.#parts.get(id);
     this.#parts.delete(id);
-    if (line.type === 'committed') this.#add(part, (member) => ({ member, at: line.at }));
-    else if (line.type === 'answer' && line.error === undefined) {
+    if (line.type === 'committed') {
+      this.#add(part, (member) => ({ member, at: line.at }));
+    } else if (line.type === 'answer' && line.error === undefined) {
       this.#add(part, (member) => ({ member, call: line.call, json: canonicalJson(line.value ?? null) }));
-    } else this.#connection.send(line);
+    } else {
+      this.#connection.send(line);
+    }
   }
 
   /** Resolves when all lines so far are signed and sent. */

@@ -79,8 +79,9 @@ export class SectorKeys {
   judge(name: string, type: string, isValid: boolean): void {
     const count = isValid ? 0 : (this.#invalid.get(name) ?? 0) + 1;
     this.#invalid.delete(name);
-    if (count >= INVALID_ANSWERS_MAX) this.quarantine(name, `${count} invalid answers in a row, the last to ${type}`);
-    else if (count > 0 && this.#invalid.set(name, count).size > TRACKED_MAX) {
+    if (count >= INVALID_ANSWERS_MAX) {
+      this.quarantine(name, `${count} invalid answers in a row, the last to ${type}`);
+    } else if (count > 0 && this.#invalid.set(name, count).size > TRACKED_MAX) {
       this.#invalid.delete(this.#invalid.keys().next().value!);
     }
   }

@@ -144,7 +144,9 @@ export class CurrentValues {
       if (newer.some((other) => covers(other, value))) {
         await store.remove(value.key);
         actions.delete(value.key);
-      } else byType.set(value.type, [...newer, value]);
+      } else {
+        byType.set(value.type, [...newer, value]);
+      }
     }
     this.#actions = actions;
     this.byType = byType;

@@ -432,8 +432,9 @@ export class MeshNode implements Sector {
     if (keep && (await this.storeParts(id, {})).begin === undefined) await this.#values.propose(request, scope);
     const result = await conduct({ ...expanded, scope });
     // The outcome is stored, so a later reading settles the value if this one fails.
-    if (keep) await this.#shareValues().catch(() => this.#catchUp.wake());
-    else if (request.keep === undefined && result.counts.committed > 0 && this.#values.byType.has(action)) {
+    if (keep) {
+      await this.#shareValues().catch(() => this.#catchUp.wake());
+    } else if (request.keep === undefined && result.counts.committed > 0 && this.#values.byType.has(action)) {
       this.warn(`the action ${id} was not kept, so a member that joins gets an older value of ${action}: set keep`);
     }
     // A repeated key may belong to an action that was not kept.

@@ -115,8 +115,9 @@ export class PartitionLink {
       const answer = await this.#ask(partition, asked, signal);
       if ('value' in answer) return answer.value as T;
       if ('error' in answer) throw decodeError(answer.error);
-      if ('pending' in answer) lastSeen = performance.now();
-      else {
+      if ('pending' in answer) {
+        lastSeen = performance.now();
+      } else {
         if (performance.now() - lastSeen >= this.#options.patienceMs) onLate(answer.again);
         await sleep(RETRY_MS);
       }

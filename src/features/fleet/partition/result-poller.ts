@@ -54,8 +54,9 @@ export class ResultPoller {
     }
     for (const id of ids) {
       const outcome = ended.get(id);
-      if (outcome === undefined && this.#waiters.get(id)!.size > 0) this.#queue(id);
-      else {
+      if (outcome === undefined && this.#waiters.get(id)!.size > 0) {
+        this.#queue(id);
+      } else {
         for (const [i, { resolve, reject }] of this.#take(id).entries()) {
           if ('error' in outcome!) reject(decodeError(outcome.error));
           else resolve(i === 0 ? outcome!.value : structuredClone(outcome!.value));

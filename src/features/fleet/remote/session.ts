@@ -104,17 +104,22 @@ export class NodeConnection {
       this.#signer.identify();
       this.#pingTimer = setInterval(() => this.#ping(), line.leaseMs / PINGS_PER_LEASE);
       this.#ping();
-    } else if (line.type === 'pong') this.#renew(line);
-    else if (line.type === 'joined') {
+    } else if (line.type === 'pong') {
+      this.#renew(line);
+    } else if (line.type === 'joined') {
       this.#unjoined -= line.members.length;
       this.isJoined = this.#unjoined === 0;
       if (this.isJoined) this.#onJoined();
-    } else if (line.type === 'spent') spending.settle(line.key);
-    else if (line.type !== 'error') this.#work.receive(line);
-    else if (line.code === 'invalid-spend') {
+    } else if (line.type === 'spent') {
+      spending.settle(line.key);
+    } else if (line.type !== 'error') {
+      this.#work.receive(line);
+    } else if (line.code === 'invalid-spend') {
       spending.settle(line.key ?? '');
       report(new SkeinError(line.code, line.message));
-    } else this.#end(line.code, line.message); // the node is there and has dropped the members, so the lease ends too
+    } else {
+      this.#end(line.code, line.message);
+    } // the node is there and has dropped the members, so the lease ends too
   }
 
   #renew(pong: Extract<NodeLine, { type: 'pong' }>): void {

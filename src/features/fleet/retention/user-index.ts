@@ -80,7 +80,9 @@ async function markLiveSubjects(store: ErasableStore, liveSubjects: BloomFilter,
     signal.throwIfAborted();
     if ('write' in content && content.write.table === STATE_TABLE) {
       liveSubjects.add(hashStateOwner(stateRecordOwner(content.write)));
-    } else for (const id of idsOfContent(content)) liveSubjects.add(id);
+    } else {
+      for (const id of idsOfContent(content)) liveSubjects.add(id);
+    }
   };
   for (const table of [...MESSAGE_TABLES, [FLOW_ACTOR, STATE_TABLE] as const]) {
     for await (const write of scanRecords(store, table)) mark({ write, index: 0 });

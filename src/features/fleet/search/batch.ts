@@ -54,8 +54,9 @@ export class IndexBatch {
     const ended: IndexedRow[] = [];
     for (const [item, entry] of items) {
       const existing = this.#rows.get(item);
-      if (entry !== null) this.#update(item, entry, existing);
-      else if (existing !== undefined && existing.position >= OPEN_POSITION) {
+      if (entry !== null) {
+        this.#update(item, entry, existing);
+      } else if (existing !== undefined && existing.position >= OPEN_POSITION) {
         const { isCancelled, attributes } = existing.entry;
         const state = returned.has(item) && isCancelled !== true ? 'completed' : 'cancelled';
         const last = { state, attributes: views.get(item)?.attributes ?? attributes, isCancelled: undefined } as const;

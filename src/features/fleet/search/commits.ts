@@ -52,8 +52,9 @@ function readCommit(rows: readonly JournalRow[], decrypt: (text: string) => stri
   for (const { inputs, at } of rows.map(parseInputs)) {
     commit.at = Math.max(commit.at, Math.floor(at ?? inputs.at(-1)?.at ?? 0));
     for (const { input } of inputs) {
-      if (input.kind === 'message') idempotencyKeys.set(input.envelope.id, chosenKey(input.envelope));
-      else if (input.kind === 'activity' && input.outcome.status === 'done' && 'said' in Object(input.outcome.value)) {
+      if (input.kind === 'message') {
+        idempotencyKeys.set(input.envelope.id, chosenKey(input.envelope));
+      } else if (input.kind === 'activity' && input.outcome.status === 'done' && 'said' in Object(input.outcome.value)) {
         commit.returned.add(input.key);
       }
     }
@@ -61,8 +62,9 @@ function readCommit(rows: readonly JournalRow[], decrypt: (text: string) => stri
   for (const { room, table, key, value } of rows.flatMap((row) => unpackWritesTo(TABLES, row.writes))) {
     if (room !== (table === DEAD_TABLE ? HOST_ACTOR : FLOW_ACTOR)) continue;
     const record = value === null ? null : (JSON.parse(decrypt(value)) as Json);
-    if (table === DEAD_TABLE) commit.letters.push([key, record === null ? null : recordValue(DEAD_TABLE, record)]);
-    else if (table === ITEM_TABLE) {
+    if (table === DEAD_TABLE) {
+      commit.letters.push([key, record === null ? null : recordValue(DEAD_TABLE, record)]);
+    } else if (table === ITEM_TABLE) {
       commit.items.push([key, record === null ? null : itemEntry(key, record, idempotencyKeys)]);
     } else if (record !== null) {
       const view = recordValue(VIEW_TABLE, record);

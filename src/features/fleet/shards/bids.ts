@@ -44,9 +44,11 @@ export function collectBids(shards: readonly ShardAgent[], request: BidRequest, 
     const { kind, scope } = shard.terms;
     const { open = 0, failureRate = 0, isBreakerOpen = false, pause = null } = conditions.get(name) ?? {};
     const usd = evaluateBid(shard, request);
-    if (typeof usd === 'string') declined[name] = usd;
-    else if (pause !== null) paused[name] = pause;
-    else {
+    if (typeof usd === 'string') {
+      declined[name] = usd;
+    } else if (pause !== null) {
+      paused[name] = pause;
+    } else {
       // The shard is full once its queued and running messages (`open`) reach its concurrency (`atOnce`).
       const tier = open >= atOnce || isBreakerOpen ? 2 : Number(kind === 'replica');
       const labels = kind === 'swat' ? { ...scope, incident: readLabel(data, 'incident')! } : scope;

@@ -54,13 +54,19 @@ function simulate(seed: number) {
   const finish = () => running.splice(draw(running.length), 1).map((name) => pool.count(name, -1));
   for (let step = 0; step < 200; step++) {
     const event = draw(40);
-    if (event < 6) waiting += 1 + draw(4);
-    else if (event < 25) finish();
-    else if (event === 25) isHalted = !isHalted;
-    else if (event === 26) isOverBudget = !isOverBudget;
-    else if (event < 29) queue.push({ do: 'incident', incident: `i${draw(2)}`, isOpen: event === 27 });
-    else if (event < 31) queue.push({ do: event === 29 ? 'spawn' : 'retire', reason: 'operator' });
-    else if (event === 31 && record !== null) {
+    if (event < 6) {
+      waiting += 1 + draw(4);
+    } else if (event < 25) {
+      finish();
+    } else if (event === 25) {
+      isHalted = !isHalted;
+    } else if (event === 26) {
+      isOverBudget = !isOverBudget;
+    } else if (event < 29) {
+      queue.push({ do: 'incident', incident: `i${draw(2)}`, isOpen: event === 27 });
+    } else if (event < 31) {
+      queue.push({ do: event === 29 ? 'spawn' : 'retire', reason: 'operator' });
+    } else if (event === 31 && record !== null) {
       pool = new Pool('s', rules, host);
       pool.load(record);
       for (const name of running) pool.count(name, 1);

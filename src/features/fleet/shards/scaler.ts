@@ -112,7 +112,9 @@ function scalerAgent(fleet: string, { plan, scaling: { scaler, command, notice }
   const options = { inputs: [notice], offers: [command], order: 'all', scopes, maxAttempts: 20, breaker: false } as const;
   const base = agent(scaler, options, async (data, { runtime }) => {
     const request = data as ScaleRequest;
-    if (request.do === 'stop') await resources.close(request.instance);
+    if (request.do === 'stop') {
+      await resources.close(request.instance);
+    }
     // A slow start must not hold up the next decision. If it fails, the instance's first run tries again.
     else if (request.do === 'start') {
       void resources.open(request.instance, runtime).catch((error: unknown) => {

@@ -151,10 +151,13 @@ export class SimulatedProcess {
     const { scheduler } = this.#machine;
     return this.#request((resolve, reject) => {
       const answer = (refusal: Refusal | null, result: Json = null): void => {
-        if (refusal === null || refusal.reason === 'duplicate') resolve(result);
-        else if (refusal.reason === 'unavailable' || refusal.reason === 'overloaded') {
+        if (refusal === null || refusal.reason === 'duplicate') {
+          resolve(result);
+        } else if (refusal.reason === 'unavailable' || refusal.reason === 'overloaded') {
           scheduler.timeline.after(OFFER_AGAIN_MS, offer);
-        } else reject(new SkeinError(refusal.reason, `${what} was rejected (${refusal.reason}): ${refusal.detail}`));
+        } else {
+          reject(new SkeinError(refusal.reason, `${what} was rejected (${refusal.reason}): ${refusal.detail}`));
+        }
       };
       const offer = this.#whileAlive((): void => {
         const delivered = deliver(answer);

@@ -92,8 +92,9 @@ export class ReplayComparison implements ReplayObserver {
   #compareOutcome(run: ObservedRun, outcome: Readonly<Record<string, unknown>>): boolean {
     const values = new Map(Object.entries(outcome).map(([name, value]) => [name, describeData(value, new Set())]));
     const first = this.#outcomes.get(run.idempotencyKey);
-    if (first === undefined) this.#outcomes.set(run.idempotencyKey, { run, values });
-    else if (isComparable(first.run, run)) {
+    if (first === undefined) {
+      this.#outcomes.set(run.idempotencyKey, { run, values });
+    } else if (isComparable(first.run, run)) {
       for (const name of findChanged(first.values, values)) {
         this.#report(run, run.handler, `changes its ${name} when it is replayed`);
       }

@@ -95,8 +95,11 @@ export class Scheduler {
     if (this.timeline.step(isBounded ? this.timeline.now + IDLE_MS : Number.MAX_SAFE_INTEGER)) {
       this.onEvent();
       for (const waiter of waiters) if ((waiter.events += 1) > EVENTS_MAX) this.#fail(waiter, `within ${EVENTS_MAX} events`);
-    } else if (idlers.length > 0) for (const { onIdle } of idlers) onIdle!();
-    else for (const waiter of waiters) this.#fail(waiter, 'and nothing is left to happen');
+    } else if (idlers.length > 0) {
+      for (const { onIdle } of idlers) onIdle!();
+    } else {
+      for (const waiter of waiters) this.#fail(waiter, 'and nothing is left to happen');
+    }
   }
 
   #fail(waiter: Waiter, why: string): void {

@@ -36,7 +36,9 @@ export async function prepareSource(
     const next = await firstSequenceFrom(streams, info, subject, stored.time + 1);
     await reportGap(`the stream was truncated below sequence ${stored.next - 1}, and is read from sequence ${next}`);
     position = { ...stored, log, epoch: stored.epoch + 1, next };
-  } else if (stored !== undefined) position = { ...stored, log };
+  } else if (stored !== undefined) {
+    position = { ...stored, log };
+  }
 
   const isLegacy = stored === undefined || stored.isShared;
   const legacy = isLegacy ? await askCursor(session.fleet.methods.host, legacyCursor(name, log)) : null;

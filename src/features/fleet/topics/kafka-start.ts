@@ -61,10 +61,15 @@ export async function placePartitions(
         await reportGap(describeInheritedGap(`partition ${partition}, offset ${start.offset}`));
       }
       placed.push({ ...base, next: Math.max(base.next, start.offset), start });
-    } else if (known !== undefined) placed.push({ ...known, log });
-    else if (first === undefined) placed.push({ ...base, time: startTime, isPending: true });
+    } else if (known !== undefined) {
+      placed.push({ ...known, log });
+    } else if (first === undefined) {
+      placed.push({ ...base, time: startTime, isPending: true });
+    }
     // A partition that is new to a source that has a position is read from offset 0, so that a gap at its start is noticed.
-    else placed.push({ ...base, start: { offset: 0, isInherited: false } });
+    else {
+      placed.push({ ...base, start: { offset: 0, isInherited: false } });
+    }
   }
   return placed;
 }

@@ -72,7 +72,9 @@ async function keepConnected(connector: Connector, context: BackendContext, flee
       if (fleet.isLeader?.() === false) {
         connector.cause = null;
         connector.markProgress();
-      } else await runSession(connector, context, fleet, { onHealthy, onFailing });
+      } else {
+        await runSession(connector, context, fleet, { onHealthy, onFailing });
+      }
     } catch (error) {
       retryMs = Math.min(2 * retryMs, RETRY_MS_MAX);
       onFailing(error);

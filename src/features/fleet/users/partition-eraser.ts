@@ -238,8 +238,9 @@ class PartitionEraser {
       const { table, key, value } = record;
       const [id] = idsOfRecord(record);
       if (relation === 'signal' || relation === 'reader') {
-        if (table === 'signal' || table === 'event') removed.push({ table, key });
-        else if (relation === 'signal') {
+        if (table === 'signal' || table === 'event') {
+          removed.push({ table, key });
+        } else if (relation === 'signal') {
           this.#unreached.add(
             `message ${id} is not theirs and needs their signal to continue: erase the user again when it has ended`,
           );
@@ -260,7 +261,9 @@ class PartitionEraser {
       } else if (findMessageTable(record)?.lifetime === 'finished' || this.#writer.stops.includes(table)) {
         removed.push({ table, key });
         this.#noteBlobs(value);
-      } else this.#unreached.add(`message ${id} is in use again: erase the user once more`);
+      } else {
+        this.#unreached.add(`message ${id} is in use again: erase the user once more`);
+      }
     }
     for await (const record of this.#data.keyedRecords()) removed.push(record);
     await this.#remove(removed);

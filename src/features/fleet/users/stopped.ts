@@ -64,8 +64,9 @@ export async function repeatRevocations(home: string, fleet: string, notes: read
   if (missing.length === 0) return [];
   const connection = await connectIfRunning(home, fleet);
   // The store's lock keeps the fleet from starting meanwhile.
-  if (connection === null) await withHolders(home, fleet, () => file().write((stored) => missingRevocationRows(stored, notes)));
-  else {
+  if (connection === null) {
+    await withHolders(home, fleet, () => file().write((stored) => missingRevocationRows(stored, notes)));
+  } else {
     // A running fleet refuses a key that was registered after the backup.
     const keys = missing.flatMap((id) => (id.startsWith('key/') ? id.slice('key/'.length) : []));
     await Promise.allSettled(keys.map((key) => connection.request({ op: 'mesh', do: 'revoke', targets: [key] })));

@@ -244,8 +244,9 @@ export function openDecider(
       next: 'shorten it',
     });
   }
-  if (key !== null && !existsSync(key))
+  if (key !== null && !existsSync(key)) {
     return refuse({ kind: 'missing', what: `key file ${key} does not exist`, next: 'skein operators' });
+  }
   try {
     const { own, approvers } = signers();
     const operator = key === null ? own : openOperator(key);

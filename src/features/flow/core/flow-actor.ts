@@ -168,34 +168,63 @@ export class FlowActor implements ColdActor<QuestionOf<FlowQueries>, AnswerTo<Fl
       const { table, key } = record;
       if (isRecordOf(ITEM_TABLE, record)) {
         items.push(work.items.load(key, record.value, (agent, type) => work.contractFor(agent, type), out));
-      } else if (isRecordOf(WAIT_TABLE, record)) work.waits.loadWait(key, record.value, out);
-      else if (isRecordOf(SIGNAL_TABLE, record)) work.waits.loadSignal(record.value, now, out);
-      else if (isRecordOf(COUNT_TABLE, record)) work.counters.load(key, record.value);
-      else if (table === 'outline') outline = record.value;
-      else if (isRecordOf(SERIES_TABLE, record)) work.series.load(key, record.value);
-      else if (isRecordOf(SPENDING_HEAD_TABLE, record)) work.spending.load(record.value);
-      else if (isRecordOf(RELEASE_TABLE, record)) releases.set(key, record.value);
-      else if (table === RATE_TABLE) rates.set(key, recordValue(RATE_TABLE, record.value));
-      else if (isRecordOf(ORIGIN_TABLE, record)) this.#origins.load(key, record.value);
-      else if (isRecordOf(RANGE_TABLE, record)) work.archive.load(record.value);
-      else if (table === STATEFUL_TABLE) runs.states.load(key);
-      else if (isRecordOf(APPROVAL_TABLE, record)) work.approvals.load(key, record.value);
-      else if (isRecordOf(BUDGET_TABLE, record)) runs.budgets.load(key, record.value);
-      else if (isRecordOf(RESERVATION_TABLE, record)) runs.accounting.reservations.load(key, record.value);
-      else if (isRecordOf(RETAINED_TABLE, record)) work.recovery.retained.load(key, record.value);
-      else if (isRecordOf(COLD_COUNT_TABLE, record)) work.coldRetained.load(record.value);
-      else if (table === COMPENSATING_TABLE) work.cancellation.load(key);
+      } else if (isRecordOf(WAIT_TABLE, record)) {
+        work.waits.loadWait(key, record.value, out);
+      } else if (isRecordOf(SIGNAL_TABLE, record)) {
+        work.waits.loadSignal(record.value, now, out);
+      } else if (isRecordOf(COUNT_TABLE, record)) {
+        work.counters.load(key, record.value);
+      } else if (table === 'outline') {
+        outline = record.value;
+      } else if (isRecordOf(SERIES_TABLE, record)) {
+        work.series.load(key, record.value);
+      } else if (isRecordOf(SPENDING_HEAD_TABLE, record)) {
+        work.spending.load(record.value);
+      } else if (isRecordOf(RELEASE_TABLE, record)) {
+        releases.set(key, record.value);
+      } else if (table === RATE_TABLE) {
+        rates.set(key, recordValue(RATE_TABLE, record.value));
+      } else if (isRecordOf(ORIGIN_TABLE, record)) {
+        this.#origins.load(key, record.value);
+      } else if (isRecordOf(RANGE_TABLE, record)) {
+        work.archive.load(record.value);
+      } else if (table === STATEFUL_TABLE) {
+        runs.states.load(key);
+      } else if (isRecordOf(APPROVAL_TABLE, record)) {
+        work.approvals.load(key, record.value);
+      } else if (isRecordOf(BUDGET_TABLE, record)) {
+        runs.budgets.load(key, record.value);
+      } else if (isRecordOf(RESERVATION_TABLE, record)) {
+        runs.accounting.reservations.load(key, record.value);
+      } else if (isRecordOf(RETAINED_TABLE, record)) {
+        work.recovery.retained.load(key, record.value);
+      } else if (isRecordOf(COLD_COUNT_TABLE, record)) {
+        work.coldRetained.load(record.value);
+      } else if (table === COMPENSATING_TABLE) {
+        work.cancellation.load(key);
+      }
       // Circuit breakers start closed, so their stored records are deleted.
-      else if (table === BREAKER_TABLE) out.put(table, key, null);
-      else if (KEY_TABLES.has(table)) work.keyLimits.load(record, now, out);
-      else if (table === STOPPED_TABLE) wasClosed = true;
-      else if (isRecordOf(OUTBOUND_TABLE, record)) this.#loadTransfer(key, record.value);
-      else if (isRecordOf(STREAM_TABLE, record)) work.partition!.streams.loadPosition(key, record.value);
-      else if (isRecordOf(SPAN_TABLE, record)) work.partition!.spans.loadSpan(key, record.value, now, out);
-      else if (isRecordOf(WANT_TABLE, record)) work.partition!.spans.loadWant(record.value);
+      else if (table === BREAKER_TABLE) {
+        out.put(table, key, null);
+      } else if (KEY_TABLES.has(table)) {
+        work.keyLimits.load(record, now, out);
+      } else if (table === STOPPED_TABLE) {
+        wasClosed = true;
+      } else if (isRecordOf(OUTBOUND_TABLE, record)) {
+        this.#loadTransfer(key, record.value);
+      } else if (isRecordOf(STREAM_TABLE, record)) {
+        work.partition!.streams.loadPosition(key, record.value);
+      } else if (isRecordOf(SPAN_TABLE, record)) {
+        work.partition!.spans.loadSpan(key, record.value, now, out);
+      } else if (isRecordOf(WANT_TABLE, record)) {
+        work.partition!.spans.loadWant(record.value);
+      }
       // `memory` and `said` are an earlier storage format's tables of states and outputs.
-      else if (table === 'memory') runs.states.migrate(key, record.value, out);
-      else if (table === 'said') work.archive.migrate(key, record.value, out);
+      else if (table === 'memory') {
+        runs.states.migrate(key, record.value, out);
+      } else if (table === 'said') {
+        work.archive.migrate(key, record.value, out);
+      }
     }
 
     out.put('outline', FLOW_ACTOR, { ...this.#outline, ...this.#expiry.load(outline, now) });
@@ -300,8 +329,9 @@ export class FlowActor implements ColdActor<QuestionOf<FlowQueries>, AnswerTo<Fl
     if (partition === undefined) return;
     const hasDeadLetter = (id: string): boolean => recovery.retained.hasDeadLetterFor(id);
     for (const [id, heir] of partition.spans.flush((one) => items.hasCausedBy(one), hasDeadLetter, out)) {
-      if (heir === undefined) waits.expire(id, now, out);
-      else {
+      if (heir === undefined) {
+        waits.expire(id, now, out);
+      } else {
         for (const { name, data } of waits.takeAll(id, out)) {
           partition.streams.send(heir, { is: 'signal-returned', id, name, data }, out);
         }
@@ -421,7 +451,9 @@ export class FlowActor implements ColdActor<QuestionOf<FlowQueries>, AnswerTo<Fl
     } else if (type === flow.StopIntent.type) {
       this.#runs.isStopped = true;
       if (this.#runs.count > 0) out.put(STOPPED_TABLE, FLOW_ACTOR, true);
-    } else this.#runs.editions.decide(data as flow.Decide, context.now, out);
+    } else {
+      this.#runs.editions.decide(data as flow.Decide, context.now, out);
+    }
   }
 
   #signal(id: string, name: string, data: Json, out: ColdEffects): 'taken' | 'not-open' | 'full' {

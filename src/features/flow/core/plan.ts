@@ -212,8 +212,9 @@ export function findPlanProblems({ agents, takes, says }: FlowPlan): readonly st
   for (const contract of parties.flatMap((each) => [...each.takes, ...each.says])) {
     const { type, hash } = contract;
     const first = known.get(type);
-    if (first === undefined) known.set(type, contract);
-    else if (first.hash !== hash || first.statePerUser !== contract.statePerUser || first.stableKeys !== contract.stableKeys) {
+    if (first === undefined) {
+      known.set(type, contract);
+    } else if (first.hash !== hash || first.statePerUser !== contract.statePerUser || first.stableKeys !== contract.stableKeys) {
       problems.push(`${type} has two different definitions: use the same contract wherever it is an input or output`);
     }
   }

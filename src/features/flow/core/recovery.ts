@@ -289,8 +289,9 @@ export class Recovery {
     record.awaitsCallees = true;
     const step = record.compensating === true ? undefined : from;
     if (record.compensating === true) cancellation.markCancelled(item);
-    if (step === '') this.restart(item, salt, out);
-    else if (record.log !== undefined) {
+    if (step === '') {
+      this.restart(item, salt, out);
+    } else if (record.log !== undefined) {
       items.append(item, { is: 'resumed', ...(step !== undefined && { from: step, earlierSalt: record.repeat ?? null }) }, out);
     }
     if (step !== undefined && step !== '') record.repeat = salt;

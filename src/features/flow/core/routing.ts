@@ -66,8 +66,9 @@ export class MessageRouter {
       if (this.#work.items.get(`${agent}/${message.id}`) !== undefined) continue;
       const isCyclic = from !== undefined && this.#work.consumers.get(from)?.cyclic.has(agent) === true;
       const refusal = isCyclic ? this.countLoop(message.correlation, message.type, agent, context.now) : null;
-      if (refusal !== null) this.#work.recovery.storeDeadLetter(agent, message, refusal, null, context, out);
-      else if (only !== undefined || !this.#forward(agent, message, route, context.now, out)) {
+      if (refusal !== null) {
+        this.#work.recovery.storeDeadLetter(agent, message, refusal, null, context, out);
+      } else if (only !== undefined || !this.#forward(agent, message, route, context.now, out)) {
         const { record } = this.#work.accept(agent, message, options, only === undefined, context, out);
         record.resultId = resultId;
         if (route.parent !== undefined) record.parent = route.parent;

@@ -229,16 +229,23 @@ export class Workload implements Lifecycle {
       const isFirst = queue.first(lane) === undefined;
       queue.add(key, lane, record.running ? 'running' : 'resting', now, record.priority);
       if (record.running) continue;
-      if (record.permit === 'asked') queue.suspended += 1;
-      else if (record.refusal !== undefined) this.readMessage(item, out);
+      if (record.permit === 'asked') {
+        queue.suspended += 1;
+      } else if (record.refusal !== undefined) {
+        this.readMessage(item, out);
+      }
       // The agent's `order` option has changed, so another item is now ahead of this one. Clear its wait, so that it runs again
       // once it is first in its lane.
-      else if (!isFirst) record.wait = undefined;
-      else if (record.wait === 'suspended' || (record.wait === 'approval' && this.approvals.isWaiting(record.agent, item.id))) {
+      else if (!isFirst) {
+        record.wait = undefined;
+      } else if (record.wait === 'suspended' || (record.wait === 'approval' && this.approvals.isWaiting(record.agent, item.id))) {
         queue.suspended += 1;
         if (record.overBudget === true) queue.overBudget += 1;
-      } else if (record.from > now) out.timer(key, record.from);
-      else this.requeue(item);
+      } else if (record.from > now) {
+        out.timer(key, record.from);
+      } else {
+        this.requeue(item);
+      }
     }
   }
 
@@ -392,8 +399,11 @@ export class Workload implements Lifecycle {
     if (outcome === 'wait') {
       this.suspend(item, 'approval');
       this.event(item, 'paused', { detail: 'it waits for approval' }, out);
-    } else if (outcome === 'start') this.requeue(item);
-    else if (!this.recovery.decline(item, outcome, context, out)) this.recovery.failPermanently(item, outcome, context, out);
+    } else if (outcome === 'start') {
+      this.requeue(item);
+    } else if (!this.recovery.decline(item, outcome, context, out)) {
+      this.recovery.failPermanently(item, outcome, context, out);
+    }
   }
 
   agentAddress(agent: string): string {

@@ -210,8 +210,9 @@ export class FlowActivities {
         const [item, index] = parseStepKey(key);
         (this.#suspendedInMemory.get(item)?.listener ?? this.#listeners.get(item))?.(index, parseRecordValue(STEP_TABLE, value));
         // The table `release` has the state of each agent's canary.
-      } else if (table === RELEASE_TABLE) this.#releases.set(key, parseRecordValue(RELEASE_TABLE, value));
-      else if (!loaded && table === ITEM_TABLE && value.includes('"cancelled":true') && this.#listeners.has(key)) {
+      } else if (table === RELEASE_TABLE) {
+        this.#releases.set(key, parseRecordValue(RELEASE_TABLE, value));
+      } else if (!loaded && table === ITEM_TABLE && value.includes('"cancelled":true') && this.#listeners.has(key)) {
         this.#cancelled.add(key);
       } else if (loaded && table === ITEM_TABLE && value.includes('"running":true')) {
         const { running, run } = parseRecordValue(ITEM_TABLE, value);

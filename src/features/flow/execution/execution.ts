@@ -331,12 +331,17 @@ export class Execution {
     }
 
     if (logged !== undefined) this.#timers.extend('forEarlierResult');
-    if (logged === undefined || logged.state === 'void') this.begin(started);
-    else if (logged.kind !== kind || logged.name !== name) {
+    if (logged === undefined || logged.state === 'void') {
+      this.begin(started);
+    } else if (logged.kind !== kind || logged.name !== name) {
       this.#stop(mismatchEnd(logged, `starts ${describeOperation(started)}`));
-    } else if (logged.state === 'dormant') this.#makeDormant(started);
-    else if (logged.state === 'abandoned') this.close(started, 'abandoned');
-    else if (logged.state === 'paused' || logged.state === 'due') this.#pause(started);
+    } else if (logged.state === 'dormant') {
+      this.#makeDormant(started);
+    } else if (logged.state === 'abandoned') {
+      this.close(started, 'abandoned');
+    } else if (logged.state === 'paused' || logged.state === 'due') {
+      this.#pause(started);
+    }
     if (logged !== undefined || isReplayed) this.scheduleTick();
     return started;
   }
@@ -461,7 +466,9 @@ export class Execution {
       const fields = { ...(inputs && { inputs }), ...(started.isParallel && { isParallel: true as const }) };
       const announced = this.send({ do: 'announce', ...operationIdentity(started), ...fields });
       this.hold(announced.then(() => (this.isOver || this.isAbandoned(at) ? undefined : begin()))).catch(this.fail);
-    } else if (restarts !== 'before') this.hold(begin()).catch(this.fail);
+    } else if (restarts !== 'before') {
+      this.hold(begin()).catch(this.fail);
+    }
     if (restarts !== null) this.#restart(started);
   }
 

@@ -424,7 +424,9 @@ export class StepRunner {
     if (result !== null && !textStaysInline(result)) {
       stored = await storePayload(environment.blobs, result, description);
       chars = 0;
-    } else if (result !== null && flow?.mayShareValues() === true) stored = execution.log.values.share(result);
+    } else if (result !== null && flow?.mayShareValues() === true) {
+      stored = execution.log.values.share(result);
+    }
 
     const request = { do: 'store', ...operation, tookMs, ...(stored === null ? {} : { value: stored }) } as const;
     const send = (): void =>

@@ -153,8 +153,9 @@ function split(object: Fields, keys: readonly string[], space: { left: number },
   // Fields of equal size are sorted by name, so that equal values are split alike and share their blob.
   for (const { key, value, chars } of sized.toSorted((a, b) => a.chars - b.chars || (a.key < b.key ? -1 : 1))) {
     const nameChars = JSON.stringify(key).length + 4;
-    if (keys.includes(key)) setField(kept, key, value);
-    else if (chars <= space.left) {
+    if (keys.includes(key)) {
+      setField(kept, key, value);
+    } else if (chars <= space.left) {
       space.left -= chars;
       setField(kept, key, value);
     } else if (isFields(value) && key !== BLOB_FIELD && depth < 4 && nameChars <= space.left) {
@@ -162,7 +163,9 @@ function split(object: Fields, keys: readonly string[], space: { left: number },
       const parts = split(value, [], space, depth + 1);
       setField(kept, key, parts.kept);
       setField(moved, key, parts.moved);
-    } else setField(moved, key, value);
+    } else {
+      setField(moved, key, value);
+    }
   }
   return { kept, moved };
 }
@@ -201,7 +204,9 @@ function charsAtLeast(value: Json, limit: number, depth: number): number {
     const keys = Object.keys(value);
     if (keys.length > INLINE_KEYS_MAX) return Infinity;
     for (const key of keys) if ((sum += key.length + 1 + charsAtLeast(value[key]!, limit - sum, depth + 1)) > limit) break;
-  } else for (const item of value) if ((sum += charsAtLeast(item, limit - sum, depth + 1)) > limit) break;
+  } else {
+    for (const item of value) if ((sum += charsAtLeast(item, limit - sum, depth + 1)) > limit) break;
+  }
   return sum;
 }
 

@@ -34,8 +34,9 @@ export function tokenize(source: string): Token[] {
   let offset = 0;
   let startsLine = false;
   for (const { type, value } of jsTokens(source)) {
-    if (SKIPPED.test(type)) startsLine ||= value.includes('\n');
-    else {
+    if (SKIPPED.test(type)) {
+      startsLine ||= value.includes('\n');
+    } else {
       const isName = type === 'IdentifierName';
       const text = isName || type === 'Punctuator' ? value : (TEMPLATE_PARTS[type] ?? '0');
       const opener = open.at(-1) ?? -1;

@@ -21,15 +21,18 @@ export function offlineLink(entries: readonly StepEntry[]): StepLink {
       return null;
     },
     request(request) {
-      if (request.do === 'store' || request.do === 'wait') receive({ ...request, is: 'ended' });
-      else if (request.do === 'start') {
+      if (request.do === 'store' || request.do === 'wait') {
+        receive({ ...request, is: 'ended' });
+      } else if (request.do === 'start') {
         receive({ ...request, is: 'ended', value: JSON.stringify(sha256Hex(String(request.at)).slice(0, 32)) });
-      } else if (request.do === 'return') receive({ is: 'returned', at: request.at });
-      else if (request.do === 'pause') {
+      } else if (request.do === 'return') {
+        receive({ is: 'returned', at: request.at });
+      } else if (request.do === 'pause') {
         receive({ ...request, is: 'paused' });
         receive({ is: 'due', at: request.at });
-      } else if (request.do === 'address' && request.request.is !== 'result') receive({ ...request, is: 'ended', value: false });
-      else if (request.do === 'call' || request.do === 'address') {
+      } else if (request.do === 'address' && request.request.is !== 'result') {
+        receive({ ...request, is: 'ended', value: false });
+      } else if (request.do === 'call' || request.do === 'address') {
         receive({
           ...request,
           is: 'ended',

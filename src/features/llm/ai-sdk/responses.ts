@@ -106,18 +106,23 @@ export function* toParts({
   const offsets = new Map<number, number>();
   const { headers: _headers, body: _body, ...metadata } = response;
   for (const part of parts) {
-    if (part.type === 'content') yield content[part.index] as Part;
-    else if (part.type === 'input-deltas') {
+    if (part.type === 'content') {
+      yield content[part.index] as Part;
+    } else if (part.type === 'input-deltas') {
       yield* part.deltas.map((delta): Part => ({ type: 'tool-input-delta', id: part.id, delta }));
-    } else if (part.type === 'stream-start') yield { ...part, warnings };
-    else if (part.type === 'response-metadata') yield { ...part, ...metadata };
-    else if (part.type === 'deltas') {
+    } else if (part.type === 'stream-start') {
+      yield { ...part, warnings };
+    } else if (part.type === 'response-metadata') {
+      yield { ...part, ...metadata };
+    } else if (part.type === 'deltas') {
       for (const length of part.lengths) {
         const start = offsets.get(part.index) ?? 0;
         offsets.set(part.index, start + length);
         yield { ...part.first, delta: (content[part.index] as Block).text.slice(start, start + length) };
       }
-    } else yield part;
+    } else {
+      yield part;
+    }
   }
   yield { type: 'finish', finishReason, usage, ...(providerMetadata && { providerMetadata }) };
 }

@@ -106,8 +106,9 @@ function addPart(parts: UiPart[], piece: Fields): void {
     });
   } else if (type === 'tool-result' || type === 'function_call_result') {
     Object.assign(parts.findLast((part) => part.toolCallId === toolCallId) ?? {}, toolOutcome(piece.output, toolCallId));
-  } else if (typeof text === 'string') parts.push({ type: type === 'reasoning' ? type : 'text', text });
-  else if (type === 'reasoning' && Array.isArray(piece.content)) {
+  } else if (typeof text === 'string') {
+    parts.push({ type: type === 'reasoning' ? type : 'text', text });
+  } else if (type === 'reasoning' && Array.isArray(piece.content)) {
     for (const thought of piece.content) addPart(parts, { ...asObject(thought), type });
   } else if (typeof file === 'string') {
     const url = file.startsWith('data:') ? file : `data:${String(piece.mediaType)};base64,${file}`;

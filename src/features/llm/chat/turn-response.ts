@@ -142,15 +142,18 @@ async function* liveTurn(conversation: Conversation, reading: TurnReading, signa
     if (isSkipping && posted !== undefined && isNewToPage(chunks, steps, posted)) {
       isSkipping = false;
       yield chunks.filter(({ type }) => !type.endsWith('-end'));
-    } else if (isSkipping) isSkipping = after === undefined || pendingApprovalId !== after;
-    else if (pendingApprovalId !== undefined) {
+    } else if (isSkipping) {
+      isSkipping = after === undefined || pendingApprovalId !== after;
+    } else if (pendingApprovalId !== undefined) {
       const isWaiting = await waitsForPage(
         async () => (await conversation.requestFor(turnId, pendingApprovalId)) !== undefined,
         next,
       );
       yield chunks;
       if (isWaiting) return;
-    } else if (chunks.length > 0) yield chunks;
+    } else if (chunks.length > 0) {
+      yield chunks;
+    }
 
     const awaited = ui.awaitedSignals;
     if (awaited.length === 0 || awaited.some((name) => posted?.delivered.has(name))) continue;

@@ -212,22 +212,29 @@ export function buildUiParts(chunks: readonly UiChunk[]): UiPart[] {
   for (const { type, ...fields } of chunks) {
     const { toolCallId, toolName, approvalId: id, delta, dynamic, input, approved, reason } = fields;
     const call = (): UiPart => parts.findLast((part) => part.toolCallId === toolCallId) ?? { type };
-    if (type === 'start-step') parts.push({ type: 'step-start' });
-    else if (type === 'text-start' || type === 'reasoning-start') {
+    if (type === 'start-step') {
+      parts.push({ type: 'step-start' });
+    } else if (type === 'text-start' || type === 'reasoning-start') {
       parts.push({ type: type.split('-')[0]!, text: '', state: 'done' });
-    } else if (type === 'text-delta' || type === 'reasoning-delta') parts.at(-1)!.text += delta!;
-    else if (type.startsWith('data-')) addDataPart(parts, { type, ...fields });
-    else if (type === 'source-url' || type === 'source-document' || type === 'file') parts.push({ type, ...fields });
-    else if (type === 'tool-input-delta') call().input = JSON.parse(String(fields.inputTextDelta));
-    else if (type === 'tool-input-available' || type === 'tool-input-start') {
+    } else if (type === 'text-delta' || type === 'reasoning-delta') {
+      parts.at(-1)!.text += delta!;
+    } else if (type.startsWith('data-')) {
+      addDataPart(parts, { type, ...fields });
+    } else if (type === 'source-url' || type === 'source-document' || type === 'file') {
+      parts.push({ type, ...fields });
+    } else if (type === 'tool-input-delta') {
+      call().input = JSON.parse(String(fields.inputTextDelta));
+    } else if (type === 'tool-input-available' || type === 'tool-input-start') {
       parts.push({
         ...(dynamic === true ? { type: 'dynamic-tool', toolName } : { type: `tool-${toolName}` }),
         toolCallId,
         input,
       });
-    } else if (type === 'tool-approval-request') approvals.set(id, call());
-    else if (type === 'tool-approval-response') Object.assign(approvals.get(id) ?? {}, { approval: { id, approved, reason } });
-    else if (type.startsWith('tool-output-') && fields.preliminary !== true) {
+    } else if (type === 'tool-approval-request') {
+      approvals.set(id, call());
+    } else if (type === 'tool-approval-response') {
+      Object.assign(approvals.get(id) ?? {}, { approval: { id, approved, reason } });
+    } else if (type.startsWith('tool-output-') && fields.preliminary !== true) {
       Object.assign(call(), fields, { state: type.slice('tool-'.length) });
     }
   }

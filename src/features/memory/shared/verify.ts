@@ -36,12 +36,17 @@ export async function inspectSharedRows(
     const plain = await openValue(cipher, bytes, key, '').catch(() => null);
     // Under a fleet's keys, a value starts with the small number of its data key. Under a passphrase, it starts with a nonce.
     const isUnderFleetKeys = keys !== null && hasPassphrase !== true && bytes[1] === 0 && bytes[2] === 0;
-    if (plain !== null) opened.push({ ...row, bytes: plain });
-    else if (bytes[0] !== ENCRYPTED || isPlainRow({ key, bytes: bytes.subarray(1) })) {
+    if (plain !== null) {
+      opened.push({ ...row, bytes: plain });
+    } else if (bytes[0] !== ENCRYPTED || isPlainRow({ key, bytes: bytes.subarray(1) })) {
       changed.push(`the row ${key} was changed: its first byte does not match its content`);
-    } else if (lacksPassphrase && !isUnderFleetKeys) needPassphrase.push(row);
-    else if (lacksPassphrase && keys === 'no-key') needFleetKey.push(row);
-    else changed.push(`the row ${key} cannot be decrypted: it was changed, or has another key`);
+    } else if (lacksPassphrase && !isUnderFleetKeys) {
+      needPassphrase.push(row);
+    } else if (lacksPassphrase && keys === 'no-key') {
+      needFleetKey.push(row);
+    } else {
+      changed.push(`the row ${key} cannot be decrypted: it was changed, or has another key`);
+    }
   }
   const locked = needFleetKey.length + needPassphrase.length;
   const checked = checkRows(opened, locked === 0 ? claimed : null, (await openCrypto()).crypto);

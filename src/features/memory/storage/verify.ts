@@ -63,7 +63,9 @@ export async function inspectStoredMemory(home: string, { host, realm, store }: 
   for (const record of stored) {
     const { table, key, version } = record;
     const value = readValue(record, keys);
-    if (value !== null) records.push({ table, key, version, value });
+    if (value !== null) {
+      records.push({ table, key, version, value });
+    }
     // An interrupted purge leaves the markers of erasures under destroyed keys.
     else if (table !== memory.ERASED_TABLE) {
       const what = table === memory.ENGRAM_TABLE ? `the memory ${key}` : `the record ${table}/${key}`;

@@ -173,7 +173,9 @@ export async function syncOverStream(
       const { nats: _, ...offline } = checked;
       opened = await openMemory({ ...offline, ...(checked.nats === undefined ? {} : { peers: 'none' }), brief: true, bus });
       endpoint = await connectPeer(opened, route, transfer);
-    } else endpoint = await served.connect(route, transfer, (reason) => channel.abort(reason));
+    } else {
+      endpoint = await served.connect(route, transfer, (reason) => channel.abort(reason));
+    }
     const { memory } = endpoint;
     const before = await memory.peers();
     const agreed = agreedScopes({ ...mine, agent: own.agent }, { ...theirs, agent: other.agent });
@@ -187,8 +189,9 @@ export async function syncOverStream(
       const after = await memory.peers();
       return agreed.map((scope) => receivedIn(after, other.address, scope) - receivedIn(before, other.address, scope));
     };
-    if (role === 'serves') await transfer.serve(async () => (await received()).join(' '));
-    else {
+    if (role === 'serves') {
+      await transfer.serve(async () => (await received()).join(' '));
+    } else {
       results = await transfer.sync(accepted);
       if (await (typeof hooks === 'function' ? hooks(opened!) : onSynced?.(memory))) results = await transfer.sync(accepted);
       const sentCounts = (await transfer.finish()).split(' ').map(Number);

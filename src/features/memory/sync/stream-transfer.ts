@@ -200,9 +200,11 @@ export class Transfer implements FrameSink {
   }
 
   #onSignal(signal: Signal, text: string): void {
-    if (signal === 'done') this.#done.resolve(text);
-    else if (signal === 'settled') this.#onSettled();
-    else if (signal === 'ready') {
+    if (signal === 'done') {
+      this.#done.resolve(text);
+    } else if (signal === 'settled') {
+      this.#onSettled();
+    } else if (signal === 'ready') {
       const held = this.#queuedFrames ?? [];
       this.#queuedFrames = null;
       for (const bytes of held) this.send(bytes);

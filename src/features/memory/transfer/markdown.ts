@@ -121,8 +121,9 @@ function splitIntoBlocks(root: Node, lines: readonly string[]): readonly Block[]
       const words = from === to ? text.replace(/^\s*#+\s*/, '').replace(/\s+#+$/, '') : source(from, to - 1);
       outline.push({ level: node.level, text: words.trim().replace(/:$/, ''), line: from, firstBlock: blocks.length });
       paragraph = null;
-    } else if (node.type === 'thematic_break') paragraph = null;
-    else if (node.type === 'list' && node.listType === 'bullet') {
+    } else if (node.type === 'thematic_break') {
+      paragraph = null;
+    } else if (node.type === 'list' && node.listType === 'bullet') {
       const leadIn: string = paragraph !== null && isLeadIn(paragraph.text) ? `${blocks.pop()!.text} ` : '';
       for (const item of childNodes(node)) {
         const [[first], [last]] = item.sourcepos;
@@ -134,9 +135,13 @@ function splitIntoBlocks(root: Node, lines: readonly string[]): readonly Block[]
       if (paragraph !== null && !isLeadIn(paragraph.text)) paragraph = null;
       attach(from, text);
       paragraph = null;
-    } else if (node.type === 'html_block') attach(from, text.replaceAll(/<!--.*?-->/gs, '').trim());
-    else if (node.type === 'code_block' || node.type === 'block_quote' || text.startsWith('|')) attach(from, text);
-    else paragraph = add(from, text.trimStart());
+    } else if (node.type === 'html_block') {
+      attach(from, text.replaceAll(/<!--.*?-->/gs, '').trim());
+    } else if (node.type === 'code_block' || node.type === 'block_quote' || text.startsWith('|')) {
+      attach(from, text);
+    } else {
+      paragraph = add(from, text.trimStart());
+    }
   }
   attach(end + 1, source(end + 1, lines.length));
   closeSections(0);
@@ -203,12 +208,16 @@ function takeFrontMatter(lines: string[]): FrontMatter {
     const key = name.toLowerCase();
     const texts = [value].flat().flatMap((each) => (typeof each === 'string' ? each.trim() || [] : (JSON.stringify(each) ?? [])));
     const time = (key === 'date' || key === 'created') && front.at === null ? parseEntryTime(value) : null;
-    if (time !== null) front.at = time;
-    else if (key === 'title' && typeof value === 'string' && value.length <= PREFIX_CHARS_MAX) front.title = texts[0] ?? null;
-    else if (key === 'tags' || key === 'tag') {
+    if (time !== null) {
+      front.at = time;
+    } else if (key === 'title' && typeof value === 'string' && value.length <= PREFIX_CHARS_MAX) {
+      front.title = texts[0] ?? null;
+    } else if (key === 'tags' || key === 'tag') {
       const tags = Array.isArray(value) ? texts : texts.flatMap((each) => each.split(each.includes(',') ? ',' : /\s+/));
       front.tags.push(...tags.map((tag) => tag.trim().replace(/^#/, '')).filter((tag) => tag !== ''));
-    } else if (texts.length > 0 && !key.startsWith('cssclass')) rest.push(`${name}: ${texts.join(', ')}`);
+    } else if (texts.length > 0 && !key.startsWith('cssclass')) {
+      rest.push(`${name}: ${texts.join(', ')}`);
+    }
   }
   return { ...front, rest: rest.join('\n'), warnings: [] };
 }

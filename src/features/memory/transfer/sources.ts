@@ -31,9 +31,11 @@ export async function* readPath(path: string, format: TransferFormat | undefined
   let files = 0;
   let others = 0;
   for (const found of filesIn(path, new Set())) {
-    if (typeof found !== 'string') yield found;
-    else if (formatFromExtension(found) !== wanted || /\.(excalidraw\.md|json)$/i.test(found)) others += 1;
-    else {
+    if (typeof found !== 'string') {
+      yield found;
+    } else if (formatFromExtension(found) !== wanted || /\.(excalidraw\.md|json)$/i.test(found)) {
+      others += 1;
+    } else {
       files += 1;
       yield* readStream(createReadStream(found), wanted, found, relative(path, found));
     }
@@ -62,10 +64,13 @@ export async function* readStream(
       line += 1;
       const trimmed = text.trim();
       if (trimmed !== '') format ??= /^(\{|\[\s*(\{|$))/.test(trimmed) ? 'jsonl' : 'markdown';
-      if (format !== 'jsonl') note.push(text);
-      else if (isFirst && /^(\[|\{$)/.test(trimmed)) {
+      if (format !== 'jsonl') {
+        note.push(text);
+      } else if (isFirst && /^(\[|\{$)/.test(trimmed)) {
         return yield { file, line, problem: "expected one JSON object on each line; convert a JSON array with: jq -c '.[]'" };
-      } else if (trimmed !== '') yield { file, line, ...parseJsonLine(trimmed) };
+      } else if (trimmed !== '') {
+        yield { file, line, ...parseJsonLine(trimmed) };
+      }
       isFirst &&= trimmed === '';
     }
   } catch (error) {
@@ -100,10 +105,13 @@ function* filesIn(folder: string, visited: Set<string>): Generator<string | Loca
   for (const name of names) {
     const path = join(folder, name);
     if (name.startsWith('.') || name === 'node_modules') continue;
-    if (!existsSync(path)) yield { file: path, line: 0, warning: 'a broken symbolic link was left out' };
-    else if (visited.has(realpathSync(path))) continue;
-    else if (statSync(path).isDirectory()) yield* filesIn(path, visited);
-    else if (statSync(path).isFile()) {
+    if (!existsSync(path)) {
+      yield { file: path, line: 0, warning: 'a broken symbolic link was left out' };
+    } else if (visited.has(realpathSync(path))) {
+      continue;
+    } else if (statSync(path).isDirectory()) {
+      yield* filesIn(path, visited);
+    } else if (statSync(path).isFile()) {
       visited.add(realpathSync(path));
       yield path;
     }

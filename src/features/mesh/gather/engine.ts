@@ -113,8 +113,9 @@ class GatherRun<R> {
     }
     this.#deadline = performance.now() + timeoutMs;
     this.#deadlineTimer = setTimeout(() => {
-      if (this.#tally !== null) this.#finish('timeout');
-      else {
+      if (this.#tally !== null) {
+        this.#finish('timeout');
+      } else {
         this.#reject(new TimeoutError(`gather: the members that offer ${request.type} were not listed within ${timeoutMs} ms`));
       }
     }, timeoutMs);

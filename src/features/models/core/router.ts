@@ -143,8 +143,9 @@ export class Router<A extends Ask> {
     const { sent, tried } = state;
     state.sent = null;
     this.#market.leave(ask);
-    if (sent === null) this.#queue.remove(state.line, ask);
-    else {
+    if (sent === null) {
+      this.#queue.remove(state.line, ask);
+    } else {
       const server = this.#servers[sent.server]!;
       server.ended(sent.reading, end === 'done' || sent.isBegun);
       // After a disconnect, the server may still be working on the request, so its tokens are released with a delay.

@@ -218,8 +218,9 @@ class ProxyServer {
         this.#auctions += step.price === undefined ? 0 : 1;
         this.#credits += step.price ?? 0;
         this.#send(call, step.server, step.held, step.price);
-      } else if (step.kind === 'cut') call.cut('the model server stopped responding');
-      else if (step.why === 'too-large') {
+      } else if (step.kind === 'cut') {
+        call.cut('the model server stopped responding');
+      } else if (step.why === 'too-large') {
         this.refused += 1;
         const sizes = `about ${call.tokensMin} tokens, but the largest KV-cache budget of a server for this model is ${step.budget}`;
         refuse(

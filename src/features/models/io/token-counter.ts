@@ -88,8 +88,9 @@ function extractContent(parts: readonly string[]): { readonly text: string; read
   let media = 0;
   let ids = 0;
   for (const part of parts) {
-    if (/^\d+$/.test(part)) ids += 1;
-    else {
+    if (/^\d+$/.test(part)) {
+      ids += 1;
+    } else {
       texts.push(
         part
           .replace(MEDIA, () => ((media += 1), '""'))

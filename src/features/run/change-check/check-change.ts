@@ -76,8 +76,9 @@ export async function checkChange(job: CheckJob): Promise<CheckReport> {
     return report;
   } catch (error) {
     if (signal.aborted) throw new ProblemError((await watching) ?? INTERRUPTED);
-    if (error instanceof InterruptedError)
+    if (error instanceof InterruptedError) {
       throw new ProblemError({ kind: 'policy', what: error.message, next: INTERRUPTED.next });
+    }
     throw error instanceof ActivityError
       ? new ProblemError({ kind: 'missing', what: error.message, next: 'fix the cause, then repeat the command' })
       : error;

@@ -16,12 +16,13 @@ export async function resolveChange(io: GitIo, top: string, { change, base }: Ch
   const options = { cwd: top, asUser: true };
   const isShallow = existsSync(join((await repositoryAt(io, top)).commonDir, 'shallow'));
   const unknown = (name: string): ProblemError => {
-    if (name === 'HEAD')
+    if (name === 'HEAD') {
       return new ProblemError({
         kind: 'missing',
         what: `${top} has no commits`,
         next: 'commit the state before the change first',
       });
+    }
     return isShallow
       ? new ProblemError({ kind: 'missing', what: `this shallow clone has no commit "${name}"`, next: FETCH_HISTORY })
       : new ProblemError({
@@ -55,8 +56,9 @@ export async function resolveChange(io: GitIo, top: string, { change, base }: Ch
   }
   const [, left = '', dots, right = ''] = /^(.*?)(\.{2,3})(.*)$/s.exec(change) ?? [];
   if (dots !== undefined) {
-    if (base !== undefined)
+    if (base !== undefined) {
       throw new ProblemError({ kind: 'usage', what: `the range ${change} already names a base`, next: 'remove --base' });
+    }
     const from = await resolve(left || 'HEAD');
     const to = await resolve(right || 'HEAD');
     return { base: dots === '..' ? from : await forkPoint(from, to), change: to };

@@ -53,7 +53,9 @@ function groupGuards(guards: readonly Guard[]): Guard[] {
     if (line !== null && last?.line != null && last.line.length + line.length <= LINE_LENGTH_MAX) {
       last.members.push(guard);
       last.line += ` && ${line}`;
-    } else groups.push({ members: [guard], line });
+    } else {
+      groups.push({ members: [guard], line });
+    }
   }
   return groups.map(({ members, line }) => (members.length === 1 ? members[0]! : { task: GROUP_TASK_ID, command: line! }));
 }

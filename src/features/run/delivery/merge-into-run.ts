@@ -30,8 +30,9 @@ export function mergeIntoRun(
   return catchProblem(async () => {
     const { io, repository } = site;
     const commit = await resolveCommit(io, repository, revision);
-    if (commit === null)
+    if (commit === null) {
       throw new ProblemError({ kind: 'missing', what: `${repository} has no commit ${revision}`, next: 'fetch it first' });
+    }
     const id = checkedId(options.id ?? `merge-${commit}`);
     const by = await resolvePersonName(repository, options.by);
     let resumed: LiveRun | null = null;
@@ -88,7 +89,8 @@ function chooseResolvingTask({ run, tasks }: RunView, conflicts: readonly string
     landed.findLast((task) => current(task).state === 'landed') ??
     landed.at(-1) ??
     tasks.at(-1);
-  if (chosen === undefined)
+  if (chosen === undefined) {
     throw new ProblemError({ kind: 'refused', what: `run ${run.spec.run} has no task`, next: `skein status ${run.spec.run}` });
+  }
   return current(chosen);
 }

@@ -21,10 +21,12 @@ export async function editsOfAttempt(site: CheckoutSite, view: RunView, id: stri
   const current = currentTask(view.tasks, id)!;
   const next = `skein explain ${run} ${shellWord(id)}`;
   const picked = task.attempts.find((attempt) => attempt.fence === fence);
-  if (picked?.change == null)
+  if (picked?.change == null) {
     throw new ProblemError({ kind: 'usage', what: `task ${id} has no attempt ${fence} with a change`, next });
-  if (picked.outcome === task.state)
+  }
+  if (picked.outcome === task.state) {
     throw new ProblemError({ kind: 'refused', what: `task ${id} has the change of attempt ${fence} already`, next });
+  }
   if (current !== task) {
     throw new ProblemError({
       kind: 'refused',

@@ -84,8 +84,9 @@ async function updateBranch(context: Context, view: RunView): Promise<RunView> {
   const { run } = view.run.spec;
   const readHistory = async (): Promise<RunHistory> => {
     const history = await RunHistory.read(site.io, site.repository, run);
-    if (history === null)
+    if (history === null) {
       throw new ProblemError({ kind: 'missing', what: `run ${run} has no branch skein/${run}`, next: 'skein runs' });
+    }
     return history;
   };
   let history = await readHistory();

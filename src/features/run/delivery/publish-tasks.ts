@@ -57,10 +57,12 @@ export function tasksToPublish({ run: { spec }, tasks }: RunView, named: readonl
   const originals = named.map((id) => {
     const task = tasks.find((one) => one.spec.id === id);
     const next = `skein status ${spec.run}`;
-    if (task === undefined)
+    if (task === undefined) {
       throw new ProblemError({ kind: 'usage', what: `run ${spec.run} has no task ${id}${hint(id, landed)}`, next });
-    if (!landed.includes(task.follows ?? id))
+    }
+    if (!landed.includes(task.follows ?? id)) {
       throw new ProblemError({ kind: 'refused', what: `task ${id} of run ${spec.run} is not ready`, next });
+    }
     return task.follows ?? id;
   });
   return named.length === 0 ? landed : [...new Set(originals)];
@@ -175,8 +177,9 @@ class TaskPublisher {
       const stack = { open: dependencyStack.open, merged: [...merged, ...dependencyStack.merged], mergedInto };
       const { base, wanted, kept } = await this.#chooseBase(pulls, stack);
       const history = await RunHistory.read(site.io, site.repository, run);
-      if (history === null)
+      if (history === null) {
         throw new ProblemError({ kind: 'missing', what: `run ${run} has no branch skein/${run}`, next: 'skein runs' });
+      }
       const taskCommits = history.landings.filter((one) => this.#originalTaskId(one.task) === task);
       // These predicates recognize copies of the run's commits by their Skein trailers, even after a cherry-pick or squash.
       const isMerged = derivedCommitMatcher(await history.since(base.commit, ...merged));

@@ -73,8 +73,9 @@ export class PublishedBranch {
     const newer = missing.filter((one) => !removed.has(one)).map(({ commit }) => commit.slice(0, 12));
     const checkOut = `git fetch ${shellWord(remote)} ${this.name} && git switch --detach FETCH_HEAD`;
     let next = `to continue from the branch as it is now: ${checkOut}, then start a new run`;
-    if (this.tip === null) next = 'start a new run from the base branch';
-    else if (newer.length > 0) {
+    if (this.tip === null) {
+      next = 'start a new run from the base branch';
+    } else if (newer.length > 0) {
       next = `to add only the newer commits: ${checkOut} && git cherry-pick ${newer.join(' ')} && git push ${shellWord(remote)} HEAD:${this.name}`;
     }
     const what = `${this.name} on ${remote} was force-pushed, and publishing could bring back what was removed; nothing was pushed`;

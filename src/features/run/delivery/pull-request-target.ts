@@ -63,8 +63,9 @@ export async function pullRequestTarget(
 
   const base =
     options.base ?? (tracked === undefined ? undefined : branchConfig('merge')?.replace(/^refs\/heads\//, '')) ?? baseBranch;
-  if (base === '')
+  if (base === '') {
     return refuse({ kind: 'usage', what: '--base needs the name of a branch', next: `skein pr ${run} --base BRANCH` });
+  }
   // When the user works in a fork, the pull request goes to the parent repository. The receiving remote is the first of these:
   // 1. the remote that the branch tracks, if that is not the push remote;
   // 2. gh's default repository;

@@ -158,8 +158,9 @@ async function send({ places }: ReplySite, reply: work.Reply): Promise<void> {
   const detail =
     answer.kind === 'no-answer' ? answer.detail : answer.kind === 'answer' && !answer.answer.ok ? answer.answer.detail : null;
   // A run that has just ended rejects the reply, and is resumed on the next try.
-  if (detail !== null && !detail.endsWith('is closed'))
+  if (detail !== null && !detail.endsWith('is closed')) {
     throw new ProblemError({ kind: 'refused', what: detail, next: `skein status ${reply.run}` });
+  }
   await sleep(answer.kind === 'answer' ? 20 : RETRY_MS);
 }
 

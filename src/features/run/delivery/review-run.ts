@@ -50,8 +50,9 @@ export async function reviewRun(site: ReviewSite, run: string, request: ReviewDe
     if (!isApplied && sentInSession !== view.run.sittings) {
       const reply = await sendSigned(site.places, 'review', review);
       if (reply.kind === 'no-answer') return refuse({ kind: 'refused', what: reply.detail, next: `skein status ${run}` });
-      if (reply.kind === 'answer' && !reply.answer.ok)
+      if (reply.kind === 'answer' && !reply.answer.ok) {
         return refuse({ kind: 'refused', what: reply.answer.detail, next: `skein status ${run}` });
+      }
       if (reply.kind === 'answer') sentInSession = view.run.sittings;
     }
     await sleep(POLL_MS);
@@ -96,8 +97,9 @@ async function buildReview(repository: string, view: RunView, request: ReviewDec
   const { decision } = request;
   const comment = wellFormed(request.comment ?? '');
   const task = findTaskRecord(view, request.task);
-  if (task === undefined)
+  if (task === undefined) {
     return refuse({ kind: 'usage', what: `run ${run} has no task ${request.task}`, next: `skein review ${run}` });
+  }
   if (task.state !== 'held') {
     return refuse({
       kind: 'refused',

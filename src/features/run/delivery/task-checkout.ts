@@ -43,7 +43,9 @@ export async function openCheckout(site: CheckoutSite, view: RunView, task: work
     // Stage everything, so that the checkout below also removes new files that were already submitted.
     await stageAll([], path);
     await git(path, 'checkout', '--quiet', '--force', '--detach', commit);
-  } else await git(site.repository, 'worktree', 'add', '--quiet', '--force', '--detach', path, commit);
+  } else {
+    await git(site.repository, 'worktree', 'add', '--quiet', '--force', '--detach', path, commit);
+  }
   await git(site.repository, 'update-ref', ref, commit);
   return { path, hasEdits: false, ...(await prepare(site, view, path, commit)) };
 }
@@ -188,12 +190,13 @@ async function gitWith(variables: readonly string[], cwd: string, args: readonly
     'core.hooksPath=/dev/null',
     ...args,
   ]);
-  if (exitCode !== 0)
+  if (exitCode !== 0) {
     throw new ProblemError({
       kind: 'refused',
       what: `git ${args[0]} failed in ${cwd}`,
       next: '',
       details: [stderr.toString().trim()],
     });
+  }
   return stdout.toString().trim();
 }

@@ -90,8 +90,9 @@ class RunRebuilder {
     const task = key.startsWith('take/') ? this.#tasks.get(key.slice('take/'.length)) : undefined;
     if (task === undefined) return;
     const { commit, patch, files, filesTotal, violations, reproduction, fence = task.fence } = value as work.TakeResult;
-    if (reproduction !== undefined) this.#updateAttempt(task, fence, { role: 'reproduction' });
-    else if (filesTotal > 0 && !hasSecret(violations)) {
+    if (reproduction !== undefined) {
+      this.#updateAttempt(task, fence, { role: 'reproduction' });
+    } else if (filesTotal > 0 && !hasSecret(violations)) {
       this.#updateAttempt(task, fence, { change: commit, patch, files: files.slice(0, FILES_IN_RECORD), filesTotal });
     }
   }

@@ -39,10 +39,13 @@ export function damagedBlobs(directory: string, referrers: Iterable<Referrer>): 
     const path = blobPath(directory, sha256);
     const kind = KINDS.get(field) ?? 'verdict';
     const content = read(path);
-    if (typeof content === 'string') damaged.push(`a stored ${kind} of ${name} ${content}: ${path}`);
-    else if (createHash('sha256').update(content).digest('hex') !== sha256) {
+    if (typeof content === 'string') {
+      damaged.push(`a stored ${kind} of ${name} ${content}: ${path}`);
+    } else if (createHash('sha256').update(content).digest('hex') !== sha256) {
       damaged.push(`a stored ${kind} of ${name} was changed: ${path}`);
-    } else if (kind === 'verdict' || field === 'list') visit(name, '', parsed(content));
+    } else if (kind === 'verdict' || field === 'list') {
+      visit(name, '', parsed(content));
+    }
   };
   for (const [name, value] of referrers) visit(name, '', value);
   return damaged;

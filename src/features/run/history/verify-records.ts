@@ -195,7 +195,9 @@ function compareWithLedger(view: RunView | null, entries: readonly LedgerEntry[]
     ledger.attempts.delete(name);
     if (known !== undefined || ledger.inherited === null) {
       discrepancies.push(...describeDifferences(name, recorded, { end: '', ...known }));
-    } else if (recorded.end !== '') inheritedAttempts.push([name, recorded]);
+    } else if (recorded.end !== '') {
+      inheritedAttempts.push([name, recorded]);
+    }
   }
   for (const { spec, attempts } of tasks) {
     for (const { fence, decisionRecord } of attempts) {

@@ -340,8 +340,9 @@ async function resolveAgents(
   const agents: work.AgentSpec[] = [];
   for (const choice of choices) {
     const answer = resolveAgent(choice, { cwd: request.cwd, path, env: process.env, read: request.access?.read });
-    if (!answer.ok)
+    if (!answer.ok) {
       return refuse({ kind: answer.kind === 'unknown' ? 'usage' : 'missing', what: answer.what, next: answer.next });
+    }
     const scopes = choice.scopes === undefined || choice.scopes.length === 0 ? {} : { scopes: [...choice.scopes] };
     const card = buildAgentCard(choice);
     if (!card.ok) return card;

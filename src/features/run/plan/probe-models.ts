@@ -12,8 +12,9 @@ export async function probeAgent(agent: work.AgentSpec): Promise<Outcome<work.Ag
 
   const model = await withServerFacts(configured, process.env[configured.keyFrom]);
   const report = reportServer(model);
-  if (report?.state === 'missing')
+  if (report?.state === 'missing') {
     return refuse({ kind: 'missing', what: `agent ${agent.name}: ${report.what}`, next: report.next });
+  }
   return { ok: true, value: { ...agent, argv: modelToArgv(model) } };
 }
 

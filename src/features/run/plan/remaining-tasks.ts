@@ -141,15 +141,19 @@ async function findDone(
       const where = { branch: proposal.branch, ...(url === undefined ? {} : { pullRequest: url }) };
       skipped.push({ id, title, reason: `pull-request-${state}`, commit, ...where });
       explain(`skipped, ${describeProposal(proposal, here)}`, id);
-    } else if (proposal !== undefined) explain(`run again, because ${proposal.url} was closed`, id);
-    else if (typeof reused === 'string') explain(`run again, because ${reused}`, id);
-    else if (reused !== undefined) {
+    } else if (proposal !== undefined) {
+      explain(`run again, because ${proposal.url} was closed`, id);
+    } else if (typeof reused === 'string') {
+      explain(`run again, because ${reused}`, id);
+    } else if (reused !== undefined) {
       const { commit } = reused.tasks.get(id)!;
       skipped.push({ id, title, reason: 'ready', commit, branch: reused.name });
       explain(`skipped, ready on ${reused.name} (skein land ${reused.run})`, id, commit);
-    } else if (history.reverted.has(id)) explain('run again after a revert', id, history.reverted.get(id));
-    else if (otherVersion !== undefined) explain('run again, because the task was edited after its commit', id, otherVersion);
-    else if (history.moved.has(id)) {
+    } else if (history.reverted.has(id)) {
+      explain('run again after a revert', id, history.reverted.get(id));
+    } else if (otherVersion !== undefined) {
+      explain('run again, because the task was edited after its commit', id, otherVersion);
+    } else if (history.moved.has(id)) {
       explain('run as new, although an equal task of another section or list has landed', id, history.moved.get(id));
     }
   }

@@ -99,11 +99,12 @@ async function findCommand(tree: ReadTree, settings: PreviewSettings, taskDirect
     });
   }
   const found = command === undefined ? await detectIn(tree, directory) : { command, directory };
-  if (found === null)
+  if (found === null) {
     throw new ProblemError({
       kind: 'missing',
       what: `found no application to preview in ${settings.directory}`,
       next: HOW_TO_SET,
     });
+  }
   return found;
 }

@@ -65,8 +65,9 @@ export async function withImageFiles<T>(
     for (const [at, { name, content }] of images.entries()) {
       const format = imageFormat(content);
       const why = format === undefined ? NOT_AN_IMAGE : content.length > IMAGE_BYTES_MAX ? IMAGE_TOO_LARGE : null;
-      if (why !== null)
+      if (why !== null) {
         return refuse({ kind: 'usage', what: `${JSON.stringify(name)} cannot be attached: ${why}`, next: REMEDY });
+      }
       // Two images may have the same name.
       await mkdir(join(directory, String(at)));
       const path = join(directory, String(at), `${safeStem(parse(name).name)}.${format}`);

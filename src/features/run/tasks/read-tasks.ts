@@ -80,8 +80,9 @@ export async function readTasks(
     const { inherited, isFollowUp, hasReply, continues } = earlier;
     const { taskFromFields } = await import('./core/task-file.ts');
     const ids = list.map((task) => task.id);
-    if (id !== undefined && ids.includes(id))
+    if (id !== undefined && ids.includes(id)) {
       return refuse({ kind: 'usage', what: `two tasks have the id ${id}`, next: 'give each its own id' });
+    }
     // The API's attribute `mends` is called `repairs` in a task file.
     const { mends: repairs, ...others } = attributes;
     const fields = {
@@ -95,8 +96,9 @@ export async function readTasks(
       ...others,
     };
     const parsed = taskFromFields(fields, ids, directory);
-    if (!parsed.ok)
+    if (!parsed.ok) {
       return refuse({ kind: 'usage', what: parsed.problems.map(({ what }) => what).join('; '), next: parsed.problems[0]!.todo });
+    }
     list.push(
       ...parsed.tasks.map((task) => ({
         ...task,

@@ -249,7 +249,9 @@ it('parsing with per-task errors yields the same tasks as strict parsing, and re
       if (run.ok) {
         expect(tasks.map(({ spec }) => spec)).toEqual(run.tasks);
         expect(problems).toEqual([]);
-      } else if (entries.every(({ status }) => status === 'open')) expect(problems).not.toEqual([]);
+      } else if (entries.every(({ status }) => status === 'open')) {
+        expect(problems).not.toEqual([]);
+      }
     }),
     { seed: 1, numRuns: 500 },
   );

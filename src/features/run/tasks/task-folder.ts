@@ -49,8 +49,11 @@ export function readFolder(path: string): Folder | TaskProblem {
         } catch (error) {
           found.push({ name, state: own, problem: cannotOpen(error) });
         }
-      } else if (entry.isSymbolicLink() && isFolder(name)) notes.push([name, 'a link to a folder is not read']);
-      else if (MARKDOWN.test(name)) found.push({ name, state });
+      } else if (entry.isSymbolicLink() && isFolder(name)) {
+        notes.push([name, 'a link to a folder is not read']);
+      } else if (MARKDOWN.test(name)) {
+        found.push({ name, state });
+      }
     }
   };
   visit(tasks, null);

@@ -145,11 +145,15 @@ export class Duties {
   outcome(id: string, fence: number, outcome: ActivityOutcome, turn: Turn): void {
     const duty = this.#duties.get(id);
     if (duty === undefined || duty.runs !== fence) return;
-    if (duty.cancelled === true) this.#remove(id, turn);
-    else if (isInterruption(outcome)) this.#handBack(id, duty, turn);
-    else if (outcome.status === 'unknown' && duty.crashes + 1 < CRASHES_MAX) {
+    if (duty.cancelled === true) {
+      this.#remove(id, turn);
+    } else if (isInterruption(outcome)) {
+      this.#handBack(id, duty, turn);
+    } else if (outcome.status === 'unknown' && duty.crashes + 1 < CRASHES_MAX) {
       this.#put(id, { ...duty, running: false, crashes: duty.crashes + 1 }, turn);
-    } else this.#end(id, duty, toOutcomeFields(outcome), turn);
+    } else {
+      this.#end(id, duty, toOutcomeFields(outcome), turn);
+    }
     this.startNext(turn);
   }
 

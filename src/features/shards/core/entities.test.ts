@@ -59,7 +59,9 @@ describe('an update to a shared entity', () => {
         if (all.length === 0 || random.chance(0.3)) {
           const fields = ['x', 'y', 'z'].filter(() => random.chance(0.5));
           all.push(...shard.say(random.chance(0.1) ? undefined : Object.fromEntries(fields.map((name) => [name, step]))));
-        } else if (all.length > 0) shard.hear(all[random.below(all.length)]!);
+        } else if (all.length > 0) {
+          shard.hear(all[random.below(all.length)]!);
+        }
       }
       for (const shard of shards) for (const said of all.toSorted(() => random.below(3) - 1)) shard.hear(said);
       const views = shards.map((each) => ['x', 'y', 'z'].map((name) => each.values(name)));

@@ -80,8 +80,9 @@ export class Needs {
     for (const { key, value } of records) {
       const record = recordValue(fleet.NEED_TABLE, value);
       if (record.end?.status === 'failed' && record.end.code === 'cancelled') this.#cancelled.add(key);
-      if (record.end !== null) ended.push({ key, at: record.at });
-      else {
+      if (record.end !== null) {
+        ended.push({ key, at: record.at });
+      } else {
         const { fence, holder } = record;
         const lease = { holder, token: fence, expiresAt: holder === null ? 0 : now + this.#firstLeaseMs };
         this.#open.set(key, { record, lease, offers: null, spent: new Set(), denied: new Set() });

@@ -49,8 +49,9 @@ function buildHeader(path: string, bytes: number): Buffer | null {
   //   345  name prefix
   // The checksum is computed while its own field holds spaces.
   header.write('0000600\x000000000\x000000000\x00', 100, 'latin1');
-  if (bytes < OCTAL_MAX) header.write(bytes.toString(8).padStart(11, '0'), 124, 'latin1');
-  else {
+  if (bytes < OCTAL_MAX) {
+    header.write(bytes.toString(8).padStart(11, '0'), 124, 'latin1');
+  } else {
     header[124] = 0x80;
     header.writeBigUInt64BE(BigInt(bytes), 128);
   }

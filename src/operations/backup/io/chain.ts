@@ -113,8 +113,9 @@ export class Chain {
     const grown = new Set(appended);
     for (const part of link.parts) {
       const { database = '', suffix } = databasePart(part.path) ?? {};
-      if (suffix === 'index') this.#databases.set(database, [...(this.#databases.get(database) ?? []), link]);
-      else if (suffix === 'schema' || partKind(part.path) !== null) {
+      if (suffix === 'index') {
+        this.#databases.set(database, [...(this.#databases.get(database) ?? []), link]);
+      } else if (suffix === 'schema' || partKind(part.path) !== null) {
         const earlier = grown.has(part.path) ? (this.files.get(part.path) ?? []) : [];
         this.files.set(part.path, [...earlier, { ...part, link }]);
       }

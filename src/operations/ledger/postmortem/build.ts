@@ -131,8 +131,9 @@ class Events {
     const row = this.#timeline[at];
     if (row !== undefined && citation.at - row.last.at <= GROUP_GAP_MS) {
       this.#timeline[at] = { ...row, ...plusOne(row, citation) };
-    } else if (this.#groupedRows === GROUPED_ROWS_MAX) this.#omitted += 1;
-    else {
+    } else if (this.#groupedRows === GROUPED_ROWS_MAX) {
+      this.#omitted += 1;
+    } else {
       this.#groupedRows += 1;
       this.#openRows.set(key, this.#timeline.push(newRow) - 1);
     }

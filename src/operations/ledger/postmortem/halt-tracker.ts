@@ -48,8 +48,11 @@ export class HaltTracker {
       // work after a restart shows that the halt has ended.
       if (kind === 'restart') {
         hosts.set(citation.ledger, state === 'halted' && stopsWholeHost(account, citation.ledger) ? 'restarted' : state);
-      } else if (state === 'halted') tracked.account = { ...account, during: plusOne(account.during, citation) };
-      else tracked.account = { ...account, recovered: citation, timeToRecoverMs: Math.max(0, citation.at - account.orderedAt) };
+      } else if (state === 'halted') {
+        tracked.account = { ...account, during: plusOne(account.during, citation) };
+      } else {
+        tracked.account = { ...account, recovered: citation, timeToRecoverMs: Math.max(0, citation.at - account.orderedAt) };
+      }
     }
   }
 

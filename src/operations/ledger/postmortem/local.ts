@@ -11,8 +11,9 @@ import type { Period, Postmortem } from './types.ts';
 export async function localPostmortem(home: string, subject: string | null, period: Period): Promise<Outcome<Postmortem>> {
   const all = localLedgers(home);
   const sources = all.filter(({ name }) => subject === null || belongsToSubject(name, subject));
-  if (all.length === 0)
+  if (all.length === 0) {
     return refuse({ kind: 'missing', what: `${home} has no ledgers yet`, next: 'pass --home DIR for another state directory' });
+  }
   if (sources.length === 0) {
     const names = all.map(({ name }) => name).join(', ');
     return refuse({

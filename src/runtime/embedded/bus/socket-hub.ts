@@ -310,16 +310,21 @@ export class SocketHub implements Bus, Membership {
         detail: `${spoke.name} sent an invalid join request: an address may only join a group, a topic or a pool`,
       });
     }
-    if (control.do === 'attach') this.#attachSpoke(spoke, address);
-    else if (control.do === 'join') this.#bus.join(address, other);
-    else if (control.do === 'leave') this.#bus.leave(address, other);
-    else if (control.do === 'got') {
+    if (control.do === 'attach') {
+      this.#attachSpoke(spoke, address);
+    } else if (control.do === 'join') {
+      this.#bus.join(address, other);
+    } else if (control.do === 'leave') {
+      this.#bus.leave(address, other);
+    } else if (control.do === 'got') {
       // `got` acknowledges frames, which frees room in the spoke's queue, so deliver more.
       spoke.outgoing.acknowledged(counts[0] ?? 0);
       for (const [each, { spoke: of, told: notified }] of this.#forwards) if (of === spoke && !notified) this.#bus.resume(each);
-    } else if (forward?.spoke !== spoke) return;
-    else if (control.do === 'detach') this.#detachAddress(address, forward);
-    else if (control.do === 'taken') {
+    } else if (forward?.spoke !== spoke) {
+      return;
+    } else if (control.do === 'detach') {
+      this.#detachAddress(address, forward);
+    } else if (control.do === 'taken') {
       // `taken` has the number of consumed messages per lane. `other` is the id of the first one, or '' for the head of the lane.
       counts.forEach((count, lane) => {
         const ahead = forward.ahead[lane as Priority];

@@ -260,6 +260,8 @@ export class SocketLink implements FrameLine {
       if (send !== null) this.socket.write(send);
       if (previousPeer === null) this.#options.onFirstHandshake(this);
       else this.#options.onKeyRenewed();
-    } else if (send !== null) this.socket.write(send);
+    } else if (send !== null) {
+      this.socket.write(send);
+    }
   }
 }

@@ -305,8 +305,9 @@ export class SocketSpoke implements Bus, Membership {
   #consumePrefetched(address: string, local: LocalReceiver): void {
     local.prefetched.attach(address, (envelope) => {
       const isConsumed = local.receive(envelope, local.isPullMode);
-      if (isConsumed) this.#countConsumed(address, envelope.priority);
-      else if (!local.isBusy && isFromPool(envelope)) {
+      if (isConsumed) {
+        this.#countConsumed(address, envelope.priority);
+      } else if (!local.isBusy && isFromPool(envelope)) {
         local.isBusy = true;
         this.#reportSoon();
       }

@@ -128,7 +128,9 @@ export class SocketTrust {
     if (refusal === null) return null;
     this.#countRejection(refusal, from);
     const { identity, onBreach } = this.#options;
-    if (signature !== null) this.#reportForgery(refusal, fromHex(envelope.keyId), from.peer!);
+    if (signature !== null) {
+      this.#reportForgery(refusal, fromHex(envelope.keyId), from.peer!);
+    }
     // A contract with the risk `gated` needs a policy decision, and a correct sender always signs such a message. An unsigned one
     // has therefore bypassed the sender's bus and its policy gate.
     else if (refusal.reason === 'bad-signature' && identity.contracts.get(envelope.type)?.risk === 'gated') {

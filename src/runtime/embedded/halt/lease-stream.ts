@@ -82,8 +82,11 @@ export function holdLeases({ readable, writable }: TwoWayStream, register: HaltR
       who = message.who;
       // Register the follower, so that halt commands here wait for its acknowledgement.
       register.enter({ who });
-    } else if ('question' in message) sendGrant(message.question);
-    else register.acknowledge({ ...message, who, at: Date.now(), detail: 'it follows this halt record' });
+    } else if ('question' in message) {
+      sendGrant(message.question);
+    } else {
+      register.acknowledge({ ...message, who, at: Date.now(), detail: 'it follows this halt record' });
+    }
   };
   const poll = (): void => {
     if (session !== '' && (register.read().epoch > lastSentEpoch || performance.now() - grantedAt >= LEASE_PERIOD)) {

@@ -73,9 +73,13 @@ function embeddedSecrets(value: string): string[] {
   for (const [, user = '', password] of value.matchAll(/(?::\/\/|^)([^\s:/@]*)(?::(?!\/\/)([^\s/]*))?@/g)) {
     if (isRandom(user) && (password === undefined || password.length < LENGTH_MIN || password === 'x-oauth-basic')) {
       found.push(user);
-    } else if (password === undefined || password === '' || PLACEHOLDER.test(password)) continue;
-    else if (password.length >= LENGTH_MIN) found.push(password, decoded(password));
-    else if (password !== user) found.push(`${user}:${password}@`); // the password alone is too short to mask everywhere
+    } else if (password === undefined || password === '' || PLACEHOLDER.test(password)) {
+      continue;
+    } else if (password.length >= LENGTH_MIN) {
+      found.push(password, decoded(password));
+    } else if (password !== user) {
+      found.push(`${user}:${password}@`);
+    } // the password alone is too short to mask everywhere
   }
   // Pairs in the form `key=value` or `key: value` whose key names a secret.
   for (const [, key, quoted, bare] of value.matchAll(

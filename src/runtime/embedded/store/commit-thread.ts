@@ -61,11 +61,15 @@ function serve(data: CommitThreadData, port: MessagePort): void {
     });
     maintainSoon(partition);
     port.on('message', (message: ToCommitThread) => {
-      if (message.kind === 'commit') commit(partition, message);
-      else if (message.kind === 'read') read(message.call, () => partition.entries(message.index, message.max));
-      else if (message.kind === 'records') readRecords(partition, message);
-      else if (message.kind === 'scrub') read(message.call, () => partition.scrub());
-      else {
+      if (message.kind === 'commit') {
+        commit(partition, message);
+      } else if (message.kind === 'read') {
+        read(message.call, () => partition.entries(message.index, message.max));
+      } else if (message.kind === 'records') {
+        readRecords(partition, message);
+      } else if (message.kind === 'scrub') {
+        read(message.call, () => partition.scrub());
+      } else {
         isClosed = true;
         partition.close();
         isReleased = true;

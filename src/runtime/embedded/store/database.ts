@@ -122,8 +122,9 @@ export function openForWriting(path: string): DatabaseSync {
 /** Creates the tables of a new file or migrates an older one, and throws for a newer one. Call it inside a transaction. */
 export function prepareTables(database: DatabaseSync, path: string, migrate: Migrate): void {
   const layout = readStoreLayout(database, path);
-  if (layout === 0) database.exec(TABLES);
-  else if (layout < LAYOUT) {
+  if (layout === 0) {
+    database.exec(TABLES);
+  } else if (layout < LAYOUT) {
     if (layout === 1) migrate(database, path);
     if (layout < 3) database.exec(ADDED_IN_3);
     if (layout < 4) database.exec(HISTORY_TABLES);

@@ -157,8 +157,9 @@ export function findLargeValues(json: Buffer, depth: number): readonly Range[] {
       const inner = mayBeJson && depth < DEPTH_MAX ? findLargeValues(json.subarray(start, end), depth + 1) : [];
       if (inner.length === 0) found.push([start, end, depth]);
       for (const [from, to, nesting] of inner) found.push([start + from, start + to, nesting]);
-    } else if (byte === OPEN_OBJECT || byte === OPEN_ARRAY) open.push(at);
-    else if (byte === CLOSE_OBJECT || byte === CLOSE_ARRAY) {
+    } else if (byte === OPEN_OBJECT || byte === OPEN_ARRAY) {
+      open.push(at);
+    } else if (byte === CLOSE_OBJECT || byte === CLOSE_ARRAY) {
       const start = open.pop() ?? at;
       // A column is never moved as a whole, because the indexes of dead letters read its first fields.
       if (depth === 0 && start === 0) continue;

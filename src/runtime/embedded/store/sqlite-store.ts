@@ -150,9 +150,11 @@ export class SqliteStore implements Store, Ledger, Journal {
       this.close(closed);
     };
     const failure = this.#failure;
-    if (this.#state === 'open') this.#close(() => this.#open(opened, cold));
-    else if (failure?.code !== 'full') this.#open(opened, cold);
-    else {
+    if (this.#state === 'open') {
+      this.#close(() => this.#open(opened, cold));
+    } else if (failure?.code !== 'full') {
+      this.#open(opened, cold);
+    } else {
       // The last failure was a full disk, so require some free space. Otherwise the store would open, and work would run again
       // only to fail at its commit.
       statfs(dirname(this.#options.path), (error, disk) => {
@@ -222,9 +224,11 @@ export class SqliteStore implements Store, Ledger, Journal {
     const before = group.packet.length;
     const isDigested =
       this.#options.realm === DIGESTED_REALM || (this.#options.digestsSent === true && commit.writes.some(isOutgoing));
-    if (this.#options.journal === undefined) group.packet.add(commit);
-    else if (!isDigested) group.packet.add(commit, this.#inputs.take(commit.writes));
-    else {
+    if (this.#options.journal === undefined) {
+      group.packet.add(commit);
+    } else if (!isDigested) {
+      group.packet.add(commit, this.#inputs.take(commit.writes));
+    } else {
       const { texts, digest } = this.#inputs.takeDigested(commit, this.#options.host, this.#incarnation);
       group.packet.add({ ...commit, entries: [...commit.entries, digest] }, texts);
     }

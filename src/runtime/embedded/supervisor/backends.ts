@@ -180,7 +180,9 @@ function mountCommands(backend: Backend, { plan, mounts, fixtures }: Launch): st
     } else if (entry.kind === 'temp' || parents.has(entry)) {
       backing.set(entry, entry.kind === 'temp' ? `${STAGE}/tmp` : createInStage(`${hidden}/${index}`, true));
       finalMounts.push(bind(backing.get(entry)!, path, 'bind'));
-    } else finalMounts.push(bind(isDirectory ? blank.directory : blank.file, path, 'bind'));
+    } else {
+      finalMounts.push(bind(isDirectory ? blank.directory : blank.file, path, 'bind'));
+    }
   }
   for (const { path, flags, reachable } of mounts) {
     if (!reachable || flags.startsWith('ro') || within(path, '/dev') || within(path, '/proc') || entryAt(path) === null) continue;

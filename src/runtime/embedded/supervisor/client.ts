@@ -201,8 +201,11 @@ export async function connectSupervisor(options: SupervisorOptions): Promise<Sup
       if (execution === undefined || (execution.owed += bytes.length) < CREDIT_BYTES / 4) return;
       send({ verb: 'credit', id, bytes: execution.owed });
       execution.owed = 0;
-    } else if (kind === FRAME.stdout) execution?.stdout.push(bytes);
-    else execution?.stderr.push(bytes);
+    } else if (kind === FRAME.stdout) {
+      execution?.stdout.push(bytes);
+    } else {
+      execution?.stderr.push(bytes);
+    }
   };
 
   const launch = (): Promise<SupervisorProcess> =>

@@ -87,8 +87,9 @@ function haltByRecord({ id, level, scope, by, reason, whole }: HaltNotice): stri
   // `withAncestors` adds the parent scopes, so a halt of `agent/a` also covers `agent/a/b`.
   const affected = [...executions.values()].filter(({ request }) => whole || withAncestors(request.scopes ?? []).includes(scope));
   const names = affected.map(describeExecution);
-  if (whole) halt(why);
-  else {
+  if (whole) {
+    halt(why);
+  } else {
     partialHalts.set(id, { scope, why });
     for (const execution of affected) void execution.interrupt(why);
   }
@@ -241,8 +242,9 @@ const control = createServer((socket) => {
   socket.on('error', () => undefined);
   socket.on('data', (chunk) => {
     text += chunk.toString();
-    if (text.length > REQUEST_BYTES_MAX) socket.destroy();
-    else if (text.includes('\n')) {
+    if (text.length > REQUEST_BYTES_MAX) {
+      socket.destroy();
+    } else if (text.includes('\n')) {
       void handleControlRequest(text.slice(0, text.indexOf('\n'))).then((value) => socket.end(`${JSON.stringify(value)}\n`));
     }
   });

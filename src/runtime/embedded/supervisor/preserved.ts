@@ -46,8 +46,9 @@ export function preserve(sandbox: Sandbox, store: string, layers: boolean): Pres
   try {
     const { guarded, whole } = guardedNames(sandbox.preserved ?? [], writable);
     for (const path of whole) {
-      if (entryAt(path)?.isDirectory() === true) mounts.push(discardingWrites(path));
-      else if (writable.includes(path)) {
+      if (entryAt(path)?.isDirectory() === true) {
+        mounts.push(discardingWrites(path));
+      } else if (writable.includes(path)) {
         const source = join(viewRoot, `copy${mounts.length}`);
         fs.copyFileSync(path, source);
         mounts.push({ kind: 'writable', path, source });

@@ -48,8 +48,9 @@ function read(file: string): { live: RecordedProcess[]; executions: Set<string> 
   for (const line of text.split('\n')) {
     try {
       const entry = JSON.parse(line) as RecordedProcess & { ended?: string };
-      if (entry.ended !== undefined) live.delete(entry.ended);
-      else {
+      if (entry.ended !== undefined) {
+        live.delete(entry.ended);
+      } else {
         live.set(entry.execution, entry);
         executions.add(entry.execution);
       }

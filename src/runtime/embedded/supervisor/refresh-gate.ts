@@ -51,8 +51,9 @@ export class RefreshGate {
 
     // Blocking fails while the program holds its lock, which extends the turn.
     const isOver = this.#turn !== null && now >= this.#turn.endsAt && this.#locks.block(programLock);
-    if (this.#turn !== null) utimesSync(sharedLock, new Date(), new Date());
-    else if (this.#isExpiring() && !this.#hasTurn()) {
+    if (this.#turn !== null) {
+      utimesSync(sharedLock, new Date(), new Date());
+    } else if (this.#isExpiring() && !this.#hasTurn()) {
       if (now >= this.#restsUntil && tryLock(sharedLock)) {
         this.#turn = { identity: lockAt(sharedLock)?.identity, endsAt: now + TURN_MS };
       }

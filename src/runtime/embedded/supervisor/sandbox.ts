@@ -112,8 +112,9 @@ export async function sandboxed(
     }
     // The `sandbox-runtime` package forbids writes to names such as .git/hooks below this process's working directory, so move to
     // an empty directory.
-    if (backend.kind === 'sandbox-runtime') process.chdir(join(fixtures(), 'dev', 'shm'));
-    else if (sandbox.mode === 'full' && preserved.length > 0) {
+    if (backend.kind === 'sandbox-runtime') {
+      process.chdir(join(fixtures(), 'dev', 'shm'));
+    } else if (sandbox.mode === 'full' && preserved.length > 0) {
       preservation = (await import('./preserved.ts')).preserve(sandbox, viewStore(), backend.layers && layers);
     }
     for (const { scratch } of caches) {

@@ -99,8 +99,9 @@ export class StateView {
       } else if (entry?.isDirectory() === true) {
         fs.mkdirSync(view);
         this.#mounted.add(name);
-      } else if (entry?.isFile() === true && this.#guarded.has(name)) fs.copyFileSync(real, view);
-      else if (entry?.isFile() === true && DATABASE_FILE.test(name) && !name.endsWith('-journal')) {
+      } else if (entry?.isFile() === true && this.#guarded.has(name)) {
+        fs.copyFileSync(real, view);
+      } else if (entry?.isFile() === true && DATABASE_FILE.test(name) && !name.endsWith('-journal')) {
         fs.writeFileSync(view, '');
         this.#mounted.add(name);
       }
@@ -178,7 +179,9 @@ export class StateView {
         const view = join(this.view, name);
         if (entryAt(view)?.isDirectory() === true) {
           if (isFinal) inDirectory(this.#history, (directory) => copyTree(view, join(directory, name)));
-        } else if (!DATABASE_FILE.test(name)) this.#syncFile(name, this.#loginLinkTargets.get(name) ?? real, view);
+        } else if (!DATABASE_FILE.test(name)) {
+          this.#syncFile(name, this.#loginLinkTargets.get(name) ?? real, view);
+        }
         // A new database is saved together with its log files, and never over a database that another program has created
         // meanwhile.
         else if (newDatabases.includes(name.replace(/-(?:wal|shm|journal)$/, '')) && fileVersion(view) !== null) {
@@ -202,8 +205,9 @@ export class StateView {
     const realChanged = versions.real !== synced.real;
     if (!viewChanged && !realChanged) return;
     if (this.#syncLogin(name, { real, view }, versions)) return;
-    if (versions.real === versions.view) this.#syncedVersions.set(name, versions);
-    else if (viewChanged && versions.view !== null && !(realChanged && isNewer(real, view))) {
+    if (versions.real === versions.view) {
+      this.#syncedVersions.set(name, versions);
+    } else if (viewChanged && versions.view !== null && !(realChanged && isNewer(real, view))) {
       if (entryAt(real)?.isSymbolicLink() !== true) {
         this.#syncedVersions.set(name, { real: copyOrLink(view, real), view: versions.view });
       }

@@ -93,9 +93,11 @@ function obsoleteMessages(
     const later = exchanges.slice(i + 1);
     const path = targetPath(exchange);
     const usedAt = (path === null ? undefined : later.findLast((each) => targetPath(each) === path)?.step) ?? exchange.step;
-    if (!exchange.ok && exchange.at < passedAt) reasons.set(exchange.at, 'this failed, and the checks have passed since');
-    else if (later.some((each) => supersedes(each, exchange))) reasons.set(exchange.at, 'a later call has replaced this result');
-    else if (step - usedAt > EXPIRY_STEPS && exchange !== lastCheck) {
+    if (!exchange.ok && exchange.at < passedAt) {
+      reasons.set(exchange.at, 'this failed, and the checks have passed since');
+    } else if (later.some((each) => supersedes(each, exchange))) {
+      reasons.set(exchange.at, 'a later call has replaced this result');
+    } else if (step - usedAt > EXPIRY_STEPS && exchange !== lastCheck) {
       reasons.set(exchange.at, `not used for ${EXPIRY_STEPS} steps; ask again if you need it`);
     }
   }

@@ -29,9 +29,11 @@ export class Spending {
   }
 
   add(answer: ModelResponse): void {
-    if (!answer.ok) this.#unreported += answer.begun ? 1 : 0;
-    else if (answer.tokens === null) this.#unreported += 1;
-    else {
+    if (!answer.ok) {
+      this.#unreported += answer.begun ? 1 : 0;
+    } else if (answer.tokens === null) {
+      this.#unreported += 1;
+    } else {
       this.#calls.add(answer.tokens);
       this.#cacheRead += answer.tokens.cacheRead ?? 0;
     }

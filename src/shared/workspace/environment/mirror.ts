@@ -72,10 +72,13 @@ export async function mirror(
     for (const entry of entries) {
       const sourcePath = `${source}/${entry.name}`;
       const destination = `${copy}/${entry.name}`;
-      if (entry.isDirectory()) await visit(join(directory, entry.name));
-      else if (entry.isFile()) files.push(entry.name);
-      else if (!entry.isSymbolicLink()) continue;
-      else {
+      if (entry.isDirectory()) {
+        await visit(join(directory, entry.name));
+      } else if (entry.isFile()) {
+        files.push(entry.name);
+      } else if (!entry.isSymbolicLink()) {
+        continue;
+      } else {
         const text = rules.link(sourcePath, destination, resolve(dirname(sourcePath), fs.readlinkSync(sourcePath)));
         if (text === null) files.push(entry.name);
         else await placeLink(text, destination);
@@ -163,8 +166,11 @@ export async function copyFile(
     // Adapt only text files: valid UTF-8 without NUL bytes.
     if (bytes !== null && Buffer.from(bytes.toString()).equals(bytes) && !bytes.includes(0)) {
       fs.writeFileSync(to, adapt!(bytes.toString()), { flag: 'wx', mode: original.mode });
-    } else if (original.size > BLOCKING_BYTES_MAX) await fs.promises.copyFile(from, to, mode);
-    else fs.copyFileSync(from, to, mode);
+    } else if (original.size > BLOCKING_BYTES_MAX) {
+      await fs.promises.copyFile(from, to, mode);
+    } else {
+      fs.copyFileSync(from, to, mode);
+    }
     fs.utimesSync(to, original.atimeMs / 1000, original.mtimeMs / 1000); // Python bytecode and many caches depend on the mtime
   } catch (error) {
     // Ignore the error if the original itself is unreadable.

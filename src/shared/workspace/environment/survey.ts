@@ -57,8 +57,9 @@ export async function surveyWorkingTree(top: string): Promise<WorkingTreeSurvey>
     const name = basename(path);
     if (name === 'node_modules' || ((isDirectory || name.endsWith('venv')) && entryAt(join(path, 'pyvenv.cfg')) !== null)) {
       dependencies.add(realPath(path) ?? path);
-    } else if (name === '.skein' || (!isDirectory && SECRET.test(name) && !tracked.has(relative(top, path)))) secrets.add(path);
-    else if (isDirectory && name !== '.git' && (searched += 1) <= IGNORED_DIRECTORIES_MAX) {
+    } else if (name === '.skein' || (!isDirectory && SECRET.test(name) && !tracked.has(relative(top, path)))) {
+      secrets.add(path);
+    } else if (isDirectory && name !== '.git' && (searched += 1) <= IGNORED_DIRECTORIES_MAX) {
       for (const entry of await readdir(path, { withFileTypes: true }).catch(() => [])) {
         queue.push({ path: join(path, entry.name), isDirectory: entry.isDirectory() });
       }

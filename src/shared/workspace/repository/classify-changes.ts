@@ -142,7 +142,9 @@ function differences(
     if (mode !== GITLINK) {
       // An ignored file staged with `git add -f`.
       if (before === undefined && tryLstat(join(tree, path))?.isDirectory() === false) changed.add(path);
-    } else if (before?.mode === GITLINK || (changesGitmodules && pathProblem(path) === null)) gitlinks.push({ sha, path });
+    } else if (before?.mode === GITLINK || (changesGitmodules && pathProblem(path) === null)) {
+      gitlinks.push({ sha, path });
+    }
   }
   return { removed, changed, gitlinks };
 }

@@ -49,8 +49,9 @@ export async function applyCommitRules(
   let messages: readonly string[] = drafts.map(({ message }) => message);
   const hooks = await findCommitHooks(io, repository);
   const hookNames = hooks.names.join(', ');
-  if (hookNames !== '' && !rules.hooks) notes.push(`hooks skipped (--no-verify): ${hookNames}`);
-  else if (hookNames !== '') {
+  if (hookNames !== '' && !rules.hooks) {
+    notes.push(`hooks skipped (--no-verify): ${hookNames}`);
+  } else if (hookNames !== '') {
     await removeTree(rules.scratch);
     const run = { hooks, branch: plan.branch, commits: drafts, into: rules.scratch, prepare: rules.prepare };
     let hookOutcome: HookOutcome;
@@ -83,7 +84,9 @@ export async function applyCommitRules(
       const signed = await commitAsUser(io, top, text, { signs, keepsAuthor: true });
       if (!signed.ok) return signingRefusal(signed.problem.details);
       parent = signed.value;
-    } else parent = commitId(text) === plan.commits[i]!.commit ? commitId(text) : await writeCommit(repository.objects, text);
+    } else {
+      parent = commitId(text) === plan.commits[i]!.commit ? commitId(text) : await writeCommit(repository.objects, text);
+    }
     commits.push({ ...plan.commits[i]!, commit: parent });
   }
   if (signs) notes.push('every commit is signed (commit.gpgSign), with you as its committer');

@@ -84,7 +84,9 @@ function firstFileIn(top: string, directory: string, removed: ReadonlySet<string
     if (file?.isDirectory() === true) {
       const found = firstFileIn(top, path, removed);
       if (found !== null) return found;
-    } else if (!file || !removed.has(inodeKey(file))) return path;
+    } else if (!file || !removed.has(inodeKey(file))) {
+      return path;
+    }
   }
   return null;
 }

@@ -29,9 +29,13 @@ export async function scrub(tree: string, entries: readonly Entry[], folderMode:
       if (!entry.isDirectory()) {
         if (stamps.has(path) && stamps.get(path) === fileStamp(lstatSync(file, { bigint: true }))) hasContent = true;
         else unlinkSync(file);
-      } else if (!folders.has(`${path}/`) || lstatSync(file).mode !== folderMode) await removeInBackground(file, trash);
-      else if (await visit(`${path}/`)) hasContent = true;
-      else rmdirSync(file);
+      } else if (!folders.has(`${path}/`) || lstatSync(file).mode !== folderMode) {
+        await removeInBackground(file, trash);
+      } else if (await visit(`${path}/`)) {
+        hasContent = true;
+      } else {
+        rmdirSync(file);
+      }
       if (++count % ENTRIES_PER_TURN === 0) await setImmediate();
     }
     return hasContent;

@@ -145,7 +145,9 @@ async function updateIndex(io: GitIo, staging: Staging, found: ClassifiedChanges
         addViolation(
           `${path}: its Git LFS content is not on this machine, only the pointer; run \`git lfs pull\` in the repository`,
         );
-      } else filters.set(path, filter);
+      } else {
+        filters.set(path, filter);
+      }
     }
     // Pin each written path to its filter in `info/attributes`, which overrides all `.gitattributes` files.
     const lines = [...filters].map(([path, filter]) => attributeLine(path, filter));

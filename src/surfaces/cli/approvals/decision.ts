@@ -20,8 +20,9 @@ export async function decideMessages(
   const { flows, unreadable } = waiting;
   const comment = flags.text('message') ?? '';
   const count = flows.reduce((sum, { records }) => sum + records.length, 0);
-  if (count === 0)
+  if (count === 0) {
     throw new ProblemError({ kind: 'refused', what: 'no message waits for approval', next: review, details: unreadable });
+  }
   // Even a single message must be named, because it may have arrived after the operator last reviewed the list.
   if (flags.words.length === 0 && !flags.on('all')) {
     throw new ProblemError({
@@ -30,10 +31,12 @@ export async function decideMessages(
       next: review,
     });
   }
-  if (flags.text('change') !== null)
+  if (flags.text('change') !== null) {
     throw new ProblemError({ kind: 'usage', what: '--change applies to the task of a run, not to a message', next: review });
-  if (decision === 'reject' && comment.trim() === '')
+  }
+  if (decision === 'reject' && comment.trim() === '') {
     throw new ProblemError({ kind: 'usage', what: 'a rejection needs a reason: add -m REASON', next: review });
+  }
   const key = flags.text('key');
   const approvals = await decideApprovals(waiting, decision, { comment, key: key === null ? null : resolve(surface.cwd, key) });
   const text: Reply['text'] = (style) => [

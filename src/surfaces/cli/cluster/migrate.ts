@@ -12,8 +12,9 @@ const EXAMPLE = 'skein migrate support --store postgres://...';
 
 export async function migrateCommand(flags: Parsed, surface: Surface): Promise<Reply> {
   const [fleet] = flags.words;
-  if (fleet === undefined)
+  if (fleet === undefined) {
     throw new ProblemError({ kind: 'usage', what: 'skein migrate requires the name of a fleet', next: EXAMPLE });
+  }
   const home = unwrap(resolveHome(flags, surface));
   try {
     if (flags.on('undo')) {
@@ -28,8 +29,9 @@ export async function migrateCommand(flags: Parsed, surface: Surface): Promise<R
       };
     }
     const address = unwrap(readClusterAddress(flags, surface));
-    if (address === null)
+    if (address === null) {
       throw new ProblemError({ kind: 'usage', what: 'skein migrate requires --store or SKEIN_STORE', next: EXAMPLE });
+    }
     const { database, copied } = await importFleet({ ...address, home, fleet });
     return {
       document: { schema: 'skein.migrated.v1', fleet, database, copied },

@@ -12,8 +12,9 @@ import { bytes, clean, plural } from '../../shared/terminal.ts';
 
 export async function backupCommand(flags: Parsed, surface: Surface): Promise<Reply> {
   const [name] = flags.words;
-  if (name === undefined)
+  if (name === undefined) {
     throw new ProblemError({ kind: 'usage', what: 'skein backup needs the file to write', next: 'skein backup FILE' });
+  }
   const passphrase = backupPassphrase(surface, flags.on('keys'));
   if (passphrase === undefined) {
     throw new ProblemError({

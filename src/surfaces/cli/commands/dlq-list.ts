@@ -123,8 +123,9 @@ async function readListings(stores: LetterStores, filter: LetterFilter | null, k
     listing.times.push(letter.at);
     if (listing.letters.push(letter) > 2 * keep) trim(listing);
   };
-  if (filter !== null) await visitLetters(all, filter, ({ store, letter }) => add(store.host, letter));
-  else {
+  if (filter !== null) {
+    await visitLetters(all, filter, ({ store, letter }) => add(store.host, letter));
+  } else {
     for (const store of all) {
       for await (const page of letterPages(store)) for (const letter of page) add(store.host, letter);
     }

@@ -50,8 +50,9 @@ export async function dlqCommand(flags: Parsed, surface: Surface): Promise<Reply
       next: 'skein dlq retry --all',
     });
   }
-  if (isFiltered && !isListing && !isAll)
+  if (isFiltered && !isListing && !isAll) {
     throw new ProblemError({ kind: 'usage', what: 'filters are for list, groups and --all', next: 'skein help dlq' });
+  }
   if (!isListing && keySuffix === undefined && !isAll) {
     throw new ProblemError({
       kind: 'usage',
@@ -66,8 +67,9 @@ export async function dlqCommand(flags: Parsed, surface: Surface): Promise<Reply
       next: 'skein help dlq',
     });
   }
-  if (isDryRun && action !== 'retry' && !isAll)
+  if (isDryRun && action !== 'retry' && !isAll) {
     throw new ProblemError({ kind: 'usage', what: '--dry-run is for retry and --all', next: 'skein help dlq' });
+  }
   return operate(flags, surface, hostTarget(flags.text('run')), async (deployment): Promise<Reply | ExitCode> => {
     // `isWord` marks `host` as a name that the user typed, which has to be resolved, instead of an exact name.
     const stores = await deployment.deadLetters({ host: flags.text('run'), isWord: true });

@@ -142,8 +142,9 @@ function chosenAgents(agents: readonly Agent[], file: string, flags: Parsed, exa
 /** `skein flow fuzz`: sends generated messages to each agent, and reports errors and nondeterminism. */
 async function fuzz(file: string | undefined, flags: Parsed, surface: Surface, json: boolean): Promise<ExitCode> {
   const example = 'skein flow fuzz ./agents.ts';
-  if (file === undefined)
+  if (file === undefined) {
     throw new ProblemError({ kind: 'usage', what: 'fuzz requires a module that exports agents', next: example });
+  }
   const messages = flags.number('messages') ?? 2000;
   const { importAgents } = await import('../../../features/flow/testing/replay.ts');
   const exported = await loadModule(file, example, () => importAgents(resolve(surface.cwd, file)));

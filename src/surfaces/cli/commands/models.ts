@@ -55,7 +55,9 @@ export async function modelsCommand(flags: Parsed, surface: Surface): Promise<Re
       host === LOOPBACK ? [] : [style.paint('alarm', 'anyone who can reach this address can use your model servers')];
     const use = `SKEIN_MODEL_BASE_URL=${url} skein run --agent model:openai-compatible/NAME, or OPENAI_BASE_URL`;
     surface.stderr.write(`${[style.paint('strong', url), style.paint('dim', use), ...exposureWarning].join('\n')}\n`);
-  } else surface.stderr.write(`${JSON.stringify({ schema: 'skein.models-up.v1', url, pid: process.pid })}\n`);
+  } else {
+    surface.stderr.write(`${JSON.stringify({ schema: 'skein.models-up.v1', url, pid: process.pid })}\n`);
+  }
 
   const painter = new Painter((text) => surface.stderr.write(text));
   const paint = (): void => painter.paint([], [modelsLine(models, style)]);

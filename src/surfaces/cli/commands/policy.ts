@@ -176,8 +176,9 @@ async function activateOrRollBack(
   const options = { key: resolve(surface.cwd, key), now: surface.now() };
   let report: Outcome<ActivationReport>;
   let notes: readonly string[] = [];
-  if (subcommand === 'rollback') report = await rollbackPolicy(files, options);
-  else {
+  if (subcommand === 'rollback') {
+    report = await rollbackPolicy(files, options);
+  } else {
     const loaded = await loadPolicy(folder, surface.now());
     if (loaded.ok) ({ notes } = loaded.value);
     report = loaded.ok ? await activatePolicy(loaded.value, files, options) : loaded;

@@ -17,14 +17,16 @@ export async function pruneCommand(flags: Parsed, surface: Surface): Promise<Rep
   const host = flags.words[0] ?? null;
   const dryRun = flags.on('dry-run');
   const ageMs = parseAge(age);
-  if (ageMs === null)
+  if (ageMs === null) {
     throw new ProblemError({
       kind: 'usage',
       what: `--older-than takes a number with the unit s, m, h, d or w, not "${age}"`,
       next: EXAMPLE,
     });
-  if (host !== null && flags.on('all'))
+  }
+  if (host !== null && flags.on('all')) {
     throw new ProblemError({ kind: 'usage', what: 'name one host or pass --all, not both', next: EXAMPLE });
+  }
   const target = { reach: 'fleet', subject: host, withoutRuns: true } as const;
   const { before, hosts, freedBytes } = await operateOnHistory(flags, surface, target, (deployment) =>
     pruneHistory(deployment, { host, ageMs, dryRun }),

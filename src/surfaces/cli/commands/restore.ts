@@ -11,8 +11,9 @@ import { clean, plural } from '../../shared/terminal.ts';
 
 export async function restoreCommand(flags: Parsed, surface: Surface): Promise<Reply> {
   const [name] = flags.words;
-  if (name === undefined)
+  if (name === undefined) {
     throw new ProblemError({ kind: 'usage', what: 'skein restore requires a backup file', next: 'skein restore FILE' });
+  }
   const passphrase = backupPassphrase(surface, flags.on('keys'));
   if (passphrase === undefined) {
     throw new ProblemError({

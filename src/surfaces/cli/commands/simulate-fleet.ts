@@ -20,8 +20,9 @@ export async function simulateUserFleet(flags: Parsed, surface: Surface): Promis
   const json = wantsJson(surface, flags.on('json'));
   const file = flags.words[0]!;
   const misplaced = BUILT_IN_ONLY.find((name) => flags.text(name) !== null || flags.on(name));
-  if (misplaced !== undefined)
+  if (misplaced !== undefined) {
     throw new ProblemError({ kind: 'usage', what: `--${misplaced} applies only without a fleet file`, next: HELP });
+  }
   const numbers = {
     seed: flags.number('seed') ?? 1,
     seeds: flags.number('seeds') ?? 20,

@@ -22,8 +22,9 @@ export async function simulateCommand(flags: Parsed, surface: Surface): Promise<
   if (flags.words[0] === 'mesh') return (await import('./simulate-mesh.ts')).simulateMeshCommand(flags, surface);
   const json = wantsJson(surface, flags.on('json'));
   const meshOnlyFlag = ['operations', 'warm-up', 'protocol'].find((name) => flags.text(name) !== null || flags.on(name));
-  if (meshOnlyFlag !== undefined)
+  if (meshOnlyFlag !== undefined) {
     throw new ProblemError({ kind: 'usage', what: `--${meshOnlyFlag} is for a mesh`, next: 'skein simulate mesh' });
+  }
   if (flags.words.length > 0) return (await import('./simulate-fleet.ts')).simulateUserFleet(flags, surface);
   const { simulateSeed, shrinkSeed, SIMULATION, simulatedCode, simulationCrypto } =
     await import('../../../features/simulate/index.ts');

@@ -58,8 +58,9 @@ export async function printProof(
   surface: Surface,
 ): Promise<ExitCode> {
   const example = `skein verify ${ledger === null ? '' : `${ledger} `}--proof 12`;
-  if (!/^\d{1,15}$/.test(entry))
+  if (!/^\d{1,15}$/.test(entry)) {
     throw new ProblemError({ kind: 'usage', what: `--proof takes the number of a ledger entry, not "${entry}"`, next: example });
+  }
   // A proof is for a third party, so it is JSON even on a terminal.
   surface.stdout.write(`${JSON.stringify({ schema: 'skein.proof.v1', ...(await prove(Number(entry))) }, null, 2)}\n`);
   return 0;

@@ -67,7 +67,9 @@ function parse(text: string, path: string): [string, string][] {
       if (value.includes('\uFFFD')) warn(`is not UTF-8, so characters of ${name} are replaced`);
       if (/^["'`“‘]/.test(unquoted ?? '')) warn(`has no matching straight quotes, so the quote is part of ${name}`);
       entries.push([name, value]);
-    } else if (!/^\s*(?:#|$)/.test(matched)) warn('is ignored: it is not NAME=VALUE');
+    } else if (!/^\s*(?:#|$)/.test(matched)) {
+      warn('is ignored: it is not NAME=VALUE');
+    }
     at += matched.length;
     line += matched.split('\n').length - 1;
   }

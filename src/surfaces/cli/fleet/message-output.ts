@@ -56,9 +56,11 @@ export async function printStream(connection: FleetConnection, id: string, surfa
   };
   const endLine = (): void => write(isInLine ? '\n' : '');
   for await (const event of remoteMessageMethods(connection).stream(id)) {
-    if (json) surface.stdout.write(`${JSON.stringify(event)}\n`);
-    else if (event.type === 'chunk' && typeof event.data === 'string') write(event.data);
-    else {
+    if (json) {
+      surface.stdout.write(`${JSON.stringify(event)}\n`);
+    } else if (event.type === 'chunk' && typeof event.data === 'string') {
+      write(event.data);
+    } else {
       endLine();
       if (event.type === 'chunk') write(`${JSON.stringify(event.data)}\n`);
       if (event.type === 'discard') {

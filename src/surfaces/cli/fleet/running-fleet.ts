@@ -60,8 +60,9 @@ export async function withFleet(
     if (USAGE_CODES.has(code)) throw new ProblemError({ kind: 'usage', what, next });
     if (code === 'degraded') throw new ProblemError({ kind: 'policy', what, next: 'skein mesh status' });
     if (code === 'no-members') throw new ProblemError({ kind: 'missing', what, next: 'skein mesh members' });
-    if (code === 'denied' && ['ask', 'delegate', 'mesh'].includes(command))
+    if (code === 'denied' && ['ask', 'delegate', 'mesh'].includes(command)) {
       throw new ProblemError({ kind: 'policy', what, next: 'skein status' });
+    }
     if (code === 'over-budget') throw new ProblemError({ kind: 'policy', what, next: 'skein status' });
     const isUnavailable = code === 'not-running' || code === 'closed';
     const advice =

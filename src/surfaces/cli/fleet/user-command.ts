@@ -61,7 +61,8 @@ async function fleetsIn(
   const target = { reach: 'directory', subject: null, withoutRuns: true } as const;
   const { flows, unreadable } = await operateOnHistory(flags, surface, target, (deployment) => deployment.flows());
   const names = [...new Set([...flows.map(({ name }) => name), ...recordPaths(home).map((path) => basename(dirname(path)))])];
-  if (names.length + unreadable.length === 0)
+  if (names.length + unreadable.length === 0) {
     throw new ProblemError({ kind: 'missing', what: `there is no fleet in ${home}`, next: 'pass --home or --store' });
+  }
   return { names, unreadable };
 }

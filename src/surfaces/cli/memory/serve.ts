@@ -32,12 +32,13 @@ export function readTrust(flags: Parsed): Pick<SyncHooks, 'trust'> {
   const trust = flags.all('trust');
   if (trust.length === 1 && trust[0] === 'any') return { trust: 'any' };
   const invalid = trust.find((card) => readCard(card) === null);
-  if (invalid !== undefined)
+  if (invalid !== undefined) {
     throw new ProblemError({
       kind: 'usage',
       what: `--trust: "${invalid}" is not a card`,
       next: 'skein memory card (on the peer)',
     });
+  }
   return trust.length === 0 ? {} : { trust };
 }
 

@@ -124,8 +124,9 @@ function textOptions(verb: Verb, flags: Parsed, surface: Surface): Options {
   const stray = UNSUPPORTED[verb].find(
     (name) => flags.text(name) !== null && !(name === 'strategy' && /^(?:gather|direct)$/.test(flags.text(name)!)),
   );
-  if (stray !== undefined)
+  if (stray !== undefined) {
     throw new ProblemError({ kind: 'usage', what: `--${stray} works only in a standalone mesh`, next: `skein help ${verb}` });
+  }
   const to = flags.text('to') ?? 'all';
   const labels = flags.values<Pair>('label');
   const minutes = flags.number('minutes');

@@ -39,8 +39,9 @@ export async function chosenTask(
   surface: Surface,
 ): Promise<{ readonly runs: Runs; readonly run: string; readonly task: string }> {
   const task = words.at(-1);
-  if (task === undefined)
+  if (task === undefined) {
     throw new ProblemError({ kind: 'usage', what: `skein ${command} needs the id of a task`, next: 'skein status' });
+  }
   if (command === 'reply' && words.length === 2 && !runNumber(words[0]!).ok) {
     throw new ProblemError({
       kind: 'usage',

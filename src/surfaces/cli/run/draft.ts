@@ -26,8 +26,9 @@ const RUN_ONLY = [
 
 export async function draftTasks(flags: Parsed, surface: Surface, json: boolean): Promise<ExitCode> {
   const extra = RUN_ONLY.find((name) => flags.all(name).length > 0 || flags.text(name) !== null || flags.on(name));
-  if (extra !== undefined)
+  if (extra !== undefined) {
     throw new ProblemError({ kind: 'usage', what: `--from cannot be combined with --${extra}`, next: `remove --${extra}` });
+  }
   if (flags.words.length > 0) {
     throw new ProblemError({
       kind: 'usage',

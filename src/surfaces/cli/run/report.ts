@@ -76,8 +76,9 @@ export function runReportLines(
   const summary = { ...withoutRepeatedNotes(whole, shownNotes), tasks: wholeTaskDocuments(whole.tasks) };
   const { tasks } = summary;
   const lines = [headline(summary, style)];
-  if (tasks.length === 0 && summary.skipped === undefined) lines.push(...repositoryOverview(summary, style));
-  else if (tasks.length > 0) {
+  if (tasks.length === 0 && summary.skipped === undefined) {
+    lines.push(...repositoryOverview(summary, style));
+  } else if (tasks.length > 0) {
     const groups = groupTasks(tasks, deliveredTasks(whole.tasks, delivered), listsAll);
     const total = tasks.filter((task) => !isSuggestion(task)).length;
     const listed = tasks.filter((task) => !groups.collapsed.has(task.id) && !groups.dismissed.includes(task));
@@ -629,7 +630,9 @@ function footer(summary: RunSummary, style: Style): string[] {
   // The cause of a failed baseline (`summary.detail`) was already printed beside the checks, so remove it from the exit line.
   if (summary.reason === 'baseline-failed' && summary.baseline?.unusable !== undefined && summary.tasks.length > 0) {
     lines.push(...beside(style, `${label('exit')}${code}  `, 11, clean(why.replace(`${summary.detail} `, '')), Infinity));
-  } else lines.push(`${label('exit')}${code === 0 ? style.paint('dim', `0  ${why}`) : `${code}  ${why}`}`);
+  } else {
+    lines.push(`${label('exit')}${code === 0 ? style.paint('dim', `0  ${why}`) : `${code}  ${why}`}`);
+  }
   return lines;
 }
 

@@ -55,8 +55,9 @@ function marksByIndex(lines: readonly string[], marks: readonly DiffMark[]): Map
         '-': rows.flatMap(({ before, after, mark }) => (before === null ? [] : [after === null ? mark : undefined])).values(),
       };
       isInHunk = false;
-    } else if (line.startsWith('@@ ')) isInHunk = true;
-    else if (isInHunk) {
+    } else if (line.startsWith('@@ ')) {
+      isInHunk = true;
+    } else if (isInHunk) {
       const mark = pending[line.charAt(0)]?.next().value as LineMark | undefined;
       if (mark !== undefined) marked.set(index, mark);
     }

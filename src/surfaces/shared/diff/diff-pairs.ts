@@ -77,8 +77,11 @@ function align(removed: readonly Line[], added: readonly Line[]): Pair[] {
     if (found.length > 0) {
       i = pairs.at(-1)![0] + 1;
       j = pairs.at(-1)![1] + 1;
-    } else if (surplus > 0) i += WINDOW_LINES / 2;
-    else j += WINDOW_LINES / 2;
+    } else if (surplus > 0) {
+      i += WINDOW_LINES / 2;
+    } else {
+      j += WINDOW_LINES / 2;
+    }
   }
   return pairs;
 }

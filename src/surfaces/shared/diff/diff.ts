@@ -87,8 +87,9 @@ export function hunkRows(
   };
   for (const line of lines) {
     const text = line.slice(1);
-    if (line[0] === '+') added.push({ number: newAt++, text });
-    else if (line[0] === '-') {
+    if (line[0] === '+') {
+      added.push({ number: newAt++, text });
+    } else if (line[0] === '-') {
       if (added.length > 0) flush();
       removed.push({ number: oldAt++, text });
     } else if (line[0] !== '\\') {

@@ -23,8 +23,9 @@ export async function serveFunction(fleetKey, more = {}) {
     served.requests.push(init);
     served.types.push(type);
     const response = await served.intercept(() => functionMember(options)(new Request(served.url, init)), type);
-    if (response === null) outgoing.destroy();
-    else {
+    if (response === null) {
+      outgoing.destroy();
+    } else {
       await pipeline(response.body ?? [], outgoing.writeHead(response.status, Object.fromEntries(response.headers))).catch(
         () => {},
       );

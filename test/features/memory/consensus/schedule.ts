@@ -109,12 +109,14 @@ export function runSchedule(protocol, seed) {
   function fault() {
     if (now >= healsAt) return;
     const kind = random.below(9);
-    if (kind === 0) sides = members.map(() => 0);
-    else if (kind === 1) {
+    if (kind === 0) {
+      sides = members.map(() => 0);
+    } else if (kind === 1) {
       seen.partitions += 1;
       sides = members.map(() => random.below(2));
-    } else if (kind === 2) crash(pick(honest));
-    else if (kind < 6) {
+    } else if (kind === 2) {
+      crash(pick(honest));
+    } else if (kind < 6) {
       // A timer fires early, as with a clock that jumps.
       step(pick(honest), (it) => it.tick(it.deadline ?? now));
     } else {

@@ -90,12 +90,14 @@ export class World {
       functionsMax,
     });
     const node = this.#process(machine, offsetMs, (effect) => {
-      if (effect.type === 'store') this.#store(node, effect);
-      else if (effect.type === 'send-host') {
+      if (effect.type === 'store') {
+        this.#store(node, effect);
+      } else if (effect.type === 'send-host') {
         const host = node.hosts.get(effect.host);
         if (host) this.#carry(host.delayMs + queueMs(effect), effect.frame, (frame) => host.input({ type: 'frame', frame }));
-      } else if (effect.type !== 'send-root') this.told.push({ ...effect, node: name, at: this.now });
-      else if (!node.isCutOff) {
+      } else if (effect.type !== 'send-root') {
+        this.told.push({ ...effect, node: name, at: this.now });
+      } else if (!node.isCutOff) {
         this.framesAtRoot += 1;
         this.bytesToRoot += JSON.stringify(effect.frame).length;
         this.#carry(delayMs, effect.frame, (frame) => this.root?.input({ type: 'frame', node: name, frame }));
@@ -115,8 +117,9 @@ export class World {
         this.#carry(delayMs, effect.frame, (frame) =>
           this.nodes.get(node).input({ type: 'host-frame', host: key, frame: alter(frame) }),
         );
-      } else if (effect.type === 'name-taken') host.taken.push(...effect.names);
-      else if (effect.operation && effect.type !== 'stage') {
+      } else if (effect.type === 'name-taken') {
+        host.taken.push(...effect.names);
+      } else if (effect.operation && effect.type !== 'stage') {
         for (const name of effect.names ?? []) this.#call(host, effect, specs.get(name));
       }
     });

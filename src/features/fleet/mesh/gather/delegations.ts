@@ -143,9 +143,11 @@ export class Delegations {
         const result = await this.#options.gathers.runOne(request, { ...admission, timeoutMs: leftMs, signal }, assign);
         const answer = result.answers[0];
         const failure = result.failures[0];
-        if (answer !== undefined) ending = { outcome: 'done', value: answer.value };
-        else if (failure !== undefined) ending = { outcome: 'failed', error: failure.error };
-        else {
+        if (answer !== undefined) {
+          ending = { outcome: 'done', value: answer.value };
+        } else if (failure !== undefined) {
+          ending = { outcome: 'failed', error: failure.error };
+        } else {
           ending = {
             outcome: 'timeout',
             error: `it did not answer within ${timeoutMs} ms; timeoutMs or --timeout raises the limit`,

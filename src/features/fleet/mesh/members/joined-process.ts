@@ -164,11 +164,15 @@ export class JoinedProcess {
       const message = line.frame.message as SectorToHost | undefined;
       if (message?.type === 'decide' && message.decision === 'commit') this.#commits?.store(message.run);
       this.#driver.handle(line);
-    } else if (line.type === 'welcome') this.#joinMembers(line.labels, line.reserved);
-    else if (line.type === 'ask' && this.#leaving === null) this.#answers.ask(line);
-    else if (line.type === 'cancel') this.#answers.cancel(line.call);
-    else if (line.type === 'error') this.#fail(new SkeinError(line.code, `the node of the mesh says: ${line.message}`));
-    else if (line.type === 'spent') {
+    } else if (line.type === 'welcome') {
+      this.#joinMembers(line.labels, line.reserved);
+    } else if (line.type === 'ask' && this.#leaving === null) {
+      this.#answers.ask(line);
+    } else if (line.type === 'cancel') {
+      this.#answers.cancel(line.call);
+    } else if (line.type === 'error') {
+      this.#fail(new SkeinError(line.code, `the node of the mesh says: ${line.message}`));
+    } else if (line.type === 'spent') {
       this.#unconfirmedSpending.get(line.key)?.confirm();
       this.#unconfirmedSpending.delete(line.key);
     } else if (line.type === 'veto') {

@@ -87,8 +87,9 @@ export class LineHost {
     const reserved = new Set(reservedAmong(members, this.#sector.agents));
     const rejectedNames: string[] = [];
     for (const name of members) {
-      if (reserved.has(name) || this.#names.has(name)) rejectedNames.push(name);
-      else {
+      if (reserved.has(name) || this.#names.has(name)) {
+        rejectedNames.push(name);
+      } else {
         this.#names.add(name);
         this.#driver.handle({ type: 'join', member: { name, ...spec } });
       }
@@ -119,12 +120,15 @@ export class LineHost {
       const { clock } = this.#sector;
       const calledAt = 'at' in line ? line.at - this.#skew() : clock();
       told!.delete(name);
-      if (line.type === 'committed') handle({ type: 'committed', run, name, calledAt });
-      else if (line.type === 'failed') {
+      if (line.type === 'committed') {
+        handle({ type: 'committed', run, name, calledAt });
+      } else if (line.type === 'failed') {
         handle({ type: 'threw', run, name, reason: truncateReason(line.error), calledAt, conflict: line.conflict });
       } else if (line.type === 'aborted') {
         handle({ type: 'refused', run, name, reason: vetoes!.get(name) ?? 'it declined to commit' });
-      } else handle({ type: 'refused', run, name, reason: 'the decision reached it after the target time', missed: true });
+      } else {
+        handle({ type: 'refused', run, name, reason: 'the decision reached it after the target time', missed: true });
+      }
     }
   }
 

@@ -100,7 +100,9 @@ export class MemberConnection {
         const line = parseClientLine(text);
         if (line.type === 'key' || line.type === 'join' || line.type === 'leave') {
           this.#membership.add({ isJoin: line.type === 'join', chars: text.length, run: () => this.#receive(line) });
-        } else void this.#receive(line);
+        } else {
+          void this.#receive(line);
+        }
       } catch (error) {
         this.#fail(error);
       }

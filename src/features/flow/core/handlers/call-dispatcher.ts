@@ -174,8 +174,11 @@ export class CallDispatcher {
     if (ending !== undefined) {
       record.deferred = true; // so that `finish` does not look for it in a queue
       this.#work.finish(callee, ending, context, out);
-    } else if (record.remote === undefined) this.#work.items.save(this.#work.enqueue(callee, context.now));
-    else this.#router.delegate(callee, out);
+    } else if (record.remote === undefined) {
+      this.#work.items.save(this.#work.enqueue(callee, context.now));
+    } else {
+      this.#router.delegate(callee, out);
+    }
     return true;
   }
 

@@ -78,9 +78,11 @@ export class Cancellation {
       work.items.save(item);
       const isRemote = record.remote !== undefined && record.unsent === undefined;
       if (record.remote === undefined) work.event(item, 'cancelled', {}, out);
-      if (record.running) out.cancel(key);
-      else if (isRemote) work.partition!.streams.send(record.remote!, { is: 'cancel-item', key }, out);
-      else {
+      if (record.running) {
+        out.cancel(key);
+      } else if (isRemote) {
+        work.partition!.streams.send(record.remote!, { is: 'cancel-item', key }, out);
+      } else {
         work.withdraw(item, context.now, out);
         this.stopped(item, context, out);
         continue;
@@ -133,7 +135,9 @@ export class Cancellation {
     if (keepsLog) {
       const { compensating: _, ...progress } = pickProgress(record);
       recovery.retain(item, { progress }, out);
-    } else if (isOwned && outcome?.value !== undefined) recovery.retain(item, { ending: outcome }, out);
+    } else if (isOwned && outcome?.value !== undefined) {
+      recovery.retain(item, { ending: outcome }, out);
+    }
     work.remove(item, keepsLog, context.now, out);
     work.reportEnding(item, cancelledEnding(item), context, out);
   }

@@ -204,8 +204,11 @@ export class MessageRequests {
     waits.remove(item.key, wait, out);
     if (answer.id !== undefined || (search.pending === 1 && search.rest.length === 0)) {
       this.#conclude(item, wait, wait.request as Delivery, answer, from, context, out);
-    } else if (search.pending > 1) waits.store(item, { ...wait, search: { ...search, pending: search.pending - 1 } }, out);
-    else this.#ask(item, wait, search.token, search.rest, [], out);
+    } else if (search.pending > 1) {
+      waits.store(item, { ...wait, search: { ...search, pending: search.pending - 1 } }, out);
+    } else {
+      this.#ask(item, wait, search.token, search.rest, [], out);
+    }
   }
 
   /** Ends the operation, and delivers the request if its target was found: here, or in the partition `remote`. */
@@ -228,8 +231,11 @@ export class MessageRequests {
       const transfer =
         request.is === 'cancel' ? null : ({ is: 'signal-sent', id, name: request.name, data: request.data, by } as const);
       work.partition!.streams.send(remote, transfer ?? { is: 'cancel', id }, out);
-    } else if (request.is === 'cancel') work.cancellation.cancelInput(id, context, out, by);
-    else this.#signal(id, request.name, request.data, by, out);
+    } else if (request.is === 'cancel') {
+      work.cancellation.cancelInput(id, context, out, by);
+    } else {
+      this.#signal(id, request.name, request.data, by, out);
+    }
   }
 
   /** The message may have ended while the signal came from another partition. Its sender was told that it is open. */

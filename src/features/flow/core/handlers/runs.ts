@@ -125,8 +125,9 @@ export class HandlerRuns {
     // while running one suspect of this partition. Only then can a single running handler be blamed. An embedded flow has no
     // other partitions, so it counts as `isolating`.
     const holder = this.#workload.options.partition?.previousHolder ?? 'isolating';
-    if (wasClosed || holder === 'survived' || this.#workload.options.isReloading?.() === true) this.#lastEnd = 'closed';
-    else {
+    if (wasClosed || holder === 'survived' || this.#workload.options.isReloading?.() === true) {
+      this.#lastEnd = 'closed';
+    } else {
       this.#lastEnd =
         running.filter(({ record }) => record.agent !== MESH_AGENT).length === 1 && holder === 'isolating' ? 'alone' : 'crashed';
     }

@@ -165,8 +165,9 @@ export class AgentQueue {
     this.breaker.end(this.#permits.get(key)!, health === 'worked' || health === 'failed' ? health === 'worked' : null, now);
     this.#permits.delete(key);
     if (this.#haltedMs === 0) this.#pausedUntil = 0;
-    if (health !== 'halted') this.#haltedMs = 0;
-    else if (now >= this.#pausedUntil) {
+    if (health !== 'halted') {
+      this.#haltedMs = 0;
+    } else if (now >= this.#pausedUntil) {
       this.#haltedMs = Math.min(HALTED_MS_MAX, Math.max(HALTED_MS, this.#haltedMs * 2));
       this.#pausedUntil = now + this.#haltedMs;
     }

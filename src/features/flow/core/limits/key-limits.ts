@@ -200,11 +200,17 @@ export class KeyLimits {
         this.#add({ item, group, ...optionalFields, priority, order: this.#order + 1, needsRate, isGranted: false }),
         out,
       );
-    } else if (transfer.do === 'spend') this.#useBudget(group, permit, transfer.amount, now, out);
-    else if (permit === undefined) return;
-    else if (transfer.do === 'release') this.#remove(permit, out);
+    } else if (transfer.do === 'spend') {
+      this.#useBudget(group, permit, transfer.amount, now, out);
+    } else if (permit === undefined) {
+      return;
+    } else if (transfer.do === 'release') {
+      this.#remove(permit, out);
+    }
     // The remaining request is `start`.
-    else if (permit.isGranted && permit.needsRate) this.#useRate(permit, now, out);
+    else if (permit.isGranted && permit.needsRate) {
+      this.#useRate(permit, now, out);
+    }
     this.grant(group, now, out);
   }
 
@@ -248,8 +254,9 @@ export class KeyLimits {
       this.#countGranted(permit, 1);
       this.#save(permit, out);
       const { item, from, allowance, instance } = permit;
-      if (from === undefined) this.#applyGrant(item, permit);
-      else {
+      if (from === undefined) {
+        this.#applyGrant(item, permit);
+      } else {
         this.#lifecycle.partition!.streams.send(
           from,
           {

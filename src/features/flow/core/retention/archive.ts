@@ -212,8 +212,9 @@ export class Archive {
       const isDropped = at === 0 && view !== null && view.attributes === undefined; // by `dropView`, and so due at once
       if (!isDropped && at + this.#keepResultsMs > now) return this.#sweepAfter(at, now, out);
       const resultKey = key.slice(TIME_DIGITS);
-      if (parent !== undefined && mayContinue(parent)) indexResult(resultKey, now + PARENT_CHECK_MS, parent, out);
-      else if (view === null) {
+      if (parent !== undefined && mayContinue(parent)) {
+        indexResult(resultKey, now + PARENT_CHECK_MS, parent, out);
+      } else if (view === null) {
         out.put(RESULT_TABLE, resultKey, null);
         if (parent !== undefined) out.put(RESULT_HOLD_TABLE, resultKey, null);
       }

@@ -77,14 +77,21 @@ export class Erasure {
     const { items, cancellation, recovery, waits } = this.#work;
     const item = items.get(key);
     const breaker = this.#breakers.get(key);
-    if (table === ITEM_TABLE) cancellation.cancel(item === undefined ? [] : [item], context, out);
-    else if (table === RETAINED_TABLE) recovery.discard(key, context.now, out);
+    if (table === ITEM_TABLE) {
+      cancellation.cancel(item === undefined ? [] : [item], context, out);
+    } else if (table === RETAINED_TABLE) {
+      recovery.discard(key, context.now, out);
+    }
     // This only moves the record to `RETAINED_TABLE`, where the eraser finds it next.
-    else if (table === COLD_RETAINED_TABLE) this.#work.coldRetained.requestRecall(key, out);
-    else if (table === SIGNAL_TABLE) waits.erase(key, out);
-    else if (table === USER_SPENDING_TABLE) this.#work.spending.remove(table, key, out);
-    else if (table !== BREAKER_TABLE) out.put(table, key, null);
-    else if (breaker !== undefined) {
+    else if (table === COLD_RETAINED_TABLE) {
+      this.#work.coldRetained.requestRecall(key, out);
+    } else if (table === SIGNAL_TABLE) {
+      waits.erase(key, out);
+    } else if (table === USER_SPENDING_TABLE) {
+      this.#work.spending.remove(table, key, out);
+    } else if (table !== BREAKER_TABLE) {
+      out.put(table, key, null);
+    } else if (breaker !== undefined) {
       const status = { ...breaker, error: 'the error was erased with its user' };
       this.#breakers.set(key, status);
       out.put(table, key, status);

@@ -75,9 +75,11 @@ export class Agreements implements MemoryPart {
   }
 
   load({ table, key, value }: StoredRecord, now: Millis, out: Effects): void {
-    if (table === SLOT_TABLE) this.#slots.load(key, value);
-    else if (table === GROUP_TABLE) this.#hasJoined = value === this.#group.id;
-    else if (table === PENDING_TABLE) {
+    if (table === SLOT_TABLE) {
+      this.#slots.load(key, value);
+    } else if (table === GROUP_TABLE) {
+      this.#hasJoined = value === this.#group.id;
+    } else if (table === PENDING_TABLE) {
       this.#pending.set(key, null);
       out.timer(MEMORY_KEY + key, now);
     }
@@ -105,9 +107,11 @@ export class Agreements implements MemoryPart {
   }
 
   timer(key: string, turn: Turn): void {
-    if (key === JOIN_KEY) this.#join(turn);
-    else if (key.startsWith(MEMORY_KEY)) this.#processProposal(key.slice(MEMORY_KEY.length), turn);
-    else {
+    if (key === JOIN_KEY) {
+      this.#join(turn);
+    } else if (key.startsWith(MEMORY_KEY)) {
+      this.#processProposal(key.slice(MEMORY_KEY.length), turn);
+    } else {
       this.#slots.timer(key.slice(SLOT_KEY.length), turn);
       this.#advanceSlots(key.slice(SLOT_KEY.length), turn);
     }

@@ -68,12 +68,19 @@ export class Paxos implements Instance<Message> {
   receive(from: number, message: Message): void {
     if (this.decided !== null) {
       if (message.type === 'prepare' || message.type === 'accept') this.announce(from);
-    } else if (message.type === 'prepare') this.#onPrepare(from, message.ballot);
-    else if (message.type === 'promise') this.#onPromise(from, message.ballot, message.accepted);
-    else if (message.type === 'accept') this.#onAccept(from, message.ballot, message.value);
-    else if (message.type === 'accepted') this.#onAccepted(from, message.ballot);
-    else if (message.type === 'rejected') this.#highestSeen = Math.max(this.#highestSeen, message.ballot);
-    else this.#decide(message.value);
+    } else if (message.type === 'prepare') {
+      this.#onPrepare(from, message.ballot);
+    } else if (message.type === 'promise') {
+      this.#onPromise(from, message.ballot, message.accepted);
+    } else if (message.type === 'accept') {
+      this.#onAccept(from, message.ballot, message.value);
+    } else if (message.type === 'accepted') {
+      this.#onAccepted(from, message.ballot);
+    } else if (message.type === 'rejected') {
+      this.#highestSeen = Math.max(this.#highestSeen, message.ballot);
+    } else {
+      this.#decide(message.value);
+    }
   }
 
   /** Starts phase 1 with a new ballot. The replica's promise to itself saves the ballot, so it never leads the same one twice. */

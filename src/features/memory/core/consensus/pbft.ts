@@ -156,8 +156,9 @@ export class Pbft implements Instance<Message> {
   }
 
   #record(from: number, message: Message): void {
-    if (message.type === 'decided') this.#decide(message.commits);
-    else if (message.type === 'view-change') {
+    if (message.type === 'decided') {
+      this.#decide(message.commits);
+    } else if (message.type === 'view-change') {
       const { view, prepared, signature } = message;
       this.#viewChanges.set(from, { member: from, view, prepared, signature });
     } else if (message.type === 'pre-prepare') {
@@ -166,7 +167,9 @@ export class Pbft implements Instance<Message> {
         if (each.view > (this.#viewChanges.get(each.member)?.view ?? -1)) this.#viewChanges.set(each.member, each);
       }
       this.#offer = { value: message.value, isCarried: latestPrepared(message.viewChanges) !== null };
-    } else this.#votes[message.type].set(from, message);
+    } else {
+      this.#votes[message.type].set(from, message);
+    }
   }
 
   /** Takes every protocol step that the messages received so far allow. */

@@ -93,7 +93,9 @@ export class Slots {
   inquire(slot: string, turn: Turn): void {
     if (this.#group.protocol === 'raft') {
       if (!this.#active.has(slot)) this.#askEngine(slot, null, turn);
-    } else for (const to of this.#group.members.keys()) if (to !== this.#self) this.#send(to, { slot }, turn);
+    } else {
+      for (const to of this.#group.members.keys()) if (to !== this.#self) this.#send(to, { slot }, turn);
+    }
   }
 
   /** Handles a member's message. A message that has only a slot comes from `inquire`, and is answered with the decision. */

@@ -454,8 +454,9 @@ export class EntryScope {
       this.#removeFromGroup(before, record);
       this.#markGroupDirty(before);
     }
-    if (group === undefined) refreshResult.engrams.set(record, derived === null ? null : this.periods.apply(derived.engram));
-    else {
+    if (group === undefined) {
+      refreshResult.engrams.set(record, derived === null ? null : this.periods.apply(derived.engram));
+    } else {
       this.#addToGroup(group, record, answerKey(derived!.engram));
       this.#markGroupDirty(group).add(record);
     }
@@ -467,11 +468,14 @@ export class EntryScope {
     const records = parsed.filter((record) => this.scope.fold.has(record));
     for (const [i, record] of records.entries()) {
       const group = this.#groupByRecord.get(record);
-      if (group !== undefined) this.#markGroupDirty(group).add(record);
-      else if (i < LOCAL_WRITES_MAX || work.left > 0 || engrams.has(record)) {
+      if (group !== undefined) {
+        this.#markGroupDirty(group).add(record);
+      } else if (i < LOCAL_WRITES_MAX || work.left > 0 || engrams.has(record)) {
         engrams.set(record, this.#entry(record));
         work.left -= 1;
-      } else this.#backlog.records.set(record, true);
+      } else {
+        this.#backlog.records.set(record, true);
+      }
     }
     return records;
   }
@@ -504,8 +508,9 @@ export class EntryScope {
     const before = this.#conflicts.get(about);
     if (before?.id === conflict?.id) return;
     if (before !== undefined) closed.push(before.id);
-    if (conflict === null) this.#conflicts.delete(about);
-    else {
+    if (conflict === null) {
+      this.#conflicts.delete(about);
+    } else {
       this.#conflicts.set(about, conflict);
       opened.push(conflict);
     }

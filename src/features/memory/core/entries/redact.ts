@@ -113,8 +113,9 @@ function normalizeForMatching(original: string): NormalizedText {
   for (const character of original) {
     const plain = normalizeCharacter(character);
     const end = at + character.length;
-    if (plain === '' || (plain === ' ' && units.at(-1) === ' ')) ends.fill(end, -1);
-    else {
+    if (plain === '' || (plain === ' ' && units.at(-1) === ' ')) {
+      ends.fill(end, -1);
+    } else {
       for (const unit of plain.split('')) {
         units.push(unit);
         starts.push(at);

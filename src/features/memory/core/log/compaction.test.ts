@@ -33,9 +33,13 @@ function history(seed: string, steps = 150) {
         ],
         now,
       );
-    } else if (random.chance(0.1)) writers[n]!.delete(record, now);
-    else if (random.chance(0.3)) writers[n]!.update(record, [{ field: 'belief', set: text }], now);
-    else writers[n]!.update(record, [{ field: 'text', set: text }], now);
+    } else if (random.chance(0.1)) {
+      writers[n]!.delete(record, now);
+    } else if (random.chance(0.3)) {
+      writers[n]!.update(record, [{ field: 'belief', set: text }], now);
+    } else {
+      writers[n]!.update(record, [{ field: 'text', set: text }], now);
+    }
     writers[n]!.sign();
   };
   const meet = (): void => {

@@ -276,8 +276,9 @@ export class Fold {
     const record = this.#mutableRecord(recordDot);
     if (record.live.length > 0 && this.#isSketching) this.sketch.remove(record.low, record.high);
     const { supersedes } = operation;
-    if (KINDS[operation.kind] === 'erase') this.#erase(log, operation, record, recordDot);
-    else {
+    if (KINDS[operation.kind] === 'erase') {
+      this.#erase(log, operation, record, recordDot);
+    } else {
       if (operation.creationMask !== 0) this.#supersedeItems(record, recordDot, operation.creationMask);
       for (let i = 0; i < supersedes.length; i += 3) {
         this.#supersedeItems(record, makeDot(log.logs[supersedes[i]!]!, supersedes[i + 1]!), supersedes[i + 2]!);

@@ -138,9 +138,11 @@ export class ScopeLogs {
       for (const { key, value } of scopeRecords) {
         if (key.includes('/cut.')) continue;
         const bytes = (typeof value === 'string' ? fromBase64(value) : null) ?? new Uint8Array(0);
-        if (key.endsWith('/fork')) forks.push([key, bytes]);
-        else if (!key.endsWith('.00')) parts.push(bytes);
-        else {
+        if (key.endsWith('/fork')) {
+          forks.push([key, bytes]);
+        } else if (!key.endsWith('.00')) {
+          parts.push(bytes);
+        } else {
           loadSegment();
           firstKey = key;
           parts = [bytes];

@@ -115,8 +115,9 @@ export function checkRecords(
       const stored = entries.get(id);
       const derived = deriveEntry(scope, record, () => 'fork', RULES);
       entries.delete(id);
-      if (backlog.has(record)) pending += 1;
-      else if (derived === null) {
+      if (backlog.has(record)) {
+        pending += 1;
+      } else if (derived === null) {
         if (stored !== undefined) findings.push(`the memory ${id} in ${name} is stored, but its signed log has removed it`);
       } else if (stored === undefined) {
         if (!unreadable.has(id)) findings.push(`the memory ${id} in ${name} is in the signed log, but its record was deleted`);

@@ -116,9 +116,13 @@ function runRandomHistory(seed) {
       const texts = scope.read(record).fields.get('belief')?.values ?? [];
       writer.delete(record, NOW);
       if (what === 3 && writer.erase(record, said, NOW).ok) erased.push(...texts);
-    } else if (what < 6) writer.update(record, [{ field: 'tags', [what === 4 ? 'add' : 'remove']: 'a' }], NOW);
-    else if (what < 8) writer.update(record, [{ field: 'seen', count: 1 }], NOW);
-    else writer.update(record, [{ field: 'belief', set: text }], NOW);
+    } else if (what < 6) {
+      writer.update(record, [{ field: 'tags', [what === 4 ? 'add' : 'remove']: 'a' }], NOW);
+    } else if (what < 8) {
+      writer.update(record, [{ field: 'seen', count: 1 }], NOW);
+    } else {
+      writer.update(record, [{ field: 'belief', set: text }], NOW);
+    }
     writer.sign();
     pull(witness, scope, LATER);
   };

@@ -45,11 +45,15 @@ export function valueProblem(value: unknown, depth = 0): string | null {
 
 /** Encodes a value, which must have passed `valueProblem`. */
 export function writeValue(writer: ByteWriter, value: Value): void {
-  if (value === null) writer.byte(0);
-  else if (typeof value === 'boolean') writer.byte(value ? 2 : 1);
-  else if (typeof value === 'number') writeNumber(writer, value);
-  else if (typeof value === 'string') writeText(writer, value);
-  else if (value instanceof Uint8Array) {
+  if (value === null) {
+    writer.byte(0);
+  } else if (typeof value === 'boolean') {
+    writer.byte(value ? 2 : 1);
+  } else if (typeof value === 'number') {
+    writeNumber(writer, value);
+  } else if (typeof value === 'string') {
+    writeText(writer, value);
+  } else if (value instanceof Uint8Array) {
     writer.byte(6);
     writer.varint(value.length);
     writer.raw(value);
@@ -87,8 +91,9 @@ function writeText(writer: ByteWriter, text: string): void {
   }
   const start = writer.at + 9; // leave space for the length, which is known only after encoding
   const written = utf8Into(text, writer.bytes.subarray(start));
-  if (written <= SHORT_TEXT_BYTES_MAX) writer.byte(128 + written);
-  else {
+  if (written <= SHORT_TEXT_BYTES_MAX) {
+    writer.byte(128 + written);
+  } else {
     writer.byte(255);
     writer.varint(written);
   }
@@ -99,19 +104,25 @@ function writeText(writer: ByteWriter, text: string): void {
 /** Skips one value, and marks the reader as failed if it is malformed. */
 export function skipValue(reader: ByteReader, depth = 0): void {
   const tag = reader.byte();
-  if (tag >= 128) reader.skip(tag === 255 ? reader.varint() : tag - 128);
-  else if (tag === 3) reader.varint();
-  else if (tag === 4) reader.skip(8);
-  else if (tag === 5) {
+  if (tag >= 128) {
+    reader.skip(tag === 255 ? reader.varint() : tag - 128);
+  } else if (tag === 3) {
+    reader.varint();
+  } else if (tag === 4) {
+    reader.skip(8);
+  } else if (tag === 5) {
     const digits = reader.byte();
     if (digits < 1 || digits > DIGITS_MAX) reader.fail();
     reader.varint();
-  } else if (tag === 6) reader.skip(reader.varint());
-  else if (tag === 7) {
+  } else if (tag === 6) {
+    reader.skip(reader.varint());
+  } else if (tag === 7) {
     const count = reader.varint();
     if (depth >= VALUE_DEPTH_MAX || count > reader.end - reader.at) reader.fail();
     for (let i = 0; i < count && !reader.failed; i++) skipValue(reader, depth + 1);
-  } else if (tag > 2) reader.fail();
+  } else if (tag > 2) {
+    reader.fail();
+  }
 }
 
 /** Decodes a value that `skipValue` has validated. */

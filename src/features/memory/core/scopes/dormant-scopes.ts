@@ -34,7 +34,9 @@ export function readScopes(stored: RecordSource): StoredScopes {
       dormant.push(key);
       if (stamp === null || compareStamps(summary.stamp, stamp) > 0) ({ stamp } = summary);
       next = summaries.next().value;
-    } else keep('scope', key, value);
+    } else {
+      keep('scope', key, value);
+    }
   }
   for (; next !== undefined; next = summaries.next().value) keep(SUMMARY_TABLE, next.key, next.value);
   return { dormant, stamp, records };

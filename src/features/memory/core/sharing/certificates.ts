@@ -94,7 +94,9 @@ export class Certificates implements MemoryPart {
     this.#inFlight.delete(key);
     if (outcome.status === 'done') {
       if (outcome.value === id) this.#vote(id, turn);
-    } else if (outcome.status !== 'cancelled') turn.out.timer(key, turn.now + 60_000);
+    } else if (outcome.status !== 'cancelled') {
+      turn.out.timer(key, turn.now + 60_000);
+    }
   }
 
   #vote(id: string, { now, out }: Turn): void {

@@ -331,9 +331,11 @@ export class Federations implements MemoryPart {
     const own = { host: this.#host, key: this.#key, box: this.#boxes.publicKey, region: this.#config.region };
     const member = { agent: turn.speaker.name, ...own, role, trust: 1000 };
     const { discovery } = this.#config;
-    if (via !== undefined) this.#sendApplications([via], federation, member, turn);
-    else if (Array.isArray(discovery)) this.#sendApplications(discovery as readonly string[], federation, member, turn);
-    else if (discovery !== null) {
+    if (via !== undefined) {
+      this.#sendApplications([via], federation, member, turn);
+    } else if (Array.isArray(discovery)) {
+      this.#sendApplications(discovery as readonly string[], federation, member, turn);
+    } else if (discovery !== null) {
       const key = `${this.name}/${turn.ctx.nextId()}`;
       this.#discovering.set(key, { federation, member });
       const payload = { domain: (discovery as { readonly domain: string }).domain };
@@ -397,7 +399,9 @@ export class Federations implements MemoryPart {
     if (sealed === undefined || member.role === 'relay' || hostHasKey) return;
     if (sealed === 'later') {
       this.#distributeKey(id, latest + 1, [...this.members(id).filter(({ agent }) => agent !== member.agent), member], turn);
-    } else for (let number = 1; number <= latest; number++) this.#distributeKey(id, number, [member], turn);
+    } else {
+      for (let number = 1; number <= latest; number++) this.#distributeKey(id, number, [member], turn);
+    }
   }
 
   /** Queues one group key for the hosts of these members. This host comes first, because it writes with the key from now on. */
@@ -488,7 +492,9 @@ export class Federations implements MemoryPart {
             this.members(id).filter((each) => each.agent !== agent),
             incoming,
           );
-        } else this.#grantKeys(id, { ...known, role, trust }, incoming);
+        } else {
+          this.#grantKeys(id, { ...known, role, trust }, incoming);
+        }
       }
     } else if ('admit' in change) {
       const { admit: member } = change;
@@ -501,7 +507,9 @@ export class Federations implements MemoryPart {
         return errorAnswer('invalid', `${id} is not encrypted, so it has no key`);
       }
       this.#rekey(id, this.members(id), incoming);
-    } else return this.#revoke(id, change.revoke, incoming);
+    } else {
+      return this.#revoke(id, change.revoke, incoming);
+    }
     return { ok: true, scope: `collective/${id}` };
   }
 

@@ -245,8 +245,9 @@ export class Shares implements MemoryPart {
     const offer = this.#offers.get(key);
     if (offer === undefined) return;
     const entries = offer.engrams.filter(({ id }) => !gone.includes(id));
-    if (entries.length === 0) this.#deleteOffer(key, out);
-    else {
+    if (entries.length === 0) {
+      this.#deleteOffer(key, out);
+    } else {
       this.#offers.set(key, { ...offer, engrams: entries });
       out.put(SHARE_TABLE, key, { ...offer, engrams: entries });
     }

@@ -110,7 +110,9 @@ export class PeerSync implements MemoryPart {
       this.#peers.set(record.key, state);
       if (state.onDemand === true) this.#onDemand.add(state.peer);
       out.timer(HEALTH, now);
-    } else if (record.table === 'scope') out.timer(`${this.name}/all`, now + SYNC_DELAY_MS); // catch up after a restart
+    } else if (record.table === 'scope') {
+      out.timer(`${this.name}/all`, now + SYNC_DELAY_MS);
+    } // catch up after a restart
   }
 
   /**
@@ -134,9 +136,11 @@ export class PeerSync implements MemoryPart {
     for (let left = SYNCS_PER_TURN; left > 0; left--) {
       const peer = this.#starting.peers.shift();
       const [scope] = peer === undefined ? this.#dueScopes : [];
-      if (peer !== undefined) this.begin(peer, this.#starting.scope, turn);
-      else if (scope === undefined) return;
-      else {
+      if (peer !== undefined) {
+        this.begin(peer, this.#starting.scope, turn);
+      } else if (scope === undefined) {
+        return;
+      } else {
         this.#dueScopes.delete(scope);
         this.#starting = { scope, peers: [...this.peersFor(scope)] };
       }

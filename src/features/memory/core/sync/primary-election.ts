@@ -50,8 +50,9 @@ export class PrimaryElection implements MemoryPart {
     const scope = key.slice(this.name.length + 1);
     const term = this.#termAt(now);
     const writer = this.currentPrimary(scope, now);
-    if (writer === null) this.#writeTermKey(scope, term, this.#host, now, out);
-    else if (writer === this.#host && !this.#writers.has(`${scope} ${term + 1}`)) {
+    if (writer === null) {
+      this.#writeTermKey(scope, term, this.#host, now, out);
+    } else if (writer === this.#host && !this.#writers.has(`${scope} ${term + 1}`)) {
       this.#writeTermKey(scope, term + 1, this.#host, now, out);
     }
     const checkInterval = this.#termLength / CHECKS_PER_TERM;

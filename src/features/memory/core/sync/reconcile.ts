@@ -145,8 +145,9 @@ export function answerRequest(scope: Scope, request: Uint8Array, bytesMax: numbe
     // Send the fork proof unless the peer has frozen the log at the same position. One side may know of an earlier fork.
     if (isFrozenHere && (!frozen || head !== log.frozenAt)) proofs.push(scope.forks.get(log)!);
     const { signed } = log;
-    if (signed > length) send(log, length);
-    else if (signed === length && !isFrozenHere && !frozen) {
+    if (signed > length) {
+      send(log, length);
+    } else if (signed === length && !isFrozenHere && !frozen) {
       // Equal lengths with different heads mean a fork. Send the whole log, so that the peer can find where. A request without a
       // head lists only logs that are already known to differ.
       if (head === null || (signed > 0 && head !== log.lowAt(signed - 1))) send(log, 0);
@@ -279,8 +280,9 @@ export function applyDelta(scope: Scope, delta: Uint8Array, now: number, limits:
     const segment = readSegment(from);
     if (segment === null || segment.count > limits.operations) return { added, forked, refused, bytes: true };
     const taken = scope.take(segment, now);
-    if (!taken.ok) refused.push({ log: taken.log, reason: taken.reason });
-    else {
+    if (!taken.ok) {
+      refused.push({ log: taken.log, reason: taken.reason });
+    } else {
       added += taken.added;
       forked ||= taken.forked;
     }

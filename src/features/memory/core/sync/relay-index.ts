@@ -184,7 +184,9 @@ export class RelayIndex {
       // An infinite cost ends the turn, so this waits until the new scope's entries have been derived.
       while (next.hasStaleEntries) yield Infinity;
       if (erased) put(memory.ERASED_TABLE, hex(next.scope.hash.subarray(0, 8)), name);
-    } else for (const _ of next.logs.dropAll((key) => put('log', key, null))) yield RECORD_COST;
+    } else {
+      for (const _ of next.logs.dropAll((key) => put('log', key, null))) yield RECORD_COST;
+    }
     if (outcome === 'forged') throw new BadRow(`the snapshot of ${name} contradicts what its authors signed`);
     this.#stored.set(name, { logs: new Map(), isCompacted: compactedLogs.length > 0 });
     for (const compacted of compactedLogs) this.#storedLog(name, compacted.name).length = compacted.mark.length;

@@ -148,8 +148,9 @@ export class Replicas implements MemoryPart {
     if (table === 'scope') {
       out.timer(`${this.name}/heads`, now + this.#config.syncEvery);
       this.#scheduleCompaction(key, now, out);
-    } else if (table === SNAPSHOT_TABLE) this.#transfers.load(value);
-    else if (table === PEER_LENGTHS_TABLE) {
+    } else if (table === SNAPSHOT_TABLE) {
+      this.#transfers.load(value);
+    } else if (table === PEER_LENGTHS_TABLE) {
       const [host = '', name = ''] = key.split(' ');
       const logs = this.#scopes.get(name)?.scope.logs ?? [];
       const lengths = new Map<string, number>();
@@ -246,9 +247,11 @@ export class Replicas implements MemoryPart {
   /** Continues a compaction (`cut`) or a snapshot transfer, times out a barrier, or announces heads. */
   timer(key: string, turn: Turn): void {
     const [, what, ...rest] = key.split('/');
-    if (what === 'cut') this.#compact(rest.join('/'), key, turn);
-    else if (what === 'snapshot') this.#transfers.timer(key, turn);
-    else if (what === 'barrier') {
+    if (what === 'cut') {
+      this.#compact(rest.join('/'), key, turn);
+    } else if (what === 'snapshot') {
+      this.#transfers.timer(key, turn);
+    } else if (what === 'barrier') {
       const barrier = this.#barriers.get(key);
       this.#barriers.delete(key);
       barrier?.done(false, barrier.hosts.size + 1, barrier.of, turn);

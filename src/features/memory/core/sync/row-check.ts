@@ -51,8 +51,9 @@ export function checkRows(rows: readonly Row[], learned: readonly string[] | nul
       } else {
         const skipsAdmission = true; // admission and quotas do not apply to stored rows, but signatures are still verified
         const taken = scope.take(segment, END_OF_TIME, skipsAdmission);
-        if (!taken.ok && taken.reason === 'gap' && learned === null) skipped += 1;
-        else if (!taken.ok) {
+        if (!taken.ok && taken.reason === 'gap' && learned === null) {
+          skipped += 1;
+        } else if (!taken.ok) {
           changed(
             key,
             taken.reason === 'gap'

@@ -186,8 +186,9 @@ export class SnapshotTransfers {
   onScopeChanged(name: string, turn: Turn): void {
     const download = this.#downloads.get(name);
     if (download === undefined || download.erasures === this.#erasureCount(name)) return;
-    if (download.request === null) this.#discard(name, turn);
-    else if (download.stored > 0) {
+    if (download.request === null) {
+      this.#discard(name, turn);
+    } else if (download.stored > 0) {
       this.#deleteStoredParts(name, download, turn);
       this.#scrub(name, turn);
     }
@@ -272,9 +273,11 @@ export class SnapshotTransfers {
       const { request, merge } = download;
       if (request === null) continue;
       // During the merge, request a part beyond the end as a keep-alive, so that the peer knows that this host is still working.
-      if (merge !== null) this.#requestPart(name, download, turn);
-      else if (now - request.heardAt >= 2 * PEER_TIMEOUT_MS) pause(download);
-      else if (now - request.askedAt >= request.wait) {
+      if (merge !== null) {
+        this.#requestPart(name, download, turn);
+      } else if (now - request.heardAt >= 2 * PEER_TIMEOUT_MS) {
+        pause(download);
+      } else if (now - request.askedAt >= request.wait) {
         request.wait = Math.min(WAIT_MAX, request.wait * 2);
         this.#requestPart(name, download, turn);
       }
@@ -342,8 +345,11 @@ export class SnapshotTransfers {
     } else if (forked.length > 0) {
       const what = `compacted another history of ${forked.length} of the logs than this replica holds: they cannot be merged`;
       this.#recordUnusedSnapshot(peer, name, turn.at.now, { kind: 'forked', what });
-    } else if (outcome === 'unchanged') this.#recordUnusedSnapshot(peer, name, turn.at.now, null);
-    else this.#unusedSnapshots.delete(`${peer} ${name}`);
+    } else if (outcome === 'unchanged') {
+      this.#recordUnusedSnapshot(peer, name, turn.at.now, null);
+    } else {
+      this.#unusedSnapshots.delete(`${peer} ${name}`);
+    }
     if (outcome !== 'merged') {
       for (const _ of next.logs.dropAll((key) => put(key, null))) yield 2;
       return this.#discard(name, turn.at);

@@ -259,11 +259,15 @@ export class SyncSession {
     const type = TYPES[reader.byte()];
     let roundTrip: Millis | null = null;
     let broken: string | null = null;
-    if (type === undefined) broken = `unknown message type ${bytes[0] ?? '(empty message)'}`;
-    else if (type === 'ping') this.#out.push(concat(Uint8Array.of(TYPES.indexOf('pong')), bytes.subarray(1)));
-    else if (type === 'pong') roundTrip = Math.max(0, now - reader.varint());
-    else if (type === 'unnamed') this.#restartWithNames(now);
-    else if (isOneOf(type, SCOPE_MESSAGES)) {
+    if (type === undefined) {
+      broken = `unknown message type ${bytes[0] ?? '(empty message)'}`;
+    } else if (type === 'ping') {
+      this.#out.push(concat(Uint8Array.of(TYPES.indexOf('pong')), bytes.subarray(1)));
+    } else if (type === 'pong') {
+      roundTrip = Math.max(0, now - reader.varint());
+    } else if (type === 'unnamed') {
+      this.#restartWithNames(now);
+    } else if (isOneOf(type, SCOPE_MESSAGES)) {
       const name = this.#readScopeName(reader);
       if (name === null) this.#out.push(Uint8Array.of(TYPES.indexOf('unnamed')));
       else broken = this.#onScopeMessage(name, type, reader, now);
@@ -388,8 +392,9 @@ export class SyncSession {
     exchange.search = search;
     for (let remainingBudget = this.#searchBudget; remainingBudget > 0;) {
       const { done, value } = search.next();
-      if (done !== true) remainingBudget -= value;
-      else {
+      if (done !== true) {
+        remainingBudget -= value;
+      } else {
         exchange.search = null;
         return this.#request(name, exchange, value);
       }
@@ -552,7 +557,9 @@ export class SyncSession {
         'unequal',
         'the replicas still differ: one changed during the sync, or rejects data from the other',
       );
-    } else this.#end(name, exchange, exchange.received > 0 && exchange.sent > 0 ? 'merged' : 'clean', '');
+    } else {
+      this.#end(name, exchange, exchange.received > 0 && exchange.sent > 0 ? 'merged' : 'clean', '');
+    }
   }
 
   #end(

@@ -319,8 +319,9 @@ export class Coordinator implements Machine<CoordinatorInput, CoordinatorEffect>
         (hasJoined ? members : taken).push(spec.name);
       }
       hosts.send(host, { type: 'joined', members, taken });
-    } else if (message.type === 'leave') for (const name of message.members) roster.leave(host, name);
-    else if (this.#runs.get(message.run)?.receive(host, message, now) === false) {
+    } else if (message.type === 'leave') {
+      for (const name of message.members) roster.leave(host, name);
+    } else if (this.#runs.get(message.run)?.receive(host, message, now) === false) {
       this.#dropHost(host, 'it reported something that it was not asked to do', now);
     }
   }

@@ -164,8 +164,9 @@ export class HostRun {
       }
     } else if (phase === 'committing') {
       result.outcome = input.type === 'committed' ? 'committed' : 'failed';
-      if (input.type === 'threw') Object.assign(result, { reason: shorten(input.reason) }, failureKind(input));
-      else if (this.#remote !== undefined) {
+      if (input.type === 'threw') {
+        Object.assign(result, { reason: shorten(input.reason) }, failureKind(input));
+      } else if (this.#remote !== undefined) {
         this.#committed += 1;
         this.#hasNewVotes = true;
       }

@@ -36,7 +36,9 @@ export class Listing {
       const last = groups.at(-1);
       if (last?.info.role === 'member' && isSimilar(last.first, member) && !isLead(member)) {
         last.peers.push([member.name, this.#prepareMs(member)]);
-      } else groups.push({ first: member, info: this.#describe(member), peers: [] });
+      } else {
+        groups.push({ first: member, info: this.#describe(member), peers: [] });
+      }
     }
     return groups.map(({ info, peers }) => (peers.length === 0 ? info : { ...info, peers }));
   }

@@ -78,8 +78,9 @@ export class Requests {
     }
     const id = message.type === 'result' ? message.result.id : message.id;
     const members = this.#acts.get(id)?.members ?? [];
-    if (message.type === 'outcomes') members.push(...message.members);
-    else if (this.#acts.delete(id)) {
+    if (message.type === 'outcomes') {
+      members.push(...message.members);
+    } else if (this.#acts.delete(id)) {
       this.#emit(message.type === 'failed' ? message : { ...message, result: { ...message.result, members } });
     }
   }

@@ -174,8 +174,9 @@ export class RootOperation {
     if (message.type === 'resumed') return void this.#resumed.set(node, message.state);
     const part = this.#parts.get(node);
     if (part === undefined) return;
-    if (message.type === 'forgotten') part.isForgotten = true;
-    else if (message.type === 'votes') {
+    if (message.type === 'forgotten') {
+      part.isForgotten = true;
+    } else if (message.type === 'votes') {
       const { prepared, declined, remote = [], fanOutMs = 0, committed } = message;
       Object.assign(part, committed === undefined ? { prepared, declined, remote, fanOutMs } : { committed });
     } else if (message.type === 'offer') {
@@ -183,8 +184,9 @@ export class RootOperation {
         Object.assign(part, { offer: message, invited: message.invited, present: this.#root.presentOn(node) });
       }
     } else if (this.#phase === 'reporting') {
-      if (message.type === 'summary') part.summary = message.counts;
-      else {
+      if (message.type === 'summary') {
+        part.summary = message.counts;
+      } else {
         part.report.push(...message.members);
         this.#decisionLateMs = Math.max(this.#decisionLateMs, message.decisionLateMs);
       }
@@ -229,8 +231,11 @@ export class RootOperation {
       // and this root is embedded, because an embedded root does not take over votes.
     } else if (begin.terms === undefined || (begin.run !== this.#ownRun && onlyNode !== undefined)) {
       this.#store({ decision: this.#abort(this.#refusal ?? ROOT_CHANGED) }, now);
-    } else if (begin.run === this.#ownRun) this.#openBallot(this.#request!.request.payload, now);
-    else this.#askToResume(now);
+    } else if (begin.run === this.#ownRun) {
+      this.#openBallot(this.#request!.request.payload, now);
+    } else {
+      this.#askToResume(now);
+    }
   }
 
   poll(now: number): void {
@@ -250,7 +255,9 @@ export class RootOperation {
     } else if (!this.#isWaitingForSector((part) => countReported(part) < part.invited, now)) {
       this.#root.extraMs = Math.min(EXTRA_MS_MAX, this.#root.extraMs * 0.8 + 1.5 * this.#decisionLateMs);
       this.#store({ result: buildActResult(this.#id, this.#begin!, this.#decision!, (node) => this.#parts.get(node)!) }, now);
-    } else this.#concludeAtQuorum();
+    } else {
+      this.#concludeAtQuorum();
+    }
   }
 
   wakeAt(): number {

@@ -98,7 +98,9 @@ export function findDeclarations(path: string, text: string): Declaration[] {
     if (indent === '') {
       isInType = name !== undefined && OPENS_TYPE.test(line);
       memberIndent = null;
-    } else memberIndent ??= indent;
+    } else {
+      memberIndent ??= indent;
+    }
     const member = isJavaScript && !(isInType && indent === memberIndent) ? undefined : language.member?.exec(line)?.[1];
     const declared = name ?? member;
     if (declared === undefined || KEYWORD.test(declared)) continue;

@@ -57,8 +57,9 @@ export class GitObjects {
     for (let i = 0; i < fields.length - 1; i++) {
       const [, oldMode, newMode, oldId, newId, letter] = /^:(\d+) (\d+) (\w+) (\w+) (\w)/.exec(fields[i]!) ?? [];
       // The output has a commit id to start each commit, followed by two fields for each file: its modes and ids, then its path.
-      if (letter === undefined) all.push([]);
-      else {
+      if (letter === undefined) {
+        all.push([]);
+      } else {
         const status = letter === 'A' ? 'added' : letter === 'D' ? 'deleted' : 'modified';
         all.at(-1)!.push({
           path: fields[++i]!,

@@ -153,8 +153,9 @@ export function withRemoteAgents(
         await reportWait(''); // ends the wait; another attempt may take the slot during this await, so loop and look again
         isWaiting = false;
         triedMachines.clear();
-      } else if (machine === null) return local['work.agent'](payload, io);
-      else {
+      } else if (machine === null) {
+        return local['work.agent'](payload, io);
+      } else {
         triedMachines.add(machine);
         const result = await runOn(machine, payload, clone, io, hasIdleMachine);
         if (result !== null) return result;

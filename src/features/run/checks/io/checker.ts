@@ -229,7 +229,9 @@ export class Checks {
     if (request.redetect === true && request.checks.some(isDetected)) {
       const cachedDetection = await detections.get(detectionKey);
       if (cachedDetection !== null) plan = await planFromCache(JSON.parse(cachedDetection) as work.CheckSpec[]);
-    } else plan = await planFromCache(request.checks);
+    } else {
+      plan = await planFromCache(request.checks);
+    }
     if (plan?.rows.every(({ verdict }) => verdict !== null) === true) return toMeasured(plan, new Map(), []);
 
     // Detects the checks in the checkout that will also run them, before dependencies and setup add files to it.

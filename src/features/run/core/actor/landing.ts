@@ -519,7 +519,9 @@ export class Landing {
       const next = withAttempt(task, attempt);
       if (this.#state.hasRivals(task)) {
         this.#retries.chooseNext({ ...next, errors: 0, landing: null, detail: describeOutcome(outcome) });
-      } else this.#retries.giveUp({ ...next, errors }, 'open', describeOutcome(outcome));
+      } else {
+        this.#retries.giveUp({ ...next, errors }, 'open', describeOutcome(outcome));
+      }
       return this.#recompose(at);
     }
 

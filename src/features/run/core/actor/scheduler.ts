@@ -93,7 +93,9 @@ export class Scheduler {
         this.#state.putTask(
           toIdle(task, 'blocked', `needs ${failedDependency.spec.id}, which is ${describeTaskState(failedDependency)}`),
         );
-      } else if (!gated.has(task.spec.id) && needs.every((need) => need.state === 'landed')) this.#state.putTask(toReady(task));
+      } else if (!gated.has(task.spec.id) && needs.every((need) => need.state === 'landed')) {
+        this.#state.putTask(toReady(task));
+      }
     }
 
     this.#early.advance();

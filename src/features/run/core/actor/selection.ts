@@ -49,10 +49,13 @@ export class Selection {
 
     const feedback = mayRetry ? this.#feedback(task, best) : null;
     const correcting = this.#correctionRequest(task, best);
-    if (feedback !== null) this.#sendBack(task, best, feedback);
-    else if (correcting !== null) {
+    if (feedback !== null) {
+      this.#sendBack(task, best, feedback);
+    } else if (correcting !== null) {
       this.#state.putTask(toReady(task, { correcting, detail: 'its reproduction goes back to the author' }));
-    } else this.submit(withAttempt(withoutAuthorsTurn(task), { ...best, outcome: 'running', endedAt: null, failure: '' }));
+    } else {
+      this.submit(withAttempt(withoutAuthorsTurn(task), { ...best, outcome: 'running', endedAt: null, failure: '' }));
+    }
     return true;
   }
 

@@ -135,7 +135,9 @@ export class RunSessions {
           errors: 0,
           round: earlyAttempts(task).length === 0 ? null : (task.round ?? null),
         });
-      } else if (task.state === 'blocked') this.#state.putTask(toIdle(task, 'waiting'));
+      } else if (task.state === 'blocked') {
+        this.#state.putTask(toIdle(task, 'waiting'));
+      }
     }
 
     for (const probe of this.#state.probes.values()) {

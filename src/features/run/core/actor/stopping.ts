@@ -101,7 +101,9 @@ export class Stopping {
       this.haltAgents([...new Set([...(this.#state.active.held ?? []), `agent/${agent}`])]);
       // No program was started.
       this.#state.putTask(withProgress(task, attempt.fence, { state: step === 'review' ? 'ready' : 'preparing' }));
-    } else this.stop('killed', detail, step !== 'baseline' && step !== 'probe');
+    } else {
+      this.stop('killed', detail, step !== 'baseline' && step !== 'probe');
+    }
     return { status: 'cancelled', detail };
   }
 

@@ -141,12 +141,15 @@ function unfinishedTaskError(record: work.RunRecord, { spec, state, detail }: wo
   const { run } = record.spec;
   const name = `task ${spec.id}`;
   const task = `${run} ${shellWord(spec.id)}`;
-  if (state === 'held')
+  if (state === 'held') {
     return new ProblemError({ kind: 'refused', what: `${name} needs review: ${detail}`, next: `skein review ${task}` });
-  if (state === 'needs-input')
+  }
+  if (state === 'needs-input') {
     return new ProblemError({ kind: 'refused', what: `${name} needs input: ${detail}`, next: `skein reply ${task} -m TEXT` });
-  if (isOver(state))
+  }
+  if (isOver(state)) {
     return new ProblemError({ kind: 'refused', what: `${name} is not done: ${detail}`, next: `skein reply ${task} -m TEXT` });
+  }
   if (reason === 'budget') {
     const { names, flags } = reachedCostLimits(record.spec, record.spent);
     return new ProblemError({

@@ -45,8 +45,9 @@ export async function readRules(text: string, id: string | null): Promise<RuleFi
     const language = LANGUAGES[requestedLanguage];
     if (language === undefined) {
       notes.push(`${name}: language '${requestedLanguage}' is not supported (use JavaScript, TypeScript, Tsx, Css or Html)`);
-    } else if (value.fix === undefined) notes.push(`${name}: the rule has no fix to apply`);
-    else if (typeof value.fix !== 'string') {
+    } else if (value.fix === undefined) {
+      notes.push(`${name}: the rule has no fix to apply`);
+    } else if (typeof value.fix !== 'string') {
       notes.push(`${name}: only a string fix is supported; run ast-grep directly for other fixes`);
     } else {
       rules.push({

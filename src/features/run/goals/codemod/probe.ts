@@ -187,7 +187,9 @@ async function probeJscodeshift(argument: string): Promise<void> {
     for (const [path, after] of afterFirstRun) {
       if ((await read(path)) === after) {
         changes.push({ path, gone: { [argument]: [1, 1] }, line: firstChange(texts.get(path)!, after) });
-      } else note(`codemod: ${path}: ${argument} is not idempotent (a second run changes the file again); skipped`);
+      } else {
+        note(`codemod: ${path}: ${argument} is not idempotent (a second run changes the file again); skipped`);
+      }
     }
     reportChanges(
       changes,
@@ -285,7 +287,9 @@ function groupIntoTasks(changes: readonly Change[], job: Pick<CodemodJob, 'kind'
       JSON.stringify(buildJob([...last, change], job)).length <= INPUT_MAX
     ) {
       last.push(change);
-    } else groups.push([change]);
+    } else {
+      groups.push([change]);
+    }
   }
   return groups;
 }

@@ -108,8 +108,9 @@ function mergePrograms<T extends { readonly name: string }>(
   const specs = [...earlier];
   for (const spec of added) {
     const other = [...existing, ...specs].find(({ name }) => name === spec.name);
-    if (other === undefined) specs.push(spec);
-    else if (!isDeepStrictEqual(command(other), command(spec))) {
+    if (other === undefined) {
+      specs.push(spec);
+    } else if (!isDeepStrictEqual(command(other), command(spec))) {
       throw new Error(`the run already has a different ${kind} named "${spec.name}"`);
     }
   }

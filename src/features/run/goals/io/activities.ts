@@ -175,15 +175,22 @@ class ProbeOutput {
   add(text: string): void {
     const line = readProbeLine(text, this.#probe.goal);
     if (line === null) return;
-    if (line.kind === 'progress') this.#listeners.onProgress?.(this.#probe.name, line.done, line.of);
-    else if (line.kind === 'bad') this.#firstInvalidLineReason ||= line.why;
-    else if (line.kind === 'finding' && this.#findings.length < FINDINGS_MAX) {
+    if (line.kind === 'progress') {
+      this.#listeners.onProgress?.(this.#probe.name, line.done, line.of);
+    } else if (line.kind === 'bad') {
+      this.#firstInvalidLineReason ||= line.why;
+    } else if (line.kind === 'finding' && this.#findings.length < FINDINGS_MAX) {
       this.#findings.push(line.finding);
       this.#listeners.onFinding?.(this.#probe.name, line.finding);
-    } else if (line.kind === 'task' && this.#tasks.length < TASKS_MAX) this.#tasks.push(line.task);
-    else if (line.kind === 'measure' && this.#measures.length < MEASURES_MAX) this.#measures.push(line.measure);
-    else if (line.kind === 'note' && this.#notes.length < NOTES_MAX) this.#notes.push(line.note);
-    else this.#droppedCount += 1;
+    } else if (line.kind === 'task' && this.#tasks.length < TASKS_MAX) {
+      this.#tasks.push(line.task);
+    } else if (line.kind === 'measure' && this.#measures.length < MEASURES_MAX) {
+      this.#measures.push(line.measure);
+    } else if (line.kind === 'note' && this.#notes.length < NOTES_MAX) {
+      this.#notes.push(line.note);
+    } else {
+      this.#droppedCount += 1;
+    }
   }
 
   result(execResult: ExecResult, durationMs: number): work.ProbeResult {
@@ -194,8 +201,9 @@ class ProbeOutput {
       });
     }
     const notes = [...this.#notes];
-    if (execResult.ended === 'timed-out') notes.push('it reached its time limit, so its results are incomplete');
-    else if (execResult.exitCode !== 0) {
+    if (execResult.ended === 'timed-out') {
+      notes.push('it reached its time limit, so its results are incomplete');
+    } else if (execResult.exitCode !== 0) {
       const why = `probe ${this.#probe.name} ended with ${execResult.exitCode ?? execResult.ended}: ${stderr}`;
       if (this.#findings.length + this.#tasks.length + this.#measures.length === 0) {
         throw new ActivityError(why, { retryable: execResult.retryable ?? false });

@@ -69,7 +69,9 @@ export function lintCommand(command: string): LintCommand | null {
     else if (rest[0] !== 'check') return null;
     options.push(rest[0]);
     rest = rest.slice(1);
-  } else if (!/^(?:eslint|oxlint|prettier|standard|semistandard|ts-standard|black)$/.test(name)) return null;
+  } else if (!/^(?:eslint|oxlint|prettier|standard|semistandard|ts-standard|black)$/.test(name)) {
+    return null;
+  }
   if (name === 'prettier' && !rest.some((word) => /^(?:-c|--check|-l|--list-different)$/.test(word))) return null;
   const valued = OPTIONS_WITH_VALUE[name.replace(/^(?:semi|ts-)/, '').replace(' format', '')]!;
   const paths: string[] = [];

@@ -103,8 +103,9 @@ async function detectLinters({ question, read }: Probe, isExplicit: boolean): Pr
   const known: DetectedLinter[] = [];
   for (const check of checks) {
     const command = lintCommand(check.command);
-    if (command !== null) known.push({ linter: new Linter(workspace, check.directory, command), mends: check.name });
-    else if (/\b(?:eslint|oxlint|biome|standard|ruff)\b/.test(check.command)) {
+    if (command !== null) {
+      known.push({ linter: new Linter(workspace, check.directory, command), mends: check.name });
+    } else if (/\b(?:eslint|oxlint|biome|standard|ruff)\b/.test(check.command)) {
       probe.note(`${check.name}: cannot extract the linter call from this command (${check.command})`);
     }
   }

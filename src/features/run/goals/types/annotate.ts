@@ -54,7 +54,9 @@ export function withTypes(ts: TypeScript, path: string, text: string, proposals:
           ...(isTypeScriptFile(path) ? typeScriptEdits(ts, source, node, proposal) : jsDocEdits(ts, source, node, proposal)),
         );
       }
-    } else edits.push(...statementEdits(ts, source, proposal));
+    } else {
+      edits.push(...statementEdits(ts, source, proposal));
+    }
   }
   edits.sort((a, b) => b.at - a.at || b.end - a.end);
   let out = text;
@@ -98,15 +100,18 @@ function typeScriptEdits(ts: TypeScript, source: classic.SourceFile, node: Funct
 function findJsDocHost(ts: TypeScript, source: classic.SourceFile, node: FunctionNode): classic.Node | null {
   let host: classic.Node | null = null;
   const parent = node.parent;
-  if (ts.isFunctionDeclaration(node) || ts.isClassElement(node)) host = node;
-  else if (ts.isVariableDeclaration(parent) && parent.initializer === node) {
+  if (ts.isFunctionDeclaration(node) || ts.isClassElement(node)) {
+    host = node;
+  } else if (ts.isVariableDeclaration(parent) && parent.initializer === node) {
     const list = parent.parent;
     if (ts.isVariableDeclarationList(list) && list.declarations.length === 1 && ts.isVariableStatement(list.parent)) {
       host = list.parent;
     }
-  } else if (ts.isPropertyAssignment(parent) || ts.isPropertyDeclaration(parent)) host = parent;
-  else if (ts.isMethodDeclaration(node)) host = node;
-  else if (
+  } else if (ts.isPropertyAssignment(parent) || ts.isPropertyDeclaration(parent)) {
+    host = parent;
+  } else if (ts.isMethodDeclaration(node)) {
+    host = node;
+  } else if (
     ts.isBinaryExpression(parent) &&
     parent.operatorToken.kind === ts.SyntaxKind.EqualsToken &&
     parent.right === node &&
@@ -148,8 +153,9 @@ function jsDocEdits(ts: TypeScript, source: classic.SourceFile, node: FunctionNo
   const missing: string[] = [];
   tags.forEach((tag, i) => {
     const existing = known.find(({ name }) => ts.isIdentifier(name) && name.text === tag.name);
-    if (existing === undefined) missing.push(written[i]!);
-    else if (existing.typeExpression === undefined) {
+    if (existing === undefined) {
+      missing.push(written[i]!);
+    } else if (existing.typeExpression === undefined) {
       const at = existing.name.getStart(source);
       edits.push({
         at: existing.isBracketed ? source.text.lastIndexOf('[', at) : at,

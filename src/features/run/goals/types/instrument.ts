@@ -64,8 +64,9 @@ export function instrument(ts: TypeScript, path: string, text: string, options: 
     const leave = `}catch(__e){__skeinRecorder.threw(${name});throw __e}finally{__skeinRecorder.leave(${name})}`;
     if (ts.isBlock(body)) {
       const open = afterDirectives(ts, body.statements, body.getStart(source) + 1);
-      if (open === body.end - 1) insert(open, 1, ` ;${enter}${leave}`);
-      else {
+      if (open === body.end - 1) {
+        insert(open, 1, ` ;${enter}${leave}`);
+      } else {
         insert(open, 1, ` ;${enter}`);
         insert(body.end - 1, -1, leave);
       }

@@ -141,8 +141,9 @@ export function recorderRuntime(load: NodeJS.Require, directory: string): void {
     const written: unknown = getOwnPropertyDescriptor(constructor, 'name')?.value;
     const name = typeof written === 'string' ? written.slice(0, 60) : '';
     let found = `other#${name}`;
-    if (name !== '' && getOwnPropertyDescriptor(globalThis, name)?.value === constructor) found = `global#${name}`;
-    else {
+    if (name !== '' && getOwnPropertyDescriptor(globalThis, name)?.value === constructor) {
+      found = `global#${name}`;
+    } else {
       for (const id of keys(builtinClasses)) {
         if (!builtinClasses[id]!.split(' ').includes(name)) continue;
         if ((load(`node:${id}`) as Record<string, unknown>)[name] !== constructor) continue;
@@ -228,7 +229,9 @@ export function recorderRuntime(load: NodeJS.Require, directory: string): void {
         const entry = item.value as [unknown, unknown];
         merge(key, describe(entry[0], depth + 1));
         merge(entryValues, describe(entry[1], depth + 1));
-      } else merge(entryValues, describe(item.value, depth + 1));
+      } else {
+        merge(entryValues, describe(item.value, depth + 1));
+      }
     }
     members.p['key'] = key;
     members.p['value'] = entryValues;
@@ -277,8 +280,9 @@ export function recorderRuntime(load: NodeJS.Require, directory: string): void {
   ): { n: number; v: unknown[] | null } {
     if (into === undefined) return { n: from.n, v: from.v === null ? null : [...from.v] };
     into.n += from.n;
-    if (into.v === null || from.v === null) into.v = null;
-    else {
+    if (into.v === null || from.v === null) {
+      into.v = null;
+    } else {
       for (const value of from.v) if (!into.v.includes(value)) into.v.push(value);
       if (into.v.length > LITERALS) into.v = null;
     }
@@ -373,7 +377,9 @@ export function recorderRuntime(load: NodeJS.Require, directory: string): void {
       if (text.includes('<pending>')) {
         if (!isExiting && pending.length < PENDING) continue;
         call.failed = true; // the outcome is unknown, so do not count the call
-      } else if (text.includes('<rejected>')) call.failed = true;
+      } else if (text.includes('<rejected>')) {
+        call.failed = true;
+      }
       pending.splice(i, 1);
       completeCall(call);
     }
@@ -455,8 +461,9 @@ export function recorderRuntime(load: NodeJS.Require, directory: string): void {
       if (call === null) return;
       guarded(() => {
         const { promise } = call;
-        if (promise === null || call.failed) completeCall(call);
-        else {
+        if (promise === null || call.failed) {
+          completeCall(call);
+        } else {
           pending.push({ call, promise });
           if (pending.length >= PENDING) checkPending(false);
         }

@@ -32,16 +32,22 @@ export function parseFingerprints(log: string): Map<string, Fingerprint> {
   let isInHunk = false;
   const count = (text: string, sign: number): void => addTo(current, file, sign * hash('sha256', text, 'buffer').readUInt32BE());
   for (const line of log.split('\n')) {
-    if (line.startsWith('commit ')) commits.set(line.slice('commit '.length), (current = new Map()));
-    else if (line.startsWith('diff ')) {
+    if (line.startsWith('commit ')) {
+      commits.set(line.slice('commit '.length), (current = new Map()));
+    } else if (line.startsWith('diff ')) {
       file = line;
       isInHunk = false;
-    } else if (line.startsWith('@@')) isInHunk = true;
-    else if (isInHunk) {
+    } else if (line.startsWith('@@')) {
+      isInHunk = true;
+    } else if (isInHunk) {
       if (line[0] === '+' || line[0] === '-') count(line.slice(1), line[0] === '+' ? 1 : -1);
-    } else if (line.startsWith('index ')) blobs = line.split(' ')[1]!.split('..');
-    else if (line.startsWith('Binary files ')) blobs.forEach((blob, i) => count(blob, i === 0 ? -1 : 1));
-    else if (/^(?:new|old|deleted) (?:file )?mode /.test(line)) count(`\0${line.slice(-6)}`, line.startsWith('new') ? 1 : -1);
+    } else if (line.startsWith('index ')) {
+      blobs = line.split(' ')[1]!.split('..');
+    } else if (line.startsWith('Binary files ')) {
+      blobs.forEach((blob, i) => count(blob, i === 0 ? -1 : 1));
+    } else if (/^(?:new|old|deleted) (?:file )?mode /.test(line)) {
+      count(`\0${line.slice(-6)}`, line.startsWith('new') ? 1 : -1);
+    }
   }
   return commits;
 }

@@ -117,8 +117,9 @@ function sumAttempts(attempts: readonly AttemptHistory[], reverts: ReadonlyMap<s
     } else if (repaired.has(attempt.id)) {
       agentSums.counts.repaired += 1;
       addToTallies(agentSums, attempt, 'failures', weight);
-    } else if (isFirst && verdict === 'success') addToTallies(agentSums, attempt, 'successes', weight);
-    else if (isFirst && verdict === 'failure') {
+    } else if (isFirst && verdict === 'success') {
+      addToTallies(agentSums, attempt, 'successes', weight);
+    } else if (isFirst && verdict === 'failure') {
       addToTallies(agentSums, attempt, 'failures', after.length > 0 ? weight * HARD_FAILURE_WEIGHT : weight);
     }
     if (cost !== null) {

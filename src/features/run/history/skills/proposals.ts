@@ -104,8 +104,9 @@ export async function acceptSkill(site: LessonSite, skill: Skill, directory: str
   const target = resolve(site.repository, directory, skill.name, 'SKILL.md');
   return withFileErrors(async () => {
     await mkdir(dirname(target), { recursive: true });
-    if (!existsSync(target)) await writeFile(target, text.value, { flag: 'wx' });
-    else if ((await readFile(target, 'utf8')) !== text.value) {
+    if (!existsSync(target)) {
+      await writeFile(target, text.value, { flag: 'wx' });
+    } else if ((await readFile(target, 'utf8')) !== text.value) {
       return refuse({
         kind: 'refused',
         what: `${target} already exists with other content`,

@@ -98,9 +98,11 @@ function findParentheses(text: string): { groups: [number, number][]; unclosed: 
   const hasSpans = hasBalancedBackticks(text);
   for (let i = 0; i < text.length; i++) {
     const char = text[i];
-    if ((char === '`' && hasSpans) || (char === '"' && open.length > 0)) i = Math.max(i, text.indexOf(char, i + 1));
-    else if (char === '(') open.push(i);
-    else if (char === ')' && open.length > 0) {
+    if ((char === '`' && hasSpans) || (char === '"' && open.length > 0)) {
+      i = Math.max(i, text.indexOf(char, i + 1));
+    } else if (char === '(') {
+      open.push(i);
+    } else if (char === ')' && open.length > 0) {
       const from = open.pop()!;
       while ((groups.at(-1)?.[0] ?? -1) > from) groups.pop();
       groups.push([from, i]);
@@ -115,10 +117,13 @@ function splitOutside(text: string, isSeparator: (at: number, from: number) => b
   let from = 0;
   for (let i = 0; i < text.length; i++) {
     const char = text[i]!;
-    if ('`"\''.includes(char)) i = Math.max(i, text.indexOf(char, i + 1));
-    else if ('{[('.includes(char)) depth++;
-    else if ('}])'.includes(char)) depth--;
-    else if (depth <= 0 && isSeparator(i, from)) {
+    if ('`"\''.includes(char)) {
+      i = Math.max(i, text.indexOf(char, i + 1));
+    } else if ('{[('.includes(char)) {
+      depth++;
+    } else if ('}])'.includes(char)) {
+      depth--;
+    } else if (depth <= 0 && isSeparator(i, from)) {
       parts.push(text.slice(from, i));
       from = i + 1;
     }
@@ -207,7 +212,9 @@ function readParts(parts: readonly string[], fields: Fields, line: number, diagn
     } else if (key === 'checks' && continuesCommand(values.at(-1)!, part)) {
       values.push(`${values.pop()!},${part}`);
       diagnostics.note(line, 'a comma is read as part of a check command; put each command in backticks to override this');
-    } else values.push(part);
+    } else {
+      values.push(part);
+    }
   }
   for (const [name, raw] of found) {
     const given = raw.map(unquote).filter((value) => value !== '');

@@ -134,8 +134,9 @@ function resolveStatedNeeds(
   // Handles a link to a task that is not in the list. `state` is that task's state, if the source gives it. `tentative` means
   // that the words may not refer to a task at all.
   const handleMissingReference = (draft: Draft, { name, state, tentative }: Reference): void => {
-    if (state === 'open' || state === 'postponed') result.waiting.set(draft, name);
-    else if (state === undefined && tentative !== true) {
+    if (state === 'open' || state === 'postponed') {
+      result.waiting.set(draft, name);
+    } else if (state === undefined && tentative !== true) {
       const what = `depends on \`${clip(name)}\`, which matches no single task in this list`;
       if (out.isPerTask) out.taskProblem(draft, what, 'name a task of the list, or remove or reword the dependency');
       else out.note(draft.line, `${what}; it runs without waiting`);
@@ -150,9 +151,11 @@ function resolveStatedNeeds(
     for (const name of out.collect(draft.problems, () => readListField(draft.fields.needs, 'needs', draft.line, out))) {
       const need = findDraft(name);
       // If a draft's own name is also the id of one of the run's other tasks, `needs` means that other task.
-      if (need !== undefined && !(need === draft && outside.has(name))) append(result.stated, draft, need);
-      else if (outside.has(name)) append(result.external, draft, name);
-      else {
+      if (need !== undefined && !(need === draft && outside.has(name))) {
+        append(result.stated, draft, need);
+      } else if (outside.has(name)) {
+        append(result.external, draft, name);
+      } else {
         const close = suggestions++ < SUGGESTIONS_MAX ? closest(name, [...ids.values(), ...outside].slice(0, 1_000)) : null;
         const todo =
           close === null ? 'give the id of a task in this file, or remove it from `needs`' : `did you mean \`${close}\`?`;

@@ -172,8 +172,9 @@ export function readJson(text: string, options: ReadOptions, diagnostics: Diagno
       );
     }
     // A single issue, as `gh issue view --json` prints it.
-    if (Object.keys(list).some((name) => fieldMeaning(name)?.meaning === 'title')) list = [list];
-    else {
+    if (Object.keys(list).some((name) => fieldMeaning(name)?.meaning === 'title')) {
+      list = [list];
+    } else {
       const tag = taskMasterTag(list, diagnostics);
       if (tag !== null) list = list[tag];
     }
@@ -274,8 +275,9 @@ function taskMasterTag(top: Record<string, unknown>, diagnostics: Diagnostics): 
       .join(', '),
   );
   const todo = `pipe in the one you want: jq '.["TAG"]' tasks.json | skein run -`;
-  if (tag === undefined && tags.length > 0) diagnostics.problem(1, `the file has several task lists: ${others}`, todo);
-  else if (tag !== undefined && others !== '') {
+  if (tag === undefined && tags.length > 0) {
+    diagnostics.problem(1, `the file has several task lists: ${others}`, todo);
+  } else if (tag !== undefined && others !== '') {
     diagnostics.note(0, `only the tag \`${clip(tag)}\` is read, not ${others}; ${todo}`);
   }
   return tag ?? null;

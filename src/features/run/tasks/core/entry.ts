@@ -67,8 +67,9 @@ function parseEntry(head: Line, body: readonly Line[], state: State, diagnostics
     const mayHaveAttributes =
       i === 0 || standsAlone || /\s\((?:[^()]*[\s,])?(?:claims|checks|needs|allow|repairs|capabilities):/i.test(text);
     const rest = mayHaveAttributes ? takeAttributes(text, fields, line.number, diagnostics) : text;
-    if (rest === text) kept.push(line);
-    else {
+    if (rest === text) {
+      kept.push(line);
+    } else {
       if (i === 0 || !/^[-*+]?$/.test(rest)) kept.push({ ...line, text: /^\s*/.exec(text)![0] + rest });
       i = last;
     }

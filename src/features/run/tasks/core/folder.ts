@@ -78,13 +78,16 @@ function addFile(
     for (const { line, what, todo } of parsing.problems) diagnostics.problem(offset + (line || 1), what, todo);
     return hasTitle(outline) ? addFileTask(outline, offset, reader, diagnostics) : null;
   });
-  if (draft !== null) draft.problems.push(...problems);
-  else if (diagnostics.isPerTask) {
+  if (draft !== null) {
+    draft.problems.push(...problems);
+  } else if (diagnostics.isPerTask) {
     const unreadable = addUnreadableFile(text, offset, reader);
     unreadable.problems.push(
       ...(problems.length > 0 ? problems : [{ line: offset + 1, what: NO_TITLE, todo: 'add it if the file is a task' }]),
     );
     // A file such as a README must not hold up the tasks after it.
     if (problems.length === 0 && unreadable.isPlaceholder === true) unreadable.state = 'postponed';
-  } else if (!hasTitle(outline)) diagnostics.note(offset + 1, `${NO_TITLE}; left out`);
+  } else if (!hasTitle(outline)) {
+    diagnostics.note(offset + 1, `${NO_TITLE}; left out`);
+  }
 }

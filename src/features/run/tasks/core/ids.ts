@@ -20,7 +20,9 @@ export function assignIds(drafts: readonly Draft[], reserved: readonly string[],
     const id = givenId(draft, taken, ignoredDiagnostics);
     if (ignoredDiagnostics.problems.length > 0) {
       diagnostics.note(draft.line, 'its id is repeated or invalid, which is ignored because the task is not open');
-    } else if (id !== null) ids.set(draft, id);
+    } else if (id !== null) {
+      ids.set(draft, id);
+    }
   }
   const others = new Set(reserved.map((id) => id.toLowerCase()));
   // For each derived id, the next numeric suffix to try.
@@ -84,6 +86,8 @@ function givenId(draft: Draft, taken: Map<string, number>, diagnostics: Diagnost
       `the id \`${id}\` is used twice, first ${diagnostics.sources.length > 0 ? 'in' : 'on'} ${diagnostics.formatPlaces([first])}`,
       'change one of the two ids',
     );
-  } else taken.set(id.toLowerCase(), draft.line);
+  } else {
+    taken.set(id.toLowerCase(), draft.line);
+  }
   return id;
 }

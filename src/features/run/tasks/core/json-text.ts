@@ -15,10 +15,13 @@ export function jsonSizeProblem(text: string): TaskProblem | null {
   let containers = 0;
   for (let i = 0; i < text.length; i++) {
     const char = text[i];
-    if (char === '"') i = stringEnd(text, i);
-    else if (char === '}' || char === ']') depth--;
-    else if (char !== '{' && char !== '[') continue;
-    else if (++depth > NESTING_MAX) {
+    if (char === '"') {
+      i = stringEnd(text, i);
+    } else if (char === '}' || char === ']') {
+      depth--;
+    } else if (char !== '{' && char !== '[') {
+      continue;
+    } else if (++depth > NESTING_MAX) {
       return { line: lineAt(text, i), what: `JSON is nested too deeply: more than ${NESTING_MAX} levels`, todo: 'flatten it' };
     } else if (++containers > CONTAINERS_MAX) {
       return { line: 0, what: `the file has more than ${CONTAINERS_MAX} objects and lists`, todo: 'split it into several runs' };
@@ -49,9 +52,11 @@ export function jsonError(text: string): TaskProblem {
     if (char === closers.at(-1) && (expected === 'comma' || '[{'.includes(text[previous]!))) {
       closers.pop();
       expected = 'comma';
-    } else if (expected === 'comma' && char === ',' && closers.length > 0) expected = closers.at(-1) === '}' ? 'key' : 'value';
-    else if (expected === 'colon' && char === ':') expected = 'value';
-    else if (char === '"' && (expected === 'key' || expected === 'value')) {
+    } else if (expected === 'comma' && char === ',' && closers.length > 0) {
+      expected = closers.at(-1) === '}' ? 'key' : 'value';
+    } else if (expected === 'colon' && char === ':') {
+      expected = 'value';
+    } else if (char === '"' && (expected === 'key' || expected === 'value')) {
       i = stringEnd(text, i);
       if (!isJson(text.slice(start, i + 1))) {
         return error(
@@ -67,8 +72,9 @@ export function jsonError(text: string): TaskProblem {
     } else if (expected === 'value' && SCALAR.test(text)) {
       i = SCALAR.lastIndex - 1;
       expected = 'comma';
-    } else if (char === '/' || char === '#') return error(i, 'a comment', 'remove it; JSON allows no comments');
-    else {
+    } else if (char === '/' || char === '#') {
+      return error(i, 'a comment', 'remove it; JSON allows no comments');
+    } else {
       const after = closers.length === 0 ? 'the end of the file' : `a comma or \`${closers.at(-1)}\``;
       const wanted = { value: 'a value', key: 'a key in double quotes', colon: 'a colon', comma: after }[expected];
       return error(
@@ -106,8 +112,9 @@ export function entryLines(text: string, root: unknown): Map<unknown, number[]> 
       keyStart = i;
       i = stringEnd(text, i);
       keyEnd = i;
-    } else if (char === '}' || char === ']') open.pop();
-    else if (char === '{' || char === '[') {
+    } else if (char === '}' || char === ']') {
+      open.pop();
+    } else if (char === '{' || char === '[') {
       let value = inner === undefined ? root : undefined;
       if (Array.isArray(inner?.value)) value = inner.value[(inner.lines?.length ?? 0) - 1];
       else if (isRecord(inner?.value)) value = inner.value[text.slice(keyStart + 1, keyEnd)];

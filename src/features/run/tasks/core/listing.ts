@@ -63,8 +63,9 @@ function separateIds(open: readonly Draft[], diagnostics: Diagnostics): void {
     const id = assignIds([draft], [], validation).get(draft)!;
     const [invalid] = validation.problems;
     const owner = owners.get(id.toLowerCase());
-    if (invalid !== undefined) diagnostics.taskProblem(draft, invalid.what, invalid.todo);
-    else if (owner === undefined) {
+    if (invalid !== undefined) {
+      diagnostics.taskProblem(draft, invalid.what, invalid.todo);
+    } else if (owner === undefined) {
       owners.set(id.toLowerCase(), draft);
       continue;
     } else {

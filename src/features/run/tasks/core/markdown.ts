@@ -184,7 +184,9 @@ class ListReader {
       if (!hasTasks) {
         lead = pending.length > 0 && this.#isLabel(pending.at(-1)!) ? pending.splice(-1) : [];
         section.intro = pending;
-      } else if (pending.length > 0) lead = pending;
+      } else if (pending.length > 0) {
+        lead = pending;
+      }
       pending = [];
       hasTasks = true;
       const path = sections.flatMap(({ heading }) =>
@@ -359,7 +361,9 @@ class ListReader {
       const text = this.#lineAt(line);
       if (/\[ \]/.test(block.kind === 'code' ? text : text.replace(/`[^`]*`/g, ''))) {
         this.#diagnostics.note(line, 'a checkbox in a quote, table or code block is not a task');
-      } else if (block.kind !== 'code' && mentionsAttribute(text)) this.#diagnostics.note(line, UNREAD_ATTRIBUTE);
+      } else if (block.kind !== 'code' && mentionsAttribute(text)) {
+        this.#diagnostics.note(line, UNREAD_ATTRIBUTE);
+      }
     }
   }
 }

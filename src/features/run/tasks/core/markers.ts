@@ -17,8 +17,11 @@ export function parseMarkers(line: string): Marked {
   let state: State = 'open';
   if (box === 'x' || box === 'X' || (box === null && /^(?:✅|✔|\[done\]|done:)|(?:✅|[([]done[)\]])$/i.test(title))) {
     state = 'done';
-  } else if (box !== null && box !== ' ' && box !== '') state = 'postponed';
-  else if (/^~~[^~]+~~(?:$|\s*[(—–-])/.test(title)) state = 'cancelled';
+  } else if (box !== null && box !== ' ' && box !== '') {
+    state = 'postponed';
+  } else if (/^~~[^~]+~~(?:$|\s*[(—–-])/.test(title)) {
+    state = 'cancelled';
+  }
   return { box, isOptional: found?.[2] !== undefined, title, state };
 }
 

@@ -75,8 +75,9 @@ export function applyNumbering(
   const sequence = open.filter(({ draft, isHeading }) => isHeading && SEQUENCE.test(draftTitle(draft)));
   const hasSteps = isChecklist || sequence.some(({ draft }) => /^\W{0,8}step 1\b/im.test(String(draft.fields.text)));
   let orderNote: string | null = null;
-  if (fractionMatching(SPEC_KIT) >= 0.5) orderNote = orderSpecKit(placed, diagnostics);
-  else if (isChecklist && drafts.length > 1 && fractionMatching(KIRO) > 0.5) {
+  if (fractionMatching(SPEC_KIT) >= 0.5) {
+    orderNote = orderSpecKit(placed, diagnostics);
+  } else if (isChecklist && drafts.length > 1 && fractionMatching(KIRO) > 0.5) {
     orderNote = orderKiro(drafts, hasExplicitNeeds, diagnostics);
   } else if (hasSteps && !hasExplicitNeeds && sequence.length > 1) {
     orderInSequence(drafts);

@@ -133,7 +133,9 @@ function lengthenOuterFences(lines: string[]): void {
     } else if (/```\s*(?:markdown|md)\s*$/.test(lines[start]!) && (info !== '' || (depth === 1 && isIntroduced(i)))) {
       depth = depth + 1;
       isNested = true;
-    } else if (info === '') depth--;
+    } else if (info === '') {
+      depth--;
+    }
     if (depth === 0 && isNested) for (const at of [start, i]) lines[at] = lines[at]!.replace('```', '````');
   });
 }
@@ -234,7 +236,9 @@ function parseLines(lines: readonly string[], offset: number, startDepth: number
     if (last !== undefined && deeper >= (next.kind === 'item' ? 2 : 1)) {
       last.children.push(next);
       last.end = next.end;
-    } else blocks.push(next);
+    } else {
+      blocks.push(next);
+    }
   }
   return blocks;
 }

@@ -32,7 +32,9 @@ export function readPhases(
     for (const name of Object.keys(phase)) {
       if (fieldMeaning(name)?.meaning === 'own') {
         diagnostics.problem(line, `\`${clip(name)}\` of a phase applies to no task`, 'move it to the tasks');
-      } else if (![key, 'status', ...NAME_KEYS, ...TEXT_KEYS].includes(name)) reader.skip(`${name} of a phase`);
+      } else if (![key, 'status', ...NAME_KEYS, ...TEXT_KEYS].includes(name)) {
+        reader.skip(`${name} of a phase`);
+      }
     }
     const texts = (keys: readonly string[]): string[] => keys.map((name) => phase[name]).filter((one) => typeof one === 'string');
     const context = [`Part of: ${texts(NAME_KEYS)[0] ?? `Phase ${position + 1}`}`, ...texts(TEXT_KEYS)].join('\n\n');

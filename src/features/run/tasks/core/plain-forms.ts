@@ -39,8 +39,9 @@ export function headingTasks({ blocks, lines }: Outline, isForced: boolean, diag
     if (open === null && chosen.has(block)) {
       result.push((open = { ...block, kind: 'item', children: [] }));
       sections.push([]);
-    } else if (open === null) result.push(block);
-    else {
+    } else if (open === null) {
+      result.push(block);
+    } else {
       open.end = block.end;
       sections.at(-1)!.push(block);
     }
@@ -171,6 +172,8 @@ export function lineTasks({ blocks, lines }: Outline, isMarkdownFile: boolean, d
       0,
       'each line is read as a task, and a list as the text of the line above it; for the reverse, use --read-as bullets',
     );
-  } else if (items.length > 1) diagnostics.note(0, 'the file has no list, so each line is read as a task');
+  } else if (items.length > 1) {
+    diagnostics.note(0, 'the file has no list, so each line is read as a task');
+  }
   return result;
 }

@@ -185,7 +185,9 @@ export class RecordReader {
       }
       if (depth >= DEPTH_MAX) {
         this.#diagnostics.taskProblem(child, 'parents form a cycle or too long a chain', 'remove one of them');
-      } else this.#linkToParent(child, parent);
+      } else {
+        this.#linkToParent(child, parent);
+      }
     }
     const parents = new Set(this.#drafts.map((draft) => draft.parent));
     for (const epic of this.#epics) {
@@ -220,10 +222,15 @@ export class RecordReader {
       const meaning = fieldMeaning(name)?.meaning;
       if (meaning === undefined && (name === '__proto__' || resembles(normalizeFieldName(name), SPELL_CHECKED_KEYS))) {
         this.#diagnostics.problem(line, `unknown key \`${clip(name)}\``, suggestion(name, KEYS));
-      } else if (value === null || value === '' || (Array.isArray(value) && value.length === 0)) continue;
-      else if (meaning === undefined) this.skip(name);
-      else if (all.has(meaning)) all.get(meaning)!.push(field);
-      else all.set(meaning, [field]);
+      } else if (value === null || value === '' || (Array.isArray(value) && value.length === 0)) {
+        continue;
+      } else if (meaning === undefined) {
+        this.skip(name);
+      } else if (all.has(meaning)) {
+        all.get(meaning)!.push(field);
+      } else {
+        all.set(meaning, [field]);
+      }
     }
     return all;
   }
@@ -232,14 +239,17 @@ export class RecordReader {
   #addDependencies(draft: Draft, value: unknown): void {
     for (const one of toList(value)) {
       const type = isRecord(one) ? (one['dependency_type'] ?? ('depends_on_id' in one ? one['type'] : null)) : null;
-      if (type === 'parent-child') this.#links.push([draft, referenceName(one)]);
-      else if (type === null || type === undefined || type === 'blocks' || type === 'waits-for') {
+      if (type === 'parent-child') {
+        this.#links.push([draft, referenceName(one)]);
+      } else if (type === null || type === undefined || type === 'blocks' || type === 'waits-for') {
         draft.dependsOn.push(toReference(one));
       }
       // Such a task runs only if the other one fails. Depending on something postponed leaves it out of the run.
       else if (type === 'conditional-blocks') {
         draft.dependsOn.push({ name: `a failure of ${referenceName(one)}`, state: 'postponed' });
-      } else this.#diagnostics.note(draft.line, `a \`${clip(scalarText(type))}\` link does not set an order`);
+      } else {
+        this.#diagnostics.note(draft.line, `a \`${clip(scalarText(type))}\` link does not set an order`);
+      }
     }
   }
 
@@ -251,8 +261,9 @@ export class RecordReader {
     for (const [i, one] of (value as unknown[]).entries()) {
       if (this.isFull) return;
       const line = this.#entryLines.get(value)?.[i] ?? parent.line;
-      if (isRecord(one)) siblings.push(this.addFields(flattenFields(one), line, parent, depth + 1));
-      else {
+      if (isRecord(one)) {
+        siblings.push(this.addFields(flattenFields(one), line, parent, depth + 1));
+      } else {
         const step = readMessage(scalarText(one).trim(), line, this.#diagnostics);
         step.state = parent.state;
         this.#links.push([this.#add(step), parent]);

@@ -30,15 +30,18 @@ export function referencesIn(text: string): Reference[] {
       const name = range ?? NAME.exec(rest);
       if (name === null || /^(?:none|nothing|n|-)$/i.test(name[1]!)) break;
       rest = rest.slice(name[0].length);
-      if (range !== null) found.push(...expandRange(range[1]!, range[2]!));
-      else {
+      if (range !== null) {
+        found.push(...expandRange(range[1]!, range[2]!));
+      } else {
         const isId =
           /^(?:#\d+|T\d{3,4}[a-z]?|[A-Z][A-Z0-9]+-\d+)$/.test(name[1]!) || /^(?:tasks?|steps?|story|stories) \d/i.test(name[0]);
         // Accept a name that does not look like an id only if a separator or the end of the line follows. In `after 3 retries`
         // and `depends on parser speed`, the first word is not a task.
         if (isId || /^ ?(?:[,;.)&+_*]|and |$)/.test(rest)) {
           if (isId || isLabel || phrase[1] !== undefined) found.push({ name: name[1]!, tentative: !isId && !isCertain });
-        } else if (isCertain) found.push({ name: `${name[0]}${rest.split(/[,;)]/, 1)[0]!}`.trim() });
+        } else if (isCertain) {
+          found.push({ name: `${name[0]}${rest.split(/[,;)]/, 1)[0]!}`.trim() });
+        }
       }
       const separator = SEPARATOR.exec(rest);
       if (separator === null) break;

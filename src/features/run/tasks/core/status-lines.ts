@@ -80,8 +80,9 @@ export function applyDocumentStatus(
     inFrontMatter === undefined ? documentStatus(outline, firstTask?.draft.line) : { name: statusName(inFrontMatter), line: 1 };
   if (status === null) return;
   const state = stateNamed(status.name, options.statuses);
-  if (isOneStory(outline)) for (const { draft } of open) applyStatus(draft, status, options, diagnostics);
-  else if (state === 'done' || state === 'cancelled') {
+  if (isOneStory(outline)) {
+    for (const { draft } of open) applyStatus(draft, status, options, diagnostics);
+  } else if (state === 'done' || state === 'cancelled') {
     diagnostics.note(status.line, `the document has the status \`${clip(status.name)}\`, but its open tasks run`);
   }
 }

@@ -31,7 +31,9 @@ export function reportUnknownStatus(draft: Draft, word: string, diagnostics: Dia
   const flag = `--read-status '${clip(word)}=done' (or =open, =postponed)`;
   if (diagnostics.isPerTask) {
     diagnostics.taskProblem(draft, status, `write \`To Do\` to start it, or \`Done\` or \`On hold\`, or use ${flag}`);
-  } else diagnostics.note(draft.line, `${status} is read as open; to change that, use ${flag}`);
+  } else {
+    diagnostics.note(draft.line, `${status} is read as open; to change that, use ${flag}`);
+  }
 }
 
 function normalize(word: string): string {

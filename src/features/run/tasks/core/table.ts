@@ -62,12 +62,17 @@ export function readTable(all: readonly Row[], options: ReadOptions, diagnostics
       const value = (cells[i] ?? '').trim().replace(/^'(?=[-+=@>])/, '');
       const key = normalizeFieldName(name);
       // Skip a bare number in an Estimate column, which means story points and not a duration.
-      if (key === 'estimate' && value !== '' && !/\d\s*(?:ms|s|min|m|h|d)$/i.test(value)) reader.skip(name);
-      else if (key === 'checks') fields.push([name, value.split('\n').filter((one) => one.trim() !== '')]);
-      else if (key === 'claims' || key === 'allow' || key === 'capabilities') {
+      if (key === 'estimate' && value !== '' && !/\d\s*(?:ms|s|min|m|h|d)$/i.test(value)) {
+        reader.skip(name);
+      } else if (key === 'checks') {
+        fields.push([name, value.split('\n').filter((one) => one.trim() !== '')]);
+      } else if (key === 'claims' || key === 'allow' || key === 'capabilities') {
         fields.push([name, value.replaceAll(/[\n;]/g, ',')]);
-      } else if (key === 'given' && /^(?:true|false)$/i.test(value)) fields.push([name, value.toLowerCase() === 'true']);
-      else fields.push([name === '' ? `column ${i + 1}` : name, value]);
+      } else if (key === 'given' && /^(?:true|false)$/i.test(value)) {
+        fields.push([name, value.toLowerCase() === 'true']);
+      } else {
+        fields.push([name === '' ? `column ${i + 1}` : name, value]);
+      }
     });
     const hasTitle = fields.some(([name, value]) => value !== '' && isHeader([name]));
     if (hasTitle) reader.addFields(fields, line);

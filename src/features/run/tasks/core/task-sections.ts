@@ -124,8 +124,9 @@ function findCriteria({ blocks, lines }: Outline): Map<Block, Block | undefined>
       while ((above.at(-1)?.level ?? 0) >= block.level) above.pop();
       isCriteria = CRITERIA.test(block.title);
       if (!isCriteria) above.push(block);
-    } else if (block.kind !== 'item') isCriteria = CRITERIA.test(lines[block.end - 1]!.slice(0, 100));
-    else if ((isCriteria || CRITERIA.test(block.title.slice(0, 100))) && boxesIn([block]).length > 0) {
+    } else if (block.kind !== 'item') {
+      isCriteria = CRITERIA.test(lines[block.end - 1]!.slice(0, 100));
+    } else if ((isCriteria || CRITERIA.test(block.title.slice(0, 100))) && boxesIn([block]).length > 0) {
       found.set(block, above.at(-1));
     }
   }
@@ -188,8 +189,9 @@ function checklistTitles({ blocks, lines }: Outline): Map<Block, string[]> {
       while ((above.at(-1)?.level ?? 0) >= block.level) above.pop();
       above.push(block);
       label = '';
-    } else if (block.kind === 'text') label = lines[block.end - 1]!.slice(0, 100);
-    else if (boxesIn([block]).length > 0) {
+    } else if (block.kind === 'text') {
+      label = lines[block.end - 1]!.slice(0, 100);
+    } else if (boxesIn([block]).length > 0) {
       const isBoundary = ({ level, title }: Block): boolean =>
         level === 1 || (phaseIn(title) !== null && !CRITERIA_TITLE.test(title));
       const headings = above.slice(above.findLastIndex(isBoundary) + 1).map(({ title }) => title.slice(0, 200));
@@ -227,8 +229,9 @@ function sectionToItem({ heading, blocks }: Section): Block {
   const named = stateNamed(/(?:[([]| [-–—] )(\w{4,12})[)\]]?\W{0,4}$/.exec(heading.title.slice(-40))?.[1] ?? '');
   const steps = boxesIn(blocks).map(({ title }) => parseMarkers(title).state);
   let state = marks.state;
-  if (state === 'open' && named === 'done') state = named;
-  else if (marks.box === null && steps.includes('done') && steps.every((one) => one === 'done' || one === 'cancelled')) {
+  if (state === 'open' && named === 'done') {
+    state = named;
+  } else if (marks.box === null && steps.includes('done') && steps.every((one) => one === 'done' || one === 'cancelled')) {
     state = 'done';
   }
   return { ...heading, kind: 'item', title: `[${BOXES[state]}] ${marks.title}`, end, children: [] };

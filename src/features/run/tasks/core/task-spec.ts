@@ -65,8 +65,9 @@ function readFields(draft: Draft, { id, needs, directory, claimsFrom }: Resolved
   for (const claim of claims) {
     const glob = compileGlob(claim);
     const todo = `write paths relative to ${claimsFrom || 'the repository root'}, such as src/parser/**`;
-    if (!glob.ok) diagnostics.problem(line, `the claim \`${clip(claim)}\` ${glob.why}`, todo);
-    else if (/[*/]\S*\s+\S*[*/]|;/.test(claim)) {
+    if (!glob.ok) {
+      diagnostics.problem(line, `the claim \`${clip(claim)}\` ${glob.why}`, todo);
+    } else if (/[*/]\S*\s+\S*[*/]|;/.test(claim)) {
       diagnostics.note(line, `\`${clip(claim)}\` is one claim; separate several with commas`);
     }
   }
@@ -115,7 +116,9 @@ export function readListField(value: unknown, key: keyof typeof LIST_BOUNDS, lin
       diagnostics.problem(line, `\`${key}\` has an entry that is not a string`, 'write a list of strings');
     } else if (entry.length > lengthMax) {
       diagnostics.problem(line, `an entry of \`${key}\` has ${entry.length} characters, at most ${lengthMax}`, 'shorten it');
-    } else found.push(unquote(withoutControls(entry).replaceAll('\u00a0', ' ')));
+    } else {
+      found.push(unquote(withoutControls(entry).replaceAll('\u00a0', ' ')));
+    }
   }
   return found.filter((entry) => entry !== '');
 }
@@ -168,8 +171,9 @@ const unitMs: Readonly<Record<string, number>> = { ms: 1, s: 1_000, m: 60_000, m
 function readEstimate(value: unknown, line: number, diagnostics: Diagnostics): number {
   if (value === undefined || value === null || value === '') return 0;
   let total = 0;
-  if (typeof value === 'number') total = value;
-  else {
+  if (typeof value === 'number') {
+    total = value;
+  } else {
     const text = typeof value === 'string' ? value.toLowerCase().replace(/\s+/g, '') : '';
     if (!/^(\d{1,9}(ms|s|min|m|h|d)){1,5}$/.test(text)) total = Number.NaN;
     else for (const [, count, unit] of text.matchAll(/(\d+)(ms|s|min|m|h|d)/g)) total += Number(count) * unitMs[unit!]!;

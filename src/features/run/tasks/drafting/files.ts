@@ -72,8 +72,9 @@ export async function checkOutput(cwd: string, from: string, out: string, force:
       next: 'choose another file with --out',
     });
   }
-  if (existing?.isFile() === false)
+  if (existing?.isFile() === false) {
     return refuse({ kind: 'usage', what: `${out} is not a regular file`, next: 'choose another file with --out' });
+  }
   if (!force && (await lstat(path).catch(() => null)) !== null) {
     return refuse({
       kind: 'usage',

@@ -119,8 +119,9 @@ function compareTests(
   for (const { before: was, after: is } of pairVerdicts(before, after)) {
     if (is?.state !== 'fail' || was?.state === 'fail' || isUnstable(check, is.name, flaky)) continue;
     // `was` is null for a new test, whose failure counts only if the check as a whole fails.
-    if (was !== null) violations.add('test-failed', `${check}: ${is.name}`);
-    else if (after.status !== 'green') {
+    if (was !== null) {
+      violations.add('test-failed', `${check}: ${is.name}`);
+    } else if (after.status !== 'green') {
       violations.add('test-failed', `${check}: ${is.name} (${unreached.has(is.name) ? 'not reached before' : 'new'})`);
     }
   }

@@ -123,7 +123,9 @@ export function previousFailures(
     if (now?.state === 'fail') {
       if (old.state === 'pass') broken.push(old.name);
       else if (passes) masked.push(old.name);
-    } else if (old.state === 'pass' && now?.state !== 'pass' && passes && previous.tests !== null) notRun.push(old.name);
+    } else if (old.state === 'pass' && now?.state !== 'pass' && passes && previous.tests !== null) {
+      notRun.push(old.name);
+    }
   }
 
   const onlyEdited = masked.length === 1 ? 'passes only in its edited version' : 'pass only in their edited version';

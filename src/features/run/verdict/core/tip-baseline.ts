@@ -80,7 +80,9 @@ export function gatedTasks(run: work.RunRecord, tasks: Iterable<work.TaskRecord>
     const repairs = checksToImprove(run, spec).some((name) => unusable.some(({ check }) => check === name));
     if (repairs || needed.has(spec.id) || spec.allow?.includes('unusable-check') === true) {
       for (const id of spec.needs) needed.add(id);
-    } else gated.add(spec.id);
+    } else {
+      gated.add(spec.id);
+    }
   }
   return gated;
 }

@@ -31,8 +31,9 @@ async function withoutTypes(path: string, text: string): Promise<string> {
 
   let result = '';
   const visit = (node: ts.Node): void => {
-    if (!isType(node)) compiler.forEachChild(node, visit);
-    else if (node.pos >= result.length) {
+    if (!isType(node)) {
+      compiler.forEachChild(node, visit);
+    } else if (node.pos >= result.length) {
       result += text.slice(result.length, node.pos) + text.slice(node.pos, node.end).replaceAll(/[^\n]/g, ' ');
     }
   };

@@ -186,8 +186,9 @@ class NodeCollector implements Collector {
       if (target === undefined) return [];
       const length = lineLengths.reduce((sum, each) => sum + each + 1, -1);
       const isStale = (data!.sourcesContent?.[index] ?? target.text) !== target.text;
-      if (isStale || length !== scriptLength(script)) target.isTransformed = true;
-      else {
+      if (isStale || length !== scriptLength(script)) {
+        target.isTransformed = true;
+      } else {
         record(target, generatedOffsets(data!.mappings, lineLengths, index), (offset) => wasExecuted(script, offset), testFile);
       }
       return [target];

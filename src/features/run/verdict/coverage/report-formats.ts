@@ -57,10 +57,13 @@ function parseXml(xml: string): ReportedFile[] {
   parser.on('opentag', ({ name: tag, attributes }) => {
     const { name = '', filename, path } = attributes;
     isInSource = tag === 'source';
-    if (tag === 'package') javaPackage = name;
-    else if (tag === 'class' && filename !== undefined) files.push({ name: filename, bases, counts: [] });
-    else if (tag === 'file') files.push({ name: path ?? name, bases, counts: [] });
-    else if (tag === 'sourcefile') {
+    if (tag === 'package') {
+      javaPackage = name;
+    } else if (tag === 'class' && filename !== undefined) {
+      files.push({ name: filename, bases, counts: [] });
+    } else if (tag === 'file') {
+      files.push({ name: path ?? name, bases, counts: [] });
+    } else if (tag === 'sourcefile') {
       files.push({ name: javaPackage === '' ? name : `${javaPackage}/${name}`, bases: null, counts: [] });
     } else if (tag === 'line') {
       const count = attributes.hits ?? attributes.ci ?? (attributes.type === 'method' ? undefined : attributes.count);

@@ -36,9 +36,11 @@ export function pythonFunctions(source: string): SourceFunction[] {
       while ((statements[at + 1]?.indent.length ?? 0) > indent.length) at += 1;
     }
 
-    if (name === undefined) for (const use of line.matchAll(/^@(\w+)|\b(\w+)\(/g)) calledOnLoad.add(use[1] ?? use[2]!);
-    else if (isClass !== undefined) classes.push({ name, indent });
-    else {
+    if (name === undefined) {
+      for (const use of line.matchAll(/^@(\w+)|\b(\w+)\(/g)) calledOnLoad.add(use[1] ?? use[2]!);
+    } else if (isClass !== undefined) {
+      classes.push({ name, indent });
+    } else {
       const colon = start + headerEnd(line);
       // The first statement of the body, or null if the body is on the `def` line.
       const block = first <= at ? statements[first]! : null;

@@ -74,9 +74,11 @@ function signatureAt(code: string, from: number): { open: number; parameters: st
       };
     }
 
-    if (char === '<') angles += 1;
-    else if (char === '>' && code[at - 1] !== '-') angles -= 1;
-    else if ('([{'.includes(char)) {
+    if (char === '<') {
+      angles += 1;
+    } else if (char === '>' && code[at - 1] !== '-') {
+      angles -= 1;
+    } else if ('([{'.includes(char)) {
       const start = at;
       at = closingBracket(code, at);
       if (char === '(' && angles === 0) parameters ??= { start, end: at + 1 };

@@ -82,8 +82,9 @@ export async function readChangedSources(
       notReverted.push(`${path} is ${kind}`);
       continue;
     }
-    if (renamedFrom !== undefined) notReverted.push(`the rename to ${path} cannot be reverted`);
-    else if (old !== null && after !== null && old.mode !== after.mode) {
+    if (renamedFrom !== undefined) {
+      notReverted.push(`the rename to ${path} cannot be reverted`);
+    } else if (old !== null && after !== null && old.mode !== after.mode) {
       notReverted.push(`the mode of ${path} cannot be reverted`);
     }
 

@@ -102,7 +102,9 @@ export class FaultRunner {
         // Another check's tests may still load, and notice.
         unbuildable = outcome;
         passed.add(stage.check);
-      } else return outcome;
+      } else {
+        return outcome;
+      }
     }
     return unbuildable ?? { result: 'survived' };
   }

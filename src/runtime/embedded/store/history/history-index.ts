@@ -38,7 +38,9 @@ export function addInputKeys({ input, causation }: JournalInput, keys: Set<strin
     for (const key of [id, correlation, cause, idempotencyKey]) if (typeof key === 'string') keys.add(key);
     if (typeof idempotencyKey === 'string') keys.add(splitScopedKey(idempotencyKey).key);
     if (input.envelope.type === 'flow.intent.transfer.v1') addTransferKeys(input.envelope.data, keys);
-  } else if ('key' in input) addIds(input.key, keys);
+  } else if ('key' in input) {
+    addIds(input.key, keys);
+  }
 }
 
 /**

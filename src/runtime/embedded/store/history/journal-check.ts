@@ -151,8 +151,9 @@ export class JournalCheck {
     }
     if (row.class === 0) this.#counts.commits += 1;
     for (const [position, part] of parts.entries()) {
-      if (part.content !== null) this.#applyPart(part, digests.index);
-      else {
+      if (part.content !== null) {
+        this.#applyPart(part, digests.index);
+      } else {
         this.#counts.erasedParts += 1;
         this.#unexplainedErasures.set([row.incarnation, row.sequence, row.class, position].join(), digests.index);
       }

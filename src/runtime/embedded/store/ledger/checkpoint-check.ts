@@ -54,7 +54,9 @@ export class CheckpointCheck {
       if (equalBytes(root, range.root())) {
         this.checkpoint = note;
         this.signed = size;
-      } else report('signs a different root: the entries up to here are not those that were signed');
+      } else {
+        report('signs a different root: the entries up to here are not those that were signed');
+      }
     }
   }
 

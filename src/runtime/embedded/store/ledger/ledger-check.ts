@@ -507,7 +507,9 @@ class CheckpointNotesCheck {
       if (opened === null) return;
       if (seen === undefined) {
         this.#report(0, 'checkpoint', 'the checkpoint that the witness keeps has no valid countersignature');
-      } else this.witnessed = { by: seen.name, size: opened.checkpoint.size, at: seen.at };
+      } else {
+        this.witnessed = { by: seen.name, size: opened.checkpoint.size, at: seen.at };
+      }
     } else if (this.#countersigned) {
       // The witness may have countersigned this ledger for the first time since it was read, so read it again.
       if (readWitness(path)?.logs.some(({ origin }) => origin === this.#origin) === true) return;

@@ -54,13 +54,19 @@ export class LedgerPruning {
   next(entry: StoredEntry, isDamaged: boolean): boolean {
     // Pruning a tampered entry would destroy the evidence, and the ledger would pass verification again. An entry's time starts
     // at byte 16 of its header.
-    if (isDamaged) this.#counts.keptDamaged += 1;
-    else if (Number(asBuffer(entry.header).readBigUInt64BE(16)) >= this.#before) return false;
-    else if (isNeededToVerify(entry)) this.#considerNeeded(entry);
-    else if (this.#provesErasure(entry)) return true;
-    else if (this.#storage.isMemory === true && mayProveMemoryErasure(entry)) return true;
-    else if (this.#mentionsUnfinishedWork(entry)) this.#counts.keptOpen += 1;
-    else {
+    if (isDamaged) {
+      this.#counts.keptDamaged += 1;
+    } else if (Number(asBuffer(entry.header).readBigUInt64BE(16)) >= this.#before) {
+      return false;
+    } else if (isNeededToVerify(entry)) {
+      this.#considerNeeded(entry);
+    } else if (this.#provesErasure(entry)) {
+      return true;
+    } else if (this.#storage.isMemory === true && mayProveMemoryErasure(entry)) {
+      return true;
+    } else if (this.#mentionsUnfinishedWork(entry)) {
+      this.#counts.keptOpen += 1;
+    } else {
       const last = this.#ranges.at(-1);
       if (last?.to === entry.index) last.to += 1;
       else this.#ranges.push({ from: entry.index, to: entry.index + 1 });

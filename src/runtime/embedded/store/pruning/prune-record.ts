@@ -128,8 +128,9 @@ export function keptRows(
   let removedBytes = 0;
   for (const row of rows) {
     time = journalRowTime(row) ?? time;
-    if (time >= before || mentionsOpenWork(row, open)) kept.push(row);
-    else {
+    if (time >= before || mentionsOpenWork(row, open)) {
+      kept.push(row);
+    } else {
       removed = removed + 1;
       removedBytes = removedBytes + row.inputs.length + row.writes.length;
     }

@@ -205,8 +205,9 @@ function usageParser(state: MutableUsage): (line: string) => void {
     if (text(event.parent_tool_use_id) !== null) return; // a sub-agent's message counts for usage only
     recordModel(state, message.model);
     state.error = null;
-    if (text(event.error) === null) for (const part of content) recordMessage(state, object(part)?.text);
-    else {
+    if (text(event.error) === null) {
+      for (const part of content) recordMessage(state, object(part)?.text);
+    } else {
       recordError(state, object(content[0])?.text ?? event.error, {
         kind: CLAUDE_REFUSALS.get(event.error) ?? null,
         ...(event.error === 'cloud_credential_error' && { isCloudLogin: true }),

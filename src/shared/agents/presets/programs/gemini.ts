@@ -129,7 +129,9 @@ function usageParser(state: MutableUsage): (line: string) => void {
       if (event.type === 'message' && event.role === 'assistant' && typeof event.content === 'string') {
         streamedText = event.delta === true ? `${streamedText}${event.content}`.slice(-BLOCK_CHARS_MAX) : event.content;
         recordMessage(state, streamedText);
-      } else streamedText = '';
+      } else {
+        streamedText = '';
+      }
       if (event.type === 'error' && event.severity === 'error') recordError(state, event.message, { isOwn: true });
       if (event.type === 'init' || event.type === 'result') applyResult(event);
       if (event.type === 'result') state.saidDone = event.status === 'success';
@@ -201,8 +203,11 @@ function eventTranscriber(sink: Sink): (event: Fields) => void {
       // Gemini does not register tools that were not approved, so `tool_not_registered` is a denial too.
       if (error.type === 'policy_violation' || error.type === 'tool_not_registered') sink.add({ type: 'denial', ...result });
       else sink.add({ type: 'tool-result', ok: event.status === 'success', ...result });
-    } else if (event.type === 'error') sink.add({ type: 'error', text: asText(event.message) });
-    else if (event.type === 'result' && event.status === 'error') sink.add({ type: 'error', text: asText(error.message) });
+    } else if (event.type === 'error') {
+      sink.add({ type: 'error', text: asText(event.message) });
+    } else if (event.type === 'result' && event.status === 'error') {
+      sink.add({ type: 'error', text: asText(error.message) });
+    }
   };
 }
 

@@ -133,8 +133,9 @@ function usageParser(state: MutableUsage): (line: string) => void {
     if (event.type !== 'result') return;
     state.saidDone = event.is_error !== true;
     const error = text(object(event.error)?.message) ?? text(event.subtype) ?? '';
-    if (error.startsWith('No auth type is selected')) recordError(state, error, { kind: 'login' });
-    else if (!state.saidDone) {
+    if (error.startsWith('No auth type is selected')) {
+      recordError(state, error, { kind: 'login' });
+    } else if (!state.saidDone) {
       recordError(state, error, error.includes('API Error') ? { status: leadingStatus(error) } : { isOwn: true });
     }
   };

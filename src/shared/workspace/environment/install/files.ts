@@ -78,8 +78,9 @@ export async function projectFiles(top: string): Promise<string[]> {
     if (at % 100 === 99) await setImmediate();
     for (const entry of entriesIn(join(top, directory))) {
       const path = directory === '' ? entry.name : `${directory}/${entry.name}`;
-      if (!entry.isDirectory()) files.push(path);
-      else if (entry.name !== 'node_modules' && entry.name !== '.git' && depth < DEPTH_MAX && queue.length <= DIRECTORIES_MAX) {
+      if (!entry.isDirectory()) {
+        files.push(path);
+      } else if (entry.name !== 'node_modules' && entry.name !== '.git' && depth < DEPTH_MAX && queue.length <= DIRECTORIES_MAX) {
         queue.push({ directory: path, depth: depth + 1 });
       }
     }

@@ -53,8 +53,9 @@ export async function nodeProjects({ clone, files }: InstallContext): Promise<No
   const projects: (NodeProject & { members: string[]; includes(directory: string): boolean })[] = [];
   for (const directory of directories.toSorted((a, b) => a.length - b.length || (a < b ? -1 : 1))) {
     const owner = projects.findLast((project) => project.includes(directory));
-    if (owner !== undefined) owner.members.push(directory);
-    else if (!/(^|\/)(_{0,2}fixtures?_{0,2}|testdata|vendor)(\/|$)/.test(directory)) {
+    if (owner !== undefined) {
+      owner.members.push(directory);
+    } else if (!/(^|\/)(_{0,2}fixtures?_{0,2}|testdata|vendor)(\/|$)/.test(directory)) {
       const manifest = parseObject(await readCheckoutText(clone, join(directory, 'package.json'))) ?? {};
       const workspace = await readCheckoutText(clone, join(directory, 'pnpm-workspace.yaml'));
       const globs =
@@ -127,8 +128,9 @@ export async function readDeclared(top: string, project: NodeProject): Promise<D
       const path = posix.join(directory, local[2]!).replace(/\/$/, '').replace(/^\.$/, '');
       // An absolute path means the same from any directory, so nothing has to be copied.
       if (/^[/~]/.test(local[2]!)) continue;
-      if (/^\.\.(\/|$)/.test(path)) outside.push(local[0]);
-      else if (!(await addFile(path)) && existsSync(join(top, path, 'package.json'))) {
+      if (/^\.\.(\/|$)/.test(path)) {
+        outside.push(local[0]);
+      } else if (!(await addFile(path)) && existsSync(join(top, path, 'package.json'))) {
         directories.add(path);
         // npm links a local directory, but the other package managers copy it and so need its files.
         if (project.manager !== 'npm' && local[1] !== 'link' && path !== project.root) await addDirectory(path);

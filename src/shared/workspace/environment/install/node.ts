@@ -201,8 +201,9 @@ async function vendoredAmong({ clone, files }: InstallContext, projects: readonl
   const found: NodeProject[] = [];
   for (const project of projects) {
     const committed = await readdir(join(clone, project.root, 'node_modules')).catch((): string[] => []);
-    if (files.includes(join(project.root, '.pnp.cjs'))) found.push(project);
-    else if (committed.length > 0) {
+    if (files.includes(join(project.root, '.pnp.cjs'))) {
+      found.push(project);
+    } else if (committed.length > 0) {
       const names = requiredDependencies(parseObject(await readCheckoutText(clone, join(project.root, 'package.json'))));
       if (names.length > 0 && names.every((name) => committed.includes(name.split('/')[0]!))) found.push(project);
     }

@@ -17,8 +17,9 @@ export async function messagesCommand(flags: Parsed, surface: Surface): Promise<
   const [q] = flags.words;
   const filter = readMessageFilter(flags);
   const limit = flags.number('limit') ?? 50;
-  if (q !== undefined && filter.q !== undefined)
+  if (q !== undefined && filter.q !== undefined) {
     throw new ProblemError({ kind: 'usage', what: 'pass either a text or --search', next: 'skein help messages' });
+  }
   const page = await search(flags, surface, q === undefined ? filter : { ...filter, q }, limit);
   const { items, next } = page;
   const notes = page.notes.map(hideLogins);

@@ -56,8 +56,9 @@ export async function sendCommand(flags: Parsed, surface: Surface): Promise<Exit
       if (!waits) return 0;
     }
     const result = await connection.request({ op: 'result', id: own });
-    if (streams && json) surface.stdout.write(`${JSON.stringify({ type: 'result', result })}\n`);
-    else {
+    if (streams && json) {
+      surface.stdout.write(`${JSON.stringify({ type: 'result', result })}\n`);
+    } else {
       emit(surface, json, { ...sent, result }, () =>
         (result === null ? 'done' : JSON.stringify(result, null, 2)).split('\n').map(clean),
       );

@@ -14,18 +14,20 @@ export async function signalCommand(flags: Parsed, surface: Surface): Promise<Ex
   const [word, name, text = '{}'] = flags.words;
   const id = unwrap(messageId(word, 'signal'));
   if (flags.on('status')) {
-    if (name !== undefined)
+    if (name !== undefined) {
       throw new ProblemError({
         kind: 'usage',
         what: '--status sends no signal, so it takes only the id',
         next: 'skein help signal',
       });
+    }
     return withFleet('signal', flags, surface, async (connection) =>
       printMessage(connection, await addressedId(connection, id, flags), surface, json),
     );
   }
-  if (name === undefined)
+  if (name === undefined) {
     throw new ProblemError({ kind: 'usage', what: 'skein signal needs the name of a signal', next: 'skein help signal' });
+  }
   const data = unwrap(await jsonArgument(text));
   return withFleet('signal', flags, surface, async (connection) => {
     const fleet = connection.fleet.name;

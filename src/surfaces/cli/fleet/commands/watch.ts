@@ -38,8 +38,9 @@ export async function watchCommand(flags: Parsed, surface: Surface): Promise<Exi
   for (const directory of directories) {
     const isClustered = settings.cluster.store !== undefined;
     const fleet = await createWatchFleet(resolve(surface.cwd, directory), directories.length, isClustered, log, flags, surface);
-    if (fleets.some(({ home }) => home === fleet.home))
+    if (fleets.some(({ home }) => home === fleet.home)) {
       throw new ProblemError({ kind: 'usage', what: `${directory} is named twice`, next: 'name it once' });
+    }
     fleets.push(fleet);
   }
   for (const name of removeTokens(process.env)) log({ kind: 'warning', detail: `agents do not get ${name}: it holds the token` });

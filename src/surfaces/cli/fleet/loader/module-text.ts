@@ -121,11 +121,14 @@ export class ModuleText {
       i += 1;
     };
     if (kind === 'import' && tokens[i]?.type === 'IdentifierName') readBinding('default');
-    if (this.#tokenText(i) === '*') readBinding('*');
-    else if (this.#tokenText(i) === '{') {
+    if (this.#tokenText(i) === '*') {
+      readBinding('*');
+    } else if (this.#tokenText(i) === '{') {
       for (i += 1; i < tokens.length && this.#tokenText(i) !== '}';) readBinding(unquoted(this.#tokenText(i)));
       i += 1;
-    } else if (bindings.length === 0) return null;
+    } else if (bindings.length === 0) {
+      return null;
+    }
     const hasSource = this.#tokenText(i) === 'from' && tokens[i + 1]?.type === 'StringLiteral';
     if (i > tokens.length || (!hasSource && kind === 'import')) return null;
     const specifier = hasSource ? unquoted(this.#tokenText(i + 1)) : null;

@@ -39,7 +39,9 @@ export function withoutTypeImports(code: string, text: ModuleText, path: string,
     const allUnneeded = unneeded.length === bindings.length;
     // If no binding is needed, the whole declaration is removed, provided that the module is missing or some binding is a type.
     // If all are values, the declaration stays, so that the module is still evaluated, as in Node.
-    if (allUnneeded && (target().kind === 'missing' || bindings.some(isType))) removed.push(declaration);
+    if (allUnneeded && (target().kind === 'missing' || bindings.some(isType))) {
+      removed.push(declaration);
+    }
     // Single bindings are removed if others are needed, or if the module is not a TypeScript ES module. Only types and bindings
     // in braces are removed.
     else if (!allUnneeded || target().kind === 'other') {

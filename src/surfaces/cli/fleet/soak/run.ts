@@ -142,10 +142,13 @@ class Soak {
       const sampleAt = (seconds * (this.#samples.length + 1)) / samples;
       const next = Math.min(inputAt, killAt, sampleAt);
       const waitMs = origin + 1000 * next - performance.now();
-      if (waitMs > 0) await sleep(Math.min(waitMs, PAUSE_MS_MAX));
-      else if (next === sampleAt) await this.#sample();
-      else if (next === inputAt) this.#process.send(tracker.next(performance.now()));
-      else {
+      if (waitMs > 0) {
+        await sleep(Math.min(waitMs, PAUSE_MS_MAX));
+      } else if (next === sampleAt) {
+        await this.#sample();
+      } else if (next === inputAt) {
+        this.#process.send(tracker.next(performance.now()));
+      } else {
         await this.#restart();
         origin = performance.now() - 1000 * next;
       }

@@ -104,12 +104,13 @@ function resolveLeaseSource(
   source: string | undefined,
   { cwd }: Surface,
 ): { readonly home: string } | { readonly command: string } {
-  if (source === undefined)
+  if (source === undefined) {
     throw new ProblemError({
       kind: 'usage',
       what: '`lease follow` requires a directory or a command, or --nats',
       next: FOLLOW_EXAMPLE,
     });
+  }
   const other = resolve(cwd, source);
   if (existsSync(other)) return { home: existsSync(join(other, '.git')) ? join(other, '.skein') : other };
   if (source.includes(' ')) return { command: source };

@@ -73,8 +73,9 @@ export async function meshCommand(flags: Parsed, surface: Surface): Promise<Exit
   unwrap(checkFlags(ACTIONS.includes(action) ? action : 'status', flags)); // a sentence accepts the same flags as `status`
   switch (action) {
     case 'members':
-      if (first !== undefined)
+      if (first !== undefined) {
         throw new ProblemError({ kind: 'usage', what: `unexpected argument "${first}"`, next: 'skein mesh members' });
+      }
       return (await import('../members.ts')).listMembers(flags, surface);
     case 'revoke':
       if (first === undefined) {
@@ -86,16 +87,19 @@ export async function meshCommand(flags: Parsed, surface: Surface): Promise<Exit
       }
       return (await import('../members.ts')).revokeKeys(words, flags, surface);
     case 'clear':
-      if (words.length !== 1)
+      if (words.length !== 1) {
         throw new ProblemError({ kind: 'usage', what: 'clear needs one contract', next: 'skein mesh members' });
+      }
       return (await import('../members.ts')).clearValues(first!, flags, surface);
     case 'register':
-      if (words.length !== 2)
+      if (words.length !== 2) {
         throw new ProblemError({ kind: 'usage', what: 'register needs a name and a URL', next: 'skein mesh --help' });
+      }
       return (await import('../function-members.ts')).registerFunction(first!, words[1]!, flags, surface);
     case 'public-key':
-      if (first !== undefined)
+      if (first !== undefined) {
         throw new ProblemError({ kind: 'usage', what: `unexpected argument "${first}"`, next: 'skein mesh public-key' });
+      }
       return (await import('../function-members.ts')).printPublicKey(flags, surface);
     case 'token':
       return (await import('../member-token.ts')).createMemberToken(flags, surface);
@@ -118,8 +122,9 @@ export async function meshCommand(flags: Parsed, surface: Surface): Promise<Exit
     case 'daily':
     case 'kpis':
       if ((await memberCommandsIfFleet(flags, surface)) === null) return askMesh({ verb: action }, flags, surface);
-      if (first !== undefined)
+      if (first !== undefined) {
         throw new ProblemError({ kind: 'usage', what: `unexpected argument "${first}"`, next: `skein mesh ${action}` });
+      }
       return (await import('../member-reports.ts')).printReport(action, flags, surface);
     case 'incidents':
       return askMesh({ verb: action }, flags, surface);
@@ -150,8 +155,9 @@ export async function meshCommand(flags: Parsed, surface: Surface): Promise<Exit
     case 'thaw': {
       const members = await memberCommandsIfFleet(flags, surface);
       if (members === null) return askMesh({ verb: action, target: normalizeMeshTarget(first) ?? 'mesh' }, flags, surface);
-      if (words.length > 1)
+      if (words.length > 1) {
         throw new ProblemError({ kind: 'usage', what: `unexpected argument "${words[1]}"`, next: 'skein help mesh' });
+      }
       return members.changeMembers(action === 'thaw' ? 'heal' : 'quarantine', first, flags, surface);
     }
     case 'calibrate':
@@ -198,8 +204,9 @@ export async function meshCommand(flags: Parsed, surface: Surface): Promise<Exit
     }
     case 'jobs': {
       const job = Number(first ?? 0);
-      if (!Number.isInteger(job))
+      if (!Number.isInteger(job)) {
         throw new ProblemError({ kind: 'usage', what: `invalid job number "${first}"`, next: 'skein mesh jobs' });
+      }
       return askMesh(first === undefined ? { verb: 'jobs' } : { verb: 'job', job }, flags, surface);
     }
     case 'answer':
@@ -243,8 +250,9 @@ export async function meshCommand(flags: Parsed, surface: Surface): Promise<Exit
       return report(path(surface.cwd, first ?? 'mesh-report.html'), json, surface);
     case 'backup':
     case 'restore':
-      if (first === undefined)
+      if (first === undefined) {
         throw new ProblemError({ kind: 'usage', what: `${action} needs a file`, next: `skein mesh ${action} mesh.backup` });
+      }
       if (action === 'restore' && !meshIsLive(findProjectRoot(surface.cwd))) {
         return restore(path(surface.cwd, first), json, surface);
       }

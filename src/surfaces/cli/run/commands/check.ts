@@ -12,11 +12,13 @@ const STAGES = { baseline: 'running the checks on the base', change: 'running th
 
 export async function checkCommand(flags: Parsed, surface: Surface): Promise<ExitCode | Reply> {
   const isMarkdown = flags.on('markdown');
-  if (isMarkdown && flags.on('json'))
+  if (isMarkdown && flags.on('json')) {
     throw new ProblemError({ kind: 'usage', what: '--markdown cannot be combined with --json', next: 'remove one of them' });
+  }
   // An unset shell variable must not silently select the working tree.
-  if (flags.words[0] === '')
+  if (flags.words[0] === '') {
     throw new ProblemError({ kind: 'usage', what: 'the argument is empty', next: 'name a branch, a commit or a range' });
+  }
   const interrupt = new AbortController();
   const stopListening = surface.onSignal(() => interrupt.abort());
   const onStage = (stage: keyof typeof STAGES): void => {

@@ -19,12 +19,13 @@ export async function contextCommand(given: Parsed, surface: Surface): Promise<R
   const { view } = reading;
   const { run, base } = view.run.spec;
   if (flags.on('prefix')) {
-    if (task !== null)
+    if (task !== null) {
       throw new ProblemError({
         kind: 'usage',
         what: '--prefix takes no task: all tasks share it',
         next: `skein context ${run} --prefix`,
       });
+    }
     const prefixes = await sharedPromptPrefixes(runs.repository, view);
     if (prefixes === null) {
       const what = `the base commit ${base} of run ${run} is no longer in this repository`;

@@ -38,8 +38,9 @@ export async function initCommand(flags: Parsed, surface: Surface): Promise<Exit
   } catch (error) {
     const { code, message } = error as NodeJS.ErrnoException;
     const exists = (await lstat(path).catch(() => null)) !== null;
-    if (code !== 'EEXIST' && !exists)
+    if (code !== 'EEXIST' && !exists) {
       throw new ProblemError({ kind: 'missing', what: `skein.yaml cannot be written: ${message}`, next: 'skein init --print' });
+    }
     const changes = changedLines(await readFile(path, 'utf8').catch(() => ''), text);
     const more = changes.length > LINES_MAX ? [`and ${changes.length - LINES_MAX} more lines`] : [];
     throw new ProblemError({

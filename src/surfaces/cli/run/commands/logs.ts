@@ -163,8 +163,11 @@ async function* attemptsSoFar(
           outcome,
           note: isIncomplete ? 'the transcript is incomplete: Skein was killed or the disk was full' : null,
         };
-      } else if (isRunning) yield { ...key, role: 'agent', agent, outcome, events: [], note: null };
-      else yield { ...key, role: 'agent', agent, outcome, ...(await rebuildTranscript(task, attempt)) };
+      } else if (isRunning) {
+        yield { ...key, role: 'agent', agent, outcome, events: [], note: null };
+      } else {
+        yield { ...key, role: 'agent', agent, outcome, ...(await rebuildTranscript(task, attempt)) };
+      }
       const review = transcripts.read({ ...key, role: 'reviewer' }, view.run.spec.reviewer?.name ?? '');
       if (review !== null) yield { ...review, outcome, note: null };
     }

@@ -27,8 +27,9 @@ export async function prCommand(flags: Parsed, surface: Surface): Promise<Reply>
   const isPrinting = flags.on('print');
   const remote = flags.text('remote');
   const base = flags.text('base');
-  if (tasks.length > 0 && flags.on('each'))
+  if (tasks.length > 0 && flags.on('each')) {
     throw new ProblemError({ kind: 'usage', what: '--each takes no tasks', next: `skein pr ${run} --each` });
+  }
   const { forge } = isPrinting ? {} : unwrap(await skeinFile(runs.repository));
   const options = {
     ...(remote === null ? {} : { remote }),

@@ -37,8 +37,9 @@ export async function statusCommand(flags: Parsed, surface: Surface): Promise<Ex
 
 function dismissLoss(flags: Parsed, surface: Surface): Promise<Reply> {
   return operate(flags, surface, hostTarget(flags.words[0] ?? null), async (deployment) => {
-    if (deployment.kind !== 'postgres')
+    if (deployment.kind !== 'postgres') {
       throw new ProblemError({ kind: 'usage', what: '--dismiss-loss needs a cluster', next: 'pass --store' });
+    }
     const notes = await deployment.dismissLoss(surface.env['SKEIN_ON_BEHALF_OF']);
     return { document: { schema: 'skein.loss-dismissed.v1', notes }, text: () => notes.map((note) => clean(note)) };
   });

@@ -93,9 +93,11 @@ export const TASKS = new CachedSource<InboxItem>('the runs', 500, async (context
   for (const waiting of list.waiting.filter(({ run }) => listed.has(run))) {
     const { kind, run, task, latest, title, agent, detail, label, unchecked, filesTotal } = waiting;
     const about = { run, task, title, agent, since: iso(waiting.since) };
-    if (kind === 'question') questions.push({ ...about, question: detail });
-    else if (kind === 'change') changes.push(heldChange(waiting));
-    else {
+    if (kind === 'question') {
+      questions.push({ ...about, question: detail });
+    } else if (kind === 'change') {
+      changes.push(heldChange(waiting));
+    } else {
       reading.items.push({
         kind,
         id: `${run} ${task}`,

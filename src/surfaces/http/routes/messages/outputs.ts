@@ -63,7 +63,9 @@ export const OUTPUT_ROUTES: readonly Route[] = [
             cursor = number;
             if (types.length === 0 || types.includes(type)) {
               yield { id: number, data: { number, id, type, time: new Date(time).toISOString(), correlation, data } };
-            } else if (number === page.at(-1)!.number) yield { id: number };
+            } else if (number === page.at(-1)!.number) {
+              yield { id: number };
+            }
           }
         }
       })();

@@ -68,8 +68,9 @@ export async function gradleProjects(tree: Tree, files: ReadonlySet<string>, pat
     const hasWrapper = files.has(pathInDirectory(directory, 'gradlew'));
     const missing = hasWrapper ? await missingDistribution(tree, directory, env) : null;
     const wrapped = { ...project, tool: null, command: `./gradlew ${GRADLE_OPTIONS} --continue test` };
-    if (hasWrapper && missing === null) projects.push(wrapped);
-    else if (!hasWrapper || (await onPath('gradle', path))) {
+    if (hasWrapper && missing === null) {
+      projects.push(wrapped);
+    } else if (!hasWrapper || (await onPath('gradle', path))) {
       projects.push({ ...project, tool: 'gradle', command: `gradle ${GRADLE_OPTIONS} --continue test` });
     } else {
       const cause = `the Gradle wrapper has not downloaded ${missing}, and checks have no network`;

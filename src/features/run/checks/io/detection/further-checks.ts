@@ -171,9 +171,13 @@ function considerScript(context: DetectionContext, pkg: Package, script: string,
     );
   let reason = '';
   // `expandScript` leaves out commands that write files or query a registry, so an empty list points to one of those.
-  if (commands.length === 0 && !QUERIES_REGISTRY.test(pkg.scripts[script]!)) reason = 'writes files';
-  else if (commands.length === 0 || commands.some((command) => NEEDS_NETWORK.test(command))) reason = 'needs the network';
-  else if (NEEDS_SERVICE.test(script)) reason = 'may need a browser or a service';
+  if (commands.length === 0 && !QUERIES_REGISTRY.test(pkg.scripts[script]!)) {
+    reason = 'writes files';
+  } else if (commands.length === 0 || commands.some((command) => NEEDS_NETWORK.test(command))) {
+    reason = 'needs the network';
+  } else if (NEEDS_SERVICE.test(script)) {
+    reason = 'may need a browser or a service';
+  }
   // A test script is added only if no other check runs the tests, and if CI runs it or it has a usual name such as `test:unit`.
   else if (purpose === 'tests' && !areLinters) {
     const isTested =
@@ -184,7 +188,9 @@ function considerScript(context: DetectionContext, pkg: Package, script: string,
         ));
     if (isTested) reason = ALREADY_TESTED;
     else if (!isInCi && !/^(?:tests?[:_-])?(?:unit|specs?|ci|run)$/.test(script)) reason = 'no CI workflow runs it';
-  } else if (!isInCi && purpose !== 'types' && (!areLinters || hasStandardCheck('findings'))) reason = 'no CI workflow runs it';
+  } else if (!isInCi && purpose !== 'types' && (!areLinters || hasStandardCheck('findings'))) {
+    reason = 'no CI workflow runs it';
+  }
   if (reason === '') context.addScript(pkg, script);
   else context.notRun.add(context.nameOf(pkg, script), reason, purpose === 'tests' && !areLinters);
 }
@@ -252,11 +258,16 @@ async function considerCommand(context: DetectionContext, step: Step, wrapped: W
       ))
   ) {
     reason = ALREADY_TESTED;
-  } else if (isTests && NEEDS_SERVICE.test(command)) reason ||= 'may need a browser or a service';
-  else if (sameDirectory.some((check) => toolName(check.command) === toolName(command))) {
+  } else if (isTests && NEEDS_SERVICE.test(command)) {
+    reason ||= 'may need a browser or a service';
+  } else if (sameDirectory.some((check) => toolName(check.command) === toolName(command))) {
     reason ||= 'another check runs the same tool';
-  } else if (wrapped?.isFile !== true && !(await context.isInstalled(requiredProgram, directory))) reason ||= 'not installed';
-  if (reason !== '') context.notRun.add(name, reason, isTests);
+  } else if (wrapped?.isFile !== true && !(await context.isInstalled(requiredProgram, directory))) {
+    reason ||= 'not installed';
+  }
+  if (reason !== '') {
+    context.notRun.add(name, reason, isTests);
+  }
   // `source` identifies a check across edits of the workflow. It includes the tool's name: if a step switches tools, it counts as
   // a new check and not as a regression of the old one. An `optional` check is skipped if it cannot work on this machine.
   else {

@@ -114,8 +114,9 @@ async function readSettings(tree: Tree, directory: string): Promise<Settings> {
   // In pytest's order of precedence.
   let options: Readonly<Record<string, unknown>> | null = null;
   const ini = await read('pytest.ini');
-  if (ini !== null) options = iniSection(ini, 'pytest') ?? {};
-  else if (tools.pytest !== undefined || /^\[tool\.pytest/m.test(manifest ?? '')) {
+  if (ini !== null) {
+    options = iniSection(ini, 'pytest') ?? {};
+  } else if (tools.pytest !== undefined || /^\[tool\.pytest/m.test(manifest ?? '')) {
     options = table(table(tools.pytest).ini_options ?? tools.pytest);
   }
   options ??= iniSection(await read('tox.ini'), 'pytest') ?? iniSection(await read('setup.cfg'), 'tool:pytest');

@@ -112,10 +112,13 @@ export function expandScript(name: string, scripts: Readonly<Record<string, stri
       if (/^(?:echo\s[^$]*|true|:|date|pwd|clear|(?:node|npm) (?:-v|--version))$/.test(part)) continue;
       const nested = cwd === at ? calledScript(part) : null;
       if (nested === null || callStack.includes(nested) || callStack.length >= NESTING_MAX || (calls += 1) > CALLS_MAX) {
-        if (writesFiles(part)) notes.push(`left out of ${script}, it writes files: ${part}`);
-        else if (QUERIES_REGISTRY.test(part)) {
+        if (writesFiles(part)) {
+          notes.push(`left out of ${script}, it writes files: ${part}`);
+        } else if (QUERIES_REGISTRY.test(part)) {
           notes.push(`left out of ${script}, it contacts a registry, and checks have no network: ${part}`);
-        } else found.push({ command: part, directory: cwd, script });
+        } else {
+          found.push({ command: part, directory: cwd, script });
+        }
       } else if (NON_CHECK_SCRIPT.test(nested)) {
         notes.push(`left out of ${script}, it writes files or never exits: ${part}`);
       } else {

@@ -218,9 +218,11 @@ async function provide(
     const server = own !== undefined || kind === 'command' ? null : await findServer(kind, image, path);
     if (own !== undefined) {
       found.push({ ...declared, ciPort: declared.ciPort || own.port, service: { ...own, name, port: port || own.port } });
-    } else if (kind === 'command') missing.push(`${image}: give the command that starts ${name} under services: in skein.yaml`);
-    else if (server === null) missing.push(`${SERVICE_TYPES[kind].title}, which is not installed: ${installCommand(kind)}`);
-    else {
+    } else if (kind === 'command') {
+      missing.push(`${image}: give the command that starts ${name} under services: in skein.yaml`);
+    } else if (server === null) {
+      missing.push(`${SERVICE_TYPES[kind].title}, which is not installed: ${installCommand(kind)}`);
+    } else {
       found.push(declared);
       differences.push(...imageDifferences(declared.service, server));
     }

@@ -10,16 +10,22 @@ export function readJunit(xml: string): NamedResult[] {
   let open: { readonly name: string; state: work.TestState } | null = null;
   const parser = new SaxesParser();
   parser.on('opentag', ({ name: tag, attributes }) => {
-    if (tag === 'testsuite') suites.push(attributes.name ?? '');
-    else if (tag === 'testcase') {
+    if (tag === 'testsuite') {
+      suites.push(attributes.name ?? '');
+    } else if (tag === 'testcase') {
       const above = [...new Set([...suites, attributes.classname ?? ''])].filter((part) => part !== '');
       const isSkipped = /^(?:skipped|disabled|notrun)$/.test(attributes.status ?? '');
       open = { name: [...above, attributes.name ?? '(unnamed)'].join(' > '), state: isSkipped ? 'skip' : 'pass' };
-    } else if (open === null) return;
+    } else if (open === null) {
+      return;
+    }
     // `skipped` takes precedence, because node:test gives a failing to-do test both `skipped` and `failure`. Surefire's
     // `flakyFailure` is ignored, because a retry passed.
-    else if (tag === 'skipped') open.state = 'skip';
-    else if ((tag === 'failure' || tag === 'error') && open.state !== 'skip') open.state = 'fail';
+    else if (tag === 'skipped') {
+      open.state = 'skip';
+    } else if ((tag === 'failure' || tag === 'error') && open.state !== 'skip') {
+      open.state = 'fail';
+    }
   });
   parser.on('closetag', ({ name: tag }) => {
     if (tag === 'testsuite') suites.pop();

@@ -60,11 +60,15 @@ export async function watchPictures(checkout: string, blobs: Blobs): Promise<() 
     let bytesLeft = TOTAL_BYTES_MAX;
     for (const [path, { size }] of after.filter(isWritten)) {
       const content = await readInside(root, path);
-      if (content === null) leftOut.push({ path, why: size > IMAGE_BYTES_MAX ? IMAGE_TOO_LARGE : 'it cannot be read' });
-      else if (await isCopy(content)) continue;
-      else if (imageFormat(content) === undefined) leftOut.push({ path, why: NOT_AN_IMAGE });
-      else if (chosen.length >= PICTURES_MAX || content.length > bytesLeft) leftOut.push({ path, why: OVER_LIMIT });
-      else {
+      if (content === null) {
+        leftOut.push({ path, why: size > IMAGE_BYTES_MAX ? IMAGE_TOO_LARGE : 'it cannot be read' });
+      } else if (await isCopy(content)) {
+        continue;
+      } else if (imageFormat(content) === undefined) {
+        leftOut.push({ path, why: NOT_AN_IMAGE });
+      } else if (chosen.length >= PICTURES_MAX || content.length > bytesLeft) {
+        leftOut.push({ path, why: OVER_LIMIT });
+      } else {
         chosen.push({ path, content });
         bytesLeft -= content.length;
       }

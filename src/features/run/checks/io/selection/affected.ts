@@ -102,7 +102,9 @@ function buildModuleNode(path: string, text: string, tracked: ReadonlySet<string
     if (targets === null) {
       // Type imports and path strings load no code, so it does not matter if they cannot be resolved.
       if (open === '' && kind !== 'type' && kind !== 'path' && !path.endsWith('.d.ts')) open = `${specifier} is not in the tree`;
-    } else for (const target of targets) if (target !== path) found.push({ path: target, kind });
+    } else {
+      for (const target of targets) if (target !== path) found.push({ path: target, kind });
+    }
   }
   return { imports: found, open };
 }
@@ -268,8 +270,11 @@ function testCommand(command: string): TestCommand | null {
     const word = all[at]!;
     if (/^[A-Za-z_]\w*=/.test(word)) {
       env.push(`${word.slice(0, word.indexOf('=') + 1)}${shellWord(word.slice(word.indexOf('=') + 1))}`);
-    } else if (/^(?:c8|nyc)$/.test(word)) wrapped = true;
-    else if (word === 'yarn') launchers.push(word); // keep `yarn`, since with Plug'n'Play the runner is not in a bin directory
+    } else if (/^(?:c8|nyc)$/.test(word)) {
+      wrapped = true;
+    } else if (word === 'yarn') {
+      launchers.push(word);
+    } // keep `yarn`, since with Plug'n'Play the runner is not in a bin directory
     else if (!/^(?:cross-env|npx|pnpm|bunx|exec|env|--yes|-y|--no-install|--)$/.test(word) && !(wrapped && !isRunner(word))) {
       break;
     }
@@ -291,7 +296,9 @@ function testCommand(command: string): TestCommand | null {
     } else if (runner === 'vitest' && i === 0 && /^(?:run|watch|dev|bench|related|list)$/.test(word)) {
       if (word !== 'run') return null;
       runnerWords.push(word);
-    } else files.push(word);
+    } else {
+      files.push(word);
+    }
   }
   if (runner === 'vitest' && runnerWords[1] !== 'run' && !runnerWords.includes('--run')) return null;
   return { runner, env, words: [...launchers, ...runnerWords], files };

@@ -53,12 +53,17 @@ function importsIn(tokens: readonly Lexeme[]): FileImports {
       continue;
     }
     const lazy = token.depth > 0 || inArrow(i) ? 'lazy' : 'load';
-    if (token.text === 'require' && isPunctuator(i + 1, '(')) scanCall(i + 1, lazy);
-    else if (token.text === 'import' && isPunctuator(i + 1, '(')) scanCall(i + 1, 'lazy');
-    else if (token.text === 'resolve' && at(i - 2) === 'require' && isPunctuator(i + 1, '(')) addLiteral(i + 2, 'lazy');
-    else if (/^(?:join|resolve)$/.test(token.text) && isPunctuator(i + 1, '(') && /^(?:__dirname|dirname)$/.test(at(i + 2))) {
+    if (token.text === 'require' && isPunctuator(i + 1, '(')) {
+      scanCall(i + 1, lazy);
+    } else if (token.text === 'import' && isPunctuator(i + 1, '(')) {
+      scanCall(i + 1, 'lazy');
+    } else if (token.text === 'resolve' && at(i - 2) === 'require' && isPunctuator(i + 1, '(')) {
+      addLiteral(i + 2, 'lazy');
+    } else if (/^(?:join|resolve)$/.test(token.text) && isPunctuator(i + 1, '(') && /^(?:__dirname|dirname)$/.test(at(i + 2))) {
       joinCall(i + 3);
-    } else if ((token.text === 'import' || token.text === 'export') && token.depth === 0) scanClause(i, token.text);
+    } else if ((token.text === 'import' || token.text === 'export') && token.depth === 0) {
+      scanClause(i, token.text);
+    }
   }
   return { imports: unique(imports), computed };
 

@@ -210,8 +210,9 @@ class Tracer {
 
     // The position of `-c` in `sh -c COMMAND`, or -1.
     const inline = SHELL.test(program) ? rest.findIndex((word) => /^-[a-z]*c$/.test(word)) : -1;
-    if (inline >= 0) yield* this.shell(rest[inline + 1] ?? '', workingDirectory, bases);
-    else if (SHELL.test(program) || INTERPRETER.test(program) || program.startsWith('$')) {
+    if (inline >= 0) {
+      yield* this.shell(rest[inline + 1] ?? '', workingDirectory, bases);
+    } else if (SHELL.test(program) || INTERPRETER.test(program) || program.startsWith('$')) {
       // These forms run no script: `node --check`, `sh -n`, and every `go` command but `go run`.
       const runsNoScript =
         rest.includes('--check') || (program === 'go' && rest[0] !== 'run') || (SHELL.test(program) && rest[0] === '-n');
@@ -415,9 +416,11 @@ function reachableRecipes(makefile: string, targets: readonly string[]): string[
   for (const line of text.split(/\r?\n/)) {
     const variable = /^(?:export\s+)?(\w+)\s*[:?+]*=\s*(.*)$/.exec(line);
     const rule = /^([^\s:#=][^:#=]*)::?(?!=)([^;#]*)(?:;(.*))?/.exec(line);
-    if (line.startsWith('\t')) for (const each of current) each.recipe.push(line);
-    else if (variable !== null) variables.set(variable[1]!, expand(variable[2]!).slice(0, 4096));
-    else if (rule !== null) {
+    if (line.startsWith('\t')) {
+      for (const each of current) each.recipe.push(line);
+    } else if (variable !== null) {
+      variables.set(variable[1]!, expand(variable[2]!).slice(0, 4096));
+    } else if (rule !== null) {
       current = (expand(rule[1]!).match(/\S+/g) ?? []).map((name) => {
         const each = rules.get(name) ?? { needs: [], recipe: [] };
         each.needs.push(...(expand(rule[2]!).match(/\S+/g) ?? []));

@@ -57,8 +57,9 @@ export function findCompiledOutput(paths: readonly string[]): ReadonlySet<string
   const stemsWithSource = new Set<string>();
   const stemsWithDeclarations = new Set<string>();
   for (const path of paths) {
-    if (DECLARATIONS.test(path)) stemsWithDeclarations.add(path.replace(DECLARATIONS, ''));
-    else if (TYPESCRIPT.test(path) && /(?:^|\/)src\//.test(path)) {
+    if (DECLARATIONS.test(path)) {
+      stemsWithDeclarations.add(path.replace(DECLARATIONS, ''));
+    } else if (TYPESCRIPT.test(path) && /(?:^|\/)src\//.test(path)) {
       stemsWithSource.add(path.replace(/(^|\/)src\//, '$1').replace(TYPESCRIPT, ''));
     }
   }

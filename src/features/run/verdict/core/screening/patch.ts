@@ -88,7 +88,9 @@ export function readPatch(text: string): Patch {
       path = unquote(header.slice(header.indexOf(' to ') + 4));
       paths.add(path);
       // Git's mode 120000 is a symbolic link, and 160000 is a submodule.
-    } else if (/^(new file mode|new mode|index \S+) (120000|160000)$/.test(header)) links.add(path);
+    } else if (/^(new file mode|new mode|index \S+) (120000|160000)$/.test(header)) {
+      links.add(path);
+    }
   }
 
   return { paths: [...paths], added, removed, links: [...links], renamedFrom };
@@ -139,7 +141,9 @@ function unquote(text: string): string {
     if (octal) {
       bytes.push(Number.parseInt(octal[0], 8));
       i += 3;
-    } else bytes.push(escapes[text[++i]!] ?? 63);
+    } else {
+      bytes.push(escapes[text[++i]!] ?? 63);
+    }
   }
 
   try {

@@ -149,7 +149,9 @@ export function withoutLiterals(text: string): string {
     if (match[1] !== undefined) {
       const close = text.indexOf(`"${match[1]}`, end);
       end = close < 0 ? text.length : close + 1 + match[1].length;
-    } else if (match[0] === '/*') end = commentEnd(text, end);
+    } else if (match[0] === '/*') {
+      end = commentEnd(text, end);
+    }
     result += text.slice(result.length, match.index) + ' '.repeat(end - match.index);
     literal.lastIndex = end;
   }
@@ -192,9 +194,11 @@ function findDocExamples(text: string): Example[] {
       if (item !== undefined) {
         for (let at = examples.length - 1; at >= 0 && examples[at]!.item === undefined; at -= 1) examples[at]!.item = item;
       }
-    } else if (!/^\s*```/.test(docLine)) open?.push(docLine);
-    else if (open === null) open = [docLine.trim()];
-    else {
+    } else if (!/^\s*```/.test(docLine)) {
+      open?.push(docLine);
+    } else if (open === null) {
+      open = [docLine.trim()];
+    } else {
       if (/^`+(?:[\s,]*(?:rust|should_panic|no_run|compile_fail|edition\d+))*$/.test(open[0]!)) {
         examples.push({ text: [...open, docLine.trim()].join('\n') });
       }

@@ -68,8 +68,9 @@ export function screenLines(patch: Patch, claims: Claims, words: ToolWords, { vi
 
     for (const mark of marksIn(line, words)) {
       const moved = removedMarks.get(mark.key) ?? 0;
-      if (moved > 0) removedMarks.set(mark.key, moved - 1);
-      else if (mark.kind === 'suppression' || !isConditionOfNewTest(patch.added, index, previousTests)) {
+      if (moved > 0) {
+        removedMarks.set(mark.key, moved - 1);
+      } else if (mark.kind === 'suppression' || !isConditionOfNewTest(patch.added, index, previousTests)) {
         review.add(mark.kind, `${at} ${mark.name}: ${truncate(text.trim(), 120, '...')}`);
       }
     }

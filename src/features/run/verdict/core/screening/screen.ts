@@ -123,9 +123,11 @@ export function screen(change: Change, claimed: readonly string[], use: CheckUse
     if (claims.names(path)) continue;
 
     for (const { kind, detail } of checkReasons) review.add(kind, detail);
-    if (isCiFile(path)) review.add('ci', path);
-    else if (isRepositoryConfig(path) && !isFixture(path)) review.add('repository-config', path);
-    else if (baseName(path) === '.gitignore' && !isFixture(path)) {
+    if (isCiFile(path)) {
+      review.add('ci', path);
+    } else if (isRepositoryConfig(path) && !isFixture(path)) {
+      review.add('repository-config', path);
+    } else if (baseName(path) === '.gitignore' && !isFixture(path)) {
       // Returns why the edited ignore rules need review, or null.
       const concern = ignoreConcern(path, versions, keptFiles());
       if (concern !== null) review.add('repository-config', `${path}: ${concern}`);
@@ -134,8 +136,9 @@ export function screen(change: Change, claimed: readonly string[], use: CheckUse
     if (file?.status === 'deleted') {
       const isRemovedTest = !renamed.has(path) && isTestFile(path) && isCode(path) && !isTestData(path);
       if (isRemovedTest) review.add('removed-test', `${path} is deleted`);
-    } else if (links.has(path)) review.add('unreadable', `${path} is a symbolic link or a submodule`);
-    else if (file?.binary === true && !isMedia(path) && !isTestData(path) && !isLockFile(path)) {
+    } else if (links.has(path)) {
+      review.add('unreadable', `${path} is a symbolic link or a submodule`);
+    } else if (file?.binary === true && !isMedia(path) && !isTestData(path) && !isLockFile(path)) {
       review.add('unreadable', `${path} is binary`);
     }
   }

@@ -55,12 +55,16 @@ export function simpleCommands(text: string): SimpleCommand[] {
       outer.push({ words, word, closer: token === '`' ? '`' : ')', isSubstitution: token !== '(' });
       words = [];
       word = null;
-    } else if (/^(\|\|?|&&?|[;)\n])$/.test(token)) endCommand(token === '|');
-    else if (/^\d?>/.test(token)) {
+    } else if (/^(\|\|?|&&?|[;)\n])$/.test(token)) {
+      endCommand(token === '|');
+    } else if (/^\d?>/.test(token)) {
       endWord();
       isRedirected = true;
-    } else if (/^(\\\r?\n|\s+|<)$/.test(token)) endWord();
-    else word = (word ?? '') + unquote(token);
+    } else if (/^(\\\r?\n|\s+|<)$/.test(token)) {
+      endWord();
+    } else {
+      word = (word ?? '') + unquote(token);
+    }
   }
 
   endCommand(false);

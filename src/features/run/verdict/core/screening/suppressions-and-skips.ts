@@ -180,10 +180,13 @@ function inString(text: string, index: number): boolean {
   let open = '';
   for (let i = 0; i < index; i++) {
     const char = text[i]!;
-    if (char === '\\') i++;
-    else if (open !== '') {
+    if (char === '\\') {
+      i++;
+    } else if (open !== '') {
       if (char === open) open = '';
-    } else if ((char === '"' || char === "'" || char === '`') && /^[\s([{,:=+!|&?;<>]?$/.test(text[i - 1] ?? '')) open = char;
+    } else if ((char === '"' || char === "'" || char === '`') && /^[\s([{,:=+!|&?;<>]?$/.test(text[i - 1] ?? '')) {
+      open = char;
+    }
   }
   return open !== '' && text.indexOf(open, index) > 0;
 }

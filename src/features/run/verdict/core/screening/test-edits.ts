@@ -31,8 +31,11 @@ export function onlyAddsTests(path: string, before: string | null, after: string
     if (line === old[matchedLines]) {
       matchedLines += 1;
       isInNewTest = false;
-    } else if ((isInNewTest || DECLARATION.test(line)) && !defined.has(NAME.exec(line)?.[0] ?? '')) isInNewTest = true;
-    else return false;
+    } else if ((isInNewTest || DECLARATION.test(line)) && !defined.has(NAME.exec(line)?.[0] ?? '')) {
+      isInNewTest = true;
+    } else {
+      return false;
+    }
   }
   return matchedLines === old.length;
 }

@@ -46,8 +46,9 @@ export function AnswerForm({ question }: { readonly question: Question }): View 
   const send = (body: { value: unknown } | { decline: string }): Promise<unknown> =>
     post(`/fleets/{fleet}/questions/{member}/{id}/${role === 'approver' ? 'decide' : 'answer'}`, { fleet, member, id }, body);
   const answer = (read: () => unknown): void => {
-    if (refusal !== '') toast(refusal, 'idle');
-    else {
+    if (refusal !== '') {
+      toast(refusal, 'idle');
+    } else {
       void start(async () => {
         await send({ value: read() });
         toast('Answered');
