@@ -72,6 +72,7 @@ export function createWorkActivities(
   const confine = confiner(options);
   const workspace = withDraft(markingConflicts(places, preparedWorkspace(options)));
   const mask = (text: string): string => secrets.mask(text);
+
   // Reject a memory that an agent proposes if it contains a secret. The check is made here, where the agent runs, because the
   // agent may be on another machine, with secrets that the run's own process does not know.
   const memory: WorkTableOptions['askMemory'] =
@@ -87,12 +88,14 @@ export function createWorkActivities(
     places,
     mask,
   );
+
   // `screenedTake` commits and screens the diff. For a task that resolves a conflict, `resolutionTake` also inspects the resolution,
   // for example for leftover conflict markers.
   const take = resolutionTake(options, screenedTake(options));
   // The baseline and compose activities, with support for regenerating generated files.
   const regeneration = regenerating({ places, pure, checks, mask }, baseline);
   const compose = withReproduction(options, regeneration.compose);
+
   const probeDependencies = (repository: string): ProbeDependencies => ({
     checks: checks(repository),
     places,
@@ -107,6 +110,7 @@ export function createWorkActivities(
     onFinding: (probe, finding) => emitNews({ kind: 'finding', probe, finding }),
     onProgress: (probe, done, of) => emitNews({ kind: 'progress', probe, done, of }),
   });
+
   /**
    * Like `confine`, but the sandbox also exposes what a goal's programs need, even under /tmp: their code, the output of probes,
    * and the sockets of services. A stored run may name a built-in goal program by an outdated path, which `relocating` corrects.
@@ -127,6 +131,7 @@ export function createWorkActivities(
     const confined = confine(label, at.repository, io, visible);
     return { ...confined, exec: relocating(confined.exec) };
   };
+
   const table: WorkTable = {
     'work.baseline': (payload, io) =>
       mergingBaseline(places, regeneration.baseline)(payload, confine('baseline', payload.repository, io)),
@@ -179,6 +184,7 @@ export function createWorkActivities(
       return discardActivity({ places })(payload, io);
     },
   };
+
   // Masks secrets in the activities' results, and makes `work.take` reject a change that adds one. The second argument tells
   // whether agents are given git-ignored files of the user, which count as secrets too.
   return secrets.guard(table, (options.access?.files.length ?? 0) > 0, options.plan);

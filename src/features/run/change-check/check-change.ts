@@ -50,6 +50,7 @@ export async function checkChange(job: CheckJob): Promise<CheckReport> {
     await removeOrphanedRuns(repository, OLD_RUN_PREFIX, places);
     if (existsSync(places.runDirectory(run))) await removeRunDirectories(run, places); // a killed check left it
     await createUnrecordedRun(run, places);
+
     const io = { exec: direct, signal };
     const own = createPrivateRepository(await repositoryAt(io, repository), join(places.workspaces(run), 'repository.git'));
     const { commit } = job.range.change;
@@ -57,6 +58,7 @@ export async function checkChange(job: CheckJob): Promise<CheckReport> {
       commit === null
         ? await snapshotWorkingTree(io, own)
         : { tree: (await readCommit(io, commit, { cwd: repository, asUser: true })).tree, nested: [] };
+
     const cache = await openReportCache(places, job, change);
     const cached = await cache.get();
     signal.throwIfAborted();
@@ -68,6 +70,7 @@ export async function checkChange(job: CheckJob): Promise<CheckReport> {
     const report = await withRepository(own, () =>
       judgeChange({ places, run, gitObjectDirectory: own.objects, signal }, job, prepared, change),
     );
+
     signal.throwIfAborted(); // a program that was stopped may have looked like a failure
     await cache.put(
       report,

@@ -28,6 +28,7 @@ export async function judgeChange(
 ): Promise<CheckReport> {
   const { options, range } = job;
   if (change.tree === spec.baseTree) return emptyReport(range, leftOutNotes(change.nested));
+
   let ranBase = false;
   // Set from the start of the final check until the verdict is announced, which may be before the evidence is complete.
   let announceVerdict: SingleCheck['onProgress'];
@@ -41,6 +42,7 @@ export async function judgeChange(
     },
     onProgress: (result, stage) => announceVerdict?.(result, stage),
   };
+
   const { repository, limits, passEnv, access } = spec;
   const host = await openUnrecordedRun(repository, run, { limits, passEnv, access, places, singleCheck, plan: () => spec });
   try {

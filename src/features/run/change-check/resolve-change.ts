@@ -31,11 +31,13 @@ export async function resolveChange(io: GitIo, top: string, { change, base }: Ch
           next: 'correct the name, or fetch it first',
         });
   };
+
   const resolve = async (name: string): Promise<Revision> => {
     const commit = await resolveCommit(io, top, name);
     if (commit === null) throw unknown(name);
     return { name, commit };
   };
+
   const forkPoint = async (from: Revision, to: Revision): Promise<Revision> => {
     const commit = await mergeBase(io, options, from.commit, to.commit);
     if (commit !== null) return { name: from.name, commit };
@@ -54,6 +56,7 @@ export async function resolveChange(io: GitIo, top: string, { change, base }: Ch
       change: { name: 'working tree', commit: null },
     };
   }
+
   const [, left = '', dots, right = ''] = /^(.*?)(\.{2,3})(.*)$/s.exec(change) ?? [];
   if (dots !== undefined) {
     if (base !== undefined) {
@@ -63,14 +66,17 @@ export async function resolveChange(io: GitIo, top: string, { change, base }: Ch
     const to = await resolve(right || 'HEAD');
     return { base: dots === '..' ? from : await forkPoint(from, to), change: to };
   }
+
   const tip = await resolve(change);
   if (base !== undefined) return { base: await forkPoint(await resolve(base), tip), change: tip };
   const head = await resolve('HEAD');
   if (!(await contains(io, options, head.commit, tip.commit))) return { base: await forkPoint(head, tip), change: tip };
+
   for (const name of DEFAULT_BRANCHES) {
     const commit = await resolveCommit(io, top, name);
     if (commit !== null) return { base: await forkPoint({ name, commit }, tip), change: tip };
   }
+
   const what = `${change} is part of what is checked out, and there is no default branch to compare it with`;
   throw new ProblemError({
     kind: 'missing',

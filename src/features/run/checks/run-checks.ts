@@ -49,6 +49,7 @@ export function runChecks({ places, passEnv, access, say, meter, plan, singleChe
     }
     return found;
   };
+
   return {
     checks,
     baseline: (payload, io) =>
@@ -58,6 +59,7 @@ export function runChecks({ places, passEnv, access, say, meter, plan, singleChe
     check: async (given, io) => {
       const base = await findTaskBase(places, given, io);
       const payload = base?.isShared === false ? { ...given, evidence: { ...given.evidence!, parent: base.commit } } : given;
+
       const checker = checks(payload.repository);
       const { evidence } = payload;
       let code: Promise<ChangedCode> | undefined;
@@ -75,6 +77,7 @@ export function runChecks({ places, passEnv, access, say, meter, plan, singleChe
         onBase: singleCheck?.onBase,
         onProgress: singleCheck?.onProgress,
       };
+
       return checkActivity(checker, rules)(payload, io);
     },
   };

@@ -89,9 +89,11 @@ export function resolveAllowances(flags: Overrides, file: FileLimits): Outcome<A
     limitsByTarget.set(target, known);
     return known;
   };
+
   Object.assign(limitsFor('run'), file.run);
   Object.assign(limitsFor('each'), file.each);
   for (const [name, limits] of Object.entries(file.agents)) Object.assign(limitsFor(name), limits);
+
   for (const text of flags.all('limit')) {
     const [, target = '', resource = '', amountText = ''] = LIMIT.exec(text) ?? [];
     const { properties } = target === 'run' ? RunAmounts : target === 'each' ? EachAmounts : AgentAmounts;
@@ -101,6 +103,7 @@ export function resolveAllowances(flags: Overrides, file: FileLimits): Outcome<A
       const suggestion = (target === 'run' ? RUN_LIMIT_FLAGS[resource] : undefined) ?? '--limit each.memory=4G';
       return usage(`--limit ${text}: unknown limit${hint(resource, names)} (${expected})`, suggestion);
     }
+
     const amount = /^\d+(\.\d+)?$/.test(amountText) ? Number(amountText) : amountText;
     if (!validatorLibrary().Check((properties as Readonly<Record<string, TSchema>>)[resource]!, amount)) {
       const example = `--limit ${target}.${resource}=${EXAMPLES[resource as keyof Amounts]}`;
@@ -108,12 +111,14 @@ export function resolveAllowances(flags: Overrides, file: FileLimits): Outcome<A
     }
     limitsFor(target)[resource] = amount;
   }
+
   // `agents` and `minutes` apply only to named agents. They are added below, as `atOnce` and `wallTime`.
   const allowance = (target: string): NonNullable<Allowances['each']> => {
     const { agents: _agents, minutes: _minutes, cost, ...rest } = limitsFor(target);
     const counts = Object.entries(rest).map(([resource, amount]) => [resource, parseAmount(amount)]);
     return { ...Object.fromEntries(counts), ...(cost === undefined ? {} : { cost: parseAmount(cost, 1e6) }) };
   };
+
   const agents = [...limitsByTarget.keys()]
     .filter((name) => name !== 'run' && name !== 'each' && Object.keys(limitsFor(name)).length > 0)
     .map((name) => {

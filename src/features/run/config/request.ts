@@ -83,9 +83,11 @@ export function resolveSettings(flags: Overrides, env: Env, file: SkeinFile): Ou
       }
       return { ok: true, value: { value: Math.round(number * limit.scale), from } };
     }
+
     if (fromFile !== undefined) return { ok: true, value: { value: Math.round(fromFile * limit.scale), from: 'skein.yaml' } };
     return { ok: true, value: { value: null, from: 'default' } };
   };
+
   const limits = file.limits ?? {};
   const agentsMax = read(LIMIT.agentsMax, limits.agents);
   if (!agentsMax.ok) return agentsMax;
@@ -97,13 +99,16 @@ export function resolveSettings(flags: Overrides, env: Env, file: SkeinFile): Ou
   if (!costMax.ok) return costMax;
   const costDayMax = read(LIMIT.costDayMax, limits['cost-day']);
   if (!costDayMax.ok) return costDayMax;
+
   const agentLimits = Object.fromEntries(Object.entries(file.agents ?? {}).map(([name, agent]) => [name, agent.limits]));
   const allowances = resolveAllowances(flags, { run: limits.run, each: limits.each, agents: agentLimits });
   if (!allowances.ok) return allowances;
+
   const failOn = flags.text('fail-on') ?? env.SKEIN_FAIL_ON ?? file.policies?.['fail-on'] ?? '';
   if (failOn !== '' && failOn !== 'open' && failOn !== 'none') {
     return usage(`--fail-on accepts only "open" or "none", not "${failOn}"`, '--fail-on open');
   }
+
   return {
     ok: true,
     value: {
@@ -141,6 +146,7 @@ export function buildRunRequest(
   const defined = new Map(Object.entries(file.agents ?? {}));
   const selectedAgents =
     flags.all('agent').length > 0 ? flags.all('agent') : env.SKEIN_AGENT === undefined ? [] : [env.SKEIN_AGENT];
+
   const agents: AgentChoice[] = [];
   const price = tokenPrice(flags.text('model-price'));
   if (!price.ok) return price;
@@ -149,6 +155,7 @@ export function buildRunRequest(
     ...(file.prices === undefined ? {} : { prices: file.prices }),
   });
   for (const spec of selectedAgents.filter((text) => text !== '')) agents.push(toAgentChoice(spec));
+
   const reviewer = flags.text('reviewer');
   // The senior is an agent that gets one final attempt at a task after the regular agents have failed.
   const senior = flags.text('senior');
@@ -163,10 +170,12 @@ export function buildRunRequest(
       'for example --agent codex --senior claude',
     );
   }
+
   // A senior or reproducing agent that is also a regular agent reuses that agent's entry.
   const regularAgent = (spec: string): AgentChoice | undefined =>
     agents[selectedAgents.filter((text) => text !== '').indexOf(spec)];
   const seniorAgent = senior === null ? null : (regularAgent(senior) ?? toAgentChoice(senior));
+
   const evidence = parseEvidenceOptions(flags, file, (spec) => {
     if (seniorAgent === null) return regularAgent(spec) ?? toAgentChoice(spec);
     return spec === senior ? seniorAgent : (regularAgent(spec) ?? toAgentChoice(spec, [...agents, seniorAgent]));
@@ -178,6 +187,7 @@ export function buildRunRequest(
   if (!screening.ok) return screening;
   const reading = parseReadingOptions(flags);
   if (!reading.ok) return reading;
+
   const directory = flags.text('directory');
   const passEnv = [...flags.all('pass-env'), ...(env.SKEIN_PASS_ENV ?? '').split(',').filter((name) => name !== '')];
   const invalid = passEnv.find((name) => !/^[A-Za-z_][A-Za-z0-9_]*$/.test(name));
@@ -187,6 +197,7 @@ export function buildRunRequest(
       'give only the name; the value is read from your environment',
     );
   }
+
   return {
     ok: true,
     value: {

@@ -481,13 +481,16 @@ function findProblems(value: unknown): Finding[] {
       if (!known.includes(key)) add([...path, key], `unknown key "${key}"${hint(key, known)} (known: ${known.join(', ')})`);
     }
   };
+
   if (!isRecord(value)) {
     return [{ path: [], message: `the file must be a mapping with the keys ${Object.keys(SkeinFile.properties).join(', ')}` }];
   }
+
   reportUnknownKeys(value, [], Object.keys(SkeinFile.properties));
   for (const key of ['limits', 'policies', 'regenerate', 'sandbox', 'watch'] as const) {
     reportUnknownKeys(value[key], [key], Object.keys(SkeinFile.properties[key].properties));
   }
+
   if (Array.isArray(value.allow)) {
     for (const [i, kind] of value.allow.entries()) {
       if (!REVIEW_KINDS.some((known) => known === kind)) {
@@ -505,6 +508,7 @@ function findProblems(value: unknown): Finding[] {
       }
     }
   }
+
   if (isRecord(value.watch) && ![undefined, true, false, 'approved'].some((one) => one === (value.watch as typeof value).merge)) {
     add(['watch', 'merge'], 'watch.merge must be true, false or approved');
   }
@@ -520,10 +524,12 @@ function findProblems(value: unknown): Finding[] {
   if (value.regenerate !== undefined && !isRecord(value.regenerate)) {
     add(['regenerate'], 'regenerate must be a mapping with the keys command and paths');
   }
+
   if (isRecord(value.limits)) {
     reportUnknownKeys(value.limits.run, ['limits', 'run'], Object.keys(RunAmounts.properties));
     reportUnknownKeys(value.limits.each, ['limits', 'each'], Object.keys(EachAmounts.properties));
   }
+
   if (isRecord(value.agents)) {
     for (const [name, agent] of Object.entries(value.agents)) {
       const path = ['agents', name];
@@ -535,6 +541,7 @@ function findProblems(value: unknown): Finding[] {
         add(path, `agent ${name} needs exactly one of preset:, command: and model:`);
         continue;
       }
+
       const schema = AGENTS[kinds[0]!];
       reportUnknownKeys(agent, path, Object.keys(schema.properties));
       if (isRecord(agent)) reportUnknownKeys(agent.limits, [...path, 'limits'], Object.keys(AgentAmounts.properties));
@@ -544,11 +551,13 @@ function findProblems(value: unknown): Finding[] {
       if (isRecord(agent) && kinds[0] === 'model') {
         reportUnknownKeys(agent.context, [...path, 'context'], Object.keys(AGENTS.model.properties.context.properties));
       }
+
       // Validate against the schema of this kind of agent. Validating against the union of all kinds would only report that the
       // agent matches none.
       for (const error of validatorLibrary().Errors(schema, agent)[1]) addSchemaError(path, schema, error);
     }
   }
+
   if (Array.isArray(value.checks)) {
     for (const [i, check] of value.checks.entries()) {
       reportUnknownKeys(check, ['checks', String(i)], Object.keys(CheckEntry.properties));
@@ -561,18 +570,21 @@ function findProblems(value: unknown): Finding[] {
       }
     }
   }
+
   if (isRecord(value.preview)) {
     reportUnknownKeys(value.preview, ['preview'], Object.keys(PreviewEntry.properties));
     for (const error of validatorLibrary().Errors(PreviewEntry, value.preview)[1]) {
       addSchemaError(['preview'], PreviewEntry, error);
     }
   }
+
   // Finally validate the whole file. Skip agents that already have a problem, because the union schema would add errors that
   // explain why the agent is not one of the other two kinds.
   const reportedAgents = [...found.values()].flatMap(({ path: [key, name] }) => (key === 'agents' ? [`/agents/${name}/`] : []));
   for (const error of validatorLibrary().Errors(SkeinFile, value)[1]) {
     if (!reportedAgents.some((start) => error.instancePath.startsWith(start))) addSchemaError([], SkeinFile, error);
   }
+
   return [...found.values()].slice(0, 20);
 }
 

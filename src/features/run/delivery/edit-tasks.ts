@@ -136,11 +136,13 @@ async function enqueue(
     const records = new Map(view.tasks.map((task) => [task.spec.id, task]));
     const missing = requests.filter((request) => !matchesRequest(request, records.get(request.task)));
     if (missing.length === 0) return { ok: true, value: requests.map(({ task }) => records.get(task)!) };
+
     // Reset the retry count whenever the run has accepted more tasks.
     if (missing.length < previousMissing) {
       tries = 0;
       previousMissing = missing.length;
     }
+
     const progressNote = `${requests.length - missing.length} of ${requests.length} tasks are in the run; adding the file again skips them`;
     const refused = (what: string, next = `skein status ${run}`): Outcome<never> =>
       refuse({ kind: 'refused', what, details: missing.length < requests.length ? [progressNote] : [], next });
@@ -155,10 +157,12 @@ async function enqueue(
       );
     }
     if (failure !== '' || tries === TRIES_MAX) return refused(failure || `run ${run} did not take the request`);
+
     if (capacity <= 0 || performance.now() < nextAt) {
       await sleep(capacity <= 0 ? PACE_MS : nextAt - performance.now());
       continue;
     }
+
     const answer = await send(site, 'add-task', combineRequests(missing.slice(0, capacity)));
     tries = tries + 1;
     failure = answer ?? '';

@@ -35,11 +35,13 @@ export function mergeIntoRun(
     }
     const id = checkedId(options.id ?? `merge-${commit}`);
     const by = await resolvePersonName(repository, options.by);
+
     let resumed: LiveRun | null = null;
     for (let tries = 0; tries < TRIES_MAX; tries++) {
       const { view, live }: { view: RunView; live: boolean } =
         resumed === null ? unwrap(await site.read()) : { view: resumed.view(), live: true };
       if (view.tasks.some((task) => hasMerge(task, id))) return { run, resumed };
+
       const objects = await objectStoreOptions(io, repository);
       const mergeBaseCommit = await mergeBase(io, objects, view.run.tip, commit);
       if (mergeBaseCommit === commit && options.isForced !== true && picked === undefined) return { run, resumed };
@@ -50,6 +52,7 @@ export function mergeIntoRun(
           next: 'in a shallow clone: git fetch --unshallow',
         });
       }
+
       // An earlier merge may have been given up (`open`). If the new commit contains its commit, the new merge replaces it.
       const failed = view.tasks.findLast(({ merge, state }) => merge !== undefined && state === 'open');
       const replaced = failed !== undefined && (await contains(io, objects, commit, failed.merge!.commit)) ? failed : undefined;
@@ -58,6 +61,7 @@ export function mergeIntoRun(
         options.task === undefined
           ? (replaced ?? chooseResolvingTask(view, merged.ok ? [] : merged.conflicts))
           : findTask(view, options.task);
+
       // `replaces` asks the task to perform the merge itself, instead of in a follow-up. That applies to the replaced merge task,
       // and to a task whose work is already in the run's base (`isDone`).
       const isReplaced =
@@ -67,10 +71,12 @@ export function mergeIntoRun(
       const reply = { run, task: task.spec.id, id, by, text: '', merge };
       const why = replyRejectionReason(view.run, view.tasks.length, task, reply);
       if (why !== null) throw new ProblemError({ kind: 'refused', what: why, next: `skein status ${run}` });
+
       await keepRef(io, await repositoryAt(io, repository), `refs/skein/${run}/merge.${commit}`, commit);
       const opened: LiveRun | null = await deliverReply(site, reply, live);
       resumed ??= opened;
     }
+
     throw new ProblemError({ kind: 'refused', what: `run ${run} did not take the request`, next: `skein status ${run}` });
   });
 }

@@ -27,6 +27,7 @@ export function publishRun(
     const { run } = view.run.spec;
     const branch = `skein/${run}`;
     const retryCommand = formatRetryCommand([run], options);
+
     if ((await undismissedTasks(site.repository, view)) !== null) {
       throw new ProblemError({
         kind: 'refused',
@@ -41,27 +42,32 @@ export function publishRun(
         next: `skein pr ${run} --each`,
       });
     }
+
     const service = await PullRequestService.open(site, view, options, retryCommand);
     if (typeof service === 'string') {
       const remote = unwrap(await pullRequestTarget(site.repository, view.run.spec, options))?.remote ?? '<remote>';
       return { published: false, why: service, commands: [`git push ${remote} ${branch}`, retryCommand] };
     }
+
     const knownUrl = await findRunPullRequest(site.repository, run, withoutPassword(service.target.remote));
     const number = /[1-9]\d*$/.exec(knownUrl ?? '')?.[0];
     const known = number === undefined ? undefined : await service.read(Number(number));
     const open = known?.state === 'open' ? known : undefined;
+
     const keepsBase = !service.isBaseNamed;
     // Only the resolution of conflicts cannot do without the base.
     const base = await service.fetchBase(keepsBase ? open?.base : undefined).catch((error: unknown) => {
       if (resolve !== undefined) throw error;
       return null;
     });
+
     const lastHead = known === undefined || open !== undefined ? null : await service.fetchCommit(known.head);
     const remote = await PublishedBranch.fetch(site, service, branch, {
       ended: lastHead === null ? [] : [lastHead],
       base: base?.commit,
     });
     const now = await updateBranch({ site, service, remote, base, resolve }, view);
+
     // A caller that supplies the text gets exactly that text.
     const content = text ?? { ...pullRequestText(now), ...(await service.template(base?.commit ?? view.run.spec.base)) };
     const { url, isNew } = await service.publish({ ...content, branch, base: service.target.base, keepsBase }, open?.url);

@@ -162,10 +162,12 @@ class TaskPublisher {
     const needs = new Set(
       this.#view.tasks.find(({ spec }) => spec.id === task)!.spec.needs.map((id) => this.#originalTaskId(id)),
     );
+
     const reportHalt = async (error: unknown): Promise<never> => {
       await service.checkHalts(); // report a halt as such if it interrupted the checks
       throw error;
     };
+
     const requested = new Set<string>();
     let checks: PlacementChecks = 'code';
     // Each iteration tries to build and publish the branch. After a conflict the loop repeats, either with one more task as a
@@ -176,11 +178,13 @@ class TaskPublisher {
       const mergedInto = pulls.mergedInto ?? dependencyStack.mergedInto;
       const stack = { open: dependencyStack.open, merged: [...merged, ...dependencyStack.merged], mergedInto };
       const { base, wanted, kept } = await this.#chooseBase(pulls, stack);
+
       const history = await RunHistory.read(site.io, site.repository, run);
       if (history === null) {
         throw new ProblemError({ kind: 'missing', what: `run ${run} has no branch skein/${run}`, next: 'skein runs' });
       }
       const taskCommits = history.landings.filter((one) => this.#originalTaskId(one.task) === task);
+
       // These predicates recognize copies of the run's commits by their Skein trailers, even after a cherry-pick or squash.
       const isMerged = derivedCommitMatcher(await history.since(base.commit, ...merged));
       const carried = carriedTasks(this.#view, [task]);
@@ -193,6 +197,7 @@ class TaskPublisher {
           next: `merge that task first, or publish both together: skein pr ${run}`,
         });
       }
+
       const isPushed = derivedCommitMatcher(pushed === null ? [] : await history.since(pushed));
       if (await remote.isRewritten(history)) this.#rewritten.set(task, remote);
       // What people removed before they merged the pull request stays out, and does not hold up later work.
@@ -207,17 +212,20 @@ class TaskPublisher {
           next: 'delete or rename it there',
         });
       }
+
       const isDone = taskCommits.every((one) => isMerged(one) || dropped.includes(one) || this.#isMergeTask(one.task));
       // After a force push, lines that the branch lacks were removed on purpose.
       const placement = new Placement(site, objects, this.#view, checks, this.#rewritten.has(task) ? 'none' : 'all');
       const built = isDone
         ? null
         : await this.#build(task, history, { pushed, base, placement }, pending, stack).catch(reportHalt);
+
       if (built === null || (built.ok && built.commit === built.from && pushed === null)) {
         const why = merged.length > 0 ? 'its pull request was merged' : `${base.name} has its changes already`;
         this.results.push({ task, ...pullRequestText(this.#view, task), published: false, why, commands: [] });
         return stack;
       }
+
       if (built.ok) {
         await this.#refuseRemovedCommits(task, remote, built.commit);
         const changed = { from: built.from, to: built.commit, commits: taskCommits };
@@ -226,6 +234,7 @@ class TaskPublisher {
           checks = 'all';
           continue;
         }
+
         const details = [...violations.map(violationText), ...(untested === undefined ? [] : [untested])];
         if (built.commit !== pushed && details.length > 0) {
           throw new ProblemError({
@@ -235,6 +244,7 @@ class TaskPublisher {
             details,
           });
         }
+
         const commit = await this.#push(remote, built.commit, [base, ...stack.open]);
         const { title, body } = pullRequestText(this.#view, task, verdicts);
         const stackList = stack.open.map(({ name, url }) => `- ${url} (${escapeMarkdown(name)})\n`).join('');
@@ -246,6 +256,7 @@ class TaskPublisher {
         const keepsBase = kept !== undefined || (openUrl === undefined && !service.isBaseNamed);
         const { url, isNew } = await service.publish({ ...text, ...template, branch, base: wanted, keepsBase }, openUrl);
         await pulls.record(url, commit, wanted);
+
         this.results.push({
           task,
           ...text,
@@ -258,6 +269,7 @@ class TaskPublisher {
         });
         return { ...stack, open: [{ name: branch, commit, url }] };
       }
+
       if (this.#rewritten.has(task)) throw remote.refusal(newWork);
       // A task that cannot be separated from an earlier one is stacked on it, but only if that one is published anyway.
       const entangled = built.entangled === undefined ? '' : this.#originalTaskId(built.entangled);
@@ -393,6 +405,7 @@ class TaskPublisher {
         next: 'name another branch with --base',
       });
     }
+
     const included = new Set([task, ...this.#needs.get(task)!]);
     const transplant = new Transplant(io, objects, {
       tip,
@@ -404,6 +417,7 @@ class TaskPublisher {
       rebase: placement.rebase,
       amended: amendingPicks(this.#view.tasks),
     });
+
     // Without new work, a base is merged in only if it conflicts with the branch, or after a squash merge.
     const hasNewWork = pushed === null || pending.some((one) => !this.#isMergeTask(one.task));
     for (const { name, commit } of bases) {
@@ -420,6 +434,7 @@ class TaskPublisher {
       if (!result.ok) return result;
       head = result.commit;
     }
+
     const start = head;
     for (const { commit } of pending) {
       const result = await transplant.pick(commit, head);

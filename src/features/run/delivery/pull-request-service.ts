@@ -165,6 +165,7 @@ export class PullRequestService {
       const request = { ...draft, base, ...(fork === undefined ? {} : { fork }) };
       return this.#forge.publish(request).catch((error: unknown) => this.#rethrow(error));
     }
+
     let url = openUrl;
     if (url === undefined) {
       const { title, body } = mergeDescription(null, draft);
@@ -180,6 +181,7 @@ export class PullRequestService {
       ];
       const { exitCode, stdout, stderr } = await asUser(this.#site.repository, argv, body);
       if (exitCode === 0) return { url: stdout.toString().trim().split('\n').at(-1) ?? '', isNew: true };
+
       // Creation fails if an open pull request already has this head and base, even across forks. The error then names its URL,
       // and that pull request is updated below.
       url = /already exists:\s+(https?:\/\/\S+)/.exec(stderr.toString())?.[1];
@@ -192,6 +194,7 @@ export class PullRequestService {
         });
       }
     }
+
     const current = await this.#ghView(url, 'title,body,baseRefName');
     const { title, body } = mergeDescription({ title: current.title ?? draft.title, body: current.body ?? '' }, draft);
     const base = draft.keepsBase || draft.base === undefined || draft.base === current.baseRefName ? [] : ['--base', draft.base];

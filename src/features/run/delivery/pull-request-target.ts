@@ -35,11 +35,13 @@ export async function pullRequestTarget(
   const listed = (await asUser(repository, ['git', 'config', '-z', '--get-regexp', '^(remote|branch)\\.'])).stdout.toString();
   const config = new Map([...listed.matchAll(/([^\0\n]+)\n([^\0]*)\0/g)].map(([, key, value]) => [key!, value!]));
   const remotes = [...config.keys()].flatMap((key) => /^remote\.(.+)\.url$/.exec(key)?.[1] ?? []);
+
   const branchConfig = (key: string): string | undefined =>
     baseBranch === undefined ? undefined : config.get(`branch.${baseBranch}.${key}`);
   const tracked = branchConfig('remote') === '.' ? undefined : branchConfig('remote');
   const defaultRemote = remotes.length === 1 ? remotes[0] : remotes.find((name) => name === 'origin');
   const remote = options.remote ?? branchConfig('pushremote') ?? config.get('remote.pushdefault') ?? tracked ?? defaultRemote;
+
   const known = remotes.length === 0 ? [] : [`remotes: ${remotes.join(', ')}`];
   if (remote === undefined && remotes.length === 0) return { ok: true, value: null };
   if (remote === undefined) {
@@ -50,6 +52,7 @@ export async function pullRequestTarget(
       next: `skein pr ${run} --remote NAME`,
     });
   }
+
   // A branch may track a URL instead of a named remote, as after `gh pr checkout`.
   const isNested = options.forge === 'gitlab';
   if (!remotes.includes(remote) && (options.remote !== undefined || parseHostedUrl(remote, isNested) === null)) {
@@ -66,6 +69,7 @@ export async function pullRequestTarget(
   if (base === '') {
     return refuse({ kind: 'usage', what: '--base needs the name of a branch', next: `skein pr ${run} --base BRANCH` });
   }
+
   // When the user works in a fork, the pull request goes to the parent repository. The receiving remote is the first of these:
   // 1. the remote that the branch tracks, if that is not the push remote;
   // 2. gh's default repository;
@@ -75,6 +79,7 @@ export async function pullRequestTarget(
     (tracked === remote ? undefined : tracked) ??
     remotes.find((name) => config.get(`remote.${name}.gh-resolved`) === 'base') ??
     (remotes.includes('upstream') && !(await isOnlyInFork(repository, remote, base)) ? 'upstream' : remote);
+
   const pushUrl = config.get(`remote.${remote}.pushurl`);
   const from = await hostedRepository(repository, remote, isNested, pushUrl ?? config.get(`remote.${remote}.url`));
   const to = await hostedRepository(repository, receiving, isNested, config.get(`remote.${receiving}.url`));

@@ -36,6 +36,7 @@ export function pullRequestText(
   const tasks = all.filter(({ spec, follows }) => task === undefined || (follows ?? spec.id) === originalId);
   const landed = tasks.filter(({ state }) => state === 'landed');
   const originals = landed.filter(({ follows }) => follows === undefined);
+
   const fitting = (items: readonly string[], charsMax: number): string[] => {
     let chars = 0;
     const shown = items.filter((item) => (chars += item.length + 1) <= charsMax);
@@ -49,6 +50,7 @@ export function pullRequestText(
     ...section(`${level} Evidence`, evidence, PART_CHARS_MAX),
     ...section(`${level} What to look at`, attention, PART_CHARS_MAX),
   ];
+
   const described = originals.map(({ spec: { id, title } }) => {
     const own = landed.filter(({ spec, follows }) => (follows ?? spec.id) === id);
     const rounds = [...earlier, ...landedRounds(own)];
@@ -61,6 +63,7 @@ export function pullRequestText(
     const parts = described.map(({ title, text }) => [`## ${inlineProse(title)}\n`, ...taskSections(text, '###')].join('\n'));
     return [...fitting(table, LIST_CHARS_MAX), '', ...fitting(parts, TASKS_CHARS_MAX)];
   };
+
   const checked = landed.filter((each) => each.verdicts.length > 0);
   const checks = verdicts ?? (checked.find(({ commit }) => commit === run.tip) ?? checked.at(-1))?.verdicts ?? [];
   const notLanded = tasks.flatMap(({ state, follows, spec }) =>
@@ -69,6 +72,7 @@ export function pullRequestText(
   const carried = (run.spec.skipped ?? []).flatMap((skipped) =>
     skipped.carried === undefined ? [] : `- ${inlineProse(skipped.title)} (${skipped.commit.slice(0, 9)})`,
   );
+
   const body = [
     ...(described.length > 1 ? severalTasks() : described.flatMap(({ text }) => taskSections(text, '##'))),
     ...section('## Also included, from earlier runs', task === undefined ? carried : []),
@@ -76,6 +80,7 @@ export function pullRequestText(
     ...section('## Checks', checks.length === 0 ? ['- none ran'] : checks.map(checkLine)),
     `Cost: ${costText(run, task === undefined ? null : tasks)}. Sandbox: ${run.spec.sandbox}. Only the checks listed above were run.`,
   ];
+
   const titles = originals.map(({ spec }) => oneLine(spec.title));
   const title = titles.length === 1 ? titles[0]! : `${titles.length} tasks: ${titles.join('; ')}`;
   return {

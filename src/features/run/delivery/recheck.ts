@@ -43,6 +43,7 @@ export async function recheck(
     const checks = [...spec.checks, ...added];
     const { tree: fromTree } = await readCommit(gitIo, plan.from, { cwd: repository, asUser: true });
     const { tree } = await readCommit(gitIo, plan.to, { cwd: repository, asUser: true });
+
     const landed = new Set(plan.commits.map((commit) => commit.task));
     const tasks = view.tasks.filter((task) => landed.has(task.spec.id));
     const taskChecks = [...new Set(tasks.flatMap((task) => task.spec.checks))];
@@ -65,11 +66,13 @@ export async function recheck(
       sandbox,
       installOnline: setup !== null || tasks.some((task) => task.installOnline === true),
     };
+
     const last = tasks.find((task) => task.spec.id === plan.commits.at(-1)?.task);
     const checked = withNewChecksJudged(await activities['work.check'](payload, io), last);
     if (!testsLabels || checked.violations.length > 0 || checked.untested !== undefined) {
       return { ...checked, keepLabel: new Set() };
     }
+
     const rerun = async (known: work.Reproduction): Promise<boolean> => {
       // Only its passing is in question, so its failure on the run's own tree stands in for one on the user's branch.
       const reproduction = { ...known, failsAt: { ...known.failsAt!, tree: fromTree } };
@@ -139,6 +142,7 @@ async function withActivities<T>(
       record,
     },
   });
+
   const pure = createPureThread();
   try {
     // Only the compose and check activities are used, and they need no services.
@@ -153,6 +157,7 @@ async function withActivities<T>(
       services: () => noServices,
       say: () => {},
     });
+
     const io = {
       exec: rejectOnInterruption(supervisor.exec),
       blobs: fileBlobs(places.blobs(spec.run)),

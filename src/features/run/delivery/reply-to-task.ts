@@ -54,6 +54,7 @@ export function replyToTask(
         next: 'pick the attempt first, and then send the message',
       });
     }
+
     const images = unwrap(await readImages(options.images ?? []));
     if (images.contents.length > 0 && text === '') {
       throw new ProblemError({
@@ -62,12 +63,14 @@ export function replyToTask(
         next: `skein reply ${run} ${task} -m TEXT --attach FILE`,
       });
     }
+
     const by = await resolvePersonName(site.repository, options.by);
     let edits: Awaited<ReturnType<typeof collectEdits>> = null;
     let resumed: LiveRun | null = null;
     for (let tries = 0; tries < TRIES_MAX; tries++) {
       const { view, live }: RunState = resumed === null ? unwrap(await site.read()) : { view: resumed.view(), live: true };
       const current = findTask(view, task);
+
       if (view.tasks.some((one) => hasReply(one, id))) {
         const stored = current.messages?.find((one) => one.id === id);
         // The run has a reply with this id, so check that it is the same one. The texts of old messages are emptied to save
@@ -83,6 +86,7 @@ export function replyToTask(
         await edits?.markHandedIn();
         return { task: current, edited: edits !== null, resumed };
       }
+
       if (options.attempt !== undefined) edits = await editsOfAttempt(site, view, task, options.attempt);
       else edits = options.edits === false ? null : await collectEdits(site, view.run, current);
       if (text === '' && edits === null) {
@@ -92,14 +96,17 @@ export function replyToTask(
           next: `skein reply ${run} ${task} -m TEXT`,
         });
       }
+
       const reply = { run, task, id, by, text, ...images.field, ...(edits === null ? {} : { edit: edits.edit }) };
       const why = replyRejectionReason(view.run, view.tasks.length, current, reply);
       if (why !== null) throw new ProblemError({ kind: 'refused', what: why, next: `skein status ${run}` });
       await refuseObsoletePick(site, view, current);
+
       await storeImages(site.places, run, images.contents);
       const opened: LiveRun | null = await deliverReply(site, reply, live);
       resumed ??= opened;
     }
+
     throw new ProblemError({ kind: 'refused', what: `run ${run} did not take the reply`, next: `skein status ${run}` });
   });
 }

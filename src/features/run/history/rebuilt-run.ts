@@ -104,11 +104,13 @@ class RunRebuilder {
   onEntry(kind: string, body: Body, time: number): void {
     this.#times = { first: this.#times?.first ?? time, last: time };
     const { tasks = [], fence, agent } = body;
+
     const isListed = ({ spec, order }: work.TaskRecord): boolean =>
       typeof tasks === 'number' ? order < tasks : tasks.includes(spec.id);
     if (body.tasks !== undefined) {
       for (const { spec } of this.#view.tasks.filter(isListed)) this.#tasks.set(spec.id, newTask(spec, this.#tasks.size));
     }
+
     if (kind === 'decision' && body.probe !== undefined) {
       const result = this.#results.get(`probe/${body.probe}`) as work.ProbeResult | undefined;
       const done = {
@@ -119,6 +121,7 @@ class RunRebuilder {
       } as const;
       this.#probes.set(body.probe, { ...this.#probes.get(body.probe)!, ...done, tasks: tasks as readonly string[] });
     }
+
     const task = this.#tasks.get(body.task ?? '');
     if (task === undefined) return;
     if (kind === 'cost') {

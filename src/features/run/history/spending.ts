@@ -116,6 +116,7 @@ export function runCharges(view: RunView): RunCharge[] {
   };
   const attemptId = (task: work.TaskRecord, { fence, startedAt }: work.AttemptRecord, agent: string): string =>
     `${task.spec.id}/${fence}/${startedAt}/${agent}`;
+
   const ended: RunCharge[] = [];
   const running: RunCharge[] = [];
   let unknown = run.unknownCosts;
@@ -132,6 +133,7 @@ export function runCharges(view: RunView): RunCharge[] {
         ended.push(charge(id, startedAt, reviewer.name, reviewCost, isEstimate, attempt.reviewModel));
       }
     }
+
     for (const lane of withRunningLanes(task)) {
       const usage = runningUsage(view, lane);
       if (usage === null) continue;
@@ -143,6 +145,7 @@ export function runCharges(view: RunView): RunCharge[] {
       });
     }
   }
+
   const lastAt = ended.reduce((latest, { at }) => Math.max(latest, at), run.startedAt);
   // A run stores the tokens of each agent, not of each attempt, and of an attempt's reviews only the most expensive.
   const charges = [...new Set([...ended.map(({ agent }) => agent), ...Object.keys(run.used ?? {})])].flatMap((agent) => {
@@ -152,11 +155,13 @@ export function runCharges(view: RunView): RunCharge[] {
     if (rest > 0 || own.length === 0) own.push(charge(`rest/${agent}`, lastAt, agent, rest, isEstimate));
     return own.map((one, i) => ({ ...one, tokens: Math.floor((tokens + i) / own.length) }));
   });
+
   const rest = run.spent - sumCosts(charges);
   const agent = (reviewer ?? agents[0])?.name ?? '';
   if (rest > 0 || unknown > 0) {
     charges.push({ ...charge('rest', lastAt, agent, Math.max(0, rest)), unknownAttempts: Math.max(0, unknown) });
   }
+
   return [...charges, ...running].filter(({ cost, tokens, unknownAttempts }) => cost + tokens + unknownAttempts > 0);
 }
 

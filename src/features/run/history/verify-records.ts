@@ -181,14 +181,17 @@ function compareWithLedger(view: RunView | null, entries: readonly LedgerEntry[]
     ({ body, header }) => body === null && COMPARED_ENTRY_KINDS.has(decodeLedgerHeader(header)?.kind ?? ''),
   );
   if (erased !== undefined) return [`the records can no longer be verified: ledger entry ${erased.index} was erased`];
+
   const ledger = foldLedger(entries);
   if (view === null) {
     return ledger.tasks + ledger.found.length > 0 ? ['the ledger shows that the run started, but the run has no record'] : [];
   }
+
   const { run, tasks, probes } = view;
   const discrepancies = [
     ...describeDifferences('the run', { ...runTotals(run), end: describeRunEnd(run), limits: run.spec.limits }, ledger.run),
   ];
+
   const inheritedAttempts: [string, Attempt][] = [];
   for (const [name, recorded] of recordedAttempts(tasks)) {
     const known = ledger.attempts.get(name);
@@ -199,6 +202,7 @@ function compareWithLedger(view: RunView | null, entries: readonly LedgerEntry[]
       inheritedAttempts.push([name, recorded]);
     }
   }
+
   for (const { spec, attempts } of tasks) {
     for (const { fence, decisionRecord } of attempts) {
       const name = attemptLabel(spec.id, fence);
@@ -209,15 +213,18 @@ function compareWithLedger(view: RunView | null, entries: readonly LedgerEntry[]
       }
     }
   }
+
   if (ledger.inherited?.decided !== undefined && ledger.inherited.decided !== hashAttempts(inheritedAttempts)) {
     discrepancies.push('the task records differ from their state when this run was forked');
   }
+
   const initialTasks = tasks.filter(({ order }) => order < ledger.tasks).map(taskSpec);
   if (initialTasks.length !== ledger.tasks) {
     discrepancies.push(`the ledger starts with ${ledger.tasks} tasks, but the records have ${initialTasks.length} of them`);
   } else if (ledger.asked !== undefined && ledger.asked !== hashOfRequest(run.spec, initialTasks)) {
     discrepancies.push('the recorded tasks, agents, checks or sandbox differ from the request in the ledger');
   }
+
   const specs = new Map(tasks.map(({ spec }) => [spec.id, spec]));
   for (const { tasks: names, asked } of ledger.found) {
     const missing = names.filter((name) => !specs.has(name));
@@ -226,15 +233,18 @@ function compareWithLedger(view: RunView | null, entries: readonly LedgerEntry[]
       discrepancies.push(`the records of discovered tasks differ from the ledger: ${names.join(', ')}`);
     }
   }
+
   for (const name of ledger.attempts.keys()) discrepancies.push(`${name} is in the ledger but has no record`);
   for (const { spec, state, attempts } of tasks) {
     if (state === 'landed' && attempts.every(({ outcome }) => outcome !== 'landed')) {
       discrepancies.push(`task ${spec.id} is recorded as finished, but none of its attempts was accepted`);
     }
   }
+
   if (ledger.records !== null && ledger.records !== hashOfRecords([run, ...tasks, ...probes])) {
     discrepancies.push('the records do not match their hash in the ledger');
   }
+
   return discrepancies;
 }
 
@@ -318,10 +328,12 @@ function foldLedger(entries: readonly LedgerEntry[]): LedgerState {
   const attempts: LedgerState['attempts'] = new Map();
   const decisions = new Map<string, string>();
   const addedTasks: LedgerState['found'][number][] = [];
+
   const updateAttempt = (task: string, fence: number, what: Partial<Attempt>): void => {
     const name = attemptLabel(task, fence);
     attempts.set(name, { ...attempts.get(name), ...what });
   };
+
   for (const entry of entries) {
     const kind = decodeLedgerHeader(entry.header)?.kind ?? '';
     // Once the run is opened again its records may change, so their last hash no longer applies.
@@ -330,10 +342,12 @@ function foldLedger(entries: readonly LedgerEntry[]): LedgerState {
       records = null;
     }
     if (!COMPARED_ENTRY_KINDS.has(kind)) continue;
+
     const body = parseEntryBody(entry);
     if ((kind === 'effect' || kind === 'decision') && Array.isArray(body['tasks'])) {
       addedTasks.push(body as unknown as (typeof addedTasks)[number]);
     }
+
     if (kind === 'cost') {
       const cost = body as unknown as Cost;
       sums = sums && withCost(sums, cost);
@@ -371,6 +385,7 @@ function foldLedger(entries: readonly LedgerEntry[]): LedgerState {
       records = null;
     }
   }
+
   const run = { ...sums, ...(end === null ? {} : { end }), ...(limits === undefined ? {} : { limits }) };
   return { run, attempts, decisions, tasks, asked, found: addedTasks, records, inherited };
 }

@@ -48,6 +48,7 @@ export async function reserveDailyBudget(
       recorded.add(other);
       if (other === run) sittings = view.run.sittings;
     }
+
     const own = { at: now, ...state[run], spent: state[run]?.spent ?? 0, open: 0 };
     const used = Object.entries({ ...state, [run]: own }).filter(([, { spent, open }]) => spent + open > 0);
     const left = max - used.reduce((sum, [, { spent, open }]) => sum + spent + open, 0);
@@ -66,6 +67,7 @@ export async function reserveDailyBudget(
       const wait = used.length === 0 ? [] : [`the oldest spending leaves the 24-hour window at ${time}`];
       return [null, refuse({ kind: 'policy', what, details: [...details, ...wait], next: raise })];
     }
+
     const share = Math.min(amount ?? left, left);
     return [
       { ...Object.fromEntries(used), [run]: { ...own, open: share, taken: { sittings, by: ownIdentity(), at: now } } },

@@ -72,6 +72,7 @@ export async function prepare(
   const { directory } = runDirectories.value;
   const images = await readImages((request.images ?? []).map((image) => resolve(request.cwd, image)));
   if (!images.ok) return images;
+
   const path = userPath(process.env);
   const evidence = await planEvidence(request, path);
   if (!evidence.ok) return evidence;
@@ -82,11 +83,13 @@ export async function prepare(
   if (!tasks.ok) return tasks;
   if (!agents.ok) return agents;
   if (!reproducers.ok) return reproducers;
+
   const { skipped, start } = tasks.value;
   const opened = start === undefined ? checkedOut : { ...checkedOut, head: start.commit, headTree: start.tree };
   const hasTasks = tasks.value.list.length + skipped.length > 0;
   const reviewers = await resolveAgents(request.reviewer === undefined ? [] : [request.reviewer], request, path);
   if (!reviewers.ok) return reviewers;
+
   const template = request.commitMessage === undefined ? null : templateProblem(request.commitMessage);
   if (template !== null) {
     return refuse({
@@ -95,6 +98,7 @@ export async function prepare(
       next: 'correct skein.yaml; nothing was started',
     });
   }
+
   const identity = request.commitAsUser === true ? await checkUserIdentity(io, opened.top) : null;
   if (identity?.ok === false) return identity;
   const screening = screeningSettings(request);
@@ -103,6 +107,7 @@ export async function prepare(
   if (access?.ok === false) return access;
   const costProblem = unknownCostProblem([...userAgents, ...reviewers.value], request);
   if (costProblem !== null) return { ok: false, problem: costProblem };
+
   const found = agentsOnPath(path);
   const requestedSpecs = new Set([...withSenior(request), ...evidence.value.reserved].map((agent) => agent.spec));
   if (tasks.value.list.length > 0) {
@@ -115,6 +120,7 @@ export async function prepare(
   const tree = await readTree(io, opened.top, opened.head);
   const placed = checkTaskDirectories(tasks.value.list, runDirectories.value, tree.treeFiles);
   if (!placed.ok) return placed;
+
   const programs = { committed: new Set(tree.treeFiles), path, cwd: request.cwd };
   // The working directories of the tasks that this agent may get. '' is the top of the repository.
   const startDirectories = ({ name }: work.AgentSpec): string[] =>
@@ -130,6 +136,7 @@ export async function prepare(
     () => tasks.value.list.map((task) => task.directory ?? ''),
   );
   if (reproducerProblem !== null) return { ok: false, problem: reproducerProblem };
+
   const config = { ...checksConfig(request.checks), access: request.access };
   const detected = await detectForRun(opened.top, tree, config, request.setup ?? null, path);
   // A linter that cannot run only gets a note, but a command without its package manager or tests that nothing runs refuse the run.
@@ -158,6 +165,7 @@ export async function prepare(
   }
   const sandboxProblem = await agentSandboxProblem([...userAgents, ...reviewers.value], sandbox.mode);
   if (sandboxProblem !== null) return { ok: false, problem: sandboxProblem };
+
   const wanted = wantedGoals(request, hasTasks);
   if (!wanted.ok) return wanted;
   const goalPlan = await planGoalPrograms(wanted.value, {
@@ -172,6 +180,7 @@ export async function prepare(
   if (!goalPlan.ok) return goalPlan;
   const goals = goalPlan.value;
   const checks = [...detected.checks, ...goals.checks];
+
   // A task's `mends` names a check that the task must improve. Find a task that names an unknown check.
   const taskWithUnknownCheck = tasks.value.list.find(
     ({ mends }) => mends !== null && !checks.some(({ name, command }) => name === mends || command === mends),
@@ -184,6 +193,7 @@ export async function prepare(
       next: 'name one of these checks after repairs:',
     });
   }
+
   const isOpenEnded = !hasTasks || goals.probes.length > 0;
   const concurrency = defaultConcurrency();
   const limits: work.Limits = {
@@ -198,6 +208,7 @@ export async function prepare(
     ...(costDayMax === null ? {} : { day: { max: costDayMax, ceiling: costDayMax, ...(costDayFrom && { from: costDayFrom }) } }),
     ...mergeAllowances(defaultAllowances(request.costMax), request.allowances ?? NO_ALLOWANCES, request.costMax),
   };
+
   // If no agent was given, ignore the agents that tasks name, so that the work can still be planned and simulated.
   const planned = agents.value.length > 0 ? tasks.value.list : tasks.value.list.map((task) => ({ ...task, agent: null }));
   const { durations, failures, hasTaughtMemories } = await loadPlanningHistory(opened.top, tasks.value.list);
@@ -210,11 +221,13 @@ export async function prepare(
       next: 'correct the task file; nothing was started',
     });
   }
+
   const byId = new Map(markCritical(placed.value.tasks, plan).map((task) => [task.id, task]));
   const ordered = sortByDependencies(plan.order.map((id) => byId.get(id)!)).map((task) => ({
     ...task,
     ...withEarlierFailure(task, failures),
   }));
+
   const setup = request.setup ?? detected.setup;
   const spec: Prepared['spec'] = {
     repository: opened.top,
@@ -250,6 +263,7 @@ export async function prepare(
     ...(request.questions === false ? { questions: false as const } : {}),
     ...(request.waitForUsageLimit === false ? { waitForUsageLimit: false as const } : {}),
   };
+
   const exposed = userAgents.length === 0 ? undefined : await findExposedServer(spec);
   if (exposed !== undefined) return refuse({ kind: 'missing', what: exposed.what, next: `${exposed.next}; nothing was started` });
 
@@ -279,6 +293,7 @@ export async function prepare(
     attempts: { least: plan.attemptsLeast, most: plan.attemptsMost, perTask: plan.attemptsPerTask },
     swarm: { worth: plan.swarm, why: plan.verdict },
   };
+
   const notes = [
     ...tasks.value.notes,
     ...placed.value.notes,
@@ -300,6 +315,7 @@ export async function prepare(
     ...detected.unavailable.map(unavailableNote),
     ...(sandbox.why === '' ? [] : [`sandbox: ${sandbox.mode}: ${sandbox.why}`]),
   ];
+
   const agentsFound = found.flatMap(({ name }) =>
     requestedSpecs.has(name) ? [] : [{ name, command: plannedPresetCommand(name, spec) }],
   );
@@ -423,6 +439,7 @@ async function missingProgramProblem(
     // `argv` is `sh -c COMMAND`. Take the command's first word after any variable assignments.
     const program = /^\s*(?:[A-Za-z_]\w*=[\w./:-]*\s+)*([\w./+-]+)(?=\s|;|$)/.exec(argv[2] ?? '')?.[1] ?? '';
     if (program === '' || SHELL_WORDS.has(program)) continue;
+
     const agentError = (what: string, next: string): Problem => ({
       kind: 'missing',
       what: `agent ${name}: ${what}`,
@@ -471,6 +488,7 @@ function plannedCommands(spec: Prepared['spec'], machines: readonly string[]): P
   const commands: PlannedCommand[] = machines.map((name) => {
     return { what: 'machine', name, command: machineCommand(name), source: '--on' };
   });
+
   if (spec.setup !== null) commands.push({ what: 'setup', name: 'setup', command: spec.setup, source: 'setup' });
   if (spec.regenerate !== undefined) {
     const { command, paths } = spec.regenerate;
@@ -479,6 +497,7 @@ function plannedCommands(spec: Prepared['spec'], machines: readonly string[]): P
   for (const check of spec.checks) {
     commands.push({ what: 'check', name: check.name, command: check.command, source: check.source });
   }
+
   for (const probe of spec.probes) {
     commands.push({
       what: 'probe',
@@ -495,6 +514,7 @@ function plannedCommands(spec: Prepared['spec'], machines: readonly string[]): P
       source: 'used by goals',
     });
   }
+
   for (const agent of [...spec.agents, ...(spec.reviewer === undefined ? [] : [spec.reviewer])]) {
     if (spec.tasks.length + spec.probes.length === 0) break; // the agents would have nothing to do
     const role = agent.name === spec.routing?.senior?.agent ? '--senior' : '--agent';
@@ -507,6 +527,7 @@ function plannedCommands(spec: Prepared['spec'], machines: readonly string[]): P
       source: agent === spec.reviewer ? '--reviewer' : agent.only === null ? flag : `goal ${agent.only}`,
     });
   }
+
   for (const task of spec.tasks) {
     for (const check of task.checks) commands.push({ what: 'task check', name: task.id, command: check, source: 'task file' });
   }

@@ -49,6 +49,7 @@ export async function readRemainingTasks(
   const origins = new Map<string, TaskOrigin>();
   const read = await readTasks({ ...request, onOrigin: (id, origin) => origins.set(id, origin) }, [], directory);
   if (!read.ok) return read;
+
   const objects = new Map(
     (request.tasks ?? []).flatMap(({ id, text = '' }) =>
       id === undefined ? [] : [[id, { hasOwnId: true, section: [], text: collapse(text) }] as const],
@@ -58,11 +59,13 @@ export async function readRemainingTasks(
   if (request.rerun === true || list.every(({ identity }) => identity === undefined)) {
     return { ok: true, value: { ...read.value, list, skipped: [] } };
   }
+
   try {
     const ready = new ReadyWork(io, base.top, setup);
     const done = await findDone(io, base, request, list, ready);
     const carried = await carryPrerequisites(ready, base.head, list, done.skipped);
     if (!carried.ok) return carried;
+
     const { skipped, start } = carried.value;
     const notes = [...done.notes, ...carried.value.notes];
     const remaining = withoutSkipped(
@@ -119,11 +122,13 @@ async function findDone(
   const pullRequests = await PullRequests.open(top, request.forge, baseName);
   const { branches, edited } = await findRunBranches(log, { top, base: head, open: pullRequests.open }, matcher);
   const history = await findLandedTasks(log, head, ({ message }) => matcher.match(message), branches);
+
   const skipped: work.SkippedTask[] = [];
   const reasons: [reason: string, task: string][] = [];
   const explain = (reason: string, id: string, commit?: string): void =>
     void reasons.push([reason, commit === undefined ? id : `${id} (${commit.slice(0, 9)})`]);
   const here = baseName ?? 'the starting commit';
+
   for (const { id, title } of tasks) {
     const landed = history.landed.get(id);
     if (landed !== undefined) {
@@ -131,11 +136,13 @@ async function findDone(
       explain(`skipped, already on ${here}`, id, landed);
       continue;
     }
+
     const own = branches.filter((one) => one.tasks.has(id) && !history.predatesRevert(one, id));
     const proposal = await pullRequests.find(id, own);
     const local = own.filter(({ kind }) => kind === 'local');
     const otherVersion = history.edited.get(id) ?? edited.get(id);
     const reused = proposal === undefined && local.length > 0 ? await ready.reuse(id, local) : undefined;
+
     if (proposal !== undefined && proposal.state !== 'closed') {
       const { state, commit, url } = proposal;
       const where = { branch: proposal.branch, ...(url === undefined ? {} : { pullRequest: url }) };
@@ -157,6 +164,7 @@ async function findDone(
       explain('run as new, although an equal task of another section or list has landed', id, history.moved.get(id));
     }
   }
+
   const notes = [...Map.groupBy(reasons, ([reason]) => reason)].map(
     ([reason, all]) => `${reason}: ${formatList(all.map(([, task]) => task))}`,
   );
@@ -221,6 +229,7 @@ async function withInherited(
   );
   const needed = new Set([...needs.values()].flat());
   if (needed.size === 0) return tasks;
+
   const { findInBase, inheritedResults, readLandedDecisions } = await import('../history/earlier-work/decisions.ts');
   const matcher = new TaskMatcher(tasks, undefined);
   // A task that the list marks as done has no spec, so it is recognised by its id.
@@ -231,6 +240,7 @@ async function withInherited(
     const done = name === NO_NAME && ticked.has(task) ? task : byName.get(name);
     return done === undefined ? matcher.match(`${IDENTITY_TRAILER}: ${identity}`).same : [done];
   };
+
   const stored = await readLandedDecisions(repositoryPlaces(top));
   const ids = new Map(stored.map((one) => [one, one.identity === undefined ? [] : idsOf(one.identity, one.result.task)]));
   const present = await findInBase(
@@ -239,6 +249,7 @@ async function withInherited(
     head,
     stored.filter((one) => ids.get(one)!.some((id) => needed.has(id))),
   );
+
   return tasks.map((task) => {
     const own = present.filter((one) => ids.get(one)!.some((id) => needs.get(task.id)?.includes(id) === true));
     return own.length === 0 ? task : { ...task, inherited: inheritedResults(own) };

@@ -54,6 +54,7 @@ export async function openProxy({ connect, onRequest, asLocalhost }: ProxyOption
     const refusal = findRefusal(incoming);
     if (refusal !== null) return refuseInJson(response, ...refusal);
     onRequest();
+
     const fail = (error: unknown): void => {
       if (response.headersSent) response.destroy();
       else refuseInJson(response, 502, `the application did not answer: ${errorMessage(error)}`);
@@ -73,6 +74,7 @@ export async function openProxy({ connect, onRequest, asLocalhost }: ProxyOption
       response.flushHeaders();
       pipeline(answer, response, () => {});
     };
+
     forward(incoming).then((outgoing) => {
       outgoing.on('error', fail).on('response', reply);
       if (response.destroyed) outgoing.destroy();

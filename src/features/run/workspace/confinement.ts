@@ -43,22 +43,26 @@ export function confiner({
     ...io,
     exec: async (argv, { sandbox: requested, ...options }) => {
       if (requested === undefined) return io.exec(argv, { ...options, label });
+
       // Some agent programs have a sandbox of their own, which may not work here. That is tested when a run starts, and again
       // now, because the run may be resumed on another machine or have remote workers.
       const blocked = await agentSandboxProblem([{ name: basename(argv[0] ?? ''), argv: [...argv] }], requested.mode);
       if (blocked !== null) {
         throw new ActivityError([blocked.what, ...blocked.details, blocked.next].join('; '), { retryable: false });
       }
+
       // The survey lists the dependency directories, secrets and build manifests in the user's working tree.
       const found = await surveyRepository(repository);
       const own = await withPrivateDependencies(options, requested, { repository, prepared: places.prepared });
       const { read, ports, sockets } = resolveGrants(access, repository);
+
       const store = join(places.prepared, 'caches');
       // The variables and mounts that give the program warm build caches. The `afterwards` jobs save or remove what it wrote.
       const warm = await warmCaches(
         { store, repository, manifests: found.manifests, env: process.env },
         { ...options, sandbox: requested },
       );
+
       const view = sandboxVisibility(argv, options.env, requested, {
         repository,
         found,
@@ -76,6 +80,7 @@ export function confiner({
         sockets: [...(requested.sockets ?? []), ...sockets],
       };
       const env = { ...(requested.mode === 'full' ? publicNpmSettings(view.hidden, store) : {}), ...own.env, ...warm.env };
+
       try {
         return await io.exec(argv, { ...options, label, env, sandbox });
       } finally {

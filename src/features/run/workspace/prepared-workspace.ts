@@ -36,6 +36,7 @@ export function preparedWorkspace({
       const request = { clone: tree, repository, prepared: places.prepared, online: installOnline, setup };
       const dependencies = await provideDependencies({ ...options, ...request });
       await copyGrantedFiles(repository, tree, access);
+
       const temp = await createShortTemp('skein-setup-');
       const checkout = { directory: tree, source: repository, temp, dependencies };
       try {
@@ -52,6 +53,7 @@ export function preparedWorkspace({
             SETUP_MS_MAX,
           );
         }
+
         const done =
           setup === null ? null : await runInCheckout(setup, '', checkout, { ...options, network: true }, SETUP_MS_MAX);
         if (done !== null && (done.ended !== 'exit' || done.exitCode !== 0)) {
@@ -62,6 +64,7 @@ export function preparedWorkspace({
       } finally {
         removeAll(temp);
       }
+
       await writeFile(join(dirname(tree), DEPENDENCIES_FILE), JSON.stringify({ dependencies }));
       const variables = await withAgentPython(dependencies.env, { clone: tree, source: repository, setup });
       if (Object.keys(variables).length > 0) await writeFile(join(dirname(tree), VARIABLES_FILE), JSON.stringify(variables));

@@ -23,6 +23,7 @@ export async function withPrivateDependencies(
 ): Promise<Redirected> {
   const tree = sandbox.writable.find((directory) => within(cwd, directory) && existsSync(join(directory, '.git')));
   if (tree === undefined) return { env, writable: [], layers: [] };
+
   const checkout = { clone: realPath(tree)!, repository: realPath(repository) ?? repository, prepared };
   const entries = (name: string): string[] =>
     (env[name] ?? '').split(delimiter).filter((path) => isAbsolute(path) && !sandbox.writable.some((own) => within(path, own)));
@@ -34,6 +35,7 @@ export async function withPrivateDependencies(
     ...environments.filter((path) => existsSync(join(path, 'pyvenv.cfg'))),
     ...entries('PYTHONPATH').filter((path) => namesIn(path).some((name) => name.endsWith('.dist-info'))),
   ];
+
   if (!(await needsCopies(sandbox.mode, checkout))) {
     // A goal's judge also reads a checkout of the base.
     const others = (sandbox.readable ?? []).filter((path) => existsSync(join(path, '.git')));
@@ -48,11 +50,13 @@ export async function withPrivateDependencies(
   for (const path of new Set(installed)) moved.push([path, await copies.directory(path)]);
   // Make each copy import the repository's own packages from this checkout, not from the user's working tree.
   await Promise.all(moved.map(([, copy]) => hookIntoCopy(copy, tree, repository)));
+
   const redirect = (path: string): string => {
     const [from, to] = moved.find(([directory]) => within(path, directory)) ?? ['', ''];
     const copy = to + path.slice(from.length);
     return path !== env.HOME && from !== '' && existsSync(copy) ? copy : path;
   };
+
   // Make pnpm and uv copy packages. By default they hard-link to their store, so a write would also change the user's installed
   // files.
   const copyModeEnv = {
@@ -61,6 +65,7 @@ export async function withPrivateDependencies(
       : {}),
     ...(moved.length > 0 || existsSync(join(tree, 'uv.lock')) ? { UV_LINK_MODE: 'copy' } : {}),
   };
+
   const redirected = Object.entries(env).map(
     ([name, value]) => [name, value.split(delimiter).map(redirect).join(delimiter)] as const,
   );

@@ -62,6 +62,7 @@ export function withRemoteAgents(
 ): WorkTable {
   const local = wrapLocal(table);
   if (machines === null) return local;
+
   const clones = new Map<string, Clone>();
   const haltScopesFor = ({ agent }: work.AgentPayload): string[] => ['global', ...scopes, ...agentScopes(agent)];
 
@@ -77,9 +78,11 @@ export function withRemoteAgents(
       const [halt] = halts.read().inForce(haltScopesFor(payload));
       return halt === undefined || !abortsWork(halt) ? '' : `${haltId(halt.order.epoch)} (${halt.level} ${halt.order.scope})`;
     };
+
     const stealableAt = performance.now() + PREPARE_MS + PREPARE_FACTOR * ms;
     const isStolen = (): boolean => performance.now() >= stealableAt && hasIdleMachine();
     const excludes = await excludeRules(io, await repositoryAt(io, payload.repository));
+
     const pooled = pool.join(payload);
     const usageReports: Promise<void>[] = [];
     // Report the usage without the id of the agent program's conversation (`session`), so that no later attempt resumes it. The
@@ -88,6 +91,7 @@ export function withRemoteAgents(
       usageReports.push(onUsage(payload, { ...usage, session: null }));
       return pooled.at(usage.cost);
     };
+
     const { attachments: _localPath, ...remotePayload } = payload;
     const remoteAttempt = machine.runAttempt({ workspace: { ...request, excludes }, agent: remotePayload, limits }, io, {
       halted: describeHalt,
@@ -95,20 +99,24 @@ export function withRemoteAgents(
       onUsage: recordUsage,
       askMemory: (memoryRequest) => askMemory(payload, memoryRequest),
     });
+
     await Promise.allSettled([remoteAttempt]);
     await Promise.all(usageReports);
     pooled.end();
     const remoteResult = await remoteAttempt;
     if (remoteResult === null) return null;
+
     const { body, done } = remoteResult;
     // `body` holds the agent's output (`printed` bytes), then its transcript (`transcript` bytes), then a git pack with the
     // commit `change`.
     const { result, change, violations, leftOut, printed, transcript = 0 } = done;
     keepTranscript(payload, body.subarray(printed, printed + transcript));
     await importPack(io, payload.repository, body.subarray(printed + transcript));
+
     // Prepare the local clone again, with the worker's commit applied.
     await table['work.workspace']({ ...request, from: change }, io);
     if (leftOut !== undefined) saveRemoteLeftOut(payload.workspace, leftOut);
+
     const output = result.output === null ? null : await io.blobs.put(body.subarray(0, printed));
     return { ...result, output, machine: machine.name, ...(violations.length === 0 ? {} : { violations }) };
   };
@@ -128,6 +136,7 @@ export function withRemoteAgents(
     ) {
       return local['work.agent'](payload, io);
     }
+
     const reportWait = (why: string): Promise<void> =>
       onWait({ run: payload.run, task: payload.task.id, fence: payload.fence, why });
     // The workers that this attempt has already tried and left because they were too slow.
@@ -135,12 +144,14 @@ export function withRemoteAgents(
     const hasLocalSlot = (): boolean => staged.hasSlot(agentScopes(payload.agent));
     const isHalted = (): boolean => halts.read().inForce(haltScopesFor(payload)).length > 0;
     const hasIdleMachine = (): boolean => !isHalted() && (hasLocalSlot() || machines.free(triedMachines) !== null);
+
     for (let isWaiting = false; ;) {
       io.signal.throwIfAborted();
       // After a halt, work may resume in stages, each of which allows a percentage of the agents. During those stages
       // agents run only on this machine, which enforces them.
       const isStaged = staged.isStaged(agentScopes(payload.agent));
       const machine = isStaged ? null : machines.free(isWaiting ? new Set() : triedMachines);
+
       // Wait in two cases:
       // - No machine has a free slot.
       // - The attempt is already waiting and a halt is in force. The halt frees the slots of the agents that it stops, but an

@@ -119,6 +119,7 @@ export class Machine {
         if (this.#connection?.line === channel) this.#onConnectionLost(why);
       },
     );
+
     const timeout = setTimeout(() => hello.reject(new Error(`no response within ${CONNECT_MS / 1000} s`)), CONNECT_MS);
     try {
       const { version, places, sandbox, tips, confirms = false } = await hello.promise;
@@ -167,6 +168,7 @@ export class Machine {
     const id = this.#nextAttemptId++;
     const ended = Promise.withResolvers<readonly [Ended, Buffer] | null>();
     ended.promise.catch(() => {});
+
     let stage: 'packing' | 'preparing' | 'started' | 'stolen' = 'packing';
     let haltReason = '';
     const stop = (): void => channel.send({ do: 'stop', id });
@@ -175,6 +177,7 @@ export class Machine {
       stage = 'started';
       channel.send({ do: 'go', id });
     };
+
     // The attempt keeps its slot until the worker answers, even if it is stolen, so that a hung machine gets no more work.
     this.#attempts.set(id, {
       resolve: (message, body) => ended.resolve([message, body]),
@@ -183,6 +186,7 @@ export class Machine {
       onUsage,
       askMemory,
     });
+
     // Stop the attempt if a halt covers it, or give it up if another machine steals it.
     const watching = setInterval(() => {
       if (haltReason !== '') return;
@@ -193,6 +197,7 @@ export class Machine {
       stop();
       ended.resolve(null);
     }, WATCH_MS);
+
     try {
       const neededCommits = [workspace.base, ...(workspace.from === null ? [] : [workspace.from])];
       const missing = neededCommits.filter((commit) => !tips.has(commit));
@@ -206,12 +211,15 @@ export class Machine {
         channel.send({ do: 'keep' }, pack);
         tips.add(missing[i]!);
       }
+
       channel.send({ do: 'try', id, workspace, agent, limits, confirm: confirms });
       stage = confirms ? 'preparing' : 'started';
       io.signal.addEventListener('abort', stop, { once: true });
       if (io.signal.aborted || haltReason !== '') stop();
+
       const [message, body] = (await ended.promise) ?? [];
       if (message?.do === 'done') return { done: message, body: body! };
+
       // The attempt did not succeed, perhaps because the worker could not store these commits, so send them again next time.
       for (const commit of missing) tips.delete(commit);
       // There is no message if the attempt was stolen.

@@ -107,6 +107,7 @@ export async function workFor(
   await removeOrphanedRuns(top, PREFIX);
   const sandbox = (await detectSandbox()).mode;
   const tips = await listTips({ exec: direct }, top);
+
   const aborters = new Map<number, AbortController>();
   const limitStops = new Map<number, (over: work.Over) => void>();
   /** Callbacks that release the attempts which are waiting for `go`, by id. */
@@ -116,6 +117,7 @@ export async function workFor(
   const running = new Set<Promise<void>>();
   let packsStored: Promise<void> = Promise.resolve();
   const disconnected = Promise.withResolvers<void>();
+
   const channel = new MachineConnection<FromWorker, ToWorker>(
     stream,
     (message, pack) => {
@@ -129,6 +131,7 @@ export async function workFor(
           .then(() => importPack({ exec: direct }, top, pack));
         return void packsStored.catch(() => {});
       }
+
       const stop = new AbortController();
       aborters.set(message.id, stop);
       const done = runAttempt(message, packsStored, stop.signal).finally(() => {
@@ -141,6 +144,7 @@ export async function workFor(
     },
     () => disconnected.resolve(),
   );
+
   // The activity functions of each run that is served here, by run name. These runs are "unrecorded": their records are kept only
   // on the run's own machine.
   const openRuns = new Map<string, ReturnType<typeof openUnrecordedRun>>();
@@ -179,6 +183,7 @@ export async function workFor(
     const origin = createHash('sha256').update(workspace.repository).digest('hex').slice(0, 8);
     const run = `${PREFIX}${origin}-${workspace.run}`;
     const localFields = { run, repository: top };
+
     try {
       let openRun = openRuns.get(run);
       if (openRun === undefined) {
@@ -187,6 +192,7 @@ export async function workFor(
       const { table, io: sharedIo, pool } = await openRun;
       limitStops.set(id, (over) => pool.stop(agent, over));
       const io: ActivityIo = { ...sharedIo, signal, idempotencyKey: `${run}/${id}` };
+
       await basesStored.catch((cause: Error) => {
         throw new InterruptedError(`the base commit could not be stored on the worker: ${cause.message}`);
       });
@@ -196,18 +202,21 @@ export async function workFor(
         await table['work.discard']({ run, task: agent.task.id, fence: workspace.fence }, io);
         throw new InterruptedError('the attempt was stopped before its agent started');
       }
+
       // Rewrite paths in the agent's arguments from the run's repository to this machine's repository.
       const argv = agent.agent.argv.map((word) => word.replaceAll(`${agent.repository}/`, `${top}/`));
       attemptIds.set(path, id);
       const working = table['work.agent']({ ...agent, ...localFields, agent: { ...agent.agent, argv }, workspace: path }, io);
       const result = await working.finally(() => attemptIds.delete(path));
       const transcript = takeTranscript({ ...agent, ...localFields });
+
       const { fence, base } = workspace;
       const taken = await table['work.take'](
         { ...localFields, task: agent.task.id, fence, workspace: path, base, spec: agent.task },
         io,
       );
       if (taken === null) throw new InterruptedError('the workspace was removed before the change could be collected');
+
       const printed = result.output === null ? Buffer.alloc(0) : await io.blobs.get(result.output);
       const change = await createPack(io, top, taken.commit, [base]);
       const violations = taken.violations.filter(({ rule }) => WORKER_ONLY_RULES.has(rule));
@@ -216,6 +225,7 @@ export async function workFor(
         { do: 'done', id, result, change: taken.commit, violations, ...(taken.leftOut && { leftOut: taken.leftOut }), ...sizes },
         Buffer.concat([printed, transcript, change]),
       );
+
       await table['work.discard']({ run, task: agent.task.id, fence }, io);
     } catch (error) {
       const detail = error instanceof Error ? error.message : String(error);
@@ -226,6 +236,7 @@ export async function workFor(
 
   channel.send({ do: 'hello', version, places: defaultConcurrency().agentsMax, sandbox, tips, confirms: true });
   await disconnected.promise;
+
   for (const stop of aborters.values()) stop.abort();
   for (const openRun of openRuns.values()) await (await openRun.catch(() => null))?.close();
   await Promise.all(running);

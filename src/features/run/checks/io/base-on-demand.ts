@@ -37,6 +37,7 @@ export async function baselineOnDemand(
     if (!hasStarted) onStart?.();
     hasStarted = true;
   };
+
   const cached = await checks.cachedVerdicts(await checks.keys(target, specs, io), specs, io, { despiteServices: true });
   const known: (Verdict | null)[] = [];
   const uncompared: string[] = [];
@@ -55,6 +56,7 @@ export async function baselineOnDemand(
         reportsTests(asTestCheck(spec, verdict), verdict) &&
         lacksTests !== true &&
         (await skipsAlike(checks, target, spec, verdict, start, io)));
+
     // A linter's findings do not vary between runs.
     const isSettled =
       earlier !== null && (isClean(earlier) || (asTestCheck(spec, earlier).kind !== 'tests' && earlier.findings.length > 0));
@@ -63,13 +65,16 @@ export async function baselineOnDemand(
     else known.push(hasPassed && (await mayStandIn(now)) ? now : null);
     if (hasPassed && known[index] === now && lacksTests === null && summarizeVerdict(now).passed > 0) uncompared.push(spec.name);
   }
+
   const open = change?.problem == null ? specs.filter((_, index) => known[index] === null) : [];
   if (open.length > 0) start();
   const { verdicts, unstable, notes } = await runBase(checks, target, open, io);
+
   const all = specs.flatMap((spec, index) => {
     const verdict = known[index] ?? verdicts.get(spec.name);
     return verdict === undefined ? [] : { ...verdict, spec: asTestCheck(spec, verdict) };
   });
+
   for (const verdict of all) await rememberTests(checks.options.places, verdict.spec, verdict);
   await checks.prune();
   return describeBaseline(

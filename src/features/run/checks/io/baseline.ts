@@ -137,6 +137,7 @@ async function measure(
   const notes = [...new Set([...first.notes, ...second.notes])];
   const isOwn = first.problem === null && second.problem === null;
   const firstPassResult = { verdicts: first.verdicts, unstable: [], serial: false, notes, isOwn };
+
   const disagreed = verdictDifferences(first.verdicts, second.verdicts);
   const doubtful = specs.filter(
     (spec, index) =>
@@ -151,6 +152,7 @@ async function measure(
   const before = toRerun.map((spec) => first.verdicts[specs.indexOf(spec)]!);
   const durationMs = before.reduce((sum, verdict) => sum + verdict.durationMs, 0);
   const merged = first.verdicts.map((verdict, index) => mergeVerdicts(verdict, second.verdicts[index]!));
+
   if (!hasTimeFor(disagreed.length === 0 ? durationMs : 2 * durationMs)) {
     if (disagreed.length === 0) {
       return { ...firstPassResult, notes: [...notes, 'the time limit is too short to rerun the failing checks alone'] };
@@ -160,14 +162,17 @@ async function measure(
     const note = `the time limit is too short to rerun the checks one at a time: ${resultCount} that differed between two runs will not count against a change`;
     return { verdicts: merged, unstable: disagreed, serial: true, notes: [...notes, note], isOwn };
   }
+
   const third = await runs.pass('third', toRerun);
   const changed = disagreed.length > 0 ? disagreed : verdictDifferences(before, third.verdicts);
   if (changed.length === 0) return firstPassResult;
+
   const fourth = await runs.pass('fourth', toRerun);
   const unstable = verdictDifferences(third.verdicts, fourth.verdicts);
   const serialVerdicts = new Map(
     third.verdicts.map((verdict, index) => [verdict.check, mergeVerdicts(verdict, fourth.verdicts[index]!)]),
   );
+
   const found =
     disagreed.length > 0
       ? `two runs of the same tree disagreed (${formatNames(changed)})`

@@ -130,6 +130,7 @@ async function judgeRuns(
   const earlier = baseline[0]?.earlier ?? [];
   const taskSpecs = taskCheckSpecs(payload, checks);
   const judge = new Judge(payload, baseline, runs.measured.checks.filter(isShared), rules.judge);
+
   // This comes before any verdict is cached, so that a transient failure is not remembered.
   const sides = { before: baseline[0], after: runs.measured.results[0]?.verdict };
   const { broken, added } = await brokenPostinstall(checks, payload, sides, io);
@@ -148,6 +149,7 @@ async function judgeRuns(
     blames: (verdict) =>
       taskSpecs.some(({ spec }) => spec.name === verdict.check) ? verdict.status !== 'green' : judge.blames(verdict),
   });
+
   const verdicts = measured.results.map(({ spec, verdict }): VerdictWithSpec => ({ ...verdict, spec }));
   const buildResult = async (violations: readonly work.Violation[]): Promise<work.CheckResult> => ({
     verdicts: verdicts.map(summarizeVerdict),
@@ -155,6 +157,7 @@ async function judgeRuns(
     blob: await io.blobs.put(serializeVerdicts(verdicts)),
     failure: violations.length === 0 ? '' : rules.failureText(violations, verdicts).slice(0, FAILURE_MAX),
   });
+
   // `problem` means that the tree's dependencies could not be installed. If its manifest is `broken`, the change is rejected.
   // Otherwise the change is reported as untested.
   const { problem } = measured;
@@ -193,6 +196,7 @@ async function judgeRuns(
       ...optionalList('flaky', [...flaky, ...(examined?.flaky ?? [])], FLAKY_MAX),
     };
   };
+
   const examined = await rules.examine?.(
     {
       payload,
@@ -204,6 +208,7 @@ async function judgeRuns(
     },
     (soFar, stage) => rules.onProgress?.(withFindings(soFar), stage),
   );
+
   // The baseline that applies once this change has landed. It is returned only if it differs from the current baseline.
   const nextBaseline = withEarlier(outcome.compared.flatMap(nextVerdict), examined?.earlier ?? earlier);
   const unusable = outcome.unusable.map(({ check }) => check);

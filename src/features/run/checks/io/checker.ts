@@ -215,6 +215,7 @@ export class Checks {
       JSON.stringify(request.checks),
       this.options.plan?.().base ?? null,
     ]);
+
     const planFromCache = async (checks: readonly work.CheckSpec[]): Promise<Plan> => {
       const wanted = checks.filter(wants);
       const keys = wanted.map((check) => checkCacheKey(conditions, check));
@@ -224,6 +225,7 @@ export class Checks {
       );
       return { checks, rows: wanted.map((spec, index) => ({ spec, key: keys[index]!, verdict: usable[index]! })) };
     };
+
     // `plan` stays null if the checks must be detected in this tree and no earlier detection is cached. `detect` then sets it.
     let plan: Plan | null = null;
     if (request.redetect === true && request.checks.some(isDetected)) {
@@ -241,6 +243,7 @@ export class Checks {
       await detections.put(detectionKey, JSON.stringify(checks));
       plan = await planFromCache(checks);
     };
+
     const job = async (checkout: Checkout, options: RunCheckOptions, status: CheckoutStatus): Promise<Measured> => {
       const { checks, rows } = plan!;
       if (status.problem !== null) return { checks, results: [], notes: status.notes, problem: status.problem };
@@ -249,6 +252,7 @@ export class Checks {
       const verdicts = await runAll(needed, checkout, options, status, { probe, isProbed: (check) => missing.has(check) });
       return toMeasured(plan!, new Map(needed.map((check, index) => [check, verdicts[index]!])), status.notes);
     };
+
     return this.#serialized(request.serial, () => this.withCheckout(target, 'candidate', io, job, detect));
   }
 
@@ -300,6 +304,7 @@ export class Checks {
       .slice(0, 12);
     const checkoutParent = join(places.workspaces(target.run), 'checks', name);
     const temp = join(shortTempParent(), `skein-${name}`);
+
     try {
       await removeDirectories(places, checkoutParent, temp); // remove what a crashed earlier execution of this activity left behind
       mkdirSync(checkoutParent, { recursive: true });
@@ -307,6 +312,7 @@ export class Checks {
       const directory = join(realpathSync.native(checkoutParent), 'tree');
       await this.options.checkout(target.tree, directory, io);
       await inspect?.(directory);
+
       const execOptions = { exec: io.exec, signal: io.signal, sandbox: target.sandbox, env: this.env, passEnv };
       const dependencies = await provideDependencies({
         ...execOptions,
@@ -317,6 +323,7 @@ export class Checks {
         setup: target.setup,
       });
       await copyGrantedFiles(target.repository, directory, this.options.access);
+
       const checkout: Checkout = { directory, source: target.repository, temp, dependencies };
       const options: RunCheckOptions = { ...execOptions, blobs: io.blobs };
       const postinstall = await runPostinstall(checkout, options);

@@ -98,6 +98,7 @@ export class Judge {
     const violations: work.Violation[] = [];
     const review: work.ReviewReason[] = [];
     const unusable: work.UnusableCheck[] = [];
+
     for (const after of verdicts) {
       const { check } = after;
       const before = this.#before.get(check);
@@ -105,9 +106,11 @@ export class Judge {
       // An optional check that already failed in the baseline may be ignored ("set aside"). Skip it, unless it is tracked as
       // unusable or the change must fix it.
       if (before !== undefined && isSetAside(before) && !wasUnusable && !this.#mends.has(check)) continue;
+
       const found = before === undefined ? this.#addedCheckViolations(after) : this.#regressions(before, after);
       const differs = before === undefined || verdictDifferences([before], [after]).length > 0;
       const staysPassing = before?.status === 'green' && found.length === 0;
+
       // Find out whether the check is unusable on this tree. That can only have changed if it was unusable before or its result
       // differs.
       const problem = (wasUnusable || differs) && !staysPassing ? await diagnosis.diagnose(after, after.spec) : null;
@@ -117,6 +120,7 @@ export class Judge {
       // pass for the user. Such a change goes to review instead of being rejected.
       const isBlockedByEnvironment =
         isNewlyUnusable && (await diagnosis.outsideCode(after)) !== null && this.#onlyNewTestsFail(before, after);
+
       if (!isBlockedByEnvironment) violations.push(...found);
       if (problem !== null && (wasUnusable || isNewlyUnusable)) {
         unusable.push(await diagnosis.withOutput(problem, after, unusable.length));
@@ -126,6 +130,7 @@ export class Judge {
       } else if (before !== undefined && after.persistent === undefined && !this.#failsAsBefore(before, after)) {
         review.push(...noPassReason(summarizeVerdict(after)));
       }
+
       // Unstable tests that failed every time with this change cannot be excused as flaky, so a person decides.
       for (const name of after.persistent ?? []) {
         review.push({
@@ -133,15 +138,18 @@ export class Judge {
           detail: `${name} is flaky, and failed all ${UNSTABLE_RUNS_MAX} runs with this change`,
         });
       }
+
       // A check that was unusable counts as fixed once it gives results, even if some are failures.
       const isRepaired = wasUnusable && problem === null;
       if (this.#mends.has(check) && !isRepaired) violations.push(...this.#notFixedViolations(before, after));
     }
+
     for (const check of this.#mends) {
       if (!verdicts.some((verdict) => verdict.check === check)) {
         violations.push({ rule: 'not-mended', detail: `${check}: the check is no longer run` });
       }
     }
+
     const compared = [
       ...verdicts.map((after) => ({ before: this.#before.get(after.check) ?? null, after })),
       ...this.#removed.map((before) => ({ before, after: null })),

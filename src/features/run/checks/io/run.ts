@@ -117,15 +117,18 @@ export async function runInCheckout(
     bins: language.bins,
     extra: { ...language.extra, ...checkout.dependencies?.env },
   });
+
   // An editable Python install (`pip install -e`) points to the user's working tree. An import hook redirects it to the clone.
   // `editableSites` are the package directories that have such installs.
   const hook = language.editableSites.length > 0 ? await editableHook(checkout.directory, checkout.source, checkout.temp) : null;
   if (hook !== null) env.PYTHONPATH = [hook, env.PYTHONPATH ?? []].flat().join(delimiter);
   const sites = options.sandbox === 'full' ? language.editableSites : [];
   const prelude = hook === null ? '' : installHookCommand(hook, sites);
+
   const layers = [...(checkout.dependencies?.directories ?? []), ...sites];
   // A setup command may have to log in to a registry.
   const readable = [...layers, ...(options.network === true ? registryConfiguration(options.env) : [])];
+
   const exec = options.job === undefined ? options.exec : withJob(options.exec, options.job, { root: checkout.directory });
   return exec(['/bin/sh', '-c', prelude + command], {
     cwd: join(checkout.directory, directory),
@@ -173,6 +176,7 @@ export async function deriveVerdict(
     status,
     cause: cause.slice(0, CAUSE_MAX),
   });
+
   if (result.ended === 'not-started') return withStatus('unavailable', `it could not be started: ${result.error}`);
   if (result.ended === 'timed-out') {
     const watches = /watching for file changes|waiting for file changes|press (?:h|q|w) to|watch usage/i.test(text);
@@ -185,6 +189,7 @@ export async function deriveVerdict(
   if (result.ended === 'output-limit') {
     return { ...withStatus('red', `it printed more than ${OUTPUT_BYTES_MAX / 1024 / 1024} MiB`), exitCode: null };
   }
+
   // A check that was killed by a resource limit or by SIGKILL has no meaningful result. Mark it `unavailable`, a status that is
   // never cached.
   if (result.ended === 'over-limit') return { ...withStatus('unavailable', result.error), exitCode: null };
@@ -198,6 +203,7 @@ export async function deriveVerdict(
     return { ...withStatus('red', `it was killed by ${result.signalName ?? 'a signal'}`), exitCode: null };
   }
   if (result.exitCode === 0) return withStatus('green', '');
+
   const errors = errorLines(text.slice(0, CAUSE_TEXT_MAX));
   // Some runners count a file that fails to load as a failing test.
   const { passed = 0, failed = 0 } = verdict.counts ?? {};
@@ -205,6 +211,7 @@ export async function deriveVerdict(
   const missing =
     verdict.tests === null ? await findStartFailure(spec, result.exitCode, errors, hasRunTests, checkout.directory) : null;
   if (missing !== null) return withStatus('unavailable', missing);
+
   const readOnlyError = errors.find((line) => READ_ONLY.test(line));
   if (readOnlyError !== undefined && !readOnlyError.includes(checkout.directory)) {
     return withStatus(
@@ -212,6 +219,7 @@ export async function deriveVerdict(
       `it writes outside its clone, which the sandbox keeps read-only (--no-sandbox allows it): ${readOnlyError}`,
     );
   }
+
   const hasCrashed = runsTests && !verdict.findings.every(isErrorOutsideTests);
   const outside = hasRunTests ? verdict.findings.filter(isErrorOutsideTests).join('; ') : '';
   const crash = hasCrashed ? compileError(text) || firstError(text) : outside;
@@ -238,16 +246,19 @@ async function findStartFailure(
   if (exitCode === 127 || /^g?make(?:\[\d+\])?: \*\*\* .*\bError 127$/m.test(text)) {
     return `${notFound?.[1] ?? makeNotFound?.[1] ?? 'its command'}: not found; install it or the dependencies that provide it`;
   }
+
   const denied = /(?:^|\n)(?:\/bin\/)?(?:sh|bash|dash): (?:line )?(?:\d+: )?(\S+): (?:Permission denied|cannot execute)/.exec(
     text,
   );
   if (exitCode === 126 || (denied !== null && !hasRunTests)) return `${denied?.[1] ?? 'its command'}: permission denied`;
+
   const python = /(?:^|\n)\S*python[\d.]*: No module named (\S+)/.exec(text);
   if (python !== null && !hasRunTests) return `Python has no module ${python[1]}: install it in the virtual environment`;
   if (/Failed to launch (?:the|local) browser|browserType\.launch: /.test(text)) {
     const why = /\bERROR:\S+\] ([^\n]+)/.exec(text)?.[1];
     return `its browser does not start here${why === undefined ? '' : `: ${why}`}`;
   }
+
   if (/^\S+\.go:\d+:\d+: .*(?:dial tcp|GOPROXY=off)/m.test(text)) {
     return 'a Go module is not on this machine, and checks have no network: go mod download';
   }
@@ -266,15 +277,18 @@ async function findStartFailure(
   const crate = /error: no matching package named `([\w-]+)` found[\s\S]{0,1000}offline mode/.exec(text);
   if (crate !== null) return `the crate ${crate[1]} is not on this machine, and checks have no network: cargo fetch`;
   if (text.includes('rustup could not choose a version of')) return 'rustup has no toolchain here: rustup default stable';
+
   const script =
     /npm (?:ERR!|error) Missing script: "?([^"\n]+)"?/.exec(text) ?? /ERR_PNPM_NO_SCRIPT\S*\s+Missing script: (\S+)/.exec(text);
   if (script !== null) return `package.json has no script ${script[1]}`;
+
   if (hasRunTests) return null;
   // An empty require stack means that Node's entry file is missing, rather than a later import.
   const entry = /Error: Cannot find module '([^']+)'[\s\S]{0,4000}?requireStack: \[\]/.exec(text);
   if (entry !== null) return `${entry[1]} does not exist`;
   const target = /(?:^|\n)make: \*\*\* No rule to make target ['‘`"]([^'’`"]+)/.exec(text);
   if (target !== null && !target[1]!.includes('.')) return `the Makefile has no target ${target[1]}`;
+
   if (spec.kind === 'tests') {
     const needed = /Cannot find (?:package|module) '((?:@[\w.-]+\/)?[\w][\w.-]*)(?:\/[^']*)?'/.exec(text)?.[1];
     if (needed !== undefined && !(await isPackageInstalled(clone, spec.directory, needed))) {
@@ -287,6 +301,7 @@ async function findStartFailure(
         : `Python has no module ${imported}${part}: ${part === '' ? '' : 'correct the import, or '}install it in the virtual environment`;
     }
   }
+
   return null;
 }
 

@@ -74,6 +74,7 @@ export class RunSessions {
     const deadline = this.#state.now + limits.wallTime;
     const sittings = run.sittings + 1;
     const hadEnded = !isActive(run);
+
     this.#state.putRun({
       ...run,
       spec: {

@@ -137,22 +137,27 @@ export function checkPayload(
   const entry = task.landing;
   const merged = task.merge?.prepared;
   const { blob, unusable, failing } = merged?.baseline ?? currentTipBaseline(run);
+
   const { given, title, text } = task.spec;
   // If tests already fail, pass on the text of a user-written (`given`) task, because it may name the tests to fix.
   const asked = given && failing.length > 0 ? { asked: { title, text: truncate(text, TASK_TEXT_CHARS_MAX, '') } } : {};
+
   const earlier = [...tasks.filter(({ state }) => state === 'landed'), ...queue.slice(0, queue.indexOf(task))];
   // The check uses claims only to exempt claimed files from review. A task that a person added to a live run (`addedBy`) gets no
   // such exemption.
   const claims = task.addedBy === undefined ? task.spec.claims : [];
   const guards = guardChecks(isPick(task) ? [] : earlier).filter(({ command }) => !task.spec.checks.includes(command));
+
   // An assessment still holds if the change is applied on the commit at which it was made.
   const attempt = queuedAttempt(task);
   const measured = attempt.assessment?.measured;
   const isMeasured = measured !== undefined && entry.onto === entry.base && !isOutdated(task, attempt);
+
   const isPlainMerge =
     task.merge !== undefined && (attempt.automatic === true || task.spec.continues === undefined || isPick(task));
   const sides = sidesToCheck(run, task);
   const added = entry.addedTests === undefined || usableReproduction(task)!.command === null ? undefined : measured?.reproduction;
+
   return {
     run: spec.run,
     repository: spec.repository,

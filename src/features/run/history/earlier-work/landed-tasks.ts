@@ -50,6 +50,7 @@ export async function findLandedTasks(
   const reverted = new Map<string, string>();
   const edited = new Map<string, string>();
   const moved = new Map<string, string>();
+
   // Only this search reads the whole history. Everything else starts at the list's oldest task.
   const named = new Map<string, readonly string[]>();
   const searched = after === undefined ? [base] : [base, `^${after}`];
@@ -60,6 +61,7 @@ export async function findLandedTasks(
     for (const task of matches.edited) edited.set(task, commit);
     for (const task of matches.moved) moved.set(task, commit);
   }
+
   const related = branches.filter(({ fork }) => fork !== undefined);
   const starts = [...[...named.keys()].slice(0, 1), ...new Set(related.map(({ fork }) => fork!))];
   if (starts.length === 0) return { landed, reverted, edited, moved, predatesRevert: () => false, notes: [] };
@@ -69,6 +71,7 @@ export async function findLandedTasks(
   const steps = mainline(await log.read(range), base);
   const positions = new Map(steps.flatMap(({ commits }, i) => commits.map(({ commit }) => [commit, i])));
   const position = (commit: string | undefined): number => positions.get(commit ?? '') ?? -1;
+
   const notes: string[] = [];
   const sources = [...named.keys(), ...related.flatMap(({ commits }) => commits.map(({ commit }) => commit))];
   const fingerprints = await readFingerprints(log, sources, range).catch((error: unknown) => {
@@ -78,6 +81,7 @@ export async function findLandedTasks(
     );
     return new Map<string, Fingerprint>();
   });
+
   // The diff of a task's own commit is no evidence about another task: two tasks may make the same change, or opposite ones.
   const isOfTask = ({ message }: Commit): boolean =>
     parseLandingKeys(message).length > 0 || message.includes(`${IDENTITY_TRAILER}: `);
@@ -98,6 +102,7 @@ export async function findLandedTasks(
     if (fingerprint === undefined || fingerprint.size === 0 || effects.size === 0) return;
     inverses.set(fingerprintKey(fingerprint, -1), new Map([...effects].map(([task, isApplied]) => [task, !isApplied])));
   };
+
   // After a squash, one task can be reverted by naming its commit on the run's branch.
   for (const [task, commit] of related.flatMap(({ tasks }) => [...tasks])) await history.add(commit, new Map([[task, true]]));
   for (const step of steps) {
@@ -116,6 +121,7 @@ export async function findLandedTasks(
     }
     rememberInverse(step.commit, combined);
   }
+
   const predatesRevert = ({ fork }: RunBranch, task: string): boolean =>
     reverted.has(task) && position(fork) < position(reverted.get(task));
   return { landed, reverted, edited, moved, predatesRevert, notes };

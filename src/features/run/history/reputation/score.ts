@@ -101,6 +101,7 @@ function sumAttempts(attempts: readonly AttemptHistory[], reverts: ReadonlyMap<s
   const authors = new Map(attempts.map(({ id, agent }) => [id, agent]));
   const repaired = new Set(attempts.flatMap(({ id, landing }) => (reverts.has(id) ? [] : (landing?.repaired ?? []))));
   const isFaulty = (id: string): boolean => reverts.has(id) || repaired.has(id);
+
   for (const attempt of attempts) {
     const { agent, verdict, isFirst, after, cost, landing } = attempt;
     const agentSums = sumsFor(agent);
@@ -108,6 +109,7 @@ function sumAttempts(attempts: readonly AttemptHistory[], reverts: ReadonlyMap<s
     const revert = reverts.get(attempt.id);
     agentSums.priced.spent += (cost ?? 0) * weight;
     if (attempt.isCostOnly === true) continue;
+
     const isStillLanded = landing !== undefined && revert === undefined;
     agentSums.counts.attempts += 1;
     if (isFirst) agentSums.tasks += weight;
@@ -122,17 +124,20 @@ function sumAttempts(attempts: readonly AttemptHistory[], reverts: ReadonlyMap<s
     } else if (isFirst && verdict === 'failure') {
       addToTallies(agentSums, attempt, 'failures', after.length > 0 ? weight * HARD_FAILURE_WEIGHT : weight);
     }
+
     if (cost !== null) {
       agentSums.priced.cost += cost * weight;
       agentSums.priced.attempts += weight;
       if (isStillLanded) agentSums.priced.landed += weight;
     }
+
     if (!isStillLanded) continue;
     agentSums.counts.landed += 1;
     // If a prerequisite was reverted or repaired, its author's share goes to the agent that landed this task in spite of the
     // fault.
     const atFault = new Set(landing.builtOn.filter(isFaulty).map((id) => authors.get(id)));
     for (const { agent: other, share } of landing.shares) sumsFor(atFault.has(other) ? agent : other).shares += share * weight;
+
     const addRating = (other: string, by: number): void =>
       void agentSums.ratings.set(other, (agentSums.ratings.get(other) ?? 0) + by * weight);
     for (const id of landing.builtOn) {
@@ -147,6 +152,7 @@ function sumAttempts(attempts: readonly AttemptHistory[], reverts: ReadonlyMap<s
       sumsFor(other).counts.takenOver += 1;
     }
   }
+
   return sums;
 }
 

@@ -111,6 +111,7 @@ export function makePlan(tasks: readonly work.TaskSpec[], input: PlanInput): Pla
       else problems.push(`the id ${problem.id} is used twice`);
     }
   }
+
   const agentsByName = new Map(agents.map((agent) => [agent.name, agent]));
   for (const task of tasks) {
     if (task.agent !== null && !agentsByName.has(task.agent)) {
@@ -148,6 +149,7 @@ export function makePlan(tasks: readonly work.TaskSpec[], input: PlanInput): Pla
   }
   const built = buildDag(2 * tasks.length, from, to);
   if (!built.ok) return { ok: false, problems: ['the tasks have a circular dependency'] };
+
   const slots = agentSlots + gateSlots;
   // The duration of each node on each slot, one row per node. `Infinity` keeps a node off the wrong kind of slot.
   const cost = new Float64Array(2 * tasks.length * slots).fill(Infinity);
@@ -155,6 +157,7 @@ export function makePlan(tasks: readonly work.TaskSpec[], input: PlanInput): Pla
     cost.fill(estimates[i]!.ms, 2 * i * slots, 2 * i * slots + agentSlots);
     cost.fill(checkTimes[i]!, (2 * i + 1) * slots + agentSlots, (2 * i + 2) * slots);
   }
+
   const problem = { dag: built.dag, processors: slots, cost };
   const schedule = heft(problem);
   const lowerBounds = bounds(problem);
@@ -173,6 +176,7 @@ export function makePlan(tasks: readonly work.TaskSpec[], input: PlanInput): Pla
       source: estimates[i]!.source,
     });
   }
+
   const gateTotal = checkTimes.reduce((total, ms) => total + ms, 0);
   const sequential = tasks.reduce((total, task) => total + estimateWork(task, input, 1).ms, gateTotal);
   const makespan = schedule.makespan;
@@ -184,6 +188,7 @@ export function makePlan(tasks: readonly work.TaskSpec[], input: PlanInput): Pla
     criticalLength: lowerBounds.criticalLength,
     gateLength: Math.ceil(gateTotal / gateSlots),
   };
+
   const attempts = tasks.map((task) => attemptCounts(input, task));
   const swarm = sequential * 10 >= makespan * SPEEDUP_TENTHS_MIN && tasks.length > 1 && agentSlots > 1;
   return {

@@ -84,6 +84,7 @@ export async function detectChecks(
   // The outermost Python projects with a pytest check. They count as tested even if the checks run in their members.
   const pytestRoots: string[] = [];
   const skippedChecks = new SkippedChecks();
+
   // Adds a check under a unique name, unless it is a duplicate or exceeds a limit.
   const add = (check: Omit<work.CheckSpec, 'timeout'> & { timeout?: number }, position = checks.length): void => {
     if (check.command.length > COMMAND_MAX) {
@@ -94,6 +95,7 @@ export async function detectChecks(
       });
       return;
     }
+
     const at = checks.findIndex((other) => other.command === check.command && other.directory === check.directory);
     if (at >= 0) {
       // In `next typegen && npm run typecheck`, the type check needs what the script has generated so far.
@@ -104,17 +106,21 @@ export async function detectChecks(
       }
       return;
     }
+
     if (checks.length >= CHECKS_MAX) {
       const note = `more than ${CHECKS_MAX} checks: the rest is not run; name the ones that matter under checks: in skein.yaml`;
       if (!notes.includes(note)) notes.push(note);
       return;
     }
+
     let name = check.name.length > NAME_MAX - 6 ? `${check.name.slice(0, NAME_MAX - 7)}…` : check.name;
     for (let n = 2; checks.some((other) => other.name === name); n += 1) name = `${check.name.slice(0, NAME_MAX - 6)} (${n})`;
     checks.splice(position, 0, { ...check, name, timeout: check.timeout ?? CHECK_TIMEOUT_MS });
   };
+
   const addTests = (directory: string, label: string, command: string, manifest: string): void =>
     add({ name: checkLabel(directory, label), command, directory, kind: 'tests', source: pathInDirectory(directory, manifest) });
+
   // Whether the tool is on PATH. If it is not, records the check as unavailable, and its `tests` as not run.
   const requireTool = async (
     tool: string,
@@ -129,6 +135,7 @@ export async function detectChecks(
     if (!unavailable.some((other) => other.check === check && other.cause.startsWith(`${tool} `))) unavailable.push(missing);
     return false;
   };
+
   // A project without test files of this kind stops a run only if nothing else is tested.
   const testsIn = (directory: string, pattern: RegExp): Pick<UntestedSystem, 'directory' | 'need'> => ({
     directory,
@@ -144,6 +151,7 @@ export async function detectChecks(
       todo: installCommand(packageManager),
     });
   }
+
   if (packageManager !== null && config.setup === undefined) {
     const [uninstalled] = findUninstalledPackages(top, packages, files);
     if (uninstalled !== undefined) {
@@ -181,6 +189,7 @@ export async function detectChecks(
     const built = await packagesToBuild(top, tree, packages);
     const nameTests = !(await hasReporters(tree));
     const scripts = packageManager && scriptChecks(packages, built, packageManager, files, nameTests, add, unavailable, notes);
+
     const { steps } = jobs;
     const django = await djangoProjects(tree, files, steps);
     for (const { directory, command } of django) {
@@ -189,6 +198,7 @@ export async function detectChecks(
         addTests(directory, 'manage.py test', command, 'manage.py');
       }
     }
+
     const otherFiles = tree.treeFiles.filter((file) => !django.some(({ directory }) => isWithin(file, directory)));
     for (const root of pythonProjects(files)) {
       const before = checks.length;
@@ -196,6 +206,7 @@ export async function detectChecks(
       for (const run of runs) await addPytestCheck(run);
       if (checks.length > before) pytestRoots.push(root);
     }
+
     for (const directory of goModules(files)) {
       if (await requireTool('go', 'go test ./...', testsIn(directory, /_test\.go$/))) {
         addTests(directory, 'go test ./...', 'go test -v ./...', 'go.mod');
@@ -209,9 +220,11 @@ export async function detectChecks(
         addTests(directory, 'cargo test', 'cargo test --workspace --no-fail-fast', 'Cargo.toml');
       }
     }
+
     await addJavaChecks();
     for (const project of await cmakeProjects(tree, files)) await addBuildCheck(project);
     await addMakeAndJustChecks();
+
     const context: DetectionContext = {
       tree,
       steps,
@@ -231,10 +244,12 @@ export async function detectChecks(
     await jobs.addChecks(context);
     notes.push(...skippedChecks.notes());
   }
+
   // Git-ignored generated files such as `_version.py`, which a fresh checkout would lack.
   const generated = await versionFiles(top);
   if (generated.length > 0) notes.push(`git ignores these version files, so every checkout gets a copy: ${generated.join(', ')}`);
   if (checks.length === 0) notes.push(NO_CHECKS);
+
   const stops = config.checks === undefined ? await untestedSystems(tree, checks, untested, skippedChecks.tests) : [];
   const attached = jobs.attach(checks, config.checks !== undefined);
   return {

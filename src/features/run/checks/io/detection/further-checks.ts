@@ -88,6 +88,7 @@ export async function addFurtherChecks(context: DetectionContext): Promise<void>
       considerScript(context, pkg, script, inCi.has(script));
     }
   }
+
   const seen = new Set<string>();
   const builds: Step[] = [];
   // Next, the workflow commands that call no package script. Only the first occurrence of a command counts, so steps without an
@@ -99,6 +100,7 @@ export async function addFurtherChecks(context: DetectionContext): Promise<void>
       builds.push(...(await scriptBuilds(context, step, pkg, script)));
       continue;
     }
+
     const commandWithoutLauncher = withoutLauncher(step.command);
     for (const command of (
       (await managerScript(step.command, step.directory, context.tree)) ??
@@ -113,6 +115,7 @@ export async function addFurtherChecks(context: DetectionContext): Promise<void>
       builds.push(...(await asBuild({ ...step, command }, context.tree)));
     }
   }
+
   for (const step of builds) await considerBuild(context, step);
 }
 
@@ -157,10 +160,12 @@ function considerScript(context: DetectionContext, pkg: Package, script: string,
   const areLinters = commands.length > 0 && commands.every(isLinter);
   const purpose = purposeFromName(script) ?? (areLinters ? 'lint' : null);
   if (purpose === null || (purpose === 'build' && !(isInCi && areLinters))) return;
+
   // In a workspace, the root's scripts are assumed to cover the members. A member's script is considered only if it checks types
   // and the root has no script of the same name.
   const root = context.packages.find(({ directory }) => directory === '');
   if (pkg.member && (purpose !== 'types' || root?.scripts[script] !== undefined)) return;
+
   // Whether a check of this kind already comes from a script with a standard name: `test`, `check` or `lint`.
   const hasStandardCheck = (kind: string): boolean =>
     context.checks.some(
@@ -169,6 +174,7 @@ function considerScript(context: DetectionContext, pkg: Package, script: string,
         /package\.json scripts\.(?:test|check|lint)$/.test(check.source) &&
         (check.directory === pkg.directory || pkg === root),
     );
+
   let reason = '';
   // `expandScript` leaves out commands that write files or query a registry, so an empty list points to one of those.
   if (commands.length === 0 && !QUERIES_REGISTRY.test(pkg.scripts[script]!)) {
@@ -191,6 +197,7 @@ function considerScript(context: DetectionContext, pkg: Package, script: string,
   } else if (!isInCi && purpose !== 'types' && (!areLinters || hasStandardCheck('findings'))) {
     reason = 'no CI workflow runs it';
   }
+
   if (reason === '') context.addScript(pkg, script);
   else context.notRun.add(context.nameOf(pkg, script), reason, purpose === 'tests' && !areLinters);
 }
@@ -240,11 +247,13 @@ async function considerCommand(context: DetectionContext, step: Step, wrapped: W
   if (!isTests && wrapped === null && !LINTER.test(line) && !line.startsWith('pre-commit run') && !QUERIES_REGISTRY.test(line)) {
     return;
   }
+
   const sameDirectory = context.checks.filter((check) => check.directory === directory);
   // Treat commands as the same if they differ only in reporting and similar options.
   const normalized = (text: string): string =>
     text.replaceAll(/ (?:-v+|-q|-B|--(?:verbose|workspace|no-fail-fast|batch-mode|offline|fail-at-end))(?= |$)/g, '');
   if (sameDirectory.some((check) => normalized(check.command) === normalized(command))) return;
+
   const name = checkLabel(directory, command);
   const toolName = (text: string): string =>
     /^(?:(?:cargo|go|ruff|make|just|(?:ba)?sh|python3? manage\.py) )?\S+/.exec(programArgs(text).join(' '))?.[0] ?? '';
@@ -265,6 +274,7 @@ async function considerCommand(context: DetectionContext, step: Step, wrapped: W
   } else if (wrapped?.isFile !== true && !(await context.isInstalled(requiredProgram, directory))) {
     reason ||= 'not installed';
   }
+
   if (reason !== '') {
     context.notRun.add(name, reason, isTests);
   }

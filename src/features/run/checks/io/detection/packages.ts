@@ -45,6 +45,7 @@ export async function findJsPackages(tree: Tree, files: ReadonlySet<string>, not
       }
     }
   }
+
   const others = [...files]
     .filter(
       (file) =>
@@ -55,6 +56,7 @@ export async function findJsPackages(tree: Tree, files: ReadonlySet<string>, not
   const isMember = (directory: string): boolean =>
     globs.some((glob) => !glob.startsWith('!') && matchesWorkspaceGlob(glob, directory)) &&
     !globs.some((glob) => glob.startsWith('!') && matchesWorkspaceGlob(glob.slice(1), directory));
+
   // Choose workspace members and packages with their own lock file. Without a root package, also choose every package in the top
   // two directory levels.
   const chosen = others.filter(
@@ -66,6 +68,7 @@ export async function findJsPackages(tree: Tree, files: ReadonlySet<string>, not
   if (chosen.length > PACKAGES_MAX) {
     notes.push(`${chosen.length} packages: only the first ${PACKAGES_MAX} are checked one by one`);
   }
+
   const found: Package[] = root === null ? [] : [root];
   for (const directory of chosen.slice(0, PACKAGES_MAX)) {
     const one = await packageAt(directory, isMember(directory));

@@ -148,9 +148,11 @@ async function declaredPackages(tree: Tree, directory: string): Promise<Declared
       if (name !== undefined) found.push({ name: normalize(name), marker: marker.trim(), file, group, kind });
     }
   };
+
   const pipfile = await readToml(await read('Pipfile'));
   add('Pipfile', 'main', '', pipfile.packages);
   add('Pipfile', 'group', 'dev', pipfile['dev-packages']);
+
   const manifest = await readToml(await read('pyproject.toml'));
   const project = table(manifest.project);
   const tool = table(manifest.tool);
@@ -161,6 +163,7 @@ async function declaredPackages(tree: Tree, directory: string): Promise<Declared
       add('pyproject.toml', isOptional ? 'optional group' : kind, group, Array.isArray(list) ? list : table(list).dependencies);
     }
   };
+
   for (const list of [project.dependencies, poetry.dependencies]) add('pyproject.toml', 'main', '', list);
   for (const list of [poetry['dev-dependencies'], table(tool.uv)['dev-dependencies']]) {
     add('pyproject.toml', 'group', 'dev', list);
@@ -169,6 +172,7 @@ async function declaredPackages(tree: Tree, directory: string): Promise<Declared
     addGroups('group', groups);
   }
   addGroups('extra', project['optional-dependencies']);
+
   for (const path of tree.treeFiles) {
     const file = path.endsWith('.txt') && isWithin(path, directory) ? posix.relative(`/${directory}`, `/${path}`) : '';
     if (!/^(?:(?:tests?\/)?[\w.-]*requirements[\w.-]*|requirements\/[\w.-]+)\.txt$/.test(file)) continue;
@@ -178,6 +182,7 @@ async function declaredPackages(tree: Tree, directory: string): Promise<Declared
     const group = /^\s+# via\b/m.test(text) && TEST_GROUP.test(name) ? 'dev' : name;
     add(file, 'requirements', group, [...(await parseRequirements(file, text)).values()].flat());
   }
+
   // A group may include the project's own extras.
   const own = project.name ?? poetry.name;
   return found.filter(({ name }) => typeof own !== 'string' || name !== normalize(own));

@@ -61,12 +61,14 @@ export function scriptChecks(
 ): { add(pkg: Package, script: string, optional: boolean): void; runs(pkg: Package, script: string): boolean } {
   // The scripts added so far, as `directory/script`, and their commands, as `directory\0command`.
   const added = new Set<string>();
+
   const root = packages.find((pkg) => pkg.directory === '');
   const rootTest = root?.scripts.test === undefined ? [] : expandScript('test', root.scripts, '').parts;
   // Build first, since type checks and tests both need the output. If the root's test script calls `build`, that covers all
   // packages. If it uses Turborepo or Nx, no build is added, because they build what they need themselves.
   if (built.length > 0 && rootTest.some(({ script }) => script === 'build')) addScript(root!, 'build');
   else if (!rootTest.some(({ command }) => /\b(?:turbo|nx)\b/.test(command))) for (const pkg of built) addScript(pkg, 'build');
+
   for (const scriptNames of SCRIPTS) {
     const covered = root === undefined ? null : coveredBy(root, scriptNames);
     for (const pkg of packages) {
@@ -75,6 +77,7 @@ export function scriptChecks(
       if (script !== undefined) addScript(pkg, script, STYLE_SCRIPT.test(script));
     }
   }
+
   // If `build` runs the TypeScript compiler and there is no type check script, use it as the type check.
   for (const pkg of packages) {
     const build = pkg.scripts.build ?? '';
@@ -100,6 +103,7 @@ export function scriptChecks(
       notes.push(`${scriptLabel} is the placeholder that says "no test specified": it counts as no tests`);
       return;
     }
+
     const source = `${pathInDirectory(pkg.directory, 'package.json')} scripts.${script}`;
     // With Yarn Plug'n'Play, only Yarn can locate the installed tools, so the script is run whole.
     if (files.has('.pnp.cjs')) {
@@ -113,11 +117,13 @@ export function scriptChecks(
       });
       return;
     }
+
     const expansion = expandScript(script, pkg.scripts, pkg.directory);
     for (const note of expansion.notes) notes.push(`${scriptLabel}: ${note}`);
     for (const part of expansion.parts) {
       if (NON_CHECK_SCRIPT.test(part.script) && part.script !== script) continue;
       added.add(`${part.directory}\0${part.command}`);
+
       const oneShot = toOneShotCommand(part.command, nameTests);
       if (oneShot === null) {
         unavailable.push({
@@ -128,6 +134,7 @@ export function scriptChecks(
         continue;
       }
       if (oneShot.note !== '') notes.push(`${scriptLabel}: ${oneShot.note}`);
+
       const isWholeScript = expansion.parts.length === 1 && splitChain(line)?.length === 1;
       // Commands that use npm's environment variables, and wireit, work only when the package manager starts them.
       const needsPackageManager = /\bnpm_|\bINIT_CWD\b|^wireit$/.test(part.command);

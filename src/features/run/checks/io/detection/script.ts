@@ -99,6 +99,7 @@ export function expandScript(name: string, scripts: Readonly<Record<string, stri
     const whole: Part[] = [{ command: line.trim(), directory: at, script }];
     const split = splitChain(line);
     if (split === null || split.some((part) => STATEFUL.test(part)) || /\bnpm_|\bINIT_CWD\b/.test(line)) return whole;
+
     const found: Part[] = [];
     let cwd = at;
     for (const part of split.flatMap((each) => expandPatterns(each, callStack))) {
@@ -110,6 +111,7 @@ export function expandScript(name: string, scripts: Readonly<Record<string, stri
         continue;
       }
       if (/^(?:echo\s[^$]*|true|:|date|pwd|clear|(?:node|npm) (?:-v|--version))$/.test(part)) continue;
+
       const nested = cwd === at ? calledScript(part) : null;
       if (nested === null || callStack.includes(nested) || callStack.length >= NESTING_MAX || (calls += 1) > CALLS_MAX) {
         if (writesFiles(part)) {
@@ -188,6 +190,7 @@ export function toOneShotCommand(
   if (splitChain(command)?.length !== 1) return { command, note: '' };
   const [name = '', ...rest] = programArgs(command);
   if (SERVERS.test([name, ...rest].join(' '))) return null;
+
   const without = (pattern: RegExp): string =>
     command
       .replaceAll(pattern, '$1')
@@ -236,6 +239,7 @@ export function toOneShotCommand(
     default:
       if (/^(?:(?:vue-)?tsc|ava|mocha|vite|next|webpack|rollup)$/.test(name)) rewritten = without(/(\s)(?:--watch|-w)(?=\s|$)/g);
   }
+
   const isSame = rewritten.replace(/ --(?:reporter=)?verbose$/, '') === command;
   return { command: rewritten, note: isSame ? '' : `\`${command}\` is run as \`${rewritten}\`` };
 }

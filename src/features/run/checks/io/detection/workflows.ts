@@ -84,13 +84,16 @@ function actionSteps(file: string, workflow: Table): Step[] {
   const onlyTags = push.tags !== undefined && push.branches === undefined;
   if (!events.some((event) => ON_CHANGE.test(event) && !(event === 'push' && onlyTags))) return [];
   if (DEPLOYMENT_NAME.test(posix.basename(file)) && !events.includes('pull_request')) return [];
+
   return Object.entries(table(workflow.jobs)).flatMap(([id, value]) => {
     const job = table(value);
     if (DEPLOYMENT_NAME.test(id) || job.environment !== undefined) return [];
+
     const resolve = (text: string, env: Variables): string => resolveExpressions(text, job, env);
     let jobEnv = withVariables(withVariables({}, workflow.env, resolve), job.env, resolve);
     const services = actionServices(job, jobEnv);
     const withServices = services.length === 0 ? undefined : { name: id, services };
+
     const steps = (Array.isArray(job.steps) ? job.steps : []).map(table).flatMap((step) => {
       const script = typeof step.run === 'string' ? step.run : ACTIONS[toStrings(step.uses)[0]?.split('@')[0] ?? ''];
       if (typeof script !== 'string') return [];
@@ -104,6 +107,7 @@ function actionSteps(file: string, workflow: Table): Step[] {
         ),
         "depends on CI's shell or variables": !/^(?:ba)?sh\b/.test(toStrings(run.shell)[0] ?? 'sh'),
       });
+
       const directory = (toStrings(run['working-directory'])[0] ?? '').replace(/^\$\{\{\s*github\.workspace\s*\}\}/, '.');
       const start = { file, directory, obstacle, variables: assignments(workflow.env, job.env, step.env) };
       const scripts = expandMatrix(script, table(table(job.strategy).matrix));

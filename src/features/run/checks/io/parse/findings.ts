@@ -21,6 +21,7 @@ export function readFindings(text: string): string[] {
   let file = '';
   /** The pending message, for tools that print it before its location (rustc, clippy, oxlint). */
   let message = '';
+
   for (const line of lines(text)) {
     if (found.length >= FINDINGS_MAX) break;
     const trimmed = line.trim();
@@ -28,6 +29,7 @@ export function readFindings(text: string): string[] {
       message = '';
       continue;
     }
+
     const tsc =
       /^(.+?)\(\d+,\d+\): (?:error|warning|info) (TS\d+: .*)$/.exec(line) ??
       /^(\S.*?):\d+:\d+ - (?:error|warning) (TS\d+: .*)$/.exec(line);
@@ -39,6 +41,7 @@ export function readFindings(text: string): string[] {
       add('', line.slice('error '.length));
       continue;
     }
+
     // rustc, clippy and oxlint print a finding on two lines: the message (matched below), and then this location.
     const location = /^\s*(?:-->|[,╭]-\[|╭─\[)\s*([^\]]+?):\d+:\d+\]?/.exec(line);
     if (location !== null && message !== '') {
@@ -51,16 +54,19 @@ export function readFindings(text: string): string[] {
       message = messageLine[1]!;
       continue;
     }
+
     const stylish = /^\s+\d+:\d+\s+(?:(?:error|warning|info|✖|⚠)\s+)?(.*)$/.exec(line);
     if (stylish !== null && file !== '') {
       add(file, stylish[1]!);
       continue;
     }
+
     const compact = /^(\S.*?): line \d+, col \d+, (?:\w+ - )?(.*)$/.exec(line);
     if (compact !== null) {
       add(compact[1]!, compact[2]!);
       continue;
     }
+
     const biome =
       /^(\S+?):\d+:\d+ ((?:lint|assist|parse|format|organizeImports)\S*)/.exec(line) ??
       /^(\S+) (format|organizeImports|check) ━/.exec(line);
@@ -68,6 +74,7 @@ export function readFindings(text: string): string[] {
       add(biome[1]!, biome[2]!);
       continue;
     }
+
     // Formatters (prettier, ruff, black) list only file names. oxfmt appends a duration.
     const unformatted =
       /^\[(?:warn|error)\] (\S.*)$/.exec(line) ??
@@ -77,13 +84,16 @@ export function readFindings(text: string): string[] {
       add(unformatted[1]!, 'not formatted');
       continue;
     }
+
     const generic = /^([^:]+):(\d+)(?::(\d+))?(?::|\s-)?\s+(.+)$/.exec(line);
     if (generic !== null && indentation(line) <= 2 && isPath(generic[1]!.trim())) {
       add(generic[1]!.trim(), generic[4]!);
       continue;
     }
+
     if (indentation(line) === 0) file = isPath(trimmed) ? trimmed : '';
   }
+
   return found.toSorted();
 
   function add(where: string, what: string): void {

@@ -51,21 +51,25 @@ function readRun(run: Table, directory: string): SarifResult[] {
     const why = string(table((error ?? notifications[0])?.message).text) ?? string(invocation.exitCodeDescription);
     throw new Error(`${tool} reports that it failed${why === undefined ? '' : `: ${why}`}`);
   }
+
   // Section 3.14.23: an absent `results`, as opposed to an empty list, means that the analysis did not start.
   if (!Array.isArray(run.results)) throw new Error(`the run of ${tool} has no list of results`);
   if (tables(table(run.externalPropertyFileReferences).results).length > 0) {
     throw new Error(`the run of ${tool} keeps results in external files, which are not supported`);
   }
+
   const rules = new Rules(run);
   return run.results.flatMap((result: unknown, at): SarifResult[] => {
     if (!isRecord(result)) throw new Error(`result ${at} of ${tool} is not an object`);
     // `absent` marks a result of an earlier scan that no longer occurs.
     if (result.baselineState === 'absent') return [];
+
     const { id, rule, component } = rules.find(result);
     const level = result.level ?? ((result.kind ?? 'fail') === 'fail' ? defaultLevel(run, result, id, rule) : 'none');
     const known = SARIF_LEVELS.find((each) => each === level);
     if (known === undefined) throw new Error(`result ${at} of ${tool} has the unknown level ${JSON.stringify(level)}`);
     if (result.kind === 'pass' || result.kind === 'notApplicable') return [];
+
     const location = table(tables(result.locations)[0]?.physicalLocation);
     const { startLine } = table(location.region);
     return [

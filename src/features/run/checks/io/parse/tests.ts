@@ -265,6 +265,7 @@ function parseIndentedTree(all: readonly string[], marks: RegExp, ends: RegExp, 
   let fileName = '';
   const failures = file === null ? mochaFailureLines(all) : new Map<string, number>();
   let isInLoggedValue = false;
+
   for (const line of all) {
     if (ends.test(line)) {
       inResults = false;
@@ -278,6 +279,7 @@ function parseIndentedTree(all: readonly string[], marks: RegExp, ends: RegExp, 
       continue;
     }
     if (!inResults || line.trim() === '') continue;
+
     const depth = indentation(line);
     const mark = marks.exec(line.slice(depth));
     if (depth === 0 || mark !== null) isInLoggedValue = mark === null && /[[{]$/.test(line);
@@ -286,6 +288,7 @@ function parseIndentedTree(all: readonly string[], marks: RegExp, ends: RegExp, 
       if (depth >= 2 && depth % 2 === 0 && !isInLoggedValue) headings.open(depth, line.trim());
       continue;
     }
+
     const name = withoutDuration(mark[2]!.replace(/^(?:skipped|todo) /, (word) => (file === null ? word : '')));
     const sign = mark[1]!;
     // What a failing test prints looks like headings, so take its suites from mocha's list of failures.
@@ -298,6 +301,7 @@ function parseIndentedTree(all: readonly string[], marks: RegExp, ends: RegExp, 
       /^[-○✎]$/.test(sign) ? 'skip' : /^(?:✕|×|✖|\d+\))$/.test(sign) ? 'fail' : 'pass',
     ]);
   }
+
   return named;
 }
 

@@ -128,11 +128,14 @@ function resolve(
     // generated code, so the result is null.
     return file !== null ? [file] : /\.[a-z]+$/i.test(target) && !CODE.test(target) ? [] : null;
   }
+
   if (specifier.startsWith('#') && ownPackage !== undefined) return resolveMapped(ownPackage.imports, specifier, ownPackage);
   if (/^[@~]\//.test(specifier)) return null; // a bundler alias
+
   const name = specifier.split('/', specifier.startsWith('@') ? 2 : 1).join('/');
   const target = packages.find((one) => one.name !== '' && one.name === name);
   if (target === undefined) return [];
+
   const rest = `.${specifier.slice(name.length)}`;
   if (target.exports !== null) {
     const subpaths = table(target.exports);
@@ -262,6 +265,7 @@ const OPTIONS_WITH_VALUE: Readonly<Record<Runner, RegExp>> = {
 function testCommand(command: string): TestCommand | null {
   if (splitChain(command)?.length !== 1 || /[$\\]/.test(command)) return null;
   const all = splitWords(command) ?? [];
+
   const env: string[] = [];
   const launchers: string[] = [];
   let at = 0;
@@ -279,11 +283,13 @@ function testCommand(command: string): TestCommand | null {
       break;
     }
   }
+
   const [first = '', ...rest] = all.slice(at);
   const base = first.slice(first.lastIndexOf('/') + 1);
   if (!isRunner(base)) return null;
   const runner = base as Runner;
   if (runner === 'node' && !rest.includes('--test')) return null;
+
   const runnerWords: string[] = [first];
   const files: string[] = [];
   for (let i = 0; i < rest.length; i += 1) {
@@ -300,6 +306,7 @@ function testCommand(command: string): TestCommand | null {
       files.push(word);
     }
   }
+
   if (runner === 'vitest' && runnerWords[1] !== 'run' && !runnerWords.includes('--run')) return null;
   return { runner, env, words: [...launchers, ...runnerWords], files };
 }

@@ -40,6 +40,7 @@ function importsIn(tokens: readonly Lexeme[]): FileImports {
   let scanned = 0;
   const at = (i: number): string => tokens[i]?.text ?? '';
   const isPunctuator = (i: number, mark: string): boolean => tokens[i]?.kind === 'punctuator' && at(i) === mark;
+
   for (let i = 0; i < tokens.length; i += 1) {
     const token = tokens[i]!;
     if (token.kind === 'string') {
@@ -52,6 +53,7 @@ function importsIn(tokens: readonly Lexeme[]): FileImports {
     ) {
       continue;
     }
+
     const lazy = token.depth > 0 || inArrow(i) ? 'lazy' : 'load';
     if (token.text === 'require' && isPunctuator(i + 1, '(')) {
       scanCall(i + 1, lazy);
@@ -65,6 +67,7 @@ function importsIn(tokens: readonly Lexeme[]): FileImports {
       scanClause(i, token.text);
     }
   }
+
   return { imports: unique(imports), computed };
 
   // Records an import without its `?query` or `#fragment`. A leading `#` marks a subpath import and is kept.

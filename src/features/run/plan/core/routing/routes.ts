@@ -51,6 +51,7 @@ export function chooseRoutes(
   const next = chooseNextAttempt(agents, task)!;
   const { routing } = run;
   if (routing === undefined || taskRivals(agents, task.spec).length > 0) return [next];
+
   const singleRoute = (rule: work.RouteReason['rule'], detail: string): Route[] => [{ ...next, why: { rule, detail } }];
   if (task.spec.agent !== null) return singleRoute('pinned', 'the task names this agent');
   if (task.escalated === true) {
@@ -58,6 +59,7 @@ export function chooseRoutes(
     const again = isRejectedByPerson(next.again) || next.again?.outcome === 'interrupted' ? next.again : null;
     return [{ agent: next.agent, tier: again === null ? 3 : 2, again, why: { rule: 'senior', detail } }];
   }
+
   // Leave out the agents that work only for one goal.
   const generalAgents = agents.filter((agent) => agent.only === null);
   if (generalAgents.length === 1) {
@@ -74,6 +76,7 @@ export function chooseRoutes(
   const known = estimates().forTask(generalAgents, task.spec);
   const all = routing.strategy === 'reputation' ? known : known.map((one) => ({ ...one, score: null }));
   const { rule, detail, first, thieves } = chooseAgent(run, task, next, all);
+
   // An escalation starts from a clean tree, with the errors of the earlier attempts.
   const startingPoint = ({ agent }: Estimate): Omit<AttemptChoice, 'agent'> =>
     rule === 'escalation' && agent !== next.again?.agent ? { tier: 3, again: null } : next;

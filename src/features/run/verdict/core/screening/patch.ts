@@ -50,6 +50,7 @@ export function readPatch(text: string): Patch {
       const mark = raw[0] ?? ' '; // some mail programs strip the space from an empty context line
       // Skip "\ No newline at end of file".
       if (mark === '\\') continue;
+
       const content = raw.endsWith('\r') ? raw.slice(1, -1) : raw.slice(1);
       if (mark === '+') {
         added.push({ path, number: number++, text: content });
