@@ -17,7 +17,7 @@ export function earlyAttempts({ attempts }: work.TaskRecord): EarlyAttempt[] {
 /** Returns the task as it would be with this attempt as its last. The result is for reading, and must not be stored. */
 export function following(task: work.TaskRecord, attempt: EarlyAttempt): LaneTask {
   const { replies: _replies, ...progress } = attempt.lane;
-  const attempts = [...task.attempts.filter(({ fence }) => fence !== attempt.fence), attempt];
+  const attempts = [...task.attempts.filter(({ fence: attemptNumber }) => attemptNumber !== attempt.fence), attempt];
   return { ...task, ...progress, attempts, landing: null, reviewer: null } as LaneTask;
 }
 
@@ -31,14 +31,14 @@ export function withRunningLanes(task: work.TaskRecord): work.TaskRecord[] {
   return [task, ...runningLanes(task)];
 }
 
-/** Returns the record that has the progress of the attempt `fence`, or undefined if no record follows that attempt. */
-export function progressOf(task: work.TaskRecord, fence: number): work.TaskRecord | undefined {
-  return withRunningLanes(task).find(({ attempts }) => attempts.at(-1)?.fence === fence);
+/** Returns the record that has the progress of the given attempt, or undefined if no record follows that attempt. */
+export function progressOf(task: work.TaskRecord, attemptNumber: number): work.TaskRecord | undefined {
+  return withRunningLanes(task).find(({ attempts }) => attempts.at(-1)?.fence === attemptNumber);
 }
 
-/** Updates the progress of the attempt `fence`, in its lane if it has one. */
-export function withProgress(task: Task, fence: number, progress: Partial<Omit<work.Lane, 'replies'>>): Task {
-  const early = earlyAttempts(task).find((attempt) => attempt.fence === fence);
+/** Updates the progress of the given attempt, in its lane if it has one. */
+export function withProgress(task: Task, attemptNumber: number, progress: Partial<Omit<work.Lane, 'replies'>>): Task {
+  const early = earlyAttempts(task).find((attempt) => attempt.fence === attemptNumber);
   if (early === undefined) return { ...task, ...progress } as Task;
 
   const updated = { ...early, lane: { ...early.lane, ...progress } };

@@ -1,6 +1,6 @@
 /**
  * Builds the payloads of the activities that the run's actor starts, from the run's records. The payloads of checks and landings
- * are built in delivery/core/landing-queue.ts. In all of them, `fence` is the attempt number, which serves as a fencing token.
+ * are built in delivery/core/landing-queue.ts. In all of them, the attempt number serves as a fencing token.
  * `budget` is a time limit in milliseconds for a baseline or probe, and an amount of money for an agent or reviewer.
  */
 import { assert } from '../../../core/kernel/index.ts';
@@ -40,9 +40,9 @@ export function baselinePayload(run: work.RunRecord, now: number): work.Baseline
   };
 }
 
-export function probePayload(run: work.RunRecord, probe: work.ProbeSpec, fence: number, budget: number): work.ProbePayload {
+export function probePayload(run: work.RunRecord, probe: work.ProbeSpec, tryNumber: number, budget: number): work.ProbePayload {
   const { base, baseTree } = run.spec;
-  return { ...checkFields(run), probe, fence, commit: base, tree: baseTree, baseline: run.baseline!.blob, budget };
+  return { ...checkFields(run), probe, fence: tryNumber, commit: base, tree: baseTree, baseline: run.baseline!.blob, budget };
 }
 
 /**
@@ -55,7 +55,7 @@ export function workspacePayload(
   task: work.TaskRecord,
   from: string | null,
 ): work.WorkspacePayload {
-  const { fence, base, role, isCorrection, isRevision, agent } = lastAttempt(task);
+  const { fence: attemptNumber, base, role, isCorrection, isRevision, agent } = lastAttempt(task);
   const { setup, sandbox } = run.spec;
 
   const drafted = authorsTurn(task).findLast((attempt) => attempt.draft !== undefined);
@@ -66,7 +66,7 @@ export function workspacePayload(
     ...runFields(run),
     task: task.spec.id,
     ...followsField(task),
-    fence,
+    fence: attemptNumber,
     base,
     from,
     ...(from !== null && role === undefined && canResolve(run, task, agent) && { carry: carrySettings(run, task) }),
@@ -175,7 +175,7 @@ function servicesField({ checks, access }: work.RunRecord['spec']): Pick<work.Ag
  * (`addedBy`).
  */
 export function takePayload(run: work.RunRecord, tasks: readonly work.TaskRecord[], task: TakingTask): work.TakePayload {
-  const { fence, base, role, agent, editedBy, resolves } = lastAttempt(task);
+  const { fence: attemptNumber, base, role, agent, editedBy, resolves } = lastAttempt(task);
   const { merge, conflict } = task;
   const earlier = tasks.filter(({ state, landing }) => state === 'landed' || landing !== null);
   const isRevised = conflict?.finished?.replies !== replyCount(task);
@@ -183,7 +183,7 @@ export function takePayload(run: work.RunRecord, tasks: readonly work.TaskRecord
   return {
     ...runFields(run),
     task: task.spec.id,
-    fence,
+    fence: attemptNumber,
     workspace: task.workspace,
     base,
     spec: task.spec,
@@ -221,11 +221,11 @@ export function takePayload(run: work.RunRecord, tasks: readonly work.TaskRecord
  */
 export function vetPayload(run: work.RunRecord, task: work.TaskRecord, taken: work.TakeResult): work.VetPayload {
   const { blob, unstable, serial } = run.baseline!;
-  const { fence, base, agent, baseline = blob } = lastAttempt(task);
+  const { fence: attemptNumber, base, agent, baseline = blob } = lastAttempt(task);
   return {
     ...checkFields(run),
     task: task.spec,
-    fence,
+    fence: attemptNumber,
     change: taken.commit,
     tree: taken.tree,
     base,
@@ -246,12 +246,12 @@ export function reviewerPayload(
   reviewer: work.AgentSpec,
 ): work.ReviewerPayload {
   const { setup, sandbox } = run.spec;
-  const { fence, base, change, patch } = lastAttempt(task);
+  const { fence: attemptNumber, base, change, patch } = lastAttempt(task);
   const conversation = conversationText(task);
   return {
     ...runFields(run),
     task: conversation === null ? task.spec : { ...task.spec, text: `${task.spec.text}\n\n${conversation}` },
-    fence,
+    fence: attemptNumber,
     agent: reviewer,
     budget: budgetFor(run, tasks, task, reviewer),
     sandbox,
@@ -286,10 +286,20 @@ function budgetFor(
 
 /** Builds the payload that applies a queued change on top of the commit `onto`. */
 export function composePayload(run: work.RunRecord, task: QueuedTask, onto: string, now: number): work.ComposePayload {
-  const { fence, change, base } = task.landing;
+  const { fence: attemptNumber, change, base } = task.landing;
   const message = commitMessage({ run: run.spec, task: task.spec, attempt: queuedAttempt(task), merge: task.merge });
   const time = Math.floor(now / 1000);
-  const payload = { ...runFields(run), task: task.spec.id, fence, change, base, onto, message, time, attributes: run.spec.base };
+  const payload = {
+    ...runFields(run),
+    task: task.spec.id,
+    fence: attemptNumber,
+    change,
+    base,
+    onto,
+    message,
+    time,
+    attributes: run.spec.base,
+  };
 
   if (task.merge?.prepared === undefined) return { ...payload, combines: 'all' };
   if (isPick(task)) return { ...payload, onto: task.merge.commit };

@@ -22,13 +22,13 @@ export function fitTaskRecord<T extends work.TaskRecord>(task: T): T {
 
 /**
  * Shortens past attempts. These are kept whole: the current and the early attempts, the one in the landing queue, and rivals' changes that
- * may still land (`candidate`). `fence` is the attempt number.
+ * may still land (`candidate`).
  */
 function withBriefHistory<T extends work.TaskRecord>(task: T): T {
   const attempts = task.attempts.map((attempt): work.AttemptRecord => {
-    const { fence, outcome, vet, approval } = attempt;
+    const { fence: attemptNumber, outcome, vet, approval } = attempt;
     const isInProgress = attempt === task.attempts.at(-1) || attempt.lane !== undefined;
-    const mayLand = fence === task.landing?.fence || outcome === 'candidate' || isContender(attempt);
+    const mayLand = attemptNumber === task.landing?.fence || outcome === 'candidate' || isContender(attempt);
     if (isInProgress || mayLand) return attempt;
 
     const {

@@ -1,6 +1,6 @@
 /**
- * Constructors and predicates for the stored records of a run: the run itself, its tasks, their attempts and its probes. A
- * `fence` is an attempt number that serves as a fencing token.
+ * Constructors and predicates for the stored records of a run: the run itself, its tasks, their attempts and its probes. An
+ * attempt number serves as a fencing token.
  */
 import { assert } from '../../../core/kernel/index.ts';
 import type { work } from '../../../core/contracts/index.ts';
@@ -162,9 +162,9 @@ export function newAttempt(
 }
 
 /** Creates the landing queue entry for a change. */
-export function newLandingEntry(position: number, fence: number, change: string, base: string): work.LandingEntry {
+export function newLandingEntry(position: number, attemptNumber: number, change: string, base: string): work.LandingEntry {
   const blank = { onto: '', commit: '', tree: '', violations: [], failure: '', conflicts: [] };
-  return { position, fence, stage: 'waiting', change, base, ...blank };
+  return { position, fence: attemptNumber, stage: 'waiting', change, base, ...blank };
 }
 
 export function lastAttempt(task: work.TaskRecord): work.AttemptRecord {
@@ -175,9 +175,9 @@ export function lastAttempt(task: work.TaskRecord): work.AttemptRecord {
 
 /** Returns the attempt whose change is in the landing queue. When agents compete, it need not be the task's last attempt. */
 export function queuedAttempt(task: QueuedTask): work.AttemptRecord {
-  const { fence } = task.landing;
-  const attempt = task.attempts.find((each) => each.fence === fence);
-  assert(attempt, `task ${task.spec.id} has no attempt ${fence}`);
+  const { fence: attemptNumber } = task.landing;
+  const attempt = task.attempts.find((each) => each.fence === attemptNumber);
+  assert(attempt, `task ${task.spec.id} has no attempt ${attemptNumber}`);
   return attempt;
 }
 

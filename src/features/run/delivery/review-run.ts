@@ -30,7 +30,7 @@ export async function reviewRun(site: ReviewSite, run: string, request: ReviewDe
   if (!built.ok) return built;
   const review = built.value;
   const { step, attempts } = findTaskRecord(before.value.view, request.task)!;
-  const { fence } = attempts.at(-1)!;
+  const { fence: attemptNumber } = attempts.at(-1)!;
   /**
    * The number of the session that received the decision (`run.sittings` counts sessions). A session that is just ending ignores
    * a decision, so it is sent again if a new session begins.
@@ -42,10 +42,10 @@ export async function reviewRun(site: ReviewSite, run: string, request: ReviewDe
     // The decision has been applied if the task is no longer held. It has also been applied if `step`, the count of the task's
     // activities, has advanced: the change has then been held again.
     const isApplied = task.state !== 'held' || task.step !== step;
-    if (isApplied && (!live || task.landing === null)) return confirmDecision(view, review, fence);
+    if (isApplied && (!live || task.landing === null)) return confirmDecision(view, review, attemptNumber);
     if (!live) {
       const ended = await decideByReopening(site, view, review);
-      return ended.ok ? confirmDecision(ended.value, review, fence) : ended;
+      return ended.ok ? confirmDecision(ended.value, review, attemptNumber) : ended;
     }
     if (!isApplied && sentInSession !== view.run.sittings) {
       const reply = await sendSigned(site.places, 'review', review);
@@ -63,12 +63,12 @@ export async function reviewRun(site: ReviewSite, run: string, request: ReviewDe
 }
 
 /**
- * Checks that this decision was the one recorded for attempt number `fence`. The run ignores a decision if another person decided
+ * Checks that this decision was the one recorded for the given attempt. The run ignores a decision if another person decided
  * first.
  */
-function confirmDecision(view: RunView, { run, task, decision, comment }: work.Review, fence: number): Outcome<RunView> {
+function confirmDecision(view: RunView, { run, task, decision, comment }: work.Review, attemptNumber: number): Outcome<RunView> {
   const { state, attempts } = findTaskRecord(view, task)!;
-  const { approval, violations } = attempts.find((attempt) => attempt.fence === fence)!;
+  const { approval, violations } = attempts.find((attempt) => attempt.fence === attemptNumber)!;
   const rejection = violations.find(({ rule }) => rule === 'rejected-in-review');
   const recorded =
     decision === 'approve' ? approval !== undefined : rejection !== undefined && comment.startsWith(rejection.detail);

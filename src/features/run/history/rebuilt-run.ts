@@ -4,7 +4,7 @@
  * activity outcomes whose hashes the ledger has.
  *
  * A change that had not landed becomes an interrupted attempt: the next attempt starts from its diff, and is screened and checked
- * as usual. `fence` is the number of an attempt within its task.
+ * as usual.
  */
 import { canonicalJson } from '../../../core/kernel/index.ts';
 import { work } from '../../../core/contracts/index.ts';
@@ -49,6 +49,7 @@ type Body = Readonly<{
   outcome: string;
   task?: string;
   probe?: string;
+  /** The number of an attempt within its task. */
   fence: number;
   agent: string;
   cost: number | null;
@@ -89,11 +90,19 @@ class RunRebuilder {
     this.#results.set(key, value);
     const task = key.startsWith('take/') ? this.#tasks.get(key.slice('take/'.length)) : undefined;
     if (task === undefined) return;
-    const { commit, patch, files, filesTotal, violations, reproduction, fence = task.fence } = value as work.TakeResult;
+    const {
+      commit,
+      patch,
+      files,
+      filesTotal,
+      violations,
+      reproduction,
+      fence: attemptNumber = task.fence,
+    } = value as work.TakeResult;
     if (reproduction !== undefined) {
-      this.#updateAttempt(task, fence, { role: 'reproduction' });
+      this.#updateAttempt(task, attemptNumber, { role: 'reproduction' });
     } else if (filesTotal > 0 && !hasSecret(violations)) {
-      this.#updateAttempt(task, fence, { change: commit, patch, files: files.slice(0, FILES_IN_RECORD), filesTotal });
+      this.#updateAttempt(task, attemptNumber, { change: commit, patch, files: files.slice(0, FILES_IN_RECORD), filesTotal });
     }
   }
 
@@ -103,7 +112,7 @@ class RunRebuilder {
    */
   onEntry(kind: string, body: Body, time: number): void {
     this.#times = { first: this.#times?.first ?? time, last: time };
-    const { tasks = [], fence, agent } = body;
+    const { tasks = [], fence: attemptNumber, agent } = body;
 
     const isListed = ({ spec, order }: work.TaskRecord): boolean =>
       typeof tasks === 'number' ? order < tasks : tasks.includes(spec.id);
@@ -115,7 +124,7 @@ class RunRebuilder {
       const result = this.#results.get(`probe/${body.probe}`) as work.ProbeResult | undefined;
       const done = {
         state: 'done',
-        fence,
+        fence: attemptNumber,
         endedAt: time,
         result: result === undefined ? null : trimProbeResult(result),
       } as const;
@@ -125,7 +134,7 @@ class RunRebuilder {
     const task = this.#tasks.get(body.task ?? '');
     if (task === undefined) return;
     if (kind === 'cost') {
-      const begun = newAttempt({ fence, agent, base: this.#tip, tier: 1, budget: null }, time - body.durationMs);
+      const begun = newAttempt({ fence: attemptNumber, agent, base: this.#tip, tier: 1, budget: null }, time - body.durationMs);
       const ended = {
         outcome: 'interrupted',
         endedAt: time,
@@ -134,14 +143,14 @@ class RunRebuilder {
       } as const;
       // Agents that ran at the same time may have ended in any order.
       const attempts = [...task.attempts, { ...begun, ...ended }].toSorted((a, b) => a.fence - b.fence);
-      this.#tasks.set(task.spec.id, { ...task, fence: Math.max(task.fence, fence), attempts });
+      this.#tasks.set(task.spec.id, { ...task, fence: Math.max(task.fence, attemptNumber), attempts });
     } else if (kind === 'decision' && body.refused !== undefined) {
       const violations = body.refused.map((rule) => ({ rule, detail: `see run ${this.#view.run.spec.run}` }));
-      this.#updateAttempt(task, fence, { outcome: violations.length > 0 ? 'refused' : 'agent-failed', violations });
+      this.#updateAttempt(task, attemptNumber, { outcome: violations.length > 0 ? 'refused' : 'agent-failed', violations });
     } else if (kind === 'effect') {
       const { landed: commit, checkedAs, verifiedBy = [], newTests = [], accepted = [], evidence } = body;
       const proof = { verifiedBy, newTests, ...(evidence === undefined ? {} : { evidence }) };
-      this.#updateAttempt({ ...task, state: 'landed', commit, checkedAs, ...proof, accepted }, fence, {
+      this.#updateAttempt({ ...task, state: 'landed', commit, checkedAs, ...proof, accepted }, attemptNumber, {
         outcome: 'landed',
       });
       this.#taskByCommit.set(commit, task.spec.id);
@@ -182,8 +191,8 @@ class RunRebuilder {
     return continues ? withAttempt(task, { ...last, resumable: true }) : task;
   }
 
-  #updateAttempt(task: work.TaskRecord, fence: number, fields: Partial<work.AttemptRecord>): void {
-    const attempts = task.attempts.map((attempt) => (attempt.fence === fence ? { ...attempt, ...fields } : attempt));
+  #updateAttempt(task: work.TaskRecord, attemptNumber: number, fields: Partial<work.AttemptRecord>): void {
+    const attempts = task.attempts.map((attempt) => (attempt.fence === attemptNumber ? { ...attempt, ...fields } : attempt));
     this.#tasks.set(task.spec.id, { ...task, attempts });
   }
 }

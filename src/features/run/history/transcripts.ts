@@ -1,6 +1,6 @@
 /**
  * Reads the transcripts of a run's agents from its directory. Any process can read them, even while they are being written. A
- * transcript is identified by its task, its attempt number (`fence`) and its role.
+ * transcript is identified by its task, its attempt number and its role.
  */
 import { appendFileSync, existsSync, mkdirSync, readdirSync, readFileSync, rmSync, statSync } from 'node:fs';
 import { join } from 'node:path';
@@ -22,6 +22,7 @@ export type { TranscriptEvent, TranscriptKey };
 /** Events of one attempt's agent, or of its reviewer. */
 export interface Transcript {
   readonly task: string;
+  /** The attempt's number. */
   readonly fence: number;
   readonly role: 'agent' | 'reviewer';
   readonly agent: string;
@@ -134,8 +135,8 @@ export class RunTranscripts {
 }
 
 /** Called on a remote worker. Removes the attempt's transcript and returns its bytes, to be sent to the run's machine. */
-export function takeTranscript({ repository, run, task, fence, role }: work.AgentPayload): Buffer {
-  const path = transcriptPath(repositoryPlaces(repository), run, { task: task.id, fence, role });
+export function takeTranscript({ repository, run, task, fence: attemptNumber, role }: work.AgentPayload): Buffer {
+  const path = transcriptPath(repositoryPlaces(repository), run, { task: task.id, fence: attemptNumber, role });
   if (!existsSync(path)) return Buffer.alloc(0);
   const bytes = readFileSync(path);
   rmSync(path);
@@ -143,12 +144,12 @@ export function takeTranscript({ repository, run, task, fence, role }: work.Agen
 }
 
 /** Called on the run's machine. Stores what `takeTranscript` returned on a worker. */
-export function keepTranscript({ repository, run, task, fence, role }: work.AgentPayload, bytes: Buffer): void {
+export function keepTranscript({ repository, run, task, fence: attemptNumber, role }: work.AgentPayload, bytes: Buffer): void {
   if (bytes.length === 0) return;
   const places = repositoryPlaces(repository);
   try {
     mkdirSync(transcriptDirectory(places, run), { recursive: true, mode: 0o700 });
-    appendFileSync(transcriptPath(places, run, { task: task.id, fence, role }), bytes, { mode: 0o600 });
+    appendFileSync(transcriptPath(places, run, { task: task.id, fence: attemptNumber, role }), bytes, { mode: 0o600 });
   } catch {
     // A full disk must not make the attempt fail. `skein logs` reports the missing transcript.
   }

@@ -243,7 +243,7 @@ class RehearsalScenario implements Scenario {
   readonly #host: SimHost;
   /** Maps each simulated commit to the attempts whose changes it contains. */
   readonly #trees = new Map<string, readonly string[]>();
-  /** The attempts whose change will fail the checks, as `<task>/<fence>`. `fence` is the attempt's number. */
+  /** The attempts whose change will fail the checks, as `<task>/<attemptNumber>`. */
   readonly #flawed = new Set<string>();
   /** The time of each landing. */
   readonly #landed: Millis[] = [];
@@ -344,7 +344,7 @@ class RehearsalScenario implements Scenario {
     return this.#finishAfter(CLONE_MS + this.#setupDuration(), { path: '/rehearsal', applied: false, ms: 0 });
   }
 
-  *#agent({ task, fence }: work.AgentPayload, random: Random): Steps<work.AgentResult> {
+  *#agent({ task, fence: attemptNumber }: work.AgentPayload, random: Random): Steps<work.AgentResult> {
     this.#attempts += 1;
     const medianMs = task.estimate > 0 ? task.estimate : this.#model.attemptMs;
     const durationMs = Math.min(SIMULATED_AGENT.timeout - 1, Math.round(medianMs * logNormal(random, this.#model.spread)));
@@ -353,17 +353,17 @@ class RehearsalScenario implements Scenario {
     const draw = random.unit();
     yield { at: 'worked', wait: durationMs };
     const failed = draw < this.#model.failedShare;
-    if (!failed && draw < this.#model.failedShare + this.#model.refusedShare) this.#flawed.add(`${task.id}/${fence}`);
+    if (!failed && draw < this.#model.failedShare + this.#model.refusedShare) this.#flawed.add(`${task.id}/${attemptNumber}`);
     const exitCode = failed ? 1 : 0;
     const none = { cost: 0, tokens: null, session: null, tail: '', output: null, touched: [] };
     return { status: 'done', value: { ...none, exitCode, ended: 'exit', durationMs } };
   }
 
-  #take({ task, fence, reproductionBy }: work.TakePayload): Steps<work.TakeResult> {
-    const change = this.#storeTree('change', [`${task}/${fence}`]);
+  #take({ task, fence: attemptNumber, reproductionBy }: work.TakePayload): Steps<work.TakeResult> {
+    const change = this.#storeTree('change', [`${task}/${attemptNumber}`]);
     const file = { path: `rehearsed/${task}`, status: 'added' as const, added: 1, removed: 0, binary: false };
     const taken = { commit: change, tree: change, files: [file], filesTotal: 1, folders: ['rehearsed'] };
-    const tests = { files: BLOB, paths: [`${task}/${fence}`], command: null, expect: null };
+    const tests = { files: BLOB, paths: [`${task}/${attemptNumber}`], command: null, expect: null };
     const reproduction = reproductionBy === undefined ? {} : { reproduction: { ...tests, author: reproductionBy } };
     return this.#finishAfter(GIT_MS, { ...taken, ...reproduction, patch: BLOB, violations: [] });
   }
@@ -383,8 +383,8 @@ class RehearsalScenario implements Scenario {
     return checked.status === 'done' ? { ...checked, value: { ...checked.value, crossTests: [] } } : checked;
   }
 
-  #compose({ task, fence, onto }: work.ComposePayload): Steps<work.ComposeResult> {
-    const commit = this.#storeTree('commit', [...(this.#trees.get(onto) ?? []), `${task}/${fence}`]);
+  #compose({ task, fence: attemptNumber, onto }: work.ComposePayload): Steps<work.ComposeResult> {
+    const commit = this.#storeTree('commit', [...(this.#trees.get(onto) ?? []), `${task}/${attemptNumber}`]);
     return this.#finishAfter(GIT_MS, { ok: true, commit, tree: commit });
   }
 

@@ -25,9 +25,9 @@ const pending = new Map<string, Promise<Preview>>();
 
 const noDiff = (note: string): LiveDiff => ({ files: [], more: 0, note });
 
-/** Asks the process of a live run for the diff of the attempt `fence`. */
-export async function requestLiveDiff(places: Places, run: string, task: string, fence: number): Promise<LiveDiff> {
-  const reply = await callHost(places.hostFile(run), { verb: 'diff', task, fence }, TIMEOUT_MS + 5000);
+/** Asks the process of a live run for the diff of the given attempt. */
+export async function requestLiveDiff(places: Places, run: string, task: string, attemptNumber: number): Promise<LiveDiff> {
+  const reply = await callHost(places.hostFile(run), { verb: 'diff', task, fence: attemptNumber }, TIMEOUT_MS + 5000);
   if (reply.kind !== 'answer') return noDiff(reply.kind === 'no-answer' ? reply.detail : `run ${run} is not running`);
   return reply.answer.ok ? (reply.answer['diff'] as LiveDiff) : noDiff(`the diff cannot be read: ${reply.answer.detail}`);
 }
@@ -36,14 +36,14 @@ export async function requestLiveDiff(places: Places, run: string, task: string,
 export async function answerLiveDiff(
   repository: string,
   { run, tasks }: RunView,
-  { task: id, fence }: Readonly<Record<string, unknown>>,
+  { task: id, fence: attemptNumber }: Readonly<Record<string, unknown>>,
   mask: (text: string) => string,
 ): Promise<ControlAnswer> {
   const found = tasks.find(({ spec }) => spec.id === id);
-  const task = found && progressOf(found, Number(fence));
+  const task = found && progressOf(found, Number(attemptNumber));
   const attempt = task?.attempts.at(-1);
   const workspace = task?.state === 'working' || task?.state === 'taking' ? task.workspace : null;
-  if (workspace === null || attempt === undefined || attempt.fence !== fence || !existsSync(workspace)) {
+  if (workspace === null || attempt === undefined || attempt.fence !== attemptNumber || !existsSync(workspace)) {
     return { ok: true, diff: noDiff('no agent is working on this attempt on this machine') };
   }
   try {

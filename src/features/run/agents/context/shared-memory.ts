@@ -1,7 +1,7 @@
 /**
  * Connects a live run to the memory store. It answers the agents' recall requests, and stores ("learns") three kinds of entries:
  * notes that agents propose, lessons from failed checks, and reviewers' reasons for rejecting or holding a change. An entry first waits in a file as
- * "pending", until the outcome of its attempt is known (pending-memories.ts). `fence` is an attempt's number.
+ * "pending", until the outcome of its attempt is known (pending-memories.ts).
  *
  * The run's actor is not involved. If the store fails or hangs, the run's summary gets a note, and no task fails.
  */
@@ -149,14 +149,15 @@ export class SharedMemory {
   async #recallForTask(payload: work.AgentPayload): Promise<MemoryNote[]> {
     const { places, repository, run, view } = this.#options;
     const task = view()?.tasks.find(({ spec }) => spec.id === payload.task.id);
-    const earlier = task?.attempts.filter(({ fence, lane }) => fence < payload.fence && lane === undefined) ?? [];
+    const earlier =
+      task?.attempts.filter(({ fence: attemptNumber, lane }) => attemptNumber < payload.fence && lane === undefined) ?? [];
     const isEarly = task?.attempts.some((attempt) => attempt.fence === payload.fence && attempt.isEarly) === true;
     const before = isEarly ? undefined : earlier.at(-1);
     // This attempt was meant to continue the previous one, but that attempt's edits no longer apply, so it starts afresh. Drop
     // the proposals that came with those edits.
     if (payload.continues === false && before !== undefined && before.change !== null && isContinued(before)) {
-      for (const { kind, task: id, fence, path } of readPending(places, run)) {
-        if (kind === 'proposal' && id === payload.task.id && fence < payload.fence) rmSync(path, { force: true });
+      for (const { kind, task: id, fence: attemptNumber, path } of readPending(places, run)) {
+        if (kind === 'proposal' && id === payload.task.id && attemptNumber < payload.fence) rmSync(path, { force: true });
       }
     }
     if (before !== undefined && payload.role === undefined) await this.#saveLesson(before, payload);
@@ -203,18 +204,18 @@ export class SharedMemory {
     return notes;
   }
 
-  async #propose({ task, fence, agent, role }: work.AgentPayload, given: unknown): Promise<ControlAnswer> {
+  async #propose({ task, fence: attemptNumber, agent, role }: work.AgentPayload, given: unknown): Promise<ControlAnswer> {
     const { places, run } = this.#options;
     if (role === 'reviewer') throw new Error('a reviewer cannot propose memories; the reason in its verdict is remembered');
     const text = checkedText('text', given, PROPOSAL_CHARS_MAX);
     if (redactedNote(text) !== text) throw new Error('the text looks as if it contains a secret: propose it without that value');
-    const pendingForAttempt = readPending(places, run).filter((one) => one.task === task.id && one.fence === fence);
+    const pendingForAttempt = readPending(places, run).filter((one) => one.task === task.id && one.fence === attemptNumber);
     if (!pendingForAttempt.some((one) => one.text === text)) {
       if (pendingForAttempt.length >= PROPOSALS_MAX) throw new Error(`an attempt can propose at most ${PROPOSALS_MAX} memories`);
       await addPending(places, run, {
         kind: 'proposal',
         task: task.id,
-        fence,
+        fence: attemptNumber,
         author: memoryIdentity('coding', agent.name),
         text,
       });
@@ -229,18 +230,24 @@ export class SharedMemory {
   }
 
   /** Saves why a check rejected the attempt `failed`. Its author is that attempt's agent, whose code influences the output. */
-  async #saveLesson(failed: work.AttemptRecord, { task, fence }: work.AgentPayload): Promise<void> {
+  async #saveLesson(failed: work.AttemptRecord, { task, fence: attemptNumber }: work.AgentPayload): Promise<void> {
     const { places, repository, run, mask } = this.#options;
     const lesson = findLesson(failed, task, repository, mask);
     if (lesson === null || readPending(places, run).some((one) => one.task === task.id && one.text === lesson.text)) return;
-    const pending = { kind: 'lesson', task: task.id, fence, author: memoryIdentity('coding', failed.agent), ...lesson } as const;
+    const pending = {
+      kind: 'lesson',
+      task: task.id,
+      fence: attemptNumber,
+      author: memoryIdentity('coding', failed.agent),
+      ...lesson,
+    } as const;
     await this.#tolerate('a lesson from a failed check was not kept', addPending(places, run, pending));
   }
 
   async #saveReviewReason(
     kind: 'rejection' | 'objection',
     task: work.TaskSpec,
-    fence: number,
+    attemptNumber: number,
     by: string,
     reason: string,
   ): Promise<void> {
@@ -249,7 +256,13 @@ export class SharedMemory {
     const text = redactedNote(
       mask(`${kind === 'rejection' ? 'Rejected' : 'Objection'} for "${truncate(task.title, 200, '')}": ${reason}`),
     );
-    const pending = { kind, task: task.id, fence, author: memoryIdentity('reviewer', by), text: text.trim().toWellFormed() };
+    const pending = {
+      kind,
+      task: task.id,
+      fence: attemptNumber,
+      author: memoryIdentity('reviewer', by),
+      text: text.trim().toWellFormed(),
+    };
     await this.#tolerate("a reviewer's reason was not kept", addPending(places, run, pending));
   }
 

@@ -79,11 +79,9 @@ export function replyRejectionReason(
     : null;
 }
 
-/**
- * Returns the replies that no attempt has received yet. A message gets a `fence` (attempt number) when an attempt receives it.
- */
+/** Returns the replies that no attempt has received yet. A message gets an attempt number when an attempt receives it. */
 export function unreadReplies({ messages = [] }: work.TaskRecord): readonly work.TaskMessage[] {
-  return messages.filter(({ fence, text }) => fence === undefined && text !== '');
+  return messages.filter(({ fence: attemptNumber, text }) => attemptNumber === undefined && text !== '');
 }
 
 /** Whether a person's reply or edits are waiting for the next attempt. */
@@ -99,7 +97,7 @@ export function withMessage<T extends work.TaskRecord>(task: T, message: work.Ta
   return { ...task, messages: kept.toReversed() };
 }
 
-/** Marks all unread replies as received by the current attempt. A message that already has a `fence` keeps it. */
+/** Marks all unread replies as received by the current attempt. A message that already has an attempt number keeps it. */
 export function withRepliesRead<T extends work.TaskRecord>(task: T): T {
   if (task.messages === undefined) return task;
   return { ...task, hasNewReply: false, messages: task.messages.map((one) => ({ fence: task.attempts.at(-1)!.fence, ...one })) };
@@ -126,13 +124,18 @@ export function awaitsReply(run: work.RunRecord, task: work.TaskRecord, taken: w
   // Interrupted attempts count as part of the one that continues them, with their edits and the replies that they received.
   const beforeIndex = task.attempts.slice(0, -1).findLastIndex(({ outcome }) => outcome !== 'interrupted');
   const before = task.attempts[beforeIndex];
-  const fences = new Set<number | undefined>(task.attempts.slice(beforeIndex + 1).map(({ fence }) => fence));
+  const attemptNumbers = new Set<number | undefined>(
+    task.attempts.slice(beforeIndex + 1).map(({ fence: attemptNumber }) => attemptNumber),
+  );
   // In a merge, resolving every conflict in favour of the other commit changes no files. That still counts as work. A merge
   // therefore waits only if no file changed and the agent asks a question.
   if (task.merge !== undefined && taken.violations.length === 0) return taken.filesTotal === 0 && isQuestion(said);
   // A diff that equals the previous attempt's contains no new edits.
   if (taken.filesTotal > 0) return taken.patch?.sha256 === before?.patch?.sha256 && isQuestion(said);
-  return isQuestion(said) || (task.messages ?? []).some(({ from, fence }) => from === 'person' && fences.has(fence));
+  return (
+    isQuestion(said) ||
+    (task.messages ?? []).some(({ from, fence: attemptNumber }) => from === 'person' && attemptNumbers.has(attemptNumber))
+  );
 }
 
 /** Returns the part of the agent's prompt that describes the conversation and any pending merge, or null if there is neither. */

@@ -6,7 +6,7 @@
  * the affected tests on an attempt's change, and lists the findings that the change *closes* (fixes). An attempt that passes
  * vetting becomes a *candidate*. The candidate that closes the most findings is queued for landing first.
  *
- * `fence` is an attempt's number. These functions keep no state.
+ * These functions keep no state.
  */
 import type { work } from '../../../../core/contracts/index.ts';
 import { isContender } from '../../core/records.ts';
@@ -117,7 +117,10 @@ export function followUp(
 ): work.TaskSpec | null {
   const closedByWinner = new Set(winner.vet?.closed);
   const rivals = task.attempts
-    .filter(({ outcome, fence, assessment }) => outcome === 'candidate' && assessment === undefined && fence !== winner.fence)
+    .filter(
+      ({ outcome, fence: attemptNumber, assessment }) =>
+        outcome === 'candidate' && assessment === undefined && attemptNumber !== winner.fence,
+    )
     .filter(({ vet }) => vet!.closed.some((item) => !closedByWinner.has(item)))
     .map(({ agent }) => agent);
   if (rivals.length === 0) return null;
@@ -183,7 +186,7 @@ export function closedFindingCount({ vet }: work.AttemptRecord): number {
 }
 
 function rivalAttempts(task: work.TaskRecord, { since }: work.RivalRound, name: string): work.AttemptRecord[] {
-  return task.attempts.filter(({ agent, fence }) => agent === name && fence > since);
+  return task.attempts.filter(({ agent, fence: attemptNumber }) => agent === name && attemptNumber > since);
 }
 
 function hasFailed({ outcome }: work.AttemptRecord): boolean {

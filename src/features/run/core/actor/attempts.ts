@@ -4,7 +4,7 @@
  * an `on...` method.
  *
  * Terms used here:
- * - `fence` is the attempt number, and the "tip" is the head of the run's branch.
+ * - The "tip" is the head of the run's branch.
  * - A task's `session` is the agent program's own conversation, which a later attempt can resume. It is not a session of the run.
  * - An attempt is `resumable` if the next attempt continues its edits and conversation, after an interruption or a reply.
  * - `metered` is the usage that a running agent has reported so far.
@@ -94,7 +94,7 @@ export class Attempts {
   start(task: ReadyTask, { agent, tier, again, why, role, round: candidates }: Route, budget: number | null): void {
     const run = this.#state.active;
     const { spec, tip, tipBaseline } = run;
-    const fence = task.fence + 1;
+    const attemptNumber = task.fence + 1;
     const hasRivals = this.#state.hasRivals(task);
     const round = hasRivals ? currentRound(spec.agents, task) : (candidates ?? null);
     const { edit = null, slot = 0 } = task;
@@ -120,7 +120,7 @@ export class Attempts {
     const baselineOfBase = base === tip ? tipBaseline?.blob : (written ?? previousAttempt)?.baseline;
     const baseline = merged?.baseline.blob ?? baselineOfBase;
     const attempt = {
-      ...newAttempt({ fence, agent, base, tier, budget }, this.#state.now),
+      ...newAttempt({ fence: attemptNumber, agent, base, tier, budget }, this.#state.now),
       ...(baseline === undefined ? {} : { baseline }),
       ...(why === undefined ? {} : { route: why }),
       ...(role === undefined ? {} : { role }),
@@ -155,14 +155,21 @@ export class Attempts {
    */
   startMerge(task: ReadyTask, { commit, pick, combines = 'all' }: work.TaskMerge, agent: string): string {
     const { active: run, now } = this.#state;
-    const fence = task.fence + 1;
+    const attemptNumber = task.fence + 1;
     const attempt = {
-      ...newAttempt({ fence, agent, base: run.tip, tier: 1, budget: null }, now),
+      ...newAttempt({ fence: attemptNumber, agent, base: run.tip, tier: 1, budget: null }, now),
       automatic: true as const,
       cost: 0,
     };
 
-    const merge = { commit, task: task.spec.id, fence, attributes: run.spec.base, combines, ...(pick && { pick }) };
+    const merge = {
+      commit,
+      task: task.spec.id,
+      fence: attemptNumber,
+      attributes: run.spec.base,
+      combines,
+      ...(pick && { pick }),
+    };
     const payload = { ...baselinePayload(run, now), merge };
     this.#state.perform(toPreparing(task, attempt), 'workspace', 'work.baseline', 'idempotent', payload);
     return agent;
@@ -242,14 +249,14 @@ export class Attempts {
   }
 
   /** Records that a dispatched agent is waiting to start for the reason `why`, or has started if `why` is empty. */
-  onWait({ task: id, fence, why }: work.Wait): void {
+  onWait({ task: id, fence: attemptNumber, why }: work.Wait): void {
     const task = this.#state.tasks.get(id);
-    const progress = task && progressOf(task, fence);
+    const progress = task && progressOf(task, attemptNumber);
     const isDispatched = progress !== undefined && (progress.state === 'working' || isWaitingForTurn(progress));
     // An agent that was cancelled during its wait does not start, even if its turn has just come, and so costs nothing.
     const isTooLate = why === '' && (this.#state.run?.phase === 'draining' || task?.cancelledBy !== undefined);
     if (task !== undefined && isDispatched && !isTooLate) {
-      this.#state.putTask(withProgress(task, fence, { state: why === '' ? 'working' : 'preparing', detail: why }));
+      this.#state.putTask(withProgress(task, attemptNumber, { state: why === '' ? 'working' : 'preparing', detail: why }));
     }
 
     // If the run began to stop after the agent was dispatched, do not let the agent start.

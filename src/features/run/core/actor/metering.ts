@@ -1,6 +1,6 @@
 /**
  * The part of the run's actor that charges agents for their usage. It stops the run when the budget is spent, and pauses an
- * agent or stops the run when a model provider rejects further requests. Costs are in millionths of a USD, and `fence` is the attempt number.
+ * agent or stops the run when a model provider rejects further requests. Costs are in millionths of a USD.
  */
 import { estimateFlag } from '../../../../core/kernel/cost-estimate.ts';
 import type { work } from '../../../../core/contracts/index.ts';
@@ -25,13 +25,15 @@ export class Metering {
   }
 
   /** Stores the usage that a running agent or reviewer has reported so far, so that an interrupted one can still be charged. */
-  onUsage({ task: id, fence, reviewer, cost, tokens, session, ...usage }: work.Usage): void {
+  onUsage({ task: id, fence: attemptNumber, reviewer, cost, tokens, session, ...usage }: work.Usage): void {
     const task = this.#state.tasks.get(id);
-    const progress = task && progressOf(task, fence);
+    const progress = task && progressOf(task, attemptNumber);
     if (task === undefined || progress === undefined) return;
 
     const isRunning = reviewer ? isReviewing(progress) : progress.state === 'working';
-    if (isRunning) this.#state.putTask(withProgress(task, fence, { metered: { cost, tokens, session, ...usageDetails(usage) } }));
+    if (isRunning) {
+      this.#state.putTask(withProgress(task, attemptNumber, { metered: { cost, tokens, session, ...usageDetails(usage) } }));
+    }
   }
 
   /**
@@ -46,7 +48,7 @@ export class Metering {
     { cost: reported, tokens, cachedTokens = 0, durationMs, over, machine, decisionRecord, ...spending }: Spending,
     reviewer?: work.AgentSpec,
   ): number | null {
-    const { fence, agent: author } = lastAttempt(task);
+    const { fence: attemptNumber, agent: author } = lastAttempt(task);
     const agent = reviewer?.name ?? author;
     const run = this.#state.active;
     const declared = (reviewer ?? agentNamed(run.spec, agent))?.attemptPrice ?? null;
@@ -64,7 +66,16 @@ export class Metering {
     });
 
     const subject = reviewer === undefined ? { task: task.spec.id } : { reviewed: task.spec.id };
-    const costFields = { run: run.spec.run, ...subject, agent, fence, cost: reported, declared, tokens, durationMs };
+    const costFields = {
+      run: run.spec.run,
+      ...subject,
+      agent,
+      fence: attemptNumber,
+      cost: reported,
+      declared,
+      tokens,
+      durationMs,
+    };
     const machineField = machine === undefined ? {} : { machine };
     const hashField = decisionRecord === undefined ? {} : { decisionsHash: hashOfRecords([decisionRecord]) };
     this.#state.effects.audit({

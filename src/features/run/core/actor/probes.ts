@@ -41,30 +41,34 @@ export class Probes {
     const probe = first ?? (idle ? last[0] : undefined);
     if (probe === undefined) return;
 
-    const fence = probe.fence + 1;
+    const tryNumber = probe.fence + 1;
     // The `last` probes share the remaining time equally.
     const timeLimitMs = Math.min(probe.spec.timeout, first === undefined ? Math.floor(remainingMs / last.length) : remainingMs);
-    const payload = probePayload(this.#state.active, probe.spec, fence, timeLimitMs);
-    this.#state.putProbe({ ...probe, state: 'running', fence, startedAt: this.#state.now, endedAt: null, detail: '' });
+    const payload = probePayload(this.#state.active, probe.spec, tryNumber, timeLimitMs);
+    this.#state.putProbe({ ...probe, state: 'running', fence: tryNumber, startedAt: this.#state.now, endedAt: null, detail: '' });
     const key = `probe/${probe.spec.name}`;
-    this.#state.effects.perform(key, { name: 'work.probe', kind: 'idempotent', payload, fence, attempt: 1, deadline: null });
+    this.#state.effects.perform(key, {
+      name: 'work.probe',
+      kind: 'idempotent',
+      payload,
+      fence: tryNumber,
+      attempt: 1,
+      deadline: null,
+    });
   }
 
-  /**
-   * Stores a probe's result and adds the tasks that it found. A probe that did not complete is retried, and `fence` counts its
-   * tries.
-   */
-  onProbe(name: string, fence: number, outcome: ActivityOutcome<work.ProbeResult>): void {
+  /** Stores a probe's result and adds the tasks that it found. A probe that did not complete is retried. */
+  onProbe(name: string, tryNumber: number, outcome: ActivityOutcome<work.ProbeResult>): void {
     const probe = this.#state.probes.get(name);
     assert(probe, `an outcome came for the unknown probe ${name}`);
-    if (fence !== probe.fence || probe.state !== 'running') {
+    if (tryNumber !== probe.fence || probe.state !== 'running') {
       return this.#state.effects.measure('skein_work_stale_outcomes_total', 1);
     }
 
     const run = this.#state.active;
     const ended = { ...probe, endedAt: this.#state.now };
     if (outcome.status !== 'done') {
-      const mayRetry = !isPermanentFailure(outcome) && fence < PROBE_TRIES_MAX * run.sittings;
+      const mayRetry = !isPermanentFailure(outcome) && tryNumber < PROBE_TRIES_MAX * run.sittings;
       const state = mayRetry || run.phase !== 'working' ? 'waiting' : 'failed';
       return this.#state.putProbe({ ...ended, state, detail: describeOutcome(outcome) });
     }
@@ -78,6 +82,6 @@ export class Probes {
     const result = trimProbeResult({ ...value, notes: [...value.notes, ...refused] });
     this.#state.putProbe({ ...ended, state: 'done', detail: '', result, tasks: tasks.map(getId) });
     const found = { findings: result.findings.length + result.more, ...this.#state.addTasks(tasks) };
-    this.#state.effects.audit({ kind: 'decision', body: { run: run.spec.run, probe: name, fence, ...found } });
+    this.#state.effects.audit({ kind: 'decision', body: { run: run.spec.run, probe: name, fence: tryNumber, ...found } });
   }
 }

@@ -162,7 +162,7 @@ export class Replies {
    * otherwise handles the pending reply. It inherits the remaining merge requests.
    */
   #followUp({ merges = [], ...task }: LandedTask, merge?: work.MergeRequest): void {
-    const { spec, follows = spec.id, messages = [], edit = null, session, slot = 0, fence, addedBy } = task;
+    const { spec, follows = spec.id, messages = [], edit = null, session, slot = 0, fence: lastAttemptNumber, addedBy } = task;
     const usedIds = new Set([...this.#state.tasks.keys()].map((one) => one.toLowerCase()));
     const followUpId = (number: number): string => `${follows.slice(0, ID_CHARS_MAX)}.${number}`;
     let number = 2;
@@ -179,8 +179,16 @@ export class Replies {
     this.#state.putTask({ ...task, hasNewReply: false, edit: null });
     if (added.tasks.length === 0) return;
 
-    // The follow-up continues the attempt numbers (`fence`), because it uses the same workspace directory.
-    const inherited = { follows, messages, edit, session, slot, fence, ...(addedBy === undefined ? {} : { addedBy }) };
+    // The follow-up continues the attempt numbers, because it uses the same workspace directory.
+    const inherited = {
+      follows,
+      messages,
+      edit,
+      session,
+      slot,
+      fence: lastAttemptNumber,
+      ...(addedBy === undefined ? {} : { addedBy }),
+    };
     const remainingMerges = merges.filter((request) => request !== merge);
     const merging = {
       ...(merge === undefined ? {} : { merge }),

@@ -4,7 +4,7 @@
  * regular attempts have failed. A task that is given up gets the state `open`.
  *
  * Rivals take turns on one task from the same base commit, in a `round`. `round.left` lists the agents that still have a turn,
- * and `round.since` is the task's last attempt number (`fence`) before the round. A rival's change that passes the quick checks
+ * and `round.since` is the task's last attempt number before the round. A rival's change that passes the quick checks
  * is a candidate. The best candidate is queued for landing, and the next best follows if it is rejected.
  *
  * The candidates of a task that a person wrote take turns in the same way, but have one round, which counts as one attempt.
@@ -113,7 +113,7 @@ export class Retries {
    */
   awaitReply(task: TakingTask, currentAttempt: work.AttemptRecord): void {
     const { now } = this.#state;
-    const { agent, fence, said = '', filesTotal, change } = currentAttempt;
+    const { agent, fence: attemptNumber, said = '', filesTotal, change } = currentAttempt;
     const attempt = {
       ...currentAttempt,
       outcome: 'asked' as const,
@@ -121,13 +121,13 @@ export class Retries {
       endedAt: now,
       change: filesTotal === 0 ? null : change,
     };
-    const next = withMessage(withAttempt(task, attempt), { from: 'agent', by: agent, text: said, at: now, fence });
+    const next = withMessage(withAttempt(task, attempt), { from: 'agent', by: agent, text: said, at: now, fence: attemptNumber });
 
     this.discardWorkspace(task);
     const detail = truncate(said.replaceAll(/\s+/g, ' ').trim(), DETAIL_MAX, '');
     this.#state.putTask({ ...toIdle(next, 'needs-input', detail), errors: 0, workspace: null });
 
-    const body = { run: this.#state.active.spec.run, task: task.spec.id, fence, agent, question: said };
+    const body = { run: this.#state.active.spec.run, task: task.spec.id, fence: attemptNumber, agent, question: said };
     this.#state.effects.audit({ kind: 'decision', body });
   }
 
@@ -161,7 +161,9 @@ export class Retries {
     const { since } = currentRound(agents, task);
     if (left.length > 0) return this.#state.putTask(toReady(task, { round: { base: null, left, since } }));
 
-    const hadAnyChange = task.attempts.some(({ outcome, fence }) => fence > since && outcome !== 'nothing');
+    const hadAnyChange = task.attempts.some(
+      ({ outcome, fence: attemptNumber }) => attemptNumber > since && outcome !== 'nothing',
+    );
     this.giveUp(task, 'open', hadAnyChange && task.detail !== '' ? task.detail : NOTHING_FOUND);
   }
 
@@ -180,14 +182,14 @@ export class Retries {
 
   /** Starts removing the last attempt's workspace. `reduces` lets this run even while a halt is draining the run. */
   discardWorkspace(task: BaseTask, more: Pick<work.DiscardPayload, 'endsReproduction'> = {}): void {
-    const { fence } = lastAttempt(task);
+    const { fence: attemptNumber } = lastAttempt(task);
     const { run } = this.#state.active.spec;
-    const payload: work.DiscardPayload = { run, task: task.spec.id, fence, ...followsField(task), ...more };
-    this.#state.effects.perform(`discard/${task.spec.id}/${fence}`, {
+    const payload: work.DiscardPayload = { run, task: task.spec.id, fence: attemptNumber, ...followsField(task), ...more };
+    this.#state.effects.perform(`discard/${task.spec.id}/${attemptNumber}`, {
       name: 'work.discard',
       kind: 'idempotent',
       payload,
-      fence,
+      fence: attemptNumber,
       attempt: 1,
       deadline: null,
       reduces: true,

@@ -1,6 +1,6 @@
 /**
  * Ranks the assessed changes of one task by their evidence. A *contender* is an attempt whose change passed the checks and may
- * still be chosen: a candidate, or a change that was sent back for more evidence. Attempts are identified by `fence`.
+ * still be chosen: a candidate, or a change that was sent back for more evidence.
  */
 import type { work } from '../../../../core/contracts/index.ts';
 import { type Contender, isContender } from '../../core/records.ts';
@@ -29,9 +29,9 @@ export function compareCandidates(task: work.TaskRecord, total: number): work.Ca
   const entry = (test: string): { passes: Set<number>; fails: Set<number> } =>
     byTest.get(test) ?? byTest.set(test, { passes: new Set(), fails: new Set() }).get(test)!;
 
-  for (const { fence, assessment } of ranked) {
+  for (const { fence: attemptNumber, assessment } of ranked) {
     for (const test of assessment.measured?.reproduction?.failing ?? []) {
-      entry(test).fails.add(fence);
+      entry(test).fails.add(attemptNumber);
       for (const other of ranked) if (passesReproductionTest(other, test)) entry(test).passes.add(other.fence);
     }
   }
@@ -50,7 +50,7 @@ export function compareCandidates(task: work.TaskRecord, total: number): work.Ca
   const unnamed = crossTests.reduce((sum, { failed, failing }) => sum + failed - failing.length, 0);
   return {
     total,
-    ranked: ranked.map(({ fence }) => fence),
+    ranked: ranked.map(({ fence: attemptNumber }) => attemptNumber),
     decidedBy: ranked.slice(1).map((worse, above) => {
       const better = weaknesses(ranked[above]!, crossTests);
       return weaknesses(worse, crossTests).find(([, value], at) => value !== better[at]![1])![0];
@@ -84,10 +84,10 @@ function weaknesses(attempt: work.AttemptRecord, crossTests: readonly work.Cross
 }
 
 function crossTestsAmong(contenders: readonly work.AttemptRecord[]): work.CrossTest[] {
-  const fences = new Set(contenders.map(({ fence }) => fence));
+  const attemptNumbers = new Set(contenders.map(({ fence: attemptNumber }) => attemptNumber));
   return contenders
     .flatMap(({ assessment }) => assessment!.crossTests)
-    .filter(({ codeOf, testsOf }) => fences.has(codeOf) && fences.has(testsOf));
+    .filter(({ codeOf, testsOf }) => attemptNumbers.has(codeOf) && attemptNumbers.has(testsOf));
 }
 
 /** False if that is unknown, because the list of the attempt's failing tests is incomplete or names no test. */
