@@ -96,6 +96,7 @@ export class Member {
     const { realm, host, home, nats, directory, clock, telemetry, contracts, observe, onUndelivered, incarnation } = options;
     const now = (): number => clock.now();
     const { crypto } = await openCrypto();
+
     // `operator` is the key that signs the admission of hosts. Over NATS it is a separate realm key, so that a machine with that
     // key can join the realm without gaining the operator's other rights.
     const operator =
@@ -104,16 +105,19 @@ export class Member {
     const { register } = transport;
     const members = new Members({ register, operator, crypto, now });
     const keys = openKeys({ directory, host: `host:${realm}/${host}`, ring: members.ring, crypto });
+
     const leave = async (): Promise<void> => {
       members.close();
       keys.close();
       register.close();
       await transport.leave();
     };
+
     const agents = new Map<string, AgentCertificate>();
     try {
       await members.refresh();
       await members.admit(keys.host, keys.signer(keys.host, now()));
+
       const knownContracts = catalogue();
       for (const contract of contracts) knownContracts.add(contract);
       const bus = await transport.openBus({

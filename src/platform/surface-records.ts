@@ -25,6 +25,7 @@ export async function openSurfaceRecords(repository: string, name: string): Prom
   const host = sha256Hex(name).slice(0, 12);
   const path = join(repository, '.skein', 'hosts', host, 'store.db');
   const store = new SqliteStore({ path, realm: 'default', host, erases: true });
+
   let opened: Opened;
   try {
     opened = await new Promise((resolve, reject) =>
@@ -36,11 +37,13 @@ export async function openSurfaceRecords(repository: string, name: string): Prom
     if (!(error instanceof StoreError)) throw error;
     return refuse({ kind: 'refused', what: error.message, next: '' });
   }
+
   const newer = opened.records.find(({ version }) => version > RECORD_VERSION);
   if (newer !== undefined) {
     await new Promise<void>((resolve) => store.close(resolve));
     return refuse({ kind: 'refused', what: new NewerFormatError(path, newer.version, RECORD_VERSION).message, next: '' });
   }
+
   let sequence = 0;
   return {
     ok: true,

@@ -29,6 +29,7 @@ export class Collector {
         const copy = 'keys' in query ? { room, table: query.table, keys: [...query.keys] } : { ...query, room };
         this.#current().reads.push({ key, query: copy, causation: this.#causation });
       },
+
       send: (draft) => {
         const { sends } = this.#unlessLoading('send');
         // Serialize now, so that an error for a value that is not JSON is attributed to the current input. `perform` does the
@@ -40,6 +41,7 @@ export class Collector {
         sends.push({ room, draft, data, causation, isRouted: false, local: null, ephemeral: null, pending: null });
       },
       timer: (key, when) => void this.#current().timers.push({ key: `${room}\u0000${key}`, at: when }),
+
       perform: (key, activity) => {
         const { orders } = this.#unlessLoading('perform');
         assert((activity.scopes?.length ?? 0) <= SCOPES_MAX, `activity ${room}/${key} names more than ${SCOPES_MAX} scopes`);
@@ -48,6 +50,7 @@ export class Collector {
         orders.push({ kind: 'perform', room, key, at: flightKey(room, key), activity, payload, causation });
       },
       cancel: (key) => void this.#unlessLoading('cancel').orders.push({ kind: 'cancel', room, key, at: flightKey(room, key) }),
+
       answer: (value) => {
         const batch = this.#unlessLoading('answer');
         const text = canonicalJson(value);
@@ -57,6 +60,7 @@ export class Collector {
         );
         batch.answer = text;
       },
+
       audit: (entry) => this.#unlessLoading('audit').audit(entry, nextId(), this.#causation, this.#now),
       bury: (envelope, refusal, tries, diagnosis) =>
         void this.#unlessLoading('bury').buried.push({ room, envelope, refusal, tries, diagnosis }),

@@ -85,10 +85,12 @@ export class Dispatcher {
     switch (input.kind) {
       case 'message':
         return current.intake.handle(input, now, batch);
+
       // Reports from an actor's running activities, such as a handler's finished step.
       case 'local':
         current.feed(input.room, { kind: 'local', requests: input.requests }, null, now, batch);
         return current.intake.acknowledgeAfter(input, batch);
+
       case 'timer': {
         const [actor, key] = splitTimer(input.key);
         // The host's own timers are for resending unacknowledged messages.
@@ -96,6 +98,7 @@ export class Dispatcher {
         current.feed(actor, { kind: 'timer', key }, null, now, batch);
         return failures.isEmpty ? undefined : failures.succeeded(inputName(input), now);
       }
+
       case 'host-records':
         return input.onRecords(input.records, now, batch);
       case 'records': {
@@ -104,12 +107,14 @@ export class Dispatcher {
         current.feed(query.room, { kind: 'records', key, records: input.records.map(parseRecord) }, causation, now, batch);
         return failures.isEmpty ? undefined : failures.succeeded(inputName(input), now);
       }
+
       case 'unsendable':
         return endSend(current, current.peers.refused(input.id, input.refusal, batch), now, batch);
       case 'clock':
         return batch.audit({ kind: 'clock.stepped', body: { by: input.by } }, nextId(), null, now);
       case 'audit':
         return batch.audit(input.entry, nextId(), null, now);
+
       // A fact about a signing key, which is written to the ledger only once.
       case 'key': {
         const hash = keyFactHash(input.fact);
@@ -120,6 +125,7 @@ export class Dispatcher {
       }
       case 'halt':
         return batch.audit({ kind: 'halt', body: { ...input.record } }, nextId(), null, now);
+
       case 'outcome': {
         const { flight, outcome } = input;
         if (!effects.finish(flight, outcome, now, batch, nextId)) {

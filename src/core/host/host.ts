@@ -282,24 +282,29 @@ export class Host {
   #turn(current: Incarnation): void {
     this.#isTurnScheduled = false;
     if (this.#phase !== 'open') return;
+
     const { clock } = this.#options;
     const { peers } = current;
     peers.flush(current.nextId);
     const now = clock.now();
+
     // After the store has rejected the data of a commit, the host *isolates* inputs: it commits one at a time, so that the next
     // rejection shows which input is to blame.
     const isIsolating = this.#storeFailures.isIsolating(now);
     this.#isStalled = this.#commits.pending >= (isIsolating ? 1 : COMMITS_PENDING_MAX);
     if (this.#isStalled) return;
+
     const batch = new Batch(current.cold);
     const clockStepMs = this.#clockSteps.measure(now, clock.monotonic());
     if (clockStepMs !== 0) current.urgent.push({ kind: 'clock', by: clockStepMs });
     const isMaintaining = current.dedupe.maintain(now, batch);
+
     // Backpressure: an actor that sends to a congested peer is held, and gets only control messages.
     const congested = peers.outbox.actorsSendingTo((audience) => peers.pressured(audience));
     const isHeld = (actor: string): boolean => congested.has(actor) || peers.outbox.holds(actor);
     const until = clock.monotonic() + TURN_MS;
     const inputsMax = isIsolating || now < this.#onePerTurnUntil ? 1 : INPUTS_PER_TURN;
+
     this.#dispatcher.beginTurn(current);
     let hasMore = true;
     let last: Input | null = null;
@@ -317,6 +322,7 @@ export class Host {
         return this.#inputFailed(input, asError(error), batch);
       }
     }
+
     // `issue` passes the batch to the store, and returns the function that releases its effects. If it throws and the batch has
     // several inputs, the host reloads and handles them one by one to find the cause.
     let release: () => void;
@@ -329,6 +335,7 @@ export class Host {
       this.#effects.suspend(batch.finished);
       return this.#recover();
     }
+
     this.#storeFailures.input = isIsolating ? last : null;
     this.#commits.addOutcomes(batch.finished);
     this.#commits.whenDurable(release);

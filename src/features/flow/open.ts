@@ -75,6 +75,7 @@ export async function openFlowWith<O extends readonly Contract[]>(
   // `UNDECLARED` lists options that earlier releases passed on to `openHost` without declaring them. They are still accepted, and
   // `openHost` validates them.
   checkOptions('openFlow', given, { ...DEFINITION_RULES, ...HOST_RULES, ...UNDECLARED });
+
   const options = given as unknown as FlowOptions;
   const { name, slo, rules = [], onApproval } = options;
   const { fleet, restriction, backend, telemetry: metrics = new Metrics() } = internals;
@@ -82,6 +83,7 @@ export async function openFlowWith<O extends readonly Contract[]>(
   const address = hostAddress(FLOW_REALM, name);
   const description = describeFlow({ ...options, ...internals, wallClock: () => Date.now() }, address);
   const { agents, takes: inputs, says: outputs } = description.plan;
+
   const approvals = setUpApprovals({
     name,
     address,
@@ -94,6 +96,7 @@ export async function openFlowWith<O extends readonly Contract[]>(
     directory,
     clusterBlobs: backend?.blobs,
   });
+
   metrics.gauges(approvals.gauges);
   metrics.gauges(function* () {
     for (const { name: agentName, slo: target } of agents) {
@@ -109,6 +112,7 @@ export async function openFlowWith<O extends readonly Contract[]>(
   let stateDirectory = '';
   const withHost = <T>(use: (open: OpenHost) => Promise<T>): Promise<T> =>
     host === null ? opening.promise.then(use) : use(host);
+
   const engine = description.connect(
     {
       say: (contract, data, sendOptions) => withHost((open) => open.say(contract, data, sendOptions)),
@@ -125,12 +129,14 @@ export async function openFlowWith<O extends readonly Contract[]>(
     },
     approvals.holds,
   );
+
   const onFailed = guarded(`onFailed of flow ${name}`, options.onFailed);
   const onAlert = guarded(`onAlert of flow ${name}`, options.onAlert);
   const hostOptionNames = [...Object.keys(UNDECLARED), 'home', 'policy', 'halts', 'scopes', 'idempotencyKeysMax', 'retention'];
   const hostOptions = Object.fromEntries(
     Object.entries(options).filter(([key, value]) => hostOptionNames.includes(key) && value !== undefined),
   );
+
   opening.promise.catch(() => {});
   try {
     host = await openHost({
@@ -172,6 +178,7 @@ export async function openFlowWith<O extends readonly Contract[]>(
     opening.reject(error);
     throw error;
   }
+
   opening.resolve(host);
   internals.onOpened?.(engine.client);
   return createFlowHandle(name, host, engine, approvals.pending, stateDirectory);
@@ -186,6 +193,7 @@ const UNDECLARED: OptionRules = Object.fromEntries(
 function createFlowHandle(name: string, host: OpenHost, engine: FlowEngine, approvals: Flow['approvals'], home: string): Flow {
   const { client } = engine;
   let closed: Promise<void> | null = null;
+
   const close = (): Promise<void> =>
     (closed ??= (async (): Promise<void> => {
       await finishesWithin(STOP_MS, client.stop()).catch(() => {});
@@ -196,6 +204,7 @@ function createFlowHandle(name: string, host: OpenHost, engine: FlowEngine, appr
         await engine.release();
       }
     })());
+
   const flow: Record<keyof Flow, unknown> = {
     host,
     ...messageMethods(localMessageAccess(client, approvals), (file) => openSigner(file, home)),

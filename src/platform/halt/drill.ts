@@ -32,6 +32,7 @@ export async function drill(places: Places): Promise<Outcome<DrillReport>> {
     // The drill's own halt record, in which the operator's key is the only authority.
     const register = new HaltRegister({ path, authority: operator.alone });
     cleanups.push(() => register.close());
+
     const scopes = ['run/drill'];
     const halt = { path, scopes, who: 'warden run/drill' };
     const startSupervisor = (): ReturnType<typeof connectSupervisor> =>
@@ -47,6 +48,7 @@ export async function drill(places: Places): Promise<Outcome<DrillReport>> {
       const ms = Math.round(performance.now() - began);
       steps.push({ step, ms, msMax, ok: ok && (msMax === null || ms <= msMax) });
     };
+
     const options = {
       cwd: home,
       env: { PATH: process.env.PATH ?? '' },
@@ -54,6 +56,7 @@ export async function drill(places: Places): Promise<Outcome<DrillReport>> {
       keepBytes: 1024,
       outputBytesMax: 1024,
     };
+
     // Appends a signed order, and returns it or the reason why it was rejected. In a resume, `names` is the epoch of the halt to
     // lift, and `share` is the percentage of agents that may run at first.
     const appendOrder = (kind: 'halt' | 'resume', scope: string, haltedEpoch: number | null = null): HaltOrder | string => {
@@ -74,6 +77,7 @@ export async function drill(places: Places): Promise<Outcome<DrillReport>> {
       if (typeof appendOrder('halt', 'agent/1') === 'string') return false;
       return (await running[0]!).ended === 'cancelled' && (await hasProcessCount(AGENTS - 1));
     });
+
     let epoch = 0;
     await runStep('a halt of all agents is written to disk', DURABLE_MS_MAX, () => {
       const order = appendOrder('halt', 'run/drill');
@@ -91,6 +95,7 @@ export async function drill(places: Places): Promise<Outcome<DrillReport>> {
         STOPPED_MS_MAX,
       ),
     );
+
     // Checks both places that enforce a halt: the supervisor, and the halt state (`HaltRecords`) that a host consults before each
     // effect.
     await runStep('nothing starts while halted', null, async () => {
@@ -107,6 +112,7 @@ export async function drill(places: Places): Promise<Outcome<DrillReport>> {
       // `continuing` asks about work that is already in progress, which this halt must refuse too.
       return refused.ended === 'not-started' && records.refusal(scopes, 'continuing', port.lease(), performance.now()) !== null;
     });
+
     await runStep('a resume lifts the halt', null, () => typeof appendOrder('resume', 'run/drill', epoch) !== 'string');
     await runStep('a repeated resume is rejected', null, () => typeof appendOrder('resume', 'run/drill', epoch) === 'string');
     await supervisor.close();
@@ -115,6 +121,7 @@ export async function drill(places: Places): Promise<Outcome<DrillReport>> {
       cleanups.push(() => next.close());
       return (await next.exec(['true'], { ...options, label: 'after' })).ended === 'exit';
     });
+
     const report = { sound: steps.every(({ ok }) => ok), steps, evidence: home };
     writeFileSync(
       join(home, 'drill.json'),

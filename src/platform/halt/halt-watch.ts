@@ -127,6 +127,7 @@ export class StagedAgents {
   ): Promise<T> {
     const { pause = realPause } = this.#options;
     const allScopes = [...this.#options.scopes, ...scopes];
+
     let reportedReason = '';
     // When a halt kills agents, their slots become free. An agent that is waiting must not take such a slot if the same halt is
     // about to cancel it, because it would be charged for a useless start.
@@ -136,6 +137,7 @@ export class StagedAgents {
       if (why !== reportedReason) await onWait(`waits for its turn: ${(reportedReason = why)}`);
       await pause(SLOT_POLL_MS, signal);
     }
+
     const found = this.#currentStage(allScopes);
     const began = performance.now();
     const onAgentEnded = (succeeded: boolean): void => {
@@ -144,9 +146,11 @@ export class StagedAgents {
       const isStopped = signal.aborted || this.#options.register.read().inForce(['global', ...allScopes]).length > 0;
       if (succeeded || !isStopped) this.#recordOutcome(found.names, found.stage, succeeded, performance.now() - began);
     };
+
     // The agent takes a slot of the machine and, during a staged resume, one of the current stage.
     const counts = found === null ? [this.#running] : [this.#running, found.stage.running];
     for (const each of counts) each.count += 1;
+
     try {
       if (reportedReason !== '') await onWait('');
       signal.throwIfAborted();

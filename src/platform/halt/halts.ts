@@ -81,6 +81,7 @@ export class Halts {
       const { epoch, scope, by } = appended.ok ? appended.order : register.alarm(draft);
       const level = appended.ok ? asked.level : 'HALTED';
       const durableMs = performance.now() - began;
+
       // A process that registers later reads the order before it starts any work, so it need not acknowledge.
       const present = register.present();
       const tally = (): AcknowledgementTally =>
@@ -91,6 +92,7 @@ export class Halts {
         ({ gone, silent, answers } = tally());
       }
       const acknowledgedMs = silent.length === 0 && answers.length > 0 ? Math.round(performance.now() - began) : null;
+
       // Processes that acknowledged with work still running, and have died since.
       const unfinished = present.filter(
         ({ who, process }) =>
@@ -104,11 +106,13 @@ export class Halts {
         const { groups, escaped } = record === null ? { groups: 0, escaped: 0 } : await cleanWardenRecord(record);
         fenced += groups + escaped;
       }
+
       try {
         for (const { who, process } of gone) register.leave(who, process);
       } catch {
         // The order is already durable. Removing dead entries needs disk space and can wait.
       }
+
       const { resumeNeeds, signers } = register.read().authority;
       const roles = [...new Set(signers.map(({ role }) => role))].filter((role) => role !== HALTS_ONLY);
       const summary = { id: haltId(epoch), scope, level, reason, by, durableMs: Math.round(durableMs) };

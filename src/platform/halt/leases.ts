@@ -76,11 +76,13 @@ export interface FollowRequest {
 /** Follows another halt record until `signal` is aborted, and reconnects with backoff whenever the connection ends. */
 export async function followHalts({ home, place, clockBoundMs, signal, onChange }: FollowRequest): Promise<void> {
   const { register, own } = openHalts(home);
+
   let lastReported: string | null | undefined;
   const report = (why: string | null): void => {
     if (why !== lastReported) onChange(why);
     lastReported = why;
   };
+
   let why = 'the followed machine did not answer';
   let lastLeaseAt = -Infinity;
   let failures = 0;
@@ -89,6 +91,7 @@ export async function followHalts({ home, place, clockBoundMs, signal, onChange 
     failures = 0;
     report(null);
   };
+
   const answerTo = haltAnswers(register);
   // Builds this machine's acknowledgement of a halt, with the scopes of what runs here. Null means that it is not ready yet.
   const acknowledgementFor = (epoch: number): HaltResult | null => {
@@ -97,6 +100,7 @@ export async function followHalts({ home, place, clockBoundMs, signal, onChange 
     const live = register.present().filter(({ process }) => isAlive(process));
     return { ...answer, scopes: [...new Set(live.flatMap(({ scopes, activityScopes = [] }) => [...scopes, ...activityScopes]))] };
   };
+
   const follow = {
     register,
     operator: own,
@@ -105,11 +109,13 @@ export async function followHalts({ home, place, clockBoundMs, signal, onChange 
     halted: acknowledgementFor,
     onLease,
   };
+
   // Reports an expired lease even if the connection stays open.
   const expiryTimer = setInterval(
     () => lastReported === null && performance.now() - lastLeaseAt >= LEASE_LIFE && report(why),
     RECONNECT_MS,
   );
+
   try {
     while (!signal.aborted) {
       const { stream, close } =
@@ -121,6 +127,7 @@ export async function followHalts({ home, place, clockBoundMs, signal, onChange 
         (error: Error) => error.message,
       );
       signal.removeEventListener('abort', leave);
+
       why = [ended, await close()].filter((each) => each !== '').join(': ');
       if (lastReported !== null && !signal.aborted) report(why);
       await pause(backoffMs(failures, RECONNECT_MS, RECONNECT_MS_MAX), undefined, { signal }).catch(() => {});

@@ -36,9 +36,11 @@ export async function haltWithoutRecord(path: string, recordProblem: Problem): P
   const present = registeredProcesses(path);
   const isMarked = markHaltPending(path);
   const durableMs = Math.round(performance.now() - began);
+
   const live = (): readonly HaltParticipant[] => (present ?? []).filter(({ process }) => isAlive(process));
   // Only a run has a `record`: the file in which its process supervisor lists the programs that it started.
   const runs = live().filter(({ record }) => record !== null);
+
   // There are two cases:
   // - The marker was written. Every process notices it and stops within `LEASE_LIFE`, so wait that long.
   // - Even the marker could not be written. Kill the runs, which can be resumed later, and stop the other hosts over their
@@ -48,6 +50,7 @@ export async function haltWithoutRecord(path: string, recordProblem: Problem): P
   if (isMarked) while (mayStillBeRunning()) await setTimeout(POLL_MS);
   else for (const { process: host } of runs) kill(host.pid);
   const stopped = isMarked ? [] : await stopHosts(dirname(path));
+
   // Kill the programs that the supervisors started. The report counts their process groups, and the processes that had `escaped`
   // from a group.
   let fenced = 0;
@@ -55,6 +58,7 @@ export async function haltWithoutRecord(path: string, recordProblem: Problem): P
     const { groups = 0, escaped = 0 } = record === null ? {} : await cleanUp(record).catch(() => ({ groups: 0, escaped: 0 }));
     fenced += groups + escaped;
   }
+
   if (isMarked) {
     const { at: _at, confirmed: _confirmed, ...row } = PENDING_ROW;
     const value = {
@@ -69,6 +73,7 @@ export async function haltWithoutRecord(path: string, recordProblem: Problem): P
     };
     return { ok: true, value };
   }
+
   const details = [
     ...runs.map(
       ({ who, process: host }) =>

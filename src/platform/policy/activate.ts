@@ -74,6 +74,7 @@ export async function activatePolicy(
     now: is.required(is.integer(0)),
     compared: is.integer(0),
   });
+
   const { set } = loaded;
   const compared = options.compared ?? COMPARED_REQUESTS;
   const state = policyState(files);
@@ -82,10 +83,12 @@ export async function activatePolicy(
   if (previous === set.hash) {
     return refuse({ kind: 'usage', what: `policy ${set.hash.slice(0, 12)} is already active`, next: 'skein policy explain' });
   }
+
   // The reviewers of the active set must sign. Only the first set is signed by its own reviewers.
   const reviewers = previous === null ? set.reviewers : (storedReviewers(files, previous) ?? []);
   const signer = loadSigner(options.key, reviewers);
   if (!signer.ok) return signer;
+
   const tested = testPolicy(loaded);
   if (tested.failed.length > 0) {
     return refuse({
@@ -102,6 +105,7 @@ export async function activatePolicy(
       next: 'add test cases for these policies in policy/tests',
     });
   }
+
   const difference = compareWithEngine(loaded, compared);
   if (difference !== null) {
     return refuse({
@@ -111,6 +115,7 @@ export async function activatePolicy(
       next: 'report this as a bug in Skein; the set was not activated',
     });
   }
+
   const contracts = contractChanges((previous === null ? null : storedSet(files, previous))?.contracts ?? [], set.contracts);
   const breaking = contracts.flatMap(({ problem }) => problem ?? []);
   const { exchangeContracts } = await import('./exchange-contracts.ts'); // loads the simulator, which nothing else here needs
@@ -125,6 +130,7 @@ export async function activatePolicy(
       next: CONTRACTS_HINT,
     });
   }
+
   const proposal = files.proposal(set.hash) as {
     readonly evidence: Evidence;
     readonly previous: string | null;
@@ -146,6 +152,7 @@ export async function activatePolicy(
     contractsChanged: contracts.length,
     messagesExchanged: exchanged.messages,
   };
+
   // An earlier signature counts only if it covers the same previous set and the same evidence.
   const isSameProposal =
     proposal !== null && proposal.previous === previous && JSON.stringify(proposal.evidence) === JSON.stringify(evidence);
@@ -153,6 +160,7 @@ export async function activatePolicy(
   const ownSignature = signer.value(change);
   const signatures = [...(isSameProposal ? proposal.signatures : []).filter(({ key }) => key !== ownSignature.key), ownSignature];
   const signed = validReviews(change, signatures, reviewers, PRIMITIVES);
+
   files.putSet(set.hash, loaded.stored);
   if (storedReviewers(files, set.hash) === null) {
     return refuse({
@@ -162,6 +170,7 @@ export async function activatePolicy(
       next: 'report this as a bug in Skein; the set was not activated',
     });
   }
+
   const active = signed.length >= SIGNATURES_MIN;
   if (!active) {
     files.putProposal(set.hash, { previous, evidence, signatures, decided });

@@ -40,6 +40,7 @@ const FIELDS = new Set(['name', 'kind', 'type', 'principal', 'resource', 'input'
 /** Returns the parsed case, or a string that says what is wrong with it. */
 function readCase(file: string, index: number, json: unknown, now: number): PolicyCase | string {
   if (typeof json !== 'object' || json === null || Array.isArray(json)) return 'a test case must be an object';
+
   const {
     name,
     kind = 'message',
@@ -52,6 +53,7 @@ function readCase(file: string, index: number, json: unknown, now: number): Poli
     expect = 'allow',
     reason,
   } = json as Readonly<Record<string, unknown>>;
+
   const unknown = Object.keys(json).find((each) => !FIELDS.has(each));
   if (unknown !== undefined) return `unknown field "${unknown}"; the fields are ${[...FIELDS].join(', ')}`;
   if (kind !== 'message' && kind !== 'effect') return 'kind must be message or effect';
@@ -62,6 +64,7 @@ function readCase(file: string, index: number, json: unknown, now: number): Poli
   }
   const when = at === undefined ? now : typeof at === 'string' ? Date.parse(at) : Number.NaN;
   if (!Number.isFinite(when)) return 'at must be a time such as 2026-11-20T12:00:00Z';
+
   const action: Action = {
     kind,
     id: `${file}/${index + 1}`,

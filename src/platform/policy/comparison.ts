@@ -34,6 +34,7 @@ export function compareWithEngine({ set, cedar, schema, entities }: ComparedPoli
     seededRandom(set.hash),
   );
   if (nextRequest === null) return 'the schema has no action that applies to anything';
+
   // Evaluate permits and forbids separately. Cedar does not report a permit that a forbid overrides, which would hide
   // differences.
   const policiesByEffect = ['permit', 'forbid'].map((effect) => {
@@ -47,6 +48,7 @@ export function compareWithEngine({ set, cedar, schema, entities }: ComparedPoli
   const actions = set.index.actions.list().map(({ ref, parents }) => ({ uid: uid(ref), attrs: {}, parents: parents.map(uid) }));
   const setEntities = set.entities.list();
   const untyped = new EntityStore(setEntities, set.index.actions);
+
   for (let i = 0; i < requests; i++) {
     const request = nextRequest();
     const requestOwnEntities = readEntities(request.entities);
@@ -55,6 +57,7 @@ export function compareWithEngine({ set, cedar, schema, entities }: ComparedPoli
     if (!requestOwnEntities.ok || !context.ok || !principal?.ok || !action?.ok || !resource?.ok) {
       return `a request generated from the schema cannot be read: ${JSON.stringify(request)}`;
     }
+
     // A random request brings its own entities, which replace the set's entities with the same id.
     const replaced = new Set(requestOwnEntities.value.map(({ ref }) => ref.key));
     const allEntities = [
@@ -68,6 +71,7 @@ export function compareWithEngine({ set, cedar, schema, entities }: ComparedPoli
     if (!isTyped) answers = withoutSchema.map((reference) => reference({ ...request, entities: [...allEntities, ...actions] }));
     const refused = answers.find((each) => !each.ok);
     if (refused?.ok === false) return `the Cedar engine rejects a request generated from the schema: ${refused.message}`;
+
     const compiledResult = decide(set.index, {
       principal: principal.value,
       action: action.value,
@@ -75,6 +79,7 @@ export function compareWithEngine({ set, cedar, schema, entities }: ComparedPoli
       context: isTyped ? typedRecord(context.value, set.types.contexts.get(action.value.key) ?? null) : context.value,
       entities: isTyped ? requestEntities(set, requestOwnEntities.value) : new EntityStore(requestOwnEntities.value, untyped),
     });
+
     const cedarResults = answers.flatMap((each) => (each.ok ? [each] : []));
     // The matching rules are `held` in Skein's result, and `reasons` in Cedar's.
     const compiledSummary = describe(compiledResult.held, compiledResult.errors);
@@ -86,6 +91,7 @@ export function compareWithEngine({ set, cedar, schema, entities }: ComparedPoli
       return `compiled: matched ${compiledSummary}; Cedar: matched ${cedarSummary}; ${JSON.stringify(request)}`;
     }
   }
+
   return null;
 }
 

@@ -27,6 +27,7 @@ export function exchangeContracts(changes: readonly ContractChange[], seed: stri
   let sent = 0;
   let accepted = 0;
   if (changes.length === 0) return { messages: 0, refused };
+
   const gate = ruleGate([{ kind: 'message', name: '*', principal: '*', verdict: 'allow', reason: 'rehearsed' }]);
   const result = simulate({ seed, storm: FAULT_PERIOD_MS }, (simulation) => {
     const ids = idSource('ca11e4000003', 1);
@@ -44,6 +45,7 @@ export function exchangeContracts(changes: readonly ContractChange[], seed: stri
         },
       });
       opened.start();
+
       const audience = `host:${REALM}/${host}`;
       for (const contract of sentContracts) {
         for (const data of sampleDocuments(contract.schema, DOCUMENTS_MAX)) {
@@ -54,6 +56,7 @@ export function exchangeContracts(changes: readonly ContractChange[], seed: stri
       }
       return opened;
     };
+
     const before = changes.map((each) => each.before ?? each.after);
     const after = changes.map((each) => each.after);
     const hosts = [open('000000000001', before, after), open('000000000002', after, before)];
@@ -64,6 +67,7 @@ export function exchangeContracts(changes: readonly ContractChange[], seed: stri
       end: () => {},
     };
   });
+
   refused.push(...result.violations.map(({ checker, detail }) => `${checker}: ${detail}`));
   if (refused.length === 0 && accepted < sent) refused.push(`${sent - accepted} of ${sent} messages were never accepted`);
   return { messages: sent, refused };

@@ -54,6 +54,7 @@ export async function loadPolicy(folder: string, now: number): Promise<Outcome<L
       next: 'skein policy --help',
     });
   }
+
   const {
     cedar: policySource,
     schema: schemaSource,
@@ -63,6 +64,7 @@ export async function loadPolicy(folder: string, now: number): Promise<Outcome<L
     cases: caseFiles,
     contracts: contractFiles,
   } = read.sources;
+
   const problems: string[] = [];
   const packs = packFiles.flatMap(({ file, toml }): readonly GuardrailPack[] => {
     const pack = readPack(toml);
@@ -79,6 +81,7 @@ export async function loadPolicy(folder: string, now: number): Promise<Outcome<L
   });
   const reviewers = Array.isArray(reviewersJson) && reviewersJson.length === 0 ? null : readReviewers(reviewersJson);
   if (reviewers?.ok === false) problems.push(`reviewers.json: ${reviewers.problem}`);
+
   const engine = cedarEngine();
   const parsed = engine.parse(`${policySource.text}\n${guardrailPolicies(packs)}`);
   const schemaRead = engine.schemaJson(schemaSource.text);
@@ -93,6 +96,7 @@ export async function loadPolicy(folder: string, now: number): Promise<Outcome<L
     );
   }
   if (!parsed.ok || !schemaRead.ok || !cases.ok) return invalidPolicySet(folder, problems);
+
   problems.push(...engine.validate(parsed.policies, schemaSource.text).map(({ policy, message }) => `${policy}: ${message}`));
   problems.push(...misplacedApprovals(parsed.policies));
   const reviewerList = reviewers?.ok === true ? reviewers.reviewers : [];
@@ -102,11 +106,13 @@ export async function loadPolicy(folder: string, now: number): Promise<Outcome<L
   else problems.push(...entityTypeErrors(compiled.set).map((error) => `entities.json: ${error}`));
   problems.push(...packs.flatMap((pack) => reviewProblem(pack, now)));
   if (problems.length > 0 || !compiled.ok) return invalidPolicySet(folder, problems);
+
   const notes = reviewerList.length === 0 ? [`no reviewers.json: this set cannot be activated`] : [];
   for (const name of read.sources.empty) notes.push(`${name} has no rule, so it permits and forbids nothing`);
   for (const { message } of engine.checkEntities(entities, schemaRead.json)) {
     notes.push(`entities.json does not match the schema: ${message}`);
   }
+
   const stored = {
     policies: parsed.policies,
     schema: schemaRead.json,

@@ -138,11 +138,13 @@ export class FlowGate implements Gate {
     const agent = action.name.slice(ACTIVITY_PREFIX.length);
     const isSystem = agent.startsWith(SYSTEM_PREFIX);
     if (isSystem && agent !== OUTPUT_AGENT && agent !== TOOL_AGENT) return active.decide(action);
+
     const { message, approval } = action.input as StartInput;
     let loaded: Json | undefined;
     const data = (): Json => (loaded ??= referencedBlob(message.data) === null ? message.data : load(message.data));
     const receiver = names.agent(agent);
     const isRestricted = !isSystem && restriction?.appliesTo(action) === true;
+
     // Load a payload from its blob only if a rule may read it.
     const needsPayload =
       referencedBlob(message.data) !== null && (isRestricted || !isSelective(active) || active.appliesTo(action));
@@ -152,6 +154,7 @@ export class FlowGate implements Gate {
       ...(names.fleet === null ? {} : { names: { principal: receiver, resource: receiver } }),
     };
     const first = active.decide(start);
+
     const others = this.#decideDelivery(action, message.type, names.sender(message.source), receiver, data);
     if (isRestricted) others.push(evaluateRestriction(restriction, start));
     const isAskedByPolicy = isHeld(message) || [first, ...others].some(({ verdict }) => verdict === 'ask');
@@ -159,10 +162,12 @@ export class FlowGate implements Gate {
     const why = agent === TOOL_AGENT ? (data() as { readonly approval?: string }).approval : undefined;
     if (why !== undefined) others.push({ verdict: 'ask', id: first.id, policy: first.policy, reason: 'needs-approval', why });
     let decision = strictest(first, others);
+
     // The end user may answer a request whose reason is just the tool's own, so a policy's must differ from that.
     if (isAskedByPolicy && decision.verdict === 'ask' && decision.why === why) {
       decision = { ...decision, why: `${decision.why} (required by a policy)` };
     }
+
     // Once approval was requested, or the message was marked as held when it was sent, it needs approval whatever the policy now
     // says.
     if (decision.verdict === 'deny' || (approval === undefined && !isHeld(message))) return decision;
@@ -171,11 +176,13 @@ export class FlowGate implements Gate {
       const reason = decision.verdict === 'ask' ? decision.why : `a policy requires approval for ${message.type}`;
       return { verdict: 'ask', id, policy, reason: 'needs-approval', why: reason };
     }
+
     // The policy was activated after the user was asked.
     const { by } = approval.decision;
     if (isAskedByPolicy && (by.startsWith(USER_TOKEN_PERSON) || by.startsWith(CHAT_USER_PERSON))) {
       return { verdict: 'deny', id, policy, reason: "approval-invalid (a policy requires an operator's approval)" };
     }
+
     const isForOtherMessage = approval.decision.hash !== messageHash(names.address, message);
     const problem = isForOtherMessage ? 'it was signed for another message' : this.#options.findForgery(approval.decision);
     if (problem !== null) return { verdict: 'deny', id, policy, reason: `approval-invalid (${problem})` };

@@ -80,6 +80,7 @@ export function setUpApprovals(options: ApprovalOptions): ApprovalSetup {
   const vocabulary = buildVocabulary(options, names);
   const restriction = loadOwnPolicy({ ...options, name }, vocabulary);
   const outputTypes = new Set(outputs.map(({ type }) => type));
+
   /** The undecided requests, by message id. */
   const waiting = new Map<string, ApprovalRecord>();
   /**
@@ -90,6 +91,7 @@ export function setUpApprovals(options: ApprovalOptions): ApprovalSetup {
   const accounts = new Map<string, BudgetStatus>();
   let gate: FlowGate | null = null;
   let home = '';
+
   const store = (): string => join(options.directory ?? join(home, 'hosts', basename(address)), 'store.db');
   const approvers = (): Approvers | null => {
     try {
@@ -99,6 +101,7 @@ export function setUpApprovals(options: ApprovalOptions): ApprovalSetup {
       return null;
     }
   };
+
   const load = (stored: Json): Json =>
     readPayloadSync(join(dirname(store()), clusterBlobs === undefined ? 'blobs' : BLOB_CACHE), stored);
   const requestFor = async (record: ApprovalRecord): Promise<ApprovalRequest> => {
@@ -109,10 +112,12 @@ export function setUpApprovals(options: ApprovalOptions): ApprovalSetup {
       clusterBlobs === undefined ? load(data) : await loadPayload(clusterBlobs, data, 'the message'),
     );
   };
+
   const notify = async (record: ApprovalRecord): Promise<void> => {
     await Promise.resolve(); // call back outside the host's turn
     await onApproval?.(await requestFor(record));
   };
+
   // Updates `waiting` and `applied` from a committed approval record, and calls `onApproval` for a new undecided request.
   // `loaded` means that the record was only read from the store, so the request is not new.
   const track = (messageId: string, record: ApprovalRecord | null, loaded: boolean): void => {
@@ -125,6 +130,7 @@ export function setUpApprovals(options: ApprovalOptions): ApprovalSetup {
     }
     waiting.set(messageId, record);
   };
+
   return {
     wrapGate(active, directory) {
       home = directory;
@@ -141,6 +147,7 @@ export function setUpApprovals(options: ApprovalOptions): ApprovalSetup {
         findForgery: (decision) => findForgery(decision, approvers()),
       }));
     },
+
     screen({ type, data }) {
       if (type !== flow.ApproveIntent.type) return null;
       const operators = approvers();
@@ -151,6 +158,7 @@ export function setUpApprovals(options: ApprovalOptions): ApprovalSetup {
           : findForgery(data, operators);
       return problem === null ? null : { reason: 'bad-signature', detail: `the decision does not count: ${problem}` };
     },
+
     commands: (say) => ({
       async approval({ decision }) {
         if (!flow.ApproveIntent.check(decision)) return { ok: false, detail: flow.ApproveIntent.explain(decision).join('; ') };
@@ -169,6 +177,7 @@ export function setUpApprovals(options: ApprovalOptions): ApprovalSetup {
         }
       },
     }),
+
     onCommitted(writes, loaded) {
       if (loaded) waiting.clear();
       for (const { room, table, key, value } of writes) {
@@ -177,6 +186,7 @@ export function setUpApprovals(options: ApprovalOptions): ApprovalSetup {
         else if (table === BUDGET_TABLE && value !== null) accounts.set(key, budgetStatus(JSON.parse(value) as Json));
       }
     },
+
     *gauges() {
       yield ['skein_flow_approvals_waiting', waiting.size];
       for (const [who, { exhausted, total }] of accounts) {
@@ -185,6 +195,7 @@ export function setUpApprovals(options: ApprovalOptions): ApprovalSetup {
         yield [`skein_flow_spent_usd{class="${who}"}`, total.usd];
       }
     },
+
     holds: (agent, type, data, receiver) =>
       (receiver !== undefined || outputTypes.has(type) || type === TOOL_TYPE) &&
       gate?.objectsTo(agent, type, data, receiver) === true,

@@ -170,10 +170,12 @@ export class ClientSender {
     send: WaitingSend,
   ): Promise<Receipt> {
     if (choice instanceof Promise) choice.catch(noop);
+
     const { type, value, to } = input;
     const options = this.#optionsWithWorkId(contract, input);
     // The envelope's `subject` carries the send options or, without options, the addressed agent.
     const subject = options === undefined ? (to === undefined ? '' : ADDRESSED_PREFIX + to) : encodeInputOptions(options);
+
     const canSendAtOnce = staysInline(value, contract) && this.#sends.isIdle && !(choice instanceof Promise);
     const store = (): Promise<Json> =>
       send.withdrawal === null
@@ -181,11 +183,13 @@ export class ClientSender {
         : Promise.reject(send.withdrawal);
     const prepare = (): Promise<[Json, ChooseAddress]> => Promise.all([store(), choice]);
     const [stored, choose] = canSendAtOnce ? [value, choice] : await this.#sends.add(prepare);
+
     const { id, idempotencyKey, parts } = choose(stored);
     const sendOptions = { id, idempotencyKey, causation, traceparent, subject, session: personSession(input.person) };
     const checksum = parts?.find((part) => part.checksum !== undefined)?.checksum;
     if (checksum !== undefined) return isReceiptForOther(`${id} ${checksum}`, type, stored) ? { id, conflict: true } : { id };
     if (this.#isStopping) throw closingError();
+
     const say = (): Promise<unknown> => {
       if (send.withdrawal !== null) return Promise.reject(send.withdrawal);
       send.hasEntered = true;
@@ -197,11 +201,13 @@ export class ClientSender {
           : this.#port.say(contracts.TakeAnyIntent, { type, data: stored }, sendOptions),
       );
     };
+
     // Nothing refers to the blob of a waiting send, so an erasure or a pruning may have removed it. Store it again.
     const enter = (hasWaited: boolean): Promise<unknown> => {
       const mayLackBlob = hasWaited && referencedBlob(stored) !== null;
       return mayLackBlob || !this.#admitted.isIdle ? this.#admitted.add<unknown>(mayLackBlob ? store : noop).then(say) : say();
     };
+
     const answer = await (contract.wrapsOutput === true ? say() : this.#admission.admit(enter));
     const refused = (answer as { readonly refused?: string } | null)?.refused;
     if (refused !== undefined) throw new InvalidDataError(refused);

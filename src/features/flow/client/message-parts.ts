@@ -31,6 +31,7 @@ export async function readParts(port: FlowPort, id: string, user?: string): Prom
   const byAgent = async <Table extends string>(table: Table) =>
     new Map((await readAll(port, table, `${id}/`)).map(({ key, value }) => [key.slice(id.length + 1), value] as const));
   const [views, results] = await Promise.all([byAgent(VIEW_TABLE), byAgent(RESULT_TABLE)]);
+
   const parts = new Map<string, MessagePart>();
   const add = (agent: string, fields: Omit<MessagePart, 'id' | 'agent'>, view: Partial<EndedView> = {}): void => {
     const { name, checksum, attributes, batches } = view;
@@ -45,6 +46,7 @@ export async function readParts(port: FlowPort, id: string, user?: string): Prom
     };
     parts.set(agent, { id, agent, ...fields, ...viewFields });
   };
+
   const endedFields = ({
     error,
     isOffered,
@@ -59,6 +61,7 @@ export async function readParts(port: FlowPort, id: string, user?: string): Prom
     partition: remote,
     user: owner ?? undefined,
   });
+
   for (const [agent, result] of results) add(agent, { ...endedFields(result), type: result.type ?? null });
   for (const [agent, view] of views) {
     if (typeof view === 'string') continue;
@@ -69,8 +72,10 @@ export async function readParts(port: FlowPort, id: string, user?: string): Prom
   for (const { agent, view, remote, ...fields } of open) {
     add(agent, { ...fields, isComplete: remote === undefined, partition: remote }, view);
   }
+
   const all = [...parts.values()];
   if (user === undefined || all.length === 0 || all.some((part) => part.user === user)) return all;
+
   // Skein 0.3.0 did not store the user with a result or a view, so only the user index knows it.
   const isUserKnown =
     open.length > 0 ||

@@ -83,6 +83,7 @@ export class UserAddresses {
         : deriveMessageId(name, Number.parseInt(input.id.slice(-2), 16), user);
     const id = name === undefined || this.#findParts === null ? derived : await this.#avoidTurns(contract, derived, user);
     const scoped = { id, idempotencyKey: scopeKey(input.idempotencyKey, user) };
+
     const [commonReceipt, scopedReceipt, commonParts, scopedParts] = await Promise.all([
       this.#receipt(contract, common.idempotencyKey),
       isSupported ? null : this.#receipt(contract, scoped.idempotencyKey),
@@ -92,6 +93,7 @@ export class UserAddresses {
     const hasCommonId = commonParts !== null && commonParts.length > 0;
     const ownsKey = commonReceipt !== null && (await this.#isOwner(user, receiptAnswer(commonReceipt)));
     const ownsId = hasCommonId && (await this.#isOwner(user, common.id));
+
     return (stored) => {
       // Equal data has the same user, also if the first message was stored before its contract named one.
       const isRepeat = (receipt: string): boolean =>
@@ -103,12 +105,14 @@ export class UserAddresses {
         hasCommonId &&
         !hasExpired(commonParts) &&
         (ownsId || commonParts.some(({ checksum }) => isRepeat(`${common.id} ${checksum}`)));
+
       if (isSupported || scopedReceipt !== null || (scopedParts?.length ?? 0) > 0) {
         return {
           idempotencyKey: (keepsKey ? common : scoped).idempotencyKey,
           ...(keepsId ? { id: common.id, parts: commonParts } : { id: scoped.id, parts: scopedParts }),
         };
       }
+
       if ((commonReceipt !== null && !keepsKey) || (hasCommonId && !keepsId)) {
         throw notUpgraded(`a ${input.type} was not sent, because a message of another user has its id or idempotency key`);
       }

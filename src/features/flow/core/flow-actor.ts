@@ -163,6 +163,7 @@ export class FlowActor implements ColdActor<QuestionOf<FlowQueries>, AnswerTo<Fl
     const rates = new Map<string, RateRecord>();
     let wasClosed = false;
     let outline: Json | undefined;
+
     work.waits.followClock(now, out);
     for (const record of records) {
       const { table, key } = record;
@@ -236,6 +237,7 @@ export class FlowActor implements ColdActor<QuestionOf<FlowQueries>, AnswerTo<Fl
     }
     runs.editions.load(releases, now, out);
     runs.budgets.loaded(now, out);
+
     runs.inherit(
       items.filter(({ record }) => record.running),
       wasClosed,
@@ -244,6 +246,7 @@ export class FlowActor implements ColdActor<QuestionOf<FlowQueries>, AnswerTo<Fl
     work.requests.restore(items, out);
     for (const item of items) runs.accounting.reserveForCalls(item, out);
     runs.accounting.reservations.loaded((key) => work.items.get(key)?.record.running === true, out);
+
     work.items.flush(out);
     out.timer(EXPIRY, now); // this timer also gives the actor its first input, after which it starts the handlers
   }
@@ -489,9 +492,11 @@ export class FlowActor implements ColdActor<QuestionOf<FlowQueries>, AnswerTo<Fl
     const { type, data } = isWrapped ? (envelope.data as flow.Take) : envelope;
     const isFromFlowActor = envelope.source.startsWith(`${address}/${FLOW_ACTOR}`);
     const contract = takes.some((one) => one.type === type) || work.offerers.has(type) ? work.contracts.get(type) : undefined;
+
     // Index the message under its user now, because the journal keeps an input even if it is rejected below.
     const { user } = withUser({ data: data as Json, correlation }, contract ?? {});
     if (user !== undefined && !isFromFlowActor) linkToUser(user, 'message', id, out);
+
     // Reject a message from outside unless its contract is an input of the flow. Also reject a wrapped gated message, which must
     // arrive under its own contract to pass the policy gate.
     if (isWrapped ? contract === undefined || contract.risk === 'gated' : contract === undefined && !isFromFlowActor) {
@@ -502,6 +507,7 @@ export class FlowActor implements ColdActor<QuestionOf<FlowQueries>, AnswerTo<Fl
     if (isWrapped && !contract!.check(data)) {
       return out.answer({ refused: `${type} violates its contract: ${contract!.explain(data).join('; ')}` });
     }
+
     // For an input from the flow's own process, `subject` carries the send options. It may instead name the only receiver.
     const options = envelope.source === address ? decodeInputOptions(subject) : undefined;
     const to = subject.startsWith(ADDRESSED_PREFIX) ? subject.slice(ADDRESSED_PREFIX.length) : options?.to;
@@ -509,6 +515,7 @@ export class FlowActor implements ColdActor<QuestionOf<FlowQueries>, AnswerTo<Fl
     if (to !== undefined && offerers?.includes(to) !== true) return out.answer({ refused: `no agent ${to} offers ${type}` });
     const ambiguity = isFromFlowActor || to !== undefined ? null : findAmbiguity(type, offerers);
     if (ambiguity !== null) return out.answer({ refused: ambiguity });
+
     const digest = isFromFlowActor ? null : idempotencyKeyDigest(contract!, envelope);
     const first = digest === null ? undefined : work.items.withInputKey(digest);
     const isRead = options?.origin !== undefined && !this.#origins.accept(options.origin, out);
@@ -518,10 +525,12 @@ export class FlowActor implements ColdActor<QuestionOf<FlowQueries>, AnswerTo<Fl
     // The id that the sender chose (`name`) already belongs to a message of another contract. Reply with a checksum that cannot
     // match, so that the sender sees a conflict.
     if (options?.name !== undefined && work.items.forMessage(id).length > 0) return out.answer(`${id} -`);
+
     if (!isFromFlowActor) work.trackInput(correlation, context.now);
     if (options?.user !== undefined) traceCall(envelope, namedUser(contract ?? {}, data), out);
     const person = sendingPerson(envelope, address);
     if (person !== undefined) out.audit({ kind: 'decision', body: { message: id, sent_by: person } });
+
     const from = envelope.source === `${address}/${FLOW_ACTOR}` && work.lines.has(subject) ? subject : undefined;
     const [, retriedAgent] = envelope.audience.split(`/${FLOW_ACTOR}/`);
     const sender = options?.from ?? (retriedAgent === undefined && namesSenders === true ? from : undefined);
@@ -532,12 +541,14 @@ export class FlowActor implements ColdActor<QuestionOf<FlowQueries>, AnswerTo<Fl
       ...(isFromFlowActor || retriedAgent !== undefined ? workIdFromSession(envelope) : pickWorkId(options ?? {})),
     };
     const message: FlowMessage = { id, type, data: data as Json, source, time, correlation, causation, approvals, ...inherited };
+
     if (retriedAgent === undefined) {
       const receipt = digest === null ? id : makeReceipt(id, type, data as Json);
       if (!isFromFlowActor) out.answer(receipt); // the host gives a duplicate the same reply, with the id of the first message
       const inputKey = digest === null ? undefined : `${digest} ${receipt.split(' ')[1]}`;
       return work.route(message, { from, only: to, resultId: isFromFlowActor ? undefined : id, inputKey, options }, context, out);
     }
+
     if (work.lines.has(retriedAgent)) {
       return work.recovery.retry(retriedAgent, message, retriedResultId(envelope), host.retriedFrom(envelope), context, out);
     }

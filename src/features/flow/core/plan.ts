@@ -184,6 +184,7 @@ export function findPlanProblems({ agents, takes, says }: FlowPlan): readonly st
   const problems: string[] = [];
   const count = agents.filter(({ name }) => !isSystemAgent(name)).length;
   if (agents.length === 0 || count > AGENTS_MAX) problems.push(`a flow must have 1 to ${AGENTS_MAX} agents, not ${count}`);
+
   const offerers = offerersByType(agents);
   const names = new Set<string>();
   for (const { name, takes: inputs, next, actions, order } of agents) {
@@ -204,10 +205,12 @@ export function findPlanProblems({ agents, takes, says }: FlowPlan): readonly st
     }
     names.add(name);
   }
+
   // The outside world emits the flow's inputs and receives its outputs.
   const parties = [{ name: 'the flow', takes: says, says: takes }, ...agents];
   const partiesWith = (side: 'takes' | 'says', type: string): string =>
     parties.flatMap((each) => (each[side].some((one) => one.type === type) ? [each.name] : [])).join(', ');
+
   const known = new Map<string, Contract>();
   for (const contract of parties.flatMap((each) => [...each.takes, ...each.says])) {
     const { type, hash } = contract;
@@ -218,6 +221,7 @@ export function findPlanProblems({ agents, takes, says }: FlowPlan): readonly st
       problems.push(`${type} has two different definitions: use the same contract wherever it is an input or output`);
     }
   }
+
   for (const type of known.keys()) {
     const producers = partiesWith('says', type);
     const receivers = partiesWith('takes', type);
@@ -237,6 +241,7 @@ export function findPlanProblems({ agents, takes, says }: FlowPlan): readonly st
       problems.push(`${type} is both an input and an output of the flow, but no agent receives it`);
     }
   }
+
   return [...new Set(problems)];
 }
 

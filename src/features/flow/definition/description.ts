@@ -144,18 +144,21 @@ export function describeFlow(options: FlowDefinition & FlowInternals, address: s
   const owner = `flow ${name}`;
   const ownOptions = Object.keys(DEFINITION_RULES).map((key) => [key, options[key as keyof FlowDefinition]]);
   checkOptions<FlowDefinition>(owner, Object.fromEntries(ownOptions), DEFINITION_RULES);
+
   const agentWithActions = fleet === undefined ? options.agents.find(({ plan }) => plan.actions !== undefined) : undefined;
   if (agentWithActions !== undefined) {
     throw new InvalidOptionError(`${owner}: the agent ${agentWithActions.plan.name} has actions, which need fleet()`);
   }
   const shard = fleet === undefined ? options.agents.find(({ plan }) => plan.isShard === true) : undefined;
   if (shard !== undefined) throw new InvalidOptionError(`${owner}: ${shard.plan.name} is a shard, which needs fleet()`);
+
   const takes = eitherName(owner, options, 'inputs', 'takes');
   const says = eitherName(owner, options, 'outputs', 'says') ?? [];
   const onOutput = eitherName(owner, options, 'onOutput', 'onSaid');
   if (takes === undefined && options.agents.every(({ plan }) => (plan.offers ?? []).length === 0)) {
     throw new InvalidOptionError(`${owner}: "inputs" is required; list the contracts that send() accepts`);
   }
+
   const agents = planAgents(options);
   const plan: FlowPlan = { agents: agents.map((one) => one.plan), takes: [...(takes ?? [])], says: [...says] };
   const problems = [...findPlanProblems(options.agents.length === 0 ? { ...plan, agents: [] } : plan)];
@@ -170,12 +173,14 @@ export function describeFlow(options: FlowDefinition & FlowInternals, address: s
     });
   }
   lintHandlers(options.agents);
+
   const allContracts = [...plan.takes, ...plan.says, ...plan.agents.flatMap((one) => [...one.takes, ...one.says])];
   const replayRules = {
     isStrict: options.strictReplay === true,
     encryptedFields: [...new Set(allContracts.flatMap(({ encrypted }) => encrypted ?? []))],
     observer: options.replayObserver,
   };
+
   // Lets the actor tell a reload from its first load. After a reload, the handlers that were running did not crash the process.
   let hasLoaded = false;
   const actorOptions: FlowActorOptions = {
@@ -195,12 +200,14 @@ export function describeFlow(options: FlowDefinition & FlowInternals, address: s
     wallClock: options.wallClock,
     isReloading: () => hasLoaded,
   };
+
   const warn = eventWarner();
   const confirm = options.confirmReservation;
   const confirmReservation = async ({ name: agentName, budget: limit }: FlowAgent, ceiling?: Spend): Promise<boolean> => {
     const answers = await Promise.all([limit && confirm!(agentName, limit, ceiling), budget && confirm!(WHOLE, budget, ceiling)]);
     return !answers.includes(false);
   };
+
   return {
     plan,
     rooms: [() => new FlowActor(actorOptions)],
@@ -231,6 +238,7 @@ export function describeFlow(options: FlowDefinition & FlowInternals, address: s
         hasToolKeys: () => options.cluster?.hasToolKeys() ?? true,
         hasWorkIds: () => options.cluster?.hasWorkIds() ?? true,
       });
+
       const client: FlowClient = new FlowClient(
         port,
         plan,
@@ -238,6 +246,7 @@ export function describeFlow(options: FlowDefinition & FlowInternals, address: s
         guarded(`onOutput of ${owner}`, onOutput),
         { name: fleet ?? name, address, cluster: options.cluster },
       );
+
       const report = guarded(`onEvent of ${owner}`, onEvent) ?? warn;
       return {
         activities: activities.table,

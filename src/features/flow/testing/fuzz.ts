@@ -61,6 +61,7 @@ type MessageSequence = readonly FlowMessage[];
 export async function fuzzAgent(agent: Agent, options: { readonly seed: string; readonly messages: number }): Promise<Fuzzed> {
   checkArgument('fuzzAgent', 'agent', agent, anAgent);
   checkOptions('fuzzAgent', options, { seed: aSeed, messages: is.required(is.integer(0)) });
+
   const { seed, messages } = options;
   const random = seededRandom(`${seed}/${agent.plan.name}`);
   const samples = agent.plan.takes.map(
@@ -72,6 +73,7 @@ export async function fuzzAgent(agent: Agent, options: { readonly seed: string; 
       `fuzzAgent: no valid input for agent ${agent.plan.name} can be generated from the JSON Schema of its contracts`,
     );
   }
+
   const found = new Map<string, FuzzFinding>();
   const ids = idSource('f022f022f022', 1);
   let done = 0;
@@ -92,12 +94,14 @@ export async function fuzzAgent(agent: Agent, options: { readonly seed: string; 
       },
     );
     done += sequence.length;
+
     const what = await findProblem(agent, sequence);
     if (what === null) continue;
     const before = found.get(what);
     const shrunkMessages = before?.messages ?? (await shrink(agent, sequence, what)).map(({ type, data }) => ({ type, data }));
     found.set(what, { what, messages: shrunkMessages, times: (before?.times ?? 0) + 1 });
   }
+
   return { agent: agent.plan.name, messages: done, findings: [...found.values()] };
 }
 

@@ -62,6 +62,7 @@ async function* scan(
   const runningActivities = new Map<string, string>();
   let recording = new Recording();
   let last = { incarnation: 0, sequence: 0, at: 0 };
+
   for await (const { incarnation, sequence, inputs, writes } of readCommits(history, start, to)) {
     const isContiguous =
       incarnation === last.incarnation ? sequence === last.sequence + 1 : sequence === 1 && last.at >= prunedBefore;
@@ -71,6 +72,7 @@ async function* scan(
       runningActivities.clear();
     }
     last = { incarnation, sequence, at: inputs.at(-1)?.at ?? last.at };
+
     for (const { room, input, at } of inputs) {
       if (at >= to) return;
       if (at < from || room !== FLOW_ACTOR || input.kind !== 'activity' || !isChosen(input.key)) continue;
@@ -86,6 +88,7 @@ async function* scan(
       const payload = intent === null ? null : recording.rebuildInput(agent, intent.payload, outcome);
       yield payload === null ? null : { agent, payload, idempotencyKey: intent!.idempotencyKey, said: outcome };
     }
+
     for (const { room, table, key, value } of writes) {
       const item = key.slice(FLOW_ACTOR.length + 1);
       if (room !== 'host' || table !== 'activity' || !isChosen(item)) continue;

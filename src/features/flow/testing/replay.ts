@@ -113,15 +113,18 @@ export async function replayWith(
     canary: is.boolean,
     next: is.boolean,
   });
+
   const { home, name, agents } = options;
   const range = { from: Number(options.from ?? 0), to: Number(options.to ?? Number.MAX_SAFE_INTEGER) };
   if (range.from > range.to) throw new InvalidOptionError('replayFlow: "from" is later than "to"');
   const useCanary = eitherName('replayFlow', options, 'canary', 'next') ?? false;
+
   const directory = join(home, 'hosts', hostAddress(FLOW_REALM, name).split('/')[1]!);
   const history = new SqliteHistory(join(directory, 'store.db'));
   const files = fileBlobs(join(directory, 'blobs'));
   const agentsByName = new Map(agents.map((each) => [each.plan.name, each]));
   const prunedBefore = await fromHistory<number>((done) => history.prunedBefore(done));
+
   const totals = { messages: 0, before: '', after: '', differing: 0, missing: 0 };
   let first: FlowDifference | null = null;
   for await (const completion of readCompletions(history, { ...range, agents: new Set(agentsByName.keys()), prunedBefore })) {
@@ -129,6 +132,7 @@ export async function replayWith(
       totals.missing += 1;
       continue;
     }
+
     const { agent, payload, idempotencyKey, said: recorded } = completion;
     const { plan, run } = agentsByName.get(agent)!;
     const version = useCanary && plan.next !== undefined ? { edition: plan.next.edition } : {};
@@ -140,6 +144,7 @@ export async function replayWith(
       (outcome) => comparableOutcome(outcome, payload, blobs),
       (error: unknown) => ({ threw: errorMessage(error) }),
     );
+
     const expected = canonicalJson(await comparableOutcome(recorded, payload, blobs));
     const actual = canonicalJson(replayed);
     totals.messages += 1;
@@ -150,6 +155,7 @@ export async function replayWith(
     const { id: message, type: inputType } = payload.message;
     first ??= { agent, took: inputType, message, at: payload.now, ...aroundDifference(expected, actual) };
   }
+
   const store: OpenMessageStore = {
     host: hostAddress(FLOW_REALM, name).slice('host:'.length),
     blobs: files,
@@ -158,6 +164,7 @@ export async function replayWith(
   };
   const { failing } = options.to === undefined ? await checkOpenMessages(store, agents, services, false) : { failing: [] };
   totals.differing += failing.length;
+
   return {
     ...totals,
     first,

@@ -35,6 +35,7 @@ export async function readTasks(
 ): Promise<Outcome<Tasks>> {
   const list: work.TaskSpec[] = [];
   const notes: string[] = [];
+
   if (request.tasksFile !== null) {
     const isPiped = request.tasksFile === '-';
     const path = resolve(request.cwd, request.tasksFile);
@@ -43,6 +44,7 @@ export async function readTasks(
       : isAbsolute(request.tasksFile)
         ? request.tasksFile
         : relative(request.cwd, path) || '.';
+
     const { readAs, columns, statuses, hasStableIds, onOrigin } = request;
     const options = { readAs, columns, statuses, directory, hasStableIds, onOrigin };
     const read = await parseSource(isPiped ? null : path, shown, otherIds, options);
@@ -62,6 +64,7 @@ export async function readTasks(
     list.push(...parsed.tasks);
     notes.push(...parsed.notes);
   }
+
   if (request.messages.length > 0) {
     const { tasksFromMessages } = await import('./core/task-file.ts');
     const parsed = tasksFromMessages(
@@ -76,6 +79,7 @@ export async function readTasks(
     list.push(...parsed.tasks);
     notes.push(...parsed.notes);
   }
+
   for (const { id, title, text, needs, files: claims, capabilities, attributes = {}, ...earlier } of request.tasks ?? []) {
     const { inherited, isFollowUp, hasReply, continues } = earlier;
     const { taskFromFields } = await import('./core/task-file.ts');
@@ -83,6 +87,7 @@ export async function readTasks(
     if (id !== undefined && ids.includes(id)) {
       return refuse({ kind: 'usage', what: `two tasks have the id ${id}`, next: 'give each its own id' });
     }
+
     // The API's attribute `mends` is called `repairs` in a task file.
     const { mends: repairs, ...others } = attributes;
     const fields = {
@@ -95,6 +100,7 @@ export async function readTasks(
       repairs,
       ...others,
     };
+
     const parsed = taskFromFields(fields, ids, directory);
     if (!parsed.ok) {
       return refuse({ kind: 'usage', what: parsed.problems.map(({ what }) => what).join('; '), next: parsed.problems[0]!.todo });
@@ -109,6 +115,7 @@ export async function readTasks(
       })),
     );
   }
+
   return { ok: true, value: { list, notes } };
 }
 

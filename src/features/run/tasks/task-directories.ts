@@ -49,6 +49,7 @@ export function checkTaskDirectories(
 ): Outcome<{ readonly tasks: work.TaskSpec[]; readonly notes: string[] }> {
   const byDirectory = Map.groupBy(tasks, (task) => task.directory ?? '');
   const notes: string[] = [];
+
   for (const [name, tasksHere] of byDirectory) {
     if (name === '') continue;
     const isCommitted = files.some((file) => file.startsWith(`${name}/`));
@@ -67,6 +68,7 @@ export function checkTaskDirectories(
         next: 'correct the path or commit the directory; in a task file and in skein.yaml it is relative to the top of the repository',
       });
     }
+
     const subject =
       tasksHere.length === tasks.length
         ? 'the tasks work'
@@ -77,15 +79,18 @@ export function checkTaskDirectories(
       `${subject} in ${name}${isCommitted ? '' : ', which does not exist yet'}; a task's claims and checks are relative to its directory`,
     );
   }
+
   notes.splice(
     SHOWN_MAX,
     Infinity,
     ...(notes.length > SHOWN_MAX ? [`${notes.length - SHOWN_MAX} more working directories`] : []),
   );
+
   const atTop = byDirectory.get('') ?? [];
   if (tasks.length === 0 && (directory || startedIn) !== '') {
     notes.push(`checks and goals cover the whole repository, not only ${directory || startedIn}`);
   }
+
   if (startedIn === '' || atTop.length === 0) return { ok: true, value: { tasks: [...tasks], notes } };
   notes.push(
     `started in ${startedIn}: agents are told so, but they start at the top of the repository, and claims and checks are relative to the top; to work in ${startedIn}, add --directory .`,

@@ -29,8 +29,10 @@ export function readFolder(path: string): Folder | TaskProblem {
       return false; // a missing folder, or a broken link
     }
   };
+
   const tasks = isFolder('tasks') ? 'tasks' : '.';
   const completed = tasks === 'tasks' ? 'completed' : basename(path) === 'tasks' ? '../completed' : null;
+
   const found: Found[] = [];
   const notes: [string, string][] = [];
   const visited = new Set<string>();
@@ -56,6 +58,7 @@ export function readFolder(path: string): Folder | TaskProblem {
       }
     }
   };
+
   visit(tasks, null);
   if (completed !== null && isFolder(completed)) visit(completed, 'done');
   if (tasks === 'tasks') {
@@ -64,6 +67,7 @@ export function readFolder(path: string): Folder | TaskProblem {
     );
     if (others.length > 0) notes.push([others.map(({ name }) => name).join(', '), 'not read; only tasks/ and completed/ are']);
   }
+
   if (found.length > FILES_MAX) return tooLarge(`${FILES_MAX} Markdown files`);
   if (visited.size > FILES_MAX) return tooLarge(`${FILES_MAX} subfolders`);
   const files = readFiles(path, found);

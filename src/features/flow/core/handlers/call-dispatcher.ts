@@ -50,6 +50,7 @@ export class CallDispatcher {
     const { correlation } = caller.record;
     const agent = request.to ?? this.#work.offerers.get(type)![0]!;
     const list = caller.takeStaged(at);
+
     if (!this.#work.offers(agent, type)) {
       const error = handlerFailure(agent, type, { reason: 'not-found', detail: 'it no longer offers this contract' });
       // With `mayReassign`, the broker (the system agent that picks a shard) offers the request to the other shards.
@@ -58,6 +59,7 @@ export class CallDispatcher {
     const loop = this.#work.calls.isRecursive(caller, agent) ? this.#router.countLoop(correlation, type, agent, now) : null;
     if (loop !== null) return this.#work.endOperation(caller, operation, { error: handlerFailure(agent, type, loop) }, out);
     if (list.length === 0) return this.#work.endOperation(caller, operation, {}, out);
+
     this.#work.items.append(caller, { is: 'begun', ...operation }, out);
     // `request.to` is set when the broker (the system agent that picks a shard) passes a request on. The request then keeps its
     // original sender, so that policies apply to the agent that made it.
@@ -72,6 +74,7 @@ export class CallDispatcher {
       ...caller.trace,
       ...pickUser(caller.record),
     };
+
     for (const [listIndex, staged] of list.entries()) {
       const { index, data, id, workId } =
         request.isRepeated === true ? (staged as unknown as RepeatedCall) : { index: listIndex, data: staged };
@@ -88,6 +91,7 @@ export class CallDispatcher {
           now,
           out,
         );
+
       callee.record.caller =
         kind === 'call'
           ? { key: caller.key, at, ...(name !== type && { name }), ...(reserve && { reserve }) }
@@ -102,6 +106,7 @@ export class CallDispatcher {
       this.#work.items.save(callee);
       this.#work.calls.add(callee);
     }
+
     const count = Math.min(concurrency, list.length);
     for (let started = 0; started < count && this.#startCall(caller, operation, context, out);) started += 1;
   }

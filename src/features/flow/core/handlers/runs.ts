@@ -171,6 +171,7 @@ export class HandlerRuns {
     const { now } = context;
     const { record, message } = item;
     const queue = work.queueFor(item);
+
     if (record.awaitsCallees === true && work.cancellation.hasStoppingCallees(item)) {
       queue.end(item.key, 'unclear', now);
       work.keyLimits.release(item, now, out);
@@ -178,6 +179,7 @@ export class HandlerRuns {
     }
     if (message === null) return work.readMessage(item, out);
     if (record.awaitsCallees === true) record.awaitsCallees = undefined;
+
     const { name, kind, timeoutMs, scopes, order } = queue.agent;
     const lane = work.laneFor(item);
     const version = record.compensating === true ? record.edition : this.editions.choose(item, order === 'all' ? item.id : lane);
@@ -186,6 +188,7 @@ export class HandlerRuns {
       record.before = item.failures;
       if (version === undefined && this.editions.hasCanary(name)) this.#discardCanarySteps(item, context, out);
     }
+
     if (queue.rate !== null) out.put(RATE_TABLE, name, queue.rate.record(now));
     work.keyLimits.started(item, now, out);
     if (record.log === undefined) record.now = now - work.waits.clockOffset;
@@ -198,6 +201,7 @@ export class HandlerRuns {
     record.run = (record.run ?? 0) + 1;
     if (message.traceparent !== undefined) record.trace = undefined;
     work.items.save(item);
+
     const attempt = item.failures + (record.crashes?.alone ?? 0) + 1;
     const payload: { -readonly [K in keyof AgentPayload]: AgentPayload[K] } = {
       message,
@@ -206,8 +210,10 @@ export class HandlerRuns {
       run: record.run,
       ...work.approvals.approvalState(item.id),
     };
+
     // A call, a retry and a message that an earlier release accepted join their thread here.
     if (hasThreads(queue.agent)) addToThread(item, work.items, out);
+
     if (version !== undefined) payload.edition = version;
     if (record.trace !== undefined) payload.trace = record.trace;
     if (record.log !== undefined) payload.hasSteps = true;
@@ -224,12 +230,14 @@ export class HandlerRuns {
     if (record.unreported !== undefined) payload.unreported = record.unreported;
     if (record.resultId !== undefined || record.caller !== undefined || record.origin !== undefined) payload.hasResult = true;
     if (work.partition !== undefined && needsIsolation(item)) payload.isSuspect = true;
+
     // Only a message with an ordering key can have a state. `former` is the key under which an older release stored it.
     if (lane !== item.id && (this.states.isUsedBy(name) || queue.agent.isMetered === true)) {
       const { owner, former } = stateOwner(name, lane);
       payload.stateOf = owner;
       if (former !== undefined) payload.formerStateOf = former;
     }
+
     const activity: Activity = {
       name: `flow.${name}`,
       kind,
@@ -248,12 +256,14 @@ export class HandlerRuns {
     const work = this.#workload;
     const { now } = context;
     const item = work.items.get(report.key);
+
     if (report.do === 'spend') return this.accounting.report(report, now, out);
     if (report.do === 'settle') {
       return this.accounting.reservations.settle(report.key, report.id, report.isInterrupted === true, now, out);
     }
     if (report.do === 'offload') return work.coldRetained.offload(out);
     if (report.do === 'discard') return work.recovery.discardDeadLetter(report.letter, now, out);
+
     if (item === undefined) return;
     if (report.do === 'write') return applyWrite(item, report, work.items, out);
     if (report.do === 'compensates') return work.cancellation.noteCompensation(item.record.agent, out);
@@ -263,6 +273,7 @@ export class HandlerRuns {
     const recordsProgress =
       (report.do === 'store' && report.error === undefined) || report.do === 'patch' || report.do === 'checkpoint';
     if (isStopping(item) && !recordsProgress) return;
+
     item.record.trace = report.trace ?? item.record.trace;
     switch (report.do) {
       case 'erase':
@@ -271,6 +282,7 @@ export class HandlerRuns {
         return;
       case 'note':
         return work.items.save(item); // force a commit, because the journal only records inputs that cause a commit
+
       case 'store': {
         const { value, error } = report;
         this.accounting.release(item, report.at, out);
@@ -284,6 +296,7 @@ export class HandlerRuns {
         return this.accounting.admit(item, report, now, out);
       case 'reserve':
         return this.accounting.reserveInStep(item, report, now, out);
+
       case 'pause': {
         const { error, name: step, attempt } = report;
         this.accounting.release(item, report.at, out);
@@ -293,11 +306,13 @@ export class HandlerRuns {
         }
         return work.waits.pause(item, report, now + report.ms, error, out);
       }
+
       // A wait received a signal after it had lost a `Promise.race`, and gives the signal back.
       case 'return':
         work.waits.withdraw(item, report.lost ?? [], out);
         work.items.append(item, { is: 'returned', at: report.at }, out);
         return void work.waits.signal(report.isDirect ? item.id : item.record.correlation, report.name, report.value, out, true);
+
       // `announce`, `blame` and `patch` only add an entry to the step log; `steps.ts` describes each.
       case 'announce': {
         const { inputs, isParallel } = report;
@@ -306,6 +321,7 @@ export class HandlerRuns {
       }
       case 'race':
         return work.items.append(item, { is: 'begun', ...operationIdentity(report), contestants: report.contestants }, out);
+
       case 'abandon':
         work.waits.withdraw(item, [report.at], out);
         if (work.calls.get(item.key, report.at) !== undefined) {
@@ -317,6 +333,7 @@ export class HandlerRuns {
         return work.items.append(item, { is: 'blamed', positions: report.positions }, out);
       case 'patch':
         return work.items.append(item, { is: 'patched', name: report.name }, out);
+
       case 'call':
         if (work.queueFor(item).agent.kind === 'once') this.#blockingCallers.add(item);
         return work.call(item, report, context, out);
@@ -327,12 +344,14 @@ export class HandlerRuns {
       case 'start':
         this.budgets.release(item.key, report.at, out);
         return work.startDetached(item, report, context, out);
+
       // One part of a long list, such as the arguments of a `callAll`. It is kept in memory until the list is used.
       case 'stage': {
         const list = (item.staged ??= new Map<number, Json[]>()).get(report.at) ?? [];
         list.push(...report.list);
         return void item.staged.set(report.at, list);
       }
+
       case 'forget':
         if (report.discarded !== undefined) {
           out.audit({ kind: 'decision', body: { agent: item.record.agent, message: item.id, discarded: report.discarded } });
@@ -387,19 +406,23 @@ export class HandlerRuns {
     const staged = item.takeStaged(EMITTED) as unknown as Emitted[];
     const wasInherited = this.#startedBeforeLoad.delete(item);
     const wasPaused = this.#paused.delete(item);
+
     item.staged = null;
     record.running = false;
     work.items.save(item);
     work.suspects.remove(item);
     this.#blockingCallers.delete(item);
+
     if (isStopping(item)) {
       queue.end(key, 'unclear', now);
       return work.cancellation.stopped(item, context, out);
     }
+
     const value = outcome.status === 'done' ? (outcome.value as RunOutcome) : null;
     record.trace = value?.trace ?? record.trace;
     // An at-most-once handler may have run, unless the host refused to start it.
     const mayHaveRunOnce = queue.agent.kind === 'once' && outcome.status !== 'refused';
+
     // If the actor was reloaded during the run, it has lost the messages that the run sent in advance (`staged`). The outcome is
     // then usable only if the handler completed (it has `said`) and staged nothing. A run of `OUTPUT_AGENT` is never usable then,
     // because its output is published from the message in memory. A scaler's message is applied from memory too.
@@ -417,11 +440,13 @@ export class HandlerRuns {
       );
     }
     if (value === null && wasInherited && !mayHaveRunOnce) return this.#handleInterruption(item, context, out);
+
     if (outcome.status !== 'refused' && outcome.status !== 'cancelled') record.crashes = undefined;
     const failAttempt = (refusal: Refusal, isFinal = false): void =>
       this.#handleFailure(item, refusal, isFinal || mayHaveRunOnce, context, out);
     // A failing canary must not open the breaker for the stable version.
     const failureResult = this.editions.isTrial(item) ? 'unclear' : 'failed';
+
     switch (outcome.status) {
       case 'done': {
         if ('waiting' in value!) return this.#handleSuspension(item, value, now, out);
@@ -434,6 +459,7 @@ export class HandlerRuns {
           ? this.#complete(item, emitted, done, context, out)
           : failAttempt({ reason: 'invalid', detail: problem });
       }
+
       case 'failed':
         queue.end(key, outcome.retryable ? failureResult : 'unclear', now);
         if (outcome.data !== undefined) record.failure = outcome.data as unknown as Failure;
@@ -448,12 +474,14 @@ export class HandlerRuns {
           { reason: 'unavailable', detail: `${outcome.detail}; check whether it took effect, then retry or drop it` },
           true,
         );
+
       case 'cancelled':
       case 'refused': {
         if (outcome.status === 'refused' && outcome.ask !== undefined) {
           queue.end(key, 'unclear', now);
           return work.applyApproval(item, work.approvals.ask(record.agent, item.message!, outcome.ask, now, out), context, out);
         }
+
         const refusal: Refusal = outcome.status === 'refused' ? outcome.refusal : { reason: 'halted', detail: outcome.detail };
         // A gated message resumes by itself only after a freeze. After any stronger halt it becomes a dead letter, so that a
         // person decides whether it still applies.
@@ -612,11 +640,13 @@ export class HandlerRuns {
     const { now } = context;
     const { address, until } = work.options;
     const { agent, correlation, edition, type: inputType, from, at } = item.record;
+
     this.editions.judge(item, now - from, true, now, out);
     if (done.state !== undefined) {
       if (done.isFormerState === true) this.states.delete(stateOwner(agent, work.laneFor(item)).former!, done.stateParts!, out);
       this.#changeState(item, done.state, done.isFormerState === true ? 0 : (done.stateParts ?? 0), out);
     }
+
     const emittedTypes = emitted.slice(0, AUDITED_TYPES_MAX).map(({ type }) => type);
     const { trace } = item;
     const ids = sampledIds(trace);
@@ -635,10 +665,12 @@ export class HandlerRuns {
     if (done.steps !== undefined) body['steps'] = done.steps;
     if (done.results !== undefined) body['results'] = done.results;
     out.audit({ kind: 'decision', body });
+
     if (done.leftovers !== undefined) reportLeftovers(work, item, done.leftovers, now, out);
     work.event(item, 'completed', {}, out);
     if (agent === OUTPUT_AGENT) work.publish(item.message!, out);
     work.finish(item, { value: this.#applyScaling(item, context, out) ?? done.result ?? null }, context, out);
+
     const source = work.agentAddress(agent);
     for (const { type, data, held, workId } of emitted) {
       const contract = work.contracts.get(type)!;
@@ -668,10 +700,12 @@ export class HandlerRuns {
         };
         work.route(message, { from: agent, isHeld: held === true, options: inheritedOptions(item) }, context, out);
       }
+
       // A message of the contract `until` ends the flow's end-to-end latency, which began when the input arrived.
       const input = type === until?.type ? work.followed.get(correlation) : undefined;
       if (input !== undefined) this.#recordLatency(WHOLE, Math.max(0, now - input.at), out);
     }
+
     const latency = Math.max(0, now - at); // the clock may have been set back since an earlier incarnation accepted the message
     work.series.completed(agent, latency, now, out);
     this.#recordLatency(agent, latency, out);

@@ -196,9 +196,11 @@ export class StepLog {
     if (entry.is === 'patched') return void this.patches.add(entry.name);
     if (entry.is === 'blamed') return void (this.#blamed = entry.positions);
     if (entry.is === 'resumed') return this.#resume();
+
     const logged = 'kind' in entry ? this.#getOrCreateOperation(entry) : this.operations.get(entry.at);
     if (logged === undefined) return;
     if ((entry.is === 'begun' || entry.is === 'ended') && entry.dataHash !== undefined) logged.dataHash = entry.dataHash;
+
     switch (entry.is) {
       case 'begun':
         logged.until = entry.until;

@@ -220,6 +220,7 @@ export class KeyLimits {
     const { budget, concurrency = budget === undefined ? Infinity : 1, rateLimit } = this.#limitsForGroup(name) ?? {};
     const renewal = this.#renewBudget(name, now, out);
     const pool = this.pools.get(name);
+
     let wakesAt = group.arrivalAt;
     while (group.granted.size < concurrency && group.waiting.length > 0) {
       const permit = group.waiting[0]!;
@@ -232,6 +233,7 @@ export class KeyLimits {
         if (spare >= 0) wakesAt = from > now ? from : wakesAt;
         if (spare < 0 || from > now) break;
       }
+
       if (budget !== undefined) {
         const held = [...group.granted].flatMap(({ allowance }) => allowance ?? []);
         const allowance = computeAllowance(
@@ -244,15 +246,18 @@ export class KeyLimits {
         if (allowance === null) break;
         permit.allowance = allowance;
       }
+
       if (pool !== undefined) {
         const instance = pool.choose(permit.from, out);
         if (instance === undefined) break;
         permit.instance = instance;
       }
+
       group.waiting.shift();
       permit.isGranted = true;
       this.#countGranted(permit, 1);
       this.#save(permit, out);
+
       const { item, from, allowance, instance } = permit;
       if (from === undefined) {
         this.#applyGrant(item, permit);
@@ -271,8 +276,10 @@ export class KeyLimits {
         );
       }
     }
+
     wakesAt = Math.min(wakesAt > now ? wakesAt : Infinity, renewal);
     if (wakesAt !== Infinity) return out.timer(KEY_TIMER + name, Math.ceil(wakesAt));
+
     // Forget the group once it has no permits, spending or rate state left.
     if (group.granted.size + group.waiting.length > 0 || group.account !== null) return;
     if (group.arrivalAt > 0) out.put(KEY_RATE_TABLE, name, null);

@@ -52,6 +52,7 @@ export class Arrivals {
   #apply(from: number, transfer: Transfer, context: Context, out: ColdEffects): void {
     const work = this.#work;
     const { spans, streams } = this.#partition;
+
     switch (transfer.is) {
       case 'message':
         return this.#acceptMessage(from, transfer, context, out);
@@ -64,24 +65,28 @@ export class Arrivals {
         return work.requests.receive(transfer, from, context, out);
       case 'output':
         return work.archive.publish(decodeMessageRecord(transfer.message), out);
+
       case 'ended': {
         const standIn = work.items.get(transfer.key);
         if (standIn?.record.remote !== from) return;
         if (standIn.record.cancelled === true) return work.cancellation.end(standIn, transfer.ending, context, out);
         return work.finish(standIn, transfer.ending, context, out);
       }
+
       case 'cancel-item': {
         const item = work.items.get(transfer.key);
         return item === undefined ? undefined : void work.cancellation.cancel([item], context, out);
       }
       case 'cancel':
         return void work.cancellation.cancelInput(transfer.id, context, out);
+
       // The sender's work on the input has ended. `heir` is a partition with a dead letter of it, which gets the unused signals.
       case 'release':
         return spans.released(transfer.id, from, transfer.heir);
       // The caller `owner` will not repeat its calls, so nothing of its callees has to be retained.
       case 'release-callees':
         return work.recovery.releaseOwner(transfer.owner);
+
       case 'want': {
         const { id, name } = transfer;
         const kept = work.waits.take(id, name, out);

@@ -164,6 +164,7 @@ async function probeJscodeshift(argument: string): Promise<void> {
     note(`codemod: ${argument} does not exist`);
     return;
   }
+
   // A transform with a relative path is tracked in git. It is used in place, because it may import neighbouring files. One with
   // an absolute path is untracked, and is copied.
   const transformFile = isAbsolute(argument) ? await saveShared(text, extname(argument)) : argument;
@@ -171,18 +172,21 @@ async function probeJscodeshift(argument: string): Promise<void> {
   const texts = new Map<string, string>();
   for (const path of files) texts.set(path, (await read(path)) ?? '');
   const transformPath = isAbsolute(argument) ? join(question.shared, transformFile) : join(question.workspace, transformFile);
+
   try {
     const failed = await runJscodeshift(question.workspace, transformPath, files, left());
     if (failed !== null) {
       note(`codemod: ${failed}`);
       return;
     }
+
     const afterFirstRun = new Map<string, string>();
     for (const [path, before] of texts) {
       const after = (await read(path)) ?? before;
       if (after !== before) afterFirstRun.set(path, after);
     }
     if (afterFirstRun.size > 0) await runJscodeshift(question.workspace, transformPath, [...afterFirstRun.keys()], left());
+
     const changes: Change[] = [];
     for (const [path, after] of afterFirstRun) {
       if ((await read(path)) === after) {
@@ -191,6 +195,7 @@ async function probeJscodeshift(argument: string): Promise<void> {
         note(`codemod: ${path}: ${argument} is not idempotent (a second run changes the file again); skipped`);
       }
     }
+
     reportChanges(
       changes,
       { kind: 'jscodeshift', file: transformFile },
@@ -233,6 +238,7 @@ function reportChanges(
     note(`codemod: ${argument} matches nothing that it can change`);
     return;
   }
+
   for (const { path, gone, line } of changes.slice(0, FINDINGS_MAX)) {
     const parts = Object.entries(gone).map(([rule, [, removed]]) =>
       job.kind === 'ast-grep' ? `${formatCount(removed, 'match', 'matches')} of ${rule}` : `${rule} changes it`,
@@ -249,6 +255,7 @@ function reportChanges(
   if (changes.length > FINDINGS_MAX) {
     note(`codemod: ${formatCount(changes.length - FINDINGS_MAX, 'more file')} that the rule matches`);
   }
+
   groupIntoTasks(changes, job).forEach((files, n) => {
     const total = files.flatMap(({ gone }) => Object.values(gone)).reduce((sum, [, removed]) => sum + removed, 0);
     const paths = files.map(({ path }) => path);

@@ -73,6 +73,7 @@ export function planFrom(value: unknown, goal: Pick<Goal, 'name' | 'says'>, argu
   if (!isObject(value)) {
     throw new InvalidOptionError(`plan() must return an object such as { probes, agents }, not ${formatValue(value)}`);
   }
+
   const { name, says: description } = goal;
   return {
     probes: readSpecs<work.ProbeSpec>(value, 'probes', work.ProbeSpec, () => ({

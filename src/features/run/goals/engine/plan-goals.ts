@@ -58,6 +58,7 @@ export async function planGoalPrograms(
 ): Promise<Outcome<GoalPlan>> {
   const { opened, tree, request } = at;
   if (wanted.length === 0) return { ok: true, value: EMPTY_PLAN };
+
   // Only the top-level .gitattributes is read here. Nested ones are applied later, when a probe inspects the files.
   const compiled = findCompiledOutput(tree.treeFiles);
   const linguist = parseLinguistAttributes([{ directory: '', text: (await tree.readFile('.gitattributes')) ?? '' }]);
@@ -71,12 +72,14 @@ export async function planGoalPrograms(
     sandbox: at.sandbox,
     mutants: request.mutants,
   };
+
   let all = EMPTY_PLAN;
   for (const { goal, argument } of wanted) {
     if (wanted.some((other) => other.goal === goal.partOf)) {
       all = { ...all, notes: [...all.notes, `goal ${goal.name} is part of goal ${goal.partOf!.name}, so only that one runs`] };
       continue;
     }
+
     try {
       const plan = planFrom(await goal.plan({ ...scene, argument }), goal, argument);
       all = {
@@ -91,6 +94,7 @@ export async function planGoalPrograms(
       return refuse({ kind: 'missing', what: `cannot plan goal ${goal.name}: ${errorMessage(error)}`, next });
     }
   }
+
   return { ok: true, value: all };
 }
 

@@ -39,6 +39,7 @@ async function main({ question, note, left, baseline, measure }: Probe): Promise
     note(question.checks.length === 0 ? 'no checks to run' : 'no check could run on the base commit, so none was re-run');
     return;
   }
+
   const baselineMs = usable.reduce((sum, check) => sum + baseline(check)!.durationMs, 0);
   if (baselineMs > left()) {
     note(
@@ -46,6 +47,7 @@ async function main({ question, note, left, baseline, measure }: Probe): Promise
     );
     return;
   }
+
   const until = Date.now() + left() * RERUN_TIME_SHARE;
   const workspace = question.workspace;
   const runs = new Map<Check, TestRun[]>(
@@ -74,6 +76,7 @@ async function main({ question, note, left, baseline, measure }: Probe): Promise
       if (run.ended === 'exit') soloMs.set(check, run.ms);
     }
   }
+
   // Time each test check with one test file at a time, if its runner supports that and enough time is left.
   const serial = new Map<Check, number>();
   for (const [check, testRuns] of runs) {
@@ -84,6 +87,7 @@ async function main({ question, note, left, baseline, measure }: Probe): Promise
     testRuns.push(run);
     if (run.ended === 'exit') serial.set(check, run.ms);
   }
+
   await measureParallelChecks(soloMs);
 
   // Rerun the tests to find flaky ones, shuffling every other run if the runner supports it.
@@ -99,6 +103,7 @@ async function main({ question, note, left, baseline, measure }: Probe): Promise
     ) {
       testRuns.push(await runTests(workspace, check, shuffled !== null && testRuns.length % 2 === 0 ? shuffled : [], left()));
     }
+
     if (testRuns.length < RERUNS_MIN) {
       note(
         `${check.name}: ${testRuns.length === 1 ? 're-run only once' : 'not re-run'} (one run takes ${formatDuration(soloDurationMs)}), so flaky tests may be missed`,
@@ -114,6 +119,7 @@ async function main({ question, note, left, baseline, measure }: Probe): Promise
         testRuns[0]!,
     );
   }
+
   reportTestTimes(runs, serial);
   if (stableChecks.length > 0) {
     measure({
@@ -200,6 +206,7 @@ function reportFlakyTests(check: Check, testRuns: readonly TestRun[]): number {
     const states = named.map((run) => run.states!.get(name));
     return states.includes('pass') && states.includes('fail');
   });
+
   for (const name of flaky.slice(0, FLAKY_MAX)) {
     const ran = named.filter((run) => /^(?:pass|fail)$/.test(run.states!.get(name) ?? ''));
     const failed = ran.filter((run) => run.states!.get(name) === 'fail');
@@ -215,6 +222,7 @@ function reportFlakyTests(check: Check, testRuns: readonly TestRun[]): number {
     );
   }
   if (flaky.length > FLAKY_MAX) probe.note(`${check.name}: ${flaky.length - FLAKY_MAX} more flaky tests`);
+
   const codes = new Set(completed.map((run) => run.code === 0));
   // Some executions named no tests, but the exit codes differ, so report the whole check as flaky.
   if (flaky.length === 0 && codes.size > 1 && named.length < completed.length) {
@@ -263,11 +271,13 @@ function fileFromTestName(name: string): string {
  */
 function reportSlowTests(check: Check, run: TestRun): void {
   if (run.ended !== 'exit' || run.timed.length < 2) return;
+
   const share = (ms: number): string => `${Math.round((100 * ms) / run.ms)} %`;
   const isSlow = (ms: number): boolean => ms > SLOW_MS || (ms > SLOW_FLOOR_MS && ms > run.ms * SLOW_SHARE);
   const slow = run.timed.filter((test) => !test.parent && isSlow(test.ms)).toSorted((a, b) => b.ms - a.ms);
   const name = (test: TimedTest): string =>
     test.file === '' || test.name.startsWith(test.file) ? test.name : `${test.file} > ${test.name}`;
+
   if (slow.length > 0) {
     const [first] = slow as [TimedTest];
     const sum = slow.reduce((total, test) => total + test.ms, 0);
@@ -287,6 +297,7 @@ function reportSlowTests(check: Check, run: TestRun): void {
       show: inDirectory(check.directory, withNpx((one ?? check.command).replace(/^node --test\b/, `node --test${pattern}`))),
     });
   }
+
   const files = new Map<string, number>();
   for (const test of run.timed) {
     if (test.file !== '' && test.nesting === 0 && !test.whole) files.set(test.file, (files.get(test.file) ?? 0) + test.ms);
@@ -294,6 +305,7 @@ function reportSlowTests(check: Check, run: TestRun): void {
   const [file, ms] = [...files].toSorted((a, b) => b[1] - a[1])[0] ?? ['', 0];
   // Skip a file that is slow mainly because of the single test reported above.
   if (files.size < 2 || !(ms > SLOW_MS && ms > run.ms * SLOW_SHARE) || (slow[0]?.file === file && slow[0].ms > ms * 0.6)) return;
+
   probe.finding({
     kind: 'slow',
     title: `${file} takes ${formatDuration(ms)} of the ${formatDuration(run.ms)} that ${check.name} takes serially; parallel runs cannot be faster than this file`,

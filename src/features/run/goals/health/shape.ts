@@ -41,6 +41,7 @@ async function main({ question, measure, note, read, left }: Probe): Promise<voi
     if (CODE.test(path)) texts.set(path, text);
     lines.set(language, (lines.get(language) ?? 0) + text.split('\n').filter((line) => line.trim() !== '').length);
   }
+
   const total = [...lines.values()].reduce((sum, count) => sum + count, 0);
   if (total > 0) {
     const shares = [...lines]
@@ -57,6 +58,7 @@ async function main({ question, measure, note, read, left }: Probe): Promise<voi
       text: `${formatCount(total, 'line')} of source (not blank or generated) in ${formatCount(files, 'file')}: ${named.join(', ')}`,
     });
   }
+
   const packages = question.files.filter(
     (path) =>
       /(?:^|\/)package\.json$/.test(path) && !/(?:^|\/)(?:tests?|fixtures?|__fixtures__|examples?|templates?)\//.test(path),
@@ -72,6 +74,7 @@ async function main({ question, measure, note, read, left }: Probe): Promise<voi
         .join(', ')}`,
     });
   }
+
   if (texts.size > 0) await reportImports(texts);
   await reportMissingTests(probe);
 }

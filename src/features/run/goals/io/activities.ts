@@ -91,6 +91,7 @@ export function probeActivity(deps: ProbeDependencies): ActivityFunction<work.Pr
     const changes = await recentChangeCounts(payload.repository, payload.commit, io);
     const key = await probeCacheKey(payload, changes, deps, io);
     const timeoutMs = Math.min(probe.timeout, Math.max(1000, payload.budget));
+
     const cached = key === null ? null : await textCache(deps.places.verdicts).get(key);
     if (cached !== null) {
       const { result: answer, allowed } = JSON.parse(cached) as CachedProbeResult;
@@ -99,6 +100,7 @@ export function probeActivity(deps: ProbeDependencies): ActivityFunction<work.Pr
         return { ...answer, durationMs: Math.round(performance.now() - began) };
       }
     }
+
     const shared = await ensureDirectory(sharedDirectory(deps.places, payload.run));
     const { result, broke: crashed } = await deps.checks.withCheckout(
       payload,
@@ -118,6 +120,7 @@ export function probeActivity(deps: ProbeDependencies): ActivityFunction<work.Pr
           deadline: Date.now() + timeoutMs,
           sandbox: payload.sandbox,
         };
+
         const found = new ProbeOutput(probe, deps);
         const lines = lineSplitter((line) => found.add(line));
         const execResult = await runGoalProgram(probe.argv, checkout, options, {
@@ -128,6 +131,7 @@ export function probeActivity(deps: ProbeDependencies): ActivityFunction<work.Pr
           onStdout: (chunk) => lines.push(chunk),
         });
         lines.end();
+
         if (io.signal.aborted) throw new ActivityError(`probe ${probe.name} was cancelled`, { retryable: true });
         return {
           result: found.result(execResult, Math.round(performance.now() - began)),
@@ -135,6 +139,7 @@ export function probeActivity(deps: ProbeDependencies): ActivityFunction<work.Pr
         };
       },
     );
+
     if (key !== null && !crashed) {
       await textCache(deps.places.verdicts).put(key, JSON.stringify({ result, allowed: timeoutMs } satisfies CachedProbeResult));
     }
@@ -273,6 +278,7 @@ async function judge(
   const { task } = payload;
   const shared = await ensureDirectory(sharedDirectory(deps.places, payload.run));
   const base = { ...payload, tree: await (await TreeEditor.open(io, deps.places, payload)).readTreeId(payload.base) };
+
   return deps.checks.withCheckout(base, 'vet base', io, async (baseCheckout) => {
     const question: work.JudgeQuestion = {
       workspace: checkout.directory,
@@ -288,10 +294,12 @@ async function judge(
       writable: [],
       readable: [baseCheckout.directory],
     });
+
     if (io.signal.aborted) throw new ActivityError(`vetting of ${task.id} was cancelled`, { retryable: true });
     if (result.ended === 'not-started') {
       throw new ActivityError(`the judge of ${task.id} did not start: ${result.error}`, { retryable: result.retryable ?? false });
     }
+
     const answer = result.exitCode === 0 ? readJudgeAnswer(result.stdout.toString('utf8')) : null;
     if (answer === null) {
       // If the judge fails, reject the change rather than let it land unjudged.
@@ -299,6 +307,7 @@ async function judge(
       const how = result.ended === 'exit' ? `exit code ${result.exitCode}` : result.ended;
       return { ...NOT_JUDGED, violations: [{ rule: 'refused-by-judge', detail: `it could not be judged (${how}): ${stderr}` }] };
     }
+
     const violations: work.Violation[] = answer.refused.map(({ rule, detail }) => ({
       rule: 'refused-by-judge',
       detail: `${rule}: ${detail}`,

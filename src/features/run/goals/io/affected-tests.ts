@@ -50,9 +50,11 @@ export async function runAffectedTests(
   io: ActivityIo,
 ): Promise<Tested> {
   if (slow.length === 0) return UNTESTED;
+
   const read = (path: string): Promise<string | null> => readFile(join(checkout.directory, path), 'utf8').catch(() => null);
   const files = await listTrackedFiles(checkout.directory, options);
   const graph = await moduleGraph(files, read);
+
   const violations: work.Violation[] = [];
   let filesRun = 0;
   for (const before of slow) {
@@ -67,15 +69,18 @@ export async function runAffectedTests(
     ) {
       continue;
     }
+
     // `narrow` restricts the check's command to these test files, or returns null if it cannot.
     const command = narrow(spec, affectedFiles);
     if (command === null) continue;
+
     filesRun += affectedFiles.length;
     const partialCheck = { ...spec, command };
     const failing = testsInState(await runCheck(partialCheck, checkout, options), 'fail').filter(
       (name) => before.tests?.[name] === 'pass' && !payload.unstable.includes(`${spec.name}: ${name}`),
     );
     if (failing.length === 0) continue;
+
     const secondRun = await runCheck(partialCheck, checkout, options);
     // Confirm that the tests pass when the same partial check runs on the change's base commit. The baseline is not enough, for
     // two reasons: it may be from a newer commit, and the tests may need a step that only the full check performs.
@@ -87,6 +92,7 @@ export async function runAffectedTests(
       }
     }
   }
+
   return { files: filesRun, violations };
 }
 

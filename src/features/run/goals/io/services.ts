@@ -41,6 +41,7 @@ export function createServices(options: ServicesOptions): Services {
   // leave at most one directory behind.
   const name = createHash('sha256').update(`${options.repository}\0${options.run}`).digest('hex').slice(0, 12);
   const directory = specs.length === 0 ? null : join(shortTempParent(), `skein-s-${name}`);
+
   const stop = new AbortController();
   const ended: Promise<unknown>[] = [];
   const alive = new Map<string, Promise<boolean>>();
@@ -51,6 +52,7 @@ export function createServices(options: ServicesOptions): Services {
     await mkdir(temp, { recursive: true, mode: 0o700 });
     const socket = join(serviceDirectory, `${spec.name}.sock`);
     await rm(socket, { force: true });
+
     let resolveListening: (listens: boolean) => void = () => {};
     const listening = new Promise<boolean>((resolve) => (resolveListening = resolve));
     const timer = setTimeout(resolveListening, READY_MS, false);
@@ -65,6 +67,7 @@ export function createServices(options: ServicesOptions): Services {
       label: `service ${spec.name}`,
       onStdout: () => resolveListening(true), // its first output signals that it is listening
     });
+
     const onExit = (): void => {
       alive.delete(spec.name);
       resolveListening(false);

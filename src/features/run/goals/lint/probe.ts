@@ -47,6 +47,7 @@ async function main({ question, note, left }: Probe): Promise<void> {
     );
     return;
   }
+
   const files = new Set(question.files);
   for (const { linter, mends } of linters) {
     const name = linter.command.tool + (linter.directory === '' ? '' : ` in ${linter.directory}`);
@@ -58,12 +59,14 @@ async function main({ question, note, left }: Probe): Promise<void> {
       note(`${name}: not installed`);
       continue;
     }
+
     const began = performance.now();
     const before = await linter.lint(null, left());
     if (!before.ok) {
       note(`${name} could not be run: ${before.why}`);
       continue;
     }
+
     const found = [...before.counts.keys()].filter((path) => files.has(path));
     const total = sum(found.flatMap((path) => [...before.counts.get(path)!.values()]));
     const excludedRules = isExplicit ? [] : CHANGES_BEHAVIOUR.filter((rule) => before.fixable?.has(rule) === true);
@@ -73,6 +76,7 @@ async function main({ question, note, left }: Probe): Promise<void> {
       note(`${name} could not apply its fixes: ${repairs}`);
       continue;
     }
+
     if (excludedRules.length > 0) {
       note(`${name}: fixes for ${excludedRules.join(', ')} may change behaviour and were skipped; --goal lint includes them`);
     }
@@ -149,12 +153,15 @@ async function tryRepairs(
   );
   const texts = new Map<string, string>();
   for (const path of candidates) texts.set(path, await readFile(join(workspace, path), 'utf8'));
+
   try {
     const failed = await linter.fix(candidates, excludedRules, probe.left());
     if (failed !== null) return failed;
+
     const changed: string[] = [];
     for (const [path, text] of texts) if ((await readFile(join(workspace, path), 'utf8')) !== text) changed.push(path);
     if (changed.length === 0) return [];
+
     const after = await linter.lint(changed, probe.left());
     if (!after.ok) return after.why;
     return changed.flatMap((path): Repair[] => {
@@ -193,6 +200,7 @@ function report(
   const groups = groupIntoTasks(repairs, linter, before, excludedRules);
   const byRule = new Map<string, Repair[]>();
   for (const repair of repairs) for (const rule of repair.gone.keys()) byRule.set(rule, [...(byRule.get(rule) ?? []), repair]);
+
   const displayCommandFor = (files: readonly Repair[]): string => {
     const prefixLength = linter.directory === '' ? 0 : linter.directory.length + 1;
     const named = files.length <= NAMED_FILES_MAX ? files.map(({ path }) => path.slice(prefixLength)) : linter.command.paths;
@@ -206,6 +214,7 @@ function report(
   };
   const describeFiles = (files: readonly Repair[]): string =>
     files.length === 1 ? files[0]!.path : formatCount(files.length, 'file');
+
   // Report one finding per rule, unless there are many rules and one finding per task gives a shorter list.
   if (byRule.size <= Math.max(groups.length, RULES_LISTED_MAX)) {
     for (const [rule, files] of [...byRule].toSorted((a, b) => b[1].length - a[1].length || (a[0] < b[0] ? -1 : 1))) {
@@ -243,6 +252,7 @@ function report(
       });
     }
   }
+
   groups.forEach((files, n) => {
     const count = sum(files.map((file) => file.count));
     probe.task(

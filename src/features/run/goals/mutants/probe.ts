@@ -55,6 +55,7 @@ async function main({ question, note, left, read, baseline }: Probe): Promise<vo
     reportUnmeasured(checks.length === 0 ? 'no check runs tests' : `${notPassing.join(', ')}: does not pass on the base commit`);
     return;
   }
+
   // Do not start unless there is time for one unmodified test run plus ten mutants. With coverage, a mutant needs only part of
   // the suite, so less time is required.
   const runtimeChecks = passing.filter((check) => !isTypeOnlyCheck(check));
@@ -63,6 +64,7 @@ async function main({ question, note, left, read, baseline }: Probe): Promise<vo
     reportUnmeasured(`the tests take ${formatDuration(baselineMs)}, and ${formatDuration(Math.max(0, left()))} were left`);
     return;
   }
+
   const parser = await import('typescript-classic').then(
     (module) => module.default,
     () => null,
@@ -71,6 +73,7 @@ async function main({ question, note, left, read, baseline }: Probe): Promise<vo
     reportUnmeasured('the parser is not installed');
     return;
   }
+
   const sources = await withoutLintIgnored(question.workspace, '', question.files.filter(isSource));
   const otherLanguageFiles = question.files.filter((path) => /\.(?:py|go|rs|java|rb)$/.test(path)).length;
   if (otherLanguageFiles > 0) {
@@ -78,6 +81,7 @@ async function main({ question, note, left, read, baseline }: Probe): Promise<vo
       `mutants: only JavaScript and TypeScript are mutated; ${formatCount(otherLanguageFiles, 'file')} in other languages ${otherLanguageFiles === 1 ? 'was' : 'were'} skipped`,
     );
   }
+
   const texts = new Map<string, string>();
   for (const path of sources.slice(0, SOURCES_MAX)) texts.set(path, (await read(path)) ?? '');
   if (sources.length > SOURCES_MAX) note(`mutants: only the first ${SOURCES_MAX} of ${sources.length} source files were mutated`);
@@ -88,6 +92,7 @@ async function main({ question, note, left, read, baseline }: Probe): Promise<vo
     );
     return;
   }
+
   const sample = drawSample(all, SAMPLE, hashSeed([...texts].map(([path, text]) => `${path}\0${text.length}`).join('\n')));
   const { files: hotFiles, why } = await mostChangedFiles(probe, [...texts.keys()]);
   const extraMutants = extraCandidates(all, hotFiles, sample);
@@ -97,6 +102,7 @@ async function main({ question, note, left, read, baseline }: Probe): Promise<vo
     reportUnmeasured(runner);
     return;
   }
+
   try {
     const outcomes = new Map<Mutant, MutantOutcome>();
     await runner.tryAll(sample, (mutant, fate) => {
@@ -124,6 +130,7 @@ async function main({ question, note, left, read, baseline }: Probe): Promise<vo
       reported.lines.add(at);
       reported.byFile.set(mutant.path, (reported.byFile.get(mutant.path) ?? 0) + 1);
     };
+
     const lines = new Set<string>();
     for (const mutant of sample) {
       const fate = outcomes.get(mutant);
@@ -132,6 +139,7 @@ async function main({ question, note, left, read, baseline }: Probe): Promise<vo
       reportIfUndetected(mutant, fate);
     }
     const fromSample = reported.all;
+
     // Second phase: try the extra mutants, except on lines that the sample has covered. Those of rank 2 are included only if no
     // test executes them.
     const rest = extraMutants.filter(
@@ -147,6 +155,7 @@ async function main({ question, note, left, read, baseline }: Probe): Promise<vo
       },
       () => reported.all >= FINDINGS_MAX,
     );
+
     const survived = sample.filter((mutant) => ['survived', 'unreached'].includes(outcomes.get(mutant)?.fate ?? '')).length;
     const listing = listingNote(survived, fromSample, reported.all - fromSample);
     if (listing !== null) note(listing);
@@ -191,11 +200,13 @@ function reportMutationScore(outcomes: readonly MutantOutcome['fate'][], checks:
 function reportUndetected(mutant: Mutant, fate: MutantOutcome, text: string, why: string, checks: readonly Check[]): boolean {
   const script = sedScript(text, mutant);
   if (script === null) return false;
+
   const check = checks[0]!;
   const file = shellWord(mutant.path);
   const run = inDirectory(check.directory, displayCommand(check));
   const change = `sed -i.orig ${shellWord(script)} ${file}`;
   const restore = `mv ${file}.orig ${file}`;
+
   const code = text.split('\n')[mutant.line - 1]!.trim().slice(0, 200);
   const at = `${mutant.path}:${mutant.line}`;
   const unreached = fate.fate === 'unreached';
@@ -212,6 +223,7 @@ function reportUndetected(mutant: Mutant, fate: MutantOutcome, text: string, why
     line: mutant.line,
     show: `${change} && ${run}; ${restore}`,
   });
+
   const tests = checks.flatMap((one) => testFiles(one, probe.question.files) ?? []);
   const roots = [...new Set(tests.map((path) => path.slice(0, path.lastIndexOf('/') + 1)))];
   probe.task(

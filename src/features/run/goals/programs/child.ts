@@ -42,6 +42,7 @@ process.once('exit', () => {
 export function runChild(options: ChildOptions): Promise<ChildResult> {
   const argv = typeof options.command === 'string' ? ['/bin/sh', '-c', options.command] : options.command;
   const began = performance.now();
+
   return new Promise((resolve) => {
     const child = spawn(argv[0]!, argv.slice(1), {
       cwd: options.cwd,
@@ -50,6 +51,7 @@ export function runChild(options: ChildOptions): Promise<ChildResult> {
       stdio: ['ignore', 'pipe', 'pipe'],
     });
     alive.add(child);
+
     const kept = { stdout: [] as Buffer[], stderr: [] as Buffer[], bytes: 0 };
     let ended: ChildResult['ended'] | null = null;
     const end = (why: ChildResult['ended']): void => {
@@ -57,6 +59,7 @@ export function runChild(options: ChildOptions): Promise<ChildResult> {
       killGroup(child);
     };
     const timer = setTimeout(() => end('timed-out'), Math.max(1, options.timeoutMs));
+
     for (const name of ['stdout', 'stderr'] as const) {
       child[name].on('data', (chunk: Buffer) => {
         kept.bytes += chunk.length;
@@ -64,6 +67,7 @@ export function runChild(options: ChildOptions): Promise<ChildResult> {
         if (name === 'stdout' && options.enough?.(chunk.toString('utf8')) === true) end('enough');
       });
     }
+
     const done = (code: number | null, why: ChildResult['ended']): void => {
       clearTimeout(timer);
       // Kill leftover processes in the group, which would disturb the next run.
@@ -72,6 +76,7 @@ export function runChild(options: ChildOptions): Promise<ChildResult> {
       const text = (name: 'stdout' | 'stderr'): string => Buffer.concat(kept[name]).toString('utf8');
       resolve({ ended: ended ?? why, code, stdout: text('stdout'), stderr: text('stderr'), ms: performance.now() - began });
     };
+
     child.once('error', () => done(null, 'not-started'));
     // A grandchild may keep the pipes open, so stop reading shortly after the exit.
     child.once('exit', (code) => {

@@ -87,12 +87,14 @@ export function adoptProposals(
   const before = compiler.diagnose();
   const dropped: { proposal: Proposal; because: string }[] = [];
   let compilerPasses = 1;
+
   const evaluate = (set: readonly Proposal[]): { change: ErrorDiff; diagnosis: Diagnosis } => {
     compilerPasses += 1;
     compiler.override(path, withTypes(ts, path, original, set));
     const diagnosis = compiler.diagnose();
     return { change: diffErrors(before, diagnosis), diagnosis };
   };
+
   const findViolations = (set: readonly Proposal[]): Map<Proposal, string> => {
     const found = new Map<Proposal, string>();
     for (const { place, detail, rule } of validateNewTypes(compiler, path, original, recording, packageDirectory).refused) {
@@ -120,6 +122,7 @@ export function adoptProposals(
     }
     kept = kept.filter((proposal) => !objections.has(proposal));
   }
+
   // `collateral` holds the proposals that were dropped because of a new error. Another proposal may have caused that error, so
   // retry each one together with the proposals that were kept.
   for (const proposal of collateral.slice(0, RETRIES_MAX)) {
@@ -132,6 +135,7 @@ export function adoptProposals(
       1,
     );
   }
+
   const { change } = evaluate(kept);
   const text = change.opened.length === 0 && change.closed.length > 0 ? compiler.text(path) : original;
   compiler.override(path, null);
@@ -163,6 +167,7 @@ export function adoptProposals(
         if (enclosing[0] !== undefined) found.set(enclosing[0].proposal, `opens ${item.key}: ${item.message}`);
       }
     }
+
     if (found.size > 0) return found;
     const first = opened[0]!;
     const statements = set.filter(({ kind }) => kind === 'statement');

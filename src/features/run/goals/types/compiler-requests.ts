@@ -253,10 +253,12 @@ function findContradictions({ scope, recording }: Extract<CompilerRequest, { op:
   const found: { path: string; line: number; says: string }[] = [];
   const isSameClass = classMatcher(compiler);
   const { strict = false, strictNullChecks = strict } = compiler.program.getCompilerOptions();
+
   for (const path of scope.files) {
     const source = compiler.source(path);
     const evidence = recorded.files[path];
     if (source === undefined || evidence === undefined || evidence.code !== codeHash(ts, path, source.text)) continue;
+
     const checker = compiler.program.getTypeChecker();
     const functions = listFunctions(ts, source);
     for (const type of collectAnnotations(ts, source).declared) {
@@ -272,6 +274,7 @@ function findContradictions({ scope, recording }: Extract<CompilerRequest, { op:
       ) {
         continue;
       }
+
       const node = functions[type.place]!;
       const parameter = valueParameters(ts, node)[type.index]!;
       const declared = checker.getTypeAtLocation(parameter);
@@ -286,5 +289,6 @@ function findContradictions({ scope, recording }: Extract<CompilerRequest, { op:
       }
     }
   }
+
   return { found };
 }

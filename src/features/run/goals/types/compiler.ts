@@ -219,6 +219,7 @@ export class Compiler {
     const scopeFiles = this.#files.map((path) => this.virtualPath(path));
     const directory = posix.join(VIRTUAL_ROOT, this.#package);
     const config = ['tsconfig.json', 'jsconfig.json'].map((name) => `${directory}/${name}`).find((path) => this.#exists(path));
+
     const own =
       config === undefined
         ? null
@@ -234,9 +235,11 @@ export class Compiler {
               onUnRecoverableConfigFileDiagnostic: () => undefined,
             },
           );
+
     if (this.#mode === 'own') {
       return { options: { ...own?.options, noEmit: true, incremental: false, composite: false }, roots: own?.fileNames ?? [] };
     }
+
     return {
       options: {
         target: ts.ScriptTarget.ES2023,
@@ -314,6 +317,7 @@ export class Compiler {
           if (text !== undefined) this.#externalSnapshots.set(path, (snapshot = ts.ScriptSnapshot.fromString(text)));
           return snapshot;
         }
+
         const known = this.#read(path);
         if (known === undefined) return undefined;
         const last = this.#snapshots.get(path);

@@ -54,6 +54,7 @@ export function readDeclaredTypes(compiler: Compiler, directory: string): Declar
     }
     return undefined;
   };
+
   const resolveExpression = (expression: classic.Expression): classic.Node | undefined => {
     if (ts.isFunctionExpression(expression) || ts.isArrowFunction(expression) || ts.isClassExpression(expression)) {
       return expression;
@@ -64,6 +65,7 @@ export function readDeclaredTypes(compiler: Compiler, directory: string): Declar
     if (ts.isBinaryExpression(expression)) return resolveExpression(expression.right);
     return undefined;
   };
+
   // Records the declared signatures of an implementation, and then those of its methods.
   const linkDeclaration = (implementation: classic.Symbol | undefined, declared: classic.Type): void => {
     const node = resolveFunction(implementation);
@@ -71,6 +73,7 @@ export function readDeclaredTypes(compiler: Compiler, directory: string): Declar
     const calls = [...declared.getCallSignatures(), ...declared.getConstructSignatures()];
     if (calls.length === 0) return;
     signaturesByNode.set(node, calls);
+
     const target =
       implementation === undefined || (implementation.flags & ts.SymbolFlags.Alias) === 0
         ? implementation
@@ -88,6 +91,7 @@ export function readDeclaredTypes(compiler: Compiler, directory: string): Declar
 
   const manifest = parseManifest(compiler.text(directory === '' ? 'package.json' : `${directory}/package.json`));
   const byName = new Map<string, classic.SignatureDeclaration[]>();
+
   const indexByName = (declaration: classic.SourceFile): void => {
     const visit = (node: classic.Node): void => {
       const named = ts.isMethodSignature(node) || ts.isMethodDeclaration(node) || ts.isFunctionDeclaration(node) ? node : null;
@@ -106,6 +110,7 @@ export function readDeclaredTypes(compiler: Compiler, directory: string): Declar
     };
     visit(declaration);
   };
+
   for (const { code, types } of typedEntryPoints(manifest, directory, (path) => compiler.text(path) !== '')) {
     const implementation = program.getSourceFile(compiler.virtualPath(code));
     const declaration = program.getSourceFile(compiler.virtualPath(types));
@@ -113,6 +118,7 @@ export function readDeclaredTypes(compiler: Compiler, directory: string): Declar
     const declarationModule = declaration === undefined ? undefined : checker.getSymbolAtLocation(declaration);
     if (implementationModule === undefined || declarationModule === undefined) continue;
     typesFile ||= types;
+
     // `export=` is the symbol for `export = x` and `module.exports = x`.
     const declaredExport = declarationModule.exports?.get('export=' as classic.__String);
     const value = implementationModule.exports?.get('export=' as classic.__String);
@@ -124,6 +130,7 @@ export function readDeclaredTypes(compiler: Compiler, directory: string): Declar
         ),
       );
     }
+
     indexByName(declaration!);
     const declaredExports = new Map(checker.getExportsOfModule(declarationModule).map((symbol) => [symbol.name, symbol]));
     for (const symbol of checker.getExportsOfModule(implementationModule)) {
@@ -157,6 +164,7 @@ export function readDeclaredTypes(compiler: Compiler, directory: string): Declar
     if (module === undefined || !checker.getExportsOfModule(module).includes(symbol)) return null;
     return `import('${relativeImport(path, typesFile.replace(/\.d\.([cm]?)ts$/, '.$1js'))}').${symbol.name}`;
   };
+
   const requiredParameterCount = (signature: classic.Signature): number =>
     (signature.declaration?.parameters ?? []).filter(
       (one) =>
@@ -180,6 +188,7 @@ export function readDeclaredTypes(compiler: Compiler, directory: string): Declar
       .every((part) => types.some((declared) => checker.isTypeAssignableTo(part, declared)));
     return !acceptsAllDeclared || !isWithinDeclared;
   };
+
   const formatUnion = (types: readonly classic.Type[]): string =>
     [...new Set(types.map((type) => checker.typeToString(type)))].join(' | ');
 
@@ -193,6 +202,7 @@ export function readDeclaredTypes(compiler: Compiler, directory: string): Declar
       const isGeneric = types.some((one) => (one.flags & ts.TypeFlags.TypeParameter) !== 0);
       return types.length > 0 && !isGeneric && differs(types, type) ? formatUnion(types) : null;
     },
+
     parameter(node, index) {
       const signatures = signaturesByNode.get(ts.isConstructorDeclaration(node) ? node.parent : node);
       if (signatures === undefined) return null;
@@ -201,6 +211,7 @@ export function readDeclaredTypes(compiler: Compiler, directory: string): Declar
         return symbol === undefined ? [] : [checker.getTypeOfSymbol(symbol)];
       });
       if (types.length === 0) return null;
+
       const text = formatUnion(types);
       return {
         text,

@@ -44,6 +44,7 @@ export function instrument(ts: TypeScript, path: string, text: string, options: 
   const functions = listFunctions(ts, source);
   functions.forEach((node, index) => {
     if (shadowsArguments(ts, node)) return;
+
     const number = options.firstFunction + index;
     const body = node.body!;
     const name = `__s${number}`;
@@ -57,11 +58,13 @@ export function instrument(ts: TypeScript, path: string, text: string, options: 
               : '__skeinRecorder.unseen',
           )
           .join(',')}]`;
+
     // Do not report `this` in a constructor. It is unavailable before `super()`, and not needed anyway.
     const self = hasOwnArguments && !ts.isConstructorDeclaration(node) ? 'this' : 'undefined';
     const target = ts.isFunctionDeclaration(node) || ts.isFunctionExpression(node) ? 'new.target' : 'undefined';
     const enter = `const ${name}=__skeinRecorder.enter(${number},${values},${self},${target});try{`;
     const leave = `}catch(__e){__skeinRecorder.threw(${name});throw __e}finally{__skeinRecorder.leave(${name})}`;
+
     if (ts.isBlock(body)) {
       const open = afterDirectives(ts, body.statements, body.getStart(source) + 1);
       if (open === body.end - 1) {
@@ -79,6 +82,7 @@ export function instrument(ts: TypeScript, path: string, text: string, options: 
       insert(body.end, -1, `))${leave}}`);
     }
   });
+
   listClasses(ts, source).forEach((node, index) => {
     const open = source.text.indexOf('{', node.members.pos - 1);
     insert(open + 1, 0, `static{__skeinRecorder.owns(this,${options.firstClass + index})}`);
@@ -89,6 +93,7 @@ export function instrument(ts: TypeScript, path: string, text: string, options: 
   sequence.sort(
     (a, b) => a.at - b.at || Math.sign(a.order) - Math.sign(b.order) || (a.order < 0 ? b.index - a.index : a.index - b.index),
   );
+
   let out = '';
   let last = 0;
   for (const { at, text: added } of sequence) {

@@ -165,6 +165,7 @@ function reportDiagnosis(
     .slice(0, 5)
     .map(([path, n]) => `${path} ${n}`)
     .join(', ');
+
   if (items.length > 0) {
     emit({
       finding: {
@@ -184,6 +185,7 @@ function reportDiagnosis(
       },
     });
   }
+
   emit({
     measure: {
       name: mode === 'strict' ? 'strict-errors' : 'type-errors',
@@ -192,6 +194,7 @@ function reportDiagnosis(
       text: `${where}${items.length} ${what}${mode === 'own' ? ', in source files (tests are not counted)' : ''}`,
     },
   });
+
   if (coverage !== null && coverage.identifiers > 0) {
     const share = Math.round((1000 * coverage.typed) / coverage.identifiers) / 10;
     emit({
@@ -225,6 +228,7 @@ async function recordTests(
     emit({ note: `${pkg.name}: no test command was found, so no type can be checked against real values` });
     return null;
   }
+
   const began = Date.now();
   const budgetMs = timeLeft() * RECORDING_SHARE;
   const run = (lines: readonly string[], deadlineMs: number): Promise<Recording> =>
@@ -235,12 +239,14 @@ async function recordTests(
       commands: lines,
       deadlineMs: Math.max(0, Math.floor(deadlineMs)),
     });
+
   let recording = await run(commands, budgetMs);
   if (countRecordedFunctions(recording) === 0) {
     // A runner that builds or lints first may never reach the tests, so retry with Node's built-in runner.
     const direct = nodeTests(pkg);
     if (direct !== null) recording = await run([direct], budgetMs - (Date.now() - began));
   }
+
   const functions = Object.values(recording.files).flatMap((file) => file.functions);
   const recordedCount = countRecordedFunctions(recording);
   const ran = recording.commands.map((line) => truncateAfter(line, 100)).join(' && ');
@@ -253,6 +259,7 @@ async function recordTests(
       text: `${recordedCount} of ${functions.length} functions returned without throwing under ${ran}, in ${Date.now() - began} ms`,
     },
   });
+
   if (recordedCount === 0) return null;
   writeFileSync(join(question.shared, name), JSON.stringify(recording));
   return { name, commands: recording.commands };

@@ -68,9 +68,11 @@ export function proposeFromRecording(
   const { ts } = compiler;
   const declaredTypes = readDeclaredTypes(compiler, packageDirectory);
   const out: Proposal[] = [];
+
   for (const { node, place, untyped } of untypedFunctions(compiler, path)) {
     const slot = recording.functions[place];
     if (slot === null || slot === undefined || slot.calls < VALUES_MIN) continue;
+
     const resolveClassName = classNameResolver(compiler, path, node);
     const types: ParameterType[] = [];
     const parameters = valueParameters(ts, node);
@@ -81,6 +83,7 @@ export function proposeFromRecording(
         types.push({ index, ...declared, rest: false });
         continue;
       }
+
       const seen = parameterShape(ts, node, index, slot);
       const rest = parameters[index]!.dotDotDotToken !== undefined;
       const shape = rest ? seen.a?.e : seen;
@@ -95,6 +98,7 @@ export function proposeFromRecording(
           parameters
             .slice(index + 1)
             .every((later, i) => later.initializer !== undefined || (parameterShape(ts, node, index + 1 + i, slot).u ?? 0) > 0));
+
       const { u: _, ...shapeWithoutUndefined } = shape;
       const type = shapeToType(optional || rest ? shapeWithoutUndefined : shape, resolveClassName);
       if (type === null) break;
@@ -102,6 +106,7 @@ export function proposeFromRecording(
     }
     if (types.length === untyped.length) out.push({ kind: 'function', place, parameters: types });
   }
+
   return out;
 }
 

@@ -31,6 +31,7 @@ export function applySafeFixes(
   let text = start;
   const closed: string[] = [];
   const tried = new Set<string>();
+
   for (let tries = 0; tries < TRIES_MAX && Date.now() < deadline; tries++) {
     compiler.override(path, text);
     const before = compiler.diagnose();
@@ -42,12 +43,14 @@ export function applySafeFixes(
         return candidate.text !== null && candidate.text !== text;
       });
     if (next === undefined) break;
+
     compiler.override(path, next.text);
     const change = diffErrors(before, compiler.diagnose());
     if (change.opened.length > 0 || change.closed.length === 0) continue;
     text = next.text!;
     closed.push(...change.closed);
   }
+
   compiler.override(path, null);
   return { text, closed };
 

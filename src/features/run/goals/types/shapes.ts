@@ -101,14 +101,17 @@ export function accepts(
   const { TypeFlags } = ts;
   if ((type.flags & (TypeFlags.Any | TypeFlags.Unknown)) !== 0) return YES;
   if (depth > DEPTH) return { answer: 'unknown', because: 'a value that is nested too deeply to check' };
+
   const members = type.isUnion() ? type.types : [type];
   const hasFlags = (flags: number): boolean => members.some((member) => (member.flags & flags) !== 0);
   const no = (because: string): Judgement => ({ answer: 'no', because });
   const unknown = (because: string): Judgement => ({ answer: 'unknown', because });
   const constraint = members.find((member) => (member.flags & (TypeFlags.TypeParameter | TypeFlags.Conditional)) !== 0);
   if (constraint !== undefined) return unknown('a type parameter');
+
   const acceptsAnyObject = (member: classic.Type): boolean =>
     (member.flags & TypeFlags.NonPrimitive) !== 0 || member.symbol?.name === 'Object' || checker.typeToString(member) === '{}';
+
   let overall = YES;
   const combine = (judgement: Judgement): void => void (overall = worse(judgement, overall));
   const bestOfMembers = (judgeMember: (member: classic.Type) => Judgement, otherwise: string): Judgement => {
@@ -121,6 +124,7 @@ export function accepts(
     }
     return best ?? no(otherwise);
   };
+
   const acceptsNested = (of: classic.Type, seen: Shape, name: string): Judgement => {
     const judgement = accepts(ts, checker, of, seen, isSameClass, depth + 1);
     return judgement.answer === 'yes' ? YES : { ...judgement, because: `${name} ${judgement.because}` };
@@ -136,6 +140,7 @@ export function accepts(
     if (shape.b[0] > 0 && !literal('true')) combine(no('true'));
     if (shape.b[1] > 0 && !literal('false')) combine(no('false'));
   }
+
   if (shape.s !== undefined && !hasFlags(TypeFlags.String)) {
     const literals = new Set(members.flatMap((member) => (member.isStringLiteral() ? [member.value] : [])));
     const outside = shape.s.v === null ? 'a string' : shape.s.v.find((value) => !literals.has(value));
@@ -147,6 +152,7 @@ export function accepts(
     const literals = new Set(members.flatMap((member) => (member.isNumberLiteral() ? [member.value] : [])));
     if (shape.d.v === null || shape.d.v.some((value) => value === null || !literals.has(value))) combine(no('a number'));
   }
+
   if (shape.f !== undefined) {
     combine(
       bestOfMembers((member) => {
@@ -157,6 +163,7 @@ export function accepts(
       }, 'a function'),
     );
   }
+
   if (shape.a !== undefined) {
     const { e: elements, m: more } = shape.a;
     combine(
@@ -172,6 +179,7 @@ export function accepts(
       }, 'an array'),
     );
   }
+
   if (shape.o !== undefined) {
     const seen = shape.o;
     combine(
@@ -179,6 +187,7 @@ export function accepts(
         if (acceptsAnyObject(member)) return YES;
         if ((member.flags & (TypeFlags.Object | TypeFlags.Intersection)) === 0) return no('an object');
         if (checker.isArrayLikeType(member) || member.getCallSignatures().length > 0) return no('an object');
+
         let judgement = YES;
         for (const property of member.getProperties()) {
           const declared = checker.getTypeOfSymbol(property);
@@ -191,6 +200,7 @@ export function accepts(
           }
           if (values !== undefined) judgement = worse(acceptsNested(declared, values, `.${property.name}`), judgement);
         }
+
         const index = member.getStringIndexType();
         if (index !== undefined) {
           for (const [name, values] of Object.entries(seen.p)) {
@@ -201,6 +211,7 @@ export function accepts(
       }, 'an object'),
     );
   }
+
   for (const [chain, seen] of Object.entries(shape.c ?? {})) {
     const labels = chain.split(' < ');
     const name = `an instance of ${labels[0]!.replace(/^.*#/, '') || 'a class without a name'}`;
@@ -222,6 +233,7 @@ export function accepts(
       }, name),
     );
   }
+
   if (shape.x !== undefined) combine(unknown('a value that could not be inspected'));
   return overall;
 }

@@ -61,6 +61,7 @@ export function collectAnnotations(ts: TypeScript, source: classic.SourceFile): 
   const declared: TypeAnnotation[] = [];
   const loose: { text: string; line: number }[] = [];
   const lineNumber = (node: classic.Node): number => source.getLineAndCharacterOfPosition(node.getStart(source)).line + 1;
+
   functions.forEach((node, place) => {
     valueParameters(ts, node).forEach((parameter, index) => {
       const type = parameter.type ?? ts.getJSDocType(parameter);
@@ -75,6 +76,7 @@ export function collectAnnotations(ts: TypeScript, source: classic.SourceFile): 
         });
       }
     });
+
     const result = node.type ?? ts.getJSDocReturnType(node);
     if (result !== undefined) {
       declared.push({ place, index: -1, name: 'the result', node: result, line: lineNumber(result), declaration: node });
@@ -84,11 +86,13 @@ export function collectAnnotations(ts: TypeScript, source: classic.SourceFile): 
       declared.push({ place, index: -2, name: 'this', node: self, line: lineNumber(self), declaration: node });
     }
   });
+
   let enclosingPlace = -1;
   const visit = (node: classic.Node): void => {
     const place = functions.indexOf(node as FunctionNode);
     const outer = enclosingPlace;
     if (place >= 0) enclosingPlace = place;
+
     if (ts.isVariableDeclaration(node) || ts.isPropertyDeclaration(node)) {
       const type = node.type ?? ts.getJSDocType(node);
       if (type !== undefined && !(node.initializer !== undefined && functions.includes(node.initializer as FunctionNode))) {
@@ -119,9 +123,11 @@ export function collectAnnotations(ts: TypeScript, source: classic.SourceFile): 
     } else if (ts.isAsExpression(node) || ts.isTypeAssertionExpression(node) || ts.isNonNullExpression(node)) {
       loose.push({ text: node.getText(source), line: lineNumber(node) });
     }
+
     ts.forEachChild(node, visit);
     enclosingPlace = outer;
   };
+
   visit(source);
   return { source, functions, declared, loose };
 }
@@ -143,6 +149,7 @@ export function validateNewTypes(
   const { ts } = compiler;
   const source = compiler.source(path);
   if (source === undefined) return { added: [], refused: [] };
+
   const old = collectAnnotations(ts, ts.createSourceFile(path, before, ts.ScriptTarget.Latest, true));
   const current = collectAnnotations(ts, source);
   const remainingOld = new Map<string, number>();
@@ -156,6 +163,7 @@ export function validateNewTypes(
     remainingOld.set(key, left - 1);
     return left <= 0;
   });
+
   const refused: TypeViolation[] = [];
   const knownLoose = new Set(old.loose.map(({ text }) => text));
   for (const { text, line } of current.loose) {
@@ -163,6 +171,7 @@ export function validateNewTypes(
       refused.push({ rule: 'untrue', detail: `${path}:${line}: ${text} is a cast, which cannot be verified`, place: -1 });
     }
   }
+
   const suppressed = /@ts-(?:ignore|expect-error|nocheck)|eslint-disable|oxlint-disable|biome-ignore/g;
   if ((source.text.match(suppressed)?.length ?? 0) > (before.match(suppressed)?.length ?? 0)) {
     refused.push({ rule: 'noise', detail: `${path}: suppresses an error instead of fixing it`, place: -1 });
@@ -202,10 +211,12 @@ function validateAnnotation(
   const checker = compiler.program.getTypeChecker();
   const { name } = type;
   const text = type.node.getText(current.source);
+
   const vaguePart = findVagueType(ts, type.node);
   if (vaguePart !== null) return { rule: 'any', detail: `${name} is ${text}: ${vaguePart} is too general` };
   const readabilityProblem = findReadabilityProblem(ts, type.node);
   if (readabilityProblem !== null) return { rule: 'noise', detail: `${name}: ${readabilityProblem}` };
+
   const written = checker.getTypeFromTypeNode(type.node);
   if ((written.flags & (ts.TypeFlags.Any | ts.TypeFlags.Unknown)) !== 0) {
     return { rule: 'any', detail: `${name} is ${text}, which resolves to ${checker.typeToString(written)}` };
@@ -235,6 +246,7 @@ function validateAnnotation(
         detail: `${name} is ${checker.typeToString(declared)}, the package declares ${namesake} for that name`,
       };
     }
+
     const slot = evidence?.functions[type.place] ?? null;
     if (slot === null) {
       if (published !== null) return null;
@@ -246,10 +258,12 @@ function validateAnnotation(
             : `${name} is ${text}, the tests never reach it`,
       };
     }
+
     const seen = parameterShape(ts, node, type.index, slot);
     if (seen.n === (seen.u ?? 0) && published === null) {
       return { rule: 'no-evidence', detail: `${name} is ${text}, the tests never pass it` };
     }
+
     const acceptance = accepts(ts, checker, declared, seen, isSameClass);
     if (acceptance.answer === 'no') {
       return { rule: 'untrue', detail: `${name} is ${checker.typeToString(declared)}, the tests pass ${acceptance.because}` };
@@ -260,6 +274,7 @@ function validateAnnotation(
         detail: `${name} is ${checker.typeToString(declared)}: cannot be verified, the tests pass ${acceptance.because}`,
       };
     }
+
     const untestedKind = published === null ? findUntestedKind(ts, declared, seen) : null;
     if (untestedKind !== null) {
       return {
@@ -276,11 +291,13 @@ function validateAnnotation(
     }
     return null;
   }
+
   const slot = evidence?.functions[type.place] ?? null;
   if (slot === null) return { rule: 'no-evidence', detail: `${name} is ${text}, the tests never reach it` };
   const seen = type.index === -1 ? slot.result : slot.self;
   const asynchronous = (ts.getCombinedModifierFlags(node) & ts.ModifierFlags.Async) !== 0 || node.asteriskToken !== undefined;
   if (type.index === -1 && asynchronous) return null; // the compiler checks the result type of an async function or generator
+
   const holds = accepts(ts, checker, declared, seen, isSameClass);
   if (holds.answer === 'yes') return null;
   return {
@@ -372,17 +389,20 @@ function findUntypedWrite(
       checker.getTypeArguments(type as classic.TypeReference).some((arg) => containsAny(arg, depth + 1))
     );
   };
+
   const container = checker.isArrayLikeType(written) || ['Map', 'Set', 'WeakMap', 'WeakSet'].includes(written.symbol?.name ?? '');
   const describeWrite = (node: classic.Node): string => {
     const source = node.getSourceFile();
     return `line ${source.getLineAndCharacterOfPosition(node.getStart(source)).line + 1} assigns ${node.getText(source).slice(0, 60)}, whose type is not known`;
   };
+
   let problem: string | null = null;
   for (const path of compiler.files) {
     const source = compiler.source(path);
     if (source === undefined || problem !== null) continue;
     const visit = (node: classic.Node): void => {
       if (problem !== null) return;
+
       if (
         (ts.isIdentifier(node) || ts.isPrivateIdentifier(node)) &&
         node.text === symbol.name &&
@@ -434,10 +454,12 @@ function findUntypedWrite(
           if (parameter === undefined || containsAny(parameter)) problem = describeWrite(reference);
         }
       }
+
       ts.forEachChild(node, visit);
     };
     visit(source);
   }
+
   return problem;
 }
 
@@ -546,6 +568,7 @@ function findContradictingCheck(
   const checker = compiler.program.getTypeChecker();
   const { name } = parameter;
   if (!ts.isIdentifier(name)) return null;
+
   const symbol = checker.getSymbolAtLocation(name);
   const { TypeFlags } = ts;
   const members = declared.isUnion() ? declared.types : [declared];
@@ -555,6 +578,7 @@ function findContradictingCheck(
   const nullish = has(TypeFlags.Null | TypeFlags.Undefined);
   const mayBeFalsy =
     nullish || has(TypeFlags.BooleanLike) || (seen.s?.v?.includes('') ?? false) || (seen.d?.v?.includes(0) ?? false);
+
   const allowsTypeof: Readonly<Record<string, boolean>> = {
     string: has(TypeFlags.StringLike),
     number: has(TypeFlags.NumberLike),
@@ -565,6 +589,7 @@ function findContradictingCheck(
     function: isCallable,
     object: object || has(TypeFlags.Null),
   };
+
   let contradiction: string | null = null;
   // A validator such as `isFoo` or `assertFoo` is meant to accept any value, whatever the tests supply.
   const isValidator = /(?:^|[.[\s])(?:is|assert|validate|check|ensure|verify)(?![a-z])[\w$]*$/.test(
@@ -572,6 +597,7 @@ function findContradictingCheck(
   );
   const isParameter = (expression: classic.Expression): boolean =>
     ts.isIdentifier(expression) && expression.text === name.text && checker.getSymbolAtLocation(expression) === symbol;
+
   const visit = (inner: classic.Node): void => {
     if (contradiction !== null) return;
     if (ts.isBinaryExpression(inner)) {
@@ -602,6 +628,7 @@ function findContradictingCheck(
           }
         }
       }
+
       if (operatorToken.kind === ts.SyntaxKind.InstanceOfKeyword && isParameter(left) && (isValidator || members.length < 2)) {
         contradiction = `\`${text}\``;
       }
@@ -616,6 +643,7 @@ function findContradictingCheck(
         contradiction = `\`${text}\``;
       }
     }
+
     if (
       ts.isPrefixUnaryExpression(inner) &&
       inner.operator === ts.SyntaxKind.ExclamationToken &&
@@ -628,6 +656,7 @@ function findContradictingCheck(
       contradiction = `\`if (${name.text})\``;
     }
     if (ts.isConditionalExpression(inner) && isParameter(inner.condition) && !mayBeFalsy) contradiction = `\`${name.text} ?\``;
+
     if (
       (ts.isPropertyAccessExpression(inner) || ts.isElementAccessExpression(inner) || ts.isCallExpression(inner)) &&
       inner.questionDotToken !== undefined &&
@@ -647,8 +676,10 @@ function findContradictingCheck(
     ) {
       contradiction = `\`${inner.getText().slice(0, 60)}\``;
     }
+
     ts.forEachChild(inner, visit);
   };
+
   visit(node.body!);
   return contradiction;
 }

@@ -48,6 +48,7 @@ export function resolveNeeds(
       diagnostics.note(draft.line, 'has sub-tasks, which run in its place');
       continue;
     }
+
     // A sub-task inherits the dependencies of its ancestors. Links between a parent and its own sub-tasks are redundant and are
     // ignored.
     const line = lineage(draft);
@@ -71,6 +72,7 @@ export function resolveNeeds(
   if (contradicts) diagnostics.note(0, 'the stated dependencies contradict the order of the list, so only they are followed');
   const graph = contradicts ? needs : withOrder;
   leaveOutWaiting(graph, waiting, ids, diagnostics);
+
   for (const cycle of findCycles(graph, ids)) {
     const { path, members } = cycle;
     const lines = [...new Set(members.map(({ line }) => line))].toSorted((a, b) => a - b);
@@ -81,6 +83,7 @@ export function resolveNeeds(
       diagnostics.taskProblem(draft, what, 'remove one of these `needs`');
     }
   }
+
   const resolved = new Map<Draft, string[]>();
   for (const [draft, own] of graph) {
     const names = [...new Set([...own.map((one) => ids.get(one)!), ...lineage(draft).flatMap((one) => external.get(one) ?? [])])];
@@ -131,6 +134,7 @@ function resolveStatedNeeds(
   const findDraft = createDraftLookup(drafts, ids);
   const result: StatedNeeds = { stated: new Map(), external: new Map(), waiting: new Map() };
   let suggestions = 0;
+
   // Handles a link to a task that is not in the list. `state` is that task's state, if the source gives it. `tentative` means
   // that the words may not refer to a task at all.
   const handleMissingReference = (draft: Draft, { name, state, tentative }: Reference): void => {
@@ -142,11 +146,13 @@ function resolveStatedNeeds(
       else out.note(draft.line, `${what}; it runs without waiting`);
     }
   };
+
   for (const draft of drafts) {
     for (const { name } of draft.blocks) {
       const blocked = findDraft(name);
       if (blocked !== undefined && blocked !== draft) append(result.stated, blocked, draft);
     }
+
     if (draft.state !== 'open') continue;
     for (const name of out.collect(draft.problems, () => readListField(draft.fields.needs, 'needs', draft.line, out))) {
       const need = findDraft(name);
@@ -162,6 +168,7 @@ function resolveStatedNeeds(
         out.taskProblem(draft, `\`${ids.get(draft)}\` needs \`${clip(name)}\`, which is not a task`, todo);
       }
     }
+
     for (const reference of draft.dependsOn) {
       const need = findDraft(reference.name);
       if (need === undefined && outside.has(reference.name)) append(result.external, draft, reference.name);
@@ -169,6 +176,7 @@ function resolveStatedNeeds(
       else if (need !== draft) append(result.stated, draft, need);
     }
   }
+
   for (const [draft, own] of result.stated) result.stated.set(draft, [...new Set(own)]);
   return result;
 }

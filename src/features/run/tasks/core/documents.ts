@@ -44,6 +44,7 @@ export function readYaml(text: string, options: ReadOptions, diagnostics: Diagno
   const yaml = parseYaml(text, 0, diagnostics);
   if (yaml === null) return [];
   const { document, lineOf: getLine } = yaml;
+
   let list: unknown = document.contents;
   let key: string | null = null;
   if (isMap<ParsedNode, ParsedNode>(list)) {
@@ -58,6 +59,7 @@ export function readYaml(text: string, options: ReadOptions, diagnostics: Diagno
     list = key === null ? null : top.get(key, true);
   }
   if (!isSeq<ParsedNode>(list)) return reportNoList('write `- title: fix the parser`, one entry per task', diagnostics);
+
   // Records the line of each sub-task, at any depth, for the reader's messages.
   const recordSubtaskLines = (node: unknown, value: unknown): void => {
     if (!isMap(node) || !isRecord(value)) return;
@@ -69,17 +71,20 @@ export function readYaml(text: string, options: ReadOptions, diagnostics: Diagno
       inner.items.forEach((item, i) => recordSubtaskLines(item, (entries as unknown[])[i]));
     }
   };
+
   const readNode = (node: ParsedNode): { value: unknown } | null => {
     const entry = nodeToValue(node, yaml, diagnostics);
     recordSubtaskLines(node, entry?.value);
     return entry;
   };
+
   const nodes = withinRecordLimit(list.items, diagnostics);
   if (key === PHASES_KEY) {
     const phases = nodes.map((node) => readNode(node)?.value);
     lines.set(phases, nodes.map(getLine));
     return readPhases(phases, TASK_KEYS, lines, options, diagnostics);
   }
+
   for (const node of nodes) {
     let isReadable = true;
     reader.addEntry(getLine(node), () => {
@@ -157,10 +162,12 @@ export function readJson(text: string, options: ReadOptions, diagnostics: Diagno
   if (isJsonLines(text)) return readJsonLines(text, options, diagnostics);
   const parsed = parseJson(text, 0, diagnostics);
   if (parsed === null) return [];
+
   let list = parsed.value;
   // For a Ralph file, the project's name and description, which are added to every task. Null for any other format.
   let story: string | null = null;
   let key: string | null = null;
+
   if (isRecord(list) && !containsTaskList(list)) {
     const plan = Object.entries(list).find(
       ([name, value]) => PLAN_KEYS.includes(name) && Array.isArray(value) && value.some(isRecord),
@@ -179,6 +186,7 @@ export function readJson(text: string, options: ReadOptions, diagnostics: Diagno
       if (tag !== null) list = list[tag];
     }
   }
+
   if (isRecord(list)) {
     const top = list;
     const isRalph = Array.isArray(top[RALPH_KEY]);
@@ -189,6 +197,7 @@ export function readJson(text: string, options: ReadOptions, diagnostics: Diagno
     if (key === RALPH_KEY) story = [top['project'], top['description']].filter((part) => typeof part === 'string').join(': ');
   }
   if (!Array.isArray(list)) return reportNoList('write [{"title": "fix the parser"}]', diagnostics);
+
   const entries = withinRecordLimit(list as unknown[], diagnostics);
   const lines = entries.length === 0 ? new Map<unknown, number[]>() : entryLines(text, parsed.value);
   if (key === PHASES_KEY) return readPhases(entries, TASK_KEYS, lines, options, diagnostics);

@@ -47,6 +47,7 @@ export function readEntry(
 function parseEntry(head: Line, body: readonly Line[], state: State, diagnostics: Diagnostics, form: EntryForm): Draft {
   const fields: Fields = {};
   const lines = [head, ...body];
+
   // The lines without their attributes. Attributes are read only in the first paragraph and on lines that start with `(`.
   const kept: Line[] = [];
   let isFirstParagraph = true;
@@ -58,11 +59,13 @@ function parseEntry(head: Line, body: readonly Line[], state: State, diagnostics
       kept.push(line);
       continue;
     }
+
     let text = line.text;
     let last = i;
     while (last - i < WRAPPED_LINES_MAX && (lines[last + 1]?.text.trim() ?? '') !== '' && hasOpenAttributes(text)) {
       text += ` ${lines[++last]!.text.trim()}`;
     }
+
     // Below the title, `(id: 5)` within a sentence or a signature is far more likely prose than an attribute.
     const mayHaveAttributes =
       i === 0 || standsAlone || /\s\((?:[^()]*[\s,])?(?:claims|checks|needs|allow|repairs|capabilities):/i.test(text);
@@ -74,8 +77,10 @@ function parseEntry(head: Line, body: readonly Line[], state: State, diagnostics
       i = last;
     }
   }
+
   const prose = kept.filter((line) => !line.isCode);
   for (const line of prose) if (mentionsAttribute(line.text)) diagnostics.note(line.number, UNREAD_ATTRIBUTE);
+
   const firstLine = kept[0]?.text.trim() ?? '';
   // `titleLines` counts the lines of the title, and `paragraph` those of the first paragraph, which may be longer.
   let titleLines = 1;
@@ -91,11 +96,13 @@ function parseEntry(head: Line, body: readonly Line[], state: State, diagnostics
   ) {
     titleLines++;
   }
+
   // Attributes at the end of the title close it, so the rest of the paragraph does not continue it.
   const endsInAttributes =
     paragraph > titleLines &&
     /\)\W?$/.test(originalLineAbove(titleLines).slice(-2)) &&
     originalLineAbove(titleLines) !== kept[titleLines - 1]!.text;
+
   const texts = kept.map((line) => line.text);
   fields.title = texts
     .slice(0, titleLines)
@@ -103,6 +110,7 @@ function parseEntry(head: Line, body: readonly Line[], state: State, diagnostics
     .join(' ')
     .trim();
   fields.text = outdent(texts.slice(titleLines));
+
   const draft = newDraft(head.number, fields, state);
   draft.slugSource = firstLine;
   // If the title's paragraph continues in the text, record how far. The headings and prose above the task are later inserted into
@@ -114,6 +122,7 @@ function parseEntry(head: Line, body: readonly Line[], state: State, diagnostics
         .join('\n'),
     ).length;
   }
+
   // In a section with steps, "after step 2" refers to the task's own steps. So search only its title and its explicit dependency
   // lines.
   const dependencyLines = form === 'section' ? prose.filter((line, i) => i === 0 || DEPENDENCY_LINE.test(line.text)) : prose;

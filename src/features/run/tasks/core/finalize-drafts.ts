@@ -31,10 +31,12 @@ export function finalizeDrafts(
     diagnostics.problem(open[TASKS_MAX]!.line, `more than ${TASKS_MAX} tasks`, 'split the file into several runs');
     return [];
   }
+
   if (drafts.length === 0 && diagnostics.problems.length === 0) diagnostics.problem(1, 'the file contains no task', EXAMPLE);
   const done = drafts.filter((draft) => draft.state === 'done').length;
   if (done > 0) diagnostics.note(0, done === drafts.length ? `all ${done} tasks are done` : `${done} done, left out`);
   for (const { state, line } of drafts) if (state === 'cancelled') diagnostics.note(line, 'cancelled; left out');
+
   // Inherited claims (the paths that a task may change) stay relative to the directory of the task that declares them.
   const claimOwners = new Map(
     open.map((draft) => [draft, lineage(draft).find(({ fields }) => fields.claims !== undefined) ?? draft]),
@@ -42,13 +44,16 @@ export function finalizeDrafts(
   for (const draft of open) {
     for (const above of lineage(draft).slice(1)) for (const key of INHERITED) draft.fields[key] ??= above.fields[key];
   }
+
   const taskDirectory = (draft: Draft): string =>
     (draft.fields.directory ?? '') === '' ? directory : readTaskDirectory(draft, diagnostics);
+
   const ids = assignIds(drafts, reserved, diagnostics);
   const doneNeeds = new Map<Draft, readonly Draft[]>();
   const resolved = resolveNeeds(drafts, ids, outside, diagnostics, (draft, finished) => void doneNeeds.set(draft, finished));
   const stable = hasStableIds ? stableIds(ids) : new Map<string, string>();
   const final = (id: string): string => stable.get(id) ?? id;
+
   return [...resolved].map(([draft, needs]) => {
     const place = { directory: taskDirectory(draft), claimsFrom: taskDirectory(claimOwners.get(draft)!) };
     const id = ids.get(draft)!;

@@ -68,6 +68,7 @@ function addFile(
     // A service does not rely on the status in a file that it cannot read.
     if (draft !== null || state !== null || !diagnostics.isPerTask) return;
   }
+
   const problems: TaskProblem[] = [];
   // The notes of the Markdown parser are dropped, because Backlog.md marks its sections with HTML comments, and each of those
   // would get one.
@@ -78,6 +79,7 @@ function addFile(
     for (const { line, what, todo } of parsing.problems) diagnostics.problem(offset + (line || 1), what, todo);
     return hasTitle(outline) ? addFileTask(outline, offset, reader, diagnostics) : null;
   });
+
   if (draft !== null) {
     draft.problems.push(...problems);
   } else if (diagnostics.isPerTask) {

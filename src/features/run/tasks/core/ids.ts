@@ -9,10 +9,12 @@ export function assignIds(drafts: readonly Draft[], reserved: readonly string[],
   // Postponed tasks go last, so that other tasks get the first choice of ids.
   const isListed = (draft: Draft): boolean => draft.state !== 'postponed';
   const ordered = [...drafts.filter(isListed), ...drafts.filter((draft) => !isListed(draft))];
+
   for (const draft of drafts.filter(({ state }) => state === 'open')) {
     const id = givenId(draft, taken, diagnostics);
     if (id !== null) ids.set(draft, id);
   }
+
   // A task that does not run needs an id only so that others can depend on it. If its id is invalid or taken, it gets a derived
   // one.
   for (const draft of ordered.filter(({ state }) => state !== 'open')) {
@@ -24,6 +26,7 @@ export function assignIds(drafts: readonly Draft[], reserved: readonly string[],
       ids.set(draft, id);
     }
   }
+
   const others = new Set(reserved.map((id) => id.toLowerCase()));
   // For each derived id, the next numeric suffix to try.
   const next = new Map<string, number>();
@@ -41,6 +44,7 @@ export function assignIds(drafts: readonly Draft[], reserved: readonly string[],
     taken.set(id.toLowerCase(), draft.line);
     ids.set(draft, id);
   });
+
   return ids;
 }
 

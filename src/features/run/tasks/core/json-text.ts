@@ -36,16 +36,19 @@ export function jsonError(text: string): TaskProblem {
   const closers: string[] = [];
   let expected: 'value' | 'key' | 'colon' | 'comma' = 'value';
   let previous = 0; // offset of the previous token
+
   const error = (at: number, what: string, todo: string): TaskProblem => ({
     line: lineAt(text, at),
     what: `not valid JSON: ${what}`,
     todo,
   });
+
   for (let i = 0; i < text.length; i++) {
     const char = text[i]!;
     if (' \t\n\r'.includes(char)) continue;
     const start = i;
     SCALAR.lastIndex = i;
+
     if (char === closers.at(-1) && text[previous] === ',') {
       return error(previous, `a comma before \`${char}\``, 'remove the trailing comma');
     }
@@ -85,6 +88,7 @@ export function jsonError(text: string): TaskProblem {
     }
     previous = start;
   }
+
   return error(
     previous,
     'the text ends too early',

@@ -156,6 +156,7 @@ class ListReader {
     let lead: readonly Block[] = []; // prose that introduces the current list only
     let label: Block | undefined; // the latest prose block in this section
     let hasTasks = false;
+
     for (const block of blocks) {
       const section = sections.at(-1)!;
       if (block.kind === 'heading') {
@@ -169,6 +170,7 @@ class ListReader {
         hasTasks = false;
         continue;
       }
+
       if (block.kind !== 'item') label = block;
       const labelKind = label !== undefined && this.#isLabel(label) ? sectionKind(this.#lineAt(label.end)) : null;
       // Without checkboxes, the list's label or heading tells whether its items are `tasks`, `done` tasks or just `prose`.
@@ -181,6 +183,7 @@ class ListReader {
         if (block.kind !== 'item' || (pending.length > 0 && !hasTasks)) pending.push(block);
         continue;
       }
+
       if (!hasTasks) {
         lead = pending.length > 0 && this.#isLabel(pending.at(-1)!) ? pending.splice(-1) : [];
         section.intro = pending;
@@ -189,12 +192,14 @@ class ListReader {
       }
       pending = [];
       hasTasks = true;
+
       const path = sections.flatMap(({ heading }) =>
         heading === null || heading.title === '' ? [] : heading.title.slice(0, 500),
       );
       const prose = [...sections.flatMap(({ intro }) => intro.slice(0, 200)), ...lead.slice(-200)];
       this.#readItem(block, { heading: section.heading, path, prose, isDone: kind === 'done' }, null);
     }
+
     for (const block of unread) this.#noteUnread(block);
     return this.#placed;
   }
@@ -206,6 +211,7 @@ class ListReader {
   #readItem(block: Block, above: Surroundings, parent: Draft | null): void {
     // Stop reading a list that is far too long and will be rejected. The factor of two allows for tasks that are left out later.
     if (this.#openTasks > 2 * TASKS_MAX) return;
+
     const marks = parseMarkers(block.title);
     const nested = block.children.filter((child) => child.kind === 'item');
     const isLabel = this.#isChecklist ? marks.box === null : block.level === 0 && nested.length > 0 && /:\**$/.test(marks.title);
@@ -221,6 +227,7 @@ class ListReader {
       for (const one of prose) this.#noteUnread(one);
       return;
     }
+
     const state = above.isDone && marks.box === null ? 'done' : marks.state;
     if (marks.title === '' && state === 'open') {
       if (marks.box === null || this.#diagnostics.isPerTask) return this.#noteUnread(block);
@@ -239,6 +246,7 @@ class ListReader {
     let subtasks: Block[] = [];
     if (candidates.some((child) => this.#isSubtask(child, marks.title))) subtasks = candidates;
     else if (state !== 'open' && this.#isChecklist) subtasks = candidates.filter(containsOpenBox);
+
     const head = { number: block.line, text: marks.title, isCode: false };
     const body = this.#bodyLines(block, subtasks);
     if (this.#isChecklist && block.level === 0) this.#noteStrayBoxes(head, body);
@@ -246,6 +254,7 @@ class ListReader {
     const named = stateNamed(status?.name ?? '', this.#options.statuses);
     const form = block.level === 0 ? 'item' : this.#isChecklist ? 'section' : 'text';
     const draft = readEntry(head, body, named === 'done' ? named : state, this.#diagnostics, form);
+
     // A task in review is not done, even if all its steps are ticked.
     if (status !== null && (state === 'open' || named === 'postponed')) {
       applyStatus(draft, status, this.#options, this.#diagnostics);
@@ -253,6 +262,7 @@ class ListReader {
     if (marks.box === '') {
       this.#diagnostics.taskProblem(draft, '`[]` is not a checkbox', 'write `- [ ]` for an open task, `- [x]` for a done one');
     }
+
     if (draft.state === 'open') this.#openTasks++;
     draft.parent = parent;
     draft.hasOwnWork ||= draft.fields.text !== '';
@@ -260,12 +270,14 @@ class ListReader {
     if (block.number !== null && parent === null) draft.aliases.push(block.number);
     // `given: false` marks an optional task, for which no other task waits.
     if (marks.isOptional) draft.fields.given = false;
+
     this.#placed.push({
       draft,
       section: above.heading?.line ?? 0,
       isNumbered: block.number !== null,
       isHeading: block.level > 0,
     });
+
     const inner = { ...above, path: [...above.path, String(draft.fields.title).slice(0, 500)] };
     const isDone = above.isDone || (state !== 'open' && !this.#isChecklist);
     for (const child of subtasks) this.#readItem(child, { ...inner, isDone }, state === 'open' ? draft : null);

@@ -68,12 +68,14 @@ export function applyNumbering(
       diagnostics.note(draft.line, 'optional (`[ ]*`): it runs, but no task waits for it and it does not affect the exit code');
     }
   }
+
   const fractionMatching = (pattern: RegExp): number =>
     drafts.filter((draft) => pattern.test(draftTitle(draft))).length / drafts.length;
   const hasExplicitNeeds = drafts.some((draft) => draft.fields.needs !== undefined);
   const open = placed.filter(({ draft }) => draft.state === 'open');
   const sequence = open.filter(({ draft, isHeading }) => isHeading && SEQUENCE.test(draftTitle(draft)));
   const hasSteps = isChecklist || sequence.some(({ draft }) => /^\W{0,8}step 1\b/im.test(String(draft.fields.text)));
+
   let orderNote: string | null = null;
   if (fractionMatching(SPEC_KIT) >= 0.5) {
     orderNote = orderSpecKit(placed, diagnostics);
@@ -89,11 +91,13 @@ export function applyNumbering(
     orderInSequence(drafts);
     orderNote = 'numbered stories run one after another; use `needs` or --read-as unordered to set another order';
   }
+
   if (!setsOrder) return drafts;
   if (orderNote !== null) diagnostics.note(0, orderNote);
   if (drafts.some(({ after }) => after.length > 0) || orderPhases(drafts, ({ line }) => phases.get(line), diagnostics)) {
     return drafts;
   }
+
   const isNumbered = sequence.length > 1 || open.filter((one) => one.isNumbered).length > 1;
   if (orderNote === null && isNumbered && !hasExplicitNeeds && drafts.every(({ dependsOn }) => dependsOn.length === 0)) {
     diagnostics.note(
@@ -152,6 +156,7 @@ function orderKiro(drafts: readonly Draft[], hasExplicitNeeds: boolean, diagnost
     if (!children.has(parent)) children.set(parent, []);
     children.get(parent)!.push(draft);
   }
+
   for (const [parent, subtasks] of children) {
     const hasOwnSteps =
       String(parent.fields.text)
@@ -168,6 +173,7 @@ function orderKiro(drafts: readonly Draft[], hasExplicitNeeds: boolean, diagnost
       `${String(parent.fields.text)}\n\nSeparate tasks follow for: ${subtasks.map(draftTitle).join('; ')}`.trim();
     children.delete(parent);
   }
+
   if (hasExplicitNeeds) return 'the file uses `needs`, so task numbers do not set the order';
   let previous: Draft[] = [];
   for (const draft of drafts) {

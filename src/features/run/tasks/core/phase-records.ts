@@ -21,6 +21,7 @@ export function readPhases(
 ): Draft[] {
   const reader = new RecordReader(diagnostics, options, lines);
   const positions = new Map<Draft, Phase>();
+
   for (const [position, value] of phases.entries()) {
     const line = lines.get(phases)?.[position] ?? 1;
     const phase = isRecord(value) ? value : {};
@@ -29,6 +30,7 @@ export function readPhases(
       reader.reject(line, 'a phase has no list of tasks', 'add `tasks` to it, or rename `phases` to `tasks` if each is one task');
       continue;
     }
+
     for (const name of Object.keys(phase)) {
       if (fieldMeaning(name)?.meaning === 'own') {
         diagnostics.problem(line, `\`${clip(name)}\` of a phase applies to no task`, 'move it to the tasks');
@@ -36,10 +38,12 @@ export function readPhases(
         reader.skip(`${name} of a phase`);
       }
     }
+
     const texts = (keys: readonly string[]): string[] => keys.map((name) => phase[name]).filter((one) => typeof one === 'string');
     const context = [`Part of: ${texts(NAME_KEYS)[0] ?? `Phase ${position + 1}`}`, ...texts(TEXT_KEYS)].join('\n\n');
     const [status = 'open'] = texts(['status']);
     const state = stateNamed(status, options.statuses) ?? 'open';
+
     const tasks = phase[key] as unknown[];
     for (const [i, task] of tasks.entries()) {
       // The status of a phase applies to the tasks that have none.
@@ -51,6 +55,7 @@ export function readPhases(
       positions.set(draft, [position]);
     }
   }
+
   const drafts = reader.finish();
   const getPhase = (draft: Draft): Phase | undefined =>
     positions.get(draft) ?? (draft.parent === null ? undefined : getPhase(draft.parent));

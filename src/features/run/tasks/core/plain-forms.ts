@@ -46,6 +46,7 @@ export function headingTasks({ blocks, lines }: Outline, isForced: boolean, diag
       sections.at(-1)!.push(block);
     }
   }
+
   const hasList = blocks.some((block) => block.kind === 'item');
   // No heading is marked as a task, so guess. The headings are not the tasks in these cases:
   // - There is a list, and there is only one heading, or a list item has attributes.
@@ -66,6 +67,7 @@ export function headingTasks({ blocks, lines }: Outline, isForced: boolean, diag
       );
     }
   }
+
   // When headings are the tasks, treat any remaining list as text.
   return result.map((block) => (block.kind === 'item' && block.level === 0 ? { ...block, kind: 'text' } : block));
 }
@@ -125,6 +127,7 @@ export function lineTasks({ blocks, lines }: Outline, isMarkdownFile: boolean, d
   const result: Block[] = [];
   // The latest list item that became a task itself, because no line introduced it.
   let lastBullet: Block | undefined;
+
   for (const block of blocks) {
     if (block.kind !== 'text' && block.kind !== 'item') {
       const last = result.at(-1);
@@ -132,6 +135,7 @@ export function lineTasks({ blocks, lines }: Outline, isMarkdownFile: boolean, d
       else result.push(block);
       continue;
     }
+
     for (let line = block.line; line <= block.end; line++) {
       const text = lines[line - 1]!;
       if (text.trim() === '') continue;
@@ -145,6 +149,7 @@ export function lineTasks({ blocks, lines }: Outline, isMarkdownFile: boolean, d
         result[result.length - 1] = { ...last, kind: 'item', end: line };
         continue;
       }
+
       const above = lines[line - 2] ?? '';
       const isWrapped = above.length >= WRAP_COLUMN_MIN && /^\p{Ll}/u.test(text) && /^\p{Lu}/u.test(last?.title ?? '');
       const isIndented = last !== undefined && indentWidth(text) > indentWidth(lines[last.line - 1]!) + 1;
@@ -159,6 +164,7 @@ export function lineTasks({ blocks, lines }: Outline, isMarkdownFile: boolean, d
       }
     }
   }
+
   const items = result.filter((block) => block.kind === 'item');
   if (
     isMarkdownFile &&

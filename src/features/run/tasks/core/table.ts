@@ -26,6 +26,7 @@ export function readTable(all: readonly Row[], options: ReadOptions, diagnostics
   const scores = rows.slice(0, PREAMBLE_ROWS_MAX).map(countKnownColumns);
   // The header is the first row with several known columns, or else the first row with only a title column.
   const at = scores.some((score) => score > 1) ? scores.findIndex((score) => score > 1) : scores.indexOf(1);
+
   const header = rows[at]?.cells.map((cell) => cell.trim());
   if (header === undefined) {
     const found = clip(rows[0]?.cells.join(', ') ?? '');
@@ -36,12 +37,14 @@ export function readTable(all: readonly Row[], options: ReadOptions, diagnostics
     );
     return [];
   }
+
   const missing = missingMappedColumn(header, options);
   if (missing !== undefined) {
     const what = `--column names \`${clip(missing)}\`, but the table has no such column`;
     diagnostics.problem(rows[at]!.line, what, `use one of ${clip(header.join(', '))}`);
     return [];
   }
+
   const names = header.map((cell) => standardHeader(cell, options));
   for (const { line } of rows.slice(0, at)) diagnostics.note(line, 'above the header row; left out');
   const reader = new RecordReader(diagnostics, options);
@@ -56,6 +59,7 @@ export function readTable(all: readonly Row[], options: ReadOptions, diagnostics
       reader.reject(line, what, 'put quotes around a value that contains the separator');
       continue;
     }
+
     const fields: Field[] = [];
     names.forEach((name, i) => {
       // Exports put an apostrophe before text that a spreadsheet would take for a formula.
@@ -74,10 +78,12 @@ export function readTable(all: readonly Row[], options: ReadOptions, diagnostics
         fields.push([name === '' ? `column ${i + 1}` : name, value]);
       }
     });
+
     const hasTitle = fields.some(([name, value]) => value !== '' && isHeader([name]));
     if (hasTitle) reader.addFields(fields, line);
     else diagnostics.note(line, 'the row has no title; left out');
   }
+
   return reader.finish();
 }
 

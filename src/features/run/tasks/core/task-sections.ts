@@ -68,12 +68,14 @@ export function taskSections(outline: Outline, isForced: boolean, diagnostics: D
   const labelled = hasStories ? stories : hasSteps ? tasks : findSections(outline.blocks, isTaskHeading);
   // Without labelled headings, take the headings that have acceptance criteria.
   const sections = labelled.length > 0 ? labelled : sectionsWithCriteria(outline);
+
   const sectionBlocks = new Set(sections.flatMap(({ blocks }) => blocks));
   const steps = boxesIn([...sectionBlocks]);
   const nonTaskCheckboxes = findNonTaskCheckboxes(outline, sectionBlocks, sections);
   const outsideTasks = outline.blocks.filter(
     (block) => !sectionBlocks.has(block) && !nonTaskCheckboxes.has(block) && boxesIn([block]).length > 0,
   );
+
   // The checkboxes are the tasks if there is no task section. Unless headings are forced, they are also the tasks if one inside a
   // section is explicitly a task, or if all of them lie outside sections that are not stories.
   const areAllOutside = steps.length === 0 && outsideTasks.length > 0 && !hasStories;
@@ -86,6 +88,7 @@ export function taskSections(outline: Outline, isForced: boolean, diagnostics: D
   const items = new Map(sections.map((section) => [section.heading, sectionToItem(section)]));
   const first = outline.blocks.findIndex((block) => items.has(block) || block === outsideTasks[0]);
   const ancestors = enclosingHeadings(outline.blocks, first);
+
   const reading =
     'the heading is read as one task, and its checkboxes as steps; to run each checkbox as a task, use --read-as checkboxes';
   for (const { line } of items.keys()) diagnostics.note(line, reading);
@@ -93,6 +96,7 @@ export function taskSections(outline: Outline, isForced: boolean, diagnostics: D
     diagnostics.note(line, 'checkboxes outside the task headings that are not read as tasks', end);
   }
   for (const { line } of outsideTasks) diagnostics.note(line, 'a checkbox outside the task headings is a task of its own');
+
   return outline.blocks.flatMap((block, i): Block | Block[] => {
     if (sectionBlocks.has(block) || nonTaskCheckboxes.has(block)) return [];
     // Sections above the first task, such as "Architecture", introduce all tasks. Turn them into text, so that they are added to

@@ -46,6 +46,7 @@ function readFields(draft: Draft, { id, needs, directory, claimsFrom }: Resolved
   const title = readTextField(fields.title, 'title', line, diagnostics).replace(/\s+/g, ' ').trim();
   let text = readTextField(fields.text, 'text', line, diagnostics);
   if (title === '') diagnostics.problem(line, `${name} has no title`, 'describe the task in `title`');
+
   // A title that is too long is shortened below, so its full version goes at the start of the text.
   const overlongTitle = title.length > TITLE_MAX ? title : '';
   // The context is the headings and the introduction that stand above the task in the task list.
@@ -61,6 +62,7 @@ function readFields(draft: Draft, { id, needs, directory, claimsFrom }: Resolved
   if (text.length > TEXT_MAX) {
     diagnostics.problem(line, `${name} has ${text.length} characters of text`, `keep it below ${TEXT_MAX}, or point to a file`);
   }
+
   const claims = readListField(fields.claims, 'claims', line, diagnostics).map((claim) => claimFromTop(claim, claimsFrom));
   for (const claim of claims) {
     const glob = compileGlob(claim);
@@ -71,12 +73,14 @@ function readFields(draft: Draft, { id, needs, directory, claimsFrom }: Resolved
       diagnostics.note(line, `\`${clip(claim)}\` is one claim; separate several with commas`);
     }
   }
+
   if (fields.given !== undefined && typeof fields.given !== 'boolean') {
     diagnostics.problem(line, `\`given\` of ${name} is neither true nor false`, 'leave it out');
   }
   const checks = readListField(fields.checks, 'checks', line, diagnostics).map((command) => checkFromTop(command, directory));
   const allow = readAllowField(fields.allow, line, diagnostics);
   const capabilities = readCapabilities(fields.capabilities, line, diagnostics);
+
   return {
     id,
     title: overlongTitle === '' ? title : `${title.slice(0, TITLE_MAX - 3)}...`,

@@ -106,11 +106,13 @@ class Drafting {
     const { repository, limits, passEnv, access, agents } = prepared;
     const places = repositoryPlaces(repository);
     const scopes = [...(prepared.scopes ?? []), ...agentScopes(this.#agent)];
+
     const stop = async (what: string, isImmediate: boolean, next: string): Promise<void> => {
       this.#stopReason ??= { kind: 'policy', what, details: [], next };
       if (isImmediate) this.#abort.abort();
     };
     const interrupt = (): void => void stop('drafting was interrupted', true, 'repeat the command to start again');
+
     createStateDirectory(places.home);
     await removeOrphanedRuns(repository, DRAFT_PREFIX);
     const watching = watchRun(places.haltRecord, run, [`run/${run}`, ...scopes], {
@@ -120,10 +122,12 @@ class Drafting {
     });
     signal?.addEventListener('abort', interrupt);
     if (signal?.aborted === true) interrupt();
+
     const onUsage = (_: unknown, usage: work.AgentUsage): Promise<void> => {
       this.#usage = usage;
       return this.#spending.record(usage.cost).catch(() => {}); // the total is recorded again at the end
     };
+
     let host: UnrecordedRun | null = null;
     try {
       host = await openUnrecordedRun(repository, run, { limits, passEnv, access, agents, scopes, onUsage });
@@ -154,10 +158,12 @@ class Drafting {
     const name = draftFileName(output.format);
     const text = draftingText(spec.text, output.format, prepared.checks.map(({ command }) => command)); // prettier-ignore
     const task: work.TaskSpec = { ...prepared.tasks[0]!, text, claims: [name] };
+
     const { path: workspace } = await table['work.workspace'](
       { run, repository, task: task.id, fence: 1, base, from: null, setup: null, sandbox },
       io,
     );
+
     // Remove the draft and specification paths first, because the repository may have files or links with the same names.
     await Promise.all([name, SPEC_FILE].map((file) => rm(join(workspace, file), { recursive: true, force: true })));
     await writeFile(join(workspace, SPEC_FILE), spec.text);
@@ -172,6 +178,7 @@ class Drafting {
       const budget = this.#spending.allot();
       const stopped = this.#stopReason ?? this.#timeProblem() ?? (budget.ok ? null : budget.problem);
       if (stopped !== null || !budget.ok) return { ...stopped!, details: errors };
+
       const fence = (this.#attempts += 1);
       onAttempt?.(fence, errors);
       const agent = {
@@ -190,6 +197,7 @@ class Drafting {
         budget: budget.value,
         sandbox,
       };
+
       const result = await this.#runAndCharge(() => table['work.agent'](payload, io)).catch(async (error: unknown) => {
         await this.#validateDraft(join(workspace, name)); // saves what an interrupted agent has written
         throw error;
@@ -198,6 +206,7 @@ class Drafting {
       const verdict = await this.#validateDraft(join(workspace, name));
       const fatal = this.#fatalProblem(result);
       if (fatal !== null) return fatal;
+
       // The model provider rate-limited the agent. Wait and try again, without counting a failed attempt.
       if (result.provider !== undefined) {
         const until = rateLimits.recordRateLimit(agent.name, result.provider.retryAfterMs, Math.floor(awakeNow())) ?? Infinity;
@@ -205,6 +214,7 @@ class Drafting {
         await sleep(until - awakeNow(), undefined, { signal: io.signal });
         continue;
       }
+
       // Do not accept the draft of an agent that failed, because it may be valid and yet incomplete.
       const failure = describeAgentFailure(result, run).split('\n')[0]!;
       if (failure === '' && verdict.ok) return verdict;
@@ -214,6 +224,7 @@ class Drafting {
         errors = [...errors, `the agent said: ${result.said}`];
       }
     }
+
     const what = `agent ${this.#agent.name} produced no valid task list in ${failures.length} attempt${failures.length === 1 ? '' : 's'}`;
     const next = this.#hasSavedDraft
       ? 'correct the draft and check it with skein plan, or try another agent'
