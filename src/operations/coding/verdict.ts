@@ -97,19 +97,19 @@ function decisionsField(tasks: RunView['tasks']): Pick<CodingVerdict, 'decisionR
 }
 
 /**
- * One ledger note for each running or finished attempt, keyed by task, attempt number (`fence`) and outcome. The notes contain no
- * text from a person or an agent.
+ * One ledger note for each running or finished attempt, keyed by task, attempt number and outcome. The notes contain no text
+ * from a person or an agent.
  */
 export function attemptNotes({ run, tasks }: RunView): Map<string, string> {
   const notes = new Map<string, string>();
   for (const [index, task] of tasks.entries()) {
     for (const attempt of task.attempts) {
-      const { fence, agent, automatic, editedBy, outcome } = attempt;
+      const { fence: attemptNumber, agent, automatic, editedBy, outcome } = attempt;
       if (outcome === 'running' && (attempt.lane ?? task).state !== 'working') continue;
       const editor = editedBy === undefined ? agent : 'a person';
       const who = automatic === true ? 'git' : editor;
       const what = outcome === 'running' ? 'started' : formatOutcome(task, attempt);
-      notes.set(`${index}/${fence}/${outcome}`, `run ${run.spec.run}, attempt ${fence} by ${who}: ${what}`);
+      notes.set(`${index}/${attemptNumber}/${outcome}`, `run ${run.spec.run}, attempt ${attemptNumber} by ${who}: ${what}`);
     }
   }
   return notes;

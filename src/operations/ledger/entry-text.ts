@@ -1,7 +1,7 @@
 /**
  * Formats the body of a ledger entry as one line of text for `skein explain`. Bodies have no type tag, so each shape is
  * recognized by its fields. An entry with `letter` is about a dead letter. An entry with `fence` is about an attempt at a task of
- * a run, and `fence` is the attempt's number.
+ * a run.
  */
 import { isRecord } from '../../core/kernel/copy.ts';
 import { formatFlowDecision } from './flow-text.ts';
@@ -25,9 +25,10 @@ export function formatEntry(kind: string, body: Body | null): string {
   if (kind === 'decision' && typeof body.pick === 'string') {
     return `${String(body.by)} asked to put ${body.pick.slice(0, 9)} on ${String(body.merge).slice(0, 9)}`;
   }
+  const { fence: attemptNumber } = body;
   if (kind === 'decision' && Array.isArray(body.conflicting)) {
     const place = body.conflicting.length === 0 ? 'with newer work' : `in ${body.conflicting.join(', ')}`;
-    return `attempt ${String(body.fence)} has a conflict ${place}`;
+    return `attempt ${String(attemptNumber)} has a conflict ${place}`;
   }
   if (kind === 'decision' && typeof body.merge === 'string' && typeof body.task === 'string') {
     return `${String(body.by)} asked to merge ${body.merge.slice(0, 9)}`;
@@ -47,9 +48,9 @@ export function formatEntry(kind: string, body: Body | null): string {
   if (kind === 'decision' && Array.isArray(body.expired) && typeof body.idle_ms === 'number') {
     return `idle states of ${String(body.agent)} deleted: ${body.expired.length}`;
   }
-  const isAttempt = typeof body.fence === 'number';
+  const isAttempt = typeof attemptNumber === 'number';
   const attemptText = isAttempt ? formatAttempt(kind, body) : null;
-  if (attemptText !== null) return `attempt ${String(body.fence)} ${attemptText}`;
+  if (attemptText !== null) return `attempt ${String(attemptNumber)} ${attemptText}`;
   // Leave out nested objects. They are configuration, which `skein status` shows.
   return formatFields(Object.entries(body).filter(([name, value]) => !HIDDEN_FIELDS.has(name) && !isRecord(value)));
 }

@@ -160,9 +160,7 @@ function isInputAbout({ input }: JournalInput, subject: string): boolean {
   }
 }
 
-/**
- * Whether an activity or timer key belongs to the task. Keys look like `agent/<task>/<fence>`, where `fence` numbers the attempt.
- */
+/** Whether an activity or timer key belongs to the task. Keys look like `agent/<task>/<attempt number>`. */
 function isKeyForTask(key: string, subject: string): boolean {
   return key.split('/')[1] === subject;
 }

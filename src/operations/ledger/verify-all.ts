@@ -4,8 +4,7 @@
  *
  * - A note is a checkpoint as signed text. Its `origin` identifies its ledger. The witness keeps the latest note of each ledger
  * in `logs`.
- * - The combined root is a Merkle root over all those notes, signed by the witness. The code calls it `fleet`, but it is
- * unrelated to a fleet of agents.
+ * - The combined root is a Merkle root over all those notes, signed by the witness.
  * - The combined checkpoint is the combined root together with the notes. It can be saved elsewhere to detect later tampering.
  */
 import { existsSync, readdirSync } from 'node:fs';
@@ -52,8 +51,8 @@ export function verifyAllLedgers(
   const saved = new Map<string, string>();
   if (against !== null) {
     const notes = splitNotes(against);
-    const fleet = notes.find((note) => note.startsWith(`${WITNESS_NAME}\n`));
-    if (fleet === undefined) {
+    const combinedRoot = notes.find((note) => note.startsWith(`${WITNESS_NAME}\n`));
+    if (combinedRoot === undefined) {
       return refuse({
         kind: 'usage',
         what: `the ${isContinued ? '--since' : '--against'} file is not a checkpoint of all ledgers`,
@@ -61,8 +60,8 @@ export function verifyAllLedgers(
         next: 'skein verify --all --checkpoint > checkpoint.txt',
       });
     }
-    for (const note of notes) if (note !== fleet) saved.set(parseNote(note)?.checkpoint.origin ?? '', note);
-    findings.push(...checkCombinedRoot(places, fleet, [...saved.values()], 'the saved checkpoint'));
+    for (const note of notes) if (note !== combinedRoot) saved.set(parseNote(note)?.checkpoint.origin ?? '', note);
+    findings.push(...checkCombinedRoot(places, combinedRoot, [...saved.values()], 'the saved checkpoint'));
     const witnessedOrigins = new Set(witnessState?.logs.map(({ origin }) => origin));
     for (const origin of saved.keys()) {
       if (!witnessedOrigins.has(origin)) {
@@ -88,9 +87,9 @@ export function verifyAllLedgers(
       own === undefined ? {} : { against: own, ...(isContinued && { since: 'against' }) },
     );
   });
-  const { fleet = null, logs = [] } = witnessState ?? {};
-  const checkpoint = fleet === null ? null : [fleet, ...logs.map(({ note }) => note)].join('\n');
-  const signed = fleet === null ? undefined : parseNote(fleet)?.checkpoint;
+  const { fleet: combinedRoot = null, logs = [] } = witnessState ?? {};
+  const checkpoint = combinedRoot === null ? null : [combinedRoot, ...logs.map(({ note }) => note)].join('\n');
+  const signed = combinedRoot === null ? undefined : parseNote(combinedRoot)?.checkpoint;
   const sound = findings.length === 0 && ledgers.every((one) => one.sound);
   return { ok: true, value: { sound, root: signed === undefined ? null : hex(signed.root), ledgers, findings, checkpoint } };
 }
@@ -188,12 +187,17 @@ export function storePathForOrigin(places: Places, origin: string): string {
 }
 
 /**
- * Checks that the combined root `fleet` is signed by the witness and covers exactly the checkpoints in `notes`. Returns the
+ * Checks that `combinedRoot` is signed by the witness and covers exactly the checkpoints in `notes`. Returns the
  * findings, in which `source` names where the root came from.
  */
-function checkCombinedRoot(places: Places, fleet: string | null, notes: readonly string[], source: string): readonly string[] {
-  if (fleet === null) return [];
-  const opened = openNote(fleet, keysBeside(places.witness), verifySignature, sha256);
+function checkCombinedRoot(
+  places: Places,
+  combinedRoot: string | null,
+  notes: readonly string[],
+  source: string,
+): readonly string[] {
+  if (combinedRoot === null) return [];
+  const opened = openNote(combinedRoot, keysBeside(places.witness), verifySignature, sha256);
   if (!opened.ok) return [`the combined root in ${source} is not signed by the witness: ${opened.detail}`];
   const all = fleetRoot(
     notes.flatMap((note) => parseNote(note)?.checkpoint ?? []),

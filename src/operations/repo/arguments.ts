@@ -205,7 +205,7 @@ const RULES: Readonly<Record<Method, Readonly<Record<string, OptionRule>>>> = {
   resetAgent: { name: text },
 };
 
-/** Returns a copy of `fleet` whose methods check their arguments against `RULES` first. */
+/** Returns a copy of `runs` whose methods check their arguments against `RULES` first. */
 export function withCheckedArguments(runs: Runs): Runs {
   const methods = Object.entries(RULES).map(([name, rules]) => {
     const method = runs[name as Method] as (...args: readonly unknown[]) => Promise<unknown>;

@@ -128,7 +128,7 @@ function createRuns(site: Site): Runs {
   const loadLedgers = () => import('./ledger-queries.ts');
   const loadRetention = () => import('./retention.ts');
   const loadReputation = () => import('../../features/run/history/reputation/reputation.ts');
-  const fleet = withCheckedArguments({
+  const runs = withCheckedArguments({
     repository,
     home: places.home,
 
@@ -182,6 +182,6 @@ function createRuns(site: Site): Runs {
     deadLetters: async (run) => (await loadLedgers()).readLetters(site, run),
     settleDeadLetter: async (run, key, action) => (await loadLedgers()).decideLetter(site, run, key, action),
   });
-  sites.set(fleet, site);
-  return fleet;
+  sites.set(runs, site);
+  return runs;
 }

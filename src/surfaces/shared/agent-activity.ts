@@ -8,9 +8,10 @@ import type { work } from '../../core/contracts/index.ts';
 import { RunTranscripts, type TranscriptEvent } from '../../features/run/history/transcripts.ts';
 import { clean, clip, type Style, symbol } from './terminal.ts';
 
-/** The current activity in one attempt at a task. `fence` is the attempt's number. */
+/** The current activity in one attempt at a task. */
 export interface Activity {
   readonly task: string;
+  /** The attempt's number. */
   readonly fence: number;
   readonly role: 'agent' | 'reviewer';
   /** The agent's latest tool call, denied tool call, retry or error. Null before the first one, and after the agent has ended. */
@@ -55,14 +56,16 @@ export class ActivityWatch {
       // An unchanged task without a running agent cannot have new events.
       if (tracked.record === task && !withRunningLanes(task).some(hasProcess)) continue;
       tracked.record = task;
-      for (const { fence, outcome } of task.attempts) {
-        const known = tracked.trackers.get(fence);
+      for (const { fence: attemptNumber, outcome } of task.attempts) {
+        const known = tracked.trackers.get(attemptNumber);
         if (known === null) continue;
         // The first poll skips the transcripts of attempts that have already ended.
         const isRead = !this.#isFirst || outcome === 'running';
-        const trackers = isRead ? (known ?? roles.map((role) => new Tracker({ task: id, fence, role }, this.#transcripts))) : [];
+        const trackers = isRead
+          ? (known ?? roles.map((role) => new Tracker({ task: id, fence: attemptNumber, role }, this.#transcripts)))
+          : [];
         for (const tracker of trackers) steps.push(tracker.read());
-        tracked.trackers.set(fence, outcome === 'running' ? trackers : null);
+        tracked.trackers.set(attemptNumber, outcome === 'running' ? trackers : null);
       }
     }
     const newSteps = this.#isFirst ? [] : steps.flat();
@@ -111,7 +114,7 @@ class Tracker {
   read(): AgentStep[] {
     const events = this.#read();
     this.hasEvents ||= events.length > 0;
-    const { task, fence, role } = this.activity;
+    const { task, fence: attemptNumber, role } = this.activity;
     const lastPlain = events.findLast(({ type }) => type === 'stdout' || type === 'stderr');
     return events.flatMap((event) => {
       if (event.type === 'end') this.activity = { ...this.activity, doing: null };
@@ -121,7 +124,7 @@ class Tracker {
       // `\p{Cs}` removes half of a surrogate pair that the cut has split.
       const text = line.length > TEXT_MAX ? `${line.slice(0, TEXT_MAX - 3).replace(/\p{Cs}$/u, '')}...` : line;
       this.#updateActivity(event, text);
-      return [{ task, fence, role, kind: event.type, tool: event.tool ?? null, text }];
+      return [{ task, fence: attemptNumber, role, kind: event.type, tool: event.tool ?? null, text }];
     });
   }
 

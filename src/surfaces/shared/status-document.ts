@@ -74,17 +74,16 @@ function withIsoTime(halt: HaltRow): object {
   return { ...halt, at: iso(halt.at) };
 }
 
-/**
- * For each task that has not landed: what its agent is doing now (`doing`), or else the agent's last message (`said`). `fence` is
- * the number of the attempt.
- */
+/** For each task that has not landed: what its agent is doing now (`doing`), or else the agent's last message (`said`). */
 function agentActivities(repository: string, { reading: { view, state } }: RunStatus): Activity[] {
   const watch = new ActivityWatch(repository, view.run.spec.run);
   watch.poll(view);
   return view.tasks.flatMap((task): Activity[] => {
     const activity = watch.forTask(task);
     if (activity !== null) return [state === 'live' ? activity : { ...activity, doing: null }];
-    const { fence = 0, said = '' } = task.attempts.at(-1) ?? {};
-    return task.state === 'landed' || said === '' ? [] : [{ task: task.spec.id, fence, role: 'agent', doing: null, said }];
+    const { fence: attemptNumber = 0, said = '' } = task.attempts.at(-1) ?? {};
+    return task.state === 'landed' || said === ''
+      ? []
+      : [{ task: task.spec.id, fence: attemptNumber, role: 'agent', doing: null, said }];
   });
 }

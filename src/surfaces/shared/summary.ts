@@ -3,7 +3,7 @@
  * document of a plan. Unknown figures are reported as `unknown`, not estimated. `schema.ts` describes the fields.
  *
  * A task is `given` if the user wrote it, as opposed to one that Skein found with a goal. The task state `open` means that it has
- * no attempts left. An attempt's `fence` is its number, and `said` is the agent's last message.
+ * no attempts left. An attempt's `said` is the agent's last message.
  */
 import { shellWord } from '../../core/kernel/shell-quote.ts';
 import { liftCommand, formatHalt } from '../../operations/halt-text.ts';
@@ -476,8 +476,8 @@ function costFields({ unknownAttempts, ...known }: RunCost): Omit<RunSummary['co
 }
 
 /** An attempt's cost, or null if it is unknown. It is 0 until the agent's process starts, and then what the agent has reported. */
-export function attemptCost(task: work.TaskRecord, { fence, cost, endedAt }: work.AttemptRecord): number | null {
-  const { state, metered } = progressOf(task, fence) ?? {};
+export function attemptCost(task: work.TaskRecord, { fence: attemptNumber, cost, endedAt }: work.AttemptRecord): number | null {
+  const { state, metered } = progressOf(task, attemptNumber) ?? {};
   if (state === 'working') return cost ?? metered?.cost ?? null;
   return state === 'preparing' && endedAt === null ? 0 : cost;
 }

@@ -156,12 +156,12 @@ function failureEvent({ agent, took, failed, gave_up: final, attempt, detail }: 
 }
 
 /**
- * Describes the hold, approval or rejection of a change in a run. `fence` is the attempt number. A change that was `refused` by a
- * person (`by`) is a rejection, and any other refused change is a failure.
+ * Describes the hold, approval or rejection of a change in a run. A change that was `refused` by a person (`by`) is a rejection,
+ * and any other refused change is a failure.
  */
 function taskEvent(body: Body): LedgerEvent | null {
-  const { task, fence, held, approved, refused, by, agent } = body;
-  if (typeof task !== 'string' || typeof fence !== 'number') return null;
+  const { task, fence: attemptNumber, held, approved, refused, by, agent } = body;
+  if (typeof task !== 'string' || typeof attemptNumber !== 'number') return null;
   const subject = `task ${task}`;
   const text = `Task ${displayValue(task)}, ${displayValue(formatEntry('decision', body))}.`;
   if (Array.isArray(held)) return { kind: 'approval-request', text, subject };
@@ -171,7 +171,7 @@ function taskEvent(body: Body): LedgerEvent | null {
   const rules = refused.length === 0 ? '' : ` (${displayValue(refused.map((rule) => ruleName(String(rule))).join(', '))})`;
   return {
     kind: 'failure',
-    text: `Attempt ${fence} of ${displayValue(agent)} at task ${displayValue(task)} did not pass${rules}.`,
+    text: `Attempt ${attemptNumber} of ${displayValue(agent)} at task ${displayValue(task)} did not pass${rules}.`,
     group: subject,
   };
 }

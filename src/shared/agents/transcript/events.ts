@@ -41,6 +41,7 @@ export interface TranscriptEvent extends TranscriptEntry {
 
 export interface TranscriptKey {
   readonly task: string;
+  /** The attempt's number. */
   readonly fence: number;
   readonly role?: 'agent' | 'reviewer' | 'reproduction' | undefined;
 }
@@ -49,13 +50,16 @@ export function transcriptDirectory(places: Places, run: string): string {
   return join(places.runDirectory(run), 'transcripts');
 }
 
-/** Returns the path `<task>.<fence>.jsonl` or `<task>.<fence>.reviewer.jsonl`, where `fence` is the attempt's fencing token. */
-export function transcriptPath(places: Places, run: string, { task, fence, role }: TranscriptKey): string {
-  return join(transcriptDirectory(places, run), `${taskSlug(task)}.${fence}${role === 'reviewer' ? '.reviewer' : ''}.jsonl`);
+/** Returns the path `<task>.<attempt number>.jsonl` or `<task>.<attempt number>.reviewer.jsonl`. */
+export function transcriptPath(places: Places, run: string, { task, fence: attemptNumber, role }: TranscriptKey): string {
+  return join(
+    transcriptDirectory(places, run),
+    `${taskSlug(task)}.${attemptNumber}${role === 'reviewer' ? '.reviewer' : ''}.jsonl`,
+  );
 }
 
 /** Parses a file name made by `transcriptPath`. The task is returned as its slug. Returns null for any other file. */
 export function parseTranscriptName(name: string): { slug: string; fence: number; role: 'agent' | 'reviewer' } | null {
-  const [, slug, fence, reviewer] = /^([a-z0-9_-]+)\.(\d{1,15})(\.reviewer)?\.jsonl$/.exec(name) ?? [];
-  return slug === undefined ? null : { slug, fence: Number(fence), role: reviewer === undefined ? 'agent' : 'reviewer' };
+  const [, slug, attemptNumber, reviewer] = /^([a-z0-9_-]+)\.(\d{1,15})(\.reviewer)?\.jsonl$/.exec(name) ?? [];
+  return slug === undefined ? null : { slug, fence: Number(attemptNumber), role: reviewer === undefined ? 'agent' : 'reviewer' };
 }

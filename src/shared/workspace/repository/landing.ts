@@ -27,9 +27,10 @@ export interface LandOptions {
   readonly checkpoint?: (step: LandStep) => void | Promise<void>;
 }
 
-/** A task's commit on the run's branch. `fence` is the fencing token of the attempt that made the change. */
+/** A task's commit on the run's branch. */
 export interface Landing {
   readonly task: string;
+  /** The number of the attempt that made the change. */
   readonly fence: number;
   readonly commit: string;
   /** The commit's `Skein-Run` trailer, needed because task ids repeat between runs. */
@@ -173,7 +174,8 @@ async function resolveMovedBranch(
 }
 
 /**
- * Reads from a run's branch what has landed, oldest first: the commits since its base with a `Skein-Task: <id> <fence>` trailer.
+ * Reads from a run's branch what has landed, oldest first: the commits since its base with a
+ * `Skein-Task: <id> <attempt number>` trailer.
  */
 export async function recoverLandings(io: GitIo, top: string, run: string): Promise<readonly Landing[]> {
   const repository = await repositoryAt(io, top);
@@ -225,6 +227,8 @@ export async function readLog(io: GitIo, repository: Repository, range: readonly
 
 /** Returns the landing that a commit's trailers describe, as a list of one, or an empty list if no task created the commit. */
 export function parseLanding({ commit, message }: LoggedCommit): readonly Landing[] {
-  const [, task, fence] = /^(.+) (\d+)$/.exec(trailers(message, 'Skein-Task').at(-1) ?? '') ?? [];
-  return task === undefined ? [] : [{ task, fence: Number(fence), commit, run: trailers(message, 'Skein-Run').at(-1) ?? '' }];
+  const [, task, attemptNumber] = /^(.+) (\d+)$/.exec(trailers(message, 'Skein-Task').at(-1) ?? '') ?? [];
+  return task === undefined
+    ? []
+    : [{ task, fence: Number(attemptNumber), commit, run: trailers(message, 'Skein-Run').at(-1) ?? '' }];
 }

@@ -29,17 +29,19 @@ export function taskDirectory(places: Places, run: string, task: string): string
 }
 
 /**
- * The directory that earlier releases created for each attempt, named after its fencing token (`fence`). A run that was stopped
- * under such a release still refers to these paths.
+ * The directory that earlier releases created for each attempt, named after its number. A run that was stopped under such a
+ * release still refers to these paths.
  */
-export function attemptDirectory(places: Places, run: string, task: string, fence: number): string {
-  return join(places.workspaces(run), `${taskSlug(task)}-${fence}`);
+export function attemptDirectory(places: Places, run: string, task: string, attemptNumber: number): string {
+  return join(places.workspaces(run), `${taskSlug(task)}-${attemptNumber}`);
 }
 
 export const runtimeGitPath = (places: Places, run: string): string => join(places.workspaces(run), 'runtime.git');
 /** The ref that keeps the commit with an attempt's change. */
-export const changeRef = (run: string, task: string, fence: number): string => `refs/skein/${run}/${taskSlug(task)}/${fence}`;
-export const composedRef = (run: string, task: string, fence: number): string => `${changeRef(run, task, fence)}-composed`;
+export const changeRef = (run: string, task: string, attemptNumber: number): string =>
+  `refs/skein/${run}/${taskSlug(task)}/${attemptNumber}`;
+export const composedRef = (run: string, task: string, attemptNumber: number): string =>
+  `${changeRef(run, task, attemptNumber)}-composed`;
 /** The ref that claims a run's number and points to its base commit. */
 export const baseRef = (run: string): string => `refs/skein/base/${run}`;
 export const runBranchRef = (run: string): string => `refs/heads/skein/${run}`;

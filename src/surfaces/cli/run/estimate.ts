@@ -1,7 +1,6 @@
 /**
  * Estimates a run that has tasks but no agent, by simulating it. The code and the JSON output call this a *rehearsal*. It reports
- * the expected time, attempts and cost, with every assumption. The text says "would", because nothing was run. `fleet` here is
- * the handle to all runs of the repository.
+ * the expected time, attempts and cost, with every assumption. The text says "would", because nothing was run.
  */
 import type { Problem } from '../../../platform/index.ts';
 import type { Rehearsal } from '../../../features/run/index.ts';
@@ -18,7 +17,7 @@ const RECENT_RUNS_MAX = 5; // recent runs to search for measured check durations
  * Simulates the run. Returns null if it has no tasks, or too many to simulate. Also returns null if the run has an agent that may
  * work on any task. (An agent's `only` restricts it to the tasks of one goal.)
  */
-export async function estimateRun({ fleet, prepared, file }: PreparedRun): Promise<RehearsalDocument | null> {
+export async function estimateRun({ fleet: runs, prepared, file }: PreparedRun): Promise<RehearsalDocument | null> {
   const { agents, tasks } = prepared.spec;
   if (tasks.length === 0 || agents.some((agent) => agent.only === null)) return null;
   // Imported on demand, so that a run with an agent does not load it.
@@ -28,14 +27,14 @@ export async function estimateRun({ fleet, prepared, file }: PreparedRun): Promi
     typeof price === 'number' ? [Math.round(price * 1e6)] : [],
   );
   const attemptPrice = prices.length === 0 ? null : { low: Math.min(...prices), high: Math.max(...prices) };
-  const simulated = rehearse(prepared, await recentCheckDurations(fleet), { ...REHEARSAL_MODEL, attemptPrice });
+  const simulated = rehearse(prepared, await recentCheckDurations(runs), { ...REHEARSAL_MODEL, attemptPrice });
   return simulated.ok ? estimateDocument(simulated.rehearsal) : null;
 }
 
 /** The duration of each check in milliseconds, from the baseline of the newest run that has one. */
-async function recentCheckDurations(fleet: PreparedRun['fleet']): Promise<Record<string, number>> {
-  for (const { run } of (await fleet.list()).slice(0, RECENT_RUNS_MAX)) {
-    const found = await fleet.read(run);
+async function recentCheckDurations(runs: PreparedRun['fleet']): Promise<Record<string, number>> {
+  for (const { run } of (await runs.list()).slice(0, RECENT_RUNS_MAX)) {
+    const found = await runs.read(run);
     const verdicts = found.ok ? (found.value.view.run.baseline?.verdicts ?? []) : [];
     if (verdicts.length > 0) return Object.fromEntries(verdicts.map(({ check, durationMs }) => [check, durationMs]));
   }

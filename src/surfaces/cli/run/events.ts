@@ -1,6 +1,6 @@
 /**
  * Converts the difference between two committed states of a run (`RunView`) into JSON events, which go to stderr when it is not a
- * terminal. An attempt is identified by its task and its `fence`, a number that increases with each attempt.
+ * terminal.
  */
 import { estimateFlag } from '../../../core/kernel/cost-estimate.ts';
 import type { Prepared, RunNews, RunView } from '../../../features/run/index.ts';
@@ -56,7 +56,7 @@ export function newsEvent(news: Exclude<RunNews, { kind: 'progress' }>): EventBo
  * attempt. If `events` has no such event, because the attempt started earlier, the step goes first.
  */
 export function withSteps(events: readonly EventBody[], steps: readonly AgentStep[]): EventBody[] {
-  const attemptKey = ({ task, fence }: { task: string; fence: number }): string => `${fence}/${task}`;
+  const attemptKey = ({ task, fence: attemptNumber }: { task: string; fence: number }): string => `${attemptNumber}/${task}`;
   const stepsAfterStart = new Map(
     events.flatMap((event) => (event.type === 'attempt-started' ? [[attemptKey(event), [] as EventBody[]]] : [])),
   );
@@ -124,18 +124,20 @@ export function eventsBetween(before: RunView | null, after: RunView): EventBody
     const known = new Map((old?.attempts ?? []).map((attempt) => [attempt.fence, attempt]));
     for (const attempt of byNumber(task.attempts)) {
       // `tier` is the level of escalation: 1 for a first attempt, 2 for the same agent again, and 3 for a fresh agent.
-      const { fence, agent, tier, outcome, role, isCandidate, resolves } = attempt;
+      const { fence: attemptNumber, agent, tier, outcome, role, isCandidate, resolves } = attempt;
       const purpose = {
         ...(resolves === undefined ? {} : { resolves }),
         ...(role === undefined ? {} : { role }),
         ...(isCandidate === true ? { candidate: isCandidate } : {}),
       };
-      if (!known.has(fence)) events.push({ type: 'attempt-started', task: task.spec.id, fence, agent, tier, ...purpose });
-      if (outcome !== 'running' && (known.get(fence)?.outcome ?? 'running') === 'running') {
+      if (!known.has(attemptNumber)) {
+        events.push({ type: 'attempt-started', task: task.spec.id, fence: attemptNumber, agent, tier, ...purpose });
+      }
+      if (outcome !== 'running' && (known.get(attemptNumber)?.outcome ?? 'running') === 'running') {
         events.push({
           type: 'attempt-ended',
           task: task.spec.id,
-          fence,
+          fence: attemptNumber,
           agent,
           outcome,
           ...conflictField(attempt),

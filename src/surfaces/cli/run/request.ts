@@ -30,8 +30,8 @@ export async function prepareRunFromFlags(
 ): Promise<Outcome<PreparedRun>> {
   const opened = await surface.openRuns(surface.cwd);
   if (!opened.ok) return opened;
-  const fleet = opened.value;
-  const read = await skeinFile(fleet.repository);
+  const runs = opened.value;
+  const read = await skeinFile(runs.repository);
   if (!read.ok) return read;
   const file = read.value;
   const settings = resolveSettings(flags, surface.env, file);
@@ -41,16 +41,16 @@ export async function prepareRunFromFlags(
   const packs = hasTasks && flags.all('goal').length === 0 ? [] : await surface.packs();
   const given = buildRunRequest(surface.cwd, flags, surface.env, file, settings.value, packs);
   if (!given.ok) return given;
-  const configured = file.directory === undefined ? {} : { directory: resolve(fleet.repository, file.directory) };
+  const configured = file.directory === undefined ? {} : { directory: resolve(runs.repository, file.directory) };
   const images = flags.all('attach');
   const request = await withGoalModules(
     { ...configured, ...given.value, images },
-    { cwd: surface.cwd, repository: fleet.repository },
+    { cwd: surface.cwd, repository: runs.repository },
   );
   if (!request.ok) return request;
-  let prepared = await fleet.prepare(withoutAgents ? { ...request.value, agents: [] } : request.value);
+  let prepared = await runs.prepare(withoutAgents ? { ...request.value, agents: [] } : request.value);
   if (prepared.ok && (await wantsReproduction(request.value, prepared.value, surface, mayAsk))) {
-    prepared = await fleet.prepare({ ...request.value, reproduce: true });
+    prepared = await runs.prepare({ ...request.value, reproduce: true });
   }
   if (!prepared.ok) return prepared;
   const { agents, agentsDefined } = request.value;
@@ -59,5 +59,5 @@ export async function prepareRunFromFlags(
     ...agentsDefined,
   ]);
   if (!limitCheck.ok) return limitCheck;
-  return { ok: true, value: { fleet, prepared: prepared.value, settings: settings.value, file } };
+  return { ok: true, value: { fleet: runs, prepared: prepared.value, settings: settings.value, file } };
 }

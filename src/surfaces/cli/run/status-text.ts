@@ -109,9 +109,9 @@ function formatAttemptCost(task: work.TaskRecord, attempt: work.AttemptRecord): 
  * Renders a run in sections: tasks, agents, processes, alerts, cost, usage by agent, and disk. Empty ones are left out.
  *
  * `reading.state` is `live` if the run's process answered, and `stored` if the run was read from disk. `agents` says what each
- * working agent is doing now. An attempt is shown as `task#fence`, where `fence` increases with each attempt. The array passed to
- * `table` lists the columns to narrow if it is too wide. `landed` has the tasks that are on the user's branch, and `listed` those
- * whose question or failure has been shown already. Many finished tasks are collapsed, unless `listsAll` is set.
+ * working agent is doing now. An attempt is shown as `task#number`. The array passed to `table` lists the columns to narrow if it
+ * is too wide. `landed` has the tasks that are on the user's branch, and `listed` those whose question or failure has been shown
+ * already. Many finished tasks are collapsed, unless `listsAll` is set.
  */
 export function statusText(
   { reading, summary }: RunStatus,

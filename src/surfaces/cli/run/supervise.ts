@@ -161,8 +161,7 @@ async function followUntilEnd(
  * Follows a run to its end, saves its HTML report, prints its summary and returns its exit code. It also exports the run's trace,
  * and sends notifications to the target in `SKEIN_NOTIFY`.
  *
- * `options.fleet` is the handle to all runs of the repository. With `failOnOpen`, failing checks and the unfinished tasks that
- * Skein found affect the exit code too.
+ * With `failOnOpen`, failing checks and the unfinished tasks that Skein found affect the exit code too.
  */
 export async function superviseRun(
   live: LiveRun,
@@ -170,13 +169,14 @@ export async function superviseRun(
   surface: Surface,
   options: { fleet: Runs; json: boolean; failOnOpen: boolean; agentsFound: Prepared['agentsFound']; notes: readonly string[] },
 ): Promise<ExitCode> {
+  const { fleet: runs } = options;
   const exportTrace = traceSession(live.view(), surface);
   const target = surface.env['SKEIN_NOTIFY'] ?? '';
-  const notifier = target === '' ? null : new Notifier(options.fleet.repository, live.run, target);
+  const notifier = target === '' ? null : new Notifier(runs.repository, live.run, target);
   if (notifier !== null) live.onChange((changed) => notifier.update(changed));
   let view: RunView;
   try {
-    view = await display.follow(live, new ActivityWatch(options.fleet.repository, live.run));
+    view = await display.follow(live, new ActivityWatch(runs.repository, live.run));
   } catch (error) {
     const what = `run ${live.run} failed: ${(error as Error).message}`;
     const next = `finished changes are kept; continue with skein resume ${live.run}`;
@@ -184,12 +184,12 @@ export async function superviseRun(
   }
   const { failOnOpen, agentsFound } = options;
   const workingTreeChanges = (await live.meanwhile()).map((change) => `changed in your working tree during the run: ${change}`);
-  const activeHalts = view.run.phase === 'stopped' ? await options.fleet.halts() : null;
+  const activeHalts = view.run.phase === 'stopped' ? await runs.halts() : null;
   const halts = activeHalts?.ok === true ? activeHalts.value : [];
   notifier?.update(view);
   const notes = [
     ...options.notes,
-    ...(notifier === null ? [] : await closeNotifier(notifier, options.fleet, live.run)),
+    ...(notifier === null ? [] : await closeNotifier(notifier, runs, live.run)),
     ...uncheckedWarning(view),
     ...workingTreeChanges,
     ...(await exportTrace(view)),
@@ -201,10 +201,10 @@ export async function superviseRun(
     ...common,
     interrupted: false,
     halts,
-    sizes: await readChangeSizes(options.fleet.repository, view),
-    dismissed: await dismissedTasks(options.fleet.repository, view),
+    sizes: await readChangeSizes(runs.repository, view),
+    dismissed: await dismissedTasks(runs.repository, view),
   });
-  const savedReport = await keepReport(options.fleet, ended, view, surface);
+  const savedReport = await keepReport(runs, ended, view, surface);
   const summary = {
     ...ended,
     report: savedReport.path,

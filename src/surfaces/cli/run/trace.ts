@@ -17,8 +17,7 @@ const FAILURES: ReadonlySet<string> = new Set(['refused', 'conflict', 'agent-fai
 export function traceSession(first: RunView, surface: Surface): (last: RunView) => Promise<string[]> {
   const isResumed = first.run.sittings > 1;
   const startedAt = isResumed ? surface.now() : first.run.startedAt;
-  // The attempts that ended in earlier sessions, by task. They are left out of this trace. `fence` identifies an attempt within
-  // its task.
+  // The attempts that ended in earlier sessions, by task. They are left out of this trace.
   const earlier = new Map(first.tasks.map(({ spec, attempts }) => [spec.id, attempts.filter(({ endedAt }) => endedAt !== null)]));
   return async ({ run, tasks }) => {
     const warnings: string[] = [];
@@ -38,7 +37,7 @@ export function traceSession(first: RunView, surface: Surface): (last: RunView) 
     let unflushed = 0;
     for (const task of tasks) {
       const known = isResumed ? (earlier.get(task.spec.id) ?? []) : [];
-      const attempts = task.attempts.filter(({ fence }) => !known.some((one) => one.fence === fence));
+      const attempts = task.attempts.filter(({ fence: attemptNumber }) => !known.some((one) => one.fence === attemptNumber));
       if (attempts.length > 0) traceTask(root, task, attempts, endedAt);
       if ((unflushed += 1 + attempts.length) < FLUSH_SPANS) continue;
       const before = warnings.length;
@@ -56,12 +55,12 @@ function traceTask(root: Span, { spec, state }: work.TaskRecord, attempts: reado
   if (task === null) return;
   task.set({ 'skein.task.id': spec.id, 'skein.task.state': state });
   if (state === 'open' || state === 'failed') task.fail(state, 'the task is not done');
-  for (const { agent, fence, outcome, cost, violations, startedAt, endedAt } of attempts) {
+  for (const { agent, fence: attemptNumber, outcome, cost, violations, startedAt, endedAt } of attempts) {
     const span = startSpan(`invoke_agent ${agent}`, 'internal', task.context, startedAt);
     span?.set({
       'gen_ai.operation.name': 'invoke_agent',
       'gen_ai.agent.name': agent,
-      'skein.attempt': fence,
+      'skein.attempt': attemptNumber,
       'skein.outcome': outcome,
       'skein.usage.usd': cost === null ? undefined : cost / MICROS_PER_USD,
     });

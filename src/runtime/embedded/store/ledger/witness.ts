@@ -30,7 +30,7 @@ export const WITNESS_NAME = 'skein/witness';
  *
  * - `log` has the newest countersigned note of each ledger.
  * - `split` has each pair of conflicting notes, as evidence.
- * - `fleet` has one note with the root over all rows of `log`. Here "fleet" means all of these ledgers.
+ * - `fleet` has one note with the combined root over all rows of `log`.
  */
 const TABLES = `
 CREATE TABLE log (origin TEXT PRIMARY KEY, name TEXT NOT NULL, note TEXT NOT NULL) STRICT, WITHOUT ROWID;
@@ -162,11 +162,11 @@ export function readWitness(path: string): WitnessReading | null {
     checkFormat(database, path);
     // The file exists before the transaction that creates its tables has committed.
     if (database.prepare('SELECT 1 FROM sqlite_schema').get() === undefined) return null;
-    const fleet = database.prepare('SELECT note FROM fleet').get();
+    const combinedRoot = database.prepare('SELECT note FROM fleet').get();
     return {
       logs: database.prepare('SELECT origin, name, note FROM log ORDER BY name').all() as unknown as WitnessReading['logs'],
       splits: database.prepare('SELECT origin, detail FROM split').all() as unknown as WitnessReading['splits'],
-      fleet: fleet === undefined ? null : String(fleet['note']),
+      fleet: combinedRoot === undefined ? null : String(combinedRoot['note']),
     };
   });
 }

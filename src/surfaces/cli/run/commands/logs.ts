@@ -1,8 +1,6 @@
 /**
  * `skein logs [run] [task] [--follow]`: prints the transcripts of a run's agents. If the argument names a fleet or flow instead,
  * the command is passed on to `printLogs`. It only reads files, so it works from any terminal.
- *
- * An attempt is identified by its task and its `fence`, a number that increases with each attempt.
  */
 import type { Runs } from '../../../../operations/repo/index.ts';
 import { chosenRun, newestRunWithTask, runNumber, completeTaskIds } from '../../../../operations/run-names.ts';
@@ -150,8 +148,8 @@ async function* attemptsSoFar(
   const rebuildTranscript = storedOutput(repository, view);
   for (const task of view.tasks.filter(({ spec }) => wanted === null || spec.id === wanted)) {
     for (const attempt of byNumber(task.attempts)) {
-      const { fence, agent } = attempt;
-      const key = { task: task.spec.id, fence };
+      const { fence: attemptNumber, agent } = attempt;
+      const key = { task: task.spec.id, fence: attemptNumber };
       const isRunning = attempt.outcome === 'running' && state === 'live';
       // An attempt that is stored as running was interrupted if no process has the run open.
       const outcome = attempt.outcome === 'running' && !isRunning ? 'interrupted' : attempt.outcome;
@@ -206,11 +204,11 @@ function documentPrinter({ stdout }: Surface, run: string, task: string | null):
 /** For `--json --follow`: writes one JSON line per event. */
 function linePrinter(surface: Surface, run: string): Printer {
   return {
-    attempt: ({ task, fence, role, agent, events, note }) => {
+    attempt: ({ task, fence: attemptNumber, role, agent, events, note }) => {
       const eventsWithNote =
         note === null ? events : [...events, { at: events.at(-1)?.at ?? surface.now(), type: 'truncated' as const, text: note }];
       const line = (event: TranscriptEvent): string =>
-        `${JSON.stringify({ schema: 'skein.log-event.v1', run, task, fence, role, agent, ...withIsoTime(event) })}\n`;
+        `${JSON.stringify({ schema: 'skein.log-event.v1', run, task, fence: attemptNumber, role, agent, ...withIsoTime(event) })}\n`;
       surface.stdout.write(eventsWithNote.map(line).join(''));
     },
     end: () => {},
@@ -222,17 +220,17 @@ function textPrinter(surface: Surface, { reading, task: wanted }: Selection, ful
   const startTimes = new Map<string, number>();
   let currentKey = '';
   return {
-    attempt: ({ task, fence, role, agent, outcome, events, note }) => {
+    attempt: ({ task, fence: attemptNumber, role, agent, outcome, events, note }) => {
       const style = streamStyle(surface, surface.stdout);
-      const key = `${role}/${fence}/${task}`;
+      const key = `${role}/${attemptNumber}/${task}`;
       const since = startTimes.get(key) ?? events[0]?.at;
       if (since !== undefined) startTimes.set(key, since);
       // With `--follow`, an attempt that started after the run was read has no record here.
       const { attempts = [] } = reading.view.tasks.find(({ spec }) => spec.id === task) ?? {};
-      const record = attempts.find((attempt) => attempt.fence === fence);
+      const record = attempts.find((attempt) => attempt.fence === attemptNumber);
       const parts = [agent, record === undefined ? '' : attemptRole(record, attempts), outcomeText(outcome ?? '', record?.role)];
       const about = role === 'reviewer' ? `reviewer ${agent}` : parts.filter((part) => part !== '').join('  ');
-      const heading = `${style.paint('strong', `${clean(task)}#${fence}`)}  ${style.paint('dim', clean(about).trimEnd())}`;
+      const heading = `${style.paint('strong', `${clean(task)}#${attemptNumber}`)}  ${style.paint('dim', clean(about).trimEnd())}`;
       const lines = [
         ...(key === currentKey ? [] : currentKey === '' ? [heading] : ['', heading]),
         ...events.flatMap((event) => eventLines(event, since!, full, style)),

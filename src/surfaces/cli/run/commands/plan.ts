@@ -22,11 +22,11 @@ export async function planCommand(flags: Parsed, surface: Surface): Promise<Exit
     });
   }
   const ready = unwrap(await prepareRunFromFlags(flags, surface));
-  const { fleet, prepared, settings } = ready;
+  const { fleet: runs, prepared, settings } = ready;
   // If the tasks have no agent yet, add an estimate from a simulation of the run.
   const rehearsal = await estimateRun(ready);
   const document = {
-    ...planDocument(prepared, fleet.repository, surface.versions),
+    ...planDocument(prepared, runs.repository, surface.versions),
     id: planId(prepared),
     ...(rehearsal === null ? {} : { rehearsal }),
   };

@@ -14,7 +14,7 @@ export async function runCommand(flags: Parsed, surface: Surface): Promise<ExitC
   const json = wantsJson(surface, flags.on('json'));
   const ready = await prepareRunFromFlags(flags, surface, { mayAsk: !json && flags.text('plan') === null });
   if (!ready.ok) return failUnprepared(flags, ready.problem, surface, json);
-  const { fleet, prepared, settings } = ready.value;
+  const { fleet: runs, prepared, settings } = ready.value;
   const missingAgent = missingAgentProblem(prepared, flags);
   if (missingAgent !== null) return failWithEstimate(ready.value, missingAgent, surface, json);
 
@@ -29,9 +29,9 @@ export async function runCommand(flags: Parsed, surface: Surface): Promise<ExitC
   const display = createRunDisplay(surface, json);
   display.plan(prepared);
   const request = { by: surface.env['SKEIN_ON_BEHALF_OF'], id: flags.text('id') ?? undefined };
-  const live = unwrap(await fleet.start(prepared, { record: flags.on('record'), listen: flags.number('listen'), ...request }));
+  const live = unwrap(await runs.start(prepared, { record: flags.on('record'), listen: flags.number('listen'), ...request }));
   const { agentsFound, notes } = prepared;
-  return superviseRun(live, display, surface, { fleet, json, failOnOpen: settings.failOnOpen, agentsFound, notes });
+  return superviseRun(live, display, surface, { fleet: runs, json, failOnOpen: settings.failOnOpen, agentsFound, notes });
 }
 
 /**

@@ -56,8 +56,8 @@ export const CODING_AGENT_ROUTES: readonly Route[] = [
     role: 'viewer',
     response: Type.Object({ items: Type.Array(CodingAgent), unreadable: Type.Array(Text) }),
     async handle({ context }) {
-      const fleet = await context.repository();
-      const { agents, unreadable } = fleet === null ? { agents: [], unreadable: [] } : unwrap(await fleet.agents());
+      const runs = await context.repository();
+      const { agents, unreadable } = runs === null ? { agents: [], unreadable: [] } : unwrap(await runs.agents());
       const items = agents.map((agent) => ({ ...agent, resetAt: agent.resetAt === null ? null : iso(agent.resetAt) }));
       return { items, unreadable };
     },

@@ -3,8 +3,7 @@
  * the run. *Landing a run* brings its commits to the user's checked-out branch.
  *
  * Replying, approving, rejecting and landing may have to open the run and execute its checks, so they run as CLI commands in
- * child processes. In this file, `fleet` is the handle to all runs of the repository, and `view` has the
- * records of one run.
+ * child processes. In this file, `view` has the records of one run.
  */
 import { randomUUID } from 'node:crypto';
 import type { Static } from 'typebox';
@@ -97,8 +96,8 @@ export const RUN_ACTION_ROUTES: readonly Route[] = [
     response: Edited,
     statuses: [201],
     async handle({ context, person, params: { run }, body }) {
-      const { fleet } = await findRun(context, run);
-      const added = await fleet.addTask(run, body, { by: person.name });
+      const { fleet: runs } = await findRun(context, run);
+      const added = await runs.addTask(run, body, { by: person.name });
       if (!added.ok && added.problem.kind === 'usage') {
         throw new ApiError(422, 'invalid-request', added.problem.what, added.problem);
       }
@@ -140,8 +139,8 @@ export const RUN_ACTION_ROUTES: readonly Route[] = [
     params: Type.Object(TASK_PARAMS),
     response: Edited,
     async handle({ context, person, params }) {
-      const { fleet } = await findTask(context, params);
-      const task = unwrap(await fleet.cancelTask(params.run, params.task, { by: person.name }));
+      const { fleet: runs } = await findTask(context, params);
+      const task = unwrap(await runs.cancelTask(params.run, params.task, { by: person.name }));
       return { run: params.run, task: { id: params.task, state: displayedTaskState(task), detail: task.detail } };
     },
   }),
@@ -176,7 +175,7 @@ export const RUN_ACTION_ROUTES: readonly Route[] = [
       { title: 'LandingPlan' },
     ),
     async handle({ context, params: { run }, query }) {
-      const { fleet } = await findRun(context, run);
+      const { fleet: runs } = await findRun(context, run);
       const named = await tasksToLand(context, run, query.task);
       const {
         branch,
@@ -187,7 +186,7 @@ export const RUN_ACTION_ROUTES: readonly Route[] = [
         notes = [],
         plan = null,
         conflicts,
-      } = unwrap(await fleet.land(run, named, { dryRun: true, plansResolution: query.resolve === true }));
+      } = unwrap(await runs.land(run, named, { dryRun: true, plansResolution: query.resolve === true }));
       // Read the run and its branch after the plan, which may include a commit that is only a moment old.
       const { view } = await findRun(context, run);
       (await deliveryReader(context)).refresh();

@@ -1,7 +1,4 @@
-/**
- * The routes that read the transcript and the diff of one attempt at a task, in pages. An attempt's `fence` is its number, and
- * its `change` is its commit. In this file, `fleet` is the handle to all runs of the repository.
- */
+/** The routes that read the transcript and the diff of one attempt at a task, in pages. An attempt's `change` is its commit. */
 import type { work } from '../../../../core/contracts/index.ts';
 import {
   allPatches,
@@ -77,16 +74,16 @@ export const ATTEMPT_ROUTES: readonly Route[] = [
     response: Type.Object({ ...Page(Event).properties, earlier: Type.Boolean(), note: orNull(Text) }, { title: 'Transcript' }),
     live: 500,
     async handle({ context, params, query }) {
-      const { fleet, view, live, task, attempt } = await findAttempt(context, params);
+      const { fleet: runs, view, live, task, attempt } = await findAttempt(context, params);
       const key = { task: task.spec.id, fence: attempt.fence, role: query.reviewer === true ? 'reviewer' : 'agent' } as const;
       const from = decodeCursor(query.cursor, Offset) ?? (query.tail === true ? 'end' : 0);
-      const page = new RunTranscripts(fleet.repository, params.run).page(key, from);
+      const page = new RunTranscripts(runs.repository, params.run).page(key, from);
       const isRunning = live && attempt.outcome === 'running';
       // There is no transcript file. For the agent of an attempt that has ended, rebuild the events from its stored output.
       if (page === null) {
         const isRebuilt = !isRunning && key.role === 'agent';
         const { events, note } = isRebuilt
-          ? await storedOutput(fleet.repository, view)(task, attempt)
+          ? await storedOutput(runs.repository, view)(task, attempt)
           : { events: [], note: null };
         return { items: events.map(toTranscriptEvent), next: null, earlier: false, note };
       }
@@ -165,7 +162,9 @@ export interface AttemptAddress {
 
 export async function findAttempt(context: ApiContext, which: AttemptAddress) {
   const found = await findTask(context, which);
-  const attempt: work.AttemptRecord | undefined = found.task.attempts.find(({ fence }) => fence === which.attempt);
+  const attempt: work.AttemptRecord | undefined = found.task.attempts.find(
+    ({ fence: attemptNumber }) => attemptNumber === which.attempt,
+  );
   if (attempt === undefined) throw notFound(`task ${which.task} has no attempt ${which.attempt}`);
   return { ...found, attempt };
 }
@@ -176,7 +175,7 @@ export async function findAttempt(context: ApiContext, which: AttemptAddress) {
  * either.
  */
 export async function findChange(context: ApiContext, which: AttemptAddress, isCumulative = false) {
-  const { fleet, view, task, attempt } = await findAttempt(context, which);
+  const { fleet: runs, view, task, attempt } = await findAttempt(context, which);
   const rounds = isCumulative ? roundsOf(view.tasks, task) : [task];
   const parts = changeParts(rounds.slice(0, rounds.indexOf(task) + 1), attempt);
   const commit = parts.at(-1)?.commit;
@@ -185,11 +184,11 @@ export async function findChange(context: ApiContext, which: AttemptAddress, isC
   // Cache the last change's files and patches, because the console asks for many diffs of one change.
   const cache = await context.shared<{ last?: { key: string; read: ReadChange } }>('changed files', () => ({}));
   const key = JSON.stringify(parts);
-  const read = cache.last?.key === key ? cache.last.read : await readChange(fleet.repository, which.run, parts);
+  const read = cache.last?.key === key ? cache.last.read : await readChange(runs.repository, which.run, parts);
   cache.last = { key, read };
   return {
     ...read,
-    repository: fleet.repository,
+    repository: runs.repository,
     change: attempt.change ?? commit,
     commit,
     marks:

@@ -1,5 +1,5 @@
 /**
- * Reads the runs of the served git repository for the routes about runs. Here `fleet` is the handle to all runs of a repository.
+ * Reads the runs of the served git repository for the routes about runs.
  * A `RunSnapshot` has all the records of one run (`view`), and says whether a process is running it (`live`).
  */
 import { taskDetailText } from '../../../../core/structures/plain-names.ts';
@@ -62,8 +62,8 @@ export interface RunDigest {
 
 /** The shared reader of the repository's runs, or null outside a git repository. */
 export async function runReader(context: ApiContext): Promise<RunReader<RunDigest> | null> {
-  const fleet = await context.repository();
-  return fleet && context.shared('runs', () => new RunReader(fleet.repository, buildDigest));
+  const runs = await context.repository();
+  return runs && context.shared('runs', () => new RunReader(runs.repository, buildDigest));
 }
 
 /** The summaries of all runs, newest first. Empty outside a git repository. */
@@ -105,12 +105,12 @@ export function deliveryReader(context: ApiContext): Promise<Deliveries> {
 }
 
 export async function findRun(context: ApiContext, run: string): Promise<RunSnapshot & { readonly fleet: Runs }> {
-  const fleet = await context.repository();
+  const runs = await context.repository();
   const reader = await runReader(context);
   const found = await reader?.read(run);
-  if (fleet === null || found === undefined) throw notFound(`there is no run ${run}`);
+  if (runs === null || found === undefined) throw notFound(`there is no run ${run}`);
   if (!found.ok && found.problem.kind === 'usage') throw notFound(found.problem.what);
-  return { ...unwrap(found), fleet };
+  return { ...unwrap(found), fleet: runs };
 }
 
 export async function findTask(

@@ -89,10 +89,10 @@ export const PICTURE_ROUTES: readonly Route[] = [
 ];
 
 async function findPictures(context: ApiContext, which: AttemptAddress) {
-  const { fleet, task, attempt } = await findAttempt(context, which);
+  const { fleet: runs, task, attempt } = await findAttempt(context, which);
   const counts = attemptEvidence(task, attempt)?.pictures;
   const list: work.PictureList = counts
-    ? await readPictureList(fleet.repository, which.run, counts)
+    ? await readPictureList(runs.repository, which.run, counts)
     : { changed: [], leftOut: [] };
-  return { ...list, counts, repository: fleet.repository };
+  return { ...list, counts, repository: runs.repository };
 }

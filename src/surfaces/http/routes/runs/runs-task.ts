@@ -37,7 +37,7 @@ export async function describeTask(
   params: { readonly run: string; readonly task: string },
   isGrouped: boolean,
 ) {
-  const { task: named, live, view, fleet } = await findTask(context, params);
+  const { task: named, live, view, fleet: runs } = await findTask(context, params);
   const all = roundsOf(view.tasks, named);
   const rounds = isGrouped ? all : [named];
   const task = currentRound(rounds);
@@ -59,7 +59,7 @@ export async function describeTask(
     needsReview: task.needsReview ?? [],
     standing: task.state === 'held' ? requirementsTestedText(task.evidence) : landedStatusText(summary),
     evidence: taskEvidenceLines(summary, 'full'),
-    reproduction: await readReproduction(fleet.repository, params.run, reproduced, summary),
+    reproduction: await readReproduction(runs.repository, params.run, reproduced, summary),
     notes: [
       ...changeNotes(summary),
       ...(changeParts([task])[0]?.pending === undefined ? [] : [PENDING_TESTS_NOTE]),
@@ -98,11 +98,11 @@ export function taskRow(task: work.TaskRecord, places: RunPlaces, isGrouped = fa
 function describeAttempts(view: RunView, task: work.TaskRecord, live: boolean) {
   const summary = taskDocument(view.run.spec.run, task);
   return summary.attempts.map(
-    ({ fence, agent, outcome, startedAt, durationMs, cost, change, filesTotal, violations, ...rest }) => {
+    ({ fence: attemptNumber, agent, outcome, startedAt, durationMs, cost, change, filesTotal, violations, ...rest }) => {
       // The verdicts of a held or landed attempt are stored with the task, and those of other attempts with the attempt.
-      // `said` is the agent's last message, and `fence` is the attempt's number.
-      const record = task.attempts.find((each) => each.fence === fence)!;
-      const progress = progressOf(task, fence);
+      // `said` is the agent's last message.
+      const record = task.attempts.find((each) => each.fence === attemptNumber)!;
+      const progress = progressOf(task, attemptNumber);
       const assessed = outcome === 'refused' ? undefined : record.assessment?.verdicts;
       const { failure, said = '', verdicts = outcome === 'held' ? task.verdicts : (assessed ?? []) } = record;
       const checkResults = {
@@ -112,7 +112,7 @@ function describeAttempts(view: RunView, task: work.TaskRecord, live: boolean) {
       };
       const displayedOutcome = outcome === 'running' && !live ? 'interrupted' : outcome;
       return {
-        attempt: fence,
+        attempt: attemptNumber,
         task: task.spec.id,
         conflict: outcome === 'conflict' ? conflictText(record) : '',
         agent,

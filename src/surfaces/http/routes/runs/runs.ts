@@ -1,8 +1,8 @@
 /**
  * The routes that read the runs of coding agents and their tasks.
  *
- * In this file, `fleet` is the handle to all runs of the repository, and `view` has the records of one run. `places` says
- * where a run's changes went: into pull requests, or onto the user's checked-out branch.
+ * In this file, `view` has the records of one run. `places` says where a run's changes went: into pull requests, or
+ * onto the user's checked-out branch.
  */
 import { runCredit } from '../../../../features/run/history/reputation/credit.ts';
 import { runCost, runningUsage, withRunningLanes } from '../../../../features/run/projection.ts';
@@ -97,7 +97,8 @@ export const RUN_ROUTES: readonly Route[] = [
     live: 500,
     async handle({ context, params }) {
       const found = await findRun(context, params.run);
-      const halts = await found.fleet.halts();
+      const { fleet: runs } = found;
+      const halts = await runs.halts();
       const places = await readPlaces(context, params.run);
       const summary = summarise(found.view, {
         versions: context.surface.versions,
