@@ -19,7 +19,7 @@ if (MODEL_BASE_URL === undefined) {
   console.error(`Set MODEL to the id of a model at ${MODEL_BASE_URL}.`);
   process.exit(2);
 }
-const baseURL = MODEL_BASE_URL ?? (await startMockEndpoint());
+const baseURL = MODEL_BASE_URL ?? (await startMockEndpoint(ROLES.length));
 const model = createOpenAICompatible({ name: 'endpoint', baseURL, apiKey: MODEL_API_KEY ?? '' })(MODEL ?? 'mock');
 
 const reviewers = ROLES.map((role) =>
@@ -37,7 +37,8 @@ const reviewers = ROLES.map((role) =>
 );
 
 const home = mkdtempSync(join(tmpdir(), 'skein-vote-'));
-const app = await fleet({ name: 'review', agents: reviewers, budget: { tokens: 50_000 } }).open({ home });
+// An agent's first model call reserves about 220,000 tokens. All five must fit, or the others would wait behind a slow one.
+const app = await fleet({ name: 'review', agents: reviewers, budget: { tokens: 1_200_000 } }).open({ home });
 try {
   const proposal = process.argv[2] ?? 'Extend the lifetime of session tokens from one day to one year.';
   console.log('Notice that the vote ends as soon as three agree, without waiting for the slowest reviewer.');

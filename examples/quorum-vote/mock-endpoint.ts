@@ -12,9 +12,15 @@ const SCRIPT = [
   { role: 'compliance', afterMs: 400, content: 'reject\nAccess has to be reviewed more often than that.' },
 ];
 
-export async function startMockEndpoint(): Promise<string> {
+/** It replies once all `reviewers` have asked, so that the order of the votes does not depend on the machine. */
+export async function startMockEndpoint(reviewers: number): Promise<string> {
+  const allAsked = Promise.withResolvers<void>();
+  let requests = 0;
   const server = createServer((request, response) => {
-    void text(request).then((body) => {
+    void text(request).then(async (body) => {
+      if (++requests === reviewers) allAsked.resolve();
+      await allAsked.promise;
+
       const reply = SCRIPT.find(({ role }) => body.includes(`You are the ${role} reviewer`));
       if (reply === undefined) return;
       const choices = [{ index: 0, message: { role: 'assistant', content: reply.content }, finish_reason: 'stop' }];
