@@ -122,14 +122,26 @@ export const SOURCE = `import { agent, defineContract, fleet, Type } from 'skein
     return text;
   })] });`;
 
+/**
+ * An agent that waits for `gate`. `handled` lists its messages from its state, which counts each once: the handler itself runs again
+ * if a node's lease lapses, as it can while `holders` blocks this process.
+ */
+function gatedAgent(label) {
+  const gate = Promise.withResolvers();
+  let labels = [];
+  const slow = agent('slow', { inputs: [Tell], order: 'all', waitingMax: 8, state: [] }, async (data, ctx) => {
+    await gate.promise;
+    labels = [...ctx.state, label(data)];
+    ctx.setState(labels);
+  });
+  return { slow, gate, handled: () => labels };
+}
+
 /** `newPlace` resolves with a place from `places.ts` that also has `holders(text)`. */
 export function erasureTests(newPlace) {
   it('an erasure cancels the sends of its user that wait at a full queue, and no others', async () => {
-    const [place, gate, seen] = [await newPlace(), Promise.withResolvers(), []];
-    const slow = agent('slow', { inputs: [Tell], order: 'all', waitingMax: 8 }, async (data) => {
-      await gate.promise;
-      seen.push(data.text);
-    });
+    const place = await newPlace();
+    const { slow, gate, handled } = gatedAgent((data) => data.text.slice(0, 5));
     const app = await place.open(fleet({ name: 'shop', agents: [slow] }));
     const client = await place.connect({ name: 'shop' });
     const tell = (who, note, sender = app) =>
@@ -150,7 +162,7 @@ export function erasureTests(newPlace) {
     gate.resolve(null);
     expect(await Promise.all([...ofBob, tell('ann', 'later')])).toEqual(Array(31).fill('sent'));
     await app.settled();
-    expect(seen).toEqual([...notes, 'later']);
+    expect(handled()).toEqual([...notes, 'later'].map((note) => note.slice(0, 5)));
     expect(await place.holders('Quixobar')).toEqual([]);
   });
 
@@ -200,11 +212,8 @@ export function erasureTests(newPlace) {
   );
 
   it("an erasure keeps another user's waiting send that has the same large value", async () => {
-    const [place, gate, seen] = [await newPlace(), Promise.withResolvers(), []];
-    const slow = agent('slow', { inputs: [Tell], order: 'all', waitingMax: 8 }, async (data) => {
-      await gate.promise;
-      seen.push(data.text.length);
-    });
+    const place = await newPlace();
+    const { slow, gate, handled } = gatedAgent((data) => data.text.length);
     const app = await place.open(fleet({ name: 'shop', agents: [slow] }));
     const tell = (who, note) => app.send(Tell, { who, text: note }).catch(({ code }) => code);
     const notes = [...Array(20).fill('small'), `Zanzubar ${LARGE}`, 'last'];
@@ -215,15 +224,12 @@ export function erasureTests(newPlace) {
     gate.resolve(null);
     await Promise.all(sent);
     await app.settled();
-    expect(seen).toEqual(notes.map(({ length }) => length));
+    expect(handled()).toEqual(notes.map(({ length }) => length));
   });
 
   it("an erasure cancels its user's messages that were queued while the fleet was down, or that wait behind that queue", async () => {
-    const [place, gate, seen] = [await newPlace(), Promise.withResolvers(), []];
-    const slow = agent('slow', { inputs: [Tell], order: 'all', waitingMax: 8 }, async (data) => {
-      await gate.promise;
-      seen.push(data.who);
-    });
+    const place = await newPlace();
+    const { slow, gate, handled } = gatedAgent((data) => data.who);
     const definition = fleet({ name: 'shop', agents: [slow] });
     await (await place.open(definition)).drain();
     const client = await place.connect({ name: 'shop', queueWhenDown: true });
@@ -238,7 +244,7 @@ export function erasureTests(newPlace) {
     await client.send(Tell, { who: 'eve', text: '' });
     await app.settled();
     expect(await place.holders('Quixobar')).toEqual([]);
-    expect(seen).toEqual([...Array(12).fill('bob'), 'eve']);
+    expect(handled()).toEqual([...Array(12).fill('bob'), 'eve']);
   });
 
   it('a payload that two users sent is deleted only when both are erased', async () => {
