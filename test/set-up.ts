@@ -8,8 +8,8 @@ const environment = { ...process.env };
 const cpuAtStart = readCpuSeconds();
 
 // oxlint-disable-next-line no-empty-pattern -- vitest reads the names of fixtures from this parameter
-afterAll(({}, file) => {
-  clearLeavings();
+afterAll(async ({}, file) => {
+  await clearLeavings();
   Object.assign(file.meta, { cpuSeconds: readCpuSeconds() - cpuAtStart });
 
   for (const name of Object.keys(process.env)) if (!(name in environment)) delete process.env[name];

@@ -13,9 +13,10 @@ import {
   provideDependencies,
 } from '../../../../src/shared/workspace/index.ts';
 import { mountModules } from '../../../../src/shared/workspace/environment/dependency-layers.ts';
-import { detectSandbox, sandboxed } from '../../../../src/runtime/embedded/supervisor/sandbox.ts';
+import { detectSandbox } from '../../../../src/runtime/embedded/supervisor/sandbox.ts';
 import { surveyWorkingTree } from '../../../../src/shared/workspace/environment/survey.ts';
 import { direct } from '../../../../src/runtime/embedded/index.ts';
+import { runInSandbox } from '../../../support/supervised.ts';
 import { temporaryDirectory } from '../../../support/temporary.ts';
 import { git, repository as gitRepository } from '../repositories.ts';
 import { judge } from './judge.ts';
@@ -111,10 +112,9 @@ describe.each([...new Set(['none', (await detectSandbox()).mode])])('dependencie
     const clone = await cloneOf(repository);
     const request = { clone, repository: repository.top, prepared: repository.places.prepared, sandbox: mode };
     await provideDependencies({ ...request, online: false, setup: null, exec: direct });
-    const run = async (line: string) => {
+    const run = (line: string) => {
       const sandbox = { mode, writable: [clone], readable: [repository.top], caches: moduleLayers(clone), network: false };
-      const { argv } = await sandboxed(['sh', '-ec', line], clone, sandbox);
-      return execFileSync('sh', ['-c', '"$@" 3>/dev/null', 'sh', ...argv], { cwd: clone, encoding: 'utf8' }).trim();
+      return runInSandbox(line, clone, sandbox);
     };
     return { clone, run };
   }

@@ -5,10 +5,10 @@ import { mkdir, rm, symlink, writeFile } from 'node:fs/promises';
 import { dirname, join } from 'node:path';
 import { promisify } from 'node:util';
 import { type DependencyRequest, provideDependencies } from '../../../../src/shared/workspace/environment/tree-dependencies.ts';
-import { singleQuoted } from '../../../../src/core/kernel/shell-quote.ts';
 import { moduleLayers } from '../../../../src/shared/workspace/environment/dependency-layers.ts';
-import { direct, type Exec } from '../../../../src/runtime/embedded/exec.ts';
-import { detectSandbox, sandboxed } from '../../../../src/runtime/embedded/supervisor/sandbox.ts';
+import type { Exec } from '../../../../src/runtime/embedded/exec.ts';
+import { detectSandbox } from '../../../../src/runtime/embedded/supervisor/sandbox.ts';
+import { runInSandbox, supervised } from '../../../support/supervised.ts';
 import { Repository } from './repository.ts';
 
 type Files = Readonly<Record<string, string | null>>;
@@ -42,12 +42,9 @@ export async function userWith(files: Readonly<Record<string, string>>, variable
   };
   /** The programs that the dependency step started. */
   const started: { command: string; network: boolean }[] = [];
-  const exec: Exec = async (argv, options) => {
+  const exec: Exec = (argv, options) => {
     started.push({ command: argv.slice(0, 2).join(' '), network: options.sandbox?.network ?? false });
-    const wrapped = await sandboxed(argv, options.cwd, options.sandbox);
-    if (!wrapped.ok) throw new Error(wrapped.why);
-    // The sandbox reports on descriptor 3 that it stands.
-    return direct(['sh', '-c', 'exec "$@" 3>/dev/null', 'sh', ...wrapped.argv], options);
+    return supervised(argv, options);
   };
   const sh = async (line: string, cwd = repository.top, more: object = {}): Promise<string> =>
     (await promisify(execFile)('sh', ['-c', line], { cwd, env: { ...env, ...more } })).stdout.trim();
@@ -74,9 +71,7 @@ export async function userWith(files: Readonly<Record<string, string>>, variable
       const caches = moduleLayers(clone);
       if (caches.length === 0) return sh(line, clone, found.env);
       const sandbox = { mode, writable: [clone, home], readable: [repository.home, repository.top], caches, network: true };
-      const wrapped = await sandboxed(['sh', '-c', line], clone, sandbox);
-      if (!wrapped.ok) throw new Error(wrapped.why);
-      return sh(`${wrapped.argv.map(singleQuoted).join(' ')} 3>/dev/null`, clone, found.env);
+      return runInSandbox(line, clone, sandbox, { ...env, ...found.env });
     };
     return { ...found, clone, run };
   };
