@@ -4,6 +4,7 @@
  * - `npm test [-- FILTER...]`: unit tests, properties and quick system tests. A filter selects from all tests.
  * - `npm test -- smoke`: the gate's few tests against real programs.
  * - `npm test -- full [CAPABILITY...]`: what the gate omits or shortens. After an interruption, the same command continues.
+ * - `npm test -- interop [CAPABILITY...]`: the matrices of versions, SDKs and agents, and the long chaos runs. It continues too.
  * - `npm run test:chaos [-- FILTER...]`: the slow tests with soaks and many fresh seeds; with `short` first, with few fixed seeds.
  *
  * The summary at the end comes from test/closing-line.ts. If vitest dies before it, this script names what had failed or was running.
@@ -15,7 +16,7 @@ import { join } from 'node:path';
 import { fileURLToPath } from 'node:url';
 import { CAPABILITIES, findOwner } from './test/capabilities.ts';
 import { forgetProgress, openProgress, PROGRESS_FILE } from './test/progress.ts';
-import { isInFullTier, listTestFiles, SMOKE } from './test/tiers.ts';
+import { isInFullTier, isInInteropTier, listTestFiles, SMOKE } from './test/tiers.ts';
 
 interface Selection {
   /** Arguments of `vitest run`. */
@@ -33,7 +34,7 @@ const isOption = (arg: string): boolean => arg.startsWith('-');
 function select(args: readonly string[]): Selection {
   const [tier, ...rest] = args;
   if (tier === 'smoke') return selectSmoke(rest);
-  if (tier === 'full') return selectFull(rest);
+  if (tier === 'full' || tier === 'interop') return selectByCapability(tier, rest);
   if (tier !== 'chaos') return { args: [...(args.every(isOption) ? projects('unit', 'system') : []), ...args] };
   if (rest[0] === 'short') return { args: [...projects('slow', 'chaos'), MORE_WORKERS, ...rest.slice(1)] };
   return {
@@ -47,17 +48,22 @@ function selectSmoke(options: readonly string[]): Selection {
   return { args: [MORE_WORKERS, '-t', names, ...SMOKE.map(({ file }) => file), ...options], env: { SKEIN_TEST_TIER: 'smoke' } };
 }
 
-function selectFull(args: readonly string[]): Selection {
+function selectByCapability(tier: 'full' | 'interop', args: readonly string[]): Selection {
   const named = args.filter((arg) => !isOption(arg));
   const unknown = named.find((name) => !CAPABILITIES.some((capability) => capability === name));
   if (unknown !== undefined) {
     console.error(`"${unknown}" is not a capability: choose among ${CAPABILITIES.toSorted().join(', ')}`);
     process.exit(2);
   }
-  const files = listTestFiles().filter(
-    (file) => (named.length === 0 || named.includes(findOwner(file) ?? '')) && isInFullTier(file),
-  );
-  const passed = openProgress();
+
+  const isInTier = tier === 'full' ? isInFullTier : isInInteropTier;
+  const files = listTestFiles().filter((file) => (named.length === 0 || named.includes(findOwner(file) ?? '')) && isInTier(file));
+  if (files.length === 0) {
+    console.error(`${tier} has no tests of ${named.join(' or ')}`);
+    process.exit(2);
+  }
+
+  const passed = openProgress(tier);
   // If every file has passed, the interrupted run still gave no verdict, so it starts again.
   const remaining = files.every((file) => passed.has(file)) ? files : files.filter((file) => !passed.has(file));
   if (remaining.length < files.length) {
@@ -65,7 +71,7 @@ function selectFull(args: readonly string[]): Selection {
   }
   return {
     args: [MORE_WORKERS, ...args.filter(isOption), ...remaining],
-    env: { SKEIN_TEST_TIER: 'full', SKEIN_TEST_PROGRESS: PROGRESS_FILE },
+    env: { SKEIN_TEST_TIER: tier, SKEIN_TEST_PROGRESS: PROGRESS_FILE },
     onFinished: () => forgetProgress(files),
   };
 }

@@ -1,4 +1,4 @@
-name: Full suite
+name: Full suite and interoperability
 
 on:
   schedule:
@@ -13,9 +13,15 @@ jobs:
     strategy:
       fail-fast: false
       matrix:
+        tier: [full, interop]
         capability: [core, runs, watch, fleet, cluster, llm, memory, mesh, surfaces]
+        exclude:
+          - { tier: interop, capability: core }
+          - { tier: interop, capability: fleet }
+          - { tier: interop, capability: memory }
+          - { tier: interop, capability: surfaces }
     runs-on: ubuntu-24.04
-    timeout-minutes: 45
+    timeout-minutes: 60
     container:
       image: node:24-bookworm
       # The tests create namespaces and mounts, and leave killed processes for an init process to reap.
@@ -28,4 +34,4 @@ jobs:
       - uses: ./.github/actions/machine
         with:
           cache: ${{ matrix.capability }}
-      - run: .ci/run full ${{ matrix.capability }}
+      - run: .ci/run ${{ matrix.tier }} ${{ matrix.capability }}

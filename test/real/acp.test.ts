@@ -2,7 +2,7 @@
 import { describe, it } from 'vitest';
 import { hasRealAgents, type IsolatedMachine, isolatedMachine, NOBODY } from './isolated-machine.ts';
 import { inOrder, TOKENS } from './scripted-model.ts';
-import { scaled, SOAK } from '../seeds.ts';
+import { INTEROP } from '../seeds.ts';
 
 const FILES = {
   'add.js': 'export const add = (a, b) => a - b;\n',
@@ -29,8 +29,8 @@ async function run(machine: IsolatedMachine, command: string, ...flags: string[]
 const lastEvents = async (machine: IsolatedMachine) =>
   JSON.parse((await machine.run(['skein', 'logs'])).stdout).attempts.at(-1).events;
 
-/** The second real ACP agent is slow to start, so only the soak runs it. */
-const isRun = (command: string) => SOAK || command === 'gemini --acp';
+/** The second real ACP agent is slow to start, so only `interop` runs it. */
+const isRun = (command: string) => INTEROP || command === 'gemini --acp';
 
 describe.skipIf(!hasRealAgents).concurrent('ACP (needs the real agent programs)', { timeout: 300_000 }, () => {
   it.for(
@@ -89,7 +89,7 @@ describe.skipIf(!hasRealAgents).concurrent('ACP (needs the real agent programs)'
         ['opencode acp', 'login', 4, 'invalid x-api-key'],
         ['gemini --acp', 'quota', 3, 'exhausted your daily quota'],
       ] as const
-    ).slice(0, scaled(1, 2)),
+    ).slice(0, INTEROP ? 2 : 1),
   )('`%s` stops the run when the provider refuses for %s', async ([command, refuse, exit, message], { expect }) => {
     await using machine = await isolatedMachine({ files: { ...FILES, 'skein.yaml': 'waitForUsageLimit: false\n' } });
     machine.model.script = () => ({ refuse });

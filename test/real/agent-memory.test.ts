@@ -2,7 +2,7 @@
 import { existsSync, readFileSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { describe, it } from 'vitest';
-import { scaled } from '../seeds.ts';
+import { matrix } from '../seeds.ts';
 import { hasRealAgents, isolatedMachine, NOBODY } from './isolated-machine.ts';
 import { inOrder } from './scripted-model.ts';
 
@@ -23,12 +23,12 @@ const FILES = {
 };
 const CLAUDE = 'claude --mcp-config mine.json';
 const CODEX = `codex -c mcp_servers.mine.command=node -c 'mcp_servers.mine.args=["server.cjs"]'`;
-const QUICK = [CLAUDE, CODEX, 'gemini'].map((agent) => ({ agent, flags: [] }));
+const SANDBOXED = [CLAUDE, CODEX, 'gemini'].map((agent) => ({ agent, flags: [] }));
 const UNSANDBOXED = [CLAUDE, CODEX].map((agent) => ({ agent, flags: ['--no-sandbox'] }));
-const ALL = [...QUICK, ...UNSANDBOXED, { agent: 'acp:gemini --acp', flags: [] }];
+const ALL = [...SANDBOXED, ...UNSANDBOXED, { agent: 'acp:gemini --acp', flags: [] }];
 
 describe.skipIf(!hasRealAgents).concurrent('real agent programs (needs root and the agent programs)', () => {
-  it.for(scaled(QUICK, ALL))('$agent $flags receives, recalls and proposes memories', async ({ agent, flags }, { expect }) => {
+  it.for(matrix(ALL))('$agent $flags receives, recalls and proposes memories', async ({ agent, flags }, { expect }) => {
     await using machine = await isolatedMachine({ uid: NOBODY, files: FILES });
     const { model } = machine;
     if (agent === 'gemini') {

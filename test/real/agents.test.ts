@@ -1,7 +1,7 @@
 import { existsSync, readFileSync, renameSync } from 'node:fs';
 import { join } from 'node:path';
 import { describe, expect as matchers, it } from 'vitest';
-import { scaled, SOAK } from '../seeds.ts';
+import { INTEROP, matrix } from '../seeds.ts';
 import { isAiderInstalled } from './install-agents.ts';
 import { hasRealAgents, type IsolatedMachine, isolatedMachine, MODEL_URL, NOBODY } from './isolated-machine.ts';
 import { inOrder, type ModelRequest, type Step } from './scripted-model.ts';
@@ -54,12 +54,12 @@ const USERS = [
   { user: 'an ordinary user', uid: NOBODY },
 ];
 
-/** The programs are slow to start and behave alike for both users, so only the soak runs each of them as both. */
+/** The programs are slow to start and behave alike for both users, so only `interop` runs each of them as both. */
 const RUNS = PROGRAMS.flatMap((program) => USERS.map((user) => ({ ...program, ...user }))).filter(
-  ({ name, uid }) => SOAK || (name === 'claude' ? uid === 0 : uid !== 0),
+  ({ name, uid }) => INTEROP || (name === 'claude' ? uid === 0 : uid !== 0),
 );
-/** A retry starts the program a second time. Outside the soak, only those that start quickly get one. */
-const isRetried = (name: string) => SOAK || ['claude', 'codex', 'pi'].includes(name);
+/** A retry starts the program a second time. Outside `interop`, only one program gets one. */
+const isRetried = (name: string) => INTEROP || name === 'claude';
 
 describe.skipIf(!hasRealAgents).concurrent('real agent programs (needs root and the agent programs)', () => {
   it.for(RUNS.filter(({ name }) => isRetried(name)))(
@@ -128,7 +128,7 @@ describe.skipIf(!hasRealAgents).concurrent('real agent programs (needs root and 
     },
   );
 
-  it.for(scaled(['claude'], ['claude', 'gemini', 'opencode', 'copilot', 'qwen', 'pi']))(
+  it.for(matrix(['claude', 'gemini', 'opencode', 'copilot', 'qwen', 'pi']))(
     '%s edits but runs no command outside the full sandbox',
     async (name, { expect }) => {
       await using machine = await isolatedMachine({ uid: NOBODY, files: FILES });
@@ -145,7 +145,7 @@ describe.skipIf(!hasRealAgents).concurrent('real agent programs (needs root and 
     },
   );
 
-  it.for(scaled(['pi'], ['copilot', 'qwen', 'pi']))('%s stops the run when its key is refused', async (name, { expect }) => {
+  it.for(matrix(['pi', 'copilot', 'qwen']))('%s stops the run when its key is refused', async (name, { expect }) => {
     await using machine = await isolatedMachine({ files: FILES });
     machine.model.script = inOrder({ refuse: 'login' });
     const { code, summary, output } = await run(machine, name);
@@ -171,7 +171,7 @@ describe.skipIf(!hasRealAgents).concurrent('real agent programs (needs root and 
     },
   );
 
-  it.for(scaled(['claude'], ['claude', 'codex', 'gemini', 'aider']))(
+  it.for(matrix(['claude', 'codex', 'gemini', 'aider']))(
     '%s receives the whole of a task that is too long for a command-line argument',
     async (name, { expect }) => {
       const text = `${'漢'.repeat(32_000)} Keep LICENSE.`;

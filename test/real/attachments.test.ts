@@ -2,7 +2,7 @@
 import { mkdirSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { describe, it } from 'vitest';
-import { scaled } from '../seeds.ts';
+import { matrix } from '../seeds.ts';
 import { hasRealAgents, isolatedMachine, NOBODY } from './isolated-machine.ts';
 import { inOrder } from './scripted-model.ts';
 
@@ -24,8 +24,8 @@ const request = {
 const live = step === 'reply' ? value(await runs.reply('1', 'fix', 'See the new files')).resumed : value(await runs.start(value(await runs.prepare(request))));
 console.log((await live.ended).tasks[0].state);`;
 
-const AGENTS = scaled(['claude', 'codex', 'gemini'], ['claude', 'codex', 'gemini', 'opencode', 'copilot', 'qwen', 'pi']);
-const RUNS = AGENTS.flatMap((name) => scaled([name === 'codex'], [true, false]).map((sandbox) => ({ name, sandbox })));
+const AGENTS = matrix(['claude', 'codex', 'gemini', 'opencode', 'copilot', 'qwen', 'pi']);
+const RUNS = AGENTS.flatMap((name) => matrix([true, false]).map((sandbox) => ({ name, sandbox })));
 
 describe.skipIf(!hasRealAgents)('real agent programs and attachments (needs root and the agent programs)', () => {
   it.for(RUNS)(

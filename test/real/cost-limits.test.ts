@@ -3,6 +3,7 @@ import { once } from 'node:events';
 import { describe, expect, it } from 'vitest';
 import { isAiderInstalled } from './install-agents.ts';
 import { hasRealAgents, type IsolatedMachine, isolatedMachine, MODEL_URL } from './isolated-machine.ts';
+import { matrix } from '../seeds.ts';
 
 /** The provider's prices in USD per million tokens: input, cached input and output. */
 const RATES = {
@@ -71,17 +72,22 @@ describe.skipIf(!hasRealAgents)('cost limits (needs root and the agent programs)
     expect(result.code).toBe(3);
   });
 
-  it.for([
-    [CLAUDE, undefined],
-    ['opencode', undefined],
-    ['pi --model anthropic/claude-opus-5-5', undefined],
-    [CODEX, true],
-    ['gemini --model gemini-2.5-pro', true],
-    ['qwen', true],
-    ['copilot', true],
-    ['acp:gemini --acp --model gemini-2.5-pro', true],
-    ['model:openai-compatible/gpt-5', true],
-  ])('stops %s within one model response of reaching --max-cost', async ([agent, isEstimate]) => {
+  it.for(
+    matrix(
+      [
+        [CLAUDE, undefined],
+        [CODEX, true],
+        ['model:openai-compatible/gpt-5', true],
+        ['opencode', undefined],
+        ['pi --model anthropic/claude-opus-5-5', undefined],
+        ['gemini --model gemini-2.5-pro', true],
+        ['qwen', true],
+        ['copilot', true],
+        ['acp:gemini --acp --model gemini-2.5-pro', true],
+      ],
+      3,
+    ),
+  )('stops %s within one model response of reaching --max-cost', async ([agent, isEstimate]) => {
     await using machine = await busyMachine();
     const result = await skein(machine, ['run', 'tasks.md', '--agent', agent, '--max-cost', '0.7']);
     expectCounted(machine, result);
@@ -98,7 +104,7 @@ describe.skipIf(!hasRealAgents)('cost limits (needs root and the agent programs)
     expectStoppedAt(machine, 0.7);
   });
 
-  it.for(['copilot', 'qwen'])('counts the model calls that %s makes to compact its context', async (agent) => {
+  it.for(matrix(['copilot', 'qwen']))('counts the model calls that %s makes to compact its context', async (agent) => {
     await using machine = await busyMachine({ onAnswer: (count) => (count < 5 ? undefined : { say: 'Finished.' }) });
     Object.assign(machine.model, { latencyMs: 0, tokens: { input: 190_000, cached: 150_000, output: 7000 } });
     expectCounted(machine, await skein(machine, ['run', 'tasks.md', '--agent', agent, '--max-attempts', '1']));
@@ -107,12 +113,17 @@ describe.skipIf(!hasRealAgents)('cost limits (needs root and the agent programs)
     ).toBe(0);
   });
 
-  it.for([
-    [CLAUDE, 'a halt'],
-    [CODEX, 'a halt'],
-    [CLAUDE, 'kill -9'],
-    [CODEX, 'kill -9'],
-  ])('are enforced for %s across %s and resume', async ([agent, how]) => {
+  it.for(
+    matrix(
+      [
+        [CLAUDE, 'a halt'],
+        [CODEX, 'kill -9'],
+        [CODEX, 'a halt'],
+        [CLAUDE, 'kill -9'],
+      ],
+      2,
+    ),
+  )('are enforced for %s across %s and resume', async ([agent, how]) => {
     const stop = new AbortController();
     const onAnswer = (count) => (count === 2 && !stop.signal.aborted ? (stop.abort(), { hang: true }) : undefined);
     await using machine = await busyMachine({ onAnswer });

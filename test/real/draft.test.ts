@@ -2,7 +2,7 @@
 import { existsSync, readFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { describe, expect, it } from 'vitest';
-import { scaled } from '../seeds.ts';
+import { matrix } from '../seeds.ts';
 import { hasRealAgents, isolatedMachine, NOBODY } from './isolated-machine.ts';
 import { inOrder, TOKENS } from './scripted-model.ts';
 
@@ -10,7 +10,7 @@ const FILES = { 'SPEC.md': '# Calculator\n\nAdd subtraction, and document it.\n'
 const draft = (needs: string) => `- [ ] Add subtraction (id: sub)\n- [ ] Document it (id: docs, needs: ${needs})\n`;
 
 describe.skipIf(!hasRealAgents)('drafting a plan (needs root and the agent programs)', { timeout: 300_000 }, () => {
-  it.each(scaled(['claude'], ['claude', 'codex', 'acp:gemini --acp']))(
+  it.each(matrix(['claude', 'codex', 'acp:gemini --acp']))(
     '%s corrects its draft and cannot reach the repository',
     async (agent) => {
       await using machine = await isolatedMachine({ uid: NOBODY, files: FILES });

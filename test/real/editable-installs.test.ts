@@ -2,7 +2,7 @@ import { execFileSync, spawnSync } from 'node:child_process';
 import { mkdirSync, rmSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { describe, expect, it, onTestFinished } from 'vitest';
-import { scaled } from '../seeds.ts';
+import { matrix } from '../seeds.ts';
 import { runCheck } from '../../src/features/run/checks/io/run.ts';
 import { confiner } from '../../src/features/run/workspace/confinement.ts';
 import { connectSupervisor } from '../../src/runtime/embedded/index.ts';
@@ -19,7 +19,7 @@ describe.skipIf(!hasPip)('an editable install (needs pip and its registry)', () 
     ['a finder', 'pkg', '[tool.setuptools]\npackages = ["pkg"]', []],
     ['a namespace package', 'src/pkg', '[tool.setuptools.packages.find]\nwhere = ["src"]', ['__init__.py']],
   ];
-  it.each(layouts.slice(0, scaled(2, 4)))(
+  it.each(matrix(layouts, 2))(
     'makes checks import the changed code through %s',
     async (_, directory, settings, without) => {
       const modules = ['__init__.py', 'a.py', 'gone.py'].filter((name) => !without.includes(name));

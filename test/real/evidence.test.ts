@@ -4,7 +4,7 @@ import { dirname, join } from 'node:path';
 import { describe, it, vi } from 'vitest';
 import { viewFromRecords, withRunningLanes } from '../../src/features/run/projection.ts';
 import { readStore } from '../../src/runtime/embedded/store/reading.ts';
-import { scaled } from '../seeds.ts';
+import { matrix } from '../seeds.ts';
 import { hasRealAgents, type IsolatedMachine, isolatedMachine, NOBODY } from './isolated-machine.ts';
 import { inOrder, type ModelRequest, type Step, TOKENS } from './scripted-model.ts';
 import { loginFile } from './token-endpoint.ts';
@@ -58,10 +58,12 @@ async function killAt(machine: IsolatedMachine, args: string[], moment: () => Pr
 }
 
 describe.skipIf(!hasRealAgents)('evidence from real agent programs (needs root and the agent programs)', () => {
-  it.for([
-    { first: 'claude', second: 'codex', uid: 0 },
-    { first: 'codex', second: 'claude', uid: NOBODY },
-  ])(
+  it.for(
+    matrix([
+      { first: 'claude', second: 'codex', uid: 0 },
+      { first: 'codex', second: 'claude', uid: NOBODY },
+    ]),
+  )(
     '$first and $second go through a reproduction, three candidates and three kills, and no attempt is paid twice',
     { timeout: 900_000 },
     async ({ first, second, uid }, { expect }) => {
@@ -207,7 +209,7 @@ describe.skipIf(!hasRealAgents)('evidence from real agent programs (needs root a
     },
   );
 
-  it.for(scaled(['codex', 'opencode'], ['claude', 'codex', 'gemini', 'opencode', 'copilot', 'qwen', 'pi']))(
+  it.for(matrix(['codex', 'claude', 'gemini', 'opencode', 'copilot', 'qwen', 'pi']))(
     '%s corrects its reproduction in the same agent session, and cannot read that session when it writes the fix',
     { timeout: 900_000 },
     async (name, { expect }) => {

@@ -3,6 +3,7 @@ import { spawnSync } from 'node:child_process';
 import { existsSync } from 'node:fs';
 import { describe, expect, it } from 'vitest';
 import { checkerOf, runHooked, TOOLS } from './hooked-checks.ts';
+import { matrix } from '../seeds.ts';
 
 const SECOND = `${TOOLS}-other-runners/bin`;
 const GOCACHE = spawnSync('go', ['env', 'GOCACHE'], { encoding: 'utf8' }).stdout?.trim();
@@ -44,10 +45,12 @@ const STATES = {
 };
 
 describe.skipIf(!GOCACHE || !existsSync(`${SECOND}/go`))("Go's events (needs two Go releases)", { timeout: 300_000 }, () => {
-  describe.for([
-    { release: 'the installed Go', PATH: process.env.PATH },
-    { release: 'Go 1.25', PATH: `${SECOND}:${process.env.PATH}` },
-  ])('$release', ({ PATH }) => {
+  describe.for(
+    matrix([
+      { release: 'the installed Go', PATH: process.env.PATH },
+      { release: 'Go 1.25', PATH: `${SECOND}:${process.env.PATH}` },
+    ]),
+  )('$release', ({ PATH }) => {
     const run = (command, files, isRepeatable?) => runHooked(command, files, { PATH, GOCACHE }, isRepeatable);
 
     it.for(['go test ./...', 'GOFLAGS=-v go -C a test ../...', 'go test -C a -count 1; cd b; NODE_OPTIONS=--bad go test'])(

@@ -8,7 +8,7 @@ import { homedir } from 'node:os';
 import { join } from 'node:path';
 import { describe, expect, it, onTestFinished } from 'vitest';
 import { userWith, writeFiles } from '../features/run/checks/installing.ts';
-import { SOAK } from '../seeds.ts';
+import { INTEROP } from '../seeds.ts';
 
 const has = (tool: string): boolean => spawnSync('sh', ['-c', `command -v ${tool}`]).status === 0;
 const json = JSON.stringify;
@@ -90,7 +90,7 @@ const loads = (name: string): string => `node -p "try { require('${name}') } cat
 
 describe.each(['npm', 'pnpm', 'yarn'])('%s', (manager) => {
   // The next test also has pnpm and Yarn install offline.
-  if (SOAK || manager === 'npm') {
+  if (INTEROP || manager === 'npm') {
     it.skipIf(!has(manager))(`installs changed dependencies with ${manager}, offline where the cache has them`, async () => {
       const user = await nodeUser({ 'package.json': app({ a: '1.0.0' }) });
       await user.sh(`${manager} install`);

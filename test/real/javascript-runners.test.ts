@@ -5,6 +5,7 @@ import { join } from 'node:path';
 import { describe, expect, it } from 'vitest';
 import { findRegressions } from '../../src/features/run/verdict/core/landing-rule.ts';
 import { COMPLETE, hookedProject } from '../features/run/checks/hooked-project.ts';
+import { matrix } from '../seeds.ts';
 
 const TOOLS = join(process.env.XDG_CACHE_HOME ?? join(homedir(), '.cache'), 'skein-ci');
 const VERSIONS = `${TOOLS}-runner-versions`;
@@ -14,7 +15,7 @@ const FLAKY = "let n = 0; it('retried', () => { if (n++ === 0) throw new Error('
 const UNLOADABLE = 'test/z.test.js: its tests did not compile or load';
 
 describe.skipIf(!existsSync(join(VERSIONS, 'ready')))('runner events (needs the test runners)', { timeout: 300_000 }, () => {
-  describe.each(['latest', 'previous'])('of the %s version', (version) => {
+  describe.each(matrix(['latest', 'previous']))('of the %s version', (version) => {
     const project = (files) =>
       hookedProject({ 'test/a.test.js': SUITE, ...files }, { modules: join(VERSIONS, version, 'node_modules') });
     const expectSameAsText = async (at, command) => {

@@ -2,7 +2,7 @@ import { readdirSync, readFileSync, statSync, writeFileSync } from 'node:fs';
 import { dirname, join } from 'node:path';
 import { setTimeout } from 'node:timers/promises';
 import { describe, it, vi } from 'vitest';
-import { scaled } from '../seeds.ts';
+import { matrix } from '../seeds.ts';
 import { hasRealAgents, type IsolatedMachine, isolatedMachine, NOBODY } from './isolated-machine.ts';
 import { inOrder, type ModelRequest } from './scripted-model.ts';
 import { type Account, loginFile } from './token-endpoint.ts';
@@ -22,7 +22,7 @@ const pathOf = (machine: IsolatedMachine, account: Account) => join(machine.home
 const slowly = () => setTimeout(2000);
 
 describe.skipIf(!hasRealAgents)('subscription logins of real agent programs (needs root and the agent programs)', () => {
-  it.concurrent.for(scaled(['claude', 'codex'] as const, ['claude', 'codex', 'pi'] as const) as (keyof typeof OWN_SESSION)[])(
+  it.concurrent.for(matrix(['claude', 'codex', 'pi'] as const, 2))(
     'parallel agents of %s refresh an expired login once, and the user can refresh it again',
     async (name, { expect }) => {
       await using machine = await isolatedMachine({ uid: NOBODY, files: FILES, logins: { [name]: EXPIRED } });
@@ -48,7 +48,7 @@ describe.skipIf(!hasRealAgents)('subscription logins of real agent programs (nee
     },
   );
 
-  it.for(scaled<(keyof typeof OWN_SESSION)[]>(['claude'], ['claude', 'codex']))(
+  it.for(matrix(['claude', 'codex'] as const))(
     "a login of %s that lapses while two agents and the user's session work is refreshed for all of them",
     async (name, { expect }) => {
       await using machine = await isolatedMachine({ uid: NOBODY, files: FILES, logins: { [name]: VALID } });

@@ -7,7 +7,7 @@ import { describe, expect, it, onTestFinished, vi } from 'vitest';
 import { temporaryDirectory } from '../support/temporary.ts';
 import { hasRealAgents, isolatedMachine, NOBODY } from './isolated-machine.ts';
 import { inOrder } from './scripted-model.ts';
-import { scaled } from '../seeds.ts';
+import { matrix } from '../seeds.ts';
 import { BIN } from '../support/cli.ts';
 
 const WAIT = { timeout: 120_000, interval: 250 };
@@ -103,21 +103,18 @@ describe.skipIf(!hasRealAgents)('transcripts (needs the real agent programs)', {
     return JSON.parse((await machine.run(['skein', 'logs'])).stdout).attempts[0].events;
   }
 
-  it.each(scaled(['codex'], ['claude', 'codex', 'gemini', 'opencode']))(
-    'show the calls, results and last message of %s',
-    async (agent) => {
-      const events = (await eventsOf(agent)).filter(({ type }) => !['stdout', 'stderr', 'error'].includes(type));
-      expect(events).toMatchObject([
-        { type: 'start', text: agent },
-        ...[1, 2].flatMap(() => [
-          { type: 'tool-call', text: expect.stringContaining('a.txt') },
-          { type: 'tool-result', ok: true },
-        ]),
-        { type: 'tool-call', text: expect.stringContaining('node -p 6*7') },
-        { type: 'tool-result', ok: true, text: expect.stringContaining('42') },
-        { type: 'message', text: 'Finished.' },
-        { type: 'end', ok: true },
-      ]);
-    },
-  );
+  it.each(matrix(['codex', 'claude', 'gemini', 'opencode']))('show the calls, results and last message of %s', async (agent) => {
+    const events = (await eventsOf(agent)).filter(({ type }) => !['stdout', 'stderr', 'error'].includes(type));
+    expect(events).toMatchObject([
+      { type: 'start', text: agent },
+      ...[1, 2].flatMap(() => [
+        { type: 'tool-call', text: expect.stringContaining('a.txt') },
+        { type: 'tool-result', ok: true },
+      ]),
+      { type: 'tool-call', text: expect.stringContaining('node -p 6*7') },
+      { type: 'tool-result', ok: true, text: expect.stringContaining('42') },
+      { type: 'message', text: 'Finished.' },
+      { type: 'end', ok: true },
+    ]);
+  });
 });

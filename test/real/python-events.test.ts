@@ -68,6 +68,7 @@ class C(B):
     @classmethod
     def setUpClass(cls): raise unittest.SkipTest
 `;
+import { matrix } from '../seeds.ts';
 const NESTED = {
   'inner.py': 'import unittest\nclass Inner(unittest.TestCase):\n    def test_inner(self): assert 0\n',
   'test_a.py': `import os, subprocess, sys, unittest, unittest.mock, pytest
@@ -99,10 +100,12 @@ class B(TestCase):
 const isInstalled = existsSync(`${FIRST}/pytest`) && existsSync(`${SECOND}/tox`);
 
 describe.skipIf(!isInstalled)("Python's events (needs the test runners)", { timeout: 300_000 }, () => {
-  describe.for([
-    { releases: 'pytest 9 and Django 5', bin: FIRST },
-    { releases: 'pytest 8 and Django 6', bin: SECOND },
-  ])('$releases', ({ bin }) => {
+  describe.for(
+    matrix([
+      { releases: 'pytest 9 and Django 5', bin: FIRST },
+      { releases: 'pytest 8 and Django 6', bin: SECOND },
+    ]),
+  )('$releases', ({ bin }) => {
     const run = runnerIn(bin);
 
     it.for(['pytest -W error', 'cd sub && pytest -v'])(

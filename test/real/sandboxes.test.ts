@@ -2,7 +2,7 @@ import { execFileSync } from 'node:child_process';
 import { mkdirSync, readFileSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { describe, it } from 'vitest';
-import { scaled } from '../seeds.ts';
+import { matrix } from '../seeds.ts';
 import { findPreset } from '../../src/shared/agents/presets/preset-table.ts';
 import { hasBwrap } from '../runtime/supervisor/confined-machine.ts';
 import { AGENTS_BIN } from './install-agents.ts';
@@ -51,7 +51,7 @@ describe.skipIf(!hasRealAgents || !hasBwrap)('real agent programs (needs root an
     expect((await machine.run(['git', 'show', 'skein/1:a.txt'])).stdout).toContain('# pass 1');
   });
 
-  it.for(scaled(['claude'], ['claude', 'codex']))(
+  it.for(matrix(['claude', 'codex']))(
     'through sandbox-runtime %s runs commands, which stay confined',
     async (name, { expect }) => {
       await using machine = await isolatedMachine({ uid: NOBODY, files: FILES, homeFiles: CODEX_FILES });

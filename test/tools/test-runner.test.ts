@@ -164,6 +164,20 @@ describe('npm test', () => {
     expect(run('', 'full', 'surfaces').lines.at(-1)).toBe('3 passed, 0 failed, 0 skipped');
   });
 
+  it('runs the first case of a matrix in full, and all cases and the long chaos runs in interop', () => {
+    mkdirSync(join(project, 'test/real'));
+    const header = "import { it } from 'vitest';\n";
+    const agents = "import { matrix } from '../seeds.ts';\nit.for(matrix([1, 2, 3]))('agent %s', () => {});";
+    writeFileSync(join(project, 'test/real/agents.test.ts'), header + agents);
+    writeFileSync(join(project, 'test/real/git.test.ts'), `${header}it('journey', () => {});`);
+    writeFileSync(join(project, 'test/real/watch-team.test.ts'), `${header}it('chaos', () => {});`);
+
+    expect(run('', 'full', 'runs', 'watch').lines.at(-1)).toBe('2 passed, 0 failed, 0 skipped');
+    expect(run('', 'interop').lines.at(-1)).toBe('4 passed, 0 failed, 0 skipped');
+    expect(run('', 'interop', 'memory').code).toBe(2);
+    rmSync(join(project, 'test/real'), { recursive: true });
+  });
+
   it('records the wall and CPU time of each file, and starts the slowest file first in the next run', () => {
     const folder = join(project, 'test/timed');
     mkdirSync(folder);

@@ -4,8 +4,8 @@ import { readFileSync } from 'node:fs';
 import { matchesGlob } from 'node:path';
 import { expect, it } from 'vitest';
 import { parse } from 'yaml';
-import { CAPABILITIES } from '../../tools/test/capabilities.ts';
-import { listTestFiles, LONG, SEEDED, SLOW } from '../../tools/test/tiers.ts';
+import { CAPABILITIES, findOwner } from '../../tools/test/capabilities.ts';
+import { INTEROP_ONLY, isInInteropTier, listTestFiles, LONG, SEEDED, SLOW } from '../../tools/test/tiers.ts';
 
 const run = (command: string, ...args: string[]) => spawnSync(command, args, { encoding: 'utf8' });
 
@@ -16,6 +16,14 @@ it.skipIf(run('actionlint', '-version').status !== 0)('the workflows are valid (
 it('the nightly workflow runs every capability', () => {
   const { jobs } = parse(readFileSync('.github/workflows/full.yml', 'utf8'));
   expect(jobs.full.strategy.matrix.capability.toSorted()).toEqual(CAPABILITIES.toSorted());
+});
+
+it('.ci/run interop and the nightly workflow run every capability that has such tests', () => {
+  const owners = [...new Set(listTestFiles().filter(isInInteropTier).map(findOwner))].toSorted();
+  const { capability, exclude } = parse(readFileSync('.github/workflows/full.yml', 'utf8')).jobs.full.strategy.matrix;
+
+  expect(/^have_interop=\((.*)\)$/m.exec(readFileSync('.ci/run', 'utf8'))[1].split(' ').toSorted()).toEqual(owners);
+  expect(capability.filter((name) => !exclude.some((job) => job.capability === name)).toSorted()).toEqual(owners);
 });
 
 it('.ci/run refuses an unknown capability, and lists the known ones', () => {
@@ -38,5 +46,5 @@ it('every file that a tier lists exists', () => {
   };
   const files = listTestFiles();
   const exists = (glob: string) => (glob.includes('*') ? files.some((file) => matchesGlob(file, glob)) : files.includes(glob));
-  expect([...SLOW, ...LONG, ...SEEDED].flatMap(expand).filter((glob) => !exists(glob))).toEqual([]);
+  expect([...SLOW, ...LONG, ...SEEDED, ...INTEROP_ONLY].flatMap(expand).filter((glob) => !exists(glob))).toEqual([]);
 });

@@ -1,4 +1,4 @@
-/** Which test files run when: in `npm test`, in the gate's smoke set, or in `.ci/run full`. */
+/** Which test files run when: in `npm test`, in the gate's smoke set, in `.ci/run full` or in `.ci/run interop`. */
 import { globSync, readFileSync } from 'node:fs';
 import { matchesGlob } from 'node:path';
 
@@ -103,6 +103,14 @@ export const LONG: readonly string[] = [
   'test/{chaos,packed,real}/**/*.test.ts',
 ];
 
+/** The files that only `.ci/run interop` runs: the long chaos runs, and files that are a matrix of versions. */
+export const INTEROP_ONLY: readonly string[] = [
+  'test/chaos/cluster/{faults,failover/failover}.test.ts',
+  'test/chaos/{mesh-anywhere,mesh-members}.test.ts',
+  'test/real/{watch,watch-team}.test.ts',
+  'test/features/llm/sdk-versions.test.ts',
+];
+
 /** `npm test` runs a few seeds of each; `npm run test:chaos` runs them again with many. */
 export const SEEDED: readonly string[] = [
   'test/features/fleet/{addressing,failure-model,testing,user-model}.test.ts',
@@ -137,7 +145,15 @@ export function listTestFiles(): string[] {
 
 /** Whether `.ci/run full` runs the file. That includes quick files with a test that the gate shortens or may skip. */
 export function isInFullTier(file: string): boolean {
-  return (
-    [...SLOW, ...LONG].some((glob) => matchesGlob(file, glob)) || /\b(?:skipIf|runIf|tiered)\(/.test(readFileSync(file, 'utf8'))
-  );
+  if (isListed(file, INTEROP_ONLY)) return false;
+  return isListed(file, [...SLOW, ...LONG]) || /\b(?:skipIf|runIf|tiered)\(/.test(readFileSync(file, 'utf8'));
+}
+
+/** Whether `.ci/run interop` runs the file. That includes files of which `full` runs only a part of a matrix. */
+export function isInInteropTier(file: string): boolean {
+  return isListed(file, INTEROP_ONLY) || /^import .*\b(?:INTEROP|matrix)\b.*\/seeds\.ts';$/m.test(readFileSync(file, 'utf8'));
+}
+
+function isListed(file: string, globs: readonly string[]): boolean {
+  return globs.some((glob) => matchesGlob(file, glob));
 }
