@@ -34,6 +34,7 @@ export default defineConfig({
     experimental: { viteModuleRunner: false, nodeLoader: false },
     execArgv: ['--conditions=skein-source'],
     setupFiles: ['./src/runtime/embedded/schema-library.ts', './test/set-up.ts'], // tests of contracts have no runtime of their own
+    globalSetup: './test/support/shared-servers.ts',
     maxWorkers: 2, // tools/test.ts gives the longer tiers more, because their tests often wait
     maxConcurrency: 2, // within a file: each concurrent test starts processes of its own
     sequence: { sequencer: LongestFirst },

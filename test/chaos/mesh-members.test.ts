@@ -28,7 +28,7 @@ const nodeOf = (member) => member.at(-1);
 const names = (list) => list.map(({ name }) => name).toSorted();
 
 describe.skipIf(!hasCluster)('with PostgreSQL and NATS, members on three nodes', { timeout: 300_000 }, () => {
-  const servers = useCluster();
+  const servers = useCluster({ ownServers: true });
   const [nodes, killed, joined] = [{}, [], []];
   /** What the joined members wait for in the present operation. A gate gets the name of their node. */
   let gates = {};

@@ -7,7 +7,7 @@ import { until } from '../support/poll.ts';
 import { hasCluster, useCluster } from './cluster.ts';
 
 describe.skipIf(!hasCluster)("with PostgreSQL and NATS, a stopped cluster's backlog", { timeout: 120_000 }, () => {
-  const servers = useCluster();
+  const servers = useCluster({ ownServers: true });
   const queueing = { name: 'shop', queueWhenDown: true };
   backlogTests(async () => clusterPlace(await servers.create({ partitions: 2 })));
 

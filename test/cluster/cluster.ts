@@ -1,5 +1,5 @@
 /**
- * A cluster of a test's own on loopback: one PostgreSQL and one NATS server for the file, and for each test a database and its nodes.
+ * A cluster of a test's own on loopback: a database and its nodes, on the PostgreSQL and NATS servers that all files share.
  *
  *     describe.skipIf(!hasCluster)('with PostgreSQL and NATS, ...', () => {
  *       const servers = useCluster();
@@ -26,6 +26,7 @@ import { hasNats, NatsServer } from '../runtime/nats/server.ts';
 import { hasPostgres, PostgresServer } from '../runtime/postgres/server.ts';
 import { BIN } from '../support/cli.ts';
 import { until } from '../support/poll.ts';
+import { sharedServer } from '../support/shared-servers.ts';
 import { temporaryDirectory } from '../support/temporary.ts';
 
 const CHECKOUT = fileURLToPath(new URL('../..', import.meta.url));
@@ -33,7 +34,8 @@ export const SKEIN = [BIN];
 
 export const hasCluster = hasPostgres && hasNats;
 
-export function useCluster() {
+/** A file needs `ownServers` if it stops them, or uses what all databases share, such as roles, settings, sessions or streams. */
+export function useCluster({ ownServers = false } = {}) {
   const kept = [];
   const servers = {
     postgres: null,
@@ -47,11 +49,13 @@ export function useCluster() {
     },
   };
   beforeAll(async () => {
-    [servers.postgres, servers.nats] = await Promise.all([PostgresServer.start(['fsync = off']), NatsServer.start()]);
+    [servers.postgres, servers.nats] = await Promise.all(
+      ownServers ? [PostgresServer.start(['fsync = off']), NatsServer.start()] : [PostgresServer.shared(), sharedServer('nats')],
+    );
   }, 120_000);
   afterAll(async () => {
     for (const cluster of kept) await cluster.close();
-    await Promise.all([servers.postgres?.stop(), servers.nats?.stop()]);
+    await Promise.all([servers.postgres?.stop(), ownServers && servers.nats?.stop()]);
   }, 120_000);
   return servers;
 }

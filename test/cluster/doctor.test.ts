@@ -54,7 +54,7 @@ const preload = (cluster, source) => ({
 });
 
 describe.skipIf(!hasCluster)('with PostgreSQL and NATS, skein doctor', () => {
-  const servers = useCluster();
+  const servers = useCluster({ ownServers: true });
 
   it('passes an empty database, warns of what could lose data, and creates nothing', async () => {
     const cluster = await servers.create();

@@ -21,7 +21,7 @@ describe.skipIf(!hasNats)('with NATS', () => {
 });
 
 describe.skipIf(!hasCluster)('with PostgreSQL and NATS', () => {
-  const servers = useCluster();
+  const servers = useCluster({ ownServers: true });
 
   test('the cluster guide works as written', { timeout: 400_000 }, async () => {
     const { store, nats } = await servers.create();

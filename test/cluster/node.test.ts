@@ -30,7 +30,7 @@ const loads = (owners) =>
     .toSorted((a, b) => a - b);
 
 describe.skipIf(!hasCluster)('with PostgreSQL and NATS, a node', { timeout: 120_000 }, () => {
-  const servers = useCluster();
+  const servers = useCluster({ ownServers: true });
   const holding = async (cluster, held, options, hosts) => {
     const node = await cluster.join('shop', options);
     await node.hold(hostsOf(node, held, hosts));

@@ -32,7 +32,7 @@ const setIsolation = async (url, level) =>
   (await connect(url)).query(`ALTER DATABASE ${url.split('/').at(-1)} SET default_transaction_isolation = '${level}'`);
 
 describe.skipIf(!hasCluster || !hasPgBouncer)('with PgBouncer', () => {
-  const servers = useCluster();
+  const servers = useCluster({ ownServers: true });
 
   it.for([
     ['session', 'read committed', 20],
@@ -98,7 +98,7 @@ async function expectDroppedToBeFound(url) {
 }
 
 describe.skipIf(!hasCluster)('with PostgreSQL and NATS configured like managed services', () => {
-  const servers = useCluster();
+  const servers = useCluster({ ownServers: true });
 
   it('three nodes start together although serializable is the default', async () => {
     const cluster = await servers.create({ leaseMs: 20_000 });

@@ -92,7 +92,7 @@ function startProgram(cwd, args) {
 }
 
 describe.skipIf(!hasCluster || released === undefined)('with SKEIN_TEST_RELEASED, PostgreSQL and NATS', () => {
-  const servers = useCluster();
+  const servers = useCluster({ ownServers: true });
 
   it('a rolling upgrade under load loses and doubles nothing, and keeps its members', { timeout: 900_000 }, async () => {
     const cluster = await servers.create({ partitions: 6, leaseMs: 20_000 });

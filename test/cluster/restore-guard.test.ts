@@ -59,7 +59,7 @@ async function start(place, options = {}, definition = desk()) {
 }
 
 describe.skipIf(!hasCluster)('with PostgreSQL and NATS, the database restore guard', { timeout: 400_000 }, () => {
-  const servers = useCluster();
+  const servers = useCluster({ ownServers: true });
   const psql = ({ cluster }, ...args) => servers.postgres.program('psql', cluster.store, '-1Xqv', 'ON_ERROR_STOP=1', ...args);
   /** Resolves with the query's output, or its error. */
   const sql = (url, query) =>

@@ -12,7 +12,7 @@ import { hasCluster, useCluster } from './cluster.ts';
 import { on, remote, skein } from './control-fleet.ts';
 
 describe.skipIf(!hasCluster)('with PostgreSQL and NATS, the message search of an encrypted cluster', { timeout: 180_000 }, () => {
-  const servers = useCluster();
+  const servers = useCluster({ ownServers: true });
   const { world, definition } = shop({ encrypts: true });
   let settings, database, app, api;
   beforeAll(async () => {
@@ -43,7 +43,7 @@ describe.skipIf(!hasCluster || noChromium)(
   'with PostgreSQL, NATS and Chromium, the message search on three nodes',
   { timeout: 180_000 },
   () => {
-    const servers = useCluster();
+    const servers = useCluster({ ownServers: true });
     const { world, definition } = shop();
     let cluster, app, api, ui;
     beforeAll(async () => {

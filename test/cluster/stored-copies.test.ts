@@ -33,7 +33,7 @@ const keeper = agent('keeper', { offers: [Keep] }, async ({ value }, ctx) => {
 const waiting = fleet({ name: 'shop', agents: [keeper] });
 
 describe.skipIf(!hasCluster)('with PostgreSQL and NATS, the copies of a payload', { timeout: 120_000 }, () => {
-  const servers = useCluster();
+  const servers = useCluster({ ownServers: true });
 
   async function newPlace() {
     const cluster = await servers.create({ partitions: 1 });

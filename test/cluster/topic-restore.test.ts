@@ -50,7 +50,7 @@ function shop(source, payments, { afterCharge, ...more } = {}) {
 }
 
 describe.skipIf(!hasCluster)('with PostgreSQL and NATS, reprocessing of topic records', { timeout: 400_000 }, () => {
-  const servers = useCluster();
+  const servers = useCluster({ ownServers: true });
   const newCluster = () => servers.create({ partitions: 3, leaseMs: 30_000 });
 
   const deployments = {

@@ -59,7 +59,7 @@ async function newServer() {
 }
 
 describe.skipIf(!hasCluster)('with PostgreSQL and NATS, a sink', { timeout: 180_000 }, () => {
-  const servers = useCluster();
+  const servers = useCluster({ ownServers: true });
   async function deploy(mode, definition) {
     const cluster = mode === 'embedded' ? newProject() : await servers.create({ partitions: 2, leaseMs: 30_000 });
     const running = await (mode === 'embedded' ? embed(definition, cluster.homeOf('a')) : cluster.open(definition));

@@ -262,7 +262,7 @@ function sharedCases(newTopic, servers) {
 }
 
 describe.skipIf(!hasCluster)('with PostgreSQL and NATS, a topic source', () => {
-  const servers = useCluster();
+  const servers = useCluster({ ownServers: true });
   let [server, client] = [null, null];
   beforeAll(async () => {
     server = await NatsServer.start();

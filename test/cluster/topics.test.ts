@@ -52,7 +52,7 @@ async function embed(definition, home) {
 }
 
 describe.skipIf(!hasCluster)('with PostgreSQL and NATS, topics', () => {
-  const servers = useCluster();
+  const servers = useCluster({ ownServers: true });
 
   it.each(['embedded', 'clustered'])(
     'connect %s fleets through bad records, an outage and a halt',

@@ -42,7 +42,7 @@ it.each([
 });
 
 describe.skipIf(!hasCluster)('with PostgreSQL and NATS, a rolling upgrade', { timeout: 120_000 }, () => {
-  const servers = useCluster();
+  const servers = useCluster({ ownServers: true });
 
   /** A fleet without nodes. `writeOld` adds or renews the row of a node of an earlier release. */
   async function setUp() {

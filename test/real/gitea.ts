@@ -8,6 +8,7 @@ import { join } from 'node:path';
 import { setTimeout as delay } from 'node:timers/promises';
 import { promisify } from 'node:util';
 import type { IsolatedMachine } from './isolated-machine.ts';
+import { sharedServer } from '../support/shared-servers.ts';
 import { temporaryDirectory } from '../support/temporary.ts';
 
 /** For `it.skipIf(!hasGitea)`. Begin the title with "with Gitea", which test/allowed-skips.txt lists. */
@@ -45,11 +46,8 @@ export interface GiteaUser {
   api<T = any>(method: string, path: string, body?: object): Promise<T>;
 }
 
-export interface Gitea extends AsyncDisposable {
+export interface Gitea {
   readonly url: string;
-  /** Has git's hooks in `hooks`, and the bare repositories in `data/gitea-repositories`. */
-  readonly directory: string;
-  readonly admin: GiteaUser;
   user(name: string): Promise<GiteaUser>;
   /** A public repository. Its branch `main` has a README, unless it `isEmpty`. */
   repository(
@@ -57,6 +55,11 @@ export interface Gitea extends AsyncDisposable {
     name: string,
     options?: { writers?: readonly GiteaUser[]; isEmpty?: boolean; isPrivate?: boolean },
   ): Promise<GiteaRepository>;
+}
+
+export interface OwnGitea extends Gitea, AsyncDisposable {
+  /** Has git's hooks in `hooks`, and the bare repositories in `data/gitea-repositories`. */
+  readonly directory: string;
 }
 
 export class GiteaRepository {
@@ -165,8 +168,13 @@ export class GiteaRepository {
   }
 }
 
-/** `settings` are further lines of app.ini. @example await using gitea = await startGitea(); */
-export async function startGitea(settings = ''): Promise<Gitea> {
+/** The server that all test files share. The names of a test's users must be unique among them. */
+export async function sharedGitea(): Promise<Gitea> {
+  return giteaAt((await sharedServer('gitea')).url);
+}
+
+/** A test's own server. `settings` are further lines of app.ini. @example await using gitea = await startGitea(); */
+export async function startGitea(settings = ''): Promise<OwnGitea> {
   const top = temporaryDirectory('gitea', '/var/tmp');
   const probe = createServer().listen(0, '127.0.0.1');
   await once(probe, 'listening');
@@ -192,6 +200,22 @@ export async function startGitea(settings = ''): Promise<Gitea> {
     rmSync(top, { recursive: true, force: true, maxRetries: 10 });
   };
 
+  try {
+    while (!(await fetch(`${url}/api/healthz`).catch(() => null))?.ok) {
+      if (server.exitCode !== null) throw new Error(`Gitea did not start: ${readFileSync(join(top, 'log'), 'utf8')}`);
+      await delay(100);
+    }
+    const account = ['--username', 'operator', '--password', PASSWORD, '--email', 'operator@example.invalid', '--admin'];
+    await promisify(execFile)('gitea', ['admin', 'user', 'create', '--config', config, ...account], { env });
+  } catch (error) {
+    await dispose();
+    throw error;
+  }
+
+  return { ...giteaAt(url), directory: top, [Symbol.asyncDispose]: dispose };
+}
+
+function giteaAt(url: string): Gitea {
   const request = (authorization: string): GiteaUser['api'] => {
     return async (method, path, body) => {
       const isForm = body instanceof FormData;
@@ -211,27 +235,13 @@ export async function startGitea(settings = ''): Promise<Gitea> {
     return { name, api, token: (await api('POST', `/users/${name}/tokens`, { name: 'skein', scopes: SCOPES })).sha1 };
   };
 
-  let admin: GiteaUser;
-  try {
-    while (!(await fetch(`${url}/api/healthz`).catch(() => null))?.ok) {
-      if (server.exitCode !== null) throw new Error(`Gitea did not start: ${readFileSync(join(top, 'log'), 'utf8')}`);
-      await delay(100);
-    }
-    const account = ['--username', 'operator', '--password', PASSWORD, '--email', 'operator@example.invalid', '--admin'];
-    await promisify(execFile)('gitea', ['admin', 'user', 'create', '--config', config, ...account], { env });
-    admin = await signIn('operator');
-  } catch (error) {
-    await dispose();
-    throw error;
-  }
+  const admin = request(`Basic ${btoa(`operator:${PASSWORD}`)}`);
 
   return {
     url,
-    directory: top,
-    admin,
     async user(name) {
       const fields = { username: name, password: PASSWORD, email: `${name}@example.invalid`, must_change_password: false };
-      await admin.api('POST', '/admin/users', fields);
+      await admin('POST', '/admin/users', fields);
       return signIn(name);
     },
     async repository(owner, name, { writers = [], isEmpty = false, isPrivate = false } = {}) {
@@ -242,7 +252,6 @@ export async function startGitea(settings = ''): Promise<Gitea> {
       }
       return repository;
     },
-    [Symbol.asyncDispose]: dispose,
   };
 }
 

@@ -1,6 +1,6 @@
 // The shortest whole path of `skein watch`: a real Gitea, the real Claude Code and a scripted model.
 import { expect, it } from 'vitest';
-import { forwardPort, hasGitea, startGitea } from './gitea.ts';
+import { forwardPort, hasGitea, sharedGitea } from './gitea.ts';
 import { hasClaude, isolatedMachine } from './isolated-machine.ts';
 import { watchedRepository } from './watched-repository.ts';
 
@@ -12,7 +12,7 @@ it.skipIf(!hasGitea || !hasClaude)('with Gitea and Claude Code, one ticket becom
       'price.js': 'const price = 1;\n',
     },
   });
-  await using gitea = await startGitea();
+  const gitea = await sharedGitea();
   using site = await watchedRepository(gitea, 'shop');
   const { repository, maintainer } = site;
   await using _relay = await forwardPort(machine, site.port);

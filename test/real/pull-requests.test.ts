@@ -3,32 +3,32 @@ import { expect, it, vi } from 'vitest';
 import { commit, project } from '../features/run/moving-main.ts';
 import { runInProcess } from '../features/run/process.ts';
 import { git } from '../features/run/repositories.ts';
-import { hasGitea, startGitea } from './gitea.ts';
+import { hasGitea, sharedGitea } from './gitea.ts';
 
 it.skipIf(!hasGitea)(
   'with Gitea, stacked pull requests are updated after a conflict, a squash merge and a later reply',
   { timeout: 300_000 },
   async () => {
-    await using gitea = await startGitea();
-    const { admin } = gitea;
-    const hosted = await gitea.repository(admin, 'shop', { isEmpty: true, isPrivate: true });
+    const gitea = await sharedGitea();
+    const owner = await gitea.user('stacker');
+    const hosted = await gitea.repository(owner, 'shop', { isEmpty: true, isPrivate: true });
     const { top, run, typed, reply, calls } = project('pr-gitea', { notes: 'one\n', 'skein.yaml': 'forge: gitea\n' });
-    const remote = hosted.remoteUrlAs(admin);
+    const remote = hosted.remoteUrlAs(owner);
     git(top, 'remote', 'add', 'origin', hosted.remoteUrl);
     git(top, 'push', '-q', remote, 'main');
     await run({ a: 'echo a >> notes; echo a > a', 'b, needs: a': 'echo b >> a' });
-    const pull = (number) => admin.api('GET', `${hosted.path}/pulls/${number}`);
+    const pull = (number) => owner.api('GET', `${hosted.path}/pulls/${number}`);
     const squash = (number) =>
       vi.waitFor(
-        () => admin.api('POST', `${hosted.path}/pulls/${number}/merge`, { Do: 'squash', MergeMessageField: 'Reworded' }),
+        () => owner.api('POST', `${hosted.path}/pulls/${number}/merge`, { Do: 'squash', MergeMessageField: 'Reworded' }),
         { timeout: 60_000, interval: 200 }, // Gitea refuses while it checks for conflicts
       );
     try {
       vi.stubEnv('SKEIN_FORGE_TOKEN', 'wrong');
       expect(await typed('pr', '1', 'b')).toMatchObject({ code: 4 });
-      vi.stubEnv('SKEIN_FORGE_TOKEN', admin.token);
+      vi.stubEnv('SKEIN_FORGE_TOKEN', owner.token);
       expect(await typed('pr', '1', 'b')).toMatchObject({ code: 0, pullRequests: [{ base: 'main' }, { base: 'skein/1-a' }] });
-      await hosted.edit(admin, 2, { body: `${(await pull(2)).body}\n\nMine` });
+      await hosted.edit(owner, 2, { body: `${(await pull(2)).body}\n\nMine` });
 
       commit(top, { notes: 'one\nmain\n' });
       git(top, 'push', '-q', remote, 'main');
@@ -57,12 +57,12 @@ it.skipIf(!hasGitea)(
   'with Gitea, rerunning a task list skips the tasks of open and squash-merged pull requests, in any clone',
   { timeout: 300_000 },
   async () => {
-    await using gitea = await startGitea();
-    const { admin } = gitea;
-    const hosted = await gitea.repository(admin, 'shop', { isEmpty: true, isPrivate: true });
+    const gitea = await sharedGitea();
+    const owner = await gitea.user('rerunner');
+    const hosted = await gitea.repository(owner, 'shop', { isEmpty: true, isPrivate: true });
     const list = '- [ ] Task a (id: a)\n  DO a\n- [ ] Task b (id: b)\n  DO b\n';
     const { top, outside, script, typed } = project('pr-again', { 'tasks.md': list, 'skein.yaml': 'forge: gitea\n' });
-    const [remote, clone] = [hosted.remoteUrlAs(admin), `${outside}/clone`];
+    const [remote, clone] = [hosted.remoteUrlAs(owner), `${outside}/clone`];
     git(top, 'remote', 'add', 'origin', hosted.remoteUrl);
     git(top, 'push', '-q', remote, 'main');
     git(outside, 'clone', '-q', remote, clone);
@@ -71,7 +71,7 @@ it.skipIf(!hasGitea)(
     const plan = async (cwd) => JSON.parse((await runInProcess(cwd, ['plan', 'tasks.md', '--agent', 'sh:true'])).stdout);
     const skipped = async (cwd) => (await plan(cwd)).skipped?.map(({ id, reason }) => `${id} ${reason}`);
     try {
-      vi.stubEnv('SKEIN_FORGE_TOKEN', admin.token);
+      vi.stubEnv('SKEIN_FORGE_TOKEN', owner.token);
       git(clone, 'remote', 'set-url', 'origin', hosted.remoteUrl);
       await typed('pr', '1', 'a', 'b');
       for (const cwd of [top, clone]) expect(await skipped(cwd)).toEqual(['a pull-request-open', 'b pull-request-open']);
@@ -80,12 +80,12 @@ it.skipIf(!hasGitea)(
       expect(await skipped(top)).toEqual(['a pull-request-unknown', 'b pull-request-unknown']);
       expect((await plan(clone)).notes.join()).toContain('open pull requests could not be searched');
 
-      vi.stubEnv('SKEIN_FORGE_TOKEN', admin.token);
-      await vi.waitFor(() => admin.api('POST', `${hosted.path}/pulls/1/merge`, { Do: 'squash', MergeMessageField: 'Reworded' }), {
+      vi.stubEnv('SKEIN_FORGE_TOKEN', owner.token);
+      await vi.waitFor(() => owner.api('POST', `${hosted.path}/pulls/1/merge`, { Do: 'squash', MergeMessageField: 'Reworded' }), {
         timeout: 60_000,
         interval: 200,
       });
-      await admin.api('PATCH', `${hosted.path}/pulls/2`, { state: 'closed' });
+      await owner.api('PATCH', `${hosted.path}/pulls/2`, { state: 'closed' });
       expect(await skipped(top)).toEqual(['a pull-request-merged']);
       git(top, 'pull', '-q', '--ff-only', remote, 'main');
       git(outside, 'clone', '-q', remote, `${outside}/fresh`);

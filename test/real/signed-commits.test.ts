@@ -12,7 +12,7 @@ import { git } from '../features/run/repositories.ts';
 import { bench, makeRepository, write } from '../features/run/repository/support.ts';
 import { Job, scene, team } from '../operations/coding/scene.ts';
 import { temporaryDirectory } from '../support/temporary.ts';
-import { hasGitea, PASSWORD, startGitea } from './gitea.ts';
+import { hasGitea, PASSWORD, sharedGitea } from './gitea.ts';
 
 const TIMEOUT = { timeout: 400_000 };
 const has = (program) => spawnSync(program, ['--version']).error === undefined;
@@ -147,7 +147,7 @@ it.skipIf(!hasGitea || !has('ssh-keygen'))(
   'with Gitea, branches that require signed commits accept every push, merges included',
   TIMEOUT,
   async () => {
-    await using gitea = await startGitea();
+    const gitea = await sharedGitea();
     const ada = await gitea.user('ada');
     const shop = await gitea.repository(ada, 'shop', { isEmpty: true });
     const { top, outside, run, typed, reply, script } = project('signed-gitea', {

@@ -3,7 +3,7 @@ import { join } from 'node:path';
 import { expect, test } from 'vitest';
 import { type Block, scratchProject } from '../manual/examples.ts';
 import { followGuide } from '../manual/guide.ts';
-import { hasGitea, startGitea } from './gitea.ts';
+import { hasGitea, sharedGitea } from './gitea.ts';
 
 const CLAUDE = `#!/bin/sh
 if grep -q 'price = 2' price.js; then
@@ -28,7 +28,7 @@ const [TICKET, PULL_REQUEST] = [1, 2];
 const SLOWLY = { timeout: 60_000, interval: 250 };
 
 test.skipIf(!hasGitea)('with Gitea, the watch guide works as written', { timeout: 600_000 }, async () => {
-  await using gitea = await startGitea();
+  const gitea = await sharedGitea();
   const [maintainer, bot] = [await gitea.user('maintainer'), await gitea.user('skein-bot')];
   const repository = await gitea.repository(maintainer, 'shop', { writers: [bot], isEmpty: true });
   const project = scratchProject({ git: true, files: FILES });

@@ -1,10 +1,9 @@
 // Required checks, failures on the base and merge styles, on a real Gitea.
-import { afterAll, expect, it } from 'vitest';
+import { expect, it } from 'vitest';
 import { openForge } from '../../src/features/forges/index.ts';
 import { hasGitea } from './gitea.ts';
-import { RARELY, SLOWLY, stopGitea, watched } from './watch-service.ts';
+import { RARELY, SLOWLY, watched } from './watch-service.ts';
 
-afterAll(stopGitea);
 const withGitea = it.skipIf(!hasGitea);
 
 /** A ticket in review. */

@@ -1,9 +1,8 @@
 // Reviewing and merging through `skein watch`, on a real Gitea with an agent that is a shell script.
-import { afterAll, expect, it } from 'vitest';
+import { expect, it } from 'vitest';
 import { hasGitea } from './gitea.ts';
-import { RARELY, SLOWLY, stopGitea, watched } from './watch-service.ts';
+import { RARELY, SLOWLY, watched } from './watch-service.ts';
 
-afterAll(stopGitea);
 const withGitea = it.skipIf(!hasGitea);
 const PNG = Buffer.from('89504e470d0a1a0a0000000d49484452', 'hex');
 

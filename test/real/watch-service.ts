@@ -5,7 +5,7 @@ import { join } from 'node:path';
 import { expect } from 'vitest';
 import { jsonLines } from '../features/fleet/running-fleets.ts';
 import { scratchProject } from '../manual/examples.ts';
-import { type Gitea, startGitea } from './gitea.ts';
+import { sharedGitea } from './gitea.ts';
 import { watchedRepository } from './watched-repository.ts';
 
 /** Unique, so that the process of a hanging agent can be told from those of other test files. */
@@ -23,11 +23,8 @@ export const SLOWLY = { timeout: 180_000, interval: 200 };
 /** For conditions that start a process, here or in Gitea. */
 export const RARELY = { ...SLOWLY, interval: 1000 };
 
-let started: Promise<Gitea> | undefined;
-export const stopGitea = async () => (await started)?.[Symbol.asyncDispose]();
-
 export async function watched(name: string, settings = '', flags = '', files = {}, program = 'skein') {
-  const site = await watchedRepository(await (started ??= startGitea()), name);
+  const site = await watchedRepository(await sharedGitea(), name);
   const project = scratchProject({ files: { 'agent.sh': AGENT, ...files } });
   const tokenFile = join(project.directory, '../secrets/token');
   const yaml = `forge: gitea

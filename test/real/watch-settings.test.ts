@@ -1,11 +1,10 @@
 // A team changes skein.yaml on main while `skein watch` runs, on a real Gitea.
 import { readFileSync } from 'node:fs';
 import { join } from 'node:path';
-import { afterAll, expect, it } from 'vitest';
+import { expect, it } from 'vitest';
 import { hasGitea } from './gitea.ts';
-import { RARELY, SLOWLY, stopGitea, watched } from './watch-service.ts';
+import { RARELY, SLOWLY, watched } from './watch-service.ts';
 
-afterAll(stopGitea);
 const withGitea = it.skipIf(!hasGitea);
 const AGENT = `case "$1" in
   *'is now merged'*) sed -i /TODO/d file-*.txt ;;

@@ -1,11 +1,10 @@
 // What people, limits and outages do to `skein watch`, on a real Gitea with an agent that is a shell script.
 import { renameSync, writeFileSync } from 'node:fs';
-import { afterAll, expect, it } from 'vitest';
+import { expect, it } from 'vitest';
 import { documentOf } from '../features/fleet/running-fleets.ts';
 import { hasGitea } from './gitea.ts';
-import { RARELY, SLOWLY, stopGitea, watched } from './watch-service.ts';
+import { RARELY, SLOWLY, watched } from './watch-service.ts';
 
-afterAll(stopGitea);
 const withGitea = it.skipIf(!hasGitea);
 
 withGitea('with Gitea, only named people start, describe, approve and stop work', async () => {

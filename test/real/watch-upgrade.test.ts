@@ -1,11 +1,10 @@
 // Tickets of an installed earlier release continue after an upgrade, and after a backup and restore, on a real Gitea.
 import { writeFileSync } from 'node:fs';
-import { afterAll, expect, it } from 'vitest';
+import { expect, it } from 'vitest';
 import { temporaryDirectory } from '../support/temporary.ts';
 import { hasGitea } from './gitea.ts';
-import { RARELY, stopGitea, watched } from './watch-service.ts';
+import { RARELY, watched } from './watch-service.ts';
 
-afterAll(stopGitea);
 const released = process.env.SKEIN_TEST_RELEASED;
 
 const agent = (gate) => `case "$1" in

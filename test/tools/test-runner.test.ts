@@ -26,6 +26,7 @@ describe('npm test', () => {
       'test/leavings.ts',
       'test/seeds.ts',
       'test/support/build.ts',
+      'test/support/shared-servers.ts',
       'vitest.config.ts',
     ];
     for (const file of ['tools/test.ts', 'tools/test', ...setUp]) {

@@ -1,10 +1,12 @@
-/** A PostgreSQL server of a test's own, on a free loopback port. */
+/** A PostgreSQL server on a free loopback port: the one that all test files share, or a test's own. */
 import { execFile, execFileSync } from 'node:child_process';
+import { randomUUID } from 'node:crypto';
 import { chownSync, existsSync, readdirSync, rmSync, writeFileSync } from 'node:fs';
 import { delimiter, join } from 'node:path';
 import { promisify } from 'node:util';
 import { afterAll, beforeAll } from 'vitest';
 import { freePort } from '../nats/server.ts';
+import { sharedServer } from '../../support/shared-servers.ts';
 import { temporaryDirectory } from '../../support/temporary.ts';
 
 export const PASSWORD = 'a-password-of-tests';
@@ -25,13 +27,25 @@ export class PostgresServer {
   readonly data = join(this.directory, 'data');
   readonly user = serverUser();
   port = 0;
-  #databases = 0;
+  #databases = [];
+  #isShared = false;
+
+  constructor() {
+    if (this.user !== null) chownSync(this.directory, this.user.uid, this.user.gid);
+  }
+
+  /** For tests that stay in their own databases. `stop` drops those. */
+  static async shared() {
+    const server = new PostgresServer();
+    server.#isShared = true;
+    server.port = (await sharedServer('postgres')).port;
+    return server;
+  }
 
   /** `settings` are lines of postgresql.conf. */
   static async start(settings = []) {
     const server = new PostgresServer();
-    const { directory, data, user } = server;
-    if (user !== null) chownSync(directory, user.uid, user.gid);
+    const { directory, data } = server;
     writeFileSync(join(directory, 'password'), PASSWORD, { mode: 0o644 });
     await server.program(
       'initdb',
@@ -59,7 +73,8 @@ export class PostgresServer {
 
   /** The URL of a new, empty database. */
   async createDatabase() {
-    const name = `test${(this.#databases += 1)}`;
+    const name = `test${this.#isShared ? randomUUID().slice(0, 8) : this.#databases.length + 1}`;
+    this.#databases.push(name);
     await this.program('psql', this.urlOf('postgres'), '-Xc', `CREATE DATABASE ${name}`);
     return this.urlOf(name);
   }
@@ -77,11 +92,14 @@ export class PostgresServer {
 
   /** Without a checkpoint, so that the next start recovers from the write-ahead log. */
   async kill() {
+    if (this.#isShared) throw new Error('a test that kills PostgreSQL needs its own server');
     if (existsSync(join(this.data, 'postmaster.pid'))) await this.program('pg_ctl', 'stop', '-m', 'immediate', '-D', this.data);
   }
 
   async stop() {
-    await this.kill();
+    const drops = this.#databases.flatMap((name) => ['-c', `DROP DATABASE IF EXISTS ${name} WITH (FORCE)`]);
+    if (!this.#isShared) await this.kill();
+    else if (drops.length > 0) await this.program('psql', this.urlOf('postgres'), '-X', ...drops);
     rmSync(this.directory, { recursive: true, force: true });
   }
 }
