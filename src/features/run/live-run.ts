@@ -10,7 +10,8 @@ import {
   type ActivityFunction,
   type ActivityIo,
   type ActivityTable,
-  type ControlServer,
+  type ControlAnswer,
+  type ControlRequest,
   connectSupervisor,
   clearDeadHost,
   direct,
@@ -27,6 +28,7 @@ import {
   type SupervisorClient,
 } from '../../runtime/embedded/index.ts';
 import { fingerprint, ordinaryChanges } from '../../shared/workspace/index.ts';
+import type { Fingerprint } from '../../shared/workspace/repository/fingerprint.ts';
 import { runningDraws } from '../../core/budget/draws.ts';
 import { Meter, ConcurrentRuns } from '../../shared/agents/index.ts';
 import { createServices, type Services } from './goals/io/index.ts';
@@ -35,6 +37,7 @@ import { removeInBackground } from '../../shared/workspace/repository/remove-tre
 import { join } from 'node:path';
 import type { AgentMemory, LiveProcess, LiveRun, RunNews, RunView } from './types.ts';
 import { goalServiceExec } from './goals/engine/goal-programs.ts';
+import type { WorkTableOptions } from './activity-options.ts';
 import { createPureThread, type WorkTable, createWorkActivities } from './activities.ts';
 import { unfinishedSince } from './core/resume-stages.ts';
 import { StagedAgents, watchRun } from '../../platform/halt/halt-watch.ts';
@@ -108,11 +111,12 @@ export async function openLiveRun(options: LiveOptions): Promise<LiveRun> {
   if (!clearDeadHost(places.hostFile(run))) throw new RunIsLive(run);
   await mkdir(places.runDirectory(run), { recursive: true });
   await mkdir(places.workspaces(run), { recursive: true });
+
   // A snapshot of the user's repository, with which `meanwhile` later lists what changed during the run.
   const initialFingerprint = fingerprint({ exec: direct }, repository);
   initialFingerprint.catch(() => {}); // awaited below, where a failure triggers the cleanup
-  // Cleanup functions. They run in reverse order, so one that is added with `unshift` runs last.
-  const closers: (() => Promise<unknown>)[] = [];
+
+  const closers: Closers = [];
   const closeAll = async (): Promise<void> => {
     for (const close of closers.splice(0).toReversed()) await close();
   };
@@ -121,253 +125,29 @@ export async function openLiveRun(options: LiveOptions): Promise<LiveRun> {
   if (machines !== null) closers.push(() => machines.close());
   const connected = Promise.withResolvers<SupervisorClient>();
   connected.promise.catch(() => {}); // only activities await it, and none run if connecting fails
-  const lag = monitorEventLoopDelay({ resolution: LAG_SAMPLE_MS });
-  lag.enable();
-  closers.push(async () => lag.disable());
+  const lag = monitorLag(closers);
   if (['start', 'resume', 'review'].includes(options.beginning.kind)) {
     const allowSleep = keepAwake();
     closers.push(async () => allowSleep());
   }
+  const context: RunContext = { options, places, closers, metrics, lag, connected: connected.promise };
+
   try {
-    // Read the halts before anything starts, so that a halt issued while no host was running still applies.
-    const halts = new HaltRegister({ path: places.haltRecord });
-    closers.push(async () => halts.close());
-    const scopes = [`run/${run}`, ...options.scopes];
-    // Tracks the running agents' use of tokens, RAM and other resources against the run's limits.
-    const meter: Meter = new Meter(run, options.limits, options.used, () => {
-      const view = requireView(host);
-      return { run: view.run, draws: runningDraws(view.run, view.tasks) };
-    });
-    const neighbours = new ConcurrentRuns();
-    closers.push(async () => neighbours.leave());
-    const { agentsMax, agentsShared = false } = options.limits;
-    let workingSince = Date.now();
-    // Decides when an agent may start. The machine must have a free slot (`places` gives their number), and after a halt the
-    // agents resume in stages. With `agentsShared`, the concurrent runs on this machine (`neighbours`) divide `agentsMax` among
-    // them.
-    const agentSlots = new StagedAgents({
-      register: halts,
-      scope: `run/${run}`,
-      scopes: ['global', ...scopes],
-      since: () => workingSince,
-      full: agentsMax,
-      cancelsOnHalt: true,
-      places: () => Math.min(agentsShared ? neighbours.fairShare(agentsMax) : agentsMax, meter.maxConcurrency),
-      operator: () => openHome(places),
-      durations: () => successfulDurations(requireView(host)),
-    });
-    /**
-     * Runs a program under the supervisor. It counts towards the run's resource limits, unless it is one of Skein's own git
-     * commands (`plumbing`). If a limit killed it (`over`) and it can be retried, fewer agents run at once from then on.
-     */
-    const exec: Exec = async (argv, execOptions) => {
-      const accounts = [...(execOptions.accounts ?? []), meter.account];
-      const result = await (
-        await connected.promise
-      ).exec(argv, execOptions.plumbing === true ? execOptions : { ...execOptions, accounts });
-      if (result.over !== undefined && result.retryable === true) meter.reduceConcurrency();
-      return result;
-    };
-    // A worker thread for CPU-heavy functions.
-    const pure = createPureThread();
-    closers.push(() => pure.close());
-    const blobs = fileBlobs(places.blobs(run));
-    const listeners = new Set<(news: RunNews) => void>();
-    const emitNews = (news: RunNews): void => {
-      for (const listener of listeners) listener(news);
-    };
-    // The long-running helper programs of the run's goals, created on first use.
-    let services: Services | null = null;
-    const getServices = (): Services => {
-      if (services === null) {
-        const { spec } = requireView(host).run;
-        const serviceExec = goalServiceExec(exec, repository, places, run);
-        services = createServices({
-          repository,
-          run,
-          specs: spec.services,
-          sandbox: spec.sandbox,
-          exec: serviceExec,
-          env: process.env,
-        });
-      }
-      return services;
-    };
-    const onUsage = ({ task, fence, role }: work.AgentPayload, usage: work.AgentUsage): Promise<void> => {
-      const { cost, tokens, session, isEstimate, model } = usage;
-      const optional = { ...(isEstimate && { isEstimate }), ...(model && { model }) };
-      const reported = { run, task: task.id, fence, reviewer: role === 'reviewer', cost, tokens, session, ...optional };
-      // A lost report is harmless: the previous one still applies, and the agent's result has the final figures.
-      return host.send(work.UsageIntent, reported).catch(() => undefined);
-    };
-    const onWait = (wait: work.Wait): Promise<void> => host.send(work.WaitIntent, wait);
-    const secrets = new PassedSecrets(options.passEnv, options.agents);
-    // The agent memory that this run's agents share.
-    const memory = new SharedMemory({
-      places,
-      repository,
-      run,
-      view: () => host.view(),
-      mask: (text) => secrets.mask(text),
-      supplied: options.memory,
-    });
-    const askMemory = memory.answer.bind(memory);
-    const localActivities = createWorkActivities(
-      {
-        places,
-        passEnv: options.passEnv,
-        pure,
-        services: getServices,
-        say: emitNews,
-        meter,
-        access: options.access,
-        agents: options.agents,
-        plan: () => requireView(host).run.spec,
-        onUsage,
-        askMemory,
-      },
-      secrets,
-    );
-    const host: WorkHost = new WorkHost({
-      places,
-      repository,
-      run,
-      table: gateActivities(
-        connected.promise,
-        repository,
-        withRemoteAgents(
-          localActivities,
-          machines,
-          { halts, scopes, limits: options.limits, pool: meter.pool, onUsage, askMemory, onWait, staged: agentSlots },
-          (table) => withAgentSlots(table, agentSlots, onWait),
-        ),
-        memory.withObjections(reviewerActivity(localActivities)),
-      ),
-      atOnce: {
-        'work.check': options.limits.checksMax,
-        'work.assess': options.limits.checksMax,
-        'work.agent': agentsMax + (options.limits.agentsElsewhere ?? 0),
-      },
-      halts,
-      scopes,
-      exec,
-      blobs,
-      pure,
-      record: options.record === true,
-      telemetry: metrics,
-    });
-    // Open the store first, because its lock proves that no other process has this run. A supervisor that connected earlier could
-    // kill that process's agents.
-    await host.open();
-    const previous = host.view();
-    if (previous !== null) workingSince = unfinishedSince(previous.run, previous.tasks) ?? workingSince;
-    closers.unshift(() => memory.close()); // closed after the agents have ended
-    closers.push(() => host.close());
-    host.onChange((view) => memory.onChange(view));
-    const record = join(places.workspaces(run), 'processes.jsonl');
-    const supervisor = await orCannotStart(
-      connectSupervisor({
-        run,
-        record,
-        onRestart: () => metrics.measure('skein_warden_restarts_total', 1),
-        // The supervisor watches the halts itself. `answers: 'stop'` makes a halt command wait for its acknowledgement only at
-        // the levels that abort work. If the supervisor is killed, it is restarted as long as this process lives.
-        halt: { path: places.haltRecord, scopes, who: `warden run/${run}`, answers: 'stop', process: ownIdentity(), record },
-        onHalt: (why) => {
-          host.halt(why);
-          void host.send(work.KillIntent, { run, why: why.slice(0, 500) }).catch(() => {}); // the run has already ended
-        },
-      }),
-    );
+    const parts = await openRunHost(context);
+    const { host, memory, scopes, services } = parts;
+
+    const supervisor = await startSupervisor(context, host, scopes);
     // Insert these before the host's closer, so that they run after it. Closing the host cancels the running activities.
-    closers.splice(
-      -1,
-      0,
-      () => supervisor.close(),
-      async () => services?.close(),
-    );
+    closers.splice(-1, 0, () => supervisor.close(), services.close);
     closers.unshift(await openCheckoutPool(places, run)); // closed last
     connected.resolve(supervisor);
-    metrics.gauges(() => [['skein_host_loop_lag_p99_ms', lagP99(lag)]]);
-    const watch = new RunWatch({ metrics, view: () => host.view(), halted: () => host.halted });
-    const port = options.listen ?? null;
-    const health =
-      port === null
-        ? null
-        : await orCannotStart(
-            serveHealth(
-              port,
-              () => watch.text(),
-              () => watch.readiness(),
-            ),
-          );
-    if (health !== null) closers.push(() => health.close());
-    const serving: Promise<ControlServer> = serveHost(places.hostFile(run), async (request) => {
-      switch (request.verb) {
-        case 'ping':
-          return { ok: true };
-        case 'status':
-          return {
-            ok: true,
-            view: host.view(),
-            asOf: Date.now(),
-            processes: await listProcesses(supervisor),
-            lagP99Ms: lagP99(lag),
-            counters: metrics.sums(),
-          };
-        case 'metrics':
-          return { ok: true, text: watch.text(), readiness: watch.readiness() };
-        case 'diff': {
-          const { answerLiveDiff } = await import('./workspace/live-diff.ts');
-          return answerLiveDiff(repository, requireView(host), request, (text) => secrets.mask(text));
-        }
-        case 'drain':
-          await host.send(work.DrainIntent, { run });
-          return { ok: true };
-        case 'kill':
-          await host.send(work.KillIntent, { run });
-          return { ok: true };
-        case 'review':
-        case 'add-task':
-        case 'cancel-task':
-        case 'reply':
-        case 'outward':
-        case 'dismissal':
-        case 'delivery': {
-          const data = { ...(request[request.verb] as object), run };
-          if (!(await hasValidSignature(places, request.verb, data, request['proof']))) {
-            return { ok: false, detail: "the decision was not made with this run's key" };
-          }
-          if (request.verb === 'review') await memory.beforeReview(data as work.Review);
-          await host.send(SIGNED_INTENTS[request.verb], data);
-          if (request.verb === 'review') void memory.learn();
-          return { ok: true };
-        }
-        default:
-          return {
-            ok: false,
-            detail: `unknown command ${request.verb}: this host supports ping, status, metrics, diff, drain, kill, ${Object.keys(SIGNED_INTENTS).join(', ')}`,
-          };
-      }
-    });
-    const control = await orCannotStart(serving);
-    closers.push(() => control.close());
+
+    const address = await serveEndpoints(context, parts, supervisor);
+
     const { beginning } = options;
     if (beginning.kind === 'review') await memory.beforeReview(beginning.review);
-    if (beginning.kind === 'start') {
-      await host.send(work.RunIntent, beginning.spec);
-    } else if (beginning.kind === 'review') {
-      await host.send(work.ReviewIntent, beginning.review);
-    } else if (beginning.kind === 'delivery') {
-      await host.send(work.DeliveryIntent, beginning.delivery);
-    } else if (beginning.kind === 'dismissal') {
-      await host.send(work.DismissalIntent, beginning.dismissal);
-    } else if (beginning.kind === 'outward') {
-      await host.send(work.OutwardIntent, beginning.outward);
-    } else {
-      const { kind: _kind, ...resume } = beginning;
-      await host.send(work.ResumeIntent, { run, ...resume });
-    }
+    await sendOpeningMessage(host, run, beginning);
+
     // Watch the halts only after the opening message, so that a halt issued in the meantime overrides it.
     const haltWatcher = watchRun(places.haltRecord, run, scopes, {
       drain: (why) => host.send(work.DrainIntent, { run, why }),
@@ -375,29 +155,366 @@ export async function openLiveRun(options: LiveOptions): Promise<LiveRun> {
       hold: (held) => host.send(work.HoldIntent, { run, scopes: held }),
     });
     closers.push(() => haltWatcher.close());
+
     host.awaitSettled();
     const before = await initialFingerprint;
     const ended = awaitEndAndClose(host, places, run, closeAll).then((view) => memory.addTo(view));
-    const ignoreFailure = (sending: Promise<void>): void => void sending.catch(() => {}); // the run ended before it received the message
-    return {
-      run,
-      address: health?.address ?? null,
-      view: () => requireView(host),
-      onChange: (listener) => host.onChange(listener),
-      onNews: (listener) => {
-        listeners.add(listener);
-        return () => listeners.delete(listener);
-      },
-      meanwhile: async () => ordinaryChanges(before, await fingerprint({ exec: direct }, repository)),
-      drain: () => ignoreFailure(host.send(work.DrainIntent, { run })),
-      kill: () => ignoreFailure(host.send(work.KillIntent, { run })),
-      ended,
-    };
+    return createHandle(options, parts, before, { address, ended });
   } catch (error) {
     connected.reject(error instanceof Error ? error : new Error(String(error)));
     await closeAll();
     throw error;
   }
+}
+
+/** Cleanup functions. They run in reverse order, so one that is added with `unshift` runs last. */
+type Closers = (() => Promise<unknown>)[];
+
+/** What the steps of opening a run share. */
+interface RunContext {
+  readonly options: LiveOptions;
+  readonly places: Places;
+  readonly closers: Closers;
+  readonly metrics: Metrics;
+  readonly lag: IntervalHistogram;
+  /** Resolves when the process supervisor has connected. */
+  readonly connected: Promise<SupervisorClient>;
+}
+
+/** The run's open host, and the objects that it shares with its activities. */
+interface RunParts {
+  readonly host: WorkHost;
+  readonly scopes: readonly string[];
+  readonly memory: SharedMemory;
+  readonly secrets: PassedSecrets;
+  readonly services: LazyServices;
+  readonly listeners: Set<(news: RunNews) => void>;
+}
+
+/** The halts and limits that decide when an agent may start. */
+interface Admission {
+  readonly halts: HaltRegister;
+  readonly scopes: readonly string[];
+  readonly meter: Meter;
+  readonly agentSlots: StagedAgents;
+  /** Takes over from an earlier session the time at which the unfinished work began. */
+  readonly resumeFrom: (previous: RunView) => void;
+}
+
+interface LazyServices {
+  readonly get: () => Services;
+  readonly close: () => Promise<unknown>;
+}
+
+/** Creates the run's host with its activities, and opens its store. */
+async function openRunHost(context: RunContext): Promise<RunParts> {
+  const { options, places, closers } = context;
+  const { repository, run, limits } = options;
+  const admission = createAdmission(context, () => requireView(host));
+  const { halts, scopes } = admission;
+  const exec = meteredExec(context.connected, admission.meter);
+
+  // A worker thread for CPU-heavy functions.
+  const pure = createPureThread();
+  closers.push(() => pure.close());
+  const blobs = fileBlobs(places.blobs(run));
+  const listeners = new Set<(news: RunNews) => void>();
+  const emitNews = (news: RunNews): void => {
+    for (const listener of listeners) listener(news);
+  };
+  const services = lazyServices(context, exec, () => requireView(host));
+
+  const secrets = new PassedSecrets(options.passEnv, options.agents);
+  // The agent memory that this run's agents share.
+  const memory = new SharedMemory({
+    places,
+    repository,
+    run,
+    view: () => host.view(),
+    mask: (text) => secrets.mask(text),
+    supplied: options.memory,
+  });
+
+  const host: WorkHost = new WorkHost({
+    places,
+    repository,
+    run,
+    table: createActivityTable(context, admission, () => host, { pure, services: services.get, say: emitNews, memory, secrets }),
+    atOnce: {
+      'work.check': limits.checksMax,
+      'work.assess': limits.checksMax,
+      'work.agent': limits.agentsMax + (limits.agentsElsewhere ?? 0),
+    },
+    halts,
+    scopes,
+    exec,
+    blobs,
+    pure,
+    record: options.record === true,
+    telemetry: context.metrics,
+  });
+
+  // Open the store first, because its lock proves that no other process has this run. A supervisor that connected earlier could
+  // kill that process's agents.
+  await host.open();
+  const previous = host.view();
+  if (previous !== null) admission.resumeFrom(previous);
+  closers.unshift(() => memory.close()); // closed after the agents have ended
+  closers.push(() => host.close());
+  host.onChange((view) => memory.onChange(view));
+  return { host, scopes, memory, secrets, services, listeners };
+}
+
+function createAdmission({ options, places, closers }: RunContext, currentView: () => RunView): Admission {
+  const { run } = options;
+  // Read the halts before anything starts, so that a halt issued while no host was running still applies.
+  const halts = new HaltRegister({ path: places.haltRecord });
+  closers.push(async () => halts.close());
+  const scopes = [`run/${run}`, ...options.scopes];
+
+  // Tracks the running agents' use of tokens, RAM and other resources against the run's limits.
+  const meter = new Meter(run, options.limits, options.used, () => {
+    const view = currentView();
+    return { run: view.run, draws: runningDraws(view.run, view.tasks) };
+  });
+
+  const neighbours = new ConcurrentRuns();
+  closers.push(async () => neighbours.leave());
+  const { agentsMax, agentsShared = false } = options.limits;
+  let workingSince = Date.now();
+  // Decides when an agent may start. The machine must have a free slot (`places` gives their number), and after a halt the
+  // agents resume in stages. With `agentsShared`, the concurrent runs on this machine (`neighbours`) divide `agentsMax` among
+  // them.
+  const agentSlots = new StagedAgents({
+    register: halts,
+    scope: `run/${run}`,
+    scopes: ['global', ...scopes],
+    since: () => workingSince,
+    full: agentsMax,
+    cancelsOnHalt: true,
+    places: () => Math.min(agentsShared ? neighbours.fairShare(agentsMax) : agentsMax, meter.maxConcurrency),
+    operator: () => openHome(places),
+    durations: () => successfulDurations(currentView()),
+  });
+
+  const resumeFrom = (previous: RunView): void => {
+    workingSince = unfinishedSince(previous.run, previous.tasks) ?? workingSince;
+  };
+  return { halts, scopes, meter, agentSlots, resumeFrom };
+}
+
+/**
+ * Runs programs under the supervisor. A program counts towards the run's resource limits, unless it is one of Skein's own git
+ * commands (`plumbing`). If a limit killed it (`over`) and it can be retried, fewer agents run at once from then on.
+ */
+function meteredExec(connected: Promise<SupervisorClient>, meter: Meter): Exec {
+  return async (argv, execOptions) => {
+    const accounts = [...(execOptions.accounts ?? []), meter.account];
+    const supervisor = await connected;
+    const result = await supervisor.exec(argv, execOptions.plumbing === true ? execOptions : { ...execOptions, accounts });
+    if (result.over !== undefined && result.retryable === true) meter.reduceConcurrency();
+    return result;
+  };
+}
+
+/** The long-running helper programs of the run's goals, created on first use. */
+function lazyServices(
+  { options: { repository, run }, places }: RunContext,
+  exec: Exec,
+  currentView: () => RunView,
+): LazyServices {
+  let services: Services | null = null;
+  const get = (): Services => {
+    if (services === null) {
+      const { spec } = currentView().run;
+      const serviceExec = goalServiceExec(exec, repository, places, run);
+      services = createServices({
+        repository,
+        run,
+        specs: spec.services,
+        sandbox: spec.sandbox,
+        exec: serviceExec,
+        env: process.env,
+      });
+    }
+    return services;
+  };
+  return { get, close: async () => services?.close() };
+}
+
+/** Builds the run's activities. They reach the host through `getHost`, because the host is created from this table. */
+function createActivityTable(
+  { options, places, connected }: RunContext,
+  { halts, scopes, meter, agentSlots }: Admission,
+  getHost: () => WorkHost,
+  { memory, secrets, ...shared }: Pick<RunParts, 'memory' | 'secrets'> & Pick<WorkTableOptions, 'pure' | 'services' | 'say'>,
+): ActivityTable {
+  const { repository, run, limits, passEnv, access, agents, machines = null } = options;
+  const onUsage = (payload: work.AgentPayload, usage: work.AgentUsage): Promise<void> =>
+    reportUsage(getHost(), run, payload, usage);
+  const onWait = (wait: work.Wait): Promise<void> => getHost().send(work.WaitIntent, wait);
+  const askMemory = memory.answer.bind(memory);
+  const plan = (): RunView['run']['spec'] => requireView(getHost()).run.spec;
+
+  const local = createWorkActivities({ ...shared, places, passEnv, meter, access, agents, plan, onUsage, askMemory }, secrets);
+  const placed = withRemoteAgents(
+    local,
+    machines,
+    { halts, scopes, limits, pool: meter.pool, onUsage, askMemory, onWait, staged: agentSlots },
+    (table) => withAgentSlots(table, agentSlots, onWait),
+  );
+  return gateActivities(connected, repository, placed, memory.withObjections(reviewerActivity(local)));
+}
+
+function reportUsage(
+  host: WorkHost,
+  run: string,
+  { task, fence, role }: work.AgentPayload,
+  usage: work.AgentUsage,
+): Promise<void> {
+  const { cost, tokens, session, isEstimate, model } = usage;
+  const optional = { ...(isEstimate && { isEstimate }), ...(model && { model }) };
+  const reported = { run, task: task.id, fence, reviewer: role === 'reviewer', cost, tokens, session, ...optional };
+  // A lost report is harmless: the previous one still applies, and the agent's result has the final figures.
+  return host.send(work.UsageIntent, reported).catch(() => undefined);
+}
+
+function startSupervisor(
+  { options: { run }, places, metrics }: RunContext,
+  host: WorkHost,
+  scopes: readonly string[],
+): Promise<SupervisorClient> {
+  const record = join(places.workspaces(run), 'processes.jsonl');
+  return orCannotStart(
+    connectSupervisor({
+      run,
+      record,
+      onRestart: () => metrics.measure('skein_warden_restarts_total', 1),
+      // The supervisor watches the halts itself. `answers: 'stop'` makes a halt command wait for its acknowledgement only at
+      // the levels that abort work. If the supervisor is killed, it is restarted as long as this process lives.
+      halt: { path: places.haltRecord, scopes, who: `warden run/${run}`, answers: 'stop', process: ownIdentity(), record },
+      onHalt: (why) => {
+        host.halt(why);
+        void host.send(work.KillIntent, { run, why: why.slice(0, 500) }).catch(() => {}); // the run has already ended
+      },
+    }),
+  );
+}
+
+/** Starts the health server, if the run has a port for it, and the command socket. Returns the health server's address. */
+async function serveEndpoints(context: RunContext, parts: RunParts, supervisor: SupervisorClient): Promise<string | null> {
+  const { options, places, closers, metrics, lag } = context;
+  const { host } = parts;
+  metrics.gauges(() => [['skein_host_loop_lag_p99_ms', lagP99(lag)]]);
+  const watch = new RunWatch({ metrics, view: () => host.view(), halted: () => host.halted });
+
+  const port = options.listen ?? null;
+  const health =
+    port === null
+      ? null
+      : await orCannotStart(
+          serveHealth(
+            port,
+            () => watch.text(),
+            () => watch.readiness(),
+          ),
+        );
+  if (health !== null) closers.push(() => health.close());
+
+  const control = await orCannotStart(serveHost(places.hostFile(options.run), commandHandler(context, parts, supervisor, watch)));
+  closers.push(() => control.close());
+  return health?.address ?? null;
+}
+
+/** Returns the function that answers requests on the run's command socket. */
+function commandHandler(
+  { options: { repository, run }, places, metrics, lag }: RunContext,
+  { host, memory, secrets }: RunParts,
+  supervisor: SupervisorClient,
+  watch: RunWatch,
+): (request: ControlRequest) => Promise<ControlAnswer> {
+  return async (request) => {
+    switch (request.verb) {
+      case 'ping':
+        return { ok: true };
+      case 'status':
+        return {
+          ok: true,
+          view: host.view(),
+          asOf: Date.now(),
+          processes: await listProcesses(supervisor),
+          lagP99Ms: lagP99(lag),
+          counters: metrics.sums(),
+        };
+      case 'metrics':
+        return { ok: true, text: watch.text(), readiness: watch.readiness() };
+      case 'diff': {
+        const { answerLiveDiff } = await import('./workspace/live-diff.ts');
+        return answerLiveDiff(repository, requireView(host), request, (text) => secrets.mask(text));
+      }
+      case 'drain':
+        await host.send(work.DrainIntent, { run });
+        return { ok: true };
+      case 'kill':
+        await host.send(work.KillIntent, { run });
+        return { ok: true };
+      case 'review':
+      case 'add-task':
+      case 'cancel-task':
+      case 'reply':
+      case 'outward':
+      case 'dismissal':
+      case 'delivery': {
+        const data = { ...(request[request.verb] as object), run };
+        if (!(await hasValidSignature(places, request.verb, data, request['proof']))) {
+          return { ok: false, detail: "the decision was not made with this run's key" };
+        }
+        if (request.verb === 'review') await memory.beforeReview(data as work.Review);
+        await host.send(SIGNED_INTENTS[request.verb], data);
+        if (request.verb === 'review') void memory.learn();
+        return { ok: true };
+      }
+      default:
+        return {
+          ok: false,
+          detail: `unknown command ${request.verb}: this host supports ping, status, metrics, diff, drain, kill, ${Object.keys(SIGNED_INTENTS).join(', ')}`,
+        };
+    }
+  };
+}
+
+function sendOpeningMessage(host: WorkHost, run: string, beginning: OpenReason): Promise<void> {
+  if (beginning.kind === 'start') return host.send(work.RunIntent, beginning.spec);
+  if (beginning.kind === 'review') return host.send(work.ReviewIntent, beginning.review);
+  if (beginning.kind === 'delivery') return host.send(work.DeliveryIntent, beginning.delivery);
+  if (beginning.kind === 'dismissal') return host.send(work.DismissalIntent, beginning.dismissal);
+  if (beginning.kind === 'outward') return host.send(work.OutwardIntent, beginning.outward);
+  const { kind: _kind, ...resume } = beginning;
+  return host.send(work.ResumeIntent, { run, ...resume });
+}
+
+/** The caller's handle on the run. `before` is the snapshot of the repository from when the run was opened. */
+function createHandle(
+  { repository, run }: LiveOptions,
+  { host, listeners }: RunParts,
+  before: Fingerprint,
+  { address, ended }: Required<Pick<LiveRun, 'address' | 'ended'>>,
+): LiveRun {
+  const ignoreFailure = (sending: Promise<void>): void => void sending.catch(() => {}); // the run ended before it received the message
+  return {
+    run,
+    address,
+    view: () => requireView(host),
+    onChange: (listener) => host.onChange(listener),
+    onNews: (listener) => {
+      listeners.add(listener);
+      return () => listeners.delete(listener);
+    },
+    meanwhile: async () => ordinaryChanges(before, await fingerprint({ exec: direct }, repository)),
+    drain: () => ignoreFailure(host.send(work.DrainIntent, { run })),
+    kill: () => ignoreFailure(host.send(work.KillIntent, { run })),
+    ended,
+  };
 }
 
 /**
@@ -441,6 +558,13 @@ function withAgentSlots(table: WorkTable, staged: StagedAgents, reportWait: (wai
       return staged.runWhenAdmitted(agentScopes(payload.agent), io.signal, () => agent(payload, io), succeeded, wait);
     },
   };
+}
+
+function monitorLag(closers: Closers): IntervalHistogram {
+  const lag = monitorEventLoopDelay({ resolution: LAG_SAMPLE_MS });
+  lag.enable();
+  closers.push(async () => lag.disable());
+  return lag;
 }
 
 /**
