@@ -14,12 +14,13 @@ import { join } from 'node:path';
 import { setImmediate as soon } from 'node:timers';
 import { FLOOD } from '../core/host/flood.ts';
 import { Host } from '../core/host/host.ts';
+import type { HostOptions as CoreOptions } from '../core/host/options.ts';
 import { registerDirectory } from '../core/host/directory.ts';
 import { ruleGate } from '../core/host/rule-gate.ts';
 import { HOST_ACTOR } from '../core/contracts/host.ts';
 import { system } from '../core/contracts/index.ts';
 import { checkArgument, describeValue, is, errorMessage, SkeinError, StorageError } from '../core/kernel/index.ts';
-import type { Bus, Gate, Observed, Permit, Telemetry } from '../core/ports/index.ts';
+import type { Bus, Clock, Directory, Gate, Observed, Permit, Telemetry } from '../core/ports/index.ts';
 import { StoreError } from '../core/ports/store.ts';
 import { validatorLibrary, type Contract, findEncodingProblem, isToken, formatSubject } from '../core/protocol/index.ts';
 // oxlint-disable-next-line import/no-unassigned-import -- registers the loader of the validator, which every host needs
@@ -52,7 +53,7 @@ import { CannotStart, checkedHostOptions, type HostOptions, type HostPlan, type 
 import { openActiveGate } from './policy/gate.ts';
 import type { OpenHost } from './host-handle.ts';
 import { AgentOwnership } from './agent-ownership.ts';
-import { HostStorage } from './host-storage.ts';
+import { HostStorage, type LazyIndex } from './host-storage.ts';
 import { HostAlerts } from './host-alerts.ts';
 
 const anAgent = is.matching(/^.{1,255}$/s, 'an address of at most 255 characters');
@@ -94,222 +95,129 @@ export function allHosts(realm: string): string {
  */
 export async function openHost(options: HostOptions): Promise<OpenHost> {
   const hostOptions = checkedHostOptions(options);
-  const { realm, name, rooms } = hostOptions;
   checkRequired(hostOptions);
-  // `guarded` wraps a user's callback, so that its errors become warnings instead of reaching the host.
-  const owner = `host ${realm}/${name}`;
-  const onCommitted = guarded(`onCommitted of ${owner}`, hostOptions.onCommitted);
-  const onAlert = guarded(`onAlert of ${owner}`, hostOptions.onAlert);
-  const onFailed = guarded(
-    `onFailed of ${owner}`,
-    hostOptions.onFailed ?? ((error) => warn(`${owner} has stopped: ${error.message}`)),
-  );
-  const metrics = hostOptions.telemetry instanceof Metrics ? hostOptions.telemetry : new Metrics();
-  const telemetry = metrics === hostOptions.telemetry ? metrics : teeTelemetry(metrics, hostOptions.telemetry, owner);
+  const reporting = createReporting(hostOptions);
+
   const cleanups: Cleanups = [];
-  const closeAll = async (): Promise<void> => {
-    for (const close of cleanups.splice(0).toReversed()) await close();
-  };
   try {
-    validatorLibrary(); // loads the schema validator now, so that the first message does not wait for it
-    const home = chooseHome(hostOptions, cleanups);
-    const id = hostId(realm, name);
-    const address = `host:${realm}/${id}`;
-    const storage = new HostStorage(hostOptions, home, id);
-    const { directory, path } = storage;
-    // A backend, such as a cluster's PostgreSQL database, replaces the host's local SQLite store and blobs.
-    const { backend } = hostOptions;
-    // Host time starts no earlier than the last commit, so that it never goes back across a restart.
-    const clock = embeddedClock({ ...hostOptions.clocks, floor: (await backend?.committedAt(realm, id)) ?? committedAt(path) });
-    const store = storage.createStore();
-    const { halts, automaticHalts } = openHaltRecord(hostOptions, home, id, cleanups);
-    const peers = hostOptions.peers ?? (hostOptions.home === undefined || hostOptions.bus !== undefined ? 'none' : 'machine');
-    const contracts = (): Contract[] => [...rooms.flatMap((make) => make().contracts), ...(hostOptions.contracts ?? [])];
-    let incarnation = 0;
-    let reportUndelivered: Host['undelivered'] = () => {}; // replaced once the host exists; nothing is sent before then
-    const onUndelivered: Host['undelivered'] = (envelope, refusal) => {
-      telemetry.measure('skein_bus_undelivered_messages_total', 1);
-      reportUndelivered(envelope, refusal);
-    };
-    const member =
-      peers === 'none'
-        ? null
-        : await Member.join({
-            realm,
-            host: id,
-            home,
-            nats: hostOptions.nats ?? null,
-            directory,
-            clock,
-            telemetry,
-            observe: automaticHalts.observe,
-            contracts: contracts(),
-            onUndelivered,
-            incarnation: () => incarnation,
-          });
-    if (member !== null) cleanups.push(() => member.close());
-    // The bus that connects this host to others. A host without peers gets a private in-process bus instead.
-    const sharedBus = hostOptions.bus ?? member?.bus;
-    const base = sharedBus ?? inProcessBus({ now: () => clock.now(), onUndelivered });
-    const bus = hostOptions.overlay?.wrap(base) ?? base;
-    const index = storage.createIndex();
-    cleanups.push(() => index.close());
-    const halt = haltPort({ register: halts, clock });
-    const scopes = [...ownScopes(realm, name, hostOptions.label), ...(hostOptions.scopes ?? [])];
-    const hostHalts = new HostHalts();
-    const agentDirectory = member === null ? null : registerDirectory(member.register);
-    halt.onRecord(() => void soon(() => automaticHalts.checkNewOrders()));
-    // An encrypted host writes nothing to the log of policy decisions, because the inputs of its decisions are secret.
-    const gate = buildGate(hostOptions, new PolicyFiles(home, !storage.isEncrypted), address, contracts, automaticHalts.observe);
-    let reportStorageFailure: (error: Error) => void = () => {}; // replaced below, once the alerts exist
-    const host: Host = new Host({
-      realm,
-      host: id,
-      rooms,
-      store: store instanceof SqliteStore ? storage.withEncryption(store) : store,
-      ...(storage.isJournaled ? { journal: store } : {}),
-      clock,
-      bus,
-      ...(agentDirectory === null ? {} : { directory: agentDirectory }),
-      activities: embeddedActivities({
-        table: {},
-        now: () => clock.now(),
-        exec: direct,
-        blobs: backend?.blobs ?? fileBlobs(join(directory, 'blobs')),
-        ...hostOptions.activities,
-      }),
-      telemetry,
-      gate: hostOptions.wrapGate?.(gate, home) ?? gate,
-      halt: hostHalts.gate(halt),
-      observe: automaticHalts.observe,
-      ...storage.deadLetterWitness(),
-      scopes,
-      // The bus verifies the signature of a message from another host. A message from this process or from the `overlay`
-      // connections has no signature. It is only checked against the limits of the wire format, except the limit on total size.
-      // `again` is true for a retried dead letter.
-      verify: (envelope, again) =>
-        (sharedBus === undefined || calls.isLocal(envelope) || hostOptions.overlay?.carries(envelope) === true
-          ? findEncodingProblem(envelope)
-          : sharedBus.verify(envelope, again)) ??
-        hostOptions.screen?.(envelope) ??
-        null,
-      permit: guardedPermit(hostOptions),
-      ...(hostOptions.idempotencyKeysMax === undefined ? {} : { idempotencyKeysMax: hostOptions.idempotencyKeysMax }),
-      // The rate limit on messages from one sender.
-      flood: FLOOD,
-      // A new store derives from this the secret with which it hashes idempotency keys.
-      secret: randomBytes(16).toString('hex'),
-      waitsForSpace: hostOptions.waitsForSpace ?? hostOptions.onFailed === undefined,
-      seed: `${realm}/${id}`,
-      hasTimedIds: true,
-      schedule: (turn) => void soon(turn),
-      onCommitted(writes, loaded) {
-        index.apply(writes, loaded);
-        onCommitted(writes, loaded);
-      },
-      onStoreFailed(error, refused) {
-        hostOptions.onStoreFailed?.(error, refused);
-        reportStorageFailure(error);
-      },
-      onFailed(error) {
-        calls.fail(error);
-        onFailed(error);
-      },
-    });
-    const calls: HostCalls = new HostCalls(host, address, () => clock.now());
-    const isNewFile = backend === undefined && !existsSync(path);
-    const failure = await new Promise<Error | null>((resolve) => host.open(resolve));
-    // A full disk can leave a new store without its tables, which the next attempt would take for a truncated store.
-    if (isNewFile && failure instanceof StoreError && failure.code === 'full') {
-      for (const suffix of ['', '-wal', '-shm']) rmSync(path + suffix, { force: true });
-    }
-    if (failure !== null) throw failure;
-    automaticHalts.checkNewOrders(); // checks the orders that were written while no host ran
-    cleanups.push(() => new Promise<void>((resolve) => host.close(resolve)));
-    ({ incarnation } = host);
-    reportUndelivered = (envelope, refusal) => host.undelivered(envelope, refusal);
-    member?.members.follow((fact) => host.learnKey(fact));
-    const actors = rooms.map((make) => make().name);
-    // Apply and acknowledge halts. A caller that supplies its own halt record does that itself.
-    if (hostOptions.halts === undefined) {
-      const activityScopes = [...actors.map((actor) => `room/${actor}`), ...(hostOptions.activityScopes ?? [])];
-      const watched = { path: join(home, 'halt.db'), realm, name, scopes, activityScopes };
-      cleanups.push(hostHalts.watch(host, { ...watched, peers: () => (member?.bus instanceof PeerBus ? member.bus.peers : []) }));
-    }
-    const hostApi = actorMethods(host, calls, address, actors);
-    const alerts = new HostAlerts({
-      metrics,
-      contracts: contracts(),
-      targetMsMin: backend === undefined ? 0 : REMOTE_COMMIT_MS,
-      // Whether the bus's transport is down.
-      isAway: () => bus.isAway === true,
-      clockAheadMs: () => Math.max(0, clock.now() - Date.now()),
-      silent: () => countUnacknowledged(halts),
-      say(alert) {
-        onAlert(alert);
-        void hostApi.say(system.AlertEvent, alert, { priority: 0 }).catch(() => {}); // the host has closed in the meantime
-      },
-    });
-    cleanups.push(() => alerts.close());
-    reportStorageFailure = (error) => alerts.storeFailed(error);
-    const pruner = startRetention(hostOptions, host, home, path, cleanups);
-    if (hostOptions.home !== undefined) {
-      // The command socket is optional. If it cannot be created, dead letters can only be retried or dropped once the host is
-      // closed.
-      const commands: HostCommands = {
-        ...deadLetterCommands(hostApi.say),
-        ...hostHalts.commands(host),
-        ...pruner.commands,
-        metrics: async () => ({
-          ok: true,
-          measured: metrics.read(),
-          alerts: alerts.firing,
-          failure: calls.failure?.message ?? null,
-        }),
-        ...hostOptions.commands?.(hostApi.say),
-      };
-      const served = backend === undefined ? await serveCommands(path, commands).catch(() => null) : null;
-      cleanups.push(backend?.serve?.(commands) ?? (() => served?.close()));
-    }
-    const ownership = agentDirectory === null ? null : new AgentOwnership(hostApi, agentDirectory);
-    await ownership?.releaseMovedAgents();
-    attachToBus(bus, address, host);
-    cleanups.push(() => bus.detach(address));
-    cleanups.push(() => hostOptions.overlay?.close());
-    bus.join(address, allHosts(realm));
-    let closing: Promise<void> | null = null;
-    return {
-      ...hostApi,
-      deliver(envelope, acknowledge) {
-        checkArgument('deliver', 'envelope', envelope, anEnvelope);
-        checkArgument('deliver', 'acknowledge', acknowledge, is.optional(is.nullable(is.function)));
-        return host.deliver(envelope, acknowledge && guarded(`acknowledge of ${owner}`, acknowledge));
-      },
-      find: (request) => calls.run((resolve, reject) => void index.find(request).then(resolve, reject)),
-      bus,
-      register: member?.register ?? null,
-      directory: agentDirectory,
-      ...ownershipMethods(ownership, member, address),
-      get alerts() {
-        return alerts.firing;
-      },
-      submit: (actor, requests) => calls.submit(actor, requests),
-      erasable: async () => backend?.erasable(realm, id) ?? sqliteErasable(path, store as SqliteStore),
-      reportStorageFailure: (error) => reportStorageFailure(new Error(errorMessage(error))),
-      member,
-      close() {
-        calls.close();
-        return (closing ??= closeAll());
-      },
-    };
+    return await assembleHost(hostOptions, reporting, cleanups);
   } catch (error) {
-    await closeAll();
+    await closeAll(cleanups);
     const { code } = (error ?? {}) as NodeJS.ErrnoException;
     if (code === 'ENOSPC' || code === 'EDQUOT') {
-      throw new StorageError(`${owner} cannot open: ${errorMessage(error)}`, { cause: error });
+      throw new StorageError(`${reporting.owner} cannot open: ${errorMessage(error)}`, { cause: error });
     }
     throw error;
   }
+}
+
+/** Where a host reports to: the caller's callbacks, and the metrics. */
+interface Reporting extends Required<Pick<HostOptions, 'onCommitted' | 'onAlert' | 'onFailed'>> {
+  /** Names the host in warnings and errors. */
+  readonly owner: string;
+  readonly metrics: Metrics;
+  readonly telemetry: Telemetry;
+}
+
+/** What the steps of opening a host share: its identity and local resources. */
+interface HostContext {
+  readonly options: HostOptions;
+  readonly reporting: Reporting;
+  readonly cleanups: Cleanups;
+  readonly home: string;
+  readonly id: string;
+  readonly address: string;
+  readonly storage: HostStorage;
+  readonly store: ReturnType<HostStorage['createStore']>;
+  readonly clock: Clock;
+  readonly halts: HaltRecord;
+  readonly automaticHalts: AutomaticHalts;
+}
+
+/** The core `Host`, and the objects that are wired to it. */
+interface HostParts {
+  readonly host: Host;
+  readonly calls: HostCalls;
+  readonly member: Member | null;
+  readonly bus: OpenHost['bus'];
+  readonly index: LazyIndex;
+  readonly agentDirectory: Directory | null;
+  readonly hostHalts: HostHalts;
+  readonly scopes: readonly string[];
+}
+
+type ActorMethods = Pick<OpenHost, 'address' | 'say' | 'ask' | 'read'>;
+
+/** Opens the parts of a host in order. If it rejects, the caller runs `cleanups`. */
+async function assembleHost(options: HostOptions, reporting: Reporting, cleanups: Cleanups): Promise<OpenHost> {
+  // A backend, such as a cluster's PostgreSQL database, replaces the host's local SQLite store and blobs.
+  const { realm, name, rooms, backend } = options;
+  validatorLibrary(); // loads the schema validator now, so that the first message does not wait for it
+
+  const home = chooseHome(options, cleanups);
+  const id = hostId(realm, name);
+  const address = `host:${realm}/${id}`;
+  const storage = new HostStorage(options, home, id);
+  const { path } = storage;
+  // Host time starts no earlier than the last commit, so that it never goes back across a restart.
+  const clock = embeddedClock({ ...options.clocks, floor: (await backend?.committedAt(realm, id)) ?? committedAt(path) });
+  const store = storage.createStore();
+  const { halts, automaticHalts } = openHaltRecord(options, home, id, cleanups);
+  const context: HostContext = { options, reporting, cleanups, home, id, address, storage, store, clock, halts, automaticHalts };
+
+  let incarnation = 0;
+  let reportUndelivered: Host['undelivered'] = () => {}; // replaced once the host exists; nothing is sent before then
+  const onUndelivered: Host['undelivered'] = (envelope, refusal) => {
+    reporting.telemetry.measure('skein_bus_undelivered_messages_total', 1);
+    reportUndelivered(envelope, refusal);
+  };
+  const member = hasPeers(options) ? await joinRealm(context, onUndelivered, () => incarnation) : null;
+  if (member !== null) cleanups.push(() => member.close());
+
+  let reportStorageFailure: (error: Error) => void = () => {}; // replaced below, once the alerts exist
+  const parts = createHost(context, member, onUndelivered, (error) => reportStorageFailure(error));
+  const { host, calls, bus, agentDirectory } = parts;
+
+  const isNewFile = backend === undefined && !existsSync(path);
+  const failure = await new Promise<Error | null>((resolve) => host.open(resolve));
+  // A full disk can leave a new store without its tables, which the next attempt would take for a truncated store.
+  if (isNewFile && failure instanceof StoreError && failure.code === 'full') {
+    for (const suffix of ['', '-wal', '-shm']) rmSync(path + suffix, { force: true });
+  }
+  if (failure !== null) throw failure;
+
+  automaticHalts.checkNewOrders(); // checks the orders that were written while no host ran
+  cleanups.push(() => new Promise<void>((resolve) => host.close(resolve)));
+  ({ incarnation } = host);
+  reportUndelivered = (envelope, refusal) => host.undelivered(envelope, refusal);
+  member?.members.follow((fact) => host.learnKey(fact));
+  const actors = rooms.map((make) => make().name);
+  // Apply and acknowledge halts. A caller that supplies its own halt record does that itself.
+  if (options.halts === undefined) watchHalts(context, parts, actors);
+
+  const hostApi = actorMethods(host, calls, address, actors);
+  const alerts = startAlerts(context, bus, hostApi);
+  reportStorageFailure = (error) => alerts.storeFailed(error);
+  const pruner = startRetention(options, host, home, path, cleanups);
+  if (options.home !== undefined) {
+    // The command socket is optional. If it cannot be created, dead letters can only be retried or dropped once the host is
+    // closed.
+    const commands = socketCommands(context, parts, hostApi.say, pruner.commands, alerts);
+    const served = backend === undefined ? await serveCommands(path, commands).catch(() => null) : null;
+    cleanups.push(backend?.serve?.(commands) ?? (() => served?.close()));
+  }
+
+  const ownership = agentDirectory === null ? null : new AgentOwnership(hostApi, agentDirectory);
+  await ownership?.releaseMovedAgents();
+  attachToBus(bus, address, host);
+  cleanups.push(() => bus.detach(address));
+  cleanups.push(() => options.overlay?.close());
+  bus.join(address, allHosts(realm));
+  return createHandle(context, parts, hostApi, alerts, ownership);
+}
+
+async function closeAll(cleanups: Cleanups): Promise<void> {
+  for (const close of cleanups.splice(0).toReversed()) await close();
 }
 
 function checkRequired({ realm, name, rooms }: HostOptions): void {
@@ -320,6 +228,20 @@ function checkRequired({ realm, name, rooms }: HostOptions): void {
     );
   }
   checkArgument('openHost', 'rooms', rooms, is.listOf(is.function));
+}
+
+function createReporting(options: HostOptions): Reporting {
+  const owner = `host ${options.realm}/${options.name}`;
+  // `guarded` wraps a user's callback, so that its errors become warnings instead of reaching the host.
+  const onCommitted = guarded(`onCommitted of ${owner}`, options.onCommitted);
+  const onAlert = guarded(`onAlert of ${owner}`, options.onAlert);
+  const onFailed = guarded(
+    `onFailed of ${owner}`,
+    options.onFailed ?? ((error) => warn(`${owner} has stopped: ${error.message}`)),
+  );
+  const metrics = options.telemetry instanceof Metrics ? options.telemetry : new Metrics();
+  const telemetry = metrics === options.telemetry ? metrics : teeTelemetry(metrics, options.telemetry, owner);
+  return { owner, onCommitted, onAlert, onFailed, metrics, telemetry };
 }
 
 /** Returns the given state directory, or creates a temporary one. */
@@ -351,6 +273,165 @@ function openHaltRecord(
     scope: options.scopes?.[0] ?? `host/${id}`,
   });
   return { halts, automaticHalts };
+}
+
+function hasPeers(options: HostOptions): boolean {
+  const peers = options.peers ?? (options.home === undefined || options.bus !== undefined ? 'none' : 'machine');
+  return peers !== 'none';
+}
+
+function listContracts({ rooms, contracts = [] }: HostOptions): Contract[] {
+  return [...rooms.flatMap((make) => make().contracts), ...contracts];
+}
+
+function joinRealm(
+  { options, reporting, home, id, storage, clock, automaticHalts }: HostContext,
+  onUndelivered: Host['undelivered'],
+  incarnation: () => number,
+): Promise<Member> {
+  return Member.join({
+    realm: options.realm,
+    host: id,
+    home,
+    nats: options.nats ?? null,
+    directory: storage.directory,
+    clock,
+    telemetry: reporting.telemetry,
+    observe: automaticHalts.observe,
+    contracts: listContracts(options),
+    onUndelivered,
+    incarnation,
+  });
+}
+
+/** Creates the core `Host` with its ports. The host is not open yet. */
+function createHost(
+  context: HostContext,
+  member: Member | null,
+  onUndelivered: Host['undelivered'],
+  reportStorageFailure: (error: Error) => void,
+): HostParts {
+  const { options, reporting, cleanups, home, address, storage, store, clock, halts, automaticHalts } = context;
+  // The bus that connects this host to others. A host without peers gets a private in-process bus instead.
+  const sharedBus = options.bus ?? member?.bus;
+  const base = sharedBus ?? inProcessBus({ now: () => clock.now(), onUndelivered });
+  const bus = options.overlay?.wrap(base) ?? base;
+
+  const index = storage.createIndex();
+  cleanups.push(() => index.close());
+  const halt = haltPort({ register: halts, clock });
+  const scopes = [...ownScopes(options.realm, options.name, options.label), ...(options.scopes ?? [])];
+  const hostHalts = new HostHalts();
+  const agentDirectory = member === null ? null : registerDirectory(member.register);
+  halt.onRecord(() => void soon(() => automaticHalts.checkNewOrders()));
+  // An encrypted host writes nothing to the log of policy decisions, because the inputs of its decisions are secret.
+  const gate = buildGate(options, new PolicyFiles(home, !storage.isEncrypted), address, automaticHalts.observe);
+
+  const host: Host = new Host({
+    store: store instanceof SqliteStore ? storage.withEncryption(store) : store,
+    ...(storage.isJournaled ? { journal: store } : {}),
+    clock,
+    bus,
+    ...(agentDirectory === null ? {} : { directory: agentDirectory }),
+    activities: createActivities(context),
+    telemetry: reporting.telemetry,
+    gate: options.wrapGate?.(gate, home) ?? gate,
+    halt: hostHalts.gate(halt),
+    observe: automaticHalts.observe,
+    ...storage.deadLetterWitness(),
+    scopes,
+    // The bus verifies the signature of a message from another host. A message from this process or from the `overlay`
+    // connections has no signature. It is only checked against the limits of the wire format, except the limit on total size.
+    // `again` is true for a retried dead letter.
+    verify: (envelope, again) =>
+      (sharedBus === undefined || calls.isLocal(envelope) || options.overlay?.carries(envelope) === true
+        ? findEncodingProblem(envelope)
+        : sharedBus.verify(envelope, again)) ??
+      options.screen?.(envelope) ??
+      null,
+    ...hostSettings(options, context.id),
+    onCommitted(writes, loaded) {
+      index.apply(writes, loaded);
+      reporting.onCommitted(writes, loaded);
+    },
+    onStoreFailed(error, refused) {
+      options.onStoreFailed?.(error, refused);
+      reportStorageFailure(error);
+    },
+    onFailed(error) {
+      calls.fail(error);
+      reporting.onFailed(error);
+    },
+  });
+  const calls: HostCalls = new HostCalls(host, address, () => clock.now());
+  return { host, calls, member, bus, index, agentDirectory, hostHalts, scopes };
+}
+
+function createActivities({ options, storage, clock }: HostContext): CoreOptions['activities'] {
+  return embeddedActivities({
+    table: {},
+    now: () => clock.now(),
+    exec: direct,
+    blobs: options.backend?.blobs ?? fileBlobs(join(storage.directory, 'blobs')),
+    ...options.activities,
+  });
+}
+
+/** The options of the core `Host` that depend on none of its ports. */
+function hostSettings(
+  options: HostOptions,
+  id: string,
+): Omit<CoreOptions, 'store' | 'clock' | 'bus' | 'activities' | 'telemetry' | 'onCommitted' | 'onFailed'> {
+  const { realm, rooms } = options;
+  return {
+    realm,
+    host: id,
+    rooms,
+    permit: guardedPermit(options),
+    ...(options.idempotencyKeysMax === undefined ? {} : { idempotencyKeysMax: options.idempotencyKeysMax }),
+    // The rate limit on messages from one sender.
+    flood: FLOOD,
+    // A new store derives from this the secret with which it hashes idempotency keys.
+    secret: randomBytes(16).toString('hex'),
+    waitsForSpace: options.waitsForSpace ?? options.onFailed === undefined,
+    seed: `${realm}/${id}`,
+    hasTimedIds: true,
+    schedule: (turn) => void soon(turn),
+  };
+}
+
+function watchHalts(
+  { options, cleanups, home }: HostContext,
+  { host, member, hostHalts, scopes }: HostParts,
+  actors: readonly string[],
+): void {
+  const { realm, name } = options;
+  const activityScopes = [...actors.map((actor) => `room/${actor}`), ...(options.activityScopes ?? [])];
+  const watched = { path: join(home, 'halt.db'), realm, name, scopes, activityScopes };
+  cleanups.push(hostHalts.watch(host, { ...watched, peers: () => (member?.bus instanceof PeerBus ? member.bus.peers : []) }));
+}
+
+function startAlerts(
+  { options, reporting, cleanups, clock, halts }: HostContext,
+  bus: HostParts['bus'],
+  hostApi: ActorMethods,
+): HostAlerts {
+  const { metrics, onAlert } = reporting;
+  const alerts = new HostAlerts({
+    metrics,
+    contracts: listContracts(options),
+    targetMsMin: options.backend === undefined ? 0 : REMOTE_COMMIT_MS,
+    // Whether the bus's transport is down.
+    isAway: () => bus.isAway === true,
+    clockAheadMs: () => Math.max(0, clock.now() - Date.now()),
+    silent: () => countUnacknowledged(halts),
+    say(alert) {
+      onAlert(alert);
+      void hostApi.say(system.AlertEvent, alert, { priority: 0 }).catch(() => {}); // the host has closed in the meantime
+    },
+  });
+  cleanups.push(() => alerts.close());
+  return alerts;
 }
 
 /** Counts the processes that have not acknowledged a halt in time. */
@@ -387,12 +468,62 @@ function startRetention(
   return pruner;
 }
 
-function actorMethods(
-  host: Host,
-  calls: HostCalls,
-  address: string,
-  actors: readonly string[],
-): Pick<OpenHost, 'address' | 'say' | 'ask' | 'read'> {
+function socketCommands(
+  { options, reporting }: HostContext,
+  { host, calls, hostHalts }: HostParts,
+  say: OpenHost['say'],
+  pruning: HostCommands,
+  alerts: HostAlerts,
+): HostCommands {
+  return {
+    ...deadLetterCommands(say),
+    ...hostHalts.commands(host),
+    ...pruning,
+    metrics: async () => ({
+      ok: true,
+      measured: reporting.metrics.read(),
+      alerts: alerts.firing,
+      failure: calls.failure?.message ?? null,
+    }),
+    ...options.commands?.(say),
+  };
+}
+
+function createHandle(
+  { options, reporting, cleanups, id, address, storage, store }: HostContext,
+  { host, calls, member, bus, index, agentDirectory }: HostParts,
+  hostApi: ActorMethods,
+  alerts: HostAlerts,
+  ownership: AgentOwnership | null,
+): OpenHost {
+  let closing: Promise<void> | null = null;
+  return {
+    ...hostApi,
+    deliver(envelope, acknowledge) {
+      checkArgument('deliver', 'envelope', envelope, anEnvelope);
+      checkArgument('deliver', 'acknowledge', acknowledge, is.optional(is.nullable(is.function)));
+      return host.deliver(envelope, acknowledge && guarded(`acknowledge of ${reporting.owner}`, acknowledge));
+    },
+    find: (request) => calls.run((resolve, reject) => void index.find(request).then(resolve, reject)),
+    bus,
+    register: member?.register ?? null,
+    directory: agentDirectory,
+    ...ownershipMethods(ownership, member, address),
+    get alerts() {
+      return alerts.firing;
+    },
+    submit: (actor, requests) => calls.submit(actor, requests),
+    erasable: async () => options.backend?.erasable(options.realm, id) ?? sqliteErasable(storage.path, store as SqliteStore),
+    reportStorageFailure: (error) => alerts.storeFailed(new Error(errorMessage(error))),
+    member,
+    close() {
+      calls.close();
+      return (closing ??= closeAll(cleanups));
+    },
+  };
+}
+
+function actorMethods(host: Host, calls: HostCalls, address: string, actors: readonly string[]): ActorMethods {
   const anActor = is.oneOf(HOST_ACTOR, ...actors);
   const withActor = <T>(method: string, actor: string, call: Parameters<typeof calls.run<T>>[0]): Promise<T> =>
     calls.run<T>((resolve, reject) => {
@@ -469,16 +600,11 @@ function guardedPermit({ permit }: HostOptions): Permit {
 }
 
 /** The host's policy gate: its own `rules`, combined with the `policy` option or else with the active policy. */
-function buildGate(
-  { rules = [], policy }: HostOptions,
-  files: PolicyFiles,
-  address: string,
-  contracts: () => readonly Contract[],
-  onViolation: (seen: Observed) => void,
-): Gate {
+function buildGate(options: HostOptions, files: PolicyFiles, address: string, onViolation: (seen: Observed) => void): Gate {
+  const { rules = [], policy } = options;
   const own = ruleGate(rules.map((rule) => ({ principal: `${address}/*`, verdict: 'allow', reason: 'own-work', ...rule })));
   if (policy !== undefined) return policy === null ? own : policy(own);
-  const opened = openActiveGate(files, own, contracts, onViolation);
+  const opened = openActiveGate(files, own, () => listContracts(options), onViolation);
   if (!opened.ok) throw new CannotStart(opened.problem);
   return opened.value;
 }
