@@ -26,5 +26,5 @@ export {
 } from './core/task-content.ts';
 export { shortfallReasons } from './core/shortfalls.ts';
 export { unusableOutputLines } from './core/tip-baseline.ts';
-export { escapeMarkdown, fenced, oneLine, shortened } from './core/markdown-text.ts';
+export { escapeMarkdown, fenced, oneLine } from './core/markdown-text.ts';
 export { isLockFile, isMigration, isMigrationSnapshot } from './core/screening/file-roles.ts';

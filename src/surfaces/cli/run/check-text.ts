@@ -1,4 +1,5 @@
 /** Renders the result of `skein check` for a terminal, and as Markdown for a pull request. */
+import { truncate } from '../../../core/kernel/truncate.ts';
 import type { work } from '../../../core/contracts/index.ts';
 import { completionText, labelText } from '../../../core/protocol/runs/completion.ts';
 import { ruleName } from '../../../core/structures/plain-names.ts';
@@ -9,7 +10,6 @@ import {
   evidenceMarkdown,
   fenced,
   oneLine,
-  shortened,
   unusableOutputLines,
 } from '../../../features/run/verdict/evidence-display.ts';
 import type { Problem } from '../../../platform/index.ts';
@@ -121,7 +121,9 @@ function checkText({ check, status, passed, failed }: work.VerdictSummary): stri
 function list(items: readonly string[]): string {
   let chars = 0;
   // A list item that starts like a heading, a quote or a list would become one, which a zero-width space prevents.
-  const lines = items.map((item) => `- ${escapeMarkdown(shortened(item, ITEM_CHARS_MAX)).replace(/^(?![A-Za-z])/, '&#8203;')}`);
+  const lines = items.map(
+    (item) => `- ${escapeMarkdown(truncate(item, ITEM_CHARS_MAX, '...')).replace(/^(?![A-Za-z])/, '&#8203;')}`,
+  );
   const shown = lines.filter((line) => (chars += line.length) <= LIST_CHARS_MAX);
   return [...shown, ...(shown.length < lines.length ? [`- and ${lines.length - shown.length} more`] : [])].join('\n');
 }
