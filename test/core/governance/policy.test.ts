@@ -13,7 +13,7 @@ import type { Action, Observed } from '../../../src/core/ports/index.ts';
 import { temporaryDirectory } from '../../support/temporary.ts';
 import { fleetOf, skein } from '../../surfaces/cli/fake.ts';
 import { gateConformance } from '../ports/gate.ts';
-import { activate, reviewer, type TestReviewer } from './reviewers.ts';
+import { activate, NO_AGENTS, reviewer, type TestReviewer, writePolicy } from './reviewers.ts';
 
 const DESK = join(import.meta.dirname, 'trading');
 const NOON = Date.parse('2026-11-20T12:00:00Z');
@@ -189,8 +189,10 @@ describe('skein policy', () => {
   ];
 
   it('names a .cedar file without any rule when it is checked and when it is activated', async () => {
-    const { run, policy } = desk('empty', [alice, boris]);
-    writeFileSync(join(policy, 'refunds.cedar'), '// forbid (principal, action, resource);\n');
+    const { run, top, policy } = desk('empty', []);
+    // The command compares 10,000 requests with the Cedar engine, which takes far longer with the desk's rules.
+    rmSync(policy, { recursive: true });
+    writePolicy(top, [alice, boris], { ...NO_AGENTS, 'refunds.cedar': '// forbid (principal, action, resource);\n' });
     const notes = ['refunds.cedar has no rule, so it permits and forbids nothing'];
     expect((await run('check')).document).toMatchObject({ notes });
     expect((await run('activate', '--key', alice.path)).document).toMatchObject({ notes });
