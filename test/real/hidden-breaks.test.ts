@@ -32,7 +32,7 @@ describe('a test that one task weakens', () => {
     expect(outcome(await change({ 'src/add.sh': BAD, 'test/all.sh': tap('true') }))).toEqual(HELD);
     land();
     await change({ note: '' }, { altersChecks: false });
-    expect(started).toEqual(['git', 'sh test/all.sh']);
+    expect(started.filter((program) => program !== 'git')).toEqual(['sh test/all.sh']);
   });
 });
 

@@ -115,10 +115,10 @@ describe('pictures', { timeout: 240_000 }, () => {
     expect((await api.request('POST', '/runs/1/tasks/shop/reply', { text: 'x', images })).status).toBe(422);
   });
 
-  it('come with a cached verdict, after the run that took them is removed', async () => {
+  it('come with a cached verdict, and stay with the later run when the one that took them is removed', async () => {
+    await run('-m', 'Restyle home (id: home)');
     await text('runs', 'drop', '1', '--force');
     expect(existsSync(join(top, '.skein/runs/1/blobs'))).toBe(false);
-    await run('-m', 'Restyle home (id: home)');
     const { attempts } = (await api.request('GET', '/runs/2/tasks/home')).body;
     expect((await skein(top, ['runs', 'show', '2']).ended).document.baseline.verdicts[0].cached).toBe(true);
     expect(attempts[0].pictures).toBe(1);

@@ -26,7 +26,7 @@ describe('a change to code alone', () => {
     const result = await change({ 'notes.txt': 'x' }, { altersChecks: false });
     expect(outcome(result)).toEqual([]);
     expect(result.next).toBeUndefined();
-    expect(started).toEqual(['git', 'sh test/all.sh']);
+    expect(started).toEqual(['git', 'git', 'sh test/all.sh']); // the first git looks for new tags
     await change({ 'notes.txt': 'x' }, { altersChecks: false });
     expect(started).toEqual([]);
   });
