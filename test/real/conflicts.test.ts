@@ -1,7 +1,7 @@
 // Two tasks change the same line: with the real Claude Code, and across an upgrade from an installed earlier release.
 import { execFileSync, spawn, spawnSync } from 'node:child_process';
 import { once } from 'node:events';
-import { existsSync, readFileSync, writeFileSync } from 'node:fs';
+import { existsSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { expect, it, onTestFinished, vi } from 'vitest';
 import { git, repository } from '../features/run/repositories.ts';
@@ -63,8 +63,9 @@ it.skipIf(!hasClaude)('Claude Code resolves a conflict in its own work (needs ro
 it.skipIf(released === undefined)('with SKEIN_TEST_RELEASED, a run that was killed during a conflict resumes', async () => {
   const outside = temporaryDirectory('conflict', '/var/tmp'); // a sandbox hides /tmp
   const fruits = ['apples', 'pears', 'plums'];
-  // Until the upgrade, an agent that finds another task's change hangs. Both losers then conflict again with each other.
-  const agent = `if grep -q ' ' stock.txt && [ ! -e ${outside}/state/upgraded ]; then echo >> ${outside}/state/hanging; sleep 600; fi
+  // All three start from one base. Until the upgrade, an agent that finds another task's change hangs, and the other loser waits.
+  const agent = `echo >> ${outside}/state/started; until [ $(wc -l < ${outside}/state/started) -ge 3 ]; do sleep 0.1; done
+if grep -q ' ' stock.txt && [ ! -e ${outside}/state/upgraded ]; then echo >> ${outside}/state/hanging; sleep 600; fi
 words=$({ grep -v '^[<=>|]' stock.txt; echo "\${SKEIN_TASK#Sell }" | head -1; } | tr ' ' '\\n' | sort -u)
 echo $words > stock.txt\n`;
   const top = repository('conflict-upgrade', {
@@ -78,7 +79,17 @@ echo $words > stock.txt\n`;
   const earlier = spawn(released!, ['run', 'tasks.md', ...flags], { ...options, stdio: 'ignore' });
   onTestFinished(() => void earlier.kill('SIGKILL'));
   const hanging = join(outside, 'state/hanging');
-  await vi.waitUntil(() => existsSync(hanging) && readFileSync(hanging, 'utf8').length === 2, 120_000);
+  await vi.waitUntil(() => existsSync(hanging), 120_000);
+  const tasks = () => JSON.parse(execFileSync(released!, ['runs', 'show', '1'], options).toString()).tasks;
+  await expect
+    .poll(
+      () =>
+        tasks()
+          .map(({ state }) => state)
+          .toSorted(),
+      { interval: 1000 },
+    )
+    .toEqual(['landed', 'queued', 'working']);
   earlier.kill('SIGKILL');
   await once(earlier, 'exit');
   const firstCommit = git(top, 'rev-parse', 'skein/1');

@@ -57,7 +57,7 @@ withGitea('with Gitea, only required checks are awaited, and a check that also f
 
 withGitea('with Gitea, a resolved conflict is merged after the repository has changed to rebasing', async () => {
   using site = await watched('rebasing', 'merge: approved', '', {
-    'agent.sh': 'echo "turn $(wc -l < file-a.ini)" > next; mv next file-a.ini\n',
+    'agent.sh': `{ grep -v '^[<=>|]' file-a.ini; echo turn; } > next; mv next file-a.ini\n`,
     'file-a.ini': '',
   });
   const { repository, maintainer } = site;

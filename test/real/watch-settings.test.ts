@@ -7,7 +7,7 @@ import { RARELY, SLOWLY, watched } from './watch-service.ts';
 
 const withGitea = it.skipIf(!hasGitea);
 const AGENT = `case "$1" in
-  *'is now merged'*) sed -i /TODO/d file-*.txt ;;
+  *'is now merged'*) sed -i 's/TODO/TODO done/' file-*.txt ;;
   *) echo "$1" | grep -o 'TODO\\|tidy' | tail -1 >> "$(echo "$1" | grep -o 'file-[a-z]*' | head -1).txt" ;;
 esac\n`;
 
@@ -27,7 +27,7 @@ withGitea('with Gitea, a check that is added on main judges the pull requests th
   const failing = await site.open('Write TODO to file-draft');
   const passing = await site.open('Write tidy to file-final');
   for (const ticket of [failing, passing]) await site.reaches(ticket, 'in-review');
-  await site.push('lint.sh', '! grep -qs TODO file-*.txt\n');
+  await site.push('lint.sh', '! grep -qsx TODO file-*.txt\n');
   await site.push('skein.yaml', site.yaml.replace('build }]', 'build }, { command: sh lint.sh, kind: build }]'));
   await site.logs('applies from the next round: checks');
 
@@ -42,7 +42,7 @@ withGitea('with Gitea, a check that is added on main judges the pull requests th
   await site.approve(failing);
   await expect.poll(async () => (await site.written(failing))[0], RARELY).toMatch(/Cost so far: 2.00|merged/);
   expect((await site.pullOf(failing)).merged).toBe(false);
-  expect(await site.file(failing, 'file-draft.txt')).toBe('');
+  expect(await site.file(failing, 'file-draft.txt')).toBe('TODO done\n');
 });
 
 withGitea('with Gitea, an invalid skein.yaml pauses skein watch, and a new agent command waits for the operator', async () => {
