@@ -157,8 +157,9 @@ it("runs the checks on a commit that a user pushed, even if the agent's last rep
   git(broken, 'commit', '-qam', 'Break the check');
   git(broken, 'push', '-q');
   expect(await call()).toMatchObject({ state: 'landed', isUnchecked: true, costUsd: 0.5 });
-  expect(await call({ update: true })).toMatchObject({ state: 'landed', commit: head(), isUnchecked: false, costUsd: 0.75 });
-  expect(git(origin, 'show', 'work:value')).toBe('good again');
+  // The failing check starts the agent. Its repair undoes the person's edit, so it is sent back once and then held.
+  expect(await call({ update: true })).toMatchObject({ state: 'held', commit: head(), isUnchecked: true, costUsd: 1 });
+  expect(git(origin, 'show', 'work:value')).toBe('bad');
 });
 
 it('passes a reply about a held merge to the agent, keeping its earlier fix', async () => {
@@ -171,11 +172,12 @@ it('passes a reply about a held merge to the agent, keeping its earlier fix', as
   git(broken, 'commit', '-qam', 'Break the check');
   git(broken, 'push', '-q');
   push('main', 'other', 'a person');
-  const record = `printf '%s\\n%s' "$(cat value)" "$SKEIN_PROMPT" > ${at('seen')}`;
+  const record = `[ -e ${at('seen')} ] || printf '%s\\n%s' "$(cat value)" "$SKEIN_PROMPT" > ${at('seen')}`;
   writeFileSync(at('agent.sh'), `${record}; echo 'good again' > value; rm -f extra`);
   expect(await call({ update: true })).toMatchObject({ state: 'held' });
   expect(readFileSync(at('seen'), 'utf8')).toMatch(/^bad\n/);
 
+  rmSync(at('seen'));
   await call(withReply('Keep the extra file'));
   expect(readFileSync(at('seen'), 'utf8')).toMatch(/^good again\n.*is now merged into your files.*Keep the extra file/s);
 });
