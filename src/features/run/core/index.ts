@@ -125,7 +125,8 @@ export {
   counted,
   reviewerLines,
 } from '../verdict/core/evidence-text.ts';
-export { currentTask, hasReply, imageNames, replyRejectionReason, textWithImages } from '../agents/core/conversation.ts';
+export { currentTask, hasReply, replyRejectionReason } from '../agents/core/conversation.ts';
+export { imageNames, textWithImages } from '../verdict/core/task-content.ts';
 export { hasMerge, isPick, literalClaim, amendingPicks } from '../delivery/core/merges.ts';
 export { isBusy, isContender, isOver } from './records.ts';
 export { evidenceLabel, formatLineRange, missingEvidence } from '../verdict/core/evidence-label.ts';

@@ -2,7 +2,6 @@
  * What the layers above need in order to show evidence. They may not import the run's core, and commands that start often cannot
  * afford to load the feature's whole index.
  */
-export { textWithImages } from '../agents/core/conversation.ts';
 export { assessedEvidence, completionEvidence } from './core/completion.ts';
 export { evidenceLabel } from './core/evidence-label.ts';
 export {
@@ -23,6 +22,7 @@ export {
   taskContent,
   taskLeftOut,
   taskLabel,
+  textWithImages,
 } from './core/task-content.ts';
 export { shortfallReasons } from './core/shortfalls.ts';
 export { unusableOutputLines } from './core/tip-baseline.ts';

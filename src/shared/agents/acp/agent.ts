@@ -53,14 +53,6 @@ export function parseAcpCommand(
   return { ok: true, argv: [isPath ? resolve(from.cwd, program) : program, ...args] };
 }
 
-/**
- * Returns the name of the preset that matches this command, or null if the program is unknown. A preset is Skein's built-in
- * configuration for an agent CLI, and tells which environment variables and state folders it needs.
- */
-export function acpPresetName(argv: readonly string[]): string | null {
-  return findKnownAgent(argv)?.preset ?? null;
-}
-
 // Path of the client program. It has the same extension as this file: `.ts` in source and `.js` when published.
 const entry: string = fileURLToPath(new URL(`./main${extname(import.meta.url)}`, import.meta.url));
 

@@ -60,3 +60,11 @@ export function findKnownAgent(argv: readonly string[]): KnownAgent | undefined 
   const program = argv.find((word) => !LAUNCHER.test(word) && !LAUNCHER.test(basename(word))) ?? '';
   return KNOWN.get(basename(program).replace(/@.*/, ''));
 }
+
+/**
+ * Returns the name of the preset that matches this command, or null if the program is unknown. A preset is Skein's built-in
+ * configuration for an agent CLI, and tells which environment variables and state folders it needs.
+ */
+export function acpPresetName(argv: readonly string[]): string | null {
+  return findKnownAgent(argv)?.preset ?? null;
+}

@@ -6,7 +6,7 @@ import { basename } from 'node:path';
 import type { work } from '../../../core/contracts/index.ts';
 import { PRESET_FORMATS, PRESET_NAMES, type PresetName } from '../../../core/protocol/runs/run-options.ts';
 import type { PresetTraits } from './traits.ts';
-import { acpPresetName } from '../acp/agent.ts';
+import { acpPresetName } from '../acp/known-agents.ts';
 import { aider } from './programs/aider.ts';
 import { claude } from './programs/claude.ts';
 import { codex } from './programs/codex.ts';

@@ -7,6 +7,7 @@
  */
 import type { work } from '../../../../core/contracts/index.ts';
 import { TASKS_MAX } from '../../tasks/core/found-tasks.ts';
+import { textWithImages } from '../../verdict/core/task-content.ts';
 import { mergeText } from '../../delivery/core/merges.ts';
 import { isQuestion } from '../../../../core/protocol/runs/questions.ts';
 import { withRunningLanes } from '../../core/lanes.ts';
@@ -160,15 +161,6 @@ export function conversationText(task: work.TaskRecord): string | null {
     ...(task.spec.claims.length > 0 && isAmended(task) ? [MAY_LEAVE_CLAIMS] : []),
     ...parts,
   ].join('\n\n');
-}
-
-/** A message's text, followed by the names of its images. */
-export function textWithImages(message: Pick<work.TaskMessage, 'text' | 'images'>): string {
-  return message.images === undefined ? message.text : `${message.text}\n\nAttached: ${imageNames(message)}`;
-}
-
-export function imageNames({ images = [] }: Pick<work.TaskMessage, 'images'> = {}): string {
-  return images.map(({ name }) => name).join(', ');
 }
 
 function totalChars(messages: readonly work.TaskMessage[]): number {

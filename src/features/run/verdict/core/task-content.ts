@@ -1,4 +1,4 @@
-/** What a finished or held task would bring to the user's branch, and the label of that change. */
+/** What a finished or held task would bring to the user's branch, the label of that change, and the text of its messages. */
 import type { work } from '../../../../core/contracts/index.ts';
 import { mergeLeftOut } from '../../../../core/protocol/runs/left-out.ts';
 import { evidenceLabel } from './evidence-label.ts';
@@ -94,4 +94,13 @@ export function taskLeftOut({ attempts, state }: work.TaskRecord): ReturnType<ty
   const sources = own.filter((attempt) => attempt === shown || attempt.isCandidate !== true);
   const earlier = sources.map(({ leftOut }) => leftOut && { ...leftOut, refs: [] });
   return mergeLeftOut([shown?.leftOut, ...earlier], shown?.files ?? []);
+}
+
+/** A message's text, followed by the names of its images. */
+export function textWithImages(message: Pick<work.TaskMessage, 'text' | 'images'>): string {
+  return message.images === undefined ? message.text : `${message.text}\n\nAttached: ${imageNames(message)}`;
+}
+
+export function imageNames({ images = [] }: Pick<work.TaskMessage, 'images'> = {}): string {
+  return images.map(({ name }) => name).join(', ');
 }
