@@ -1,7 +1,6 @@
 /** Copies a caller's value at the boundary, so that later changes to it have no effect and only JSON gets in. */
 import type { Json } from './canonical.ts';
 import { InvalidDataError, errorMessage, PayloadTooLargeError } from './errors.ts';
-import { truncateAfter } from './truncate.ts';
 
 /** The largest value that a caller may hand over, in bytes of JSON. */
 export const PAYLOAD_BYTES_MAX: number = 16 * 1024 * 1024;
@@ -24,7 +23,7 @@ export function copyJson(value: unknown, what: string, bytesMax: number = PAYLOA
   } catch (error) {
     if (copier.bytesLeft < 0) throw new PayloadTooLargeError(what, bytesMax);
     const path = jsonPointer(copier.path);
-    const where = path === '/' ? 'it' : truncateAfter(path, 200);
+    const where = path === '/' ? 'it' : path.length > 200 ? `${path.slice(0, 200)}…` : path;
     if (copier.problem !== null) throw new InvalidDataError(`${what} is not JSON: ${where} ${copier.problem}`, { path });
     throw new InvalidDataError(`${what} is not JSON: ${where} cannot be read (${errorMessage(error)})`, { path, cause: error });
   }

@@ -2,7 +2,6 @@
 /* oxlint-disable typescript/no-unnecessary-type-parameters -- `T` makes the compiler demand a rule for each option */
 import { editDistance } from './edit-distance.ts';
 import { InvalidOptionError, errorMessage } from './errors.ts';
-import { truncateAfter } from './truncate.ts';
 
 /** Returns what is wrong with the value of the option `name`, or null. */
 export type OptionRule = ((value: unknown, name: string) => string | null) & { readonly isRequired?: true };
@@ -106,7 +105,7 @@ export function nearest(word: string, known: readonly string[]): string | null {
 
 /** A short description of any value, for an error message. Calls none of the value's methods. */
 export function describeValue(value: unknown): string {
-  if (typeof value === 'string') return JSON.stringify(truncateAfter(value, 80));
+  if (typeof value === 'string') return JSON.stringify(value.length > 80 ? `${value.slice(0, 80)}…` : value);
   if (typeof value === 'function') return 'a function';
   if (typeof value === 'bigint') return `${value}n`;
   if (typeof value === 'object' && value !== null) return Array.isArray(value) ? 'an array' : 'an object';

@@ -27,8 +27,7 @@ import {
   serveHost,
   type SupervisorClient,
 } from '../../runtime/embedded/index.ts';
-import { fingerprint, ordinaryChanges } from '../../shared/workspace/index.ts';
-import type { Fingerprint } from '../../shared/workspace/repository/fingerprint.ts';
+import { type Fingerprint, fingerprint, ordinaryChanges } from '../../shared/workspace/index.ts';
 import { runningDraws } from '../../core/budget/draws.ts';
 import { Meter, ConcurrentRuns } from '../../shared/agents/index.ts';
 import { createServices, type Services } from './goals/io/index.ts';

@@ -49,7 +49,7 @@ export { checkOutTree } from './repository/checkout.ts';
 export { applyCommitRules } from './repository/commit-rules.ts';
 export { buildCommit, cachedCommit, readCommit, writeCommit, writeTemporaryCommit, trailers } from './repository/commits.ts';
 export { commitTree, mergeTrees, runtimeGit } from './repository/compose.ts';
-export { compareFingerprints, fingerprint, ordinaryChanges } from './repository/fingerprint.ts';
+export { compareFingerprints, type Fingerprint, fingerprint, ordinaryChanges } from './repository/fingerprint.ts';
 export {
   GIT_EMAIL,
   type GitIo,

@@ -7,8 +7,7 @@ import { withDisplayNames } from '../../core/structures/plain-names.ts';
 import type { SkeinFile } from '../../features/run/config/index.ts';
 import type { OpenRuns } from '../../operations/repo/index.ts';
 import type { GoalPack } from '../../features/run/index.ts';
-import { ProblemError } from '../../platform/problem.ts';
-import type { Outcome, Problem } from '../../platform/index.ts';
+import type { Outcome, Problem, ProblemError } from '../../platform/index.ts';
 import type { ProblemDocument, RunSummary } from './schema.ts';
 import { clean, type Style, styleFor } from './terminal.ts';
 

@@ -20,7 +20,6 @@ import type { Outcome } from '../../../platform/index.ts';
 import { ProblemError, unwrap } from '../../../platform/problem.ts';
 import { type Parsed, usage } from '../../shared/flags.ts';
 import { flowDocument } from '../../shared/status-document.ts';
-import { confirmRelaxation } from '../confirmation.ts';
 import { hint } from '../../shared/nearest.ts';
 import { iso } from '../../shared/summary.ts';
 import { emit, type ExitCode, fail, type Surface, wantsJson } from '../../shared/surface.ts';
@@ -102,6 +101,7 @@ async function runSubcommand(deployment: Deployment, flags: Parsed, surface: Sur
   if (to === 'promoted' && release.state !== 'promoted') {
     const consequence = `version ${versionLabel(release)} of ${agent.name} will receive all messages: ${formatCanaryState(release)}`;
     // Asks the user to confirm a promotion. A rollback needs no confirmation.
+    const { confirmRelaxation } = await import('../confirmation.ts'); // `status` loads this file for its tables
     const refused = await confirmRelaxation(flags, surface, [consequence]);
     if (refused !== null) throw new ProblemError(refused);
   }
