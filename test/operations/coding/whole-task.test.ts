@@ -26,7 +26,7 @@ const requirements = [
 const TESTS = REPRODUCTION + manifest({ requirements });
 const EXPLAINED = `${FIX}echo 'Blank text now yields 0, because \`parseInt\` gave NaN.'`;
 const RENAME = "sed -i.bak s/text/field/g parse.js; rm parse.js.bak; echo 'Renamed the parameter.'";
-const RESOLVE = "sed -i.bak '/^[<=>|]\\{7\\}/d' README.md; rm README.md.bak; echo 'Kept both lines.'";
+const RESOLVE = "printf 'The parser\\nOurs\\nTheirs\\n' > README.md; echo 'Kept both lines.'";
 const SLOW = 400_000;
 
 async function started(required, ...scripts) {

@@ -46,7 +46,10 @@ describe('the self-test of a sandbox', () => {
     expect(detect('')).toEqual({ mode: 'none', why: expect.stringContaining('/usr/bin/sandbox-exec') });
     const absent = `(await import('node:module')).registerHooks({
       resolve: (name, context, next) => next(name.replace('@anthropic-ai/', '@not-installed/'), context) });`;
-    expect(detect(absent)).toEqual({ mode: 'none', why: expect.stringContaining('npm install @anthropic-ai/sandbox-runtime') });
+    expect(detect(absent)).toEqual({
+      mode: 'none',
+      why: expect.stringContaining('optional dependency @anthropic-ai/sandbox-runtime'),
+    });
   });
 });
 
