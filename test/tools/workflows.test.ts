@@ -19,7 +19,13 @@ it('the nightly workflow runs every capability', () => {
 });
 
 it('.ci/run interop and the nightly workflow run every capability that has such tests', () => {
-  const owners = [...new Set(listTestFiles().filter(isInInteropTier).map(findOwner))].toSorted();
+  const owners = [
+    ...new Set(
+      listTestFiles()
+        .filter(isInInteropTier)
+        .map((file) => findOwner(file)!),
+    ),
+  ].toSorted();
   const { capability, exclude } = parse(readFileSync('.github/workflows/full.yml', 'utf8')).jobs.full.strategy.matrix;
 
   expect(/^have_interop=\((.*)\)$/m.exec(readFileSync('.ci/run', 'utf8'))[1].split(' ').toSorted()).toEqual(owners);

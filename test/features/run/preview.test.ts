@@ -79,7 +79,7 @@ describe.skipIf(!canConfine)('in a sandbox (full), a preview', { timeout: 120_00
     configure('preview: echo no database >&2; exit 2');
     const { code, out, err } = await project.skein('open', 'title', '--serve');
     expect(code).toBe(1);
-    expect(err).toContain('\nno database\n');
+    expect(err.split('\n')).toContain('no database');
     expect(JSON.parse(out).what).toBe("the preview did not start: the preview's command exited with code 2");
   });
 

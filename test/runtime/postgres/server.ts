@@ -27,7 +27,7 @@ export class PostgresServer {
   readonly data = join(this.directory, 'data');
   readonly user = serverUser();
   port = 0;
-  #databases = [];
+  #databases: string[] = [];
   #isShared = false;
 
   constructor() {

@@ -2,7 +2,7 @@
 import { errorMessage } from '../../../../core/kernel/index.ts';
 import { truncate } from '../../../../core/kernel/truncate.ts';
 import { RERANK_MS } from '../models/local-models.ts';
-import { type Scored } from './explain.ts';
+import type { Scored } from './explain.ts';
 import { fuseReranked } from './fusion.ts';
 
 export const RERANK_COUNT = 30;

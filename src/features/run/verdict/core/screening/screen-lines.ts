@@ -8,7 +8,7 @@ import { isCode, isDocument, isTestData, isTestFile } from './file-roles.ts';
 import { LINE_MAX, marksIn } from './suppressions-and-skips.ts';
 import type { AddedLine, Patch } from './patch.ts';
 import type { ToolWords } from './tool-config.ts';
-import { type ReviewReasons, type Violations } from './violations.ts';
+import type { ReviewReasons, Violations } from './violations.ts';
 
 export interface Findings {
   readonly violations: Violations;
