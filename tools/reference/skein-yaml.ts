@@ -26,6 +26,8 @@ const EXAMPLE = `checks:
     minutes: 20
     junit: build/reports/*.xml
 setup: npm ci
+services: [postgres]
+preview: npm run dev
 directory: apps/shop
 allow: [lock-file]
 hold: [new-dependency]
