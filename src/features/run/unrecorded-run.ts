@@ -37,6 +37,8 @@ export interface UnrecordedRun {
   readonly table: WorkTable;
   readonly io: Pick<ActivityIo, 'exec' | 'blobs'>;
   readonly pool: Meter['pool'];
+  /** Freezes its programs and their time limits, or lets them continue. */
+  suspend(isSuspended: boolean): void;
   close(): Promise<void>;
 }
 
@@ -76,6 +78,7 @@ export async function openUnrecordedRun(top: string, run: string, options: Unrec
     table: createWorkActivities({ ...activityOptions, places, pure, services: () => noServices, say: () => {}, meter }),
     io: { exec: rejectOnInterruption(exec), blobs: fileBlobs(places.blobs(run)) },
     pool: meter.pool,
+    suspend: (isSuspended) => supervisor.suspend(isSuspended),
     close: async (): Promise<void> => {
       await supervisor.close();
       await pure.close();

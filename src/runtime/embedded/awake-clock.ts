@@ -30,6 +30,7 @@ export class SleepDetector {
 
 let detector: SleepDetector | undefined;
 let sleptMs = 0;
+let suspendedAt: number | null = null;
 
 /** Milliseconds on a monotonic clock that leaves out sleep. */
 export function awakeNow(): number {
@@ -39,7 +40,14 @@ export function awakeNow(): number {
     SleepDetector.everyTick(awakeNow);
   }
   sleptMs += detector.read(now);
+  if (suspendedAt !== null) sleptMs = now - suspendedAt;
   return now - sleptMs;
+}
+
+/** Stops this process's clock as a sleep would, or lets it continue. */
+export function suspendAwakeClock(isSuspended: boolean): void {
+  const now = awakeNow();
+  suspendedAt = isSuspended ? now : null;
 }
 
 /** Calls `onTimeout` once the machine has been awake for `ms`. Returns a function that cancels the call. */
@@ -52,7 +60,7 @@ export function afterAwake(ms: number, onTimeout: () => void, { ref = true }: { 
   };
   const check = (): void => {
     const leftMs = due - awakeNow();
-    if (leftMs > 0) wait(leftMs);
+    if (leftMs > 0) wait(suspendedAt === null ? leftMs : Math.max(leftMs, TICK_MS));
     else onTimeout();
   };
   wait(ms);

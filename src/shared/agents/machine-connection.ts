@@ -1,12 +1,12 @@
 /**
  * A message channel between two machines over a program's stdin and stdout, usually `ssh`. Both ends send heartbeats, and an end
- * that receives nothing for `SILENCE_MS` treats the connection as lost.
+ * that receives nothing for `SILENCE_MS` treats the connection as lost, unless it has `onSilence`.
  *
  * Each end first sends the line `skein-machine 1`. Anything before it, such as a shell's login output, is skipped. Each message
  * then consists of the header length and the body length (both u32, big-endian), the header as JSON, and the body. A heartbeat
  * has the header `{}`.
  */
-import { awakeNow } from '../../runtime/embedded/awake-clock.ts';
+import { awakeNow, SleepDetector } from '../../runtime/embedded/awake-clock.ts';
 import type { TwoWayStream } from '../../runtime/embedded/command-stream.ts';
 
 const GREETING = Buffer.from('\nskein-machine 1\n');
@@ -15,38 +15,42 @@ const HEAD_BYTES_MAX = 8 * 1024 * 1024;
 const BODY_BYTES_MAX = 768 * 1024 * 1024;
 const PING_MS = 500;
 const SILENCE_MS = 15_000; // generous, because a lost connection discards agent work that was already paid for
+/** After this machine has slept, the other end's TCP may wait up to two minutes before it retransmits. */
+const RETRANSMISSION_MS_MAX = 120_000;
 
 const PING = {} as const;
 
+export interface ConnectionListeners<Incoming> {
+  readonly onMessage: (message: Incoming, body: Buffer) => void;
+  /** Called at most once, and not if this end closes the connection. */
+  readonly onLost: (why: string) => void;
+  /** Called when the other end falls silent, and when it is heard again. With this listener, silence keeps the connection open. */
+  readonly onSilence?: (isSilent: boolean) => void;
+}
+
 export class MachineConnection<Outgoing extends object, Incoming extends object> {
   readonly #streams: TwoWayStream;
-  readonly #onMessage: (message: Incoming, body: Buffer) => void;
-  readonly #onLost: (why: string) => void;
+  readonly #listeners: ConnectionListeners<Incoming>;
+  readonly #sleeps = new SleepDetector(Date.now());
   readonly #heartbeat: NodeJS.Timeout;
   #chunks: Buffer[] = [];
   #bytes = 0;
   #bytesNeeded = GREETING.length;
   #isGreeted = false;
   #lastReceivedAt = awakeNow();
+  #silenceAllowedUntil = 0;
+  #isSilent = false;
   #isClosed = false;
 
-  /** `onLost` is called at most once, and not if this end closes the connection. */
-  constructor(streams: TwoWayStream, onMessage: (message: Incoming, body: Buffer) => void, onLost: (why: string) => void) {
+  constructor(streams: TwoWayStream, listeners: ConnectionListeners<Incoming>) {
     this.#streams = streams;
-    this.#onMessage = onMessage;
-    this.#onLost = onLost;
+    this.#listeners = listeners;
     streams.writable.on('error', () => this.#fail('it stopped reading'));
     streams.readable.on('data', (chunk: Buffer) => this.#receive(chunk));
     streams.readable.on('end', () => this.#fail('the connection closed'));
     streams.readable.on('error', () => this.#fail('the connection closed'));
     streams.writable.write(GREETING);
-    this.#heartbeat = setInterval(() => {
-      if (awakeNow() - this.#lastReceivedAt > SILENCE_MS && this.#isGreeted) {
-        this.#fail(`no data was received for ${SILENCE_MS} ms`);
-      } else {
-        this.#write(PING, EMPTY_BODY);
-      }
-    }, PING_MS);
+    this.#heartbeat = setInterval(() => this.#beat(), PING_MS);
   }
 
   send(message: Outgoing, body: Uint8Array = EMPTY_BODY): void {
@@ -56,6 +60,24 @@ export class MachineConnection<Outgoing extends object, Incoming extends object>
   close(): void {
     this.#isClosed = true;
     clearInterval(this.#heartbeat);
+  }
+
+  #beat(): void {
+    const now = awakeNow();
+    const { onSilence } = this.#listeners;
+    const hasSlept = this.#sleeps.read(Date.now()) > SILENCE_MS;
+    if (hasSlept && onSilence === undefined) this.#silenceAllowedUntil = now + RETRANSMISSION_MS_MAX + SILENCE_MS;
+
+    const isSilent = this.#isGreeted && now > Math.max(this.#lastReceivedAt + SILENCE_MS, this.#silenceAllowedUntil);
+    if (isSilent && onSilence === undefined) return this.#fail(`no data was received for ${SILENCE_MS} ms`);
+    if (isSilent) this.#setSilent(true);
+    this.#write(PING, EMPTY_BODY);
+  }
+
+  #setSilent(isSilent: boolean): void {
+    if (isSilent === this.#isSilent || this.#isClosed) return;
+    this.#isSilent = isSilent;
+    this.#listeners.onSilence?.(isSilent);
   }
 
   #write(message: object, body: Uint8Array): void {
@@ -71,10 +93,11 @@ export class MachineConnection<Outgoing extends object, Incoming extends object>
   #fail(why: string): void {
     if (this.#isClosed) return;
     this.close();
-    this.#onLost(why);
+    this.#listeners.onLost(why);
   }
 
   #receive(chunk: Buffer): void {
+    this.#setSilent(false);
     this.#lastReceivedAt = awakeNow();
     this.#chunks.push(chunk);
     this.#bytes += chunk.length;
@@ -121,7 +144,7 @@ export class MachineConnection<Outgoing extends object, Incoming extends object>
       this.#fail('it sent a malformed message');
       return 0;
     }
-    if (Object.keys(message).length > 0) this.#onMessage(message, all.subarray(8 + head, end));
+    if (Object.keys(message).length > 0) this.#listeners.onMessage(message, all.subarray(8 + head, end));
     return end;
   }
 }

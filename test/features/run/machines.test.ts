@@ -1,6 +1,6 @@
 /** Runs on machines that differ from a Linux server: they sleep, have Finder's files, a long TMPDIR or a read-only HOME. */
 import { execFileSync } from 'node:child_process';
-import { chmodSync, existsSync, mkdirSync, readdirSync, readFileSync, writeFileSync } from 'node:fs';
+import { chmodSync, existsSync, globSync, mkdirSync, readdirSync, readFileSync, writeFileSync } from 'node:fs';
 import { dirname, join } from 'node:path';
 import { setTimeout as sleep } from 'node:timers/promises';
 import { describe, expect, it } from 'vitest';
@@ -9,6 +9,7 @@ import { canBeNobody } from '../../runtime/supervisor/confined-machine.ts';
 import { BIN } from '../../support/cli.ts';
 import { until } from '../../support/poll.ts';
 import { temporaryDirectory } from '../../support/temporary.ts';
+import { clone } from './elsewhere.ts';
 import { skein } from './process.ts';
 import { git, repository } from './repositories.ts';
 
@@ -33,7 +34,7 @@ function signal(pids, name) {
   }
 }
 
-it("a sleep counts against neither an agent's time limit nor the run's", async () => {
+it.concurrent("a sleep counts against neither an agent's time limit nor the run's", async () => {
   const top = repository('sleep', { 'a.txt': '', 'skein.yaml': 'agents:\n  slow: { command: sh agent.sh, minutes: 0.25 }\n' });
   const beside = (name) => join(dirname(top), name);
   writeFileSync(
@@ -54,6 +55,33 @@ it("a sleep counts against neither an agent's time limit nor the run's", async (
   expect(code, document.why).toBe(0);
   expect(document.tasks[0].attempts).toHaveLength(1);
   expect((await skein(top, ['verify', '1']).ended).code).toBe(0);
+});
+
+it.concurrent("a worker suspends its agent while the run's machine sleeps, and the attempt then continues", async () => {
+  const mark = `0.1${String(Math.random()).slice(2, 12)}`;
+  const top = repository('sleep-remote', {
+    'a.txt': '',
+    'skein.yaml': 'agents:\n  slow: { command: sh agent.sh, minutes: 0.5 }\n',
+    'agent.sh': `sh -c 'until [ -e woke ]; do sleep 0.1; done; rm woke' ${mark}; echo $WHERE >a.txt`,
+  });
+  const findAgent = () =>
+    execFileSync('ps', ['-axww', '-o', 'stat=,args='], { encoding: 'utf8' })
+      .split('\n')
+      .find((line) => line.endsWith(mark));
+  const { far, machine } = clone(top);
+  const run = skein(top, [...RUN, '--agent=slow', '--check=true', `--on=${machine}`]);
+  await until(findAgent);
+
+  run.kill('SIGSTOP');
+  await until(() => findAgent().trim().startsWith('T'));
+  await sleep(16_000); // beyond the agent's limit
+  const script = globSync('cache/**/agent.sh', { cwd: dirname(far) });
+  for (const path of script) writeFileSync(join(dirname(far), dirname(path), 'woke'), '');
+  run.kill('SIGCONT');
+
+  const { document } = await run.ended;
+  expect(document.tasks[0]).toMatchObject({ state: 'landed', attempts: [{ outcome: 'landed' }] });
+  expect(git(top, 'show', 'skein/1:a.txt')).toBe('far');
 });
 
 it.skipIf(existsSync('/usr/bin/caffeinate'))('a run holds caffeinate until it ends, unless that is turned off', async () => {

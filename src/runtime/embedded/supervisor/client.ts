@@ -68,6 +68,8 @@ export interface SupervisorClient {
   status(): Promise<SupervisorStatus>;
   /** Kills all programs and rejects new ones. Resolves with the number of executions killed. */
   halt(): Promise<number>;
+  /** Freezes all programs and their time limits, as a sleep of the machine would, or lets them continue. Halts still kill them. */
+  suspend(isSuspended: boolean): void;
   /** Kills the remaining programs and waits for the supervisor to exit. */
   close(): Promise<void>;
 }
@@ -379,6 +381,7 @@ export async function connectSupervisor(options: SupervisorOptions): Promise<Sup
       halted = true;
       return query('halt', 0);
     },
+    suspend: (isSuspended) => void ready.then(() => send({ verb: 'suspend', isSuspended })),
     async close() {
       await ready;
       closing = true;

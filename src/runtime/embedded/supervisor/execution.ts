@@ -35,7 +35,7 @@ export interface ExecutionContext {
   readonly allowances: AllowanceWatch;
   /**
    * Tells the host that the program is about to run. Resolves once the message is written, so it arrives even if this process
-   * dies.
+   * dies. While the programs are suspended, it first waits until they continue.
    */
   readonly started: () => Promise<void>;
   /** Streams a chunk of output to the host. `kind` is its frame kind, which distinguishes stdout from stderr. */

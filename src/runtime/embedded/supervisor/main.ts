@@ -11,10 +11,11 @@ import { createServer, Socket } from 'node:net';
 import { dirname } from 'node:path';
 import { abortsWork } from '../../../core/protocol/halts/halt-levels.ts';
 import { withAncestors } from '../../../core/protocol/halts/halt-order.ts';
+import { suspendAwakeClock } from '../awake-clock.ts';
 import { type HaltNotice, type HaltWatch, type HaltWatchSettings, watchHalts } from '../halt/watch.ts';
 import { startExecution, closeShellPool, type Execution } from './execution.ts';
 import { AllowanceWatch } from './allowances.ts';
-import { killMarked, lowerPriority, measureUsage } from './process-table.ts';
+import { killMarked, lowerPriority, measureUsage, signalPrograms } from './process-table.ts';
 import { cleanUp, openRecord } from './record.ts';
 import { bytesFrames, FRAME, frameReader, jsonFrame, type ToHost, type ToSupervisor, type SupervisorStatus } from './wire.ts';
 
@@ -44,6 +45,9 @@ let watch: HaltWatch | null = null;
 /** Active halts that cover only some of the programs, by halt id. */
 const partialHalts = new Map<string, { readonly scope: string; readonly why: string }>();
 let closing = false;
+/** Set while the programs are suspended. It resolves when they continue. */
+let suspension: PromiseWithResolvers<void> | null = null;
+let signalsSent = Promise.resolve();
 /** The inode of the control socket that this supervisor created. */
 let socketInode: number | null = null;
 lowerPriority(0); // below the host, whose event loop must keep running, but above the programs
@@ -108,6 +112,15 @@ function findHaltReason(scopes: readonly string[]): string | null {
 
 function describeExecution({ request, execution }: Execution): string {
   return `${request.label} (${execution})`;
+}
+
+function suspend(isSuspended: boolean): void {
+  suspendAwakeClock(isSuspended);
+  if (!isSuspended) suspension?.resolve();
+  suspension = isSuspended ? (suspension ?? Promise.withResolvers()) : null;
+
+  const started = [...executions.values()].filter(({ pid }) => pid !== 0);
+  signalsSent = signalsSent.then(() => signalPrograms(started, isSuspended ? 'SIGSTOP' : 'SIGCONT'));
 }
 
 /** Kills all programs and exits, because the host has died or asked for it. */
@@ -190,11 +203,13 @@ function onRequest(message: ToSupervisor): void {
           pipes,
           graceMs: settings.graceMs,
           allowances,
-          started: () =>
-            new Promise(
+          started: async () => {
+            await suspension?.promise;
+            await new Promise<void>(
               (resolve, reject) =>
                 void host.write(jsonFrame({ verb: 'started', id }), (error) => (error ? reject(error) : resolve())),
-            ),
+            );
+          },
           live: (kind, chunk) => {
             for (const part of bytesFrames(kind, id, chunk)) host.write(part);
           },
@@ -220,6 +235,8 @@ function onRequest(message: ToSupervisor): void {
       return;
     case 'halt':
       return sendToHost({ verb: 'answer', request: message.request, value: halt() });
+    case 'suspend':
+      return suspend(message.isSuspended);
     case 'close':
       return shutDown();
   }

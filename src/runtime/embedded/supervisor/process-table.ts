@@ -231,6 +231,30 @@ export async function killMarked(executions: ReadonlySet<string>): Promise<numbe
   return killed.size;
 }
 
+/** Sends a signal to every process of these programs, including those that are started meanwhile. */
+export async function signalPrograms(
+  programs: readonly { readonly pid: number; readonly execution: string }[],
+  signal: NodeJS.Signals,
+): Promise<void> {
+  const leaders = new Map(programs.map(({ pid, execution }) => [pid, executionMark(execution)]));
+  const signalled = new Set([process.pid]);
+  for (let pass = 0; pass < PASSES_MAX; pass += 1) {
+    const found = await findMarkedProcesses(new Set(leaders.values()), leaders, true);
+    const remaining = found.filter(({ pid }) => !signalled.has(pid));
+    if (remaining.length === 0) return;
+
+    for (const { pid } of remaining) {
+      signalled.add(pid);
+      try {
+        process.kill(pid, signal);
+      } catch {
+        // It has already exited.
+      }
+    }
+    if (signal === 'SIGCONT') return; // what starts from now on is running
+  }
+}
+
 /** The current resource usage of a program and all its descendants. */
 export interface ResourceUsage {
   /** Resident bytes, plus the content of its private /tmp. A page shared by two processes counts twice. */

@@ -54,6 +54,7 @@ export type ToSupervisor =
   | { readonly verb: 'credit'; readonly id: number; readonly bytes: number }
   | { readonly verb: 'status'; readonly request: number }
   | { readonly verb: 'halt'; readonly request: number }
+  | { readonly verb: 'suspend'; readonly isSuspended: boolean }
   | { readonly verb: 'close' };
 
 /** An execution's result without its output, which is sent beforehand in separate frames. */

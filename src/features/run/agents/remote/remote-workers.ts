@@ -94,9 +94,8 @@ export class Machine {
   async connect(): Promise<void> {
     const stream = commandStream(machineCommand(this.name));
     const hello = Promise.withResolvers<FromWorker & { do: 'hello' }>();
-    const channel = new MachineConnection<ToWorker, FromWorker>(
-      stream.stream,
-      (message, body) => {
+    const channel = new MachineConnection<ToWorker, FromWorker>(stream.stream, {
+      onMessage: (message, body) => {
         if (message.do === 'hello') return hello.resolve(message);
         const pending = this.#attempts.get(message.id);
         if (message.do === 'ready') return pending?.onReady();
@@ -113,12 +112,12 @@ export class Machine {
         this.#attempts.delete(message.id);
         pending?.resolve(message, body);
       },
-      (why) => {
+      onLost: (why) => {
         hello.reject(new Error(why));
         void stream.close();
         if (this.#connection?.line === channel) this.#onConnectionLost(why);
       },
-    );
+    });
 
     const timeout = setTimeout(() => hello.reject(new Error(`no response within ${CONNECT_MS / 1000} s`)), CONNECT_MS);
     try {

@@ -2,6 +2,9 @@
  * Implements `skein worker`, which runs agents for a run on another machine. Each agent works in a private clone of this
  * machine's repository, and its change is sent back as a git pack. No checks run here and nothing lands here. When the connection
  * closes, the worker removes everything that it created.
+ *
+ * While the run is silent, its agents are suspended. Its machine may only be asleep, so their work is kept, but no halt or cost
+ * limit could reach them.
  */
 import { createHash } from 'node:crypto';
 import type { work } from '../../../../core/contracts/index.ts';
@@ -15,6 +18,7 @@ import {
   InterruptedError,
   createStateDirectory,
   repositoryPlaces,
+  suspendAwakeClock,
   type TwoWayStream,
 } from '../../../../runtime/embedded/index.ts';
 import type { AskMemory } from '../../../../shared/agents/activity-dependencies.ts';
@@ -116,11 +120,11 @@ export async function workFor(
   let calls = 0;
   const running = new Set<Promise<void>>();
   let packsStored: Promise<void> = Promise.resolve();
+  let isRunSilent = false;
   const disconnected = Promise.withResolvers<void>();
 
-  const channel = new MachineConnection<FromWorker, ToWorker>(
-    stream,
-    (message, pack) => {
+  const channel = new MachineConnection<FromWorker, ToWorker>(stream, {
+    onMessage: (message, pack) => {
       if (message.do === 'stop' && message.over !== undefined) return limitStops.get(message.id)?.(message.over);
       if (message.do === 'stop') return aborters.get(message.id)?.abort();
       if (message.do === 'go') return confirmations.get(message.id)?.();
@@ -142,8 +146,13 @@ export async function workFor(
       });
       running.add(done);
     },
-    () => disconnected.resolve(),
-  );
+    onLost: () => disconnected.resolve(),
+    onSilence: (isSilent) => {
+      isRunSilent = isSilent;
+      suspendAwakeClock(isSilent);
+      for (const openRun of openRuns.values()) void openRun.then((run) => run.suspend(isRunSilent)).catch(() => {});
+    },
+  });
 
   // The activity functions of each run that is served here, by run name. These runs are "unrecorded": their records are kept only
   // on the run's own machine.
@@ -237,6 +246,7 @@ export async function workFor(
   channel.send({ do: 'hello', version, places: defaultConcurrency().agentsMax, sandbox, tips, confirms: true });
   await disconnected.promise;
 
+  suspendAwakeClock(false);
   for (const stop of aborters.values()) stop.abort();
   for (const openRun of openRuns.values()) await (await openRun.catch(() => null))?.close();
   await Promise.all(running);

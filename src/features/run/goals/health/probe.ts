@@ -48,7 +48,7 @@ async function main({ question, note, left, baseline, measure }: Probe): Promise
     return;
   }
 
-  const until = Date.now() + left() * RERUN_TIME_SHARE;
+  const leftAfterReruns = left() * (1 - RERUN_TIME_SHARE);
   const workspace = question.workspace;
   const runs = new Map<Check, TestRun[]>(
     usable.filter((check) => check.kind === 'tests' && !isTypeOnlyCheck(check)).map((check) => [check, []]),
@@ -99,7 +99,7 @@ async function main({ question, note, left, baseline, measure }: Probe): Promise
     while (
       testRuns.length < RERUNS_MAX &&
       left() > soloDurationMs * 1.5 &&
-      (testRuns.length < RERUNS_MIN || Date.now() + soloDurationMs < until)
+      (testRuns.length < RERUNS_MIN || left() - soloDurationMs > leftAfterReruns)
     ) {
       testRuns.push(await runTests(workspace, check, shuffled !== null && testRuns.length % 2 === 0 ? shuffled : [], left()));
     }

@@ -4,6 +4,7 @@
  */
 import { type ChildProcess, spawn } from 'node:child_process';
 import { delimiter, dirname, join } from 'node:path';
+import { afterAwake, awakeNow } from '../../../../runtime/embedded/awake-clock.ts';
 
 export interface ChildOptions {
   /** A shell line, or a program with its arguments. */
@@ -41,7 +42,7 @@ process.once('exit', () => {
 
 export function runChild(options: ChildOptions): Promise<ChildResult> {
   const argv = typeof options.command === 'string' ? ['/bin/sh', '-c', options.command] : options.command;
-  const began = performance.now();
+  const began = awakeNow();
 
   return new Promise((resolve) => {
     const child = spawn(argv[0]!, argv.slice(1), {
@@ -58,7 +59,7 @@ export function runChild(options: ChildOptions): Promise<ChildResult> {
       ended ??= why;
       killGroup(child);
     };
-    const timer = setTimeout(() => end('timed-out'), Math.max(1, options.timeoutMs));
+    const cancelTimeout = afterAwake(options.timeoutMs, () => end('timed-out'));
 
     for (const name of ['stdout', 'stderr'] as const) {
       child[name].on('data', (chunk: Buffer) => {
@@ -69,12 +70,12 @@ export function runChild(options: ChildOptions): Promise<ChildResult> {
     }
 
     const done = (code: number | null, why: ChildResult['ended']): void => {
-      clearTimeout(timer);
+      cancelTimeout();
       // Kill leftover processes in the group, which would disturb the next run.
       killGroup(child);
       alive.delete(child);
       const text = (name: 'stdout' | 'stderr'): string => Buffer.concat(kept[name]).toString('utf8');
-      resolve({ ended: ended ?? why, code, stdout: text('stdout'), stderr: text('stderr'), ms: performance.now() - began });
+      resolve({ ended: ended ?? why, code, stdout: text('stdout'), stderr: text('stderr'), ms: awakeNow() - began });
     };
 
     child.once('error', () => done(null, 'not-started'));

@@ -7,6 +7,7 @@ import { readFile } from 'node:fs/promises';
 import { join } from 'node:path';
 import { shellWord } from '../../../../core/kernel/shell-quote.ts';
 import type { work } from '../../../../core/contracts/index.ts';
+import { awakeNow } from '../../../../runtime/embedded/awake-clock.ts';
 
 export type Question = work.ProbeQuestion;
 export type Check = work.CheckSpec;
@@ -35,6 +36,7 @@ export function openProbe(): Probe {
   const file = process.env.SKEIN_PROBE_FILE;
   if (file === undefined) throw new Error('SKEIN_PROBE_FILE is not set: probes are started by skein run');
   const question = JSON.parse(readFileSync(file, 'utf8')) as Question;
+  const deadline = awakeNow() + question.deadline - Date.now() - RESERVE_MS;
   return {
     question,
     finding: (finding) => print({ finding: { ...finding, title: finding.title.slice(0, TITLE_MAX) } }),
@@ -42,7 +44,7 @@ export function openProbe(): Probe {
     measure: (measure) => print({ measure }),
     note: (note) => print({ note }),
     progress: (done, of) => print({ progress: { done, of } }),
-    left: () => question.deadline - Date.now() - RESERVE_MS,
+    left: () => deadline - awakeNow(),
     read: (path) => readFile(join(question.workspace, path), 'utf8').catch(() => null),
     baseline: (check) => question.baseline.find((verdict) => verdict.check === check.name) ?? null,
   };

@@ -18,6 +18,7 @@ import {
 } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { basename, delimiter, dirname, join } from 'node:path';
+import { afterAwake } from '../../../../runtime/embedded/awake-clock.ts';
 import { compilerFor } from './compiler.ts';
 import { listClasses, codeHash, listFunctions } from './functions.ts';
 import { instrument } from './instrument.ts';
@@ -201,15 +202,15 @@ function runCommand(line: string, cwd: string, deadlineMs: number): Promise<numb
       }
     };
     let timedOut = false;
-    const timers = [
-      setTimeout(() => {
+    const cancelTimers = [
+      afterAwake(deadlineMs, () => {
         timedOut = true;
         end('SIGTERM');
-      }, deadlineMs),
-      setTimeout(() => end('SIGKILL'), deadlineMs + KILL_GRACE_MS),
+      }),
+      afterAwake(deadlineMs + KILL_GRACE_MS, () => end('SIGKILL')),
     ];
     const done = (code: number | null): void => {
-      timers.forEach(clearTimeout);
+      for (const cancel of cancelTimers) cancel();
       end('SIGKILL');
       resolve(timedOut ? null : (code ?? 1));
     };
