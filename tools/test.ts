@@ -4,7 +4,7 @@
  * - `npm test [-- FILTER...]`: unit tests, properties and quick system tests. A filter selects from all tests.
  * - `npm test -- smoke`: the gate's few tests against real programs.
  * - `npm test -- full [CAPABILITY...]`: what the gate omits or shortens. After an interruption, the same command continues.
- * - `npm test -- interop [CAPABILITY...]`: the matrices of versions, SDKs and agents, and the long chaos runs. It continues too.
+ * - `npm test -- interop [CAPABILITY...]`: matrices of versions, SDKs and agents, long chaos runs and journeys. It continues too.
  * - `npm run test:chaos [-- FILTER...]`: the slow tests with soaks and many fresh seeds; with `short` first, with few fixed seeds.
  *
  * The summary at the end comes from test/closing-line.ts. If vitest dies before it, this script names what had failed or was running.
@@ -36,9 +36,9 @@ function select(args: readonly string[]): Selection {
   if (tier === 'smoke') return selectSmoke(rest);
   if (tier === 'full' || tier === 'interop') return selectByCapability(tier, rest);
   if (tier !== 'chaos') return { args: [...(args.every(isOption) ? projects('unit', 'system') : []), ...args] };
-  if (rest[0] === 'short') return { args: [...projects('slow', 'chaos'), MORE_WORKERS, ...rest.slice(1)] };
+  if (rest[0] === 'short') return { args: [...projects('slow', 'chaos', 'isolated'), MORE_WORKERS, ...rest.slice(1)] };
   return {
-    args: [...projects('slow', 'chaos'), ...rest],
+    args: [...projects('slow', 'chaos', 'isolated'), ...rest],
     env: { SKEIN_SOAK: '1', SKEIN_SEEDS: process.env.SKEIN_SEEDS ?? '1000' },
   };
 }

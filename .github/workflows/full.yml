@@ -15,11 +15,6 @@ jobs:
       matrix:
         tier: [full, interop]
         capability: [core, runs, watch, fleet, cluster, llm, memory, mesh, surfaces]
-        exclude:
-          - { tier: interop, capability: core }
-          - { tier: interop, capability: fleet }
-          - { tier: interop, capability: memory }
-          - { tier: interop, capability: surfaces }
     runs-on: ubuntu-24.04
     timeout-minutes: 60
     container:

@@ -19,7 +19,7 @@ import { temporaryDirectory } from '../support/temporary.ts';
 import { fromNpm, type Installed, installPacked, npm, packagesBelow } from './package.ts';
 import { FRAMEWORK_FILES } from './frameworks.ts';
 import { snapshotUserFiles, call, type CommandResult, tool } from './skein.ts';
-import { SOAK } from '../seeds.ts';
+import { INTEROP, SOAK } from '../seeds.ts';
 
 const SCHEMAS = readdirSync(new URL('../../schema/', import.meta.url))
   .filter((name) => name.endsWith('.json'))
@@ -270,12 +270,14 @@ describe('in the project of an application', () => {
     expect(node(cwd, 'out.cjs')).toBe('from the default provider\n');
   });
 
-  it(`a fleet runs under jest without configuration (tool: jest ${JEST} from npm)`, async ({ annotate, skip }) => {
-    if (jest === null) skip('npm could not bring it');
-    await annotate('runs jest');
-    const report = node(project('jest'), join(jest!, 'jest/bin/jest.js'), '--json', '--runInBand', '--no-cache');
-    expect(JSON.parse(report)).toMatchObject({ numPassedTests: 2, numFailedTests: 0 });
-  });
+  if (INTEROP) {
+    it(`a fleet runs under jest without configuration (tool: jest ${JEST} from npm)`, async ({ annotate, skip }) => {
+      if (jest === null) skip('npm could not bring it');
+      await annotate('runs jest');
+      const report = node(project('jest'), join(jest!, 'jest/bin/jest.js'), '--json', '--runInBand', '--no-cache');
+      expect(JSON.parse(report)).toMatchObject({ numPassedTests: 2, numFailedTests: 0 });
+    });
+  }
 
   it(`skein up loads JSX, enums and CommonJS on Node ${OLDEST} (tool: that Node from npm)`, async ({ skip }) => {
     if (oldest === null) skip('npm could not bring it');
@@ -458,64 +460,66 @@ describe.concurrent('in typical user repositories', () => {
     });
   });
 
-  it(`a pnpm workspace is detected and checked (tool: pnpm ${PNPM} from npm)`, async ({ annotate, skip }) => {
-    if (pnpm === null) skip('npm could not bring it');
-    const bin = join(pnpm!, '.bin');
-    const path = [onlyTools(bin, ['pnpm']), dirname(process.execPath), process.env.PATH ?? ''].join(delimiter);
-    const ruler = JSON.parse(WORKSPACE['packages/ruler/package.json']!) as Record<string, unknown>;
-    await runIn(annotate, 'pnpm', {
-      files: {
-        ...WORKSPACE,
-        'package.json': JSON.stringify({ name: 'both', private: true, packageManager: `pnpm@${PNPM}` }),
-        'pnpm-workspace.yaml': 'packages: ["packages/*"]\n',
-        'packages/ruler/package.json': JSON.stringify({ ...ruler, dependencies: { units: 'workspace:*' } }),
-      },
-      ...SIBLING,
-      check: /packages\/ruler/,
-      env: {
-        PATH: path,
-      },
-      prepare: (top) => {
-        execFileSync(join(bin, 'pnpm'), ['install', '--offline', '--lockfile=false', '--silent'], {
-          cwd: top,
-          env: { ...process.env, PATH: path },
-        });
-      },
+  if (INTEROP) {
+    it(`a pnpm workspace is detected and checked (tool: pnpm ${PNPM} from npm)`, async ({ annotate, skip }) => {
+      if (pnpm === null) skip('npm could not bring it');
+      const bin = join(pnpm!, '.bin');
+      const path = [onlyTools(bin, ['pnpm']), dirname(process.execPath), process.env.PATH ?? ''].join(delimiter);
+      const ruler = JSON.parse(WORKSPACE['packages/ruler/package.json']!) as Record<string, unknown>;
+      await runIn(annotate, 'pnpm', {
+        files: {
+          ...WORKSPACE,
+          'package.json': JSON.stringify({ name: 'both', private: true, packageManager: `pnpm@${PNPM}` }),
+          'pnpm-workspace.yaml': 'packages: ["packages/*"]\n',
+          'packages/ruler/package.json': JSON.stringify({ ...ruler, dependencies: { units: 'workspace:*' } }),
+        },
+        ...SIBLING,
+        check: /packages\/ruler/,
+        env: {
+          PATH: path,
+        },
+        prepare: (top) => {
+          execFileSync(join(bin, 'pnpm'), ['install', '--offline', '--lockfile=false', '--silent'], {
+            cwd: top,
+            env: { ...process.env, PATH: path },
+          });
+        },
+      });
     });
-  });
 
-  it(`a yarn workspace is detected and checked (tool: yarn ${YARN} from npm)`, async ({ annotate, skip }) => {
-    if (yarn === null) skip('npm could not bring it');
-    const bin = join(yarn!, '.bin');
-    const path = [onlyTools(bin, ['yarn']), dirname(process.execPath), process.env.PATH ?? ''].join(delimiter);
-    await runIn(annotate, 'yarn', {
-      files: { ...WORKSPACE, 'yarn.lock': '# yarn lockfile v1\n' },
-      ...SIBLING,
-      check: /packages\/ruler/,
-      env: { PATH: path },
-      prepare: (top) => {
-        execFileSync(join(bin, 'yarn'), ['install', '--offline', '--frozen-lockfile', '--silent'], {
-          cwd: top,
-          env: { ...process.env, PATH: path },
-        });
-      },
+    it(`a yarn workspace is detected and checked (tool: yarn ${YARN} from npm)`, async ({ annotate, skip }) => {
+      if (yarn === null) skip('npm could not bring it');
+      const bin = join(yarn!, '.bin');
+      const path = [onlyTools(bin, ['yarn']), dirname(process.execPath), process.env.PATH ?? ''].join(delimiter);
+      await runIn(annotate, 'yarn', {
+        files: { ...WORKSPACE, 'yarn.lock': '# yarn lockfile v1\n' },
+        ...SIBLING,
+        check: /packages\/ruler/,
+        env: { PATH: path },
+        prepare: (top) => {
+          execFileSync(join(bin, 'yarn'), ['install', '--offline', '--frozen-lockfile', '--silent'], {
+            cwd: top,
+            env: { ...process.env, PATH: path },
+          });
+        },
+      });
     });
-  });
 
-  it(`a bun workspace is detected and checked (tool: bun ${BUN} from npm)`, async ({ annotate, skip }) => {
-    if (bun === null) skip('npm could not bring it');
-    const bin = onlyTools(join(bun!, BUN_PACKAGE, 'bin'), ['bun']);
-    await runIn(annotate, 'bun', {
-      files: {
-        ...WORKSPACE,
-        'package.json': JSON.stringify({ name: 'both', workspaces: ['packages/*'], packageManager: `bun@${BUN}` }),
-      },
-      ...SIBLING,
-      check: /packages\/ruler/,
-      env: { PATH: [bin, dirname(process.execPath), process.env.PATH ?? ''].join(delimiter) },
-      prepare: (top) => execFileSync(join(bin, 'bun'), ['install', '--no-save'], { cwd: top, stdio: 'ignore' }),
+    it(`a bun workspace is detected and checked (tool: bun ${BUN} from npm)`, async ({ annotate, skip }) => {
+      if (bun === null) skip('npm could not bring it');
+      const bin = onlyTools(join(bun!, BUN_PACKAGE, 'bin'), ['bun']);
+      await runIn(annotate, 'bun', {
+        files: {
+          ...WORKSPACE,
+          'package.json': JSON.stringify({ name: 'both', workspaces: ['packages/*'], packageManager: `bun@${BUN}` }),
+        },
+        ...SIBLING,
+        check: /packages\/ruler/,
+        env: { PATH: [bin, dirname(process.execPath), process.env.PATH ?? ''].join(delimiter) },
+        prepare: (top) => execFileSync(join(bin, 'bun'), ['install', '--no-save'], { cwd: top, stdio: 'ignore' }),
+      });
     });
-  });
+  }
 
   // CI runs these toolchains from the source (test/real, test/checks/languages); the soak also runs them from the package.
   if (SOAK) {

@@ -10,6 +10,7 @@ import { newHome } from '../features/fleet/running-fleets.ts';
 import { modelServer, shop } from '../features/llm/model-server.ts';
 import { executable, openBrowser } from '../fixtures/browser.ts';
 import { BIN } from '../support/cli.ts';
+import { matrix } from '../seeds.ts';
 
 const POLLING = { timeout: 60_000, interval: 100 };
 const CHECKOUT = join(import.meta.dirname, '../..');
@@ -105,7 +106,7 @@ describe.skipIf(executable === undefined)('with Chromium', () => {
     return page;
   }
 
-  it.each(['ai-sdk', 'openai-agents'])(
+  it.each(matrix(['ai-sdk', 'openai-agents']))(
     'useChat ends with the exact text and one refund after two crashes of examples/%s',
     async (name) => {
       const { url, requests } = await modelServer(interrupted);

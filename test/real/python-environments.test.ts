@@ -6,6 +6,7 @@ import { describe, expect, it } from 'vitest';
 import { environment, skein } from '../features/run/process.ts';
 import { git, repository } from '../features/run/repositories.ts';
 import { temporaryDirectory } from '../support/temporary.ts';
+import { matrix } from '../seeds.ts';
 
 // Only in CI: the packages come from the registry.
 const hasManagers =
@@ -31,8 +32,8 @@ const FILES = {
   'tests/test_till.py': 'from till import total\n\n\ndef test_total(mocker):\n    assert total([2, 3]) == 5\n',
 };
 const MANAGERS = [
-  { name: 'poetry', install: 'poetry install', files: { 'pyproject.toml': `${PYPROJECT}[tool.poetry]\n` } },
   { name: 'uv', install: 'uv sync', files: { 'pyproject.toml': `${PYPROJECT}[tool.uv]\n` } },
+  { name: 'poetry', install: 'poetry install', files: { 'pyproject.toml': `${PYPROJECT}[tool.poetry]\n` } },
   { name: 'pdm', install: 'pdm install', files: { 'pyproject.toml': `${PYPROJECT}[tool.pdm]\ndistribution = true\n` } },
   { name: 'pipenv', install: 'pipenv install --dev', files: { 'pyproject.toml': PYPROJECT, Pipfile: PIPFILE } },
 ];
@@ -57,7 +58,7 @@ describe.skipIf(!hasManagers)(
   { timeout: 600_000 },
   () => {
     it('are replaced by the one that setup: creates in each checkout', async () => {
-      const uv = MANAGERS[1]!;
+      const uv = MANAGERS[0]!;
       const { top, env, sh } = project({ ...uv, files: { ...uv.files, 'skein.yaml': 'setup: uv sync\n' } });
       sh('uv sync && uv pip uninstall --python "$UV_PROJECT_ENVIRONMENT" pytest-mock');
       git(top, 'add', '-A');
@@ -67,7 +68,7 @@ describe.skipIf(!hasManagers)(
       expect(document, out).toMatchObject({ landed: 1, baseline: { verdicts: [{ status: 'green', passed: 1 }, {}] } });
     });
 
-    it.each(MANAGERS)('of $name are used by checks and agents, with the code of their clone', async (manager) => {
+    it.each(matrix(MANAGERS))('of $name are used by checks and agents, with the code of their clone', async (manager) => {
       const { top, env, sh } = project(manager);
       const run = `${manager.name} run`;
 

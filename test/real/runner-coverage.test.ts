@@ -5,6 +5,7 @@ import { homedir } from 'node:os';
 import { join } from 'node:path';
 import { describe, expect, it } from 'vitest';
 import { scratchProject } from '../manual/examples.ts';
+import { matrix } from '../seeds.ts';
 
 const RUNNERS = join(process.env.XDG_CACHE_HOME ?? join(homedir(), '.cache'), 'skein-ci-runners');
 const FEE = 'export function fee(n) {\n  return n + 1;\n}\n';
@@ -49,11 +50,13 @@ describe.skipIf(!existsSync(join(RUNNERS, 'ready')))('the changed lines (needs t
   };
   const vitestConfig = (coverage: string) => ({ 'vitest.config.mjs': `export default { test: { coverage: ${coverage} } };\n` });
 
-  it.for([
-    { script: 'jest', flags: '' },
-    { script: 'NODE_OPTIONS=--no-warnings jest', flags: '' },
-    { script: 'jest --coverage --coverageReporters=text --coverageThreshold={}', flags: "--check 'npm test'" },
-  ])('Jest: reports the line that no test runs, with $script $flags', async ({ script, flags }) => {
+  it.for(
+    matrix([
+      { script: 'jest', flags: '' },
+      { script: 'NODE_OPTIONS=--no-warnings jest', flags: '' },
+      { script: 'jest --coverage --coverageReporters=text --coverageThreshold={}', flags: "--check 'npm test'" },
+    ]),
+  )('Jest: reports the line that no test runs, with $script $flags', async ({ script, flags }) => {
     const result = await check(
       nodeProject({ test: script }, JEST, { jest: THRESHOLD }),
       { 'fee.js': commonJs(FEE + REFUND) },
@@ -91,10 +94,12 @@ describe.skipIf(!existsSync(join(RUNNERS, 'ready')))('the changed lines (needs t
     expect(await check(vitest, { 'fee.ts': FEE + REFUND })).toMatchObject({ verdict: 'rejected' });
   });
 
-  it.for([
-    { script: 'vitest', flags: '', coverage: '{ thresholds: { lines: 100 } }' },
-    { script: 'vitest run --coverage', flags: "--check 'npm test'", coverage: "{ reporter: ['text'] }" },
-  ])('Vitest: reports the line that no test runs, with $script $flags', async ({ script, flags, coverage }) => {
+  it.for(
+    matrix([
+      { script: 'vitest', flags: '', coverage: '{ thresholds: { lines: 100 } }' },
+      { script: 'vitest run --coverage', flags: "--check 'npm test'", coverage: "{ reporter: ['text'] }" },
+    ]),
+  )('Vitest: reports the line that no test runs, with $script $flags', async ({ script, flags, coverage }) => {
     const result = await check(
       nodeProject({ test: script }, { ...VITEST, ...vitestConfig(coverage) }),
       { 'fee.ts': FEE + REFUND },
@@ -113,10 +118,12 @@ describe.skipIf(!existsSync(join(RUNNERS, 'ready')))('the changed lines (needs t
     expect(evidence.notMeasured).toContainEqual({ what: 'hunks', why: expect.stringContaining('--evidence full') });
   });
 
-  it.for([
-    { script: 'mocha', file: 'fee.js', convert: commonJs },
-    { script: 'mocha --require ts-node/register/transpile-only', file: 'fee.ts', convert: String },
-  ])('Mocha: reports the line that no test runs, with $script', async ({ script, file, convert }) => {
+  it.for(
+    matrix([
+      { script: 'mocha', file: 'fee.js', convert: commonJs },
+      { script: 'mocha --require ts-node/register/transpile-only', file: 'fee.ts', convert: String },
+    ]),
+  )('Mocha: reports the line that no test runs, with $script', async ({ script, file, convert }) => {
     const test = "const m = require('../fee');\nit('fee', () => require('assert').equal(m.fee(1), 2));\n";
     const tsconfig = '{"compilerOptions":{"module":"commonjs","target":"es2022"}}';
     const at = nodeProject({ test: script }, { [file]: convert(FEE), 'test/fee.js': test, 'tsconfig.json': tsconfig });
@@ -144,7 +151,7 @@ describe.skipIf(!existsSync(join(RUNNERS, 'ready')))('the changed lines (needs t
     expect(result.verdicts, stdout).toMatchObject([{ check: 'manage.py test', passed: 1, skipped: 1 }]);
   });
 
-  it.for(['pytest', 'pytest --cov', 'pytest --cov=. --cov-report=term-missing -n 2', 'coverage run -m pytest'])(
+  it.for(matrix(['pytest', 'pytest --cov', 'pytest --cov=. --cov-report=term-missing -n 2', 'coverage run -m pytest']))(
     'Python: reports the line that no test runs, with %s',
     async (command) => {
       const files = {

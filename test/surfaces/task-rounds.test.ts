@@ -4,7 +4,7 @@ import { appendFileSync, mkdirSync, readFileSync, writeFileSync } from 'node:fs'
 import { dirname, join } from 'node:path';
 import { afterAll, beforeAll, describe, expect, it } from 'vitest';
 import { FIX, project, REPRODUCTION } from '../features/run/evidence/project.ts';
-import { skein } from '../features/run/process.ts';
+import { skeinInProcess } from '../features/run/process.ts';
 import { fleetOf, git, repository } from '../features/run/repositories.ts';
 import { startApi } from './http/fixture.ts';
 
@@ -14,10 +14,10 @@ function terminal(top, agent) {
   const script = join(dirname(top), 'agent.sh');
   writeFileSync(script, agent);
   const text = async (...args) => {
-    const { out, err } = await skein(top, args, { SKEIN_OUTPUT: 'text' }).ended;
+    const { out, err } = await skeinInProcess(top, args, { SKEIN_OUTPUT: 'text' });
     return out + err;
   };
-  const json = async (...args) => (await skein(top, args).ended).document;
+  const json = async (...args) => (await skeinInProcess(top, args)).document;
   return { top, text, json, run: (...args) => text('run', ...args, `--agent=sh ${script}`, '--no-sandbox') };
 }
 

@@ -5,7 +5,7 @@ import { matchesGlob } from 'node:path';
 import { expect, it } from 'vitest';
 import { parse } from 'yaml';
 import { CAPABILITIES, findOwner } from '../../tools/test/capabilities.ts';
-import { INTEROP_ONLY, isInInteropTier, listTestFiles, LONG, SEEDED, SLOW } from '../../tools/test/tiers.ts';
+import { INTEROP_ONLY, isInInteropTier, ISOLATED, listTestFiles, LONG, SEEDED, SLOW } from '../../tools/test/tiers.ts';
 
 const run = (command: string, ...args: string[]) => spawnSync(command, args, { encoding: 'utf8' });
 
@@ -18,18 +18,9 @@ it('the nightly workflow runs every capability', () => {
   expect(jobs.full.strategy.matrix.capability.toSorted()).toEqual(CAPABILITIES.toSorted());
 });
 
-it('.ci/run interop and the nightly workflow run every capability that has such tests', () => {
-  const owners = [
-    ...new Set(
-      listTestFiles()
-        .filter(isInInteropTier)
-        .map((file) => findOwner(file)!),
-    ),
-  ].toSorted();
-  const { capability, exclude } = parse(readFileSync('.github/workflows/full.yml', 'utf8')).jobs.full.strategy.matrix;
-
-  expect(/^have_interop=\((.*)\)$/m.exec(readFileSync('.ci/run', 'utf8'))[1].split(' ').toSorted()).toEqual(owners);
-  expect(capability.filter((name) => !exclude.some((job) => job.capability === name)).toSorted()).toEqual(owners);
+it('every capability has tests in interop, because the nightly workflow asks for them', () => {
+  const owners = new Set(listTestFiles().filter(isInInteropTier).map(findOwner));
+  expect([...owners].toSorted()).toEqual(CAPABILITIES.toSorted());
 });
 
 it('.ci/run refuses an unknown capability, and lists the known ones', () => {
@@ -52,5 +43,5 @@ it('every file that a tier lists exists', () => {
   };
   const files = listTestFiles();
   const exists = (glob: string) => (glob.includes('*') ? files.some((file) => matchesGlob(file, glob)) : files.includes(glob));
-  expect([...SLOW, ...LONG, ...SEEDED, ...INTEROP_ONLY].flatMap(expand).filter((glob) => !exists(glob))).toEqual([]);
+  expect([...SLOW, ...LONG, ...ISOLATED, ...SEEDED, ...INTEROP_ONLY].flatMap(expand).filter((glob) => !exists(glob))).toEqual([]);
 });

@@ -114,7 +114,7 @@ function shortened(error: unknown): string {
 
 function slow(tests: readonly TestCase[]): string[] {
   return tests.flatMap((test) => {
-    if (test.project.name === 'slow' || test.project.name === 'chaos') return []; // expected to be
+    if (['slow', 'chaos', 'isolated'].includes(test.project.name)) return []; // expected to be
     const ms = test.diagnostic()?.duration ?? 0;
     const why = test.annotations().map((annotation) => annotation.message);
     return ms > SLOW_MS

@@ -65,9 +65,8 @@ export const SLOW: readonly string[] = [
   'test/tools/test-runner.test.ts',
 ];
 
-/** Never in `npm test`, and each file in a process of its own: outside programs, killed processes, live meshes. */
+/** Never in `npm test`, and with longer time limits: outside programs, killed processes, live meshes. */
 export const LONG: readonly string[] = [
-  'test/features/fleet/tracing/*.test.ts',
   'examples/delegation/demonstration.test.ts',
   'examples/{incident,mesh-30k}/main.test.ts',
   'examples/{trading,watch}/main.test.ts',
@@ -103,13 +102,28 @@ export const LONG: readonly string[] = [
   'test/{chaos,packed,real}/**/*.test.ts',
 ];
 
-/** The files that only `.ci/run interop` runs: the long chaos runs, and files that are a matrix of versions. */
+/** The files that only `.ci/run interop` runs. Each feature that they use also has tests in `npm test` or `full`. */
 export const INTEROP_ONLY: readonly string[] = [
-  'test/chaos/cluster/{faults,failover/failover}.test.ts',
-  'test/chaos/{mesh-anywhere,mesh-members}.test.ts',
-  'test/real/{watch,watch-team}.test.ts',
+  // Matrices of versions, languages and SDKs.
   'test/features/llm/sdk-versions.test.ts',
+  'test/cluster/{chat,mesh}-upgrade.test.ts',
+  'test/real/{watch-upgrade,same-test-file,member-lifecycle}.test.ts',
+  // Long chaos runs.
+  'test/chaos/cluster/{faults,failover/failover}.test.ts',
+  'test/chaos/{interrupted,kill,liars,memory-relay,mesh-anywhere,mesh-members,mesh-scale}.test.ts',
+  'test/cluster/{on-call,topic-restore,topics-faults,user-model}.test.ts',
+  'test/real/{watch,watch-team}.test.ts',
+  // Further journeys with an outside program.
+  'test/real/{pull-requests,watch-guide,watch-merge-rules,watch-provider,watch-review,watch-settings,watch-steering}.test.ts',
+  'test/{cluster/console-review,packed/image,surfaces/console/jobs}.test.ts',
+  // Guides and examples, from start to end.
+  'test/{manual,cluster}/guides-*.test.ts',
+  'test/{real/applications-guide,cluster/mesh-example,cluster/security/example}.test.ts',
+  'examples/{incident,mesh-30k,trading,watch}/main.test.ts',
 ];
+
+/** They register global OpenTelemetry providers, so each needs a process of its own. */
+export const ISOLATED: readonly string[] = ['test/features/fleet/tracing/*.test.ts'];
 
 /** `npm test` runs a few seeds of each; `npm run test:chaos` runs them again with many. */
 export const SEEDED: readonly string[] = [
@@ -146,7 +160,7 @@ export function listTestFiles(): string[] {
 /** Whether `.ci/run full` runs the file. That includes quick files with a test that the gate shortens or may skip. */
 export function isInFullTier(file: string): boolean {
   if (isListed(file, INTEROP_ONLY)) return false;
-  return isListed(file, [...SLOW, ...LONG]) || /\b(?:skipIf|runIf|tiered)\(/.test(readFileSync(file, 'utf8'));
+  return isListed(file, [...SLOW, ...LONG, ...ISOLATED]) || /\b(?:skipIf|runIf|tiered)\(/.test(readFileSync(file, 'utf8'));
 }
 
 /** Whether `.ci/run interop` runs the file. That includes files of which `full` runs only a part of a matrix. */

@@ -5,6 +5,7 @@ import { createServer } from 'node:net';
 import { join } from 'node:path';
 import { describe, expect, it, onTestFinished } from 'vitest';
 import { scratchProject } from '../../manual/examples.ts';
+import { skeinInProcess } from './process.ts';
 
 const add = (expression: string, more = '') => ({
   'add.mjs': `export function add(a, b) {\n  return ${expression};\n}\n${more}`,
@@ -37,7 +38,11 @@ function project(files: Record<string, string> = {}) {
   const check = async (edits: Record<string, string>, args = '') => {
     at.write({ 'changed.md': 'changed\n', ...edits });
     rmSync(log, { force: true });
-    const { code, stdout, stderr } = await at.run(`skein check --no-sandbox --pass-env LOG ${args}`, { env: { LOG: log } });
+    const words = Array.from(
+      `check --no-sandbox --pass-env LOG ${args}`.matchAll(/'(.*?)'|\S+/g),
+      ([word, quoted]) => quoted ?? word,
+    );
+    const { code, out: stdout, err: stderr } = await skeinInProcess(at.directory, words, { ...at.env, LOG: log });
     const starts = existsSync(log) ? readFileSync(log, 'utf8').trim().split('\n') : [];
     const runs = Object.fromEntries(Object.entries(Object.groupBy(starts, String)).map(([name, all]) => [name, all!.length]));
     return { ...(stdout.startsWith('{') ? JSON.parse(stdout) : {}), code, stdout, stderr, runs };

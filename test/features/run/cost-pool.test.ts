@@ -3,7 +3,7 @@ import { readFileSync, writeFileSync } from 'node:fs';
 import { dirname, join } from 'node:path';
 import { describe, expect, it } from 'vitest';
 import { clone } from './elsewhere.ts';
-import { skein } from './process.ts';
+import { skeinInProcess } from './process.ts';
 import { git, repository } from './repositories.ts';
 
 /** Writes one line for each answer, and continues from the lines that it finds. The first agent waits for the others. */
@@ -35,7 +35,7 @@ function project(name, lines: Record<string, number>) {
   const top = repository(name, { 'skein.yaml': 'checks: ["true"]\nevidence: off\n' });
   const bill = join(dirname(top), 'bill');
   writeFileSync(join(dirname(top), 'claude'), claude(bill, Object.keys(lines).length), { mode: 0o755 });
-  const typed = (...args) => skein(top, args, { PATH: `${dirname(top)}:${process.env.PATH}` }).ended;
+  const typed = (...args) => skeinInProcess(top, args, { PATH: `${dirname(top)}:${process.env.PATH}` });
   const tasks = Object.entries(lines).flatMap(([file, count]) => ['-m', `Fill ${file} with ${count} lines (id: ${file})`]);
   return {
     top,

@@ -2,7 +2,7 @@
 import { writeFileSync } from 'node:fs';
 import { dirname, join } from 'node:path';
 import { FIX, manifest, project, REPRODUCTION } from './evidence/project.ts';
-import { skein } from './process.ts';
+import { skeinInProcess } from './process.ts';
 import { git } from './repositories.ts';
 
 const REQUIREMENTS = manifest({
@@ -42,14 +42,14 @@ export function dailyProject(agentSettings = {}) {
   git(top, 'config', 'user.email', 'dev@example.invalid');
   git(top, 'add', '-A');
   git(top, 'commit', '-q', '-m', 'Name the agents');
-  const json = async (...args) => (await skein(top, args).ended).document;
+  const json = async (...args) => (await skeinInProcess(top, args)).document;
   const options = ['--agent=one', '--no-sandbox', '--max-attempts=1'];
   return {
     top,
     json,
     /** The exit code, and what a terminal would show. */
     text: async (...args) => {
-      const { code, out, err } = await skein(top, args, { SKEIN_OUTPUT: 'text' }).ended;
+      const { code, out, err } = await skeinInProcess(top, args, { SKEIN_OUTPUT: 'text' });
       return { code, text: (out + err).replaceAll(/\s+/g, ' ') };
     },
     give: (...titles) => json('run', ...titles.flatMap((title) => ['-m', title]), ...options, '--evidence=off'),

@@ -5,7 +5,7 @@ import { dirname, join } from 'node:path';
 import { afterAll, beforeAll, describe, expect, it } from 'vitest';
 import { blobPath } from '../../../src/runtime/embedded/blobs.ts';
 import { startApi } from '../../surfaces/http/fixture.ts';
-import { skein } from './process.ts';
+import { skeinInProcess } from './process.ts';
 import { git, repository } from './repositories.ts';
 
 const png = (text) => Buffer.concat([Buffer.from('89504e470d0a1a0a0000', 'hex'), Buffer.from(text)]);
@@ -51,7 +51,7 @@ describe('pictures', { timeout: 240_000 }, () => {
   let top, api, summary;
   const beside = (name) => join(dirname(top), name);
   const text = async (...args) => {
-    const { out, err } = await skein(top, args, { SKEIN_OUTPUT: 'text' }).ended;
+    const { out, err } = await skeinInProcess(top, args, { SKEIN_OUTPUT: 'text' });
     return out + err;
   };
   const run = (...args) => text('run', ...args, `--agent=sh ${beside('agent.sh')}`, '--check=node --test', '--no-sandbox');
@@ -120,7 +120,7 @@ describe('pictures', { timeout: 240_000 }, () => {
     await text('runs', 'drop', '1', '--force');
     expect(existsSync(join(top, '.skein/runs/1/blobs'))).toBe(false);
     const { attempts } = (await api.request('GET', '/runs/2/tasks/home')).body;
-    expect((await skein(top, ['runs', 'show', '2']).ended).document.baseline.verdicts[0].cached).toBe(true);
+    expect((await skeinInProcess(top, ['runs', 'show', '2'])).document.baseline.verdicts[0].cached).toBe(true);
     expect(attempts[0].pictures).toBe(1);
     expect(await pictures(2, 'home')).toMatchObject([{ before: 'home', after: 'new home' }]);
   });
@@ -158,7 +158,7 @@ describe('pictures', { timeout: 240_000 }, () => {
 
   it('survive pruning and a backup, and are verified', async () => {
     const picture = blobPath(join(top, '.skein/runs/3/blobs'), hash('sha256', png('about')));
-    const exitCode = async (...args) => (await skein(top, args).ended).code;
+    const exitCode = async (...args) => (await skeinInProcess(top, args)).code;
     expect(await exitCode('prune', '--older-than', '1s')).toBe(0);
     expect(await exitCode('backup', beside('backup.tar'))).toBe(0);
     await api.close();

@@ -129,6 +129,41 @@ export async function runInProcess(
   return { code, ...said };
 }
 
+let isCommandRunning = false;
+
+/** Like `skein(...).ended` at half the cost, in this process. It replaces `process.env` meanwhile, so only one can run at a time. */
+export async function skeinInProcess(
+  top: string,
+  args: readonly string[],
+  env: Readonly<Record<string, string>> = {},
+): Promise<Ended> {
+  if (isCommandRunning) throw new Error('another command is running in this process: use skein() for one of them');
+  const before = { ...process.env };
+  isCommandRunning = true;
+  replaceEnvironment({ ...environment(top), ...COMPILED, ...env });
+
+  try {
+    const { code, stdout, stderr } = await runInProcess(top, args);
+    return {
+      code,
+      signal: null,
+      out: stdout,
+      err: stderr,
+      get document() {
+        return JSON.parse(stdout);
+      },
+    };
+  } finally {
+    replaceEnvironment(before);
+    isCommandRunning = false;
+  }
+}
+
+function replaceEnvironment(variables: NodeJS.ProcessEnv): void {
+  for (const name of Object.keys(process.env)) delete process.env[name];
+  Object.assign(process.env, variables);
+}
+
 interface Process {
   readonly pid: number;
   readonly parent: number;

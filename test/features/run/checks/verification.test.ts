@@ -1,6 +1,6 @@
 import { spawnSync } from 'node:child_process';
 import { describe, expect, it } from 'vitest';
-import { scaled } from '../../../seeds.ts';
+import { INTEROP, scaled } from '../../../seeds.ts';
 import { outcome, project } from './changes.ts';
 
 const has = (tool: string): boolean => spawnSync('sh', ['-c', `command -v ${tool}`]).status === 0;
@@ -83,62 +83,64 @@ describe('a new function is verified by a test of its result, and not by a call'
     ]);
   });
 
-  it.skipIf(!has('go'))('in Go, with go', async () => {
-    const old = 'package calc\n\nimport "testing"\n\nfunc TestOld(t *testing.T) { t.Log() }\n';
-    const edits = (body: string) => ({
-      'calc.go': 'package calc\n\nimport "strconv"\n\nfunc Parse(s string) (int, error) {\n\treturn strconv.Atoi(s)\n}\n',
-      'calc_test.go': `${old}\nfunc TestParse(t *testing.T) {\n\t${body}\n}\n`,
+  if (INTEROP) {
+    it.skipIf(!has('go'))('in Go, with go', async () => {
+      const old = 'package calc\n\nimport "testing"\n\nfunc TestOld(t *testing.T) { t.Log() }\n';
+      const edits = (body: string) => ({
+        'calc.go': 'package calc\n\nimport "strconv"\n\nfunc Parse(s string) (int, error) {\n\treturn strconv.Atoi(s)\n}\n',
+        'calc_test.go': `${old}\nfunc TestParse(t *testing.T) {\n\t${body}\n}\n`,
+      });
+      const files = { 'go.mod': 'module calc\n\ngo 1.20\n', 'calc.go': 'package calc\n', 'calc_test.go': old };
+      const bodies = ['if n, _ := Parse("2"); n != 2 {\n\t\tt.Fatal(n)\n\t}', 'Parse("2")'];
+      // A checkout without a sandbox has an empty build cache, and would compile the standard library in every run.
+      const script = `GOCACHE='${spawnSync('go', ['env', 'GOCACHE'], { encoding: 'utf8' }).stdout.trim()}' go test -v ./...`;
+      expect(await labels({ ...files, 'test.sh': script }, edits, bodies, ['sh test.sh'])).toEqual([
+        'verified sh test.sh: calc TestParse',
+        'new test sh test.sh: calc TestParse',
+      ]);
     });
-    const files = { 'go.mod': 'module calc\n\ngo 1.20\n', 'calc.go': 'package calc\n', 'calc_test.go': old };
-    const bodies = ['if n, _ := Parse("2"); n != 2 {\n\t\tt.Fatal(n)\n\t}', 'Parse("2")'];
-    // A checkout without a sandbox has an empty build cache, and would compile the standard library in every run.
-    const script = `GOCACHE='${spawnSync('go', ['env', 'GOCACHE'], { encoding: 'utf8' }).stdout.trim()}' go test -v ./...`;
-    expect(await labels({ ...files, 'test.sh': script }, edits, bodies, ['sh test.sh'])).toEqual([
-      'verified sh test.sh: calc TestParse',
-      'new test sh test.sh: calc TestParse',
-    ]);
-  });
 
-  it.skipIf(!has('cargo'))('in Rust, with cargo', async () => {
-    const old = '#![deny(warnings)]\n\n#[test]\nfn old() {}\n';
-    const edits = (body: string) => ({
-      'src/lib.rs': `${old}\npub fn double(n: u8) -> Result<u8, String> {\n    Ok(2 * n)\n}\n\n#[test]\nfn doubles() {\n    ${body}\n}\n`,
+    it.skipIf(!has('cargo'))('in Rust, with cargo', async () => {
+      const old = '#![deny(warnings)]\n\n#[test]\nfn old() {}\n';
+      const edits = (body: string) => ({
+        'src/lib.rs': `${old}\npub fn double(n: u8) -> Result<u8, String> {\n    Ok(2 * n)\n}\n\n#[test]\nfn doubles() {\n    ${body}\n}\n`,
+      });
+      const files = { 'Cargo.toml': '[package]\nname = "calc"\nversion = "0.1.0"\nedition = "2021"\n', 'src/lib.rs': old };
+      expect(await labels(files, edits, ['assert_eq!(double(2), Ok(4));', 'double(2).unwrap();'], ['cargo test --lib'])).toEqual([
+        'verified cargo test --lib: doubles',
+        'new test cargo test --lib: doubles',
+      ]);
     });
-    const files = { 'Cargo.toml': '[package]\nname = "calc"\nversion = "0.1.0"\nedition = "2021"\n', 'src/lib.rs': old };
-    expect(await labels(files, edits, ['assert_eq!(double(2), Ok(4));', 'double(2).unwrap();'], ['cargo test --lib'])).toEqual([
-      'verified cargo test --lib: doubles',
-      'new test cargo test --lib: doubles',
-    ]);
-  });
 
-  it.skipIf(!has('cargo'))('in a new Rust module that holds its tests, with cargo', async () => {
-    const old = '#[test]\nfn old() {}\n';
-    const edits = (body: string) => ({
-      'src/lib.rs': `pub mod more;\n${old}`,
-      'src/more.rs': `pub fn double(n: u8) -> u8 {\n    2 * n\n}\n\n#[test]\nfn doubles() {\n    ${body}\n}\n`,
+    it.skipIf(!has('cargo'))('in a new Rust module that holds its tests, with cargo', async () => {
+      const old = '#[test]\nfn old() {}\n';
+      const edits = (body: string) => ({
+        'src/lib.rs': `pub mod more;\n${old}`,
+        'src/more.rs': `pub fn double(n: u8) -> u8 {\n    2 * n\n}\n\n#[test]\nfn doubles() {\n    ${body}\n}\n`,
+      });
+      const files = { 'Cargo.toml': '[package]\nname = "calc"\nversion = "0.1.0"\nedition = "2021"\n', 'src/lib.rs': old };
+      expect(await labels(files, edits, ['assert_eq!(double(2), 4);'], ['cargo test --lib'])).toEqual([
+        'verified cargo test --lib: more::doubles',
+      ]);
     });
-    const files = { 'Cargo.toml': '[package]\nname = "calc"\nversion = "0.1.0"\nedition = "2021"\n', 'src/lib.rs': old };
-    expect(await labels(files, edits, ['assert_eq!(double(2), 4);'], ['cargo test --lib'])).toEqual([
-      'verified cargo test --lib: more::doubles',
-    ]);
-  });
 
-  it.skipIf(!has('javac'))('in Java, with javac', async () => {
-    const testFile = (body: string) =>
-      `class CalcTest {\n  public static void main(String[] args) {\n    assert true;\n    ${body}\n  }\n}\n`;
-    const edits = (body: string) => ({
-      'Calc.java': 'class Calc {\n  static int twice(int n) {\n    return 2 * n;\n  }\n}\n',
-      'CalcTest.java': testFile(body),
+    it.skipIf(!has('javac'))('in Java, with javac', async () => {
+      const testFile = (body: string) =>
+        `class CalcTest {\n  public static void main(String[] args) {\n    assert true;\n    ${body}\n  }\n}\n`;
+      const edits = (body: string) => ({
+        'Calc.java': 'class Calc {\n  static int twice(int n) {\n    return 2 * n;\n  }\n}\n',
+        'CalcTest.java': testFile(body),
+      });
+      const files = {
+        'Calc.java': 'class Calc {}\n',
+        'CalcTest.java': testFile(''),
+        'test.sh': 'javac -J-XX:TieredStopAtLevel=1 *.java && java -ea CalcTest',
+      };
+      const count = scaled(1, 2); // the JVM is slow to start
+      const bodies = ['assert Calc.twice(2) == 4;', 'Calc.twice(2);'].slice(0, count);
+      expect(await labels(files, edits, bodies, ['sh test.sh'])).toEqual(
+        ['verified sh test.sh', 'new test sh test.sh'].slice(0, count),
+      );
     });
-    const files = {
-      'Calc.java': 'class Calc {}\n',
-      'CalcTest.java': testFile(''),
-      'test.sh': 'javac -J-XX:TieredStopAtLevel=1 *.java && java -ea CalcTest',
-    };
-    const count = scaled(1, 2); // the JVM is slow to start
-    const bodies = ['assert Calc.twice(2) == 4;', 'Calc.twice(2);'].slice(0, count);
-    expect(await labels(files, edits, bodies, ['sh test.sh'])).toEqual(
-      ['verified sh test.sh', 'new test sh test.sh'].slice(0, count),
-    );
-  });
+  }
 });

@@ -9,7 +9,7 @@ import { direct } from '../../../../src/runtime/embedded/index.ts';
 import { readWithEntries } from '../../../../src/runtime/embedded/store/ledger/entries.ts';
 import { repositoryPlaces } from '../../../../src/runtime/embedded/places.ts';
 import { FIX, OWN_TEST, project, REPRODUCTION, run, scripted } from '../evidence/project.ts';
-import { skein, runInProcess } from '../process.ts';
+import { skeinInProcess, runInProcess } from '../process.ts';
 import { git, repository } from '../repositories.ts';
 
 const states = (decision, reason = 'It is simple') =>
@@ -28,7 +28,7 @@ it('passes the design decisions of a rejected attempt to the next agent, but onl
   const first = scripted(top, 'first', `echo WRONG > src/tax.js${states('Use floats')}`, `echo 1 > src/total.js`);
   const senior = scripted(top, 'senior', `echo 2 > src/tax.js; echo Done.${states('Use cents', "Key '$API_TOKEN'")}`);
   const agents = ['--agent', first.command, '--senior', senior.command, '--max-attempts', '1', '--pass-env', 'API_TOKEN'];
-  const { code, document } = await skein(top, ['run', 'tasks.yaml', ...agents, ...QUICK], { API_TOKEN: SECRET }).ended;
+  const { code, document } = await skeinInProcess(top, ['run', 'tasks.yaml', ...agents, ...QUICK], { API_TOKEN: SECRET });
   expect(code).toBe(0);
 
   expect(senior.prompts()[0]).toMatch(
@@ -62,13 +62,13 @@ it("passes an approved change's design decisions to later tasks after a resume, 
   git(top, 'config', 'user.email', 'dev@example.invalid');
   const editCi = `mkdir -p .github/workflows; echo 'on: push' > .github/workflows/ci.yml${states('Run on push')}`;
   const agent = scripted(top, 'agent', `echo 1 > src/tax.js${states('Use cents')}`, editCi, 'echo 1 > src/total.js');
-  const { document } = await skein(top, ['run', 'tasks.yaml', '--agent', agent.command, ...QUICK]).ended;
+  const { document } = await skeinInProcess(top, ['run', 'tasks.yaml', '--agent', agent.command, ...QUICK]);
   expect(document.tasks.map(({ state }) => state)).toEqual(['landed', 'held', 'waiting']);
   expect((await runInProcess(top, ['context'])).stdout).not.toContain('Run on push');
   for (const step of ['checkout -q skein/1', 'revert --no-edit HEAD', 'checkout -q main']) git(top, ...step.split(' '));
 
-  await skein(top, ['approve', 'ci']).ended;
-  expect((await skein(top, ['resume']).ended).code).toBe(0);
+  await skeinInProcess(top, ['approve', 'ci']);
+  expect((await skeinInProcess(top, ['resume'])).code).toBe(0);
   const prompt = agent.prompts()[2];
   expect(prompt).toMatch(/Result of tax .*: reverted since[^]*Result of ci[^]*decided "Run on push"/);
   expect(prompt).not.toContain('Use cents');
@@ -110,7 +110,7 @@ it("passes an agent's design decisions to a later run while their change is in t
     'echo 1 > src/sum.js',
   );
   const runAll = async (...more) =>
-    (await skein(top, ['run', 'tasks.yaml', '--agent', agent.command, ...QUICK, ...more]).ended).document;
+    (await skeinInProcess(top, ['run', 'tasks.yaml', '--agent', agent.command, ...QUICK, ...more])).document;
   await runAll();
   await runAll('--rerun');
   git(top, 'merge', '--squash', 'skein/2');

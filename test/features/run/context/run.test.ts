@@ -3,7 +3,7 @@ import { writeFileSync } from 'node:fs';
 import { dirname, join } from 'node:path';
 import { afterEach, expect, it } from 'vitest';
 import { calls, type Endpoint, endpoint, fails, repliesWith, type Script } from '../model-agent/endpoint.ts';
-import { skein, runInProcess } from '../process.ts';
+import { skeinInProcess, runInProcess } from '../process.ts';
 import { git, repository } from '../repositories.ts';
 
 let server: Endpoint | undefined;
@@ -40,9 +40,9 @@ it('gives model agents the same prompt prefix across landings and a resume, and 
   const agent = `{ model: openai-compatible/test, baseUrl: '${server.url}', price: { input: 1, output: 2, cacheRead: 0.1 } }`;
   writeFileSync(join(top, 'skein.yaml'), `agents:\n  mine: ${agent}\n`);
   writeFileSync(join(top, 'tasks.yaml'), TASKS);
-  expect((await skein(top, ['run', 'tasks.yaml', '--agent', 'mine', '--check', 'true']).ended).code).toBe(4);
+  expect((await skeinInProcess(top, ['run', 'tasks.yaml', '--agent', 'mine', '--check', 'true'])).code).toBe(4);
   const before = JSON.parse((await runInProcess(top, ['context', 'tax'])).stdout);
-  const { code, document } = await skein(top, ['resume']).ended;
+  const { code, document } = await skeinInProcess(top, ['resume']);
   expect(code).toBe(0);
 
   const prefixes = new Set(server.sent.map(({ body }) => JSON.stringify([body.tools, body.messages[0]])));
@@ -79,7 +79,7 @@ it("gives a command agent its dependencies' results in the prompt and the task f
       *) cp "$SKEIN_TASK_FILE" task.json; printf %s "$SKEIN_PROMPT" > prompt.txt ;;
     esac`;
   writeFileSync(join(top, 'tasks.yaml'), TASKS);
-  expect((await skein(top, ['run', 'tasks.yaml', '--agent', `sh:${agent}`, '--check', 'true']).ended).code).toBe(0);
+  expect((await skeinInProcess(top, ['run', 'tasks.yaml', '--agent', `sh:${agent}`, '--check', 'true'])).code).toBe(0);
   expect(JSON.parse(git(top, 'show', 'skein/1:task.json'))).toMatchObject({
     resultsOmitted: 0,
     results: [

@@ -1,7 +1,7 @@
 /** A small project with a fault that has a sibling case, and the pieces that scripted agents write into it. */
 import { readFileSync, writeFileSync } from 'node:fs';
 import { dirname, join } from 'node:path';
-import { skein } from '../process.ts';
+import { skeinInProcess } from '../process.ts';
 import { repository } from '../repositories.ts';
 
 export const TASK = 'parse("") returns NaN. A blank field must be 0';
@@ -55,7 +55,7 @@ export const manifest = (fields: object) => write('skein-reproduction.json', `${
 /** Attempts take turns unless `args` has `--max-agents`, because a scripted agent counts its starts. */
 export async function run(top: string, ...args: string[]) {
   const inTurn = args.includes('--max-agents') ? [] : ['--max-agents=1'];
-  const { code, document, err } = await skein(top, ['run', '-m', TASK, '--no-sandbox', ...inTurn, ...args]).ended;
+  const { code, document, err } = await skeinInProcess(top, ['run', '-m', TASK, '--no-sandbox', ...inTurn, ...args]);
   if (document.tasks === undefined) throw new Error(err + JSON.stringify(document));
   const task = document.tasks[0]!;
   const outcomes = task.attempts.toSorted((a, b) => a.fence - b.fence).map(({ outcome }) => outcome);

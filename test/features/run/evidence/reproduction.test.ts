@@ -1,7 +1,7 @@
 import { join } from 'node:path';
 import { describe, expect, it } from 'vitest';
 import { runCli } from '../../fleet/places.ts';
-import { skein } from '../process.ts';
+import { skeinInProcess } from '../process.ts';
 import { git } from '../repositories.ts';
 import {
   BREAKING_FIX,
@@ -41,7 +41,7 @@ grep -rs hidden-marker "$SKEIN_WORKSPACE/../../.." "$SKEIN_TASK_FILE" && exit 9\
     expect(second).toContain('Failing: spaces');
     const { out } = await runCli(['explain', task.id, '--home', join(top, '.skein')], true);
     expect(out.replaceAll(/\s+/g, ' ')).toMatch(/sent back: [^:]+: spaces \(reproduction\) (?!sent back)/);
-    expect((await skein(top, ['verify']).ended).code).toBe(0);
+    expect((await skeinInProcess(top, ['verify'])).code).toBe(0);
   });
 
   it('holds a change that fails only the reproduction, even if a later attempt is worse', async () => {
@@ -62,7 +62,7 @@ grep -rs hidden-marker "$SKEIN_WORKSPACE/../../.." "$SKEIN_TASK_FILE" && exit 9\
     expect(task.state).toBe('held');
     expect(outcomes).toEqual(['reproduced', 'held', 'refused', 'nothing']);
     expect(task.needsReview).toEqual([{ kind: 'reproduction', detail: expect.stringContaining('spaces') }]);
-    expect((await skein(top, ['approve', task.id]).ended).code).toBe(0);
+    expect((await skeinInProcess(top, ['approve', task.id])).code).toBe(0);
     expect(landedFiles(top)).toEqual(['parse.js']);
     expect(git(top, 'show', 'skein/1:parse.js')).toContain("text === ''");
   });
@@ -145,7 +145,7 @@ grep -rs hidden-marker "$SKEIN_WORKSPACE/../../.." "$SKEIN_TASK_FILE" && exit 9\
       write('blank.test.js', tests),
       "echo 'export const isBlank = (text) => !text.trim();' >> parse.js",
     );
-    const { document } = await skein(top, [
+    const { document } = await skeinInProcess(top, [
       'run',
       '-m',
       'Add isBlank()',
@@ -155,7 +155,7 @@ grep -rs hidden-marker "$SKEIN_WORKSPACE/../../.." "$SKEIN_TASK_FILE" && exit 9\
       agent.command,
       '--reproduce',
       '--evidence=off',
-    ]).ended;
+    ]);
     expect(document.tasks[0].evidence.reproduction).toMatchObject({ status: 'passes', tests: ['blank'] });
   });
 
@@ -211,7 +211,7 @@ grep -rs hidden-marker "$SKEIN_WORKSPACE/../../.." "$SKEIN_TASK_FILE" && exit 9\
       '--pass-env=API_TOKEN',
       '--max-agents=1',
     ];
-    const { document, out } = await skein(top, args, { API_TOKEN: 'k8Zq2mW9xR4vT7yB1nC6' }).ended;
+    const { document, out } = await skeinInProcess(top, args, { API_TOKEN: 'k8Zq2mW9xR4vT7yB1nC6' });
     expect(document.tasks[0].evidence.reproduction.detail).toContain('API_TOKEN');
     expect(out.includes('k8Zq2mW9')).toBe(false);
     expect(landedFiles(top)).toEqual(['parse.js']);

@@ -4,7 +4,7 @@ import { dirname, join } from 'node:path';
 import { describe, expect, it } from 'vitest';
 import { detectSandbox } from '../../../../src/runtime/embedded/index.ts';
 import { runCli } from '../../fleet/places.ts';
-import { skein } from '../process.ts';
+import { skeinInProcess } from '../process.ts';
 import { git } from '../repositories.ts';
 import { FIX, INCOMPLETE_FIX, manifest, OWN_TEST, project, REPRODUCTION, run, scripted, TASK, testOf, write } from './project.ts';
 
@@ -75,7 +75,7 @@ describe('a mistaken reproduction', () => {
       concerns: [],
     });
     expect(git(top, 'show', 'skein/1:blank.test.js')).not.toContain('equals');
-    expect((await skein(top, ['verify']).ended).code).toBe(0);
+    expect((await skeinInProcess(top, ['verify'])).code).toBe(0);
   });
 
   it.for(['with', 'without'])('keeps the git objects of the change from its author, %s a sandbox', async (mode, { skip }) => {
@@ -87,7 +87,7 @@ describe('a mistaken reproduction', () => {
     const sandbox = mode === 'with' ? [] : ['--no-sandbox'];
     const args = ['run', '-m', TASK, '--agent', `sh:${FIX}`, '--reproduce', author, '--max-attempts=1', ...sandbox];
     if (mode === 'with' && (await detectSandbox()).mode !== 'full') skip('the full sandbox is not available');
-    const { document } = await skein(top, args).ended;
+    const { document } = await skeinInProcess(top, args);
     expect(document.tasks[0].completion).toBe('confirmed');
   });
 
@@ -100,7 +100,7 @@ describe('a mistaken reproduction', () => {
     const author = scripted(top, 'author', mistaken, correction);
     const { task } = await runWith(top, author, scripted(top, 'fixer', FIX), '--max-attempts=1');
     expect(task.needsReview).toEqual([{ kind: 'reproduction', detail: expect.stringContaining(why) }]);
-    expect((await skein(top, ['approve', task.id]).ended).code).toBe(0);
+    expect((await skeinInProcess(top, ['approve', task.id])).code).toBe(0);
     expect(git(top, 'log', '-1', 'skein/1')).not.toContain('Skein-Completion: confirmed');
   });
 });
@@ -115,7 +115,7 @@ it('runs the reproduction and the candidates at the same time', async () => {
   const { task, outcomes } = await runWith(top, author, scripted(top, 'first', meet + INCOMPLETE_FIX), ...flags);
   expect(outcomes).toEqual(['reproduced', 'outscored', 'landed']);
   expect(task.completion).toBe('confirmed (best of 2)');
-  expect((await skein(top, ['verify']).ended).code).toBe(0);
+  expect((await skeinInProcess(top, ['verify'])).code).toBe(0);
 });
 
 it('does not confirm a change that screening holds, unless its kind is allowed', async () => {
@@ -143,7 +143,7 @@ describe('a label after a rebase in skein land', () => {
       await runWith(top, scripted(top, 'author', REPRODUCTION + LIST), scripted(top, 'fixer', fix), '--check', check);
       writeFileSync(join(top, 'zero.js'), `export const zero = ${zero};\n`);
       git(top, 'commit', '-qam', 'Change zero');
-      expect((await skein(top, ['land', '1']).ended).document).toMatchObject({ how: 'rebase' });
+      expect((await skeinInProcess(top, ['land', '1'])).document).toMatchObject({ how: 'rebase' });
       const message = git(top, 'log', '-1', '--format=%B');
       expect(message.split('\n')).toContain(`Skein-Completion: ${completion}`);
       expect(message.includes(`Skein-Rechecked: ${git(top, 'rev-parse', 'HEAD^{tree}')}`)).toBe(completion === 'confirmed');

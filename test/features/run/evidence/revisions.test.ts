@@ -1,7 +1,7 @@
 /** A person's reply amends the task: its reproduction and its claims follow. */
 import { writeFileSync } from 'node:fs';
 import { describe, expect, it } from 'vitest';
-import { skein } from '../process.ts';
+import { skeinInProcess } from '../process.ts';
 import { git } from '../repositories.ts';
 import { BREAKING_FIX, FIX, INCOMPLETE_FIX, project, REPRODUCTION, scripted, TASK, testOf } from './project.ts';
 
@@ -15,7 +15,7 @@ async function started(fixes, tests, { flags = [], claims = '**' } = {}) {
   const top = project();
   const fixer = scripted(top, 'fixer', ...fixes);
   const author = scripted(top, 'author', ...tests);
-  const command = async (...args) => (await skein(top, args).ended).document.tasks?.at(-1);
+  const command = async (...args) => (await skeinInProcess(top, args)).document.tasks?.at(-1);
   const reproduce = tests.length === 0 ? [] : ['--reproduce', author.command];
   const options = ['--agent', fixer.command, '--no-sandbox', '--max-agents=1', '--evidence=off', ...reproduce, ...flags];
   const task = await command('run', '-m', `${TASK} (id: blank, claims: ${claims})`, ...options);
