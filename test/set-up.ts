@@ -1,7 +1,11 @@
 /** Runs before each system test file: what one file leaves behind, on the machine or in the environment, the next one never sees. */
+import { isMainThread } from 'node:worker_threads';
 import { afterAll } from 'vitest';
 import { readCpuSeconds } from './cpu-time.ts';
 import { clearLeavings } from './leavings.ts';
+
+// Unit tests run in threads, and need no build.
+if (isMainThread) await import('./bundled-threads.ts');
 
 const CLEARING_MS_MAX = 300_000; // whole installations, on a disk that others use as well
 const environment = { ...process.env };

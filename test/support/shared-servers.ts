@@ -10,7 +10,7 @@ import { clearLeavings } from '../leavings.ts';
 const STARTERS = {
   async postgres() {
     const { PostgresServer } = await import('../runtime/postgres/server.ts');
-    const server = await PostgresServer.start(['fsync = off', 'max_connections = 500']);
+    const server = await PostgresServer.start(['fsync = off', 'max_connections = 500', 'autovacuum = off']);
     return { address: { port: server.port }, stop: () => server.stop() };
   },
   async nats() {

@@ -23,6 +23,7 @@ describe('npm test', () => {
     const setUp = [
       'test/set-up.ts',
       'test/cpu-time.ts',
+      'test/bundled-threads.ts',
       'test/leavings.ts',
       'test/seeds.ts',
       'test/support/build.ts',

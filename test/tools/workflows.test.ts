@@ -18,7 +18,8 @@ it('the nightly workflow runs every capability', () => {
   expect(jobs.full.strategy.matrix.capability.toSorted()).toEqual(CAPABILITIES.toSorted());
 });
 
-it('every capability has tests in interop, because the nightly workflow asks for them', () => {
+it('every capability has tests in interop, because the nightly workflow asks for them', async ({ annotate }) => {
+  await annotate('it reads every test file');
   const owners = new Set(listTestFiles().filter(isInInteropTier).map(findOwner));
   expect([...owners].toSorted()).toEqual(CAPABILITIES.toSorted());
 });

@@ -64,6 +64,9 @@ export class PostgresServer {
     const own = [`port = ${server.port}`, "listen_addresses = '127.0.0.1'", "unix_socket_directories = ''"];
     writeFileSync(join(data, 'postgresql.conf'), `${[...own, ...settings].join('\n')}\n`, { flag: 'a' });
     await server.run();
+    // With SCRAM, checking the password is a third of the cost of a connection.
+    const cheapPassword = `SET password_encryption = md5; ALTER ROLE skein PASSWORD '${PASSWORD}'`;
+    await server.program('psql', server.urlOf('postgres'), '-Xc', cheapPassword);
     return server;
   }
 
