@@ -14,7 +14,8 @@ export const COMMON: Workloads = {
   client: ['entry/client'],
   portable: ['entry/member', 'features/decide/core/index'],
   supervisor: ['runtime/embedded/supervisor/main'],
-  threads: ['runtime/embedded/store/commit-thread', 'features/run/verdict/pure-functions'],
+  commits: ['runtime/embedded/store/commit-thread'],
+  screening: ['features/run/verdict/pure-functions'],
   status: [
     ...start,
     'surfaces/cli/{run/commands/status,run/status-text,home/status,home/spending}',

@@ -8,6 +8,8 @@ const MODULE_FLAG = /^(?:--conditions|-C|--import|--require|-r|--disable-warning
  */
 export function threadFlags(): { readonly execArgv?: string[] } {
   const flags = process.execArgv;
+  // As in the CLI, where Node 22 would otherwise warn of SQLite in each thread whose chunks import it.
+  if (flags.length === 0) return { execArgv: ['--disable-warning=ExperimentalWarning'] };
   if (!flags.some((flag) => flag.startsWith('--input-type'))) return {};
   return {
     execArgv: flags.flatMap((flag, i) => (!MODULE_FLAG.test(flag) ? [] : flag.includes('=') ? [flag] : flags.slice(i, i + 2))),
