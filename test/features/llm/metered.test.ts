@@ -167,9 +167,8 @@ describe.skipIf(released === undefined)('with SKEIN_TEST_RELEASED', () => {
       await crash(meter, { ...settings, price: PRICE, modelStep: { reserve: { usd: 0.2 } } }, options, [
         join(project, 'metered-fleet.ts'),
       ]);
-      meter.usd = CALL_USD; // the release has stored nothing of the calls that it lost
       const app = await opened(defineDesk(settings).desk, options);
-      await expectStopped(app, meter);
+      await expectStopped(app, meter, 0.2); // a lost call is charged by estimate, even if it had not reached the provider
       expect(await app.deadLetters()).toEqual([]);
     },
   );

@@ -71,7 +71,7 @@ test.for([
   ['huge', /has 1048577 bytes; the limit is 1048576/],
   ['bare', /^\{\}$/],
   ['null', /^null$/],
-  ['half', /^x{998}.…$/],
+  ['half', /^x{998}…$/],
   ['exit', /the module called process.exit\(3\)/],
   ['timer', /uncaught error in the module: boom/],
   ['microtask', /uncaught error in the module: boom/],

@@ -128,7 +128,11 @@ export class MeshService implements HandlerMesh {
         : node.outline(incoming.action!, incoming.outline.labels);
     }
     if (incoming.do === 'public-key') return node.functions.caller.publicKey();
-    if (incoming.do === 'register') return node.functions.register(incoming.name, incoming.url).then(() => accounts.written());
+    if (incoming.do === 'register') {
+      await node.functions.register(incoming.name, incoming.url);
+      await node.enrolment.awaitJoin(incoming.name);
+      return accounts.written();
+    }
     if (incoming.do === 'away') return node.enrolment.findAway(incoming.selection);
     if (incoming.do === 'clear') return node.clear(incoming.type);
     if (incoming.do === 'status') return node.status();

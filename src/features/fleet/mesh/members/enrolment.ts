@@ -2,6 +2,7 @@
  * Compares the members that the key registry has enrolled with those that are connected. For an action the root does that, at the
  * instant of the invitation. This file serves the other requests, and the clusters that still have a node of version 0.4.0.
  */
+import { setTimeout as sleep } from 'node:timers/promises';
 import { SkeinError } from '../../../../core/kernel/index.ts';
 import type {
   ActRequest,
@@ -18,6 +19,9 @@ import { hasLabels } from '../current-values.ts';
 import type { MeshLink } from '../link.ts';
 import { publicMembers } from './member-info.ts';
 import type { ActResult, MeshMember } from '../types.ts';
+
+const JOIN_MS_MAX = 10_000;
+const JOIN_POLL_MS = 25;
 
 type Survey = (selection: MemberSelection, mode: Pick<SurveyRequest, 'away' | 'grouped'>) => Promise<SurveyAnswer>;
 
@@ -60,6 +64,17 @@ export class Enrolment {
     if (this.#link === undefined) return findAway(enrolled, [this.#coordinator.names()]);
     const answer = this.#link.isUpgraded() ? await this.#survey({ members: [] }, { away: selection }) : null;
     return answer?.away ?? findAway(enrolled, [namesOf(await this.#list({}))]);
+  }
+
+  /** Waits until the root, which may be another node, has joined a function member. Without a root it stays away for now. */
+  async awaitJoin(name: string): Promise<void> {
+    if (this.#link === undefined) return;
+    const deadline = performance.now() + JOIN_MS_MAX;
+    while (performance.now() < deadline) {
+      const listed = await this.#list({ members: [name] }).catch(() => null);
+      if (listed?.length !== 0) return;
+      await sleep(JOIN_POLL_MS);
+    }
   }
 
   /** Runs an action with only what a root or a sector of version 0.4.0 understands: listings and names. */
