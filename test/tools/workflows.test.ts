@@ -21,7 +21,7 @@ it('the nightly workflow runs every capability', () => {
 it('every capability has tests in interop, because the nightly workflow asks for them', async ({ annotate }) => {
   await annotate('it reads every test file');
   const owners = new Set(listTestFiles().filter(isInInteropTier).map(findOwner));
-  expect([...owners].toSorted()).toEqual(CAPABILITIES.toSorted());
+  expect(owners).toEqual(new Set(CAPABILITIES));
 });
 
 it('.ci/run refuses an unknown capability, and lists the known ones', () => {

@@ -246,6 +246,6 @@ export type { escaped } from './store/large-values.ts';
 export { findHaltCopy, hasHaltRecord } from './halt/copy.ts';
 export { createGitStateDirectory, gitDirectories } from './git-state.ts';
 export { pages, readAllPages, recordPages } from './pages.ts';
-export { awakeNow, awakeTimeout, suspendAwakeClock } from './awake-clock.ts';
+export { afterAwake, awakeNow, awakeTimeout, SleepDetector, suspendAwakeClock } from './awake-clock.ts';
 export { keepAwake, reportSleeps, type SleepReporter } from './machine-sleep.ts';
 export { createShortTemp, shortTemp, shortTempParent } from './short-temp.ts';

@@ -45,8 +45,8 @@ let watch: HaltWatch | null = null;
 /** Active halts that cover only some of the programs, by halt id. */
 const partialHalts = new Map<string, { readonly scope: string; readonly why: string }>();
 let closing = false;
-/** Set while the programs are suspended. It resolves when they continue. */
-let suspension: PromiseWithResolvers<void> | null = null;
+/** While the programs are suspended: the functions that release those which were about to start. */
+let heldStarts: (() => void)[] | null = null;
 let signalsSent = Promise.resolve();
 /** The inode of the control socket that this supervisor created. */
 let socketInode: number | null = null;
@@ -116,8 +116,8 @@ function describeExecution({ request, execution }: Execution): string {
 
 function suspend(isSuspended: boolean): void {
   suspendAwakeClock(isSuspended);
-  if (!isSuspended) suspension?.resolve();
-  suspension = isSuspended ? (suspension ?? Promise.withResolvers()) : null;
+  if (!isSuspended) for (const release of heldStarts ?? []) release();
+  heldStarts = isSuspended ? (heldStarts ?? []) : null;
 
   const started = [...executions.values()].filter(({ pid }) => pid !== 0);
   signalsSent = signalsSent.then(() => signalPrograms(started, isSuspended ? 'SIGSTOP' : 'SIGCONT'));
@@ -204,7 +204,7 @@ function onRequest(message: ToSupervisor): void {
           graceMs: settings.graceMs,
           allowances,
           started: async () => {
-            await suspension?.promise;
+            if (heldStarts !== null) await new Promise<void>((release) => void heldStarts?.push(release));
             await new Promise<void>(
               (resolve, reject) =>
                 void host.write(jsonFrame({ verb: 'started', id }), (error) => (error ? reject(error) : resolve())),
