@@ -15,7 +15,7 @@ it('dead-letters a message that crashes the process, and finishes the others', a
   await annotate('starts a real process until it survives');
   const { home } = flowHome();
   const run = () =>
-    spawnSync(process.execPath, [join(import.meta.dirname, 'poison.ts'), home], {
+    spawnSync(process.execPath, ['--disable-warning=ExperimentalWarning', join(import.meta.dirname, 'poison.ts'), home], {
       encoding: 'utf8',
     });
   let [last, crashes] = [run(), 0];
