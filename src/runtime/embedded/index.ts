@@ -82,7 +82,7 @@ export {
   verifyReview,
   NewerPolicyFormatError,
 } from './policy/files.ts';
-export { connectSupervisor, type SupervisorClient } from './supervisor/client.ts';
+export { connectSupervisor, privateSocketPath, type SupervisorClient } from './supervisor/client.ts';
 export { cleanUp as cleanWardenRecord } from './supervisor/record.ts';
 export { detectSandbox, sandboxed } from './supervisor/sandbox.ts';
 export { namespaceRemedy, readRestrictions } from './supervisor/remedy.ts';

@@ -4,7 +4,8 @@
  *
  * Each end first sends the line `skein-machine 1`. Anything before it, such as a shell's login output, is skipped. Each message
  * then consists of the header length and the body length (both u32, big-endian), the header as JSON, and the body. A heartbeat
- * has the header `{}`.
+ * has the header `{}`, and its body is the number of messages received so far, in decimal. Each end keeps a message until that
+ * number covers it, so that the channel can continue over other streams with no message lost or repeated.
  */
 import { awakeNow, SleepDetector } from '../../runtime/embedded/awake-clock.ts';
 import type { TwoWayStream } from '../../runtime/embedded/command-stream.ts';
@@ -15,99 +16,173 @@ const HEAD_BYTES_MAX = 8 * 1024 * 1024;
 const BODY_BYTES_MAX = 768 * 1024 * 1024;
 const PING_MS = 500;
 const SILENCE_MS = 15_000; // generous, because a lost connection discards agent work that was already paid for
-/** After this machine has slept, the other end's TCP may wait up to two minutes before it retransmits. */
-const RETRANSMISSION_MS_MAX = 120_000;
+/** A shorter sleep drops no connection, and may be a busy event loop. */
+const SLEEP_MS_MIN = 10_000;
 
-const PING = {} as const;
+const PING = Buffer.from('{}');
 
 export interface ConnectionListeners<Incoming> {
   readonly onMessage: (message: Incoming, body: Buffer) => void;
-  /** Called at most once, and not if this end closes the connection. */
-  readonly onLost: (why: string) => void;
+  /**
+   * Called at most once for each pair of streams, and not if this end closes the connection. `sleptMs` is the length of this
+   * machine's sleep if that may be the cause, and otherwise 0.
+   */
+  readonly onLost: (why: string, sleptMs: number) => void;
   /** Called when the other end falls silent, and when it is heard again. With this listener, silence keeps the connection open. */
   readonly onSilence?: (isSilent: boolean) => void;
 }
 
+interface Frame {
+  readonly head: Buffer;
+  readonly body: Uint8Array;
+}
+
 export class MachineConnection<Outgoing extends object, Incoming extends object> {
-  readonly #streams: TwoWayStream;
   readonly #listeners: ConnectionListeners<Incoming>;
   readonly #sleeps = new SleepDetector(Date.now());
-  readonly #heartbeat: NodeJS.Timeout;
+  #lastSleep = { endedAt: 0, ms: 0 };
+  /** Null once the connection is lost or closed. */
+  #streams: TwoWayStream | null = null;
+  #heartbeat: NodeJS.Timeout | undefined;
   #chunks: Buffer[] = [];
   #bytes = 0;
-  #bytesNeeded = GREETING.length;
+  #bytesNeeded = 0;
+  #hasGreeted = false;
   #isGreeted = false;
-  #lastReceivedAt = awakeNow();
-  #silenceAllowedUntil = 0;
+  #lastReceivedAt = 0;
   #isSilent = false;
-  #isClosed = false;
+  #received = 0;
+  #acknowledged = 0;
+  readonly #unacknowledged: Frame[] = [];
+  /** On new streams, messages wait for the first heartbeat, which tells which of them the other end lacks. */
+  #isCatchingUp = false;
 
   constructor(streams: TwoWayStream, listeners: ConnectionListeners<Incoming>) {
-    this.#streams = streams;
     this.#listeners = listeners;
-    streams.writable.on('error', () => this.#fail('it stopped reading'));
-    streams.readable.on('data', (chunk: Buffer) => this.#receive(chunk));
-    streams.readable.on('end', () => this.#fail('the connection closed'));
-    streams.readable.on('error', () => this.#fail('the connection closed'));
-    streams.writable.write(GREETING);
-    this.#heartbeat = setInterval(() => this.#beat(), PING_MS);
+    this.#listen(streams);
+    this.#greet();
+  }
+
+  /** Whether a message that was sent may not have arrived. */
+  get hasUnacknowledged(): boolean {
+    return this.#unacknowledged.length > 0;
   }
 
   send(message: Outgoing, body: Uint8Array = EMPTY_BODY): void {
-    this.#write(message, body);
+    const frame = { head: Buffer.from(JSON.stringify(message)), body };
+    this.#unacknowledged.push(frame);
+    if (!this.#isCatchingUp) this.#write(frame);
+  }
+
+  /**
+   * Continues over other streams. The end that `answers` writes nothing until it is greeted, because until then the caller may
+   * read the streams for another purpose.
+   */
+  reattach(streams: TwoWayStream, role: 'calls' | 'answers'): void {
+    this.close();
+    this.#isCatchingUp = true;
+    this.#listen(streams);
+    if (role === 'calls') this.#greet();
   }
 
   close(): void {
-    this.#isClosed = true;
+    this.#streams = null;
     clearInterval(this.#heartbeat);
   }
 
-  #beat(): void {
-    const now = awakeNow();
-    const { onSilence } = this.#listeners;
-    const hasSlept = this.#sleeps.read(Date.now()) > SILENCE_MS;
-    if (hasSlept && onSilence === undefined) this.#silenceAllowedUntil = now + RETRANSMISSION_MS_MAX + SILENCE_MS;
+  #listen(streams: TwoWayStream): void {
+    this.#streams = streams;
+    this.#chunks = [];
+    this.#bytes = 0;
+    this.#bytesNeeded = GREETING.length;
+    this.#hasGreeted = false;
+    this.#isGreeted = false;
+    this.#lastReceivedAt = awakeNow();
+    this.#sleeps.read(Date.now());
 
-    const isSilent = this.#isGreeted && now > Math.max(this.#lastReceivedAt + SILENCE_MS, this.#silenceAllowedUntil);
-    if (isSilent && onSilence === undefined) return this.#fail(`no data was received for ${SILENCE_MS} ms`);
+    const failWith = (why: string) => (): void => {
+      if (this.#streams === streams) this.#fail(why);
+    };
+    streams.writable.on('error', failWith('it stopped reading'));
+    streams.readable.on('end', failWith('the connection closed'));
+    streams.readable.on('error', failWith('the connection closed'));
+    streams.readable.on('data', (chunk: Buffer) => {
+      if (this.#streams === streams) this.#receive(chunk);
+    });
+    this.#heartbeat = setInterval(() => this.#beat(), PING_MS);
+  }
+
+  #greet(): void {
+    this.#hasGreeted = true;
+    this.#streams?.writable.write(GREETING);
+    this.#ping();
+  }
+
+  #ping(): void {
+    if (this.#hasGreeted) this.#write({ head: PING, body: Buffer.from(String(this.#received)) });
+  }
+
+  #beat(): void {
+    this.#noteSleep();
+    const isSilent = (this.#isGreeted || this.#isCatchingUp) && awakeNow() > this.#lastReceivedAt + SILENCE_MS;
+    if (isSilent && this.#listeners.onSilence === undefined) return this.#fail(`no data was received for ${SILENCE_MS} ms`);
     if (isSilent) this.#setSilent(true);
-    this.#write(PING, EMPTY_BODY);
+    this.#ping();
+  }
+
+  #noteSleep(): void {
+    const ms = this.#sleeps.read(Date.now());
+    if (ms < SLEEP_MS_MIN) return;
+    // A laptop may wake briefly between two sleeps.
+    this.#lastSleep = { endedAt: awakeNow(), ms: ms + this.#recentSleepMs() };
+  }
+
+  #recentSleepMs(): number {
+    return awakeNow() - this.#lastSleep.endedAt < 2 * SILENCE_MS ? this.#lastSleep.ms : 0;
   }
 
   #setSilent(isSilent: boolean): void {
-    if (isSilent === this.#isSilent || this.#isClosed) return;
+    if (isSilent === this.#isSilent) return;
     this.#isSilent = isSilent;
     this.#listeners.onSilence?.(isSilent);
   }
 
-  #write(message: object, body: Uint8Array): void {
-    if (this.#isClosed) return;
-    const head = Buffer.from(JSON.stringify(message));
+  #write({ head, body }: Frame): void {
     const sizes = Buffer.alloc(8);
     sizes.writeUInt32BE(head.length);
     sizes.writeUInt32BE(body.length, 4);
-    this.#streams.writable.write(Buffer.concat([sizes, head]));
-    if (body.length > 0) this.#streams.writable.write(body);
+    this.#streams?.writable.write(Buffer.concat([sizes, head]));
+    if (body.length > 0) this.#streams?.writable.write(body);
   }
 
   #fail(why: string): void {
-    if (this.#isClosed) return;
+    this.#noteSleep();
     this.close();
-    this.#listeners.onLost(why);
+    this.#listeners.onLost(why, this.#recentSleepMs());
   }
 
   #receive(chunk: Buffer): void {
-    this.#setSilent(false);
+    const streams = this.#streams;
     this.#lastReceivedAt = awakeNow();
     this.#chunks.push(chunk);
     this.#bytes += chunk.length;
-    while (!this.#isClosed && this.#bytes >= this.#bytesNeeded) {
+    while (this.#streams === streams && this.#bytes >= this.#bytesNeeded) {
       const all = this.#chunks.length === 1 ? this.#chunks[0]! : Buffer.concat(this.#chunks);
       const used = this.#isGreeted ? this.#readMessage(all) : this.#readGreeting(all);
       this.#chunks = [all.subarray(used)];
       this.#bytes = all.length - used;
-      if (used === 0) return;
+      if (used === 0) break;
     }
+    if (this.#streams === streams && !this.#isCatchingUp) this.#setSilent(false);
+  }
+
+  /** Forgets the messages that have arrived. Version 0.6.0 sends no count, and never reattaches. */
+  #acknowledge(count: string): void {
+    const arrived = count === '' ? this.#unacknowledged.length : Number(count) - this.#acknowledged;
+    this.#acknowledged += this.#unacknowledged.splice(0, arrived).length;
+    if (!this.#isCatchingUp) return;
+    this.#isCatchingUp = false;
+    for (const frame of this.#unacknowledged) this.#write(frame);
   }
 
   /** Skips any login shell output up to the greeting. Returns the number of bytes consumed. */
@@ -116,6 +191,7 @@ export class MachineConnection<Outgoing extends object, Incoming extends object>
     if (at >= 0) {
       this.#isGreeted = true;
       this.#bytesNeeded = 8;
+      if (!this.#hasGreeted) this.#greet();
       return at + GREETING.length;
     }
     if (all.length > PREAMBLE_BYTES_MAX) {
@@ -144,7 +220,13 @@ export class MachineConnection<Outgoing extends object, Incoming extends object>
       this.#fail('it sent a malformed message');
       return 0;
     }
-    if (Object.keys(message).length > 0) this.#listeners.onMessage(message, all.subarray(8 + head, end));
+    const content = all.subarray(8 + head, end);
+    if (Object.keys(message).length === 0) {
+      this.#acknowledge(content.toString());
+    } else {
+      this.#received += 1;
+      this.#listeners.onMessage(message, content);
+    }
     return end;
   }
 }

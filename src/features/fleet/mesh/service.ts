@@ -130,8 +130,8 @@ export class MeshService implements HandlerMesh {
     if (incoming.do === 'public-key') return node.functions.caller.publicKey();
     if (incoming.do === 'register') {
       await node.functions.register(incoming.name, incoming.url);
-      await node.enrolment.awaitJoin(incoming.name);
-      return accounts.written();
+      await accounts.written();
+      return node.enrolment.awaitJoin(incoming.name);
     }
     if (incoming.do === 'away') return node.enrolment.findAway(incoming.selection);
     if (incoming.do === 'clear') return node.clear(incoming.type);

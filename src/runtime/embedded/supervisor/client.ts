@@ -117,7 +117,7 @@ const entry: string = fileURLToPath(new URL(`./main${import.meta.url.slice(-3)}`
  * Returns the path of the control socket, creating its private directory. The name depends only on the path of the process
  * record, so a new supervisor replaces the socket that a killed one left.
  */
-function socketPath(directory: string, record: string): string {
+export function privateSocketPath(directory: string, record: string): string {
   const path = join(directory, `w-${createHash('sha256').update(record).digest('hex').slice(0, 12)}.sock`);
   if (Buffer.byteLength(path) > SOCKET_PATH_BYTES_MAX) {
     throw new Error(
@@ -135,7 +135,7 @@ function socketPath(directory: string, record: string): string {
 
 /** Starts the supervisor and waits until it has killed any processes left by an earlier host of this run. */
 export async function connectSupervisor(options: SupervisorOptions): Promise<SupervisorClient> {
-  const socket = socketPath(options.sockets ?? socketHome(), options.record);
+  const socket = privateSocketPath(options.sockets ?? socketHome(), options.record);
   const pending = new Map<number, Pending>();
   const replyHandlers = new Map<number, (value: unknown) => void>();
   const restarts: number[] = [];

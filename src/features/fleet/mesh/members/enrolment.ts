@@ -3,7 +3,7 @@
  * instant of the invitation. This file serves the other requests, and the clusters that still have a node of version 0.4.0.
  */
 import { setTimeout as sleep } from 'node:timers/promises';
-import { SkeinError } from '../../../../core/kernel/index.ts';
+import { errorMessage, SkeinError } from '../../../../core/kernel/index.ts';
 import type {
   ActRequest,
   Coordinator,
@@ -66,15 +66,24 @@ export class Enrolment {
     return answer?.away ?? findAway(enrolled, [namesOf(await this.#list({}))]);
   }
 
-  /** Waits until the root, which may be another node, has joined a function member. Without a root it stays away for now. */
-  async awaitJoin(name: string): Promise<void> {
+  /** Waits until the root, which may be another node, has joined a function member. Throws if it has not within `timeoutMs`. */
+  async awaitJoin(name: string, timeoutMs: number = JOIN_MS_MAX): Promise<void> {
     if (this.#link === undefined) return;
-    const deadline = performance.now() + JOIN_MS_MAX;
-    while (performance.now() < deadline) {
-      const listed = await this.#list({ members: [name] }).catch(() => null);
-      if (listed?.length !== 0) return;
+    const deadline = performance.now() + timeoutMs;
+    let cause = '';
+    do {
+      try {
+        if ((await this.#list({ members: [name] })).length > 0) return;
+        cause = `the mesh's root has not joined it within ${timeoutMs} ms`;
+      } catch (error) {
+        cause = errorMessage(error);
+      }
       await sleep(JOIN_POLL_MS);
-    }
+    } while (performance.now() < deadline);
+    throw new SkeinError(
+      'unavailable',
+      `${name} is registered, but cannot be called yet: ${cause}. Run skein mesh members to see when it has joined`,
+    );
   }
 
   /** Runs an action with only what a root or a sector of version 0.4.0 understands: listings and names. */

@@ -9,11 +9,15 @@
  * The `do` field names a message (see worker.ts). This side sends `keep` with the base commit, and then `try`. The worker
  * prepares the clone and answers `ready`. After `go` it starts the agent, and it ends with `done` or `failed`. Before `go`, an
  * attempt on a slow worker can be moved to an idle machine ("stolen").
+ *
+ * A lost connection is followed by a new one to the same worker, if that still runs. Its attempts wait for that only after a
+ * sleep of this machine. Otherwise the fault is the worker's or the network's, and they restart elsewhere at once.
  */
 import type { work } from '../../../../core/contracts/index.ts';
 import {
   ActivityError,
   type ActivityIo,
+  afterAwake,
   type CommandStream,
   commandStream,
   type ControlAnswer,
@@ -31,6 +35,9 @@ const CONNECT_MS = 60_000; // allows for `npx` and a login over a slow link
 const CLOSE_MS = 15_000;
 /** The delay before reconnecting, and how long a faulty machine gets no attempts. */
 const RETRY_MS = 10_000;
+/** After a sleep, attempts wait for the network to return for as long as the sleep took, within these limits. */
+const WAKE_MS_MIN = 30_000;
+const WAKE_MS_MAX = 300_000;
 const WATCH_MS = 100; // how often a remote attempt is checked for a halt, and for whether it should be stolen
 
 type Ended = FromWorker & { readonly do: 'done' | 'failed' };
@@ -51,9 +58,13 @@ interface PendingAttempt extends Pick<Supervision, 'onUsage' | 'askMemory'> {
   readonly onReady: () => void;
 }
 
-interface Connection {
+/** One `skein worker` process, which may outlive a connection. */
+interface Session {
+  /** Undefined for a worker that cannot be reattached. */
+  readonly id: string | undefined;
   readonly line: MachineConnection<ToWorker, FromWorker>;
-  readonly stream: CommandStream;
+  /** Null while disconnected. */
+  stream: CommandStream | null;
   /** How many agents the worker can run at once. */
   readonly places: number;
   /** The commits that the worker is known to have. */
@@ -67,7 +78,10 @@ export class Machine {
   readonly #version: string;
   readonly #sandbox: work.RunSpec['sandbox'];
   readonly #attempts = new Map<number, PendingAttempt>();
-  #connection: Connection | null = null;
+  #session: Session | null = null;
+  /** The connection that was lost. Closing it could end the worker, so it stays until the next one is made. */
+  #lostStream: CommandStream | null = null;
+  #cancelWait: (() => void) | null = null;
   #nextAttemptId = 1;
   #reconnectTimer: NodeJS.Timeout | undefined;
   #isClosed = false;
@@ -82,7 +96,7 @@ export class Machine {
 
   /** The number of agent slots, or 0 while disconnected. */
   get places(): number {
-    return this.#connection?.places ?? 0;
+    return this.#session?.stream == null ? 0 : this.#session.places;
   }
 
   /** The number of slots that can take an attempt now. */
@@ -94,64 +108,104 @@ export class Machine {
   async connect(): Promise<void> {
     const stream = commandStream(machineCommand(this.name));
     const hello = Promise.withResolvers<FromWorker & { do: 'hello' }>();
-    const channel = new MachineConnection<ToWorker, FromWorker>(stream.stream, {
+    const reattached = Promise.withResolvers<boolean>();
+    const fail = (why: string): void => {
+      for (const { reject } of [hello, reattached]) reject(new Error(why));
+    };
+    reattached.promise.catch(() => {});
+    const line = new MachineConnection<ToWorker, FromWorker>(stream.stream, {
       onMessage: (message, body) => {
-        if (message.do === 'hello') return hello.resolve(message);
-        const pending = this.#attempts.get(message.id);
-        if (message.do === 'ready') return pending?.onReady();
-        if (message.do === 'usage') {
-          const over = pending?.onUsage(message.usage) ?? null;
-          if (over !== null) channel.send({ do: 'stop', id: message.id, over });
-          return;
-        }
-        if (message.do === 'memory') {
-          return void pending
-            ?.askMemory(message.request)
-            .then((answer) => channel.send({ do: 'answer', call: message.call, answer }));
-        }
-        this.#attempts.delete(message.id);
-        pending?.resolve(message, body);
+        if (message.do === 'hello') hello.resolve(message);
+        else if (message.do === 'reattach') reattached.resolve(message.isFound);
+        else this.#handle(message, body, line);
       },
-      onLost: (why) => {
-        hello.reject(new Error(why));
-        void stream.close();
-        if (this.#connection?.line === channel) this.#onConnectionLost(why);
+      onLost: (why, sleptMs) => {
+        if (this.#session?.line === line) this.#onConnectionLost(this.#session, why, sleptMs);
+        else fail(why);
       },
     });
 
-    const timeout = setTimeout(() => hello.reject(new Error(`no response within ${CONNECT_MS / 1000} s`)), CONNECT_MS);
+    const cancelTimeout = afterAwake(CONNECT_MS, () => fail(`no response within ${CONNECT_MS / 1000} s`));
     try {
-      const { version, places, sandbox, tips, confirms = false } = await hello.promise;
+      const { version, places, sandbox, tips, confirms = false, session: id } = await hello.promise;
       if (version !== this.#version) {
         throw new Error(`it has skein ${version} and this machine has ${this.#version}; install the same version on both`);
       }
       if (this.#sandbox === 'full' && sandbox !== 'full') {
         throw new Error(`its sandbox is ${sandbox}, but this run uses a full sandbox`);
       }
-      this.#connection = { line: channel, stream, places, tips: new Set(tips), confirms };
+
+      const earlier = this.#session;
+      const earlierId = id === undefined ? undefined : earlier?.id;
+      if (earlierId !== undefined) line.send({ do: 'reattach', session: earlierId });
+      if (earlier !== null && earlierId !== undefined && (await reattached.promise)) {
+        line.close();
+        earlier.stream = stream;
+        earlier.line.reattach(stream.stream, 'calls');
+      } else {
+        this.#interrupt(`the connection to ${this.name} was lost, and its worker has ended`);
+        this.#session = { id, line, stream, places, tips: new Set(tips), confirms };
+      }
+      this.#stopWaiting();
       if (this.#isClosed) await this.close(); // closed while connecting
     } catch (cause) {
-      channel.close();
+      line.close();
       const errorOutput = await stream.close();
       const why = `${(cause as Error).message}${errorOutput === '' ? '' : `: ${errorOutput}`}`;
       throw new ActivityError(`${this.name} cannot be used: ${why}`, { retryable: true, cause });
     } finally {
-      clearTimeout(timeout);
+      cancelTimeout();
     }
   }
 
-  /** Handles a lost connection: interrupts its attempts, which the run retries on any machine, and schedules a reconnect. */
-  #onConnectionLost(why: string): void {
-    this.#connection = null;
-    const interrupted = [...this.#attempts.values()];
-    this.#attempts.clear();
-    for (const { reject } of interrupted) reject(new InterruptedError(`the connection to ${this.name} was lost: ${why}`));
-    this.#reconnect();
+  #handle(message: Extract<FromWorker, { id: number }>, body: Buffer, line: Session['line']): void {
+    const pending = this.#attempts.get(message.id);
+    if (message.do === 'ready') return pending?.onReady();
+    if (message.do === 'usage') {
+      const over = pending?.onUsage(message.usage) ?? null;
+      if (over !== null) line.send({ do: 'stop', id: message.id, over });
+      return;
+    }
+    if (message.do === 'memory') {
+      return void pending?.askMemory(message.request).then((answer) => line.send({ do: 'answer', call: message.call, answer }));
+    }
+    this.#attempts.delete(message.id);
+    pending?.resolve(message, body);
   }
 
-  #reconnect(): void {
+  #onConnectionLost(session: Session, why: string, sleptMs: number): void {
+    this.#lostStream = session.stream;
+    session.stream = null;
+    const giveUp = (): void => {
+      this.#stopWaiting();
+      this.#interrupt(`the connection to ${this.name} was lost: ${why}`);
+    };
+
+    const shouldWait = sleptMs > 0 && session.id !== undefined;
+    if (shouldWait) this.#cancelWait = afterAwake(Math.min(Math.max(sleptMs, WAKE_MS_MIN), WAKE_MS_MAX), giveUp);
+    else giveUp();
+    this.#reconnect(shouldWait ? 0 : RETRY_MS);
+  }
+
+  #stopWaiting(): void {
+    this.#cancelWait?.();
+    this.#cancelWait = null;
+    void this.#lostStream?.close();
+    this.#lostStream = null;
+  }
+
+  /** Ends attempts, which the run retries on any machine. The worker stops them if it is reached again. */
+  #interrupt(why: string, ids: readonly number[] = [...this.#attempts.keys()]): void {
+    for (const id of ids) {
+      this.#session?.line.send({ do: 'stop', id });
+      this.#attempts.get(id)?.reject(new InterruptedError(why));
+      this.#attempts.delete(id);
+    }
+  }
+
+  #reconnect(delayMs: number): void {
     if (this.#isClosed) return;
-    this.#reconnectTimer = setTimeout(() => void this.connect().catch(() => this.#reconnect()), RETRY_MS).unref();
+    this.#reconnectTimer = setTimeout(() => void this.connect().catch(() => this.#reconnect(RETRY_MS)), delayMs).unref();
   }
 
   /**
@@ -163,7 +217,7 @@ export class Machine {
     io: ActivityIo,
     { halted, isStolen, onUsage, askMemory }: Supervision,
   ): Promise<{ readonly done: FromWorker & { do: 'done' }; readonly body: Buffer } | null> {
-    const { line: channel, tips, confirms } = this.#connection!;
+    const { line: channel, tips, confirms } = this.#session!;
     const id = this.#nextAttemptId++;
     const ended = Promise.withResolvers<readonly [Ended, Buffer] | null>();
     ended.promise.catch(() => {});
@@ -188,6 +242,8 @@ export class Machine {
 
     // Stop the attempt if a halt covers it, or give it up if another machine steals it.
     const watching = setInterval(() => {
+      const isStopped = haltReason !== '' || io.signal.aborted;
+      if (isStopped && this.places === 0) return this.#interrupt(haltReason || 'the attempt was stopped', [id]);
       if (haltReason !== '') return;
       if ((haltReason = halted()) !== '') return stop();
       if (stage !== 'preparing' || io.signal.aborted || !isStolen()) return;
@@ -236,10 +292,11 @@ export class Machine {
   async close(): Promise<void> {
     this.#isClosed = true;
     clearTimeout(this.#reconnectTimer);
-    this.#connection?.line.close();
-    if (this.#connection === null) return;
-    const { stream } = this.#connection;
-    this.#connection = null;
+    this.#stopWaiting();
+    const stream = this.#session?.stream ?? null;
+    this.#session?.line.close();
+    this.#session = null;
+    if (stream === null) return;
     stream.stream.writable.end(); // the worker then removes its clones and exits
     const timeout = setTimeout(() => void stream.close(), CLOSE_MS);
     await stream.closed;

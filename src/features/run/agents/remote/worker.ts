@@ -4,9 +4,9 @@
  * closes, the worker removes everything that it created.
  *
  * While the run is silent, its agents are suspended. Its machine may only be asleep, so their work is kept, but no halt or cost
- * limit could reach them.
+ * limit could reach them. If the connection drops meanwhile, the worker waits for the run to reattach (see reattach.ts).
  */
-import { createHash } from 'node:crypto';
+import { randomUUID } from 'node:crypto';
 import type { work } from '../../../../core/contracts/index.ts';
 import {
   ActivityError,
@@ -29,9 +29,12 @@ import { takeTranscript } from '../../history/transcripts.ts';
 import { removeOrphanedRuns, removeUnrecordedRun } from '../../workspace/unrecorded-run-files.ts';
 import { openUnrecordedRun } from '../../unrecorded-run.ts';
 import type { OnUsage } from '../../activity-options.ts';
+import { findWorker, listenForRun, relay } from './reattach.ts';
 
 /** Messages from the run's machine to the worker. */
 export type ToWorker =
+  /** Asks a new worker to relay the connection to the worker of an earlier one. */
+  | { readonly do: 'reattach'; readonly session: string }
   /** Comes with a git pack of a base commit, which the worker stores for later clones. */
   | { readonly do: 'keep' }
   | {
@@ -61,7 +64,11 @@ export type FromWorker =
       readonly tips: readonly string[];
       /** True if the worker supports `confirm`. */
       readonly confirms?: boolean;
+      /** Names the worker for `reattach`. Version 0.6.0 has none. */
+      readonly session?: string;
     }
+  /** If `isFound`, the rest of the connection belongs to the earlier worker. */
+  | { readonly do: 'reattach'; readonly isFound: boolean }
   /** The clone is prepared. Until `go`, the attempt can move to another machine at no cost. */
   | { readonly do: 'ready'; readonly id: number }
   /** What a running agent has used so far. */
@@ -95,6 +102,9 @@ export type FromWorker =
 // runs.
 const PREFIX = 'for-';
 
+/** How long suspended agents are kept for a run whose connection has dropped. This covers a long weekend. */
+const REATTACH_MS_MAX = 4 * 24 * 60 * 60 * 1000;
+
 /**
  * The screening rules that the worker reports, because only it can detect their violations. The run's machine finds all other
  * violations itself when it screens the change.
@@ -122,9 +132,26 @@ export async function workFor(
   let packsStored: Promise<void> = Promise.resolve();
   let isRunSilent = false;
   const disconnected = Promise.withResolvers<void>();
+  const session = randomUUID();
+  let reattachTimer: NodeJS.Timeout | undefined;
+  const stopListening = await listenForRun(session, (streams) => {
+    clearTimeout(reattachTimer);
+    reattachTimer = undefined;
+    channel.reattach(streams, 'answers');
+  });
+
+  const relayTo = async (earlierSession: string): Promise<void> => {
+    const worker = await findWorker(earlierSession);
+    channel.send({ do: 'reattach', isFound: worker !== null });
+    if (worker === null) return;
+    channel.close();
+    await relay(stream, worker);
+    disconnected.resolve();
+  };
 
   const channel = new MachineConnection<FromWorker, ToWorker>(stream, {
     onMessage: (message, pack) => {
+      if (message.do === 'reattach') return void relayTo(message.session);
       if (message.do === 'stop' && message.over !== undefined) return limitStops.get(message.id)?.(message.over);
       if (message.do === 'stop') return aborters.get(message.id)?.abort();
       if (message.do === 'go') return confirmations.get(message.id)?.();
@@ -146,7 +173,11 @@ export async function workFor(
       });
       running.add(done);
     },
-    onLost: () => disconnected.resolve(),
+    onLost: () => {
+      const hasWorkToKeep = isRunSilent && (running.size > 0 || channel.hasUnacknowledged);
+      if (hasWorkToKeep) reattachTimer = setTimeout(disconnected.resolve, REATTACH_MS_MAX);
+      else disconnected.resolve();
+    },
     onSilence: (isSilent) => {
       isRunSilent = isSilent;
       suspendAwakeClock(isSilent);
@@ -188,9 +219,8 @@ export async function workFor(
     signal: AbortSignal,
   ): Promise<void> => {
     const { id, workspace, agent, limits } = message;
-    // Runs from different repositories may have the same number, so include a hash of the path.
-    const origin = createHash('sha256').update(workspace.repository).digest('hex').slice(0, 8);
-    const run = `${PREFIX}${origin}-${workspace.run}`;
+    // Another worker may serve a run of the same number, or still wait for this one.
+    const run = `${PREFIX}${session.slice(0, 8)}-${workspace.run}`;
     const localFields = { run, repository: top };
 
     try {
@@ -239,16 +269,21 @@ export async function workFor(
     } catch (error) {
       const detail = error instanceof Error ? error.message : String(error);
       const retryable = error instanceof ActivityError && error.retryable;
-      channel.send({ do: 'failed', id, detail, retryable, interrupted: error instanceof InterruptedError || signal.aborted });
+      const interrupted = error instanceof InterruptedError || signal.aborted;
+      channel.send({ do: 'failed', id, detail, retryable, interrupted });
+      // A halt on this machine also ends the wait for the run, once it has stopped the last agent.
+      if (interrupted && reattachTimer !== undefined && running.size === 1) disconnected.resolve();
     }
   };
 
-  channel.send({ do: 'hello', version, places: defaultConcurrency().agentsMax, sandbox, tips, confirms: true });
+  channel.send({ do: 'hello', version, places: defaultConcurrency().agentsMax, sandbox, tips, confirms: true, session });
   await disconnected.promise;
 
+  clearTimeout(reattachTimer);
   suspendAwakeClock(false);
   for (const stop of aborters.values()) stop.abort();
   for (const openRun of openRuns.values()) await (await openRun.catch(() => null))?.close();
   await Promise.all(running);
   for (const run of openRuns.keys()) await removeUnrecordedRun(top, run);
+  stopListening();
 }

@@ -79,7 +79,7 @@ export function adoptProposals(
   proposals: readonly Proposal[],
   recording: FileRecording | null,
   packageDirectory: string,
-  deadline: number,
+  hasTime: () => boolean,
 ): AdoptionResult {
   const { ts } = compiler;
   compiler.override(path, null);
@@ -104,7 +104,7 @@ export function adoptProposals(
     }
     return found;
   };
-  const isOutOfTime = (): boolean => Date.now() > deadline || compilerPasses > PASSES_MAX;
+  const isOutOfTime = (): boolean => !hasTime() || compilerPasses > PASSES_MAX;
 
   let kept = [...proposals];
   const collateral: Proposal[] = [];

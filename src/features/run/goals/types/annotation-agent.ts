@@ -53,7 +53,7 @@ export async function runTypesAgent(agent: Agent): Promise<void> {
     agent,
     file: input.file,
     recording: input.recording === null ? null : join(task.shared, input.recording),
-    deadline: Date.now() + ANNOTATE_TIMEOUT_MS,
+    cpuMsMax: ANNOTATE_TIMEOUT_MS,
   });
   if (answer.closed.length > 0) writeFileSync(input.file, answer.text);
   console.log(`${input.file}: ${answer.kept} declarations annotated, ${answer.closed.length} errors fixed`);

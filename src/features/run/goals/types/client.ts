@@ -3,6 +3,7 @@
  * out, the request is handled in this process instead, with the same result but more slowly.
  */
 import { connect } from 'node:net';
+import { afterAwake } from '../../../../runtime/embedded/awake-clock.ts';
 import { LineFramer } from '../../../../runtime/embedded/line-framer.ts';
 import type { CompilerResponses, CompilerRequest } from './compiler-requests.ts';
 
@@ -24,9 +25,9 @@ function requestOverSocket(path: string, request: CompilerRequest): Promise<unkn
   return new Promise((resolve) => {
     const socket = connect(path);
     const framer = new LineFramer(RESPONSE_BYTES_MAX);
-    const timer = setTimeout(() => end(null), RESPONSE_MS_MAX);
+    const cancelTimeout = afterAwake(RESPONSE_MS_MAX, () => end(null));
     const end = (value: unknown): void => {
-      clearTimeout(timer);
+      cancelTimeout();
       socket.destroy();
       resolve(value);
     };

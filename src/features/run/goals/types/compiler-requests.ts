@@ -14,6 +14,7 @@ import { createHash } from 'node:crypto';
 import { readFileSync } from 'node:fs';
 import { adoptProposals, diffErrors } from './adopt.ts';
 import { Compiler, type Coverage, type Diagnosis, type PackageScope } from './compiler.ts';
+import { cpuNow } from './cpu-time.ts';
 import { codeHash, codeOffset, listFunctions, valueParameters } from './functions.ts';
 import { applySafeFixes } from './safe-fixes.ts';
 import { proposeFromRecording, proposeFromUsage } from './propose.ts';
@@ -33,8 +34,7 @@ export type CompilerRequest =
       readonly file: string;
       /** Absolute path of the values recorded during the tests, or null if there are none. */
       readonly recording: string | null;
-      /** In ms since the epoch. */
-      readonly deadline: number;
+      readonly cpuMsMax: number;
     }
   | { readonly op: 'judge'; readonly scope: PackageScope; readonly base: string; readonly recording: string | null }
   | { readonly op: 'untrue'; readonly scope: PackageScope; readonly recording: string };
@@ -134,7 +134,9 @@ function dispatch(request: CompilerRequest): CompilerResponses[CompilerRequest['
   }
 }
 
-function annotate({ scope, agent, file, recording, deadline }: Extract<CompilerRequest, { op: 'annotate' }>): AnnotateAnswer {
+function annotate({ scope, agent, file, recording, cpuMsMax }: Extract<CompilerRequest, { op: 'annotate' }>): AnnotateAnswer {
+  const deadline = cpuNow() + cpuMsMax;
+  const hasTime = (): boolean => cpuNow() < deadline;
   const compiler = openCompiler(scope);
   // Cache the result, because the probe makes this request to decide whether to create a task, and the agent then repeats it.
   const key = JSON.stringify([contentKey(compiler, scope), agent, file, recording]);
@@ -150,11 +152,11 @@ function annotate({ scope, agent, file, recording, deadline }: Extract<CompilerR
     agent === 'recorder'
       ? proposeFromRecording(compiler, file, validRecording!, scope.package)
       : proposeFromUsage(compiler, file);
-  const adopted = adoptProposals(compiler, file, proposals, validRecording, scope.package, deadline);
+  const adopted = adoptProposals(compiler, file, proposals, validRecording, scope.package, hasTime);
   // Under the package's own settings, the `infer` agent also applies safe fixes for other errors.
   const withFixes =
     agent === 'infer' && scope.mode === 'own'
-      ? applySafeFixes(compiler, file, adopted.text, deadline)
+      ? applySafeFixes(compiler, file, adopted.text, hasTime)
       : { text: adopted.text, closed: [] };
   const created: AnnotateAnswer = {
     text: withFixes.text,
@@ -163,7 +165,7 @@ function annotate({ scope, agent, file, recording, deadline }: Extract<CompilerR
     dropped: adopted.dropped.map(({ because }) => because),
   };
   // A result that ran into the deadline may be incomplete, so it is not cached.
-  if (Date.now() < deadline) annotations.set(key, created);
+  if (hasTime()) annotations.set(key, created);
   for (const oldest of [...annotations.keys()].slice(0, Math.max(0, annotations.size - DIAGNOSES_MAX))) {
     annotations.delete(oldest);
   }

@@ -15,10 +15,12 @@ import { join } from 'node:path';
 import { fileURLToPath } from 'node:url';
 import { parseArgs } from 'node:util';
 import { truncateAfter } from '../../../../core/kernel/truncate.ts';
+import { awakeNow } from '../../../../runtime/embedded/awake-clock.ts';
 import type { TaskInput } from './annotation-agent.ts';
 import type { DiagnoseAnswer } from './compiler-requests.ts';
 import { queryCompiler } from './client.ts';
 import type { Mode, PackageScope } from './compiler.ts';
+import { cpuNow } from './cpu-time.ts';
 import { calleesFirst } from './imports.ts';
 import { withoutLintIgnored } from '../programs/lint-ignores.ts';
 import { findPackages, unitTestLines, type CheckLine, type Manifest, type Package } from './packages.ts';
@@ -71,7 +73,10 @@ let taskCount = 0;
 const ids = new Set<string>();
 
 const emit = (line: ProbeLine): void => void process.stdout.write(`${JSON.stringify(line)}\n`);
-const timeLeft = (): number => question.deadline - Date.now();
+// `awakeNow` takes a long computation in this process for a sleep, so CPU time is added.
+const now = (): number => awakeNow() + cpuNow();
+const deadline = now() + question.deadline - Date.now();
+const timeLeft = (): number => deadline - now();
 
 const all = findPackages(question.workspace, question.files).filter(
   ({ directory, sources }) => sources.length > 0 && (question.argument === null || directory === question.argument),
@@ -229,7 +234,7 @@ async function recordTests(
     return null;
   }
 
-  const began = Date.now();
+  const began = now();
   const budgetMs = timeLeft() * RECORDING_SHARE;
   const run = (lines: readonly string[], deadlineMs: number): Promise<Recording> =>
     recordTestValues({
@@ -244,7 +249,7 @@ async function recordTests(
   if (countRecordedFunctions(recording) === 0) {
     // A runner that builds or lints first may never reach the tests, so retry with Node's built-in runner.
     const direct = nodeTests(pkg);
-    if (direct !== null) recording = await run([direct], budgetMs - (Date.now() - began));
+    if (direct !== null) recording = await run([direct], budgetMs - (now() - began));
   }
 
   const functions = Object.values(recording.files).flatMap((file) => file.functions);
@@ -256,7 +261,7 @@ async function recordTests(
       name: 'functions-seen',
       value: recordedCount,
       unit: 'functions',
-      text: `${recordedCount} of ${functions.length} functions returned without throwing under ${ran}, in ${Date.now() - began} ms`,
+      text: `${recordedCount} of ${functions.length} functions returned without throwing under ${ran}, in ${Math.round(now() - began)} ms`,
     },
   });
 
@@ -330,7 +335,7 @@ async function isFixable(path: string, scope: PackageScope, recording: string | 
       agent,
       file: path,
       recording: recording === null ? null : join(question.shared, recording),
-      deadline: Date.now() + PROPOSALS_MS,
+      cpuMsMax: PROPOSALS_MS,
     });
     if (answer.closed.length > 0) return true;
   }

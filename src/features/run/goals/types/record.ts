@@ -18,7 +18,7 @@ import {
 } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { basename, delimiter, dirname, join } from 'node:path';
-import { afterAwake } from '../../../../runtime/embedded/awake-clock.ts';
+import { afterAwake, awakeNow } from '../../../../runtime/embedded/awake-clock.ts';
 import { compilerFor } from './compiler.ts';
 import { listClasses, codeHash, listFunctions } from './functions.ts';
 import { instrument } from './instrument.ts';
@@ -57,7 +57,7 @@ const PARTS_MAX = 4096;
 const KILL_GRACE_MS = 2_000; // between SIGTERM and SIGKILL
 
 export async function recordTestValues(request: RecordRequest): Promise<Recording> {
-  const started = Date.now();
+  const started = awakeNow();
   const directory = realpathSync(mkdtempSync(join(tmpdir(), 'skein-record-')));
   try {
     return await recordIn(directory, request, started);
@@ -104,7 +104,7 @@ async function recordIn(directory: string, request: RecordRequest, started: numb
 
   const exits: (number | null)[] = [];
   for (const line of request.commands) {
-    const left = request.deadlineMs - (Date.now() - started);
+    const left = request.deadlineMs - (awakeNow() - started);
     if (left <= 0) {
       exits.push(null);
       continue;
@@ -131,7 +131,7 @@ async function recordIn(directory: string, request: RecordRequest, started: numb
   for (const { path, first, count, code } of instrumentedFiles) {
     out[path] = { code, functions: Array.from({ length: count }, (_, i) => mergeSlots(slotsById.get(first + i) ?? [])) };
   }
-  return { commands: request.commands, exits, durationMs: Date.now() - started, notes, files: out };
+  return { commands: request.commands, exits, durationMs: Math.round(awakeNow() - started), notes, files: out };
 }
 
 /**

@@ -25,14 +25,14 @@ export function applySafeFixes(
   compiler: Compiler,
   path: string,
   start: string,
-  deadline: number,
+  hasTime: () => boolean,
 ): { readonly text: string; readonly closed: readonly string[] } {
   const { ts, service } = compiler;
   let text = start;
   const closed: string[] = [];
   const tried = new Set<string>();
 
-  for (let tries = 0; tries < TRIES_MAX && Date.now() < deadline; tries++) {
+  for (let tries = 0; tries < TRIES_MAX && hasTime(); tries++) {
     compiler.override(path, text);
     const before = compiler.diagnose();
     const next = before.items

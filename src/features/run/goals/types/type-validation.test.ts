@@ -230,7 +230,7 @@ describe('the agent that adds type annotations', () => {
       agent: 'recorder',
       file: 'lib.js',
       recording,
-      deadline: Number.POSITIVE_INFINITY,
+      cpuMsMax: Number.POSITIVE_INFINITY,
     });
     expect(closed).toEqual([
       'lib.js TS7006 label in Box.constructor #1',
