@@ -4303,6 +4303,8 @@ export interface components {
             readonly delayMs?: number;
             /** @description In place of `delayMs`: milliseconds since the epoch, or an RFC 3339 time */
             readonly at?: number | string;
+            /** @description It becomes a dead letter unless it starts within these milliseconds */
+            readonly ttl?: number;
             /** @description Queued messages with a higher one start first */
             readonly priority?: number;
         };

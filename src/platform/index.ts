@@ -92,3 +92,4 @@ export { compareRelease } from './release.ts';
 export type { followProxyVariables } from './proxy.ts';
 export type { limitOldGeneration, limitYoungGeneration } from './heap-growth.ts';
 export type { ActorAsker, actorAsker, Askable, Asker, askHostActor, AsyncHandlers, dispatchRequest } from './ask.ts';
+export { inEmptyContext } from './empty-context.ts';

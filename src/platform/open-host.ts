@@ -40,6 +40,7 @@ import { committedAt } from '../runtime/embedded/store/reading.ts';
 import { SqliteStore } from '../runtime/embedded/store/sqlite-store.ts';
 import { sqliteErasable } from '../runtime/embedded/store/erasable.ts';
 import { hostPruner, keepExpiring } from '../runtime/embedded/store/pruning/retention.ts';
+import { inEmptyContext } from './empty-context.ts';
 import { hostId } from './host-address.ts';
 import { AutomaticHalts } from './halt/automatic-halts.ts';
 import { openHome, countSilentHosts } from './halt/halts.ts';
@@ -100,7 +101,7 @@ export async function openHost(options: HostOptions): Promise<OpenHost> {
 
   const cleanups: Cleanups = [];
   try {
-    return await assembleHost(hostOptions, reporting, cleanups);
+    return await inEmptyContext(() => assembleHost(hostOptions, reporting, cleanups));
   } catch (error) {
     await closeAll(cleanups);
     const { code } = (error ?? {}) as NodeJS.ErrnoException;

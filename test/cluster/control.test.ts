@@ -313,7 +313,7 @@ describe.skipIf(!hasCluster)('with PostgreSQL and NATS, the control plane', { ti
     ]);
     expect(status.attention).toContainEqual(expect.objectContaining({ what: '8 dead letters' }));
     const { json: withoutNats } = await skein(cluster, ['status', 'desk', '--store', cluster.store]);
-    expect(withoutNats.attention[0]).toMatchObject({ subject: 'node a', what: expect.stringContaining('requires NATS') });
+    expect(withoutNats.nodes).toMatchObject([{ answered: true }, { answered: true }]);
     expect(withoutNats.flows[0].agents[0]).toMatchObject({ name: 'clerk', dead_letters: 8 });
 
     const { letters } = (await skein(cluster, ['dlq', '--store', cluster.store])).json;

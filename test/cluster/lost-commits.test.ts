@@ -145,6 +145,19 @@ describe.skipIf(!hasCluster)('with PostgreSQL and NATS, a cluster whose database
     await expect.poll(entries, SOON).toEqual([expect.stringContaining('lost commits'), expect.stringContaining('Dismissed')]);
   });
 
+  it('passes verify once lost commits are dismissed while no node runs', async () => {
+    const shop = await newShop();
+    const first = await shop.open();
+    const restore = await shop.snapshot();
+    await order(first, 'lost', 4);
+    await first.close();
+    await restore();
+    await (await shop.open()).close();
+    expect((await shop.cli('verify')).out).toContain('has lost entries');
+    await shop.cli('status', '--dismiss-loss');
+    expect((await shop.cli('verify')).code).toBe(0);
+  });
+
   it.each(['its own process', 'another process'])(
     'delivers outputs to a subscriber in %s after commits were lost',
     async (where) => {

@@ -56,14 +56,14 @@ describe.skipIf(!hasCluster)('with PostgreSQL and NATS, a node', { timeout: 120_
     await expect(a.ask({ node: 'nobody' }, { verb: 'echo' })).rejects.toThrow('the node nobody is not up');
   });
 
-  it('needs no NATS as the only node, and is reachable through its state directory', async () => {
+  it('needs no NATS as the only node, and is reachable through its state directory or the database', async () => {
     const cluster = await servers.create();
     const a = await holding(cluster, new Set(), { nats: undefined });
     expect(await a.ask({ host: 'h1' }, { verb: 'who' })).toEqual({ ok: true, node: a.name });
     const beside = await cluster.link({ nats: undefined, home: a.home });
     expect(await beside.ask({ host: 'h1' }, { verb: 'who', padding: 'x'.repeat(100_000) })).toEqual({ ok: true, node: a.name });
-    await expect((await cluster.link()).ask({ host: 'h1' }, { verb: 'who' })).rejects.toThrow(/runs without NATS/);
-    await expect(cluster.join('shop', { nats: undefined })).rejects.toThrow(/several nodes need NATS/);
+    expect(await (await cluster.link()).ask({ host: 'h1' }, { verb: 'who' })).toEqual({ ok: true, node: a.name });
+    await expect(cluster.join('shop', { nats: undefined, standby: false })).rejects.toThrow(/several nodes need NATS/);
     await expect(cluster.join('shop')).rejects.toThrow(/n1 .* runs without NATS/);
     expect(readFileSync(recordPath(a.home, 'shop'), 'utf8')).toContain(PASSWORD);
     expect(statSync(recordPath(a.home, 'shop')).mode & 0o077).toBe(0);

@@ -184,26 +184,10 @@ export const CATALOGUE: readonly (readonly [number: number, contract: Contract])
 ];
 
 /**
- * The hashes of earlier released versions of built-in contracts. A stored policy set may still name such a version. That remains
- * valid, because an upgrade of Skein needs no new review.
+ * A signed policy stays valid for a built-in contract whose `minor` has risen. These released versions changed without that, so
+ * they are named by hash. The list is closed.
  */
-export const RELEASED_VERSIONS: ReadonlySet<string> = new Set([
-  'ba81fb82fb442c42f5e9d776982afc9ac310d0a459ae578ec9414bd8cf7dca95', // fleet.intent.request.v1, minor 0
-  'f3dae6f31d00487e7302f5fc4120e446ca14a19b4b4391237c458dfc3bc0891b', // fleet.state.shard.v1, minor 0
-  'df599aa450c62414459544f3fa3dbd7952ba625c6e7cd3e4f44eca6e9757f866', // fleet.event.outcome.v1, minor 0
-  'be05b279af43a794a49f6bce0699b4d5b2b231f3a3616d0ec42aa27ebe094b98', // fleet.intent.ask.v1, minor 0
-  'c0373f51685af08204f64d1809d0e3b5bc3d66095159b388b31a63bae9ec5610', // work.intent.run.v1, minor 0
-  '509d2e06843f048464dd465a476e57313a7ca945f852428124b39b9371336c09', // work.intent.resume.v1, minor 0
-  '041eb3de93b4447f63a7f12987d43cc4b5362eb3c3bc2128c7e664add1d4da6e', // work.event.task-found.v1, minor 0
-  '0fdc47fcf81f226d1f6f3a242bc5b304ecea1faf74a97ff9fbe85543db85b7a0', // memory.intent.learn.v1, minor 0
-  '021c31eda32027f428fe848c73d44a08cb4e40d40cb2e32eb3ed377a88c2fea0', // memory.intent.import.v1, minor 0
-  'c3153770be6b9bbe6e7885e89070b9df413cdb6ea81ced60c57342348bb41a24', // memory.intent.erase.v1, minor 0
-  '72dd2116718ed6500b6c0eda7b1e08c35b70ed58770b048460607f163f31c01b', // memory.intent.promote.v1, minor 0
-  'da06425116b170ed64e8605416de626aac50c5bb3db032b60ffa08a07ceb0902', // memory.intent.recall.v1, minor 0
-  'dc89836a2e31f7551436dfd1b534fed8b67d77de9dd9f3dc4ee9f30058dfc58c', // memory.intent.context.v1, minor 0
-  '9112ba647e1d965dca4e324173cafc7e8a9f9f4a9b661dfc4bc71714b25192dc', // memory.event.context.v1, minor 0
-  '54b8f45636ce6bb29c7fe5a9e42f2215b603badbe9ae6d430a877b362574288f', // memory.intent.revise.v1, minor 0
-  'b210130ffce0f71d7a8adc5ea02312d6f3c8aef265be15846c561723171455f1', // memory.intent.recall.v1, minor 1
+export const CHANGED_WITHOUT_MINOR: ReadonlySet<string> = new Set([
   'c6f28f288e192de2a524eb94f647167e4dc4252b057c8650c437cdef93fb93a0', // mesh.intent.begin.v1, minor 0, of 0.1.0
   'da42c97f67215e1a0b6b7f47a9315cae3b56d80396870dbcf36f4a7dd910354a', // mesh.intent.instruct.v1, minor 0, of 0.1.0
   'c0dea05df8dc84ed474d8e5a0cccdf5c7b88da55b3e29020ab3afcda150feb98', // mesh.intent.prepare.v1, minor 0, of 0.1.0
@@ -212,25 +196,7 @@ export const RELEASED_VERSIONS: ReadonlySet<string> = new Set([
   'a751f46d80f3b6402cdc911b8b740680da2b91b6520ae74b2f1a81988e6dfed0', // mesh.event.tally.v1, minor 0, of 0.1.0
   'aa7ed67e9c15ea5691ecb7560069f7412868d15d32de226aac3101d3e61ac1d3', // mesh.event.result.v1, minor 0, of 0.1.0
   'ca22219aa1a570e4353329696942e63569cfecf81537f89e74f9c05c21e52fd0', // mesh.intent.retime.v1, minor 0, of 0.1.0
-  '955d6f3acca1bdcaf8e038396d1d42da7580ddfacc0b23f6b3cc7262b7e8c9b1', // memory.event.recalled.v1, minor 0, of 0.1.0
   '4cc8de2a19b82f97ceac128f34856d4e5b00886f995b3a48ed877d69c553ec25', // memory.intent.sync.v1, minor 0, of 0.1.0
-  'cc49d26c3847e14aeba6bd4a1d77839c997423a430b454ab70a3e16a09fbf87c', // work.intent.run.v1, minor 1, of 0.2.0
-  '39c662d36b8036f2c9ee6586656fc0500f697c85c1f7e6a205841cf90b59fc0a', // work.intent.resume.v1, minor 1, of 0.2.0
-  'ada14b44202da8e1c3fe6d7f5e1baedea62f54cc0131504a88aae21af177fc75', // work.event.task-found.v1, minor 1, of 0.2.0
-  'c5c2d750778f51b7fe4f5af5f2cc341a4f230e9b776550a46c63ec707ebca0bd', // work.intent.usage.v1, minor 0, of 0.2.0
-  '5915b84c6d46afd38d77861fec691459dbb5a4275237de4b7e355090f3f6f616', // work.intent.run.v1, minor 1, of 0.3.0
-  'b41eefa20c1747503496dce354fe485f2063e9c8105a17a7b676a6381df403be', // work.intent.resume.v1, minor 1, of 0.3.0
-  'b6133ee59effdd8295f19808210adaf313e5da32e776c9076f627344b381cf79', // work.event.task-found.v1, minor 1, of 0.3.0
-  '87ed4704f76dbde0f984b3c5c444b78255478ee56f36829bd40007cdd9337602', // work.intent.usage.v1, minor 0, of 0.3.0
-  '21fbe209f924a30995165d4a8defa2101fdc7744821668f83a64c4da2520df00', // work.intent.reply.v1, minor 1, of 0.6.0
-  '535a41d00832a1b1ad90fe3e2e66f28309c9a14994372e8af924616859d9aa03', // work.intent.resume.v1, minor 3, of 0.6.0
-  'c158105caf527cab51c9f625c6891d6971de0c4d0a250dabba25082be62147a4', // work.intent.reply.v1, minor 0, of 0.5.0
-  'f8c110434e84fa9da259f45e920036423efb37211cb0097d19cc8874fa718bc6', // work.intent.review.v1, minor 0, of 0.5.0
-  '82b763166bd9a7f6040c2b4dfe4ae7966e98c21203e44a7fafe761b16016f1eb', // work.intent.resume.v1, minor 2, of 0.5.0
-  'd21bcbde61c84f103827ba04eeb15309702745b74b1a0ef7b9f78383eaacd140', // work.intent.run.v1, minor 3, of 0.5.0
-  '3f231b52e64308f8161b157e76e50fd5de24037017ad487a2533c817cbff1c88', // work.event.task-found.v1, minor 2, of 0.5.0
-  '9421e66db7d17cb8468a5bc43277a4c4ea4733c35e1bd1102aef586ff1adb836', // work.intent.run.v1, minor 4, of 0.6.0
-  '5f436326f37378b3e5781ae430c985725fa84c5917a70afaf4e1fedf2fd8dc81', // work.intent.outward.v1, minor 0, of 0.6.0
 ]);
 
 /** Creates a registry with all built-in contracts, to which a fleet adds its own. */

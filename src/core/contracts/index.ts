@@ -13,7 +13,7 @@ export * as trading from './trading.ts';
 export * as tradingLegacy from './trading-legacy.ts';
 export * as host from './host.ts';
 export * as work from './work.ts';
-export { catalogue, CATALOGUE, RELEASED_VERSIONS } from './catalogue.ts';
+export { catalogue, CATALOGUE, CHANGED_WITHOUT_MINOR } from './catalogue.ts';
 export {
   HOST_ACTOR,
   DEAD_TABLE,

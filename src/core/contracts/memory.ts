@@ -137,6 +137,7 @@ export interface EpisodeEvent extends Static<typeof EpisodeEvent> {
 const assertion = {
   confidence: Type.Optional(Permille),
   status: Type.Optional(Status),
+  /** From this time on, the fact ends other values of its subject and relation, even if that is not functional. */
   validFrom: Type.Optional(Time),
   validTo: Type.Optional(Time),
   tags: optionalArray(Tag, 32),
@@ -232,6 +233,8 @@ export type MemoryAnswer =
       readonly ok: true;
       readonly id?: string;
       readonly scope?: string;
+      /** Present if a dated fact has ended another of a relation that is not functional. */
+      readonly endsFact?: true;
       /** After an erasure, the memories that also contain the erased content, but were kept because they are in use. */
       readonly kept?: readonly string[];
       /** A read-your-writes token that a later recall can wait for. */ readonly token?: string;

@@ -198,6 +198,7 @@ export class Batch {
   readonly after: AfterCommit[] = [];
   /** The actor's answer to the current message, as canonical JSON. */
   answer: string | null = null;
+  isKeyReleased = false;
 
   constructor(observer: WriteObserver | null = null) {
     this.writes = new Writes(observer);

@@ -61,6 +61,7 @@ export class Collector {
         batch.answer = text;
       },
 
+      releaseKey: () => void (this.#unlessLoading('releaseKey').isKeyReleased = true),
       audit: (entry) => this.#unlessLoading('audit').audit(entry, nextId(), this.#causation, this.#now),
       bury: (envelope, refusal, tries, diagnosis) =>
         void this.#unlessLoading('bury').buried.push({ room, envelope, refusal, tries, diagnosis }),

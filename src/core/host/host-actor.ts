@@ -5,7 +5,7 @@
  */
 import { host, system } from '../contracts/index.ts';
 import type { Id, Millis } from '../kernel/index.ts';
-import type { Envelope, Refusal } from '../protocol/index.ts';
+import type { Contract, Envelope, Refusal } from '../protocol/index.ts';
 import type { Observed } from '../ports/index.ts';
 import { type Admission, isPerson } from './admission.ts';
 import { type Batch, HOST_RECORD_VERSION } from './batch.ts';
@@ -240,7 +240,8 @@ export class HostActor {
         // The envelope's `session` field tells the actor from which step to restart. The ttl of a retried message counts from
         // now.
         const session = from === undefined || letter.resume === undefined ? signed.session : host.RESTART_PREFIX + from;
-        const admitted = admission.admit({ ...signed, time: now, session }, now, letter.kind === 'own' ? null : signed);
+        const data = letter.kind === 'own' ? withDefaults(admission.target(signed.type)?.contract, signed.data) : signed.data;
+        const admitted = admission.admit({ ...signed, data, time: now, session }, now, letter.kind === 'own' ? null : signed);
         if (!admitted.ok) return admitted.refusal;
 
         const message = new Message(admitted.envelope, null, null, letter);
@@ -249,6 +250,15 @@ export class HostActor {
         return null;
       }
     }
+  }
+}
+
+/** The contract may have gained defaults since the message failed. Data that it rejects is left for the admission to refuse. */
+function withDefaults(contract: Contract | undefined, data: unknown): unknown {
+  try {
+    return contract === undefined || contract.check(data) ? data : contract.parse(data);
+  } catch {
+    return data;
   }
 }
 

@@ -244,6 +244,7 @@ export class Intake {
     }
 
     batch.answer = null;
+    batch.isKeyReleased = false;
     if (room === host.HOST_ACTOR) {
       const refusal = hostActor.handle(approved, now, batch);
       if (refusal !== null) return this.#refuse(input, refusal, now, batch);
@@ -252,12 +253,13 @@ export class Intake {
     }
 
     const result = batch.answer as string | null;
-    if (lookup !== null) {
+    const isKeyUsed = lookup !== null && !(batch.isKeyReleased as boolean);
+    if (isKeyUsed) {
       const agent = admission.agents.has(envelope.audience) ? envelope.audience : null;
       this.#parts.dedupe.recordHandled(lookup, envelope.ttl, result, agent, now, batch);
     }
     if (letter !== null) letters.remove(letter, batch);
-    this.#acknowledgeWhenDurable(input, null, result === null ? null : (JSON.parse(result) as Json), lookup !== null, batch);
+    this.#acknowledgeWhenDurable(input, null, result === null ? null : (JSON.parse(result) as Json), isKeyUsed, batch);
   }
 
   #reportBreach(breach: string, source: string, detail: string): void {

@@ -170,6 +170,8 @@ export interface Effects {
   cancel(key: string): void;
   /** Sets the result of the current message, at most 4 KiB of JSON. A duplicate of the message gets the same result. */
   answer(value: Json): void;
+  /** @internal Leaves the current message's idempotency key unused, because the actor has refused the message. */
+  releaseKey?(): void;
   /** Appends an entry to the host's ledger. */
   audit(entry: AuditEntry): void;
   /**

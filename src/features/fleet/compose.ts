@@ -23,7 +23,7 @@ import { askFlow } from '../flow/ask.ts';
 
 interface FleetParts extends Omit<
   FleetDefinition,
-  'compose' | 'open' | 'replay' | 'memoryOptions' | 'hasBudget' | 'hasDollarBudget' | 'expiresOutputs'
+  'compose' | 'open' | 'replay' | 'memoryOptions' | 'hasBudget' | 'hasDollarBudget' | 'expiresOutputs' | 'closeResources'
 > {
   readonly shared: SharedFlowOptions;
 }

@@ -2,7 +2,7 @@
  * `fleet` defines a fleet: it validates its options and infers its inputs and outputs from its agents, and opens nothing. `openFlow`
  * is here too, because a flow shares the retention of a fleet.
  */
-import { checkOptions, InvalidOptionError, is, type OptionRule } from '../../core/kernel/index.ts';
+import { checkOptions, errorMessage, InvalidOptionError, is, type OptionRule } from '../../core/kernel/index.ts';
 import { aContract, type Contract } from '../../core/protocol/index.ts';
 import { RETENTION_RULES } from '../../runtime/embedded/store/pruning/retention.ts';
 import { anAgent } from '../flow/definition/agent.ts';
@@ -54,6 +54,8 @@ export function fleet(options: FleetOptions): FleetDefinition {
     keepOutputs: DEFINITION_RULES.keepOutputs,
     keepResultsMs: DEFINITION_RULES.keepResultsMs,
     strictReplay: DEFINITION_RULES.strictReplay,
+    parseStoredInputs: DEFINITION_RULES.parseStoredInputs,
+    deduplicateEmitted: DEFINITION_RULES.deduplicateEmitted,
     retention: is.shape({ ...RETENTION_RULES, idleStateMs: is.number(1000, Number.MAX_SAFE_INTEGER) }),
     embeddings: anEmbeddings,
     memory: aFleetMemory,
@@ -61,6 +63,7 @@ export function fleet(options: FleetOptions): FleetDefinition {
     onOutput: is.function,
     onApproval: is.function,
     onAlert: is.function,
+    onClose: is.function,
   });
   const {
     name,
@@ -75,6 +78,7 @@ export function fleet(options: FleetOptions): FleetDefinition {
     embeddings,
     memory,
     retention: wanted,
+    onClose,
     ...others
   } = options;
   // The fleet's hosts take only the part of the retention that is about history.
@@ -125,6 +129,7 @@ export function fleet(options: FleetOptions): FleetDefinition {
     expiresOutputs: shared.keepOutputs === undefined,
     hasBudget: shared.budget !== undefined,
     hasDollarBudget: shared.budget?.usd !== undefined,
+    closeResources: onClose && (() => closeResources(owner, onClose)),
     compose: (services) => composeFleet({ ...parts, shared }, services),
     open: async (openOptions = {}) => (await import('./open.ts')).startFleet(definition, openOptions),
     replay: async (openOptions = {}) => (await import('./replay.ts')).replayFleet(definition, openOptions),
@@ -132,6 +137,14 @@ export function fleet(options: FleetOptions): FleetDefinition {
   const problems = findDefinitionProblems(definition);
   if (problems.length > 0) throw new InvalidOptionError(`${owner}: ${problems.join('; ')}`);
   return Object.freeze(definition);
+}
+
+async function closeResources(owner: string, onClose: () => unknown): Promise<void> {
+  try {
+    await onClose();
+  } catch (error) {
+    process.emitWarning(`onClose of ${owner} threw: ${errorMessage(error)}`, 'SkeinWarning');
+  }
 }
 
 /** Validates the `memory` option. `openMemory` checks the fields of `consensus` and `nats` when the fleet starts. */

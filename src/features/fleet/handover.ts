@@ -75,6 +75,7 @@ class ReloadableFleet {
   readonly #onClosed: () => void;
   #instance: FleetInstance;
   #opened: readonly [FleetDefinition, Options];
+  #resourcesClosed: Promise<void> | null = null;
   /** The handover in progress, if any. It never rejects. */
   #handover: Promise<unknown> | null = null;
   /** Set if that handover is a reopening. */
@@ -158,12 +159,15 @@ class ReloadableFleet {
    * again and the error is rethrown.
    */
   async #replace(definition: FleetDefinition, options: Options): Promise<void> {
+    const replaced = this.#opened;
     await this.#instance.fleet.drain();
     try {
       this.#instance = await this.#start(definition, options);
       this.#opened = [definition, options];
+      await closeResources(...replaced);
     } catch (error) {
-      this.#instance = await this.#start(...this.#opened).catch((cause: unknown) => {
+      await closeResources(definition, options);
+      this.#instance = await this.#start(...replaced).catch((cause: unknown) => {
         const what = `the fleet ${definition.name} has stopped: its new code did not open (${errorMessage(error)}), nor did the old`;
         throw new SkeinError('host-failed', `${what} (${errorMessage(cause)})`, { cause });
       });
@@ -181,7 +185,10 @@ class ReloadableFleet {
         }
         return await this.#use(stopFleet);
       } finally {
-        if (this.ended() !== null) this.#onClosed();
+        if (this.ended() !== null) {
+          this.#onClosed();
+          await (this.#resourcesClosed ??= closeResources(...this.#opened));
+        }
       }
     };
     const handle = {
@@ -276,6 +283,10 @@ class ReloadableFleet {
     const { from: _from, ...fromCursor } = options;
     return this.#subscribe(fromCursor, subscriber);
   }
+}
+
+async function closeResources(definition: FleetDefinition, { keepsResources }: Options): Promise<void> {
+  if (keepsResources !== true) await definition.closeResources?.();
 }
 
 function invoke<T = unknown>(target: object, name: string, args: readonly unknown[]): Promise<T> {

@@ -98,7 +98,7 @@ export { loadValue, previewValue, withoutEncrypted } from './inspect/values.ts';
 export { MessageClient, type MessageState } from './client/message-client.ts';
 export type { FlagStatus } from './flags/control.ts';
 export { REQUEST_ENDED, unlessAborted, withTimeLimit } from './client/abort.ts';
-export { type ClientReceipt, connectQueueing, type QueueingConnection } from './backlog/client.ts';
+export { connectQueueing, type QueueingConnection } from './backlog/client.ts';
 export { remoteAccess } from './client/remote-access.ts';
 export { type MessageProof, proveMessage } from './inspect/proof.ts';
 export type { shard } from './shards/shard.ts';

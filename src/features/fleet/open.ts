@@ -5,6 +5,7 @@
 import { setMaxListeners } from 'node:events';
 import { checkOptions, ClosedError, is } from '../../core/kernel/index.ts';
 import { untilSpace } from '../../platform/disk-space.ts';
+import { inEmptyContext } from '../../platform/empty-context.ts';
 import { Metrics } from '../../runtime/embedded/index.ts';
 import { guarded } from '../flow/definition/description.ts';
 import type { DrainOptions } from '../flow/index.ts';
@@ -29,9 +30,11 @@ export async function startFleet(definition: FleetDefinition, how: OpenFleetOpti
     topics: is.boolean,
     signal: is.rule('an AbortSignal', (value) => value instanceof AbortSignal),
     clock: is.function,
+    keepsResources: is.boolean,
     ...CLUSTER_RULES,
   });
-  return openOrHandOver(definition, { ...how, home: stateDirectory(`fleet ${name}`, how.home) }, startWhenPossible);
+  const home = stateDirectory(`fleet ${name}`, how.home);
+  return inEmptyContext(() => openOrHandOver(definition, { ...how, home }, startWhenPossible));
 }
 
 function startWhenPossible(

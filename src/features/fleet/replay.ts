@@ -39,7 +39,12 @@ export async function replayFleet(definition: FleetDefinition, how: ReplayOption
     const { extendContext, systemOutputs = [] } = internals;
     const agents = options.agents.filter(({ plan }) => !isSystemAgent(plan.name) && plan.name === (only ?? plan.name));
     if (agents.length === 0) throw new InvalidOptionError(`fleet ${name}: replay: there is no agent ${only}`);
-    const services = { extendContext, systemOutputs, strictReplay: options.strictReplay };
+    const services = {
+      extendContext,
+      systemOutputs,
+      strictReplay: options.strictReplay,
+      parseStoredInputs: options.parseStoredInputs,
+    };
     return replayWith({ ...replayOptions, home, name: options.name, agents }, services);
   });
 }
@@ -101,7 +106,12 @@ export async function checkFleet(
   });
   const { extendContext, systemOutputs = [] } = internals;
   const agents = options.agents.filter(({ plan }) => !isSystemAgent(plan.name));
-  const services = { extendContext, systemOutputs, strictReplay: options.strictReplay };
+  const services = {
+    extendContext,
+    systemOutputs,
+    strictReplay: options.strictReplay,
+    parseStoredInputs: options.parseStoredInputs,
+  };
   const checked = { open: 0, failing: [] as OpenDifference[] };
   for (const partition of partitions) {
     const { open, failing } = await checkOpenMessages(partition, agents, services, true);

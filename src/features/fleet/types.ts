@@ -25,7 +25,17 @@ import type { HandlerMesh } from './mesh/handler-methods.ts';
 /** The options that a fleet shares with `openFlow`. */
 export type SharedFlowOptions = Pick<
   FlowOptions,
-  'budget' | 'keepOutputs' | 'keepResultsMs' | 'strictReplay' | 'slo' | 'rules' | 'onOutput' | 'onApproval' | 'onAlert'
+  | 'budget'
+  | 'keepOutputs'
+  | 'keepResultsMs'
+  | 'strictReplay'
+  | 'parseStoredInputs'
+  | 'deduplicateEmitted'
+  | 'slo'
+  | 'rules'
+  | 'onOutput'
+  | 'onApproval'
+  | 'onAlert'
 >;
 
 /** How long a fleet keeps its history, and optionally its agents' state. */
@@ -70,6 +80,11 @@ export interface FleetOptions<
   readonly sinks?: readonly ((KafkaTopic & KafkaSinkOptions) | JetStreamTopic)[];
   /** Messages that the fleet sends to itself at fixed times. */
   readonly schedules?: { readonly [K in keyof S]: Schedule<S[K]> };
+  /**
+   * Closes what the fleet's file has opened, such as a connection pool. It is awaited once the fleet has closed, or new code has
+   * replaced this definition. Its errors become process warnings.
+   */
+  readonly onClose?: () => unknown;
 }
 
 /** Options of `openMemory` that a fleet's memory takes. `consensus` and `nats` are for embedded fleets. */
@@ -113,6 +128,8 @@ export interface FleetDefinition<C extends Contract = Contract> {
   readonly sources: readonly Source[];
   /** @internal The topics that it publishes outputs to. */
   readonly sinks: readonly Sink[];
+  /** @internal Calls `onClose`, and never rejects. */
+  readonly closeResources: (() => Promise<void>) | undefined;
   /** @internal Builds the options of the flow that runs this fleet, connected to the given services. Does no I/O. */
   compose(services: FleetServices): ComposedFleet;
   /**
@@ -140,10 +157,12 @@ export interface OpenFleetOptions extends ClusterOptions {
   readonly onEvent?: (event: FleetEvent) => void;
   /** With `false`, the fleet's sources and sinks do not run, as a test needs. Default: true. */
   readonly topics?: boolean;
-  /** While the disk is full, `open` waits. This signal ends that wait with a `ClosedError`. It has no effect on an open fleet. */
+  /** While the disk is full, or the node is a standby, `open` waits. This signal ends that wait with a `ClosedError`. It has no effect on an open fleet. */
   readonly signal?: AbortSignal;
   /** @internal The clock of the mesh, in milliseconds with a fraction. It must not go back. */
   readonly clock?: () => number;
+  /** @internal Leaves `closeResources` to the caller, which may open this definition again. */
+  readonly keepsResources?: boolean;
 }
 
 /** Something that happened in a running fleet. */

@@ -67,6 +67,30 @@ export function isFinal(thrown: unknown): boolean {
   }
 }
 
+const OUTAGE_CODES: ReadonlySet<unknown> = new Set(['ECONNREFUSED', 'ENOTFOUND', 'EAI_AGAIN', 429, 503, 529]);
+/** For each error that `errorFrom` has rebuilt: whether its step has found it to be an outage. */
+const storedOutages = new WeakMap<object, boolean>();
+
+/** Whether the error or one of its causes shows that a service did nothing. It reads the fields of the common HTTP clients. */
+export function showsOutage(thrown: unknown, causes: number = CAUSES_MAX): boolean {
+  if (typeof thrown !== 'object' || thrown === null) return false;
+  if (storedOutages.has(thrown)) return storedOutages.get(thrown)!;
+  try {
+    const { code, status, statusCode, response, $metadata, cause, errors } = thrown as Partial<ServiceError>;
+    const codes = [code, status, statusCode, response?.status, response?.statusCode, $metadata?.httpStatusCode];
+    if (codes.some((value) => OUTAGE_CODES.has(value))) return true;
+    const inner = cause === undefined && Array.isArray(errors) ? errors : [cause];
+    return causes > 0 && inner.length > 0 && inner.every((error) => showsOutage(error, causes - 1));
+  } catch {
+    return false; // a getter threw
+  }
+}
+
+interface ServiceError extends Record<'code' | 'status' | 'statusCode' | 'cause' | 'errors', unknown> {
+  readonly response: Partial<ServiceError> | null;
+  readonly $metadata: { readonly httpStatusCode?: unknown } | null;
+}
+
 /** Errors of Skein's own storage that occurred inside one of Skein's built-in steps. */
 const storageFailures = new WeakSet<object>();
 
@@ -158,6 +182,7 @@ export function errorFrom(stored: StoredError): Error {
     if (name !== 'name' || value !== error.name) setField(error as unknown as Record<string, unknown>, name, value);
   }
   if (stack !== undefined) error.stack = stack;
+  storedOutages.set(error, stored.isOutage === true);
   if (stored.detail !== undefined) details.set(error, stored.detail);
   if (className !== undefined) originalClassNames.set(error, className);
   return wasFinal === true ? asFinal(error) : error;

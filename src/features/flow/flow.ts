@@ -30,6 +30,10 @@ export interface Receipt<R = unknown> {
   readonly id: MessageId<R>;
   /** Present if the idempotency key belongs to an earlier message with different data. The new data was not sent. */
   readonly conflict?: true;
+  /** Present if the id or key belongs to an earlier message that has failed. Sending does not retry it. */
+  readonly state?: 'failed';
+  /** Present if the message is in the backlog, from which the fleet takes it later. `id` is then its chosen id. */
+  readonly queued?: true;
 }
 
 /** The options of `result`. Neither stops the message itself. */
@@ -83,6 +87,13 @@ export interface FlowDefinition<O extends readonly Contract[] = readonly Contrac
    * `simulateFleet` fail on any difference between a run and its replay. Default: false, which gives a warning.
    */
   readonly strictReplay?: boolean;
+  /**
+   * Parses a message with the current contract before each run of its handler, so that defaults apply and rejected data makes a
+   * dead letter. Default: true.
+   */
+  readonly parseStoredInputs?: boolean;
+  /** Drops an emitted message if its receiver has had the same value of the contract's `idempotency` field. Default: true. */
+  readonly deduplicateEmitted?: boolean;
   /**
    * Called for each output once it is durable, in order. A call that threw, or was missed because of a restart, is not repeated:
    * use `outputs()` to read what you missed. Errors of the callback become process warnings.

@@ -216,6 +216,8 @@ export {
   formatDay,
 } from './streams/model-messages.ts';
 export { userMemoryHooks } from './operations/user-memory-hooks.ts';
+export type { EmitOptions } from './client/send-options.ts';
+export type { PostgresClient, PostgresPool } from './transactions/types.ts';
 export { failRunningStep, noteStepInput, reserveInStep, hasRefusedOperation, runningStep } from './operations/step-runner.ts';
 export { Withdrawal } from './streams/publisher.ts';
 export type {
@@ -251,3 +253,4 @@ export type { skipStored, startAnywhere } from './execution/execution-skips.ts';
 export type { Execution } from './execution/execution.ts';
 export { type MapItem, runInTool, TOOL_KEYS, type ToolScope } from './operations/map-items.ts';
 export { askFlow } from './ask.ts';
+export { eraseTransactions } from './transactions/transaction-table.ts';

@@ -46,7 +46,7 @@ export function postgresDeployment(location: Location, address: ConnectClusterOp
     close: () => cluster.close(),
     halts: clusterHalts(cluster),
     status: async () => (await status()).readStatus(await link()),
-    dismissLoss: async (by) => (await status()).dismissLoss(await link(), by),
+    dismissLoss: async (by) => (await status()).dismissLoss(await link(), cluster.home, by),
     health: async () => (await status()).readHealth(await link()),
     metrics: async () => (await status()).readMetrics(await link()),
     async spending(range) {

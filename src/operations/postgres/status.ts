@@ -1,4 +1,6 @@
 /** The status, health and metrics of a clustered fleet. */
+import { existsSync } from 'node:fs';
+import { changeWitness, nodeWitnessPath } from '../../runtime/postgres/index.ts';
 import { ALERT_RULES } from '../../core/governance/alerts.ts';
 import { activePolicy } from '../../features/fleet/cluster/control/policy-mirror.ts';
 import { askNodes, readClusterStatus } from '../../features/fleet/cluster/control/status.ts';
@@ -77,8 +79,11 @@ export async function readHealth(link: ClusterClient): Promise<Health> {
 }
 
 /** Dismisses the reports of lost commits, and the evidence that the witnesses keep. Returns what happened, as sentences. */
-export async function dismissLoss(link: ClusterClient, by: string = loginName()): Promise<string[]> {
+export async function dismissLoss(link: ClusterClient, home: string | null, by: string = loginName()): Promise<string[]> {
   const losses = await dismissLosses(link, by);
+  // `verify` also reads the witness in this state directory, whose node may be stopped.
+  const witness = home === null ? null : nodeWitnessPath(home, link.fleet.name);
+  if (witness !== null && existsSync(witness)) changeWitness(witness, (file) => file.dismissLosses());
   const answers = await askNodes(link, await link.nodes(), 'dismiss-losses');
   return [
     ...(losses.length === 0 ? ['no lost commits are reported'] : losses.map((loss) => `dismissed: ${loss}`)),

@@ -2,7 +2,7 @@
  * The policy gate of a running host, which allows or denies each message and effect under the active policy set. It picks up
  * later activations and rollbacks. It evaluates Skein's compiled form of the rules, so it does not load the Cedar engine.
  */
-import { CATALOGUE, RELEASED_VERSIONS } from '../../core/contracts/index.ts';
+import { CATALOGUE, CHANGED_WITHOUT_MINOR } from '../../core/contracts/index.ts';
 import {
   contractDocument,
   createGate,
@@ -162,4 +162,4 @@ const isBuiltIn = ({ type, hash }: Contract): boolean => CATALOGUE.some(([, own]
 
 /** Whether a built-in contract replaces a version from an earlier Skein release. Such an upgrade needs no new review. */
 const isBuiltInUpgrade = (contract: Contract, reviewed: Contract): boolean =>
-  isBuiltIn(contract) && RELEASED_VERSIONS.has(reviewed.hash);
+  isBuiltIn(contract) && (reviewed.minor < contract.minor || CHANGED_WITHOUT_MINOR.has(reviewed.hash));

@@ -89,7 +89,7 @@ export class Database implements Queryable {
   readonly #waiting = new Set<(error: Error) => void>();
   /** The timer that restores the pool's full size after `#pauseGrowth`. */
   #regrowthTimer: NodeJS.Timeout | undefined;
-  #listener: Listener | null = null;
+  readonly #listeners: Listener[] = [];
 
   private constructor(pg: typeof Pg, { url, tls, queryMs = QUERY_MS, connections, onConnectionLimit }: DatabaseOptions) {
     this.#address = parseAddress(url, tls !== undefined);
@@ -170,9 +170,9 @@ export class Database implements Queryable {
     return this.#withConnection(true, work);
   }
 
-  /** Makes each connection `LISTEN` before its next statement. Call it once, on a pool of one connection that is used regularly. */
+  /** Makes each connection `LISTEN` before its next statement. Call it on a pool of one connection that is used regularly. */
   listen(listener: Listener): void {
-    this.#listener = listener;
+    this.#listeners.push(listener);
   }
 
   /** False without a connection, and behind a connection pooler. */
@@ -210,8 +210,8 @@ export class Database implements Queryable {
       // Behind some connection poolers, even a single statement needs a transaction to get the right isolation level.
       const isWrapped = isTransaction || session.needsTransaction;
       this.#busy.set(client, performance.now());
-      if (this.#listener !== null) {
-        await session.listen(this.#listener).catch((error: unknown) => Promise.reject(databaseError(this.name, error)));
+      for (const listener of this.#listeners) {
+        await session.listen(listener).catch((error: unknown) => Promise.reject(databaseError(this.name, error)));
       }
       const condition = isTransaction ? this.precondition() : null; // as of before the transaction's snapshot
       if (isWrapped) await query(session.begin);

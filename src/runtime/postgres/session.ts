@@ -57,7 +57,7 @@ export class DatabaseSession {
   server = '';
   readonly #schema: string;
   #isPooled = true;
-  #isListening = false;
+  readonly #channels = new Set<string>();
 
   constructor(client: Pg.PoolClient, { schema, idleTransactionMs }: StoreAddress) {
     this.client = client;
@@ -70,15 +70,15 @@ export class DatabaseSession {
   }
 
   get isListening(): boolean {
-    return this.#isListening;
+    return this.#channels.size > 0;
   }
 
   /** Subscribes to a channel, unless it has already. Behind a pooler it does nothing, because notifications would not arrive. */
   async listen({ channel, onNotified, onLost }: Listener): Promise<void> {
-    if (this.#isPooled || this.#isListening) return;
+    if (this.#isPooled || this.#channels.has(channel)) return;
     await this.query(`LISTEN ${channel}`);
-    this.#isListening = true;
-    this.client.on('notification', onNotified).once('end', onLost);
+    this.#channels.add(channel);
+    this.client.on('notification', (notification) => notification.channel === channel && onNotified()).once('end', onLost);
   }
 
   /** Detects a connection pooler, and applies the session settings if there is none. Call once, before the first statement. */

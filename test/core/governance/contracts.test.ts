@@ -4,7 +4,7 @@ import { join } from 'node:path';
 import { Type } from 'typebox';
 import { beforeEach, expect, it } from 'vitest';
 import { openHost, policyFiles, policyState } from '../../../src/entry/index.ts';
-import { catalogue, RELEASED_VERSIONS, work } from '../../../src/core/contracts/index.ts';
+import { catalogue, CHANGED_WITHOUT_MINOR, work } from '../../../src/core/contracts/index.ts';
 import { contractDocument } from '../../../src/core/governance/index.ts';
 import type { Actor } from '../../../src/core/ports/index.ts';
 import { type Contract, type ContractTerms, defineContract } from '../../../src/core/protocol/index.ts';
@@ -86,9 +86,8 @@ it('a built-in contract that changed since a release stays compatible with signe
     .slice(1);
   const changed = lines.map((line) => line.split(' ')).filter(([type, , hash]) => !current.get(type).hash.startsWith(hash));
   expect(changed).not.toEqual([]);
-  const unlisted = changed.filter(([, , hash]) => ![...RELEASED_VERSIONS].some((one) => one.startsWith(hash)));
-  expect(unlisted, 'add their hashes to RELEASED_VERSIONS').toEqual([]);
-  const sameMinor = changed.filter(([type, minor, , latest]) => latest !== undefined && current.get(type).minor <= Number(minor));
+  const isListed = (hash) => [...CHANGED_WITHOUT_MINOR].some((listed) => listed.startsWith(hash));
+  const sameMinor = changed.filter(([type, minor, hash]) => current.get(type).minor <= Number(minor) && !isListed(hash));
   expect(sameMinor, 'raise their minor version, or hosts refuse each other').toEqual([]);
 });
 

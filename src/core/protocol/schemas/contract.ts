@@ -41,11 +41,11 @@ export interface ContractTerms {
   readonly risk: 'open' | 'gated';
   /** The payload field by which messages are kept in order. Default: null. */
   readonly orderingKey: string | null;
-  /** The payload field that identifies duplicates if the sender gives no idempotency key. Default: `id`, which means the message's id and never a field of the payload. A source has `idempotencyField` for that. */
+  /** The payload field that identifies duplicates among emitted messages, and among sent ones without an idempotency key. Default: `id`, which means the message's id and never a field of the payload. A source has `idempotencyField` for that. */
   readonly idempotency: string;
   /** The shortest allowed time to live, in ms. Default: 1. */
   readonly ttlMin: Millis;
-  /** The longest allowed time to live, in ms. Default: 24 hours. */
+  /** The longest allowed time to live between hosts, in ms. It expires no queued message: `ttl` does. Default: 24 hours. */
   readonly ttlMax: Millis;
   /** Target median handling latency, in ms. Default: 1. */
   readonly p50: Millis;
@@ -103,6 +103,8 @@ export interface Contract<T = unknown, R = unknown, I = never, N extends string 
   readonly statePerUser?: true;
   /** Present if the idempotency keys of steps derive from the sender's id or key. */
   readonly stableKeys?: true;
+  /** @internal Present if the program has chosen `ttlMax`. */
+  readonly hasTtlMax?: true;
 }
 
 /** The type of a contract's data. */
@@ -222,8 +224,9 @@ export function defineContract(
   const type = short === null ? name : `app.${kind}.${short[1]}.${short[2] ?? 'v1'}`;
   const { result, encrypted, user, statePerUser, stableKeys, ...terms } = options;
   const data = createValidator<unknown>(type, schema);
+  const hasTtlMax = terms.ttlMax !== undefined;
   const resultValidator = result === undefined ? null : createValidator(`the result of ${type}`, result);
-  const contract = buildContract(type, data, resultValidator, terms, { encrypted, user, statePerUser, stableKeys });
+  const contract = buildContract(type, data, resultValidator, terms, { encrypted, user, statePerUser, stableKeys, hasTtlMax });
   if (user !== undefined) withUserField.set(`${type}/${user}`, contract);
   return contract;
 }
@@ -271,7 +274,10 @@ function buildContract<T, R, I>(
     user,
     statePerUser,
     stableKeys,
-  }: { readonly [K in 'encrypted' | 'user' | 'statePerUser' | 'stableKeys']?: ContractOptions[K] | undefined } = {},
+    hasTtlMax,
+  }: { readonly [K in 'encrypted' | 'user' | 'statePerUser' | 'stableKeys']?: ContractOptions[K] | undefined } & {
+    readonly hasTtlMax?: boolean;
+  } = {},
 ): Contract<T, R, I> {
   const terms = { ...DEFAULTS, ...Object.fromEntries(Object.entries<unknown>(given).filter(([, value]) => value !== undefined)) };
   if (terms.ttlMin > terms.ttlMax) {
@@ -311,6 +317,7 @@ function buildContract<T, R, I>(
     ...(user !== undefined && { user }),
     ...(statePerUser === true && { statePerUser }),
     ...(stableKeys === true && { stableKeys }),
+    ...(hasTtlMax === true && { hasTtlMax }),
   };
   return Object.freeze(Object.assign(new LazyHash(type, data.schema, terms), data, terms, named));
 }

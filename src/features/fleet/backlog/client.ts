@@ -4,20 +4,13 @@
  */
 import { ClosedError } from '../../../core/kernel/index.ts';
 import type { Receipt } from '../../flow/flow.ts';
-import { acceptPayload } from '../../flow/storage/payloads.ts';
-import { acceptSendOptions } from '../../flow/client/send-options.ts';
 import type { ConnectClusterOptions } from '../cluster/client.ts';
 import { readRecord } from '../cluster/node-record.ts';
 import { exchangeInHome, FleetConnection } from '../client/connection.ts';
 import type { SendRequest } from '../client/wire.ts';
-import { generateId } from './generated-id.ts';
+import type { KeyFields } from '../client/send-request.ts';
+import { type QueueInCluster, toQueuedMessage, withChosenId } from './queued-message.ts';
 import type { QueuedMessage } from './table.ts';
-
-/** What `send` of a client resolves with. */
-export interface ClientReceipt<R = unknown> extends Receipt<R> {
-  /** Present if the fleet was down and will receive the message when it starts. `id` is then the id that the client chose. */
-  readonly queued?: true;
-}
 
 export interface QueueingConnection {
   /**
@@ -27,12 +20,10 @@ export interface QueueingConnection {
   readonly connection: FleetConnection;
   /**
    * Sends a message. If the fleet is down, it queues the message when `mayQueue` is true, and otherwise waits for the fleet.
-   * `field` is the value of the contract's idempotency field in the data, and `user` the `userKey` of the message, if it has them.
    */
-  send(
-    request: SendRequest,
-    how: { readonly field?: unknown; readonly user?: string | undefined; readonly mayQueue: boolean },
-  ): Promise<ClientReceipt>;
+  send(request: SendRequest, how: KeyFields & { readonly mayQueue: boolean }): Promise<Receipt>;
+  /** Present with a `store` URL. */
+  readonly queue: QueueInCluster | undefined;
   close(): Promise<void>;
 }
 
@@ -68,34 +59,22 @@ export async function connectQueueing(address: FleetAddress, reconnectMs: number
   let lastAdd: Promise<unknown> = Promise.resolve();
   return {
     connection,
-    async send(original, { field, user, mayQueue }) {
-      const request = withChosenId(original, field, user);
-      const now = Date.now();
+    queue: nodes?.queue.bind(nodes),
+    async send(original, { mayQueue, ...fields }) {
+      const request = withChosenId(original, fields);
       if (!mayQueue) return connection.request(request);
-      const { op: _op, token: _token, afterBacklog: _after, delayMs, ...rest } = request;
-      // A delay becomes an absolute time, because it counts from now and not from when the fleet starts.
-      const message = delayMs ? { ...rest, at: now + delayMs } : rest;
-      const { type, data, key: _key, ...options } = message;
-      // Validate here, because a fleet that is down cannot reject the message.
-      acceptSendOptions(options, false);
-      acceptPayload(data, type);
+      const message = toQueuedMessage(request, fields);
       try {
         return await noRetryConnection.request(request);
       } catch (error) {
         if (!(error instanceof ClosedError)) throw error;
       }
       // Add messages one at a time, to keep their order.
-      const added = lastAdd.then(() => addToBacklog(user === undefined ? message : { ...message, user }));
+      const added = lastAdd.then(() => addToBacklog(message));
       lastAdd = added.catch(() => {});
       const id = message.id as Receipt['id'];
       return (await added) ? { id, queued: true } : { id, conflict: true };
     },
     close: async () => nodes?.close(),
   };
-}
-
-/** Gives the request a client-chosen id. `afterBacklog` makes the fleet accept all queued messages before this one. */
-function withChosenId(request: SendRequest, field: unknown, user: string | undefined): SendRequest & { readonly id: string } {
-  const { type, id, key } = request;
-  return { ...request, id: id ?? generateId({ type, key, field, user }), afterBacklog: true };
 }

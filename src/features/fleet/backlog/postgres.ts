@@ -2,11 +2,12 @@
  * Stores the backlog (messages sent while no node is up) of a cluster, in a table of its main database. The rows are encrypted if
  * the fleet is.
  */
-import { SkeinError } from '../../../core/kernel/index.ts';
+import { InvalidOptionError, SkeinError } from '../../../core/kernel/index.ts';
 import { retryDuringOutage, migrate } from '../../../runtime/postgres/index.ts';
 import { readRegions } from '../cluster/regions/registry.ts';
 import type { ClusterLink } from '../cluster/types.ts';
-import { Backlog, type QueuedMessage } from './table.ts';
+import type { PostgresClient } from '../../flow/transactions/types.ts';
+import { Backlog, type BacklogDatabase, type QueuedMessage } from './table.ts';
 
 const MIGRATIONS = [
   `CREATE TABLE skein.fleet_backlog (
@@ -21,15 +22,35 @@ type Link = Pick<ClusterLink, 'database' | 'fleet' | 'cipher'>;
 /**
  * Opens the backlog. Until `giveUp` is aborted, its methods retry during a database outage. Without `giveUp`, they fail at once.
  */
-export async function postgresBacklog(link: Link, giveUp: AbortSignal = AbortSignal.abort()): Promise<Backlog> {
+export function postgresBacklog(link: Link, giveUp: AbortSignal = AbortSignal.abort()): Promise<Backlog> {
+  return openBacklog(link, 'skein.fleet_backlog', (text, values) =>
+    retryDuringOutage(() => link.database.query(text, values), giveUp),
+  );
+}
+
+/** The backlog as the caller's transaction sees it. Throws if that is in another database. */
+async function backlogIn(link: Link, transaction: PostgresClient): Promise<Backlog> {
+  const { database, fleet } = link;
+  const query = async <Row>(text: string, values: readonly unknown[]): Promise<Row[]> =>
+    (await transaction.query(text, [...values])).rows as Row[];
+  const fleets = `"${database.schema}".cluster_fleet`;
+  // A query of a missing table would abort the transaction.
+  const hasTable = (await query('SELECT 1 WHERE to_regclass($1) IS NOT NULL', [fleets])).length > 0;
+  if (!hasTable || (await query(`SELECT 1 FROM ${fleets} WHERE id = $1`, [fleet.id])).length === 0) {
+    throw new InvalidOptionError(`send: "transaction" must be in the database of the fleet ${fleet.name}, at ${database.name}`);
+  }
+  return openBacklog(link, `"${database.schema}".fleet_backlog`, query);
+}
+
+async function openBacklog(link: Link, table: string, query: BacklogDatabase['query']): Promise<Backlog> {
   const { database, fleet } = link;
   await migrate(database, 'backlog', MIGRATIONS);
   const cipher = await link.cipher();
   return new Backlog(
     {
-      table: 'skein.fleet_backlog',
+      table,
       exists: () => true,
-      query: (text, values) => retryDuringOutage(() => database.query(text, values), giveUp),
+      query,
       seal: async (json) =>
         cipher === null ? json : ENCRYPTED_PREFIX + cipher.encryptBytes(Buffer.from(json)).toString('base64'),
       open: async (stored) =>
@@ -46,9 +67,15 @@ export async function postgresBacklog(link: Link, giveUp: AbortSignal = AbortSig
  * then not null). The client does not know which agent will receive the message, so it might put that region's data into the main
  * database.
  */
-export async function queueInCluster(link: Link, message: QueuedMessage): Promise<boolean> {
+export async function queueInCluster(link: Link, message: QueuedMessage, transaction?: PostgresClient): Promise<boolean> {
   const region = (await readRegions(link.database, link.fleet.name)).find(({ id }) => id !== null);
-  if (region === undefined) return (await postgresBacklog(link)).add(message);
+  if (region === undefined) return (await (transaction ? backlogIn(link, transaction) : postgresBacklog(link))).add(message);
+  if (transaction !== undefined) {
+    throw new SkeinError(
+      'unsupported',
+      `send: "transaction" cannot be used, because the region ${region.name} has its own database`,
+    );
+  }
   throw new SkeinError(
     'unsupported',
     `no node of the fleet ${link.fleet.name} answers, and nothing was queued: the data of its region ${region.name} must stay out of the main database. Send again once a node is up`,

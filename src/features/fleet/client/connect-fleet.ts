@@ -7,7 +7,7 @@ import { connectInHome } from './connection.ts';
 
 const RECONNECT_MS = 30_000;
 
-/** The options of `connectFleet`. Use `store` and `nats` to reach a cluster from a machine that runs none of its nodes. */
+/** The options of `connectFleet`. With `store`, it reaches a cluster from any machine: over `nats`, or else through the database. */
 export interface ConnectOptions extends Pick<ClusterOptions, 'store' | 'nats' | 'security'> {
   /** The fleet's state directory. Default: `SKEIN_HOME`, else the nearest `.skein` upwards. */
   readonly home?: string;
@@ -49,12 +49,10 @@ export async function connectFleet(options: ConnectOptions = {}): Promise<FleetC
     if (name === undefined) throw new InvalidOptionError('connectFleet: queueWhenDown requires name');
     const { connectQueueing } = await import('../backlog/client.ts');
     const queueing = await connectQueueing({ store, nats, security, fleet: name, home }, timeoutMs);
-    return createFleetClient(queueing.connection, home, queueing);
+    return createFleetClient(queueing.connection, home, queueing, queueing.queue);
   }
   if (store === undefined) return createFleetClient(await connectInHome(home, name, timeoutMs, timeoutMs), home);
   const { connectToNodes } = await import('../cluster/fleet-connection.ts');
-  return createFleetClient(
-    (await connectToNodes({ store, nats, security, fleet: name, home }, timeoutMs, timeoutMs)).connection,
-    home,
-  );
+  const { connection, queue } = await connectToNodes({ store, nats, security, fleet: name, home }, timeoutMs, timeoutMs);
+  return createFleetClient(connection, home, undefined, queue);
 }

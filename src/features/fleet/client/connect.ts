@@ -1,24 +1,16 @@
 /** A client for a fleet that runs in another process. */
 import { randomUUID } from 'node:crypto';
-import { checkArgument, checkOptions, copyJson, is, TimeoutError, TIMER_MS_MAX } from '../../../core/kernel/index.ts';
-import { aContract, type Contract, isContract } from '../../../core/protocol/index.ts';
+import { checkArgument, checkOptions, is, TimeoutError, TIMER_MS_MAX } from '../../../core/kernel/index.ts';
+import { type Contract, isContract } from '../../../core/protocol/index.ts';
 import { type FlowStatus, namedUser } from '../../flow/core/index.ts';
 import type { ApprovalRequest } from '../../flow/approvals/approval-store.ts';
 import type { MessageId, Receipt, ResultOptions, UserMethodName } from '../../flow/flow.ts';
 import { type MessageMethods, messageMethods } from '../../flow/client/message-methods.ts';
-import {
-  acceptSendOptions,
-  aMessageId,
-  type OnBehalf,
-  type SendOptions,
-  toSendOptions,
-  calledId,
-  warnOfConflict,
-} from '../../flow/client/send-options.ts';
-import { requireUser } from '../../flow/client/user-addresses.ts';
+import { aMessageId, type OnBehalf, type SendOptions, calledId, warnOfConflict } from '../../flow/client/send-options.ts';
 import { userView } from '../../flow/client/user-view.ts';
 import { encodeValue } from '../../flow/storage/values.ts';
-import type { ClientReceipt, QueueingConnection } from '../backlog/client.ts';
+import type { QueueingConnection } from '../backlog/client.ts';
+import { hasTransaction, type QueueInCluster, sendInTransaction } from '../backlog/queued-message.ts';
 import type { FleetConnection } from './connection.ts';
 import { type FlagControl, flagControl } from '../flags/control.ts';
 import { type MeshClient, meshFromTransport } from '../mesh/api.ts';
@@ -30,7 +22,7 @@ import { subscribe, type SubscribeOptions, type Subscriber } from '../subscripti
 import { remoteUsers, tokenMethods } from '../users/methods.ts';
 import type { UserTokenMethods } from '../users/token-types.ts';
 import type { UserMethods } from '../users/types.ts';
-import type { SendRequest } from './wire.ts';
+import { buildSendRequest, readKeyFields } from './send-request.ts';
 
 /** Talks to a running fleet. It holds no connection while it is idle, so it needs no closing and outlives a restart of the fleet. */
 export interface FleetClient extends FlagControl, MessageMethods, UserMethods, UserTokenMethods {
@@ -42,11 +34,7 @@ export interface FleetClient extends FlagControl, MessageMethods, UserMethods, U
    * Sends a message and resolves once it is durable. Repeating an idempotency `key` returns the id of the first message, and sets
    * `conflict` if the first message had different data.
    */
-  send<T, R, I = never>(
-    contract: Contract<T, R, I>,
-    data: NoInfer<T | I>,
-    key?: string | SendOptions,
-  ): Promise<Receipt<R> & { readonly queued?: true }>;
+  send<T, R, I = never>(contract: Contract<T, R, I>, data: NoInfer<T | I>, key?: string | SendOptions): Promise<Receipt<R>>;
   /**
    * Sends a request to the agent that offers the contract, and resolves with its result. While the fleet is down it waits, even
    * with `queueWhenDown`.
@@ -85,12 +73,13 @@ export function createMeshClient(connection: FleetConnection, gather: ChoosingGa
 
 /**
  * Builds the client API on a connection. Approvals are signed with the key in the state directory `home`. `queueing` is given for
- * `queueWhenDown`. Sends then go through it, so that it can store a message while the fleet is down.
+ * `queueWhenDown`. Sends then go through it, so that it can store a message while the fleet is down. `queue` is given for a cluster.
  */
 export function createFleetClient(
   connection: FleetConnection,
   home: string | null = null,
   queueing?: QueueingConnection,
+  queue?: QueueInCluster,
 ): FleetClient {
   const access = remoteAccess((request) => connection.request(request));
   const send = async (
@@ -98,24 +87,11 @@ export function createFleetClient(
     given: unknown,
     callOptions: string | SendOptions | undefined,
     mayQueue: boolean,
-  ): Promise<ClientReceipt> => {
-    checkArgument('send', 'contract', contract, aContract);
-    const { key, trace, options, isUserFixed } = acceptSendOptions(callOptions);
-    const { type } = contract;
-    const data = copyJson(given, contract.type);
-    const request: SendRequest = {
-      op: 'send',
-      type,
-      data,
-      key,
-      token: randomUUID(),
-      isUserFixed,
-      ...trace,
-      ...toSendOptions(options),
-    };
-    const receipt = await (queueing?.send(request, { ...readFields(contract, data, request), mayQueue }) ??
+  ): Promise<Receipt> => {
+    const request = buildSendRequest(contract, given, callOptions);
+    const receipt = await (queueing?.send(request, { ...readKeyFields(contract, request), mayQueue }) ??
       connection.request(request));
-    if (receipt.conflict === true) warnOfConflict(type, receipt.id);
+    if (receipt.conflict === true) warnOfConflict(contract.type, receipt.id);
     return receipt;
   };
   const client: FleetClient = {
@@ -129,7 +105,10 @@ export function createFleetClient(
     ...remoteUsers((request) => connection.request(request)),
     ...tokenMethods((request) => connection.request(request)),
     approvals: () => access.approvals(null),
-    send: (contract, data, callOptions) => send(contract, data, callOptions, true) as never,
+    send: (contract, data, callOptions) =>
+      (queue !== undefined && hasTransaction(callOptions)
+        ? sendInTransaction(contract, data, callOptions, queue)
+        : send(contract, data, callOptions, true)) as never,
     // A call is never queued (`mayQueue` is false), because its caller waits for the result anyway.
     call: async (contract, data, callOptions) => {
       const receipt = await send(contract, data, callOptions, false);
@@ -177,21 +156,4 @@ export function createFleetClient(
     },
   };
   return client;
-}
-
-/**
- * Returns the value of the contract's idempotency field and the message's user, if it has them. Also validates the data, because the fleet may be down
- * and unable to reject it.
- */
-function readFields(
-  contract: Contract,
-  data: unknown,
-  { user, isUserFixed }: SendRequest,
-): { readonly field: unknown; readonly user: string | undefined } {
-  const value = contract.parse(data) as Readonly<Record<string, unknown>>;
-  if (isUserFixed === true) requireUser(contract, value, user);
-  return {
-    field: contract.idempotency === 'id' ? undefined : value[contract.idempotency],
-    user: namedUser(contract, value) ?? user,
-  };
 }

@@ -1,15 +1,24 @@
 /**
  * Admits a starting node to its cluster by adding it to the roster, the table of nodes in PostgreSQL. A node is rejected if its
  * database cannot commit, its name is taken, its clock is skewed, or it and another node cannot talk over NATS.
+ * If neither has NATS, it is a *standby*: it waits, and takes over when the other has ended.
  */
 import { setTimeout as sleep } from 'node:timers/promises';
-import { SkeinError } from '../../../core/kernel/index.ts';
+import { ClosedError, SkeinError } from '../../../core/kernel/index.ts';
 import { type Database, missingPrivileges, trialCommit } from '../../../runtime/postgres/index.ts';
 import { forgetDeadNodes, isLive, type NodeEntry, readRoster, removeNode, type Roster, writeNode } from './roster.ts';
 import type { FleetSettings, NodeInfo } from './types.ts';
 
 const SKEW_MS_MAX = 5000;
 const POLL_MS = 100;
+const STANDBY_POLL_MS = 250;
+
+interface EntryOptions {
+  readonly mayStandBy: boolean;
+  readonly signal: AbortSignal | undefined;
+  readonly onWait: (detail: string) => void;
+  readonly onStandby: (detail: string) => void;
+}
 
 /** Throws if the database cannot store a commit. Other missing privileges are a warning, since the fleet may never need them. */
 export async function checkDatabase(database: Database, onWarning: (detail: string) => void): Promise<void> {
@@ -30,11 +39,13 @@ export async function enterRoster(
   fleet: FleetSettings,
   entry: NodeEntry,
   replaces: string | null,
-  onWait: (detail: string) => void,
+  { mayStandBy, signal, onWait, onStandby }: EntryOptions,
 ): Promise<void> {
   await forgetDeadNodes(database, fleet.name);
   const seenExpiries = new Map<string, number>();
-  for (; ; await sleep(POLL_MS)) {
+  let activeNode = '';
+  for (; ; await sleep(activeNode === '' ? POLL_MS : STANDBY_POLL_MS)) {
+    if (activeNode !== '' && signal?.aborted === true) throw new ClosedError(`the standby ${entry.name} was stopped`);
     const isAdmitted = await database.transaction(async (transaction) => {
       // The row lock serializes nodes that start at the same time.
       await transaction.query('SELECT 1 FROM skein.cluster_fleet WHERE name = $1 FOR UPDATE', [fleet.name]);
@@ -52,6 +63,13 @@ export async function enterRoster(
         return error === null ? [] : [{ other, error }];
       });
       for (const { other, error } of conflicts) {
+        if (mayStandBy && isStandbyFor(entry, other)) {
+          if (activeNode !== other.name) {
+            onStandby(`the node ${other.name} is up, and neither has NATS: waiting to take over from it`);
+          }
+          activeNode = other.name;
+          continue;
+        }
         // A later expiry than at the last poll means that the other node has renewed its lease, so it is alive.
         if (other.expiresAt > (seenExpiries.get(other.session) ?? Infinity)) throw error;
         if (seenExpiries.size === 0) {
@@ -63,6 +81,10 @@ export async function enterRoster(
     });
     if (isAdmitted) return;
   }
+}
+
+export function isStandbyFor(node: Pick<NodeEntry, 'name' | 'nats'>, other: NodeInfo): boolean {
+  return node.nats === 'none' && other.nats === 'none' && node.name !== other.name;
 }
 
 /** Returns the error that prevents `node` from running beside `other`, or null if there is none or `other` is not alive. */

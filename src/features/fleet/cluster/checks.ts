@@ -7,7 +7,7 @@ import { connectNats } from '../../../runtime/nats/client.ts';
 import type { Database } from '../../../runtime/postgres/index.ts';
 import { partitionCount } from '../names.ts';
 import { describePlacement, type Placement } from '../partition/placement.ts';
-import { clockProblem, conflictWith } from './admission.ts';
+import { clockProblem, conflictWith, isStandbyFor } from './admission.ts';
 import { describeHostRefusals } from './asker.ts';
 import { connectCluster, type ConnectClusterOptions, openDatabase } from './client.ts';
 import { readRecord } from './node-record.ts';
@@ -118,7 +118,7 @@ async function checkFleet(
     const ownSession = options.home === undefined ? undefined : readRecord(options.home, fleet.name)?.session;
     const node = { name: options.node, nats: hasNats === undefined ? 'none' : 'up' } as const;
     const conflict = live
-      .map((other) => (other.session === ownSession ? null : conflictWith(node, other)))
+      .map((other) => (other.session === ownSession || isStandbyFor(node, other) ? null : conflictWith(node, other)))
       .find((one) => one !== null);
     checks.push(check('node', conflict?.message ?? null, `no other node of ${fleet.name} is in the way of ${options.node}`));
   }

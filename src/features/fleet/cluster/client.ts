@@ -1,12 +1,14 @@
 /**
  * Connects a process that is not a node, such as the CLI, to a cluster. It opens the database at once, and connects to NATS only
- * when it first sends a request to a node that it cannot reach over a local socket.
+ * when it first sends a request to a node that it cannot reach over a local socket. Without NATS, requests go through the database.
  */
-import { SkeinError } from '../../../core/kernel/index.ts';
+import { errorMessage, SkeinError } from '../../../core/kernel/index.ts';
 import type { Database, DatabaseOptions, FleetStores } from '../../../runtime/postgres/index.ts';
 import { askSocket } from '../client/socket-request.ts';
 import { Asker, type EnvelopeTransport } from './asker.ts';
 import { readRecord, recordPath } from './node-record.ts';
+import { ClientMailbox } from './mailbox.ts';
+import { sendSealed } from './sealed-requests.ts';
 import { Messenger } from './messenger.ts';
 import type { RegionUrls } from './options.ts';
 import { RegionStores } from './regions/stores.ts';
@@ -16,7 +18,7 @@ import { openSeal } from './security/message-key.ts';
 import type { SecurityOptions } from './security/options.ts';
 import { openSecureDatabase, withNatsSecurity } from './security/transport.ts';
 import { findStoredFleet } from './settings.ts';
-import type { ClusterAddress, ClusterLink } from './types.ts';
+import type { ClusterAddress, ClusterLink, MessageSeal } from './types.ts';
 
 const SOCKET_MS = 60_000;
 
@@ -45,6 +47,9 @@ export async function connectCluster(options: ConnectClusterOptions): Promise<Cl
     const cipher = (): Promise<Keyring | null> => Keyring.open(database, fleet.name, security.keySource);
     let connecting: Promise<Messenger> | null = null;
     let messenger: Messenger | null = null;
+    const mailbox = new ClientMailbox(database);
+    let seal: MessageSeal | undefined;
+    let sealing: Promise<MessageSeal> | null = null;
     // If the target node runs in `home`, use its command socket. The node's record in that directory names its process
     // (`session`). Otherwise connect to NATS, where `openSeal` provides the key that encrypts requests.
     const transport: EnvelopeTransport = async (node, envelope, signal) => {
@@ -52,6 +57,18 @@ export async function connectCluster(options: ConnectClusterOptions): Promise<Cl
         const reply = await askSocket(recordPath(home, fleet.name), 'envelope', JSON.parse(envelope), SOCKET_MS);
         return typeof reply !== 'string' && reply.ok ? JSON.stringify(reply['answer']) : null;
       }
+      if (node.hasMailbox === true && (nats === undefined || node.nats === 'none')) {
+        try {
+          seal ??= await (sealing ??= cipher()
+            .then((keyring) => openSeal(database, fleet.name, keyring))
+            .finally(() => (sealing = null)));
+          return await sendSealed(mailbox, seal, node, envelope, signal);
+        } catch (error) {
+          const isTemporary = error instanceof SkeinError && (error.retryable || error.code === 'unreachable');
+          throw isTemporary ? error : noRoute(errorMessage(error));
+        }
+      }
+      // A node of Skein 0.6.0 or earlier has no mailbox.
       if (node.nats === 'none') {
         throw noRoute(
           `the node ${node.name} runs without NATS: run this in its home on ${node.machine}, or start it with --nats`,

@@ -6,6 +6,8 @@ import { randomInt } from 'node:crypto';
 import { setTimeout as sleep } from 'node:timers/promises';
 import { SkeinError } from '../../../core/kernel/index.ts';
 import { queueInCluster } from '../backlog/postgres.ts';
+import type { PostgresClient } from '../../flow/transactions/types.ts';
+import type { QueueInCluster } from '../backlog/queued-message.ts';
 import type { QueuedMessage } from '../backlog/table.ts';
 import { FleetConnection } from '../client/connection.ts';
 import { decodeError, type FleetAnswer, type FleetRequest, type FleetSummary } from '../client/wire.ts';
@@ -26,7 +28,7 @@ export async function connectToNodes(
   options: ConnectClusterOptions,
   waitMs: number,
   reconnectMs: number,
-): Promise<{ readonly connection: FleetConnection; close(): Promise<void> }> {
+): Promise<{ readonly connection: FleetConnection; readonly queue: QueueInCluster; close(): Promise<void> }> {
   const nodes = new AnyNode(options);
   try {
     for (const started = Date.now(); ; await sleep(RETRY_MS)) {
@@ -34,7 +36,7 @@ export async function connectToNodes(
       if (typeof answer !== 'string' && 'error' in answer) throw decodeError(answer.error);
       if (typeof answer !== 'string' && 'value' in answer) {
         const connection = new FleetConnection(answer.value as FleetSummary, (request) => nodes.exchange(request), reconnectMs);
-        return { connection, close: () => nodes.close() };
+        return { connection, queue: nodes.queue.bind(nodes), close: () => nodes.close() };
       }
       // A node that has just died is still listed as up. So if any node was listed, keep trying for at least `reconnectMs`, since
       // another node may answer.
@@ -96,9 +98,9 @@ export class AnyNode {
   }
 
   /** Queues a message in PostgreSQL, where the fleet picks it up once it is running again. It needs no node. */
-  async queue(message: QueuedMessage): Promise<boolean> {
+  async queue(message: QueuedMessage, transaction?: PostgresClient): Promise<boolean> {
     try {
-      return await queueInCluster(await this.#acquire(), message);
+      return await queueInCluster(await this.#acquire(), message, transaction);
     } catch (error) {
       if (!(error instanceof SkeinError && error.code === 'not-running')) throw error;
       // Nothing can be queued before the fleet's first start, which determines whether it is encrypted and where its data may be

@@ -15,6 +15,8 @@ import { socketRequest } from '../client/socket-request.ts';
 import { checkDatabase, enterRoster } from './admission.ts';
 import { openDatabase } from './client.ts';
 import { readRecord, recordPath, touchRecord, writeRecord } from './node-record.ts';
+import { NodeMailbox } from './mailbox.ts';
+import { serveSealed } from './sealed-requests.ts';
 import { Messenger } from './messenger.ts';
 import { initialNodeEntry, Node } from './node.ts';
 import type { ClusterEvent, ClusterOptions } from './options.ts';
@@ -35,6 +37,8 @@ export interface JoinOptions extends ClusterOptions {
   /** The message fields that the fleet's contracts mark as `encrypted`, that is, to be encrypted at rest. */
   readonly encryptedFields?: readonly string[];
   readonly onEvent?: ((event: ClusterEvent) => void) | undefined;
+  /** Ends the wait of a standby. */
+  readonly signal?: AbortSignal;
   /** Called if the node cannot continue and must be closed. */
   readonly onFailed?: (error: Error) => void;
 }
@@ -77,13 +81,15 @@ export async function joinCluster(options: JoinOptions): Promise<Node> {
     const { seal, cipher, spiffeId } = admission;
     const messenger =
       nats === undefined ? null : closeLater(await Messenger.connect(withNatsSecurity(nats, security), fleet, seal));
-    await messenger?.serve(session, async (envelope) => node?.receive(envelope) ?? 'null');
+    const answer = async (envelope: string): Promise<string> => node?.receive(envelope) ?? 'null';
+    await messenger?.serve(session, answer);
     if (messenger?.problem != null) throw new SkeinError('unreachable', messenger.problem);
     const queryMs = Math.max(RENEWAL_MS_MIN, fleet.leaseMs / 3);
     // The node renews its lease over a dedicated connection, so that commits cannot delay the renewal.
     const heartbeatDatabase = closeLater(
       await openDatabase(store, security, { connections: 1, queryMs, onConnectionLimit: warn }),
     );
+    const mailbox = closeLater(new NodeMailbox(database, heartbeatDatabase));
     const parts = {
       name,
       session,
@@ -96,9 +102,16 @@ export async function joinCluster(options: JoinOptions): Promise<Node> {
       cipher,
       spiffeId,
     };
-    await enterRoster(database, fleet, initialNodeEntry(parts), previousRecord?.session ?? null, (detail) =>
-      onEvent({ kind: 'cluster', change: 'notice', level: 'info', node: name, detail }),
-    );
+    await enterRoster(database, fleet, initialNodeEntry(parts), previousRecord?.session ?? null, {
+      mayStandBy: options.standby !== false,
+      signal: options.signal,
+      onWait: (detail) => onEvent({ kind: 'cluster', change: 'notice', level: 'info', node: name, detail }),
+      onStandby(detail) {
+        if (options.onEvent === undefined) process.emitWarning(detail, 'SkeinWarning');
+        onEvent({ kind: 'cluster', change: 'waiting', level: 'info', node: name, detail });
+      },
+    });
+    await serveSealed(mailbox, seal, session, answer);
     node = new Node({ ...parts, onEvent, onFailed, disconnect }, await readRoster(database, fleet.name));
     writeRecord(home, {
       fleet: fleet.name,

@@ -2,15 +2,11 @@
  * Carries requests and one-way messages (posts) between the processes of a cluster over NATS. Every message is sealed, that is,
  * encrypted and authenticated. A process is addressed by its `session`, the id of that process's lifetime.
  */
-import { randomUUID } from 'node:crypto';
-import { errorMessage, SkeinError } from '../../../core/kernel/index.ts';
 import type { NatsPlace } from '../../../core/ports/index.ts';
 import { connectNats } from '../../../runtime/nats/client.ts';
 import { NatsRequests } from '../../../runtime/nats/requests.ts';
+import { decodeUtf8, sendSealed, serveSealed } from './sealed-requests.ts';
 import type { FleetSettings, MessageSeal, NodeInfo } from './types.ts';
-
-const ANSWERED = 0;
-const REFUSED = 1; // the first byte of an answer
 
 export class Messenger {
   /** The NATS servers' addresses, without credentials. */
@@ -46,29 +42,11 @@ export class Messenger {
   }
 
   serve(session: string, answer: (request: string) => Promise<string>): Promise<void> {
-    return this.#requests.serve(session, async (sealed, id) => {
-      try {
-        const request = await this.#seal.open(sealed, `request ${session} ${id}`);
-        const text = await answer(decodeUtf8(request));
-        return Buffer.concat([Uint8Array.of(ANSWERED), await this.#seal.seal(Buffer.from(text), `answer ${session} ${id}`)]);
-      } catch (error) {
-        return Buffer.concat([Uint8Array.of(REFUSED), Buffer.from(errorMessage(error))]);
-      }
-    });
+    return serveSealed(this.#requests, this.#seal, session, answer);
   }
 
-  /**
-   * Sends a request and returns the reply. Returns null if the node is not connected or `signal` is aborted. Throws if either
-   * side rejects the other's message.
-   */
-  async send({ name, session }: NodeInfo, request: string, signal: AbortSignal): Promise<string | null> {
-    const id = randomUUID();
-    const sealed = await this.#seal.seal(Buffer.from(request), `request ${session} ${id}`);
-    const answer = await this.#requests.request(session, id, sealed, signal);
-    if (answer === null) return null;
-    const body = answer.subarray(1);
-    if (answer[0] !== ANSWERED) throw new SkeinError('unreachable', `the node ${name} refused the request: ${decodeUtf8(body)}`);
-    return decodeUtf8(await this.#seal.open(body, `answer ${session} ${id}`));
+  send(node: NodeInfo, request: string, signal: AbortSignal): Promise<string | null> {
+    return sendSealed(this.#requests, this.#seal, node, request, signal);
   }
 
   /** Subscribes to one-way messages. `onMessage` must not throw. A message that fails authentication is dropped. */
@@ -91,10 +69,6 @@ export class Messenger {
     await this.#posting;
     return this.#requests.close();
   }
-}
-
-function decodeUtf8({ buffer, byteOffset, length }: Uint8Array): string {
-  return Buffer.from(buffer, byteOffset, length).toString();
 }
 
 function ignore(): void {}

@@ -395,6 +395,7 @@ export function initialNodeEntry(
     nats,
     // Tells other nodes that this release supports partitions that are added after the fleet was created.
     seesAddedPartitions: true,
+    hasMailbox: true,
     features: FEATURES,
     accepts: [],
     refuses: {},

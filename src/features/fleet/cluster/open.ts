@@ -12,9 +12,12 @@
 import { dirname } from 'node:path';
 import { SkeinError } from '../../../core/kernel/index.ts';
 import { formatPrometheus } from '../../../runtime/embedded/index.ts';
+import { requireInputContract } from '../../flow/client/client.ts';
+import type { Flow } from '../../flow/index.ts';
 import type { BackendContext, FleetBackend, StartedFleet } from '../backend.ts';
 import { fileBacklog } from '../backlog/file.ts';
-import { postgresBacklog } from '../backlog/postgres.ts';
+import { postgresBacklog, queueInCluster } from '../backlog/postgres.ts';
+import { hasTransaction, type QueueInCluster, sendInTransaction } from '../backlog/queued-message.ts';
 import { serveBacklog, type ServedBacklog } from '../backlog/serve.ts';
 import type { Backlog } from '../backlog/table.ts';
 import { CommandServer } from '../client/command-server.ts';
@@ -191,6 +194,7 @@ async function startNode(
     answerToken,
     methods: {
       ...flow,
+      send: withTransactions(context, flow.send),
       ...backlog.methods,
       ...applicationMethods(users.methods, backlog.methods),
       ...tokenMethods(answerToken),
@@ -211,6 +215,17 @@ async function startNode(
       return { unfinished: await node.drain(timeoutMs) };
     },
   };
+}
+
+/** Adds the option `transaction` to the fleet's `send`. */
+function withTransactions({ definition, node }: NodeContext, send: Flow['send']): Flow['send'] {
+  const inputs = new Map([...definition.inputs, ...definition.offers].map((input) => [input.type, input]));
+  const queue: QueueInCluster = (message, transaction) => {
+    requireInputContract(inputs, message.type).parse(message.data);
+    return queueInCluster(node, message, transaction);
+  };
+  return (contract, data, options) =>
+    hasTransaction(options) ? (sendInTransaction(contract, data, options, queue) as never) : send(contract, data, options);
 }
 
 async function startServices(context: NodeContext, calls: Promise<Partitions['calls']>): Promise<NodeServices> {

@@ -49,6 +49,8 @@ export interface NodeInfo {
   readonly nats: 'none' | 'up' | 'down';
   /** Present while it runs a sector coordinator, the part of the mesh that manages the node's members. */
   readonly isSector?: true;
+  /** Present if it answers requests through PostgreSQL. Absent on a node of Skein 0.6.0. */
+  readonly hasMailbox?: true;
   /** Whether it supports partitions that were added after the fleet was created. Absent on a node of Skein 0.2.0. */
   readonly seesAddedPartitions?: true;
   /**

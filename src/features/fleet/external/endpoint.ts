@@ -126,5 +126,5 @@ export async function responseError(url: URL, { response, body }: BufferedRespon
   if (status < 500 && !RETRYABLE.has(status)) return new NonRetryableError(text);
   const waitMs = retryAfterMs(Object.fromEntries(headers));
   if (waitMs !== null) await sleep(Math.min(waitMs, RETRY_AFTER_MS_MAX), undefined, { signal });
-  return new Error(text);
+  return Object.assign(new Error(text), { status });
 }

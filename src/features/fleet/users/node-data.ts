@@ -9,6 +9,7 @@ import { userHash, userKey } from '../../../core/protocol/user-key.ts';
 import { PolicyFiles } from '../../../runtime/embedded/policy/files.ts';
 import type { AnswerTo, QuestionOf } from '../../../core/kernel/index.ts';
 import { dispatchRequest } from '../../../platform/ask.ts';
+import { eraseTransactions } from '../../flow/transactions/transaction-table.ts';
 import type { Memory } from '../../memory/client/client.ts';
 import { MemoryRefused } from '../../memory/errors.ts';
 import type { Amendment } from '../../memory/index.ts';
@@ -122,7 +123,11 @@ async function erase(node: NodeData, subject: Subject): Promise<NodeErased> {
         ),
         ...sameText.map((id) => `the common memory ${id} repeats one of theirs: skein memory forget ${id}`),
       ])
-      .concat(removeLeftovers(home), await eraseShardCalls(node, subject.user)),
+      .concat(
+        removeLeftovers(home),
+        await eraseShardCalls(node, subject.user),
+        await eraseTransactions(node.fleet, subject.user),
+      ),
   };
 }
 

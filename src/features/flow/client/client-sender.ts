@@ -24,7 +24,7 @@ import { ADDRESSED_PREFIX, namesUsers } from '../core/plan.ts';
 import { receiptAnswer, isReceiptForOther } from '../core/receipt.ts';
 import type { Receipt } from '../flow.ts';
 import type { Input } from './input.ts';
-import type { MessageAccess } from './message-access.ts';
+import type { MessageAccess, MessagePart } from './message-access.ts';
 import { readParts } from './message-parts.ts';
 import { staysInline, storePayload } from '../storage/payloads.ts';
 import type { FlowPort } from '../port.ts';
@@ -187,7 +187,7 @@ export class ClientSender {
     const { id, idempotencyKey, parts } = choose(stored);
     const sendOptions = { id, idempotencyKey, causation, traceparent, subject, session: personSession(input.person) };
     const checksum = parts?.find((part) => part.checksum !== undefined)?.checksum;
-    if (checksum !== undefined) return isReceiptForOther(`${id} ${checksum}`, type, stored) ? { id, conflict: true } : { id };
+    if (checksum !== undefined) return this.#repeatReceipt(id, isReceiptForOther(`${id} ${checksum}`, type, stored));
     if (this.#isStopping) throw closingError();
 
     const say = (): Promise<unknown> => {
@@ -214,8 +214,19 @@ export class ClientSender {
     if (typeof answer !== 'string') return { id };
     const firstId = receiptAnswer(answer) as Id;
     // A new message cannot conflict. With a chosen id, a duplicate has the same id as the first message, so the checksum decides.
-    if ((firstId === id && parts === null) || !isReceiptForOther(answer, type, stored)) return { id: firstId };
-    return { id: firstId, conflict: true };
+    if (firstId === id && parts === null) return { id };
+    const isConflict = isReceiptForOther(answer, type, stored);
+    const isNew = firstId === id && !isConflict && parts?.length === 0;
+    return isNew ? { id } : this.#repeatReceipt(firstId, isConflict);
+  }
+
+  /** The receipt for a message that repeats the id or key of the message `id`. */
+  async #repeatReceipt(id: Id, isConflict: boolean): Promise<Receipt> {
+    // A part in another partition needs that partition only if it has failed, and may have been retried there.
+    const hasFailed = (parts: readonly MessagePart[]): boolean => parts.some(({ state }) => state === 'failed');
+    const { cluster } = this.#place;
+    const isFailed = hasFailed(await readParts(this.#port, id)) && (cluster === undefined || hasFailed(await cluster.parts(id)));
+    return { id, ...(isConflict && { conflict: true }), ...(isFailed && { state: 'failed' }) };
   }
 
   #optionsWithWorkId(contract: Contract, input: Input): Input['options'] {

@@ -10,6 +10,7 @@ import {
   is,
   type OptionRule,
   type OptionRules,
+  parseDuration,
   sha256Hex,
   SkeinError,
 } from '../../../core/kernel/index.ts';
@@ -20,13 +21,24 @@ import { userHash } from '../../../core/protocol/user-key.ts';
 import { type MessageMetadata, pickMetadata } from '../../../core/structures/message-metadata.ts';
 import { type AttributeChanges, changeAttributes, someAttributes } from './attributes.ts';
 import { type InputOptions, encodeInputOptions, type Origin } from '../core/input-options.ts';
+import type { Duration } from '../definition/duration.ts';
+import type { PostgresClient } from '../transactions/types.ts';
 
 const ID_CHARS_MAX = 200;
 const PRIORITY_MAX = 1_000_000;
 const DELAY_MS_MAX = 1e13; // three centuries
 
+/** The options of `ctx.emit`. */
+export interface EmitOptions {
+  /**
+   * A message that has not started this long after it was sent becomes a dead letter with the reason `expired`. It is in
+   * milliseconds or a duration such as `'5m'`, and includes any delay. Default: no limit.
+   */
+  readonly ttl?: number | Duration | undefined;
+}
+
 /** When and how urgently a message is handled, and what it can be found by. */
-export interface DeliveryOptions extends Omit<MessageMetadata, 'attributes'> {
+export interface DeliveryOptions extends EmitOptions, Omit<MessageMetadata, 'attributes'> {
   /**
    * Values by which `find` selects the message, such as `{ customer: 'acme' }`. Together with the id, they may have about 950
    * characters as JSON. Default: none.
@@ -62,6 +74,13 @@ export interface SendOptions extends DeliveryOptions {
   readonly traceparent?: string | undefined;
   /** The W3C `tracestate` that came with `traceparent`. */
   readonly tracestate?: string | undefined;
+  /**
+   * For `send` to a fleet in PostgreSQL: a `pg` client with an open transaction in the fleet's database. The message is sent if
+   * and only if that transaction commits.
+   */
+  readonly transaction?: PostgresClient | undefined;
+  /** @internal In place of `ttl`, for a message from the backlog: milliseconds since the epoch. */
+  readonly expiresAt?: number | undefined;
   /** @internal The person on whose behalf the message is sent, for the ledger. */
   readonly person?: string | undefined;
   /** @internal The `userKey` of the message, unless its data names a user. */
@@ -92,7 +111,14 @@ export const aMessageId: OptionRule = is.rule(
   (value) => typeof value === 'string' && value !== '' && value.length <= ID_CHARS_MAX && value.isWellFormed(),
 );
 
+const EMIT_RULES: OptionRules<EmitOptions> = {
+  ttl: is.rule("a positive number of milliseconds, or a duration such as '30s'", (value) => {
+    const ms = typeof value === 'string' ? parseDuration(value) : value;
+    return typeof ms === 'number' && ms > 0 && ms <= DELAY_MS_MAX;
+  }),
+};
 const START_RULES: OptionRules<DeliveryOptions> = {
+  ...EMIT_RULES,
   attributes: someAttributes,
   delayMs: is.number(0, DELAY_MS_MAX),
   at: is.rule('a valid Date, or milliseconds since the epoch', (value) => {
@@ -121,6 +147,9 @@ const RULES = {
   ),
   workId: is.matching(/^[\da-f]{32}$/, 'a work id'),
   onConflict: is.oneOf('throw', 'first'),
+  expiresAt: is.number(0),
+  // The methods that support it take it out first.
+  transaction: () => '"transaction" works only with send, and only for a fleet that is opened or connected with "store"',
 };
 
 export const DELIVERY_NAMES = Object.keys(START_RULES) as readonly (keyof DeliveryOptions)[];
@@ -154,6 +183,17 @@ export function acceptSendOptions(given: string | SendOptions | undefined, isTra
   return { key, trace, isUserFixed, options: isObject ? inputOptions('send', given) : undefined };
 }
 
+/** A number in place of the options is ignored, because `forEach` passes the array index. */
+export function acceptEmitOptions(given: EmitOptions | undefined): Pick<InputOptions, 'ttl'> {
+  if (given === undefined || typeof given === 'number') return {};
+  checkOptions<EmitOptions>('emit', given, EMIT_RULES);
+  return given.ttl === undefined ? {} : { ttl: ttlMs(given.ttl) };
+}
+
+function ttlMs(ttl: number | Duration): number {
+  return Math.ceil(typeof ttl === 'string' ? parseDuration(ttl)! : ttl);
+}
+
 export function acceptDeliveryOptions(given: DeliveryOptions = {}): InputOptions {
   checkOptions<DeliveryOptions>('start', given, START_RULES);
   return inputOptions('start', given) ?? {};
@@ -174,7 +214,7 @@ export function deriveMessageId(name: string, partition = 0, user?: string): Id 
 }
 
 function inputOptions(owner: string, given: SendOptions): InputOptions | undefined {
-  const { id, attributes, delayMs, at, priority, user, origin } = given;
+  const { id, attributes, delayMs, at, priority, ttl, expiresAt, user, origin } = given;
   if (delayMs !== undefined && at !== undefined) throw new InvalidOptionError(`${owner}: pass either "delayMs" or "at"`);
   const fields = Object.entries({
     name: id,
@@ -183,6 +223,8 @@ function inputOptions(owner: string, given: SendOptions): InputOptions | undefin
     delayMs: delayMs && Math.ceil(delayMs),
     at: at === undefined ? at : Math.ceil(Number(at)),
     priority: priority === 0 ? undefined : priority,
+    ttl: ttl === undefined ? ttl : ttlMs(ttl),
+    expiresAt,
     user,
     origin,
   } satisfies Record<Exclude<keyof DeliveryOptions, keyof MessageMetadata>, unknown> & Record<string, unknown>).filter(

@@ -41,10 +41,12 @@ import { type Release, RELEASE_TABLE } from './canary.ts';
 import { COMPENSATING_TABLE } from './handlers/cancellation.ts';
 import { type Advance, AdvanceIntent } from './canary-releases.ts';
 import { COLD_COUNT_TABLE, type ColdRetained, PARENT_READ, RECALL_READ } from './retention/cold-retained.ts';
+import { EMITTED_KEY_TABLE, KEY_READ, KEY_SWEEP } from './emitted-keys.ts';
+import { TTL_TIMER } from './limits/deadlines.ts';
 import { Erasure, ERASURE_READ } from './retention/erasure.ts';
 import { EVENT_TABLE } from './reports/events.ts';
 import { EXPIRE_READ, Expiry } from './retention/expiry.ts';
-import { decodeInputOptions } from './input-options.ts';
+import { decodeInputOptions, type InputOptions } from './input-options.ts';
 import { type Item, ITEM_TABLE, decodeMessageRecord, PAYLOAD_TABLE } from './items.ts';
 import { KEY_TABLES, KEY_TIMER } from './limits/key-limits.ts';
 import { RESULT_READ } from './handlers/message-requests.ts';
@@ -67,7 +69,7 @@ import { linkToUser, traceCall, USER_TABLE } from './retention/user-index.ts';
 import { ATTRIBUTE_TABLE, CHUNK_TABLE, type ExpiredView, VIEW_TABLE } from './reports/views.ts';
 import { CALLBACK_PREFIX, SIGNAL_TABLE, WAIT_TABLE } from './handlers/waits.ts';
 import { type FlowActorOptions, Workload } from './workload.ts';
-import { namedUser, userFromSession, pickUser, pickWorkId, withUser, workIdFromSession } from './users.ts';
+import { namedUser, userFromSession, pickUser, pickWorkId, ttlFromSession, withUser, workIdFromSession } from './users.ts';
 import type { ColdEffects } from './tables.ts';
 
 /** Has a record if the flow was stopped while handlers were running, so that the next load does not count that as a crash. */
@@ -92,6 +94,7 @@ const COLD_TABLES = [
   USER_SPENDING_TABLE,
   COLD_RETAINED_TABLE,
   COLD_KEY_TABLE,
+  EMITTED_KEY_TABLE,
 ];
 /** Only the flow's own process may send these. */
 const COMMANDS: readonly Contract[] = [
@@ -243,6 +246,7 @@ export class FlowActor implements ColdActor<QuestionOf<FlowQueries>, AnswerTo<Fl
       wasClosed,
     );
     work.restore(items, now, out);
+    work.emittedKeys.loaded(now, out);
     work.requests.restore(items, out);
     for (const item of items) runs.accounting.reserveForCalls(item, out);
     runs.accounting.reservations.loaded((key) => work.items.get(key)?.record.running === true, out);
@@ -289,7 +293,9 @@ export class FlowActor implements ColdActor<QuestionOf<FlowQueries>, AnswerTo<Fl
       pending: ({ id }) => [...items.causedBy(id)].some(({ record }) => record.resultId === id),
       signals: ({ id }) => this.#work.waits.describe(id),
       parts: ({ id }) => openParts(this.#work, this.#runs.accounting, id),
-      'takes-signal': ({ id }) => partition?.spans.isBranch(id) !== true && this.#work.waits.isOpen(id),
+      'takes-signal': ({ id }) =>
+        partition?.spans.isBranch(id) !== true &&
+        (this.#work.waits.isOpen(id) || this.#work.recovery.retained.hasDeadLetterFor(id)),
       transfers: ({ to, after }) => partition!.streams.batch(to, after),
       congested: () => this.#work.congested,
       streams: () => partition!.streams.totals,
@@ -351,6 +357,9 @@ export class FlowActor implements ColdActor<QuestionOf<FlowQueries>, AnswerTo<Fl
     if (timer === EXPIRY) return work.archive.sweep(now, out);
     if (timer === TRIM) return work.archive.trimReleased(now, out);
     if (timer.startsWith(SPAN_TIMER)) return work.partition!.spans.fire(timer);
+    if (timer === KEY_SWEEP) return work.emittedKeys.startSweep(out);
+    const expiring = timer.startsWith(TTL_TIMER) ? work.items.get(timer.slice(TTL_TIMER.length)) : undefined;
+    if (expiring !== undefined) return void work.deadlines.expireIfOverdue(expiring, context, out);
     const retried = work.items.get(timer);
     if (retried?.record.delayed !== undefined) return work.delays.fire(retried, context, out);
     if (retried !== undefined) return work.requeue(retried);
@@ -375,6 +384,8 @@ export class FlowActor implements ColdActor<QuestionOf<FlowQueries>, AnswerTo<Fl
     if (key.startsWith(RESULT_READ)) return work.requests.read(input, out);
     if (key.startsWith(RELEASE_READ)) return work.archive.released(records, context.now, out);
     if (key.startsWith(RECALL_READ)) return work.coldRetained.recall(input, out);
+    if (key.startsWith(KEY_READ)) return this.#checkKey(input, context, out);
+    if (key === KEY_SWEEP) return work.emittedKeys.sweep(input, context.now, out);
     if (key === EXPIRY) return this.#expireResults(records, context.now, out);
     if (key === PARENT_READ) {
       work.coldRetained.learnParents(input);
@@ -384,11 +395,20 @@ export class FlowActor implements ColdActor<QuestionOf<FlowQueries>, AnswerTo<Fl
     if (item === undefined) return; // cancelled meanwhile
     assert(records.length === 1, `the message of ${key} is missing from the store`);
     item.message = decodeMessageRecord(records[0]!.value);
+    if (work.deadlines.expireIfOverdue(item, context, out)) return;
     const { refusal, unsent, running } = item.record;
     if (unsent === true) work.delegate(item, out);
     else if (refusal !== undefined) work.recovery.failPermanently(item, refusal, context, out);
     // The read was for starting the handler. Do that only if the item still holds its concurrency slot.
     else if (!running && work.queueFor(item).isRunning(key)) this.#runs.start(item, context, out);
+  }
+
+  #checkKey(input: RecordsInput, context: Context, out: ColdEffects): void {
+    const work = this.#work;
+    const item = work.emittedKeys.check(input, context, out);
+    if (item === undefined) return;
+    if (item.record.delayed !== undefined) work.delays.fire(item, context, out);
+    else if (work.queueFor(item).isRunning(item.key)) this.#runs.start(item, context, out);
   }
 
   /** The result of a message that a handler started is kept while that handler, its `parent`, may continue. */
@@ -439,6 +459,8 @@ export class FlowActor implements ColdActor<QuestionOf<FlowQueries>, AnswerTo<Fl
       const outcome = this.#signal(id, name, value as Json, out);
       if (outcome === 'taken') {
         out.audit({ kind: 'decision', body: { message: id, signal: name, ...(by === undefined ? {} : { by }) } });
+      } else {
+        out.releaseKey?.();
       }
       out.answer(envelope.idempotencyKey === envelope.id ? outcome : makeReceipt(outcome, name, value as Json));
     } else if (type === flow.CancelIntent.type) {
@@ -500,21 +522,23 @@ export class FlowActor implements ColdActor<QuestionOf<FlowQueries>, AnswerTo<Fl
     // Reject a message from outside unless its contract is an input of the flow. Also reject a wrapped gated message, which must
     // arrive under its own contract to pass the policy gate.
     if (isWrapped ? contract === undefined || contract.risk === 'gated' : contract === undefined && !isFromFlowActor) {
-      return out.answer({
-        refused: `${type} is not an input of this flow${contract === undefined ? '' : ' unless it passes the policy gate'}`,
-      });
+      return refuse(
+        `${type} is not an input of this flow${contract === undefined ? '' : ' unless it passes the policy gate'}`,
+        out,
+      );
     }
     if (isWrapped && !contract!.check(data)) {
-      return out.answer({ refused: `${type} violates its contract: ${contract!.explain(data).join('; ')}` });
+      return refuse(`${type} violates its contract: ${contract!.explain(data).join('; ')}`, out);
     }
 
     // For an input from the flow's own process, `subject` carries the send options. It may instead name the only receiver.
-    const options = envelope.source === address ? decodeInputOptions(subject) : undefined;
+    const options: InputOptions | undefined =
+      envelope.source === address ? decodeInputOptions(subject) : isFromFlowActor ? ttlFromSession(envelope) : undefined;
     const to = subject.startsWith(ADDRESSED_PREFIX) ? subject.slice(ADDRESSED_PREFIX.length) : options?.to;
     const offerers = work.offerers.get(type);
-    if (to !== undefined && offerers?.includes(to) !== true) return out.answer({ refused: `no agent ${to} offers ${type}` });
+    if (to !== undefined && offerers?.includes(to) !== true) return refuse(`no agent ${to} offers ${type}`, out);
     const ambiguity = isFromFlowActor || to !== undefined ? null : findAmbiguity(type, offerers);
-    if (ambiguity !== null) return out.answer({ refused: ambiguity });
+    if (ambiguity !== null) return refuse(ambiguity, out);
 
     const digest = isFromFlowActor ? null : idempotencyKeyDigest(contract!, envelope);
     const first = digest === null ? undefined : work.items.withInputKey(digest);
@@ -561,6 +585,11 @@ export class FlowActor implements ColdActor<QuestionOf<FlowQueries>, AnswerTo<Fl
       out,
     );
   }
+}
+
+function refuse(refused: string, out: ColdEffects): void {
+  out.answer({ refused });
+  out.releaseKey?.();
 }
 
 /** A short hash of the input's idempotency key, or null if it has none. */

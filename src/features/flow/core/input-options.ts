@@ -19,6 +19,11 @@ export interface InputOptions extends MessageMetadata {
   /** When the message joins its queue, in milliseconds since the epoch. */
   readonly at?: number;
   readonly priority?: number;
+  /** Until when the message may start: in milliseconds after it was sent, or since the epoch. */
+  readonly ttl?: number;
+  readonly expiresAt?: number;
+  /** Set for an emitted message that is dropped if its receiver has had its idempotency field. */
+  readonly mayBeDuplicate?: true;
   /** The end user, unless the data names one: that of `forUser`, or of the message in another fleet that has called this one. */
   readonly user?: string;
   /** For a request of `ctx.gather`: the agent that asks (`from`), and the only agent that receives it (`to`). */

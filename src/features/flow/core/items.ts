@@ -178,6 +178,14 @@ export class ItemRecord {
    * `since` is when its burst of messages began.
    */
   declare delayed?: { readonly date?: number; readonly since?: Millis } | undefined;
+  /** Until its handler has started: when it becomes a dead letter instead, in host time. */
+  declare expiresAt?: Millis | undefined;
+  /** The hash of its idempotency field, while that is being looked up. See `emitted-keys.ts`. */
+  declare uncheckedKey?: string | undefined;
+  /** Set when a step's next attempt is due, so that the next run counts against the rate limits. */
+  declare isRetryDue?: true | undefined;
+  /** Its attempts since the last successful operation that failed because a service was down, and the time of the first. */
+  declare outage?: { readonly since: Millis; readonly failures: number } | undefined;
   /** For a callee that must run on the same nodes as another agent: the name of that agent. */
   declare placedWith?: string | undefined;
   /** The hash of the key, such as a customer, under which the agent's `perKey` limits count this item. */
@@ -224,6 +232,12 @@ export class Item {
   /** The trace context for what it emits and calls, and for its log entries. */
   get trace(): TraceContext {
     return this.record.trace === undefined ? pickTraceContext(this.message ?? NO_TRACE) : unpackTrace(this.record.trace);
+  }
+
+  /** Its failed attempts so far no longer count against `maxAttempts`. */
+  discountFailures(): void {
+    this.record.before = this.failures;
+    if (this.record.outage !== undefined) this.record.outage = undefined;
   }
 
   takeStaged(at: number): Json[] {

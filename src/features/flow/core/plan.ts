@@ -74,6 +74,8 @@ export interface FlowAgent {
   readonly waitingMax: number;
   readonly timeoutMs: number;
   readonly retry: RetryPolicy;
+  /** Set if it has no retry option. */
+  readonly hasDefaultRetry?: true;
   readonly breaker?: BreakerOptions | false;
   /** Set if the source of its handler mentions `onAbort`, so that a cancelled message may have work to undo. */
   readonly compensates?: true;

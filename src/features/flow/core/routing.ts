@@ -6,6 +6,7 @@ import type { Id, Millis, HighChurnMap } from '../../../core/kernel/index.ts';
 import type { Context } from '../../../core/ports/index.ts';
 import type { Refusal } from '../../../core/protocol/index.ts';
 import { isHeld, OUTPUT_AGENT } from './approvals.ts';
+import type { EmittedKeys } from './emitted-keys.ts';
 import type { InputOptions } from './input-options.ts';
 import type { Item } from './items.ts';
 import { destinationPartition, readLane, placementAgent } from './partitions/layout.ts';
@@ -29,6 +30,7 @@ export interface RoutingHost extends Lifecycle {
   readonly consumers: ReturnType<typeof consumersByAgent>;
   readonly followed: HighChurnMap<Id, TrackedInput>;
   readonly recovery: Recovery;
+  readonly emittedKeys: EmittedKeys;
   addItem(agent: string, message: FlowMessage, now: Millis, out: Effects): Item;
   accept(
     agent: string,
@@ -144,7 +146,10 @@ export class MessageRouter {
     const { type, data, id } = message;
     // A request for a shard must stay in its region. `place` is then the agent whose placement it follows.
     const place = placementAgent(this.#work.lines.get(agent)!.agent, type, data);
-    const to = this.remotePartition(agent, readLane(this.#work.contracts.get(type)!, data, message.user), id, place);
+    // Without an ordering key, duplicates meet in the partition of their idempotency key.
+    const lane = readLane(this.#work.contracts.get(type)!, data, message.user);
+    const key = lane ?? (options?.mayBeDuplicate === true ? this.#work.emittedKeys.keyFor(message) : undefined);
+    const to = this.remotePartition(agent, key, id, place);
     if (to === undefined) return false;
     if (resultId === undefined) {
       this.#work.partition.forward(to, message, { agent, ...this.#trackingFields(message), ...(options && { options }) }, out);

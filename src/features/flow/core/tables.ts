@@ -35,6 +35,7 @@ export const FLOW_TABLES = {
   budget: { owner: 'none', reason: 'totals of the fleet and its agents' },
   compensating: { owner: 'none', reason: 'names of agents' },
   count: { owner: 'none', reason: 'counters of agents' },
+  'emitted-key': { owner: 'none', reason: 'times under the hash of an idempotency key, for a day' },
   instances: { owner: 'none', reason: 'the instances of shards' },
   'key-budget': { owner: 'none', reason: 'amounts under the hash of a key' },
   reservation: { owner: 'none', reason: 'the amounts of running calls' },

@@ -6,6 +6,7 @@ import type { FlowMessage } from './handlers/run-payload.ts';
 
 const SESSION_PREFIX = 'user:';
 const SESSION_WORK = /^work:(\S+) /;
+const SESSION_TTL = /^ttl:(\d+) /;
 
 /**
  * Sets the message's user from the field that its contract names. If that field is empty and no user is inherited, the message
@@ -38,18 +39,24 @@ export function pickWorkId({ workId }: { readonly workId?: string | undefined })
 }
 
 /**
- * Encodes the work id and the user for an envelope's `session` field. They travel there when a message leaves the flow actor for
+ * Encodes the ttl, the work id and the user for an envelope's `session` field. They travel there when a message leaves the flow actor for
  * the host: to pass the policy gate, or as a dead letter.
  */
-export function encodeSession(user: string | undefined, workId: string | undefined): string {
-  return (workId === undefined ? '' : `work:${workId} `) + (user === undefined ? '' : SESSION_PREFIX + JSON.stringify(user));
+export function encodeSession(user: string | undefined, workId: string | undefined, ttl?: number): string {
+  const prefix = (ttl === undefined ? '' : `ttl:${ttl} `) + (workId === undefined ? '' : `work:${workId} `);
+  return prefix + (user === undefined ? '' : SESSION_PREFIX + JSON.stringify(user));
 }
 
 export function userFromSession({ session }: Pick<Envelope, 'session'>): Pick<FlowMessage, 'user'> {
-  const rest = session.replace(SESSION_WORK, '');
+  const rest = session.replace(SESSION_TTL, '').replace(SESSION_WORK, '');
   return rest.startsWith(SESSION_PREFIX) ? { user: JSON.parse(rest.slice(SESSION_PREFIX.length)) as string } : {};
 }
 
 export function workIdFromSession({ session }: Pick<Envelope, 'session'>): Pick<FlowMessage, 'workId'> {
-  return pickWorkId({ workId: SESSION_WORK.exec(session)?.[1] });
+  return pickWorkId({ workId: SESSION_WORK.exec(session.replace(SESSION_TTL, ''))?.[1] });
+}
+
+export function ttlFromSession({ session }: Pick<Envelope, 'session'>): { readonly ttl: number } | undefined {
+  const ttl = SESSION_TTL.exec(session)?.[1];
+  return ttl === undefined ? undefined : { ttl: Number(ttl) };
 }

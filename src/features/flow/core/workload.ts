@@ -20,6 +20,8 @@ import type { Budget } from './limits/budgets.ts';
 import { CallDispatcher } from './handlers/call-dispatcher.ts';
 import { Calls } from './handlers/calls.ts';
 import { Cancellation } from './handlers/cancellation.ts';
+import { Deadlines } from './limits/deadlines.ts';
+import { EmittedKeys } from './emitted-keys.ts';
 import { Delays } from './limits/delays.ts';
 import { EVENT_TABLE, type EventDetails, eventKey, type FlowEvent } from './reports/events.ts';
 import type { InputOptions } from './input-options.ts';
@@ -72,6 +74,7 @@ export interface FlowActorOptions extends FlowPlan {
   readonly idleStateMs?: number | undefined;
   /** Whether a message that must pass the policy gate names the agent that emitted it as its source. */
   readonly namesSenders?: boolean;
+  readonly deduplicateEmitted?: boolean | undefined;
   /** Whether to write events to `EVENT_TABLE`. */
   readonly hasEvents?: boolean;
   /** Present if the flow is a partition of a fleet in a cluster. */
@@ -102,6 +105,8 @@ export class Workload implements Lifecycle {
   readonly cancellation: Cancellation = new Cancellation(this);
   readonly requests: MessageRequests = new MessageRequests(this);
   readonly delays: Delays = new Delays(this);
+  readonly deadlines: Deadlines = new Deadlines(this);
+  readonly emittedKeys: EmittedKeys;
   readonly keyLimits: KeyLimits = new KeyLimits(this);
   readonly counters: Counters = new Counters();
   readonly series: Series = new Series(this.counters);
@@ -149,6 +154,7 @@ export class Workload implements Lifecycle {
     this.archive = new Archive(options.keepOutputs, options.keepResultsMs, options.holdsOutputs);
     this.approvals = new Approvals(options.address);
     this.offerers = offerersByType(agents);
+    this.emittedKeys = new EmittedKeys(this, options.deduplicateEmitted === false ? [] : agents);
     this.#router = new MessageRouter(this, agents);
     this.#dispatcher = new CallDispatcher(this, this.#router);
     for (const agent of agents) {
@@ -223,6 +229,8 @@ export class Workload implements Lifecycle {
       if (record.cancelled === true) this.cancellation.markCancelled(item);
       if (record.unsent === true) this.readMessage(item, out);
       if (record.delayed !== undefined) this.delays.restore(item, out);
+      this.deadlines.arm(item, out);
+      this.emittedKeys.lookUp(item, out);
       if (!isQueued(item)) continue;
       const queue = this.queueFor(item);
       const lane = this.laneFor(item);
@@ -272,6 +280,8 @@ export class Workload implements Lifecycle {
     // An id that the sender chose (`name`) can be reused once its message has expired. Give the item a new salt for its
     // idempotency keys (`restart`), so that its steps do not share keys with the old message's.
     if (name !== undefined && message.workId === undefined) item.record.restart = sha256Hex(context.nextId()).slice(0, 12);
+    if (options !== undefined) this.deadlines.set(item, message.time, options, out);
+    if (mayWait) this.emittedKeys.note(item, message, options?.mayBeDuplicate === true, context.now, out);
     if (mayWait) this.delays.admit(item, options ?? NO_OPTIONS, context, out);
     else this.enqueue(item, context.now);
     return item;
@@ -313,7 +323,8 @@ export class Workload implements Lifecycle {
   /** Makes an item ready to start again, if it is the first of its lane. */
   requeue(item: Item): void {
     const { record } = item;
-    if (record.wait === 'approval') record.wait = undefined;
+    // A step's retry waits for the rate limits, like any attempt.
+    if (record.wait === 'approval' || (record.wait === 'resumed' && record.isRetryDue === true)) record.wait = undefined;
     // Another item can be ahead of it if the agent's `order` option has changed.
     if (this.queueFor(item).first(this.laneFor(item)) !== item.key) return;
     // An item that was running during a crash is a suspect, and is started outside its queue.
@@ -416,7 +427,7 @@ export class Workload implements Lifecycle {
    */
   #append(item: Item, entry: StepEntry, out: Effects): void {
     this.items.append(item, entry, out);
-    if (entry.is === 'ended' && entry.error === undefined && item.recentFailures > 0) item.record.before = item.failures;
+    if (entry.is === 'ended' && entry.error === undefined && item.recentFailures > 0) item.discountFailures();
     if (entry.is === 'ended' || entry.is === 'due') this.wake(item);
   }
 
@@ -441,6 +452,7 @@ export class Workload implements Lifecycle {
     this.keyLimits.release(item, now, out);
     if (isQueued(item)) this.queueFor(item).remove(this.laneFor(item), item.key);
     if (item.record.delayed !== undefined) this.delays.release(item);
+    this.deadlines.clear(item, out);
     // A turn that 0.4.0 began may be stopped without running again.
     const isChat = hasThreads(this.queueFor(item).agent);
     if (isChat && isQueued(item)) addToThread(item, this.items, out);

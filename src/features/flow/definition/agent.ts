@@ -419,6 +419,7 @@ function buildAgentPlan(name: string, inputs: Contracts, options: AnyOptions, is
     waitingMax: Math.min(waitingMax, Number.MAX_SAFE_INTEGER),
     timeoutMs: timeLimit(timeoutMs),
     retry: retryPolicy(RETRY, eitherName(owner, options, 'maxAttempts', 'tries'), options.backoff),
+    ...((options.maxAttempts ?? options.tries ?? options.backoff) === undefined && { hasDefaultRetry: true }),
     ...(breaker === undefined ? {} : { breaker: breaker && (acceptPayload(breaker, 'the breaker') as BreakerOptions) }),
     scopes: [...(options.scopes ?? [])],
     ...(rateLimit === undefined ? {} : { rateLimit: { ...rateLimit } }),

@@ -7,9 +7,13 @@ import type { AttributeChanges } from '../client/attributes.ts';
 import type { Backoff } from './retry-options.ts';
 import type { FeatureFlag, FlagValue, ReadFlagOptions } from './flag.ts';
 import type { MessageId } from '../client/message-id.ts';
-import type { DeliveryOptions } from '../client/send-options.ts';
+import type { DeliveryOptions, EmitOptions } from '../client/send-options.ts';
+import type { PostgresClient, PostgresPool } from '../transactions/types.ts';
+import type { Duration } from './duration.ts';
 import type { GatherResult } from '../../../platform/gather-types.ts';
 import type { ActOptions, ActResult, CascadeOptions, CascadeResult, HandlerGatherOptions } from './mesh-types.ts';
+
+export type { Duration };
 
 /** What may be passed for a contract: its data, in which fields with a default may be missing. */
 export type Sendable<C> = C extends Contract<infer T, unknown, infer I> ? T | I : never;
@@ -83,9 +87,6 @@ export interface CallAllOptions {
   readonly concurrency?: number;
 }
 
-/** A length of time with its unit, such as `'500ms'`, `'30s'`, `'15m'`, `'1.5h'` or `'2d'`. A day is 24 hours. */
-export type Duration = `${number}${'ms' | 's' | 'm' | 'h' | 'd'}`;
-
 /** The options of `map`. */
 export interface MapOptions<T> {
   /** Returns what identifies an item in every run, such as its id. Two items must not have the same key. */
@@ -143,7 +144,7 @@ export interface AgentRuntime {
  */
 export interface AgentContext<M = unknown, O extends Contract = Contract, G extends FlowMessage = FlowMessage> {
   /** Emits a copy of the data. All messages are committed together when the handler returns, and none if it throws. */
-  readonly emit: <C extends O>(contract: C, data: NoInfer<Sendable<C>>) => void;
+  readonly emit: <C extends O>(contract: C, data: NoInfer<Sendable<C>>, options?: EmitOptions) => void;
   /** @deprecated Use `emit`. */
   readonly say: <T>(contract: Contract<T>, data: NoInfer<T>) => void;
   /** The state stored for this message's ordering key when the handler started, or the agent's initial state. */
@@ -164,6 +165,21 @@ export interface AgentContext<M = unknown, O extends Contract = Contract, G exte
    * const draft = await ctx.step('draft', ({ signal }) => askModel(ticket.text, { signal }));
    */
   readonly step: <T>(name: string, run: (step: Step) => T | PromiseLike<T>, options?: StepOptions) => Promise<T>;
+  /**
+   * A step that commits exactly once with the application's tables. `run` gets a client of the pool inside a transaction, which
+   * also stores the step's result. If `run` throws, the transaction is rolled back.
+   *
+   * @example
+   * await ctx.transaction(pool, 'reserve', async (client) => {
+   *   await client.query('UPDATE stock SET count = count - 1 WHERE item = $1', [order.item]);
+   * });
+   */
+  readonly transaction: <C extends PostgresClient, T>(
+    pool: PostgresPool<C>,
+    name: string,
+    run: (client: C, step: Step) => T | PromiseLike<T>,
+    options?: StepOptions,
+  ) => Promise<T>;
   /**
    * Registers a compensation, which undoes earlier work. If the message is cancelled, its compensations run as steps, in reverse
    * order, after the calls that it made have stopped.

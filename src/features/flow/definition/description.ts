@@ -8,6 +8,7 @@
  */
 import { checkOptions, InvalidOptionError, is, errorMessage, type OptionRules } from '../../../core/kernel/index.ts';
 import type { RefusedInput } from '../../../core/host/index.ts';
+import { inEmptyContext } from '../../../platform/empty-context.ts';
 import { CannotStart } from '../../../platform/open-host.ts';
 import type { RecordWrite, Actor } from '../../../core/ports/index.ts';
 import { aContract, type Contract, isHaltScope } from '../../../core/protocol/index.ts';
@@ -33,7 +34,7 @@ import {
   WHOLE,
 } from '../core/index.ts';
 import { findAmbiguity, namesUsers, offerersByType } from '../core/plan.ts';
-import type { FlowDefinition } from '../flow.ts';
+import type { FlowDefinition, FlowOptions } from '../flow.ts';
 import { acceptPayload } from '../storage/payloads.ts';
 import type { FlowPort } from '../port.ts';
 import type { ReplayObserver } from '../execution/replay-check.ts';
@@ -42,6 +43,8 @@ import type { FlowServices } from '../execution/run-services.ts';
 import { joinSlices } from '../storage/thread-queries.ts';
 
 const WARNINGS_REMEMBERED = 1_000;
+
+const REPORTS_DROP: ReadonlySet<FlowEvent['kind']> = new Set(['unawaited', 'signal-discarded', 'duplicate']);
 
 const IN_FLIGHT_MAX = 4_096; // running handlers per host, for all agents together
 const OUTPUT_CONCURRENCY = 8;
@@ -127,6 +130,8 @@ export const DEFINITION_RULES: OptionRules<FlowDefinition> = {
   keepOutputs: aLimit,
   keepResultsMs: aLimit,
   strictReplay: is.boolean,
+  parseStoredInputs: is.boolean,
+  deduplicateEmitted: is.boolean,
   onOutput: is.function,
   takes: contracts,
   says: contracts,
@@ -139,7 +144,10 @@ export const DEFINITION_RULES: OptionRules<FlowDefinition> = {
  *
  * @throws InvalidOptionError for an invalid option, and CannotStart if the agents' contracts do not connect.
  */
-export function describeFlow(options: FlowDefinition & FlowInternals, address: string): FlowDescription {
+export function describeFlow(
+  options: FlowDefinition & FlowInternals & Pick<FlowOptions, 'retention'>,
+  address: string,
+): FlowDescription {
   const { name, slo, budget, keepOutputs, keepResultsMs, fleet, extendContext, onEvent } = options;
   const owner = `flow ${name}`;
   const ownOptions = Object.keys(DEFINITION_RULES).map((key) => [key, options[key as keyof FlowDefinition]]);
@@ -175,6 +183,7 @@ export function describeFlow(options: FlowDefinition & FlowInternals, address: s
   lintHandlers(options.agents);
 
   const allContracts = [...plan.takes, ...plan.says, ...plan.agents.flatMap((one) => [...one.takes, ...one.says])];
+  warnOfTtlMax(allContracts);
   const replayRules = {
     isStrict: options.strictReplay === true,
     encryptedFields: [...new Set(allContracts.flatMap(({ encrypted }) => encrypted ?? []))],
@@ -194,6 +203,7 @@ export function describeFlow(options: FlowDefinition & FlowInternals, address: s
     holdsOutputs: options.holdsOutputs,
     keepResultsMs,
     idleStateMs: options.idleStateMs,
+    deduplicateEmitted: options.deduplicateEmitted,
     namesSenders: fleet !== undefined,
     hasEvents: onEvent !== undefined,
     partition: options.partition,
@@ -231,6 +241,8 @@ export function describeFlow(options: FlowDefinition & FlowInternals, address: s
         readThreads: (query) => joinSlices((from) => (options.cluster ?? client.access).threads(query, from)),
         extendContext,
         replayRules,
+        parseStoredInputs: options.parseStoredInputs,
+        transactionOwner: { fleet: fleet ?? name, maxAgeMs: options.retention?.maxAgeMs },
         isolate: options.isolate,
         isHeld: options.isHeld,
         mayOffload: options.mayOffload,
@@ -270,13 +282,13 @@ export function describeFlow(options: FlowDefinition & FlowInternals, address: s
   };
 }
 
-/** Wraps a user's callback so that its errors become process warnings instead of reaching the host that calls it. */
+/** Wraps a user's callback so that it runs in no caller's context, and its errors become process warnings. */
 export function guarded<T>(what: string, callback: ((value: T) => unknown) | undefined): ((value: T) => void) | undefined {
   if (callback === undefined) return undefined;
   const warn = (error: unknown): void => process.emitWarning(`${what} threw: ${errorMessage(error)}`, 'SkeinWarning');
   return (value) => {
     try {
-      const returned = callback(value);
+      const returned = inEmptyContext(() => callback(value));
       if (returned instanceof Promise) returned.catch(warn);
     } catch (error) {
       warn(error);
@@ -320,11 +332,21 @@ function planAgents({ name, fleet = name, agents, systemOutputs = [] }: FlowDefi
   return [...planned, agent(OUTPUT_AGENT, { inputs: [], concurrency: OUTPUT_CONCURRENCY }, () => {})];
 }
 
+const warnedOfTtlMax = new Set<string>();
+
+function warnOfTtlMax(all: readonly Contract[]): void {
+  for (const { type, hasTtlMax } of all) {
+    if (hasTtlMax !== true || warnedOfTtlMax.has(type)) continue;
+    warnedOfTtlMax.add(type);
+    process.emitWarning(`the ttlMax of ${type} does not expire a queued message: pass ttl to send or emit`, 'SkeinWarning');
+  }
+}
+
 /** Without `onEvent`, the actor writes only the events that report lost work. Each distinct one becomes a process warning. */
 function eventWarner(): (event: FlowEvent) => void {
   const warned = new Set<string>();
   return ({ kind, agent: name, id, detail }) => {
-    if ((kind !== 'unawaited' && kind !== 'signal-discarded') || warned.has(`${name} ${detail}`)) return;
+    if (!REPORTS_DROP.has(kind) || warned.has(`${name} ${detail}`)) return;
     if (warned.size >= WARNINGS_REMEMBERED) warned.clear();
     warned.add(`${name} ${detail}`);
     process.emitWarning(`${name === '' ? '' : `agent ${name}, `}message ${id}: ${detail}`, 'SkeinWarning');

@@ -14,6 +14,7 @@ import { HighChurnMap } from '../../../core/kernel/index.ts';
 import type { RecordWrite } from '../../../core/ports/index.ts';
 import { parseRecordValue } from '../../../core/ports/tables.ts';
 import type { Contract } from '../../../core/protocol/index.ts';
+import { inEmptyContext } from '../../../platform/empty-context.ts';
 import { ActivityError } from '../../../runtime/embedded/activity.ts';
 import type { Agent } from '../definition/agent.ts';
 import {
@@ -71,7 +72,10 @@ interface Batch {
   chars: number;
 }
 
-interface Hooks extends Pick<FlowServices, 'holds' | 'findRecipient' | 'readThreads' | 'extendContext' | 'replayRules'> {
+interface Hooks extends Pick<
+  FlowServices,
+  'holds' | 'findRecipient' | 'readThreads' | 'extendContext' | 'replayRules' | 'parseStoredInputs' | 'transactionOwner'
+> {
   /** The budget of the whole flow. */
   readonly budget: Budget | undefined;
   readonly blobsFor: UserBlobs['storeFor'];
@@ -170,6 +174,8 @@ export class FlowActivities {
           !isSystemAgent(name) && hooks.holds?.(plan.name, signal, data, name) ? [name] : [],
         ),
       replayRules: hooks.replayRules,
+      parseStoredInputs: hooks.parseStoredInputs,
+      transactionOwner: hooks.transactionOwner,
       readThreads: hooks.readThreads,
       extendContext: hooks.extendContext,
       readState: async (owner) => (await readAll(port, STATE_TABLE, statePrefix(owner))).map(({ value }) => value),
@@ -243,7 +249,7 @@ export class FlowActivities {
    */
   #createActivity({ plan, run }: PlannedAgent, services: SharedServices, budget: Budget | undefined): FlowActivity {
     const runtime = createAgentRuntime(plan, (close) => void this.#closers.push(close), budget);
-    return async (payload, io) => {
+    const activity: FlowActivity = async (payload, io) => {
       const key = `${plan.name}/${payload.message.id}`;
       // The host restarts an interrupted activity by itself, but only the actor may decide to call the handler again. So report a
       // run that was started before the load as interrupted.
@@ -328,6 +334,8 @@ export class FlowActivities {
         if (this.#listeners.get(key) === listener) this.#listeners.delete(key);
       }
     };
+    // The host may start it in the turn of whichever caller woke the host.
+    return (payload, io) => inEmptyContext(() => activity(payload, io));
   }
 
   #keepInMemory(key: string, handler: SuspendedRun, listener: Listener): void {

@@ -25,7 +25,7 @@ import {
   sha256Hex,
   SkeinError,
 } from '../../../core/kernel/index.ts';
-import { aContract, referencedBlob, type Contract } from '../../../core/protocol/index.ts';
+import { aContract, type Contract } from '../../../core/protocol/index.ts';
 import { ActivityError, InterruptedError } from '../../../runtime/embedded/activity.ts';
 import { CALLBACK_STEP, parseCallbackToken } from '../client/callbacks.ts';
 import { findRethrown, type RethrownFailure } from './caught-failures.ts';
@@ -46,14 +46,14 @@ import {
 import type { Pause } from './execution-types.ts';
 import type { RunEnd, StepLink } from './execution-types.ts';
 import { Execution } from './execution.ts';
-import { asFinal, isFinal, storedError } from '../failures.ts';
+import { asFinal, isFinal, showsOutage, storedError } from '../failures.ts';
 import { currentBranch } from '../inference.ts';
 import { bindToItem, type MapItem, placeInTool } from '../operations/map-items.ts';
 import { MessageOperations } from '../operations/message-operations.ts';
 import { type Meter, meters } from '../operations/meter.ts';
 import { offlineLink } from '../testing/offline.ts';
 import { deterministicHex, Operations, splitIntoParts } from '../operations/operations.ts';
-import { acceptPayload, loadPayload, staysInline, storePayload } from '../storage/payloads.ts';
+import { acceptPayload, staysInline, storePayload } from '../storage/payloads.ts';
 import { beforeReturn } from './run-hooks.ts';
 import { contextItems, executions } from './run-log.ts';
 import { Publisher } from '../streams/publisher.ts';
@@ -63,6 +63,9 @@ import { RunCleanup } from './run-cleanup.ts';
 import { RunEnvironment } from './run-environment.ts';
 import type { FlowServices, RunIo, SuspendedRun } from './run-services.ts';
 import { withSignal } from './run-signal.ts';
+import { readStoredInput } from './stored-input.ts';
+import { acceptEmitOptions, type EmitOptions } from '../client/send-options.ts';
+import { transactionStep } from '../transactions/transaction-step.ts';
 import { NO_STATE, readState, stateChange, type StoredState } from '../storage/state-text.ts';
 import { acceptSpend } from '../definition/usage.ts';
 import { observeSdks } from '../spending/observe-sdks.ts';
@@ -135,6 +138,7 @@ function toActivityError({ error, failed, isMismatch }: Extract<RunEnd, { is: 't
     ...(failed === undefined ? rethrown : { step: failed.name }),
     ...(isMismatch === undefined ? {} : { isMismatch }),
     ...(failed?.error?.isExhausted === true && !isFinal(error) && { isExhausted: true }),
+    ...((failed !== undefined || rethrown === undefined) && showsOutage(error) && { isOutage: true }),
   };
   const retryable = !isFinal(error) && failed?.error?.isExhausted !== true;
   return new ActivityError(errorMessage(error), { retryable, cause: error, data: failure as unknown as Json });
@@ -147,7 +151,7 @@ class HandlerRun implements SuspendedRun {
   readonly #execution: Execution;
   readonly #operations: Operations;
   readonly #publisher: Publisher;
-  readonly #emitted: { readonly contract: Contract; readonly data: Json; readonly workId: string | undefined }[] = [];
+  readonly #emitted: ({ readonly contract: Contract; readonly data: Json } & Pick<Emitted, 'workId' | 'ttl'>)[] = [];
   readonly #causedWork: CausedWork | undefined;
   readonly #beforeCommit: (() => Promise<void>)[] = [];
   readonly #replayCheck: ReplayCheck;
@@ -220,7 +224,7 @@ class HandlerRun implements SuspendedRun {
 
   async run(runtime: AgentRuntime): Promise<RunOutcome> {
     const { message, compensating } = this.#payload;
-    const { blobs, io } = this.#environment;
+    const { blobs, io, flow } = this.#environment;
 
     const pendingWrites = this.#publisher.takeOver();
     if (pendingWrites !== null) await pendingWrites;
@@ -238,13 +242,7 @@ class HandlerRun implements SuspendedRun {
     }
 
     const state = await this.#readState();
-    // A large message is stored as a blob plus a few inline fields. The store returns those fields sorted, so sort them in the
-    // first run too. Every run then sees the same field order.
-    const data =
-      referencedBlob(message.data) === null
-        ? copyJson(message.data, message.type)
-        : await loadPayload(blobs, JSON.parse(canonicalJson(message.data)) as Json, message.type);
-    if (referencedBlob(message.data) !== null || io.isCheck === true) this.#checkInput(data);
+    const data = await readStoredInput(this.#plan, message, blobs, (flow ?? io).parseStoredInputs !== false);
 
     const isReplayOnly = compensating === true || io.isCheck === true;
     const cancelled = isReplayOnly ? new AbortController() : null;
@@ -352,13 +350,6 @@ class HandlerRun implements SuspendedRun {
     );
   }
 
-  /** Validates the message, because the host cannot check the part that is in a blob. */
-  #checkInput(data: Json): void {
-    const contract = this.#plan.takes.find(({ type }) => type === this.#payload.message.type);
-    if (contract === undefined || contract.check(data)) return;
-    throw asFinal(new InvalidDataError(`${contract.type} violates its contract: ${contract.explain(data).join('; ')}`));
-  }
-
   get #stateName(): string {
     return `the state of ${this.#plan.name}`;
   }
@@ -371,7 +362,7 @@ class HandlerRun implements SuspendedRun {
     const { dry } = io;
     const isReplay = flow === undefined && dry !== true;
 
-    const emit = (contract: Contract, value: unknown): void => this.#emit(contract, value);
+    const emit = (contract: Contract, value: unknown, options?: EmitOptions): void => this.#emit(contract, value, options);
     const setState = (value: unknown): void => {
       operations.steps.rejectInsideStep('setState');
       try {
@@ -399,6 +390,12 @@ class HandlerRun implements SuspendedRun {
       memory: state,
       remember: setState,
       step,
+      transaction: (pool, name, run, options) => {
+        const transaction = transactionStep({ pool, run, message, runtime, owner: flow?.transactionOwner });
+        const result = step(name, transaction.run, options);
+        transaction.follow(result);
+        return result;
+      },
       onAbort: (name, run, options) => {
         if (this.#plan.kind === 'once') {
           throw asFinal(new InvalidOptionError('onAbort cannot be used with atMostOnce: it runs the handler again'));
@@ -503,7 +500,7 @@ class HandlerRun implements SuspendedRun {
     return this.#environment.now();
   }
 
-  #emit(contract: WorkContract, data: unknown): void {
+  #emit(contract: WorkContract, data: unknown, options: EmitOptions | undefined): void {
     const { name, says } = this.#plan;
     this.#operations.steps.rejectInsideStep('emit');
     checkArgument('emit', 'contract', contract, aContract);
@@ -512,7 +509,12 @@ class HandlerRun implements SuspendedRun {
     const accepted = acceptPayload(data, `the ${contract.type} emitted by ${name}`, declared);
     const isChosen = contract.workId !== undefined && this.#environment.flow?.hasWorkIds() === true;
     const workId = isChosen ? contract.workId : this.#causedWork?.next('emit', declared, [accepted])[0];
-    this.#emitted.push({ contract: declared, data: accepted, workId });
+    this.#emitted.push({
+      contract: declared,
+      data: accepted,
+      ...(workId !== undefined && { workId }),
+      ...acceptEmitOptions(options),
+    });
   }
 
   /**
@@ -571,10 +573,10 @@ class HandlerRun implements SuspendedRun {
     const result = this.#acceptResult(returned);
 
     let emitted: Emitted[] = [];
-    for (const { contract, data, workId } of this.#emitted.splice(0)) {
+    for (const { contract, data, ...delivery } of this.#emitted.splice(0)) {
       const { type } = contract;
       const payload = staysInline(data, contract) ? data : await storePayload(blobs, data, type, contract);
-      const one = workId === undefined ? { type, data: payload } : { type, data: payload, workId };
+      const one = { type, data: payload, ...delivery };
       // `held` marks an output that needs approval.
       emitted.push(flow?.holds?.(name, type, data) === true ? { ...one, held: true } : one);
     }

@@ -10,6 +10,7 @@ import type { AgentPayload, FlowAgent, Reservation, RunOutcome, Spend, StatePart
 import type { ReservationState } from '../core/limits/accounting.ts';
 import type { StepLink } from './execution-types.ts';
 import type { WriterSource } from '../streams/publisher.ts';
+import type { TransactionOwner } from '../transactions/transaction-table.ts';
 import type { ReplayRules } from './replay-check.ts';
 import type { RunTrace } from '../inspection/tracing.ts';
 import type { ReadThreads } from '../storage/thread-queries.ts';
@@ -32,6 +33,7 @@ export interface RunIo {
   readonly systemOutputs?: readonly Contract[];
   /** Without a host: the flow's option `strictReplay`. */
   readonly strictReplay?: boolean | undefined;
+  readonly parseStoredInputs?: boolean | undefined;
 }
 
 /** What a flow provides for one run. */
@@ -62,6 +64,8 @@ export interface FlowServices {
   /** Whether every node that may continue a message derives the keys of its tool calls from their input. */
   readonly hasToolKeys: () => boolean;
   readonly replayRules: ReplayRules;
+  readonly parseStoredInputs: boolean | undefined;
+  readonly transactionOwner: TransactionOwner;
   /** Whether a budget covers the agent. */
   readonly hasBudget: boolean;
   /** The amount of budget that a running step of this message has reserved. */

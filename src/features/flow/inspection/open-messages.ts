@@ -25,6 +25,7 @@ import {
 } from '../core/index.ts';
 import { offlineBlobs } from '../testing/offline.ts';
 import type { RunIo } from '../execution/run-services.ts';
+import { readStoredInput } from '../execution/stored-input.ts';
 
 const PAGE = 1_000;
 const CHECK_MS_MAX = 30_000;
@@ -58,7 +59,7 @@ export interface OpenMessagesChecked {
   readonly failing: readonly OpenDifference[];
 }
 
-type Services = Pick<RunIo, 'extendContext' | 'systemOutputs' | 'strictReplay'>;
+type Services = Pick<RunIo, 'extendContext' | 'systemOutputs' | 'strictReplay' | 'parseStoredInputs'>;
 
 /**
  * Checks every open (unfinished) message. `hasAllAgents` decides what happens to a message for an agent that is not in `agents`.
@@ -91,7 +92,7 @@ export async function readSteps(store: RecordReader, itemKey: string): Promise<S
 
 /**
  * Replays one message, and returns why it would fail, or null. A message without stored steps (`log`), or of an at-most-once
- * agent, is not replayed.
+ * agent, is only parsed.
  */
 async function findProblem(
   store: OpenMessageStore,
@@ -103,9 +104,9 @@ async function findProblem(
   if (record.type === undefined) return null; // version 1 of the record format, whose messages have no steps
   if (agent === undefined) return `the code has no agent ${record.agent}`;
   if (!agent.plan.takes.some(({ type }) => type === record.type)) return `${record.agent} no longer receives ${record.type}`;
-  if (record.log === undefined || agent.plan.kind === 'once') return null;
   const payload = await readPayload(store, key, record, agent);
   if (payload === null) return null;
+  const isReplayed = record.log !== undefined && agent.plan.kind !== 'once';
   const stop = new AbortController();
   const io = {
     ...services,
@@ -121,7 +122,8 @@ async function findProblem(
     new Error(`the handler did not reach its stored steps within ${CHECK_MS_MAX / 1000} s`),
   );
   try {
-    await Promise.race([agent.run(payload, io), timedOut]);
+    await readStoredInput(agent.plan, payload.message, store.blobs, true);
+    if (isReplayed) await Promise.race([agent.run(payload, io), timedOut]);
     return null;
   } catch (error) {
     // A running flow may have finished the message while its records were being read.

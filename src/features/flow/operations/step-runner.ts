@@ -36,7 +36,7 @@ import type { CallEstimate } from '../core/limits/budgets.ts';
 import { type SettleCall, StepBudget } from './step-budget.ts';
 import type { BeginOperation } from '../execution/execution-types.ts';
 import type { Execution } from '../execution/execution.ts';
-import { asFinal, errorFrom, isFinal, isStorageFailure, NonRetryableError, storedError } from '../failures.ts';
+import { asFinal, errorFrom, isFinal, isStorageFailure, NonRetryableError, showsOutage, storedError } from '../failures.ts';
 import { type MapItem, placeInTool, type ToolScope } from './map-items.ts';
 import { loadPayload, storePayload, textStaysInline } from '../storage/payloads.ts';
 import { currentBranch, unrecorded } from '../inference.ts';
@@ -391,7 +391,14 @@ export class StepRunner {
         if (output.hasWritten && !execution.isOver) await publisher.flush();
         if (execution.isOver) return;
 
-        const error = plan.shouldRetry === undefined ? storedError(thrown) : await classifyError(plan, thrown);
+        const isModelCall = plan.estimate !== undefined || scopes.some(({ calls }) => calls !== undefined);
+        const error =
+          plan.shouldRetry === undefined
+            ? {
+                ...storedError(thrown),
+                ...(retry === null && !isModelCall && showsOutage(thrown) && { isOutage: true as const }),
+              }
+            : await classifyError(plan, thrown);
         const failures = logged?.failures ?? 0;
         const ms = retry === null || error.isFinal === true ? null : pauseBeforeRetry(idempotencyKey, retry, failures, error);
         if (ms !== null) {

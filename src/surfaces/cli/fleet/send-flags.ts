@@ -13,6 +13,7 @@ export function sendOptions(flags: Parsed): SendOptions {
     attributes: pairs.length === 0 ? undefined : Object.fromEntries(pairs),
     delayMs: flags.number('delay') ?? undefined,
     at: flags.number('at') ?? undefined,
+    ttl: flags.number('ttl') ?? undefined,
     priority: flags.number('priority') ?? undefined,
   } satisfies Record<keyof DeliveryOptions | 'id' | 'key', unknown>;
   try {

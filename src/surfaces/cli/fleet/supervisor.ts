@@ -70,7 +70,9 @@ export class Supervisor {
       this.#stopping.abort();
       log({ kind: 'draining', signal, timeoutMs: drainMs });
       return this.#enqueue(async () => {
+        const { definition } = this.#current ?? {};
         const unfinished = await this.#drain();
+        await definition?.closeResources?.();
         if (this.#isAborted) return;
         log({ kind: 'stopped', unfinished });
         this.#ended.resolve(0);
@@ -107,6 +109,8 @@ export class Supervisor {
         ...cluster,
         home,
         signal: this.#stopping.signal,
+        // A definition is opened again if its successor fails to open.
+        ...(definition.closeResources !== undefined && { keepsResources: true }),
         onEvent: (event) => {
           if (event.kind === 'disk-full' || (event.kind === 'cluster' && event.change === 'waiting')) {
             this.#waiting = event.detail;
@@ -145,8 +149,9 @@ export class Supervisor {
     if (!loaded.ok) return log({ kind: 'reload-failed', problem: loaded.problem });
     await this.#drain();
     const opened = await this.#open(loaded.value);
+    await (opened.ok ? before : loaded.value).closeResources?.();
     if (opened.ok) return log({ kind: 'reloaded', definition: loaded.value });
-    if (this.#stopping.signal.aborted) return;
+    if (this.#stopping.signal.aborted) return before.closeResources?.();
     const restored = await this.#open(before);
     log({ kind: 'reload-failed', problem: opened.problem });
     if (!restored.ok) this.#fail({ kind: 'crashed', detail: restored.problem.what });

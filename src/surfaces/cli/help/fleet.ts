@@ -110,6 +110,7 @@ export const SERVICE: Flags = {
     help: 'Time for which a silent node keeps its partitions',
     default: '10',
   },
+  'no-standby': { type: 'boolean', help: 'Without NATS: fail if another node is up, instead of waiting to take over' },
   partitions: {
     type: 'string',
     value: 'N',
@@ -171,6 +172,12 @@ export const FLEET: Commands = {
         value: 'NAME=VALUE',
         accepts: ATTRIBUTE,
         help: 'Searchable attribute. A JSON number, boolean or string is read as such, and anything else as text',
+      },
+      ttl: {
+        type: 'string',
+        value: 'TIME',
+        accepts: DELAY,
+        help: 'Make it a dead letter if it has not started after this time',
       },
       delay: {
         type: 'string',

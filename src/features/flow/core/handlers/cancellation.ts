@@ -111,9 +111,9 @@ export class Cancellation {
     if (record.run === undefined || wasAwaitingApproval || !this.compensates(record.agent)) {
       return this.end(item, null, context, out);
     }
-    // Queue a fresh attempt for the compensations: `before` discounts the earlier failures, and `from: 0` removes any retry
-    // delay.
-    Object.assign(record, { compensating: true, awaitsCallees: true, before: item.failures, refusal: undefined, from: 0 });
+    // Queue a fresh attempt for the compensations: `from: 0` removes any retry delay.
+    item.discountFailures();
+    Object.assign(record, { compensating: true, awaitsCallees: true, refusal: undefined, from: 0 });
     work.requeue(item);
   }
 

@@ -99,6 +99,8 @@ export interface Emitted {
   readonly data: Json;
   /** Set for an output of the flow that needs approval. */
   readonly held?: true;
+  /** In milliseconds. */
+  readonly ttl?: number;
   readonly workId?: string;
 }
 

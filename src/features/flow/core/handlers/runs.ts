@@ -18,7 +18,6 @@ import { assert, type Json, type Millis } from '../../../../core/kernel/index.ts
 import type { Activity, Context, ActivityOutcome, FailedAttempt } from '../../../../core/ports/index.ts';
 import { packTrace, sampledIds } from '../../../../core/ports/trace-context.ts';
 import type { Refusal } from '../../../../core/protocol/index.ts';
-import { nextRetry } from '../../../../core/structures/retry.ts';
 import { OUTPUT_AGENT } from '../approvals.ts';
 import { BREAKER_TABLE, type BreakerStatus } from '../limits/breaker.ts';
 import { Accounting } from '../limits/accounting.ts';
@@ -39,6 +38,7 @@ import {
   type Completed,
   type Suspended,
 } from './run-payload.ts';
+import { planRetry } from './retries.ts';
 import { type StateChange, stateOwner, States } from '../state.ts';
 import { EMITTED, errorInfo, type Failure, operationIdentity, type Report } from './steps.ts';
 import { countCrash, needsIsolation } from './suspects.ts';
@@ -164,7 +164,7 @@ export class HandlerRuns {
   }
 
   /**
-   * Starts an item that has its concurrency slot. If its message is not in memory, this reads it and is called again afterwards.
+   * Starts an item that has its concurrency slot. If its message or its key has to be read, this is called again afterwards.
    */
   start(item: Item, context: Context, out: ColdEffects): void {
     const work = this.#workload;
@@ -172,6 +172,7 @@ export class HandlerRuns {
     const { record, message } = item;
     const queue = work.queueFor(item);
 
+    if (record.uncheckedKey !== undefined || work.deadlines.expireIfOverdue(item, context, out)) return;
     if (record.awaitsCallees === true && work.cancellation.hasStoppingCallees(item)) {
       queue.end(item.key, 'unclear', now);
       work.keyLimits.release(item, now, out);
@@ -185,7 +186,7 @@ export class HandlerRuns {
     const version = record.compensating === true ? record.edition : this.editions.choose(item, order === 'all' ? item.id : lane);
     // The item changes versions, so its earlier failures no longer count against `maxAttempts`.
     if (version !== record.edition) {
-      record.before = item.failures;
+      item.discountFailures();
       if (version === undefined && this.editions.hasCanary(name)) this.#discardCanarySteps(item, context, out);
     }
 
@@ -197,6 +198,7 @@ export class HandlerRuns {
     record.edition = version;
     record.running = true;
     record.from = now;
+    if (record.isRetryDue === true && record.wait !== 'resumed') record.isRetryDue = undefined;
     record.wait = undefined;
     record.run = (record.run ?? 0) + 1;
     if (message.traceparent !== undefined) record.trace = undefined;
@@ -372,6 +374,9 @@ export class HandlerRuns {
     const { agent, breaker } = work.queueFor(item);
     const wasOpen = breaker.isOpen;
     const attempt = item.failures + 1;
+    // The host refuses a run before it starts, as during a halt.
+    if (outcome.status === 'refused') work.deadlines.arm(item, out);
+    else work.deadlines.clear(item, out);
     this.accounting.endRun(item, context.now, out);
     this.#applyOutcome(item, outcome, context, out);
     this.accounting.reserveForCalls(item, out);
@@ -672,7 +677,7 @@ export class HandlerRuns {
     work.finish(item, { value: this.#applyScaling(item, context, out) ?? done.result ?? null }, context, out);
 
     const source = work.agentAddress(agent);
-    for (const { type, data, held, workId } of emitted) {
+    for (const { type, data, held, workId, ttl } of emitted) {
       const contract = work.contracts.get(type)!;
       // A gated message goes to the host's policy gate, which allows it, trims it or makes it a dead letter. If it passes, it
       // comes back to this actor.
@@ -682,7 +687,7 @@ export class HandlerRuns {
         if (user !== undefined && user !== item.record.user) linkToUser(user, 'cause', item.id, out);
         work.partition?.spans.linger(correlation, now, out);
         const traceparent = packTrace(trace);
-        const about = { correlation, causation: correlation, traceparent, session: encodeSession(item.record.user, workId) };
+        const about = { correlation, causation: correlation, traceparent, session: encodeSession(item.record.user, workId, ttl) };
         out.send({ contract, data, audience: address, subject: agent, ...about });
       } else {
         const message = {
@@ -698,7 +703,12 @@ export class HandlerRuns {
           ...pickUser(item.record),
           ...(workId !== undefined && { workId }),
         };
-        work.route(message, { from: agent, isHeld: held === true, options: inheritedOptions(item) }, context, out);
+        let options = inheritedOptions(item);
+        if (ttl !== undefined) options = { ...options, ttl };
+        if (!isSystemAgent(agent) && work.emittedKeys.keyFor(message) !== undefined) {
+          options = { ...options, mayBeDuplicate: true };
+        }
+        work.route(message, { from: agent, isHeld: held === true, options }, context, out);
       }
 
       // A message of the contract `until` ends the flow's end-to-end latency, which began when the input arrived.
@@ -717,10 +727,10 @@ export class HandlerRuns {
    */
   #handleFailure(item: Item, refusal: Refusal, isFinal: boolean, context: Context, out: ColdEffects): void {
     const work = this.#workload;
-    const { now, random } = context;
+    const { now } = context;
     const { record } = item;
     const { agent } = work.queueFor(item);
-    const { error, step, retryAfterMs = null } = record.failure ?? {};
+    const { error, step } = record.failure ?? {};
     // A question that a person has declined, or that has expired, is no fault, and needs no dead letter.
     const unanswered = agent.person === undefined ? undefined : UNANSWERED.get(error?.name);
     if (unanswered !== undefined) {
@@ -728,8 +738,7 @@ export class HandlerRuns {
       work.event(item, 'cancelled', { detail: unanswered }, out);
       return work.finish(item, { error: { kind: 'failed', reason: unanswered, message: refusal.detail } }, context, out);
     }
-    const failure = { failures: item.recentFailures + 1, now, deadline: Infinity, retryAfterMs };
-    const retry = isFinal ? null : nextRetry(agent.retry, failure, random);
+    const retry = isFinal ? null : planRetry(item, agent, context);
     const isLast = retry?.ok !== true;
     const isFault = CANARY_FAULT_REASONS.has(refusal.reason);
     this.#countFailure(agent.name, now, out);

@@ -54,6 +54,8 @@ export interface StoredError {
   readonly isFinal?: true;
   /** Set if a step has used up its own attempts. */
   readonly isExhausted?: true;
+  /** Set if it shows that a service did nothing, and the step has neither retry options nor a model call. */
+  readonly isOutage?: true;
   /** The name of its class, if that is not its `name`. */
   readonly className?: string;
   readonly stack?: string;
@@ -73,6 +75,7 @@ export interface Failure {
   readonly from?: string;
   /** Set if the run is not retried only because a step has used up its own attempts. */
   readonly isExhausted?: true;
+  readonly isOutage?: true;
   /** Set if the handler does not match the step log. */
   readonly isMismatch?: true;
 }

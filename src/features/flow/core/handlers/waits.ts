@@ -211,12 +211,12 @@ export class Waits {
 
   /**
    * Gives a signal to the oldest handler that waits for it, or buffers it. `isReturned` says that the signal came back from a
-   * wait that no longer wanted it, so it is older than the buffered signals. Returns `not-open` if `id` has no unfinished work,
-   * and `full` if the buffer is full.
+   * wait that no longer wanted it, so it is older than the buffered signals. Returns `not-open` if `id` has neither unfinished
+   * work nor a dead letter, and `full` if the buffer is full.
    */
   signal(id: string, name: string, data: Json, out: Effects, isReturned = false): 'taken' | 'not-open' | 'full' {
     if (this.deliver(id, name, data, out) || this.#remote?.pass(id, name, data, out) === true) return 'taken';
-    if (!this.isOpen(id) && !(isReturned && this.#options.hasDeadLetterFor(id))) {
+    if (!this.isOpen(id) && !this.#options.hasDeadLetterFor(id)) {
       if (isReturned) this.#options.onDropped([{ id, name }], out);
       return 'not-open';
     }
@@ -336,6 +336,7 @@ export class Waits {
       return null;
     }
     this.remove(key, wait, out);
+    if (wait.isPause === true) item.record.isRetryDue = true;
     this.#options.append(item, wait.isPause === true ? { is: 'due', at } : { is: 'ended', ...operationIdentity(wait) }, out);
     return item;
   }

@@ -13,6 +13,8 @@ import type { Lifecycle } from '../lifecycle.ts';
 import { anonymousUser } from '../users.ts';
 import type { ColdEffects, Effects } from '../tables.ts';
 
+const LOOKUP_MS_MAX = 86_400_000;
+
 export class Delays {
   readonly #work: Lifecycle;
   /** The newest message of each burst, which waits for the debounce interval. See `#debounceKey`. */
@@ -24,6 +26,11 @@ export class Delays {
 
   /** Queues a new item, now or when it is due. Until then it does not block other messages with its ordering key. */
   admit(item: Item, { delayMs = 0, at }: InputOptions, context: Context, out: ColdEffects): void {
+    // A duplicate must not replace the message that is being debounced, so it waits until `fire` is called for its key.
+    if (item.record.uncheckedKey !== undefined && this.#work.queueFor(item).agent.debounce !== undefined) {
+      item.record.delayed = {};
+      return this.#hold(item, context.now + LOOKUP_MS_MAX, out);
+    }
     const until = at === undefined ? context.now + delayMs : at + this.#work.waits.clockOffset;
     if (until <= context.now) return this.#debounce(item, context, out);
     item.record.delayed = at === undefined ? {} : { date: at };

@@ -136,6 +136,7 @@ export class ColdRetained {
 /** The inputs whose work a message may continue. A new input continues none. */
 function continuedInputs({ id, type, audience, correlation, data }: MessageRoute & { readonly data?: unknown }): string[] {
   if (type === flow.TransferIntent.type) return ((data as TransferBatch | undefined)?.transfers ?? []).flatMap(transferInput);
+  if (type === flow.SignalIntent.type && data !== undefined) return [(data as flow.Signal).id];
   return correlation !== id || audience.includes(`/${FLOW_ACTOR}/`) ? [correlation] : [];
 }
 

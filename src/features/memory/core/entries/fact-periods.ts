@@ -139,6 +139,16 @@ export class FactPeriods {
     return newest;
   }
 
+  /** Whether another value of the fact's subject and relation holds during its period, so that one will end the other. */
+  hasRival(fact: Fact & Pick<Partial<memory.EngramRecord>, 'validFrom' | 'validTo'>): boolean {
+    const overlaps = ({ validFrom, validTo }: Pick<memory.EngramRecord, 'validFrom' | 'validTo'>): boolean =>
+      (validTo ?? Infinity) > (fact.validFrom ?? -Infinity) && (fact.validTo ?? Infinity) > (validFrom ?? -Infinity);
+    for (const other of this.#series.get(seriesKey(fact))?.statements.values() ?? []) {
+      if (other.object !== fact.object && overlaps(other) && !this.#replacementsByTarget.has(other.id)) return true;
+    }
+    return false;
+  }
+
   #replacedAt(id: string, owner: string): number {
     let earliest = Infinity;
     for (const each of this.#replacementsByTarget.get(id) ?? []) {

@@ -59,6 +59,14 @@ export function withSuccession(draft: EntryDraft, scope: EntryScope, requester: 
   };
 }
 
+/** Whether only its date makes the draft end a fact, in a relation that may have several values. */
+export function endsByDateAlone(draft: EntryDraft, scope: EntryScope, config: MemoryConfig): boolean {
+  const { author, subject = null, relation = null, object = null, tags = [], validFrom = null, validTo = null } = draft;
+  if (draft.succession !== true || relation === null || config.functional.includes(relation)) return false;
+  const fact = { scope: scope.name, author, subject, relation, object, tags, validFrom, validTo };
+  return replacedIds(draft).length === 0 && scope.periods.hasRival(fact);
+}
+
 function chooseSuccession(draft: EntryDraft, scope: EntryScope, config: MemoryConfig): Succession {
   const { author, subject = null, relation = null, object = null, tags = [], sources = [], origin, imported } = draft;
   // A copy is not a new statement, and neither is an exported memory, whose import key is its id.

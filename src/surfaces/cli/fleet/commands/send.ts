@@ -1,7 +1,7 @@
 /** `skein send`: sends one message to a fleet, and can wait for its result or print its stream. */
 import { randomUUID } from 'node:crypto';
 import { isId } from '../../../../core/kernel/index.ts';
-import type { ClientReceipt } from '../../../../features/fleet/backlog/client.ts';
+import type { Receipt } from '../../../../features/flow/index.ts';
 import type { FleetSummary } from '../../../../features/fleet/client/wire.ts';
 import { unwrap } from '../../../../platform/problem.ts';
 import { type Parsed, usage } from '../../../shared/flags.ts';
@@ -32,7 +32,7 @@ export async function sendCommand(flags: Parsed, surface: Surface): Promise<Exit
     const user = flagUser(flags);
     const sender = user === undefined ? {} : ({ user, isUserFixed: true } as const);
     const request = { op: 'send', type: type.value, data, token: randomUUID(), ...options, ...sender } as const;
-    const { id, conflict, queued }: ClientReceipt = await (queueing?.send(request, { user, mayQueue: true }) ??
+    const { id, conflict, queued }: Receipt = await (queueing?.send(request, { user, mayQueue: true }) ??
       connection.request(request));
     if (conflict === true) {
       const [name, flag] = options.id === undefined ? ['idempotency key', '--key'] : ['id', '--id'];

@@ -52,6 +52,9 @@ const SendBody = Type.Object(
         description: 'In place of `delayMs`: milliseconds since the epoch, or an RFC 3339 time',
       }),
     ),
+    ttl: Type.Optional(
+      Type.Number({ exclusiveMinimum: 0, description: 'It becomes a dead letter unless it starts within these milliseconds' }),
+    ),
     priority: Type.Optional(Type.Integer({ description: 'Queued messages with a higher one start first' })),
   } satisfies Record<keyof DeliveryOptions, unknown> & Record<string, unknown>,
   { additionalProperties: false },

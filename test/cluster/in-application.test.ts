@@ -1,0 +1,163 @@
+/** A fleet inside an application: its messages in a cluster, its transactions, and PostgreSQL without NATS. */
+import pg from 'pg';
+import { describe, expect, it, onTestFinished } from 'vitest';
+import { agent, connectFleet, defineContract, fleet, NonRetryableError, Type } from '../../src/entry/fleet.ts';
+import { applicationTests } from '../features/fleet/in-application.ts';
+import { clusterPlace, embeddedPlace } from '../features/fleet/places.ts';
+import { newHome } from '../features/fleet/running-fleets.ts';
+import { until } from '../support/poll.ts';
+import { hasCluster, useCluster } from './cluster.ts';
+
+const Order = defineContract('order', Type.Object({ user: Type.String() }), { user: 'user' });
+const Echo = defineContract('echo', Type.String());
+const echoFleet = (handled = []) =>
+  fleet({
+    name: 'shop',
+    agents: [
+      agent('echo', { offers: [Echo] }, async (text, ctx) => {
+        await ctx.step('note', () => handled.push(text));
+        return text === 'wait' ? ctx.waitForSignal('go') : text;
+      }),
+    ],
+  });
+
+async function stockIn(connectionString) {
+  const pool = new pg.Pool({ connectionString }).on('error', () => {});
+  onTestFinished(() => pool.end());
+  await pool.query('CREATE TABLE stock AS SELECT 10 AS count');
+  return {
+    pool,
+    take: async (client) => (await client.query('UPDATE stock SET count = count - 1 RETURNING count')).rows[0].count,
+    count: async () => (await pool.query('SELECT count FROM stock')).rows[0].count,
+    rows: async () => (await pool.query('SELECT * FROM skein_steps.transactions')).rows,
+  };
+}
+
+describe.skipIf(!hasCluster)('with PostgreSQL and NATS, a fleet inside an application', { timeout: 60_000 }, () => {
+  const servers = useCluster();
+  const newCluster = () => servers.create({ partitions: 3, leaseMs: 10_000 });
+  const newPlace = async () => clusterPlace(await newCluster());
+  applicationTests(newPlace);
+
+  describe.each([
+    ['embedded', embeddedPlace],
+    ['in a cluster', newPlace],
+  ])('ctx.transaction, %s,', (_, place) => {
+    const open = async (handler, options) => {
+      const stock = await stockIn(await servers.postgres.createDatabase());
+      const seller = agent('seller', { offers: [Order] }, (order, ctx) => handler(stock, ctx, order));
+      return { ...stock, app: await (await place()).open(fleet({ name: 'shop', agents: [seller], ...options })) };
+    };
+
+    it('commits once although the first answer to COMMIT and the next lookup are lost', async () => {
+      let faults = 2;
+      const lose = (result) => ((faults -= 1) >= 0 ? Promise.reject(new Error('the connection ended')) : result);
+      const unreliable = (pool) => ({
+        query: (text, values) => pool.query(text, values).then((result) => (faults === 1 ? lose(result) : result)),
+        async connect() {
+          const client = await pool.connect();
+          const query = (text, values) =>
+            client.query(text, values).then((result) => (text === 'COMMIT' ? lose(result) : result));
+          return { query, release: (isBroken) => client.release(isBroken) };
+        },
+      });
+      const { app, count } = await open(({ pool, take }, ctx) => ctx.transaction(unreliable(pool), 'take', take));
+      expect(await app.call(Order, { user: 'ann' })).toBe(9);
+      expect(faults).toBe(0);
+      expect(await count()).toBe(9);
+    });
+
+    it('lets only one of two overlapping attempts commit', async () => {
+      const second = Promise.withResolvers();
+      const { app, count } = await open(({ pool, take }, ctx) =>
+        ctx.transaction(
+          pool,
+          'take',
+          async (client, { attempt }) => {
+            if (attempt === 1) await second.promise;
+            return take(client).finally(second.resolve);
+          },
+          { timeoutMs: 2000 },
+        ),
+      );
+      expect(await app.call(Order, { user: 'ann' })).toBe(9);
+      expect(await count()).toBe(9);
+    });
+
+    it.each([
+      ['throws', () => Promise.reject(new NonRetryableError('sold out')), 'sold out'],
+      ['returns what cannot be stored', () => () => {}, 'the result of the transaction'],
+      ['ends the transaction', (client) => client.query('ROLLBACK').then(() => 1), 'ended the transaction itself'],
+    ])('changes nothing if its function %s', async (__, finish, error) => {
+      const { app, count, rows } = await open(({ pool, take }, ctx) =>
+        ctx.transaction(pool, 'take', (client) => take(client).then(() => finish(client))),
+      );
+      await expect(app.call(Order, { user: 'ann' })).rejects.toThrow(error);
+      expect([await count(), await rows()]).toEqual([10, []]);
+    });
+
+    it("keeps no readable result, and deletes a user's rows with the user", async () => {
+      const { app, rows } = await open(({ pool }, ctx, { user }) => ctx.transaction(pool, 'greet', () => `hello ${user}`));
+      for (const user of ['ann', 'bo']) await app.call(Order, { user });
+      expect((await rows()).map(({ result }) => result.includes('hello'))).toEqual([false, false]);
+      await app.forgetUser('ann');
+      expect(await rows()).toHaveLength(1);
+    });
+
+    it('deletes its rows after the retention', async () => {
+      const { app, rows } = await open(({ pool, take }, ctx) => ctx.transaction(pool, 'take', take), {
+        retention: { maxAgeMs: 1000 },
+      });
+      await app.call(Order, { user: 'ann' });
+      await until(async () => (await rows()).length === 0);
+    });
+  });
+
+  it("sends with the caller's transaction, from a node and from a client", async () => {
+    const cluster = await newCluster();
+    const place = clusterPlace(cluster);
+    const handled = [];
+    const app = await place.open(echoFleet(handled));
+    const transaction = await (await stockIn(cluster.store)).pool.connect();
+    const elsewhere = (await stockIn(await servers.postgres.createDatabase())).pool;
+    const stranger = await elsewhere.connect();
+    for (const [name, sender] of Object.entries({ node: app, client: await place.connect() })) {
+      for (const end of ['ROLLBACK', 'COMMIT']) {
+        await transaction.query('BEGIN');
+        const id = `${name} ${end}`;
+        expect(await sender.send(Echo, id, { id, transaction })).toEqual({ id, queued: true });
+        await transaction.query(end);
+      }
+      expect(await sender.result(`${name} COMMIT`)).toBe(`${name} COMMIT`);
+      await expect(sender.send(Echo, '', { transaction: stranger })).rejects.toThrow('must be in the database of the fleet');
+      await expect(sender.send(Echo, '', { transaction: elsewhere })).rejects.toThrow('pool.connect()');
+    }
+    for (const client of [transaction, stranger]) client.release();
+    await app.settled();
+    expect(handled).toEqual(['node COMMIT', 'client COMMIT']);
+  });
+
+  it('serves a client through PostgreSQL alone, also while a standby takes over', async () => {
+    const cluster = await newCluster();
+    const handled = [];
+    const first = await cluster.open(echoFleet(handled), { node: 'a', nats: undefined });
+    const client = await connectFleet({ store: cluster.store, home: newHome() });
+    const texts = [...Array.from({ length: 30 }, (_, i) => `text ${i}`), 'x'.repeat(3_000_000)];
+    expect(await Promise.all(texts.map((text) => client.call(Echo, text)))).toEqual(texts);
+    await client.send(Echo, 'wait', { id: 'waiting' });
+
+    const stop = new AbortController();
+    const stopped = cluster.open(echoFleet(), { node: 'c', nats: undefined, signal: stop.signal });
+    const standby = cluster.open(echoFleet(handled), { node: 'b', nats: undefined });
+    await until(() => cluster.events.filter(({ change }) => change === 'waiting').length === 2);
+    stop.abort();
+    await expect(stopped).rejects.toMatchObject({ code: 'closed' });
+
+    const result = client.result('waiting');
+    await first.drain();
+    expect(await client.signal('waiting', 'go', 7)).toBe(true);
+    expect(await result).toBe(7);
+    expect(await (await standby).call(Echo, 'last')).toBe('last');
+    expect(handled).toHaveLength(texts.length + 2);
+  });
+});
