@@ -2868,6 +2868,11 @@ export interface components {
             readonly agents: readonly components["schemas"]["FleetAgent"][];
             /** @description The sources and sinks, while the fleet runs them */
             readonly connectors: readonly components["schemas"]["FleetConnector"][];
+            /** @description The first ten schedules and their total, while the fleet runs and has any */
+            readonly schedules?: {
+                readonly total: number;
+                readonly items: readonly components["schemas"]["FleetSchedule"][];
+            };
             readonly storeBytes: number | null;
             readonly nodes: readonly {
                 readonly name: string;
@@ -2912,6 +2917,19 @@ export interface components {
             /** @description Messages that ever became dead letters, including those that were retried */
             readonly everFailed: number;
             readonly budget: components["schemas"]["FleetBudget"] | null;
+        };
+        /** FleetSchedule */
+        readonly FleetSchedule: {
+            readonly name: string;
+            readonly user?: string;
+            readonly cron: string;
+            readonly timeZone: string;
+            /** @enum {string} */
+            readonly catchUp: "latest" | "all" | "none";
+            readonly type: string;
+            readonly paused: boolean;
+            readonly nextAt: number | null;
+            readonly defined: boolean;
         };
         /** FleetSeries */
         readonly FleetSeries: {

@@ -37,6 +37,8 @@ export type { FlagControl, FlagStatus, SetFlagOptions } from '../features/fleet/
 export type { ForgetUserOptions } from '../features/memory/index.ts';
 export type { UserReport } from '../features/fleet/users/report-types.ts';
 export type { ErasedCounts, ExportedRecord, UserErasure, UserExport, UserMethods } from '../features/fleet/users/types.ts';
+export type { ScheduleControl, SetScheduleOptions } from '../features/fleet/schedules/control.ts';
+export type { ScheduleStatus } from '../features/fleet/schedules/schedule-pages.ts';
 export type { Schedule } from '../features/fleet/schedules/schedules.ts';
 export type { SubscribeOptions, Subscriber } from '../features/fleet/subscriptions.ts';
 export { command, type CommandOptions } from '../features/fleet/external/command.ts';

@@ -8,6 +8,7 @@ import type { PositionChange } from './core/index.ts';
 import type { FlagStore } from './flags/store.ts';
 import type { MeshService, MeshServiceOptions } from './mesh/service.ts';
 import type { ConnectorMonitor } from './monitoring/vitals.ts';
+import type { ScheduleStore } from './schedules/control.ts';
 import type { OutputLog } from './subscriptions.ts';
 import type { FleetDefinition, FleetEvent, OpenFleetOptions, RunningFleet } from './types.ts';
 import type { ServedTokens } from './users/methods.ts';
@@ -48,6 +49,7 @@ export interface StartedFleet {
   readonly answerToken: ServedTokens;
   readonly log: OutputLog;
   readonly flags: FlagStore;
+  readonly schedules: ScheduleStore;
   /** This process's directory for the fleet, which has the list of erasures. */
   readonly directory: string;
   /** Resolves once the positions of a source are durable. */

@@ -14,6 +14,7 @@ import { agentAddress, connectorName, partitionHost } from './names.ts';
 import { fleetMemories, Learn, memoryAgent, memoryMethods } from './memory/context-methods.ts';
 import { callAgent, callMethods } from './calls/remote-calls.ts';
 import { ClockReport, scheduleAgent } from './schedules/schedules.ts';
+import { schedulableContracts, storedSchedulesAgent } from './schedules/stored-schedules.ts';
 import { toolAgent } from './calls/tool-calls.ts';
 import { RefusedOutput } from './topics/refused-output.ts';
 import type { ComposedFleet, FleetDefinition, FleetServices, ShardProbe, ShardSupport, SharedFlowOptions } from './types.ts';
@@ -110,6 +111,7 @@ export function composeFleet(parts: FleetParts, services: FleetServices): Compos
     meshAgent(mesh, partition),
     ...(broker === undefined ? [] : [broker]),
     ...(timetables.length > 0 ? [scheduleAgent(name, timetables, services.warn)] : []),
+    storedSchedulesAgent(name, schedulableContracts(parts)),
   ];
   // Besides the user's inputs, the flow accepts the current time for its schedules, invalid records from its sources, and the
   // outputs that its sinks could not publish.

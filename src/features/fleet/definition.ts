@@ -16,7 +16,7 @@ import type { MemoryOptions } from '../memory/index.ts';
 import { FLEET_BRAND } from './brand.ts';
 import { composeFleet, findShardSupport } from './compose.ts';
 import { aFleetName } from './names.ts';
-import { aSchedule, Timetable } from './schedules/schedules.ts';
+import { SCHEDULE_RULES, Timetable } from './schedules/schedules.ts';
 import type { Source } from './topics/types.ts';
 import type { FleetDefinition, FleetMemoryOptions, FleetOptions } from './types.ts';
 
@@ -45,7 +45,7 @@ export function fleet(options: FleetOptions): FleetDefinition {
       'Cedar text, or the path or URL of a .cedar file',
       (value) => typeof value === 'string' || value instanceof URL,
     ),
-    schedules: is.listOf(aSchedule, 0, 256),
+    schedules: is.listOf(is.shape(SCHEDULE_RULES), 0, 256),
     sources: is.listOf(aTopic('source'), 0, 64),
     sinks: is.listOf(aTopic('sink'), 0, 64),
     flags: is.listOf(aFlag, 0, 256),

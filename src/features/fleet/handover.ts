@@ -31,7 +31,7 @@ type Start = (definition: FleetDefinition, options: Options, onReopenWait?: (rea
 type Method = (...args: unknown[]) => unknown;
 
 /** Read-only methods, which are safe to call again if a handover has interrupted them. */
-const READS = new Set(['result', 'settled', 'status', 'outputs', 'approvals', 'deadLetters', 'describe', 'find']);
+const READS = new Set(['result', 'settled', 'status', 'outputs', 'approvals', 'deadLetters', 'describe', 'find', 'schedules']);
 
 /** Methods that return no promise, and so cannot wait for a handover. */
 const SYNCHRONOUS = new Set(['gather']);
@@ -205,7 +205,7 @@ class ReloadableFleet {
       subscribe: (...args: Parameters<RunningFleet['subscribe']>) => this.#subscribe(...args),
       drain: (...args: Parameters<RunningFleet['drain']>) => shutDown((one) => one.drain(...args)),
       close: () => shutDown((one) => one.close()),
-      forUser: (id: string) => userView(this.handle, id),
+      forUser: (id: string) => ({ ...this.#forwarding((one) => one.forUser(id)), ...userView(this.handle, id) }),
       host: fleet.host,
     };
     return Object.defineProperty(handle, 'host', { get: () => this.#instance.fleet.host }) as RunningFleet;

@@ -19,6 +19,7 @@ import { flagControl, flagHandlers } from './flags/control.ts';
 import { type FleetInstance, openOrHandOver } from './handover.ts';
 import { MeshService } from './mesh/service.ts';
 import { stateDirectory } from './names.ts';
+import { scheduleControl, scheduleHandlers } from './schedules/control.ts';
 import { subscribe } from './subscriptions.ts';
 import type { FleetDefinition, OpenFleetOptions, RunningFleet } from './types.ts';
 
@@ -100,11 +101,13 @@ async function startInstance(
     const started = await backend.start(mesh);
     await mesh.open(started.answerToken);
     const hasTopics = how.topics !== false && definition.sources.length + definition.sinks.length > 0;
+    const schedules = scheduleHandlers(definition, started.schedules);
     const fleet: RunningFleet = {
       ...started.methods,
       ...(hasTopics && (await (await import('./topics/start.ts')).startTopics(context, started))),
       ...flagControl(flagHandlers(definition.flags, started.flags)),
-      forUser: (id) => userView(fleet, id),
+      ...scheduleControl(schedules),
+      forUser: (id) => ({ ...userView(fleet, id), ...scheduleControl(schedules, id) }),
       name,
       home,
       mesh: mesh.mesh,

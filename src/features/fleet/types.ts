@@ -15,6 +15,8 @@ import type { Readiness } from './monitoring/health.ts';
 import type { FleetMesh } from './mesh/types.ts';
 import type { RecallStore } from './memory/context-methods.ts';
 import type { RemoteCalls } from './calls/remote-calls.ts';
+import type { UserView } from '../flow/flow.ts';
+import type { ScheduleControl } from './schedules/control.ts';
 import type { Schedule, Timetable } from './schedules/schedules.ts';
 import type { SubscribeOptions, Subscriber } from './subscriptions.ts';
 import type { FleetTopic, JetStreamTopic, KafkaSinkOptions, KafkaTopic, Sink, Source, SourceOptions } from './topics/types.ts';
@@ -183,7 +185,9 @@ export type FleetEvent =
 
 /** A fleet that runs in this process, and accepts contracts of the types `Types`. */
 export interface RunningFleet<Types extends string = string>
-  extends Omit<Flow<Contract, Types>, 'tell' | 'said'>, FlagControl, UserMethods, UserTokenMethods {
+  extends Omit<Flow<Contract, Types>, 'tell' | 'said'>, FlagControl, ScheduleControl, UserMethods, UserTokenMethods {
+  /** The methods for the messages and schedules of one end user. */
+  forUser(id: string): UserView<Types> & ScheduleControl;
   /** The fleet's name. */
   readonly name: string;
   /** The absolute path of the state directory. */

@@ -18,6 +18,7 @@ import { flagHandlers } from '../flags/control.ts';
 import { findShardSupport } from '../compose.ts';
 import type { FlagStore } from '../flags/store.ts';
 import type { MeshService } from '../mesh/service.ts';
+import { scheduleHandlers, type ScheduleStore } from '../schedules/control.ts';
 import { AccessServer } from './remote-access.ts';
 import { endedResults, resolveMessageId } from './results.ts';
 import { socketRequest } from './socket-request.ts';
@@ -52,6 +53,7 @@ interface ServedFlow extends Pick<Flow, 'host' | 'status' | 'approvals' | 'send'
   readonly access: MessageAccess;
   readonly sendAfterBacklog: SendWithChosenId;
   readonly answerToken: ServedTokens;
+  readonly schedules: ScheduleStore;
 }
 
 export class CommandServer {
@@ -149,6 +151,7 @@ export class CommandServer {
       assignment: ({ key }) => this.#mesh.assignment(key),
       delegate: (asked) => unlessAborted(this.#mesh.answer(asked), untilAnswered()),
       ...flagHandlers(this.#definition.flags, this.#flags),
+      ...scheduleHandlers(this.#definition, flow.schedules, untilAnswered),
     };
     return dispatchRequest<FleetRequests, keyof FleetRequests>(request.op, request, handlers, () => {
       throw new SkeinError('unsupported', 'the fleet runs a version of Skein that does not support this request');

@@ -2,6 +2,7 @@
 import { randomUUID } from 'node:crypto';
 import { checkArgument, checkOptions, is, TimeoutError, TIMER_MS_MAX } from '../../../core/kernel/index.ts';
 import { type Contract, isContract } from '../../../core/protocol/index.ts';
+import type { AsyncHandlers } from '../../../platform/ask.ts';
 import { type FlowStatus, namedUser } from '../../flow/core/index.ts';
 import type { ApprovalRequest } from '../../flow/approvals/approval-store.ts';
 import type { MessageId, Receipt, ResultOptions, UserMethodName } from '../../flow/flow.ts';
@@ -17,6 +18,7 @@ import { type MeshClient, meshFromTransport } from '../mesh/api.ts';
 import { gatherThrough } from '../mesh/gather/gather-client.ts';
 import type { ChoosingGather } from '../mesh/gather/gather-method.ts';
 import type { FleetMesh } from '../mesh/types.ts';
+import { type ScheduleControl, scheduleControl, type ScheduleRequests } from '../schedules/control.ts';
 import { remoteAccess } from './remote-access.ts';
 import { subscribe, type SubscribeOptions, type Subscriber } from '../subscriptions.ts';
 import { remoteUsers, tokenMethods } from '../users/methods.ts';
@@ -25,7 +27,7 @@ import type { UserMethods } from '../users/types.ts';
 import { buildSendRequest, readKeyFields } from './send-request.ts';
 
 /** Talks to a running fleet. It holds no connection while it is idle, so it needs no closing and outlives a restart of the fleet. */
-export interface FleetClient extends FlagControl, MessageMethods, UserMethods, UserTokenMethods {
+export interface FleetClient extends FlagControl, MessageMethods, ScheduleControl, UserMethods, UserTokenMethods {
   /** The fleet's name. */
   readonly name: string;
   /** Runs coordinated actions and scatter-gather on the fleet's members. */
@@ -53,8 +55,8 @@ export interface FleetClient extends FlagControl, MessageMethods, UserMethods, U
   signal(id: string, signal: string, data?: unknown, key?: string): Promise<boolean>;
   /** Cancels a message. False if it has ended or is unknown. */
   cancel(id: string): Promise<boolean>;
-  /** The methods for the messages of one end user. */
-  forUser(id: string): Pick<FleetClient, UserMethodName>;
+  /** The methods for the messages and schedules of one end user. */
+  forUser(id: string): Pick<FleetClient, UserMethodName> & ScheduleControl;
   /** The messages that wait for approval. */
   approvals(): Promise<readonly ApprovalRequest[]>;
   /** Queue lengths, counts and latencies for each agent. */
@@ -94,6 +96,10 @@ export function createFleetClient(
     if (receipt.conflict === true) warnOfConflict(contract.type, receipt.id);
     return receipt;
   };
+  const schedules: AsyncHandlers<ScheduleRequests> = {
+    schedules: (query) => connection.request({ op: 'schedules', ...query }),
+    schedule: (fields) => connection.request({ op: 'schedule', ...fields }),
+  };
   const client: FleetClient = {
     name: connection.fleet.name,
     mesh: createMeshClient(connection),
@@ -114,7 +120,8 @@ export function createFleetClient(
       const receipt = await send(contract, data, callOptions, false);
       return client.result<never>(calledId(contract.type, receipt, callOptions));
     },
-    forUser: (id) => userView(client, id),
+    ...scheduleControl(schedules),
+    forUser: (id) => ({ ...userView(client, id), ...scheduleControl(schedules, id) }),
     async result(id, callOptions = {}) {
       checkArgument('result', 'id', id, aMessageId);
       const aSignal = is.rule('an AbortSignal', (value) => value instanceof AbortSignal);

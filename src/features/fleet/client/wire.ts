@@ -20,6 +20,7 @@ import {
 import type { AccessRequest } from '../../flow/client/message-access.ts';
 import type { OnBehalf, SendOptions } from '../../flow/client/send-options.ts';
 import type { FlagRequests } from '../flags/control.ts';
+import type { ScheduleRequests } from '../schedules/control.ts';
 import type { MeshRequest } from '../mesh/requests.ts';
 import type { Assignment, DelegateRequest } from '../mesh/gather/delegation-wire.ts';
 import type { GatherWireRequest } from '../mesh/gather/gather-wire.ts';
@@ -42,7 +43,7 @@ export const INLINE_BYTES_MAX = 60_000;
  * Three operations serve a subscription to the fleet's numbered outputs. `start` opens the subscription `name`, `read` fetches
  * the outputs after a number, and `acknowledge` stores the subscription's position.
  */
-export interface FleetRequests extends TokenRequests, FlagRequests {
+export interface FleetRequests extends TokenRequests, FlagRequests, ScheduleRequests {
   /** With `allNodes`, a client of a cluster combines the answers of all live nodes. A node itself ignores the field. */
   describe(request: { allNodes?: true }): FleetSummary;
   contracts(): ListedContract[];

@@ -29,6 +29,7 @@ import { postgresStoreSize } from '../monitoring/store-size.ts';
 import type { ConnectorMonitor } from '../monitoring/vitals.ts';
 import { partitionHost } from '../names.ts';
 import { type Partitions, startPartitions } from '../partition/start.ts';
+import { scheduleVitals } from '../schedules/control.ts';
 import { applicationMethods, serveTokens, tokenMethods, userFields } from '../users/methods.ts';
 import { answerClient } from './answer-client.ts';
 import { connectCluster } from './client.ts';
@@ -189,7 +190,7 @@ async function startNode(
   await startMaintenance(context, partitions, regions);
   const health = exposeHealth(context, services, partitions, () => monitor);
 
-  const { flow, log, flags } = partitions;
+  const { flow, log, flags, schedules } = partitions;
   return {
     answerToken,
     methods: {
@@ -203,6 +204,7 @@ async function startNode(
     },
     log,
     flags,
+    schedules,
     directory,
     savePositions: partitions.savePositions,
     hasOlderSources: () => !everyNodeSupports(node.view, 'source-positions'),
@@ -264,7 +266,7 @@ async function startServing(
   const { definition, stopping, node, addPlugin } = context;
   const { home } = context.openOptions;
   const { name } = definition;
-  const { hosts, flow, log, flags } = partitions;
+  const { hosts, flow, log, flags, schedules } = partitions;
   const directory = dirname(recordPath(home, name));
 
   // There are two backlogs: the cluster's, in PostgreSQL, and a local file that may remain from before the fleet was migrated
@@ -288,7 +290,7 @@ async function startServing(
   });
 
   let isErasing = mustErase;
-  const served = Promise.resolve({ ...flow, ...backlog.served, ...users.methods, answerToken });
+  const served = Promise.resolve({ ...flow, ...backlog.served, ...users.methods, answerToken, schedules });
   const server = new CommandServer(definition, directory, served, log, mesh, flags, node.name);
   addPlugin({ close: node.serve({ fleet: (request) => answerClient(node, server, request, isErasing) }) });
 
@@ -343,10 +345,11 @@ async function startMaintenance(
 function exposeHealth(
   context: NodeContext,
   { regions, control, memory }: NodeServices,
-  { local }: Partitions,
+  { local, schedules }: Partitions,
   getMonitor: () => ConnectorMonitor | null,
 ): Pick<StartedFleet['methods'], 'metrics' | 'readiness'> {
-  const { telemetry, node, addPlugin } = context;
+  const { definition, telemetry, node, addPlugin } = context;
+  addPlugin({ close: node.serve({ schedules: async () => ({ ok: true, value: await scheduleVitals(definition, schedules) }) }) });
   addPlugin({ close: node.serve({ connectors: async () => ({ ok: true, value: (await getMonitor()?.read()) ?? [] }) }) });
 
   const storeSize = postgresStoreSize(async () => (await regions.stores()).databases);

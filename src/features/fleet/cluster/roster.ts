@@ -26,6 +26,7 @@ const DEAD_NODE_RETENTION = "interval '1 hour'";
  * - `people`: the questions of a `person`, whose answers an earlier node would accept as a signal from any operator.
  * - `stored-chats`: the threads of chats, whose turns an earlier node would expire, and decisions that are stored by tool call.
  * - `tool-keys`: tool calls whose idempotency keys derive from their input, which an earlier node would retry with other keys.
+ * - `stored-schedules`: schedules that are set at run time, which would not tick in the partitions of an earlier node.
  */
 export const FEATURES = [
   'user-addresses',
@@ -45,6 +46,7 @@ export const FEATURES = [
   'people',
   'stored-chats',
   'tool-keys',
+  'stored-schedules',
 ] as const;
 
 /** The fields of its row that a node writes itself. */

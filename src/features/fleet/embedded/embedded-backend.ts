@@ -29,6 +29,7 @@ import { FleetShard } from './fleet-shard.ts';
 import { renderFleetMetrics, fleetReadiness, storeFailures } from '../monitoring/metrics.ts';
 import type { ConnectorMonitor, FleetVitals } from '../monitoring/vitals.ts';
 import { memoryHost, partitionDirectory } from '../names.ts';
+import { type ScheduleStore, scheduleVitals } from '../schedules/control.ts';
 import { runTimetable } from '../schedules/schedule-timer.ts';
 import { keepIndexed } from '../search/background-index.ts';
 import type { FleetDefinition, OpenFleetOptions } from '../types.ts';
@@ -110,7 +111,12 @@ export async function embeddedBackend(context: BackendContext): Promise<FleetBac
           isResponsible: () => true,
         }),
       );
-      const served = backlog.then(async (one) => ({ ...(await host.flow), ...one.served, ...users, answerToken }));
+      const schedules: ScheduleStore = {
+        calls: host.client,
+        list: (query) => host.schedules.list(query),
+        isSupported: () => true,
+      };
+      const served = backlog.then(async (one) => ({ ...(await host.flow), ...one.served, ...users, answerToken, schedules }));
       const server = new CommandServer(definition, directory, served, host.log, mesh, flags);
       const shards = { home, ...localProbe(async (use) => use((await host.flow).host)) };
       const { options, internals } = definition.compose({
@@ -138,7 +144,7 @@ export async function embeddedBackend(context: BackendContext): Promise<FleetBac
           telemetry,
           commands: () => ({
             fleet: (request) => server.answer(request),
-            vitals: async () => ({ ok: true, value: await vitals() }),
+            vitals: async () => ({ ok: true, value: { ...(await vitals()), ...(await scheduleVitals(definition, schedules)) } }),
           }),
         },
         openOptions.onEvent,
@@ -170,6 +176,7 @@ export async function embeddedBackend(context: BackendContext): Promise<FleetBac
       }
       await shard.serveOffers();
       for (const timetable of definition.timetables) void runTimetable(flow, timetable, stopping.signal);
+      void host.schedules.run(await host.client, directory, stopping.signal);
       await (await backlog).start();
       // oxlint-disable-next-line typescript/unbound-method -- a fleet omits the deprecated names
       const { tell: _tell, said: _said, ...methods } = flow;
@@ -189,6 +196,7 @@ export async function embeddedBackend(context: BackendContext): Promise<FleetBac
         },
         log: host.log,
         flags,
+        schedules,
         directory,
         savePositions: (change) => flow.host.say(SavePositions, change),
         monitorConnectors(given) {

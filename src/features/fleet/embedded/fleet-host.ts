@@ -9,6 +9,7 @@ import type { Drained, DrainOptions, Flow } from '../../flow/index.ts';
 import { type HostInternals, openFlowWith } from '../../flow/open.ts';
 import { CursorActor, FlagActor, PositionActor } from '../core/index.ts';
 import { LocalOutputLog } from './output-log.ts';
+import { ScheduleIndex } from '../schedules/schedule-index.ts';
 import type { ComposedFleet, FleetEvent } from '../types.ts';
 
 export class FleetHost {
@@ -16,6 +17,7 @@ export class FleetHost {
   readonly flow: Promise<Flow>;
   readonly client: Promise<FlowClient>;
   readonly log: LocalOutputLog;
+  readonly schedules: ScheduleIndex;
   readonly #fleet: string;
   readonly #stopping: AbortController;
   readonly #flow = Promise.withResolvers<Flow>();
@@ -27,6 +29,7 @@ export class FleetHost {
     this.#stopping = stopping;
     this.flow = this.#flow.promise;
     this.client = this.#client.promise;
+    this.schedules = new ScheduleIndex(this.client);
     this.log = new LocalOutputLog(
       this.flow,
       outputs.map(({ type }) => type),
@@ -69,6 +72,10 @@ export class FleetHost {
         ...internals,
         onEvent,
         onOpened: this.#client.resolve,
+        onCommitted: (writes, loaded) => {
+          this.schedules.onCommitted(writes, loaded);
+          internals.onCommitted?.(writes, loaded);
+        },
         rooms: [() => new CursorActor(), () => new FlagActor(), () => new PositionActor(), ...(internals.rooms ?? [])],
       },
     );

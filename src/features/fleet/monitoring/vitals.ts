@@ -1,9 +1,10 @@
-/** Reads, from any process, what a fleet's records do not show: the progress of its sources and sinks, and the size of its store. */
+/** Reads, from any process, what a fleet's records do not show: the progress of its sources, sinks and schedules, and the size of its store. */
 import { join } from 'node:path';
 import { SkeinError } from '../../../core/kernel/index.ts';
 import { askHost } from '../../../platform/host-commands.ts';
 import type { ClusterClient } from '../cluster/client.ts';
 import { partitionDirectory, partitionHost } from '../names.ts';
+import type { SchedulePage } from '../schedules/schedule-pages.ts';
 import type { Measurement } from './measurement.ts';
 import { embeddedStoreSize, postgresStoreSize } from './store-size.ts';
 
@@ -35,6 +36,8 @@ export interface FleetVitals {
   readonly connectors: readonly ConnectorStatus[];
   /** Null if it could not be measured. */
   readonly storeBytes: number | null;
+  /** The first schedules and their total. Absent if there are none, or no process runs the fleet. */
+  readonly schedules?: SchedulePage;
 }
 
 // The console asks every second, so a measurement is kept between requests.
@@ -53,19 +56,23 @@ export async function embeddedVitals(home: string, fleet: string, isRunning: boo
 export async function clusterVitals(link: ClusterClient): Promise<FleetVitals> {
   const size = clusterSizes.get(link) ?? postgresStoreSize(async () => (await link.stores()).databases);
   clusterSizes.set(link, size);
-  const [connectors, storeBytes] = await Promise.all([askConnectors(link), size.read(ANSWER_MS)]);
-  return { connectors, storeBytes };
+  const [connectors = [], schedules, storeBytes] = await Promise.all([
+    askLeader<ConnectorStatus[]>(link, 'connectors'),
+    askLeader<Pick<FleetVitals, 'schedules'>>(link, 'schedules'),
+    size.read(ANSWER_MS),
+  ]);
+  return { connectors, storeBytes, ...schedules };
 }
 
-/** The node that holds the first partition runs them. If it is missing or does not answer, the status reports that itself. */
-async function askConnectors(link: ClusterClient): Promise<readonly ConnectorStatus[]> {
+/** Asks the node that holds the first partition. If it is missing or does not answer, the status reports that itself. */
+async function askLeader<T>(link: ClusterClient, verb: string): Promise<T | undefined> {
   const node = (await link.owners()).find(({ host }) => host === partitionHost(link.fleet.name, 0))?.node ?? null;
-  if (node === null) return [];
+  if (node === null) return undefined;
   try {
-    const answer = await link.ask({ node }, { verb: 'connectors' }, { timeoutMs: ANSWER_MS });
-    return answer.ok ? (answer['value'] as ConnectorStatus[]) : [];
+    const answer = await link.ask({ node }, { verb }, { timeoutMs: ANSWER_MS });
+    return answer.ok ? (answer['value'] as T) : undefined;
   } catch (error) {
     if (!(error instanceof SkeinError)) throw error;
-    return [];
+    return undefined;
   }
 }

@@ -39,6 +39,7 @@ export interface OpenPartitionOptions extends Omit<PartitionOptions, 'limits'> {
 export interface OpenPartition {
   readonly flow: Flow;
   readonly server: PartitionServer;
+  readonly schedules: FleetHost['schedules'];
   /** Aborted once it starts no more handlers. */
   readonly stopping: AbortSignal;
   drain(options: DrainOptions): Promise<Drained>;
@@ -104,6 +105,7 @@ export async function openPartition(setup: OpenPartitionOptions): Promise<OpenPa
     client: await fleetHost.client,
     log: fleetHost.log,
     blobs,
+    schedules: fleetHost.schedules,
     inputs: inputContracts(plan),
   });
   server.resolve(partitionServer);
@@ -120,6 +122,7 @@ export async function openPartition(setup: OpenPartitionOptions): Promise<OpenPa
   return {
     flow,
     server: partitionServer,
+    schedules: fleetHost.schedules,
     stopping: stopping.signal,
     // oxlint-disable-next-line typescript/no-misused-promises -- `finally` awaits it
     drain: (how) => fleetHost.drain(flow, how).finally(close),

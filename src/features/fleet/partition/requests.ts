@@ -14,6 +14,7 @@ import type { JobRequest, Slice } from '../users/jobs.ts';
 import type { PartitionTask } from '../users/types.ts';
 import type { WireError } from '../client/wire.ts';
 import type { Charge } from '../../flow/core/limits/budgets.ts';
+import type { SchedulePage, ScheduleQuery } from '../schedules/schedule-pages.ts';
 import type { LoggedOutput } from '../subscriptions.ts';
 
 /** The size limit for the list in a request or an answer. A single larger element is sent alone. */
@@ -41,6 +42,7 @@ export interface PartitionRequests {
   ask(request: { room: string; question: unknown }): unknown;
   user(request: JobRequest & { task: PartitionTask }): Slice;
   state(request: { owner: string }): Json;
+  schedules(request: ScheduleQuery): SchedulePage;
   status(): FlowStatus;
   settled(): number;
   approvals(): readonly ApprovalRequest[];

@@ -8,27 +8,23 @@ import { OverloadedError, SkeinError, type Json } from '../../../core/kernel/ind
 import type { Contract } from '../../../core/protocol/index.ts';
 import type { Blobs, ControlAnswer, ControlRequest } from '../../../runtime/embedded/index.ts';
 import { type AsyncHandlers, dispatchRequest } from '../../../platform/ask.ts';
-import { recordValue } from '../../../core/ports/tables.ts';
 import type { FlowClient } from '../../flow/client/client.ts';
 import {
   AdvanceIntent,
-  FLOW_ACTOR,
   type FlowStatus,
   OUTPUT_PARTITION,
-  STATE_TABLE,
   statePrefix,
   type StreamTotals,
   type TransferReceipt,
 } from '../../flow/core/index.ts';
-import { PARTS_MAX } from '../../flow/core/state.ts';
 import type { Flow, Receipt } from '../../flow/index.ts';
-import { readState } from '../../flow/storage/state-text.ts';
 import { decodeValue } from '../../flow/storage/values.ts';
 import { localMessageAccess } from '../../flow/open.ts';
 import { askFlow } from '../../flow/ask.ts';
 import { SavePositions } from '../core/index.ts';
 import { hostFlags } from '../flags/store.ts';
 import { AccessServer } from '../client/remote-access.ts';
+import type { ScheduleIndex } from '../schedules/schedule-index.ts';
 import type { OutputLog } from '../subscriptions.ts';
 import { Jobs } from '../users/jobs.ts';
 import { askOpenPartition } from '../users/methods.ts';
@@ -51,6 +47,7 @@ export interface ServedPartition {
   readonly client: FlowClient;
   readonly log: OutputLog;
   readonly blobs: Blobs;
+  readonly schedules: ScheduleIndex;
   /** The contracts that this node's version of the fleet accepts, by type. */
   readonly inputs: ReadonlyMap<string, Contract>;
 }
@@ -136,7 +133,8 @@ export class PartitionServer {
       flag: ({ change, token }) => client.guard(() => hostFlags(Promise.resolve(flow)).change(change, token)),
       positions: ({ change }) => client.guard(() => flow.host.say(SavePositions, change)),
       ask: ({ room, question }) => client.guard(() => flow.host.ask(room, question)),
-      state: ({ owner }) => client.guard(() => this.#state(owner)),
+      state: async ({ owner }) => (await client.readStates(statePrefix(owner))).get(owner) ?? null,
+      schedules: (query) => this.#served.schedules.list(query),
       user: (request) => client.guard(() => this.#jobs.answer(request, () => askOpenPartition(flow.host, request.task))),
       status: () => this.status(),
       settled: () => this.#settled(),
@@ -187,17 +185,6 @@ export class PartitionServer {
       ({ received } = await this.#totals());
       if (received === before) return received;
     }
-  }
-
-  async #state(owner: string): Promise<Json> {
-    const { flow, blobs } = this.#served;
-    const records = await flow.host.read(FLOW_ACTOR, { table: STATE_TABLE, prefix: statePrefix(owner), limit: PARTS_MAX });
-    const { text } = await readState(
-      blobs,
-      records.map(({ value }) => recordValue(STATE_TABLE, value)),
-      `the state of ${owner}`,
-    );
-    return JSON.parse(text ?? 'null') as Json;
   }
 
   #totals(): Promise<StreamTotals> {

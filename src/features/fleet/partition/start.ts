@@ -3,6 +3,7 @@
  * holds that partition's lease. `FleetRouter` sends calls to all partitions, on whichever node they are open.
  */
 import { setMaxListeners } from 'node:events';
+import { dirname } from 'node:path';
 import { setTimeout as sleep } from 'node:timers/promises';
 import { errorMessage, SkeinError } from '../../../core/kernel/index.ts';
 import { hostAddress } from '../../../platform/host-address.ts';
@@ -11,6 +12,7 @@ import { Metrics } from '../../../runtime/embedded/index.ts';
 import type { PartitionOptions, RateLimit } from '../../flow/core/index.ts';
 import type { Flow } from '../../flow/index.ts';
 import type { HostInternals } from '../../flow/open.ts';
+import { recordPath } from '../cluster/node-record.ts';
 import { everyNodeSupports } from '../cluster/roster.ts';
 import type { ClusterLink, ClusterNode, HeldHost, HostLease, LeasedHost } from '../cluster/types.ts';
 import type { PositionChange } from '../core/index.ts';
@@ -18,6 +20,8 @@ import { clusterFlags } from '../flags/cluster-store.ts';
 import type { FlagStore } from '../flags/store.ts';
 import { partitionCount, partitionHost } from '../names.ts';
 import type { RecallStore } from '../memory/context-methods.ts';
+import type { ScheduleStore } from '../schedules/control.ts';
+import { mergePages } from '../schedules/schedule-pages.ts';
 import { runTimetable } from '../schedules/schedule-timer.ts';
 import type { OutputLog } from '../subscriptions.ts';
 import type { ComposedFleet, FleetDefinition, FleetEvent, FleetServices, ShardProbe } from '../types.ts';
@@ -78,6 +82,7 @@ export interface Partitions {
   readonly local: Pick<Flow, 'host' | 'status'>;
   readonly log: OutputLog;
   readonly flags: FlagStore;
+  readonly schedules: ScheduleStore;
   readonly savePositions: (change: PositionChange) => Promise<unknown>;
   /** The partitions, as targets for tasks on one end user's data, such as erasure. */
   readonly users: () => Holders['partitions'];
@@ -99,6 +104,7 @@ export async function startPartitions(
   const { name: fleet, timetables } = definition;
   const { memory, onEvent, telemetry, stopping } = services;
   const { partitions: created, leaseMs } = node.fleet;
+  const directory = dirname(recordPath(node.home, fleet));
   const closed = new AbortController();
   setMaxListeners(0, closed.signal);
   const tables = new FleetTables(node.database, fleet, closed.signal);
@@ -215,6 +221,7 @@ export async function startPartitions(
     openPartitions.add(partition);
     // In the background, delete the stored `ctx.learn` requests that will never be learned.
     own.sweep({ host: partition.flow.host, stopping: partition.stopping, isHeld: () => lease.isHeld() });
+    void Promise.resolve(services.pausedUntil).then(() => partition.schedules.run(router.calls, directory, partition.stopping));
     if (number === 0) {
       for (const timetable of timetables) {
         void Promise.resolve(services.pausedUntil).then(() => runTimetable(router.methods, timetable, partition.stopping));
@@ -245,6 +252,14 @@ export async function startPartitions(
     local: { host, status },
     log: router.log,
     flags,
+    schedules: {
+      calls: Promise.resolve(router.calls),
+      async list(query) {
+        const pages = await Promise.all(layout.common.map((number) => link.request(number, { ...query, op: 'schedules' })));
+        return mergePages(pages, query.limit);
+      },
+      isSupported: () => everyNodeSupports(node.view, 'stored-schedules'),
+    },
     savePositions: (change) => link.request(0, { op: 'positions', change }),
     users: () =>
       link.all.map((number) => ({

@@ -5,9 +5,11 @@
  */
 import { setTimeout as sleep } from 'node:timers/promises';
 import type { Flow } from '../../flow/index.ts';
-import { ClockReport, CORRECTION_MS, type Timetable } from './schedules.ts';
+import { CORRECTION_MS } from './recurrence.ts';
+import { ClockReport, type Timetable } from './schedules.ts';
 
-const SLEEP_MS_MAX = 10_000; // sleep in short steps, because a timer does not notice a clock change or a suspended machine
+/** Timers sleep in short steps, because they do not notice a clock change or a suspended machine. */
+export const SLEEP_MS_MAX = 10_000;
 
 /** Runs until `signal` is aborted. Only one report is in flight at a time, so reports do not pile up during a halt. */
 export async function runTimetable(

@@ -1,6 +1,7 @@
 /**
- * Keeps a sink from copying an output into a new message while the output's user is erased. The erasure first lists the user's
- * messages and later deletes their outputs, so it would miss a copy that is made in between. `directory` identifies the fleet in
+ * Keeps a sink from copying an output into a new message, and a schedule from ticking, while their user is erased. The erasure
+ * first lists the user's messages and later deletes their data, so it would miss a message that is made in between.
+ * `directory` identifies the fleet in
  * this process, and `user` is the hash of a user's id.
  */
 import { unlessAborted } from '../client/abort.ts';
@@ -31,9 +32,14 @@ export function endErasure(directory: string, { user, at }: ErasureNote): void {
   if (own !== undefined) erasures.delete(own);
 }
 
+/** `user` is the hash of the user's id. */
+export function isErasing(directory: string, user: string): boolean {
+  return [...erasures].some((one) => one.directory === directory && one.user === user && one.until >= performance.now());
+}
+
 /** Runs `copy`, which must itself check that the original still exists. Throws while the user is being erased. */
 export async function copyUnlessErasing(directory: string, user: string, copy: () => Promise<unknown>): Promise<void> {
-  if ([...erasures].some((one) => one.directory === directory && one.user === user && one.until >= performance.now())) {
+  if (isErasing(directory, user)) {
     throw new Error('a refused output waits until the erasure of its end user has ended');
   }
   const running = { directory, user, done: copy() };

@@ -39,6 +39,7 @@ import {
   type NumberedOutput,
   personSession,
   type StreamTotals,
+  STATE_TABLE,
 } from '../core/index.ts';
 import { namesUsers } from '../core/plan.ts';
 import { matchesSignal } from '../core/handlers/waits.ts';
@@ -49,7 +50,8 @@ import { withMessageId } from './message-methods.ts';
 import { readParts, searchAttribute } from './message-parts.ts';
 import { aName } from '../operations/operations.ts';
 import { acceptPayload, loadPayload } from '../storage/payloads.ts';
-import type { FlowPort } from '../port.ts';
+import { readState } from '../storage/state-text.ts';
+import { type FlowPort, readAll } from '../port.ts';
 import {
   acceptSendOptions,
   aMessageId,
@@ -310,6 +312,20 @@ export class FlowClient {
       };
       await this.#until(() => isSettled(0));
       await this.#outputs.add(() => {});
+    });
+  }
+
+  /** The committed states whose keys start with `prefix`, by owner. */
+  readStates(prefix: string): Promise<Map<string, Json>> {
+    return this.guard(async () => {
+      const records = await readAll(this.#port, STATE_TABLE, prefix);
+      const states = new Map<string, Json>();
+      for (const [owner, own] of Map.groupBy(records, ({ key }) => key.slice(0, key.indexOf('\n')))) {
+        const parts = own.map(({ value }) => value);
+        const { text } = await readState(this.#port.blobs, parts, `the state of ${owner}`);
+        states.set(owner, JSON.parse(text!) as Json);
+      }
+      return states;
     });
   }
 

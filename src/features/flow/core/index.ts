@@ -78,6 +78,7 @@ export {
   MESH_AGENT,
   MESH_TYPE,
   BROKER_AGENT,
+  SCHEDULES_AGENT,
   CALL_AGENT,
   receivedTypes,
   FLOW_ACTOR,

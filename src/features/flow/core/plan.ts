@@ -18,6 +18,8 @@ export const MESH_TYPE = 'skein.intent.mesh.v1';
 
 /** The system agent that receives the requests for a fleet's shards, and awards each to one of them. It precedes them in the plan. */
 export const BROKER_AGENT = 'skein-shards';
+/** The system agent of the schedules that are set at run time. It emits only what the flow's inputs are. */
+export const SCHEDULES_AGENT = 'skein-stored-schedules';
 
 /** The contracts and limits of one agent. `atOnce` is its concurrency. */
 export interface FlowAgent {
@@ -209,7 +211,8 @@ export function findPlanProblems({ agents, takes, says }: FlowPlan): readonly st
   }
 
   // The outside world emits the flow's inputs and receives its outputs.
-  const parties = [{ name: 'the flow', takes: says, says: takes }, ...agents];
+  const wired = agents.map((agent) => (agent.name === SCHEDULES_AGENT ? { ...agent, says: [] } : agent));
+  const parties = [{ name: 'the flow', takes: says, says: takes }, ...wired];
   const partiesWith = (side: 'takes' | 'says', type: string): string =>
     parties.flatMap((each) => (each[side].some((one) => one.type === type) ? [each.name] : [])).join(', ');
 

@@ -4,7 +4,7 @@ import { formatDuration } from '../../../core/kernel/duration.ts';
 import type { FleetStatus, NodeRow } from '../../../operations/index.ts';
 import { bytes, type Cell, clean, plural, type Style, table } from '../../shared/terminal.ts';
 import { agentTable, flowTable } from '../commands/flow.ts';
-import { attentionLines, connectorLines } from '../home/status.ts';
+import { attentionLines, connectorLines, scheduleLines } from '../home/status.ts';
 
 type BudgetStatus = NonNullable<FleetStatus['flow']['status']['budget']>;
 
@@ -20,6 +20,7 @@ export function clusterText(status: FleetStatus, style: Style): string[] {
     flowTable([flow], style, [flow.name]),
     agentTable(flow, style),
     connectorLines(new Map([[flow.name, vitals]]), style),
+    scheduleLines(new Map([[flow.name, vitals]]), style),
     budgetLines(flow.status, style),
     [`${style.paint('strong', 'store')}  ${bytes(vitals.storeBytes)}`],
   ].flatMap((lines, i) => (i === 0 || lines.length === 0 ? lines : ['', ...lines]));

@@ -30,6 +30,7 @@ export function hostsText(status: HostsStatus, style: Style, hasWaitingTasks = f
     flows.length === 0 ? [] : flowTable(flows, style, fleets),
     flows.length === 1 ? agentTable(flows[0]!, style) : [],
     connectorLines(status.vitals, style),
+    scheduleLines(status.vitals, style),
     section(
       'stores',
       Array.from(status.vitals, ([name, { storeBytes }]) => [{ text: name }, { text: bytes(storeBytes) }]),
@@ -82,6 +83,23 @@ export function connectorLines(vitals: ReadonlyMap<string, FleetVitals>, style: 
   );
   const head = ['sources and sinks', 'lag', 'state'].map((text): Cell => ({ text, tone: 'dim' }));
   return rows.length === 0 ? [] : table(style, [head, ...rows], [0], 0);
+}
+
+/** The first schedules of each of these fleets. */
+export function scheduleLines(vitals: ReadonlyMap<string, FleetVitals>, style: Style): string[] {
+  const rows = [...vitals].flatMap(([fleet, { schedules: { total, items } = { total: 0, items: [] } }]) => {
+    const prefix = vitals.size > 1 ? `${fleet}: ` : '';
+    const shown = items.map(({ name, user, cron, timeZone, type, paused, nextAt }): Cell[] => [
+      { text: clean(`${prefix}${name}${user === undefined ? '' : ` of ${user}`}`) },
+      { text: clean(type) },
+      { text: clean(`${cron} (${timeZone})`) },
+      { text: paused ? 'paused' : nextAt === null ? 'none' : new Date(nextAt).toISOString() },
+    ]);
+    const more: Cell = { text: `${prefix}and ${total - items.length} more`, tone: 'dim' };
+    return total > items.length ? [...shown, [more]] : shown;
+  });
+  const head = ['schedules', 'sends', 'cron', 'next tick'].map((text): Cell => ({ text, tone: 'dim' }));
+  return rows.length === 0 ? [] : table(style, [head, ...rows], [0, 1], 0);
 }
 
 function hostCells(name: string, { state, pid, asOf }: HostRow): Cell[] {

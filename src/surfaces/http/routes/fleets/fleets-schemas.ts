@@ -114,6 +114,30 @@ export const FleetDetail = Type.Object(
       ),
       { description: 'The sources and sinks, while the fleet runs them' },
     ),
+    schedules: Type.Optional(
+      Type.Object(
+        {
+          total: Count,
+          items: Type.Array(
+            Type.Object(
+              {
+                name: Text,
+                user: Type.Optional(Text),
+                cron: Text,
+                timeZone: Text,
+                catchUp: Type.Enum(['latest', 'all', 'none']),
+                type: Text,
+                paused: Type.Boolean(),
+                nextAt: MaybeCount,
+                defined: Type.Boolean(),
+              },
+              { title: 'FleetSchedule' },
+            ),
+          ),
+        },
+        { description: 'The first ten schedules and their total, while the fleet runs and has any' },
+      ),
+    ),
     storeBytes: MaybeCount,
     nodes: Type.Array(
       Type.Object({ name: Text, state: Type.Enum(['up', 'draining', 'dead']), machine: Text, labels: Texts, startedAt: Count }),

@@ -63,6 +63,7 @@ export function FleetView({ params: { fleet: name }, query }: ViewProps<'fleet'>
         ]}
       />
       {one.connectors.length > 0 && renderConnectors(one)}
+      {one.schedules && renderSchedules(one.schedules)}
     </>
   );
   const isMissing = fleet.problem?.status === 404;
@@ -135,6 +136,21 @@ function renderConnectors({ connectors }: Fleet): View {
   return (
     <Panel title="Sources and sinks">
       <Table label="Sources and sinks" rows={connectors} columns={columns} />
+    </Panel>
+  );
+}
+
+function renderSchedules({ total, items }: NonNullable<Fleet['schedules']>): View {
+  const columns: readonly Column<(typeof items)[number]>[] = [
+    { title: 'Name', cell: ({ name }) => name },
+    { title: 'User', cell: ({ user }) => user },
+    { title: 'Sends', cell: ({ type }) => type },
+    { title: 'Cron', cell: ({ cron, timeZone }) => `${cron} (${timeZone})` },
+    { title: 'Next tick', cell: ({ paused, nextAt }) => (paused ? 'paused' : <Time at={nextAt} />) },
+  ];
+  return (
+    <Panel title={total > items.length ? `Schedules: the first ${items.length} of ${formatInteger(total)}` : 'Schedules'}>
+      <Table label="Schedules" rows={items} columns={columns} />
     </Panel>
   );
 }

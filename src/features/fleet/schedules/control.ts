@@ -1,0 +1,156 @@
+/** Setting and listing schedules at run time: the methods of a fleet and of its clients, and the requests behind them. */
+import { randomUUID } from 'node:crypto';
+import { checkArgument, checkOptions, InvalidOptionError, is, type OptionRule } from '../../../core/kernel/index.ts';
+import { type Contract, userKey } from '../../../core/protocol/index.ts';
+import type { AsyncHandlers } from '../../../platform/ask.ts';
+import { notUpgraded, requireUser } from '../../flow/client/user-addresses.ts';
+import { namedUser } from '../../flow/core/index.ts';
+import { acceptPayload } from '../../flow/storage/payloads.ts';
+import type { AgentCalls } from '../mesh/gather/gather-agents.ts';
+import type { FleetVitals } from '../monitoring/vitals.ts';
+import type { FleetDefinition } from '../types.ts';
+import { PAGE_MAX, type SchedulePage, type ScheduleQuery, type ScheduleStatus, withDefined } from './schedule-pages.ts';
+import { type Schedule, SCHEDULE_RULES } from './schedules.ts';
+import {
+  commandSchedule,
+  type ScheduleAddress,
+  type ScheduleChange,
+  type ScheduleSettings,
+  schedulableContracts,
+  sharedRecurrence,
+} from './stored-schedules.ts';
+
+const NAME_CHARS_MAX = 200;
+const STATUS_SCHEDULES = 10;
+
+/** The options of `setSchedule`. */
+export interface SetScheduleOptions<T = unknown, I = never> extends Pick<Schedule, 'cron' | 'timeZone' | 'catchUp'> {
+  /** Identifies the schedule, in at most 200 characters. Each end user has their own names. */
+  readonly name: string;
+  /** The contract of the message: one that `send` accepts. */
+  readonly contract: Contract<T, unknown, I>;
+  /** The data of every tick, as JSON. If it names an end user, the schedule is theirs. */
+  readonly data: NoInfer<T | I>;
+}
+
+/** The methods for schedules that a running fleet, its clients and their `forUser` have. Like a call, a change waits during a halt. */
+export interface ScheduleControl {
+  /** All schedules, ordered by user and name. */
+  schedules(): Promise<readonly ScheduleStatus[]>;
+  /**
+   * Creates or replaces a schedule, and resolves once that is durable. A paused schedule stays paused.
+   *
+   * @throws InvalidOptionError for a bad expression or time zone, or a contract that the fleet does not accept.
+   * @example
+   * await app.forUser('ann').setSchedule({ name: 'digest', cron: '0 9 * * *', contract: Digest, data: { topic: 'news' } });
+   */
+  setSchedule<T, I = never>(schedule: SetScheduleOptions<T, I>): Promise<void>;
+  /** Stops the ticks of a schedule. False if there is none with this name. */
+  pauseSchedule(name: string): Promise<boolean>;
+  /** Continues a paused schedule from the present. False if there is none with this name. */
+  resumeSchedule(name: string): Promise<boolean>;
+  /** Deletes a schedule. The ticks that it has sent are still handled. False if there is none with this name. */
+  deleteSchedule(name: string): Promise<boolean>;
+}
+
+export interface ScheduleRequests {
+  schedules(request: ScheduleQuery): SchedulePage;
+  schedule(request: ScheduleAddress & { change: ScheduleChange; token: string }): boolean;
+}
+
+/** Where a backend keeps the schedules that were set at run time. */
+export interface ScheduleStore {
+  readonly calls: Promise<AgentCalls>;
+  readonly list: (query: ScheduleQuery) => Promise<SchedulePage>;
+  /** False while a node of the cluster runs a release without them. */
+  readonly isSupported: () => boolean;
+}
+
+const aName: OptionRule = is.rule(
+  `a string of 1 to ${NAME_CHARS_MAX} characters`,
+  (value) => typeof value === 'string' && value !== '' && value.length <= NAME_CHARS_MAX && value.isWellFormed(),
+);
+const someJson: OptionRule = is.rule('JSON, not a function', (value) => typeof value !== 'function');
+
+/** With `userId`, the methods reach only that end user's schedules. */
+export function scheduleControl(fleet: AsyncHandlers<ScheduleRequests>, userId?: string): ScheduleControl {
+  const user = userId === undefined ? undefined : userKey(userId);
+  const change = async (action: 'pause' | 'resume' | 'delete', name: string): Promise<boolean> => {
+    checkArgument(`${action}Schedule`, 'name', name, aName);
+    // The fleet's own schedule comes first.
+    const {
+      total,
+      items: [found],
+    } = await fleet.schedules({ name, user, limit: 1 });
+    if (found === undefined) return false;
+    if (found.user !== undefined && total > 1) {
+      throw new InvalidOptionError(`${action}Schedule: ${total} users have a schedule called ${name}: choose one with forUser`);
+    }
+    return fleet.schedule({ name, user: found.user, change: { do: action }, token: randomUUID() });
+  };
+  return {
+    async schedules() {
+      const all: ScheduleStatus[] = [];
+      for (let isLast = false; !isLast;) {
+        const { items } = await fleet.schedules({ user, after: all.at(-1), limit: PAGE_MAX });
+        all.push(...items.map((item) => ({ ...item })));
+        isLast = items.length < PAGE_MAX;
+      }
+      return all;
+    },
+    async setSchedule(schedule) {
+      checkOptions('setSchedule', schedule, { ...SCHEDULE_RULES, name: is.required(aName), data: is.required(someJson) });
+      const { name, cron, timeZone = 'UTC', catchUp = 'latest', contract } = schedule;
+      const data = acceptPayload(schedule.data, `the data of the schedule ${name}`);
+      const settings = { cron, timeZone, catchUp, type: contract.type, data };
+      await fleet.schedule({ name, user, change: { do: 'set', settings }, token: randomUUID() });
+    },
+    pauseSchedule: (name) => change('pause', name),
+    resumeSchedule: (name) => change('resume', name),
+    deleteSchedule: (name) => change('delete', name),
+  };
+}
+
+/** Handles the requests in the fleet's process, where its own definition decides what can be scheduled. */
+export function scheduleHandlers(
+  definition: FleetDefinition,
+  store: ScheduleStore,
+  signal?: () => AbortSignal,
+): AsyncHandlers<ScheduleRequests> {
+  return {
+    schedules: (query) => listSchedules(definition, store, query),
+    async schedule({ name, user: sender, change, token }) {
+      const user = change.do === 'set' ? acceptSettings(definition, change.settings, sender) : sender;
+      if (user === undefined && definition.timetables.some((timetable) => timetable.name === name)) {
+        throw new InvalidOptionError(`the schedule ${name} is defined in the fleet's code, so only new code can change it`);
+      }
+      if (!store.isSupported()) throw notUpgraded('a schedule cannot be set yet');
+      return commandSchedule(await store.calls, { name, user }, change, { token, signal: signal?.() });
+    },
+  };
+}
+
+export async function scheduleVitals(definition: FleetDefinition, store: ScheduleStore): Promise<Pick<FleetVitals, 'schedules'>> {
+  const schedules = await listSchedules(definition, store, { limit: STATUS_SCHEDULES });
+  return schedules.total === 0 ? {} : { schedules };
+}
+
+async function listSchedules({ timetables }: FleetDefinition, store: ScheduleStore, query: ScheduleQuery): Promise<SchedulePage> {
+  return withDefined(store.isSupported() ? await store.list(query) : { total: 0, items: [] }, timetables, query);
+}
+
+/** Validates a new schedule, and returns the user whom it belongs to. */
+function acceptSettings(definition: FleetDefinition, settings: ScheduleSettings, sender: string | undefined): string | undefined {
+  const { type } = settings;
+  const contract = schedulableContracts(definition).find((candidate) => candidate.type === type);
+  if (contract === undefined) {
+    const accepted = schedulableContracts(definition).map((candidate) => candidate.type);
+    throw new InvalidOptionError(
+      `setSchedule: the fleet ${definition.name} cannot schedule ${type}, but only ${accepted.join(', ') || 'nothing'}. A contract must be an input that is not gated, and that no shard and no agent in a region receives`,
+    );
+  }
+  sharedRecurrence(settings);
+  const data = acceptPayload(settings.data, type, contract);
+  if (sender !== undefined) requireUser(contract, data, sender);
+  return namedUser(contract, data) ?? sender;
+}

@@ -1,0 +1,145 @@
+/**
+ * The schedules that are set at run time. Each is the state of one ordering key of a system agent, so it is stored, moved and
+ * erased like any other state. As for a defined schedule, a timer (`schedule-index.ts`) reports the time, and the ticks are committed
+ * together with that time.
+ */
+import { errorMessage, type Json } from '../../../core/kernel/index.ts';
+import { type Contract, defineContract, Type, userHash } from '../../../core/protocol/index.ts';
+import type { Input } from '../../flow/client/input.ts';
+import { newId } from '../../flow/client/real-time.ts';
+import { SCHEDULES_AGENT } from '../../flow/core/index.ts';
+import { deriveWorkId, withWork } from '../../flow/execution/work-ids.ts';
+import { type Agent, agent, NonRetryableError } from '../../flow/open.ts';
+import type { AgentCalls } from '../mesh/gather/gather-agents.ts';
+import type { FleetDefinition } from '../types.ts';
+import { type CatchUp, Recurrence } from './recurrence.ts';
+
+const SHARED_RECURRENCES_MAX = 2_000;
+
+/** Each end user has their own names. `user` is a `userKey`. */
+export interface ScheduleAddress {
+  readonly name: string;
+  readonly user?: string | undefined;
+}
+
+export interface ScheduleSettings {
+  readonly cron: string;
+  readonly timeZone: string;
+  readonly catchUp: CatchUp;
+  readonly type: string;
+  /** As it was given, so that the defaults of the current contract apply. */
+  readonly data: Json;
+}
+
+export interface StoredSchedule extends ScheduleSettings {
+  readonly name: string;
+  readonly user?: string;
+  readonly paused: boolean;
+  /** The time up to which ticks have been sent. */
+  readonly after: number;
+}
+
+export type ScheduleChange =
+  | { readonly do: 'set'; readonly settings: ScheduleSettings }
+  | { readonly do: 'pause' | 'resume' | 'delete' };
+
+type Command = ScheduleChange | { readonly do: 'tick'; readonly now: number };
+
+/** Its result says whether the schedule existed. */
+const ScheduleCommand = defineContract(
+  'skein.intent.stored-schedule.v1',
+  Type.Object({ key: Type.String(), name: Type.String(), command: Type.Unsafe<Command>(Type.Unknown()) }),
+  { orderingKey: 'key', result: Type.Boolean() },
+);
+
+const recurrences = new Map<string, Recurrence>();
+
+/** Many schedules have the same settings, and validating those is slow. */
+export function sharedRecurrence({ cron, timeZone, catchUp }: Omit<ScheduleSettings, 'type' | 'data'>): Recurrence {
+  const key = JSON.stringify([cron, timeZone, catchUp]);
+  const recurrence = recurrences.get(key) ?? new Recurrence('setSchedule', { cron, timeZone, catchUp });
+  if (recurrences.size === SHARED_RECURRENCES_MAX) recurrences.clear();
+  recurrences.set(key, recurrence);
+  return recurrence;
+}
+
+/**
+ * Sends a command, and resolves with whether the schedule existed. It is sent as the schedule's user, which makes the state and
+ * the ticks theirs. A repeated `token` takes effect once.
+ */
+export async function commandSchedule(
+  calls: Pick<AgentCalls, 'submit' | 'result'>,
+  { name, user }: ScheduleAddress,
+  command: Command,
+  { token, signal }: { readonly token?: string; readonly signal?: AbortSignal | undefined },
+): Promise<boolean> {
+  const id = newId();
+  const input: Input = {
+    type: ScheduleCommand.type,
+    value: { key: `${user === undefined ? '' : userHash(user)}/${name}`, name, command: command as unknown as Json },
+    id,
+    idempotencyKey: token === undefined ? id : `schedule/${token}`,
+    ...(user !== undefined && { options: { user } }),
+  };
+  const receipt = await calls.submit(input);
+  return (await calls.result(receipt.id, signal)) === true;
+}
+
+/** `contracts`: those that can be scheduled. */
+export function storedSchedulesAgent(fleet: string, contracts: readonly Contract[]): Agent {
+  const options = { offers: [ScheduleCommand], outputs: contracts, concurrency: 64, breaker: false } as const;
+  return agent(SCHEDULES_AGENT, { ...options, state: null as StoredSchedule | null }, ({ key, name, command }, ctx) => {
+    const stored = ctx.state;
+    if (command.do === 'set') {
+      // Setting a schedule again, as an application may at each start, keeps its missed ticks and its pause.
+      const { cron, timeZone } = command.settings;
+      const after = stored?.cron === cron && stored.timeZone === timeZone ? stored.after : ctx.now;
+      const { user } = ctx.message;
+      ctx.setState({ ...command.settings, name, ...(user !== undefined && { user }), paused: stored?.paused ?? false, after });
+      return stored !== null;
+    }
+    if (stored === null) return false;
+
+    if (command.do === 'delete') {
+      ctx.setState(null);
+    } else if (command.do === 'pause') {
+      ctx.setState({ ...stored, paused: true });
+    } else if (command.do === 'resume' && stored.paused) {
+      ctx.setState({ ...stored, paused: false, after: Math.max(stored.after, ctx.now) });
+    } else if (command.do === 'tick' && !stored.paused) {
+      const { ticks, after } = sharedRecurrence(stored).advance(stored.after, command.now, ctx.now);
+      const contract = requireAccepted(contracts, stored);
+      for (const tick of ticks) ctx.emit(withWork(contract, { workId: deriveWorkId('tick', fleet, key, tick) }), stored.data);
+      ctx.setState({ ...stored, after });
+    }
+    return true;
+  });
+}
+
+/** New code may have removed or changed the contract since the schedule was set. */
+function requireAccepted(contracts: readonly Contract[], { name, type, data }: StoredSchedule): Contract {
+  const problem = `the schedule ${name} sends nothing until it is set again`;
+  const contract = contracts.find((candidate) => candidate.type === type);
+  if (contract === undefined) throw new NonRetryableError(`${problem}: the fleet no longer accepts ${type}`);
+  try {
+    contract.parse(data);
+  } catch (error) {
+    throw new NonRetryableError(`${problem}: ${errorMessage(error)}`);
+  }
+  return contract;
+}
+
+/**
+ * The inputs that can be scheduled at run time. Like `send`, a schedule cannot start a gated contract. A shard gets its requests from
+ * the broker, and the data of an agent in a region must not be stored outside it.
+ */
+export function schedulableContracts({
+  agents,
+  inputs,
+  offers,
+}: Pick<FleetDefinition, 'agents' | 'inputs' | 'offers'>): Contract[] {
+  const excluded = agents.flatMap(({ plan }) =>
+    plan.isShard === true || plan.placement?.['region'] !== undefined ? plan.takes : [],
+  );
+  return [...inputs, ...offers].filter(({ type, risk }) => risk !== 'gated' && !excluded.some((other) => other.type === type));
+}

@@ -1,0 +1,4 @@
+import { embeddedPlace } from './places.ts';
+import { storedScheduleTests } from './stored-schedules.ts';
+
+storedScheduleTests(embeddedPlace);
