@@ -8,7 +8,7 @@ import type { PositionChange } from './core/index.ts';
 import type { FlagStore } from './flags/store.ts';
 import type { MeshService, MeshServiceOptions } from './mesh/service.ts';
 import type { ConnectorMonitor } from './monitoring/vitals.ts';
-import type { ScheduleStore } from './schedules/control.ts';
+import type { ScheduleStore } from './schedules/requests.ts';
 import type { OutputLog } from './subscriptions.ts';
 import type { FleetDefinition, FleetEvent, OpenFleetOptions, RunningFleet } from './types.ts';
 import type { ServedTokens } from './users/methods.ts';

@@ -19,7 +19,8 @@ import { flagControl, flagHandlers } from './flags/control.ts';
 import { type FleetInstance, openOrHandOver } from './handover.ts';
 import { MeshService } from './mesh/service.ts';
 import { stateDirectory } from './names.ts';
-import { scheduleControl, scheduleHandlers } from './schedules/control.ts';
+import { scheduleControl } from './schedules/control.ts';
+import { scheduleHandlers } from './schedules/requests.ts';
 import { subscribe } from './subscriptions.ts';
 import type { FleetDefinition, OpenFleetOptions, RunningFleet } from './types.ts';
 

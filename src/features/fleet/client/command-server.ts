@@ -18,7 +18,7 @@ import { flagHandlers } from '../flags/control.ts';
 import { findShardSupport } from '../compose.ts';
 import type { FlagStore } from '../flags/store.ts';
 import type { MeshService } from '../mesh/service.ts';
-import { scheduleHandlers, type ScheduleStore } from '../schedules/control.ts';
+import { scheduleHandlers, type ScheduleStore } from '../schedules/requests.ts';
 import { AccessServer } from './remote-access.ts';
 import { endedResults, resolveMessageId } from './results.ts';
 import { socketRequest } from './socket-request.ts';

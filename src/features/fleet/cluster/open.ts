@@ -29,7 +29,7 @@ import { postgresStoreSize } from '../monitoring/store-size.ts';
 import type { ConnectorMonitor } from '../monitoring/vitals.ts';
 import { partitionHost } from '../names.ts';
 import { type Partitions, startPartitions } from '../partition/start.ts';
-import { scheduleVitals } from '../schedules/control.ts';
+import { scheduleVitals } from '../schedules/requests.ts';
 import { applicationMethods, serveTokens, tokenMethods, userFields } from '../users/methods.ts';
 import { answerClient } from './answer-client.ts';
 import { connectCluster } from './client.ts';

@@ -29,7 +29,7 @@ import { FleetShard } from './fleet-shard.ts';
 import { renderFleetMetrics, fleetReadiness, storeFailures } from '../monitoring/metrics.ts';
 import type { ConnectorMonitor, FleetVitals } from '../monitoring/vitals.ts';
 import { memoryHost, partitionDirectory } from '../names.ts';
-import { type ScheduleStore, scheduleVitals } from '../schedules/control.ts';
+import { type ScheduleStore, scheduleVitals } from '../schedules/requests.ts';
 import { runTimetable } from '../schedules/schedule-timer.ts';
 import { keepIndexed } from '../search/background-index.ts';
 import type { FleetDefinition, OpenFleetOptions } from '../types.ts';

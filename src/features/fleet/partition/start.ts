@@ -20,7 +20,7 @@ import { clusterFlags } from '../flags/cluster-store.ts';
 import type { FlagStore } from '../flags/store.ts';
 import { partitionCount, partitionHost } from '../names.ts';
 import type { RecallStore } from '../memory/context-methods.ts';
-import type { ScheduleStore } from '../schedules/control.ts';
+import type { ScheduleStore } from '../schedules/requests.ts';
 import { mergePages } from '../schedules/schedule-pages.ts';
 import { runTimetable } from '../schedules/schedule-timer.ts';
 import type { OutputLog } from '../subscriptions.ts';

@@ -1,27 +1,14 @@
-/** Setting and listing schedules at run time: the methods of a fleet and of its clients, and the requests behind them. */
+/** Setting and listing schedules at run time: the methods of a fleet and of its clients. `requests.ts` answers them. */
 import { randomUUID } from 'node:crypto';
 import { checkArgument, checkOptions, InvalidOptionError, is, type OptionRule } from '../../../core/kernel/index.ts';
 import { type Contract, userKey } from '../../../core/protocol/index.ts';
 import type { AsyncHandlers } from '../../../platform/ask.ts';
-import { notUpgraded, requireUser } from '../../flow/client/user-addresses.ts';
-import { namedUser } from '../../flow/core/index.ts';
 import { acceptPayload } from '../../flow/storage/payloads.ts';
-import type { AgentCalls } from '../mesh/gather/gather-agents.ts';
-import type { FleetVitals } from '../monitoring/vitals.ts';
-import type { FleetDefinition } from '../types.ts';
-import { PAGE_MAX, type SchedulePage, type ScheduleQuery, type ScheduleStatus, withDefined } from './schedule-pages.ts';
+import { PAGE_MAX, type SchedulePage, type ScheduleQuery, type ScheduleStatus } from './schedule-pages.ts';
 import { type Schedule, SCHEDULE_RULES } from './schedules.ts';
-import {
-  commandSchedule,
-  type ScheduleAddress,
-  type ScheduleChange,
-  type ScheduleSettings,
-  schedulableContracts,
-  sharedRecurrence,
-} from './stored-schedules.ts';
+import type { ScheduleAddress, ScheduleChange } from './stored-schedules.ts';
 
 const NAME_CHARS_MAX = 200;
-const STATUS_SCHEDULES = 10;
 
 /** The options of `setSchedule`. */
 export interface SetScheduleOptions<T = unknown, I = never> extends Pick<Schedule, 'cron' | 'timeZone' | 'catchUp'> {
@@ -56,14 +43,6 @@ export interface ScheduleControl {
 export interface ScheduleRequests {
   schedules(request: ScheduleQuery): SchedulePage;
   schedule(request: ScheduleAddress & { change: ScheduleChange; token: string }): boolean;
-}
-
-/** Where a backend keeps the schedules that were set at run time. */
-export interface ScheduleStore {
-  readonly calls: Promise<AgentCalls>;
-  readonly list: (query: ScheduleQuery) => Promise<SchedulePage>;
-  /** False while a node of the cluster runs a release without them. */
-  readonly isSupported: () => boolean;
 }
 
 const aName: OptionRule = is.rule(
@@ -109,48 +88,4 @@ export function scheduleControl(fleet: AsyncHandlers<ScheduleRequests>, userId?:
     resumeSchedule: (name) => change('resume', name),
     deleteSchedule: (name) => change('delete', name),
   };
-}
-
-/** Handles the requests in the fleet's process, where its own definition decides what can be scheduled. */
-export function scheduleHandlers(
-  definition: FleetDefinition,
-  store: ScheduleStore,
-  signal?: () => AbortSignal,
-): AsyncHandlers<ScheduleRequests> {
-  return {
-    schedules: (query) => listSchedules(definition, store, query),
-    async schedule({ name, user: sender, change, token }) {
-      const user = change.do === 'set' ? acceptSettings(definition, change.settings, sender) : sender;
-      if (user === undefined && definition.timetables.some((timetable) => timetable.name === name)) {
-        throw new InvalidOptionError(`the schedule ${name} is defined in the fleet's code, so only new code can change it`);
-      }
-      if (!store.isSupported()) throw notUpgraded('a schedule cannot be set yet');
-      return commandSchedule(await store.calls, { name, user }, change, { token, signal: signal?.() });
-    },
-  };
-}
-
-export async function scheduleVitals(definition: FleetDefinition, store: ScheduleStore): Promise<Pick<FleetVitals, 'schedules'>> {
-  const schedules = await listSchedules(definition, store, { limit: STATUS_SCHEDULES });
-  return schedules.total === 0 ? {} : { schedules };
-}
-
-async function listSchedules({ timetables }: FleetDefinition, store: ScheduleStore, query: ScheduleQuery): Promise<SchedulePage> {
-  return withDefined(store.isSupported() ? await store.list(query) : { total: 0, items: [] }, timetables, query);
-}
-
-/** Validates a new schedule, and returns the user whom it belongs to. */
-function acceptSettings(definition: FleetDefinition, settings: ScheduleSettings, sender: string | undefined): string | undefined {
-  const { type } = settings;
-  const contract = schedulableContracts(definition).find((candidate) => candidate.type === type);
-  if (contract === undefined) {
-    const accepted = schedulableContracts(definition).map((candidate) => candidate.type);
-    throw new InvalidOptionError(
-      `setSchedule: the fleet ${definition.name} cannot schedule ${type}, but only ${accepted.join(', ') || 'nothing'}. A contract must be an input that is not gated, and that no shard and no agent in a region receives`,
-    );
-  }
-  sharedRecurrence(settings);
-  const data = acceptPayload(settings.data, type, contract);
-  if (sender !== undefined) requireUser(contract, data, sender);
-  return namedUser(contract, data) ?? sender;
 }

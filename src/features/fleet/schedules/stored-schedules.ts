@@ -11,7 +11,6 @@ import { SCHEDULES_AGENT } from '../../flow/core/index.ts';
 import { deriveWorkId, withWork } from '../../flow/execution/work-ids.ts';
 import { type Agent, agent, NonRetryableError } from '../../flow/open.ts';
 import type { AgentCalls } from '../mesh/gather/gather-agents.ts';
-import type { FleetDefinition } from '../types.ts';
 import { type CatchUp, Recurrence } from './recurrence.ts';
 
 const SHARED_RECURRENCES_MAX = 2_000;
@@ -133,11 +132,12 @@ function requireAccepted(contracts: readonly Contract[], { name, type, data }: S
  * The inputs that can be scheduled at run time. Like `send`, a schedule cannot start a gated contract. A shard gets its requests from
  * the broker, and the data of an agent in a region must not be stored outside it.
  */
-export function schedulableContracts({
-  agents,
-  inputs,
-  offers,
-}: Pick<FleetDefinition, 'agents' | 'inputs' | 'offers'>): Contract[] {
+export function schedulableContracts(fleet: {
+  readonly agents: readonly Agent[];
+  readonly inputs: readonly Contract[];
+  readonly offers: readonly Contract[];
+}): Contract[] {
+  const { agents, inputs, offers } = fleet;
   const excluded = agents.flatMap(({ plan }) =>
     plan.isShard === true || plan.placement?.['region'] !== undefined ? plan.takes : [],
   );

@@ -320,8 +320,8 @@ export class FlowClient {
     return this.guard(async () => {
       const records = await readAll(this.#port, STATE_TABLE, prefix);
       const states = new Map<string, Json>();
-      for (const [owner, own] of Map.groupBy(records, ({ key }) => key.slice(0, key.indexOf('\n')))) {
-        const parts = own.map(({ value }) => value);
+      for (const [owner, group] of Map.groupBy(records, ({ key }) => key.slice(0, key.indexOf('\n')))) {
+        const parts = group.map(({ value }) => value);
         const { text } = await readState(this.#port.blobs, parts, `the state of ${owner}`);
         states.set(owner, JSON.parse(text!) as Json);
       }

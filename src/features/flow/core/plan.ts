@@ -18,7 +18,7 @@ export const MESH_TYPE = 'skein.intent.mesh.v1';
 
 /** The system agent that receives the requests for a fleet's shards, and awards each to one of them. It precedes them in the plan. */
 export const BROKER_AGENT = 'skein-shards';
-/** The system agent of the schedules that are set at run time. It emits only what the flow's inputs are. */
+/** The system agent of the schedules that are set at run time. It emits only the flow's own inputs. */
 export const SCHEDULES_AGENT = 'skein-stored-schedules';
 
 /** The contracts and limits of one agent. `atOnce` is its concurrency. */
