@@ -99,7 +99,7 @@ export function scheduleLines(vitals: ReadonlyMap<string, FleetVitals>, style: S
     return total > items.length ? [...shown, [more]] : shown;
   });
   const head = ['schedules', 'sends', 'cron', 'next tick'].map((text): Cell => ({ text, tone: 'dim' }));
-  return rows.length === 0 ? [] : table(style, [head, ...rows], [0, 1], 0);
+  return rows.length === 0 ? [] : table(style, [head, ...rows], [1, 2, 0], 0);
 }
 
 function hostCells(name: string, { state, pid, asOf }: HostRow): Cell[] {
