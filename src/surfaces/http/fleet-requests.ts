@@ -115,11 +115,11 @@ export async function sendMessage(
   fleet: FleetConnection,
   { contract, data, key, ...more }: MessageToSend,
   signal: AbortSignal,
-): Promise<{ readonly id: string; readonly type: string }> {
+): Promise<{ readonly id: string; readonly type: string; readonly state?: 'failed' }> {
   const type = await resolveContractType(fleet, 'accepts', contract);
   const request = { op: 'send', type, data: copyJson(data, type), token: randomUUID(), ...more } as const;
-  const { id, conflict } = await askFleet(fleet, key === undefined ? request : { ...request, key }, signal);
-  if (conflict !== true) return { id, type };
+  const { id, conflict, state } = await askFleet(fleet, key === undefined ? request : { ...request, key }, signal);
+  if (conflict !== true) return { id, type, ...(state && { state }) };
   throw new ApiError(
     422,
     'idempotency-conflict',

@@ -68,6 +68,12 @@ test("invalid requests get specific errors, and a handler's failure is returned 
   });
 });
 
+test('repeating a failed message answers with its state', async () => {
+  const headers = { 'idempotency-key': 'failed-before' };
+  const { id } = (await order('unicorn', '?wait=300', headers)).body;
+  expect(await order('unicorn', '', headers)).toMatchObject({ status: 202, body: { id, state: 'failed' } });
+});
+
 test('a waiting message is pending until it is signalled or cancelled', async () => {
   const [signalled, cancelled] = [await order('custom hat', '?wait=0.01'), await order('custom cap')];
   expect(signalled).toMatchObject({ status: 202, body: { state: 'pending' } });

@@ -32,18 +32,23 @@ export async function sendCommand(flags: Parsed, surface: Surface): Promise<Exit
     const user = flagUser(flags);
     const sender = user === undefined ? {} : ({ user, isUserFixed: true } as const);
     const request = { op: 'send', type: type.value, data, token: randomUUID(), ...options, ...sender } as const;
-    const { id, conflict, queued }: Receipt = await (queueing?.send(request, { user, mayQueue: true }) ??
-      connection.request(request));
+    const {
+      id,
+      conflict,
+      queued,
+      state: earlier,
+    }: Receipt = await (queueing?.send(request, { user, mayQueue: true }) ?? connection.request(request));
     if (conflict === true) {
       const [name, flag] = options.id === undefined ? ['idempotency key', '--key'] : ['id', '--id'];
       const what = `nothing was sent: message ${id} has the same ${name}, but different data`;
       const next = `send it with another ${flag}${isId(id) ? `, or see the first: skein explain ${id}` : ''}`;
       return { kind: 'refused', what, details: [], next };
     }
-    const sent = { schema: 'skein.sent.v1', fleet, type: type.value, id, queued };
+    const sent = { schema: 'skein.sent.v1', fleet, type: type.value, id, queued, state: earlier };
     if (!waits && !streams) emit(surface, json, sent, () => [clean(id)]);
     // On standard error, so that standard output stays the bare id.
     if (queued === true && (!json || surface.stderr.isTTY)) surface.stderr.write(`queued until the fleet ${fleet} starts\n`);
+    if (earlier === 'failed' && !json) surface.stderr.write(`message ${clean(id)} has already failed: skein dlq\n`);
     if (!waits && !streams) return 0;
     if (surface.stderr.isTTY) surface.stderr.write(`waiting for ${id}\n`);
     const own = queued === true ? await addressedId(connection, id, flags) : id;

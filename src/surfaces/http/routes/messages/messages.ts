@@ -128,7 +128,7 @@ export const MESSAGE_ROUTES: readonly Route[] = [
         signal,
       );
       http.header('Location', `${request.context.basePath}${http.req.path}/${sent.id}/result`);
-      const accepted = { id: sent.id, state: 'pending' } as const;
+      const accepted = { id: sent.id, state: sent.state ?? 'pending' } as const;
       if (query.wait === undefined) return accepted;
       // The message is already stored. If the wait fails, answer `pending`, because an error would make the client send it again.
       return awaitResult(fleet, sent.id, query.wait, request).catch((error: unknown) => {
