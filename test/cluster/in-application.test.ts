@@ -46,7 +46,9 @@ describe.skipIf(!hasCluster)('with PostgreSQL and NATS, a fleet inside an applic
     const open = async (handler, options) => {
       const stock = await stockIn(await servers.postgres.createDatabase());
       const seller = agent('seller', { offers: [Order] }, (order, ctx) => handler(stock, ctx, order));
-      return { ...stock, app: await (await place()).open(fleet({ name: 'shop', agents: [seller], ...options })) };
+      const where = await place();
+      const start = () => where.open(fleet({ name: 'shop', agents: [seller], ...options }));
+      return { ...stock, start, app: await start() };
     };
 
     it('commits once although the first answer to COMMIT and the next lookup are lost', async () => {
@@ -104,6 +106,36 @@ describe.skipIf(!hasCluster)('with PostgreSQL and NATS, a fleet inside an applic
       expect(await rows()).toHaveLength(1);
     });
 
+    it('reports the rows that an erasure cannot reach after a restart, and deletes them at the next call', async () => {
+      const { app: first, start, rows } = await open(({ pool, take }, ctx) => ctx.transaction(pool, 'take', take));
+      for (const user of ['ann', 'ann', 'bo']) await first.call(Order, { user });
+      await first.drain();
+
+      const second = await start();
+      expect((await second.forgetUser('cy')).unreached).toEqual([]);
+      expect((await second.forgetUser('ann')).unreached).toEqual([expect.stringContaining('skein_steps.transactions')]);
+      await second.call(Order, { user: 'ann' });
+      expect(await rows()).toHaveLength(2);
+      await second.drain();
+
+      const third = await start();
+      await third.call(Order, { user: 'bo' });
+      expect(await rows()).toHaveLength(3);
+      expect((await third.forgetUser('ann')).unreached).toEqual([]);
+      expect(await rows()).toHaveLength(2);
+    });
+
+    it('marks a row that a crash left unmarked when its handler returns', async () => {
+      const stock = await open(({ pool, take }, ctx) => ctx.transaction(pool, 'take', take).then(() => ctx.waitForSignal('go')));
+      const { id } = await stock.app.send(Order, { user: 'ann' });
+      await until(async () => (await stock.app.describe(id)).state === 'waiting');
+      await stock.app.drain();
+      await stock.pool.query('UPDATE skein_steps.transactions SET stored_at = NULL');
+
+      await (await stock.start()).signal(id, 'go');
+      await until(async () => (await stock.rows())[0].stored_at !== null);
+    });
+
     it('deletes its rows after the retention', async () => {
       const { app, rows } = await open(({ pool, take }, ctx) => ctx.transaction(pool, 'take', take), {
         retention: { maxAgeMs: 1000 },
@@ -111,6 +143,20 @@ describe.skipIf(!hasCluster)('with PostgreSQL and NATS, a fleet inside an applic
       await app.call(Order, { user: 'ann' });
       await until(async () => (await rows()).length === 0);
     });
+  });
+
+  it("erases a user's rows in the cluster's own database before any pool is used", async () => {
+    const cluster = await newCluster();
+    const place = clusterPlace(cluster);
+    const { pool, take, rows } = await stockIn(cluster.store);
+    const seller = agent('seller', { offers: [Order] }, (_, ctx) => ctx.transaction(pool, 'take', take));
+    const first = await place.open(fleet({ name: 'shop', agents: [seller] }));
+    await first.call(Order, { user: 'ann' });
+    await first.drain();
+
+    const second = await place.open(fleet({ name: 'shop', agents: [seller] }));
+    expect((await second.forgetUser('ann')).unreached).toEqual([]);
+    expect(await rows()).toEqual([]);
   });
 
   it("sends with the caller's transaction, from a node and from a client", async () => {

@@ -80,6 +80,29 @@ export function applicationTests(newPlace) {
     expect(await run([['ann', '2']], { deduplicateEmitted: false })).toHaveLength(4);
   });
 
+  it('drops an emitted duplicate that has another ordering key, and keeps the order of the rest', async () => {
+    const Batch = defineContract('batch', Type.Number());
+    const Fill = defineContract('fill', Type.Object({ order: Type.Number(), desk: Type.Number() }), {
+      idempotency: 'order',
+      orderingKey: 'desk',
+    });
+    const orders = Array.from({ length: 20 }, (_, i) => i);
+    const handled = [];
+    const source = agent('source', { inputs: [Batch], outputs: [Fill] }, (desk, ctx) => {
+      for (const order of orders) ctx.emit(Fill, { order, desk });
+    });
+    const books = agent('books', { offers: [Fill] }, (fill) => void handled.push(fill));
+    const app = await (await newPlace()).open(fleet({ name: 'desk', agents: [source, books] }));
+    for (const order of [0, 1, 2, 3]) await app.call(Fill, { order, desk: 100 + order });
+    await app.settled();
+    await Promise.all([1, 2, 3, 4, 5, 6].map((desk) => app.send(Batch, desk)));
+    await app.settled();
+
+    const sorted = (fills) => fills.toSorted((a, b) => a.order - b.order);
+    expect(sorted(handled).map(({ order }) => order)).toEqual(orders);
+    for (const fills of Map.groupBy(handled, ({ desk }) => desk).values()) expect(fills).toEqual(sorted(fills));
+  });
+
   it('makes a dead letter of a sent or emitted message that has not started within its ttl', async () => {
     const Quote = defineContract('quote', Type.String());
     const Relay = defineContract('relay', Type.Null());

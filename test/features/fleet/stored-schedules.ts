@@ -48,6 +48,23 @@ export function storedScheduleTests(newPlace) {
     expect(await app.deleteSchedule('sport')).toBe(false);
   });
 
+  it('runs no tick during a halt', async () => {
+    const ticks = [];
+    const place = await newPlace();
+    const app = await place.open(newsFleet(ticks));
+    await app.setSchedule(digest('sport'));
+    await until(() => ticks.length > 0);
+
+    const halt = JSON.parse((await runCli(['halt', 'fleet/news', ...place.flags])).out);
+    const before = ticks.length;
+    const haltedAt = Date.now();
+    await until(() => Date.now() > haltedAt + 2000);
+    expect(ticks).toHaveLength(before);
+
+    await runCli(['resume', halt.id, '--yes', ...place.flags]);
+    await until(() => ticks.length > before);
+  });
+
   it('sends each tick once through a restart', async () => {
     const ticks = [];
     const place = await newPlace();

@@ -27,6 +27,7 @@ const DEAD_NODE_RETENTION = "interval '1 hour'";
  * - `stored-chats`: the threads of chats, whose turns an earlier node would expire, and decisions that are stored by tool call.
  * - `tool-keys`: tool calls whose idempotency keys derive from their input, which an earlier node would retry with other keys.
  * - `stored-schedules`: schedules that are set at run time, which would not tick in the partitions of an earlier node.
+ * - `key-claims`: transfers that claim the idempotency key of an emitted message, which an earlier node would never answer.
  */
 export const FEATURES = [
   'user-addresses',
@@ -47,6 +48,7 @@ export const FEATURES = [
   'stored-chats',
   'tool-keys',
   'stored-schedules',
+  'key-claims',
 ] as const;
 
 /** The fields of its row that a node writes itself. */

@@ -193,6 +193,7 @@ export async function startPartitions(
       compose: (until) => compose(until, own, number),
       onEvent,
       budgets,
+      hasKeyClaims: () => everyNodeSupports(node.view, 'key-claims'),
       // Tells the flow how the partition's previous owner ended:
       // - `survived`: it did not crash.
       // - `died`: it crashed.

@@ -85,7 +85,7 @@ async function runPhases(holders: Holders, erasure: ErasureNote, options: EraseO
   const { subject, gaps } = await addTraces(requests, partitions, stopped);
   // The called fleets come first, because they may still answer this fleet's shard.
   const others = await eraseInCalledFleets(holders, subject, by, via ?? []);
-  const { reader, sender } = subject.traces ?? NO_TRACES;
+  const { reader, sender, database } = subject.traces ?? NO_TRACES;
   // The memory must know what the history shows before that history is erased.
   const learned = learnedIds(await requests.all(partitions, { do: 'export', subject, only: 'learned' }));
   if (learned.length > 0) await requests.all(nodes, { do: 'note', erasure, learned });
@@ -94,6 +94,7 @@ async function runPhases(holders: Holders, erasure: ErasureNote, options: EraseO
     requests.all(nodes, { do: 'erase', subject: { ...subject, cause: [...subject.cause, ...reader, ...sender] } }),
   ]);
   const left = [...new Set([...erased, ...nodeResults, others].flatMap(({ unreached }) => unreached)), ...gaps];
+  left.push(...database.filter((name) => !nodeResults.some(({ databases }) => databases?.includes(name))).map(databaseNote));
   if (recentBlobs.some((one) => one == null)) left.push(EARLIER_NODE);
   const waiting = open.length === 0 ? [] : [openNote(open, isRunning)];
   const blobs = [...new Set([...recentBlobs.flatMap((one) => one ?? []), ...erased.flatMap((one) => one.blobs)])];
@@ -354,6 +355,10 @@ function describeErasureGaps(
     return agent.filter((name) => name !== CALL_AGENT).map(agentNote);
   }
   return ['no contract of this fleet has the option "user", so it cannot tell which messages are theirs'];
+}
+
+function databaseNote(database: string): string {
+  return `their rows in skein_steps.transactions of the database ${database} remain until the fleet next calls ctx.transaction there`;
 }
 
 function agentNote(agent: string): string {

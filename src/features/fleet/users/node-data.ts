@@ -10,6 +10,7 @@ import { PolicyFiles } from '../../../runtime/embedded/policy/files.ts';
 import type { AnswerTo, QuestionOf } from '../../../core/kernel/index.ts';
 import { dispatchRequest } from '../../../platform/ask.ts';
 import { eraseTransactions } from '../../flow/transactions/transaction-table.ts';
+import type { PostgresClient } from '../../flow/transactions/types.ts';
 import type { Memory } from '../../memory/client/client.ts';
 import { MemoryRefused } from '../../memory/errors.ts';
 import type { Amendment } from '../../memory/index.ts';
@@ -35,6 +36,8 @@ export interface UserMemory {
 export interface NodeData extends ShardPlace {
   readonly directory: string;
   readonly memories: readonly UserMemory[];
+  /** A cluster's own database, which often has the application's tables too. */
+  readonly database?: PostgresClient;
   /** The places in which sends wait. Absent while the fleet is down. */
   readonly senders?: readonly { withdraw(user: string): Promise<void> }[];
   /** The recent blobs of users, for each open partition. */
@@ -104,7 +107,10 @@ async function erase(node: NodeData, subject: Subject): Promise<NodeErased> {
       return (await (await one.settled())?.users.forget(subject.user, 'its user was erased', options)) ?? [];
     }),
   );
+  const hasRows = (subject.traces?.database?.length ?? 0) > 0;
+  const transactions = await eraseTransactions(node.fleet, subject.user, hasRows ? node.database : undefined);
   return {
+    databases: transactions.databases,
     memories: erasures.flat().flatMap(({ erased }) => erased),
     common: erasures.flat().flatMap(({ common }) => common),
     // Notes on the data that remains:
@@ -123,11 +129,7 @@ async function erase(node: NodeData, subject: Subject): Promise<NodeErased> {
         ),
         ...sameText.map((id) => `the common memory ${id} repeats one of theirs: skein memory forget ${id}`),
       ])
-      .concat(
-        removeLeftovers(home),
-        await eraseShardCalls(node, subject.user),
-        await eraseTransactions(node.fleet, subject.user),
-      ),
+      .concat(removeLeftovers(home), await eraseShardCalls(node, subject.user), transactions.failures),
   };
 }
 

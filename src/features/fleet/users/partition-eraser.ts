@@ -37,7 +37,7 @@ import {
 } from '../../flow/core/index.ts';
 import type { StoredOutline } from '../inspect/source.ts';
 import type { Ending } from '../../flow/core/handlers/steps.ts';
-import { signalFieldKey, tracePrefix } from '../../flow/core/retention/user-index.ts';
+import { ERASURE_PREFIX, parseErasureKey, signalFieldKey, tracePrefix } from '../../flow/core/retention/user-index.ts';
 import { learnEntries } from './learned.ts';
 import { idsOfContent, idsOfRecord } from './ownership.ts';
 import { exportPartition } from './partition-export.ts';
@@ -50,7 +50,6 @@ import { findChatStates, listDeletedChats, performThreadTask } from './delete-th
 
 const BATCH = 1000; // the most records, rows or entries in one commit
 const PARTS_PER_ENTRY = 50_000;
-const MARK = 'erasure/';
 const BLOB_MARK = 'blob/';
 const STATE_POLLS = 50;
 const UNATTRIBUTED =
@@ -84,10 +83,7 @@ export async function performTask<Name extends keyof PartitionTasks>(
     'chat-states': ({ chat }) => findChatStates(store, chat),
     expire: () => Promise.reject(new InvariantError('only a running flow can expire its records')),
     erasures: () =>
-      Array.fromAsync(scanRecords(store, [FLOW_ACTOR, USER_TABLE], MARK), ({ key }) => ({
-        at: Number.parseInt(key.slice(MARK.length), 10),
-        user: key.slice(key.indexOf('-') + 1),
-      })),
+      Array.fromAsync(scanRecords(store, [FLOW_ACTOR, USER_TABLE], ERASURE_PREFIX), ({ key }) => parseErasureKey(key)),
     async links({ user, subject }) {
       const traces = subject === undefined ? readTraces(store, user) : searchTraces(store, subject, await readFields());
       return { traces: await traces, ...(await readLinks(store, user)) };
@@ -385,7 +381,7 @@ function mayQuote({ table, value }: StoredWrite): boolean {
 }
 
 function erasureMark({ at, user }: ErasureNote): string {
-  return `${MARK}${at}-${user}`;
+  return `${ERASURE_PREFIX}${at}-${user}`;
 }
 
 function recordPath({ write }: Extract<JournalPartContent, { write: unknown }>): string {

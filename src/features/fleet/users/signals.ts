@@ -21,6 +21,7 @@ export const NO_TRACES: Traces = {
   spreader: [],
   called: [],
   caller: [],
+  database: [],
   field: [],
   target: [],
   sender: [],
@@ -42,9 +43,13 @@ export interface SignalCopy {
 
 type Fields = Readonly<Record<string, unknown>>;
 
-export function mergeTraces(all: readonly Traces[]): Traces {
+/** A node of an earlier release leaves out the kinds that it does not know. */
+export function mergeTraces(all: readonly Partial<Traces>[]): Traces {
   const kinds = Object.keys(NO_TRACES) as (keyof Traces)[];
-  return { ...NO_TRACES, ...Object.fromEntries(kinds.map((kind) => [kind, [...new Set(all.flatMap((one) => one[kind]))]])) };
+  return {
+    ...NO_TRACES,
+    ...Object.fromEntries(kinds.map((kind) => [kind, [...new Set(all.flatMap((one) => one[kind] ?? []))]])),
+  };
 }
 
 /** The signal in a record or in a part of a journaled commit, if it has one. */

@@ -45,6 +45,7 @@ export async function readTraces(store: ErasableStore, user: string): Promise<Tr
     spreader: of('spreader'),
     called: of('called'),
     caller: of('caller'),
+    database: of('database'),
     field,
   };
 }

@@ -242,6 +242,8 @@ export interface NodeErased {
   readonly memories: readonly string[];
   /** The common memories that remain. A node of an earlier release leaves it out. */
   readonly common?: readonly string[];
+  /** The databases in which it has deleted the user's rows of `ctx.transaction`. */
+  readonly databases?: readonly string[];
   readonly unreached: readonly string[];
 }
 

@@ -41,7 +41,7 @@ import { type Release, RELEASE_TABLE } from './canary.ts';
 import { COMPENSATING_TABLE } from './handlers/cancellation.ts';
 import { type Advance, AdvanceIntent } from './canary-releases.ts';
 import { COLD_COUNT_TABLE, type ColdRetained, PARENT_READ, RECALL_READ } from './retention/cold-retained.ts';
-import { EMITTED_KEY_TABLE, KEY_READ, KEY_SWEEP } from './emitted-keys.ts';
+import { EMITTED_KEY_TABLE, KEY_CLAIM_TABLE, KEY_READ, KEY_SWEEP } from './emitted-keys.ts';
 import { TTL_TIMER } from './limits/deadlines.ts';
 import { Erasure, ERASURE_READ } from './retention/erasure.ts';
 import { EVENT_TABLE } from './reports/events.ts';
@@ -216,6 +216,8 @@ export class FlowActor implements ColdActor<QuestionOf<FlowQueries>, AnswerTo<Fl
         wasClosed = true;
       } else if (isRecordOf(OUTBOUND_TABLE, record)) {
         this.#loadTransfer(key, record.value);
+      } else if (isRecordOf(KEY_CLAIM_TABLE, record)) {
+        work.emittedKeys.lookUpClaim(key, record.value, out);
       } else if (isRecordOf(STREAM_TABLE, record)) {
         work.partition!.streams.loadPosition(key, record.value);
       } else if (isRecordOf(SPAN_TABLE, record)) {
@@ -262,6 +264,7 @@ export class FlowActor implements ColdActor<QuestionOf<FlowQueries>, AnswerTo<Fl
     else if (input.kind === 'activity') this.#runs.ended(input.key, input.outcome, context, out);
     else if (input.kind === 'records') this.#read(input, context, out);
     else this.#fire(input.key, context, out);
+    if (this.#work.emittedKeys.cleared.length > 0) this.#startCleared(context, out);
     this.#work.recovery.flush(context.now, out);
     this.#runs.startAll(context, out);
     this.#work.recovery.flush(context.now, out);
@@ -384,7 +387,7 @@ export class FlowActor implements ColdActor<QuestionOf<FlowQueries>, AnswerTo<Fl
     if (key.startsWith(RESULT_READ)) return work.requests.read(input, out);
     if (key.startsWith(RELEASE_READ)) return work.archive.released(records, context.now, out);
     if (key.startsWith(RECALL_READ)) return work.coldRetained.recall(input, out);
-    if (key.startsWith(KEY_READ)) return this.#checkKey(input, context, out);
+    if (key.startsWith(KEY_READ)) return work.emittedKeys.check(input, context, out);
     if (key === KEY_SWEEP) return work.emittedKeys.sweep(input, context.now, out);
     if (key === EXPIRY) return this.#expireResults(records, context.now, out);
     if (key === PARENT_READ) {
@@ -403,12 +406,13 @@ export class FlowActor implements ColdActor<QuestionOf<FlowQueries>, AnswerTo<Fl
     else if (!running && work.queueFor(item).isRunning(key)) this.#runs.start(item, context, out);
   }
 
-  #checkKey(input: RecordsInput, context: Context, out: ColdEffects): void {
+  #startCleared(context: Context, out: ColdEffects): void {
     const work = this.#work;
-    const item = work.emittedKeys.check(input, context, out);
-    if (item === undefined) return;
-    if (item.record.delayed !== undefined) work.delays.fire(item, context, out);
-    else if (work.queueFor(item).isRunning(item.key)) this.#runs.start(item, context, out);
+    for (const item of work.emittedKeys.cleared.splice(0)) {
+      if (work.items.get(item.key) !== item) continue; // a later transfer of the same batch has cancelled it
+      if (item.record.delayed !== undefined) work.delays.fire(item, context, out);
+      else if (work.queueFor(item).isRunning(item.key)) this.#runs.start(item, context, out);
+    }
   }
 
   /** The result of a message that a handler started is kept while that handler, its `parent`, may continue. */

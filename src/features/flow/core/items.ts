@@ -182,6 +182,8 @@ export class ItemRecord {
   declare expiresAt?: Millis | undefined;
   /** The hash of its idempotency field, while that is being looked up. See `emitted-keys.ts`. */
   declare uncheckedKey?: string | undefined;
+  /** Set if another partition looks that hash up. */
+  declare hasClaimedKey?: true | undefined;
   /** Set when a step's next attempt is due, so that the next run counts against the rate limits. */
   declare isRetryDue?: true | undefined;
   /** Its attempts since the last successful operation that failed because a service was down, and the time of the first. */

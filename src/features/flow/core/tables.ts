@@ -38,6 +38,7 @@ export const FLOW_TABLES = {
   'emitted-key': { owner: 'none', reason: 'times under the hash of an idempotency key, for a day' },
   instances: { owner: 'none', reason: 'the instances of shards' },
   'key-budget': { owner: 'none', reason: 'amounts under the hash of a key' },
+  'key-claim': { owner: 'none', reason: 'an id and the hash of an idempotency key, while that is looked up' },
   reservation: { owner: 'none', reason: 'the amounts of running calls' },
   'key-rate': { owner: 'none', reason: 'times under the hash of a key' },
   memory: { owner: 'none', reason: 'an earlier format, which loading moves to `state`' },

@@ -36,7 +36,8 @@ import {
 import { findAmbiguity, namesUsers, offerersByType } from '../core/plan.ts';
 import type { FlowDefinition, FlowOptions } from '../flow.ts';
 import { acceptPayload } from '../storage/payloads.ts';
-import type { FlowPort } from '../port.ts';
+import { ERASURE_PREFIX, parseErasureKey, USER_TABLE } from '../core/retention/user-index.ts';
+import { type FlowPort, readAll } from '../port.ts';
 import type { ReplayObserver } from '../execution/replay-check.ts';
 import { lintHandlers } from '../testing/replay-lint.ts';
 import type { FlowServices } from '../execution/run-services.ts';
@@ -242,7 +243,11 @@ export function describeFlow(
         extendContext,
         replayRules,
         parseStoredInputs: options.parseStoredInputs,
-        transactionOwner: { fleet: fleet ?? name, maxAgeMs: options.retention?.maxAgeMs },
+        transactionOwner: {
+          fleet: fleet ?? name,
+          maxAgeMs: options.retention?.maxAgeMs,
+          readErasures: async () => (await readAll(port, USER_TABLE, ERASURE_PREFIX)).map(({ key }) => parseErasureKey(key)),
+        },
         isolate: options.isolate,
         isHeld: options.isHeld,
         mayOffload: options.mayOffload,

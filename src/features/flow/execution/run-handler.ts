@@ -391,7 +391,16 @@ class HandlerRun implements SuspendedRun {
       remember: setState,
       step,
       transaction: (pool, name, run, options) => {
-        const transaction = transactionStep({ pool, run, message, runtime, owner: flow?.transactionOwner });
+        const transaction = transactionStep({
+          pool,
+          run,
+          message,
+          runtime,
+          owner: flow?.transactionOwner,
+          handlerKey: this.#idempotencyKey,
+          noteDatabase: async (database) => flow === undefined || this.#execution.send({ do: 'uses-database', database }),
+          beforeCommit: (task) => void this.#beforeCommit.push(task),
+        });
         const result = step(name, transaction.run, options);
         transaction.follow(result);
         return result;

@@ -2,8 +2,8 @@
  * Implements `ctx.transaction`: a step whose key and result commit with the application's own changes, so that a repeated
  * attempt finds them and changes nothing.
  *
- * The result is encrypted with a key that derives from the message's data. An erasure cannot reach a database whose pool this
- * process has not seen, but it destroys that data.
+ * The result is encrypted with a key that derives from the message's data. An erasure destroys that data, even if it cannot
+ * reach the database yet.
  */
 import { createCipheriv, createDecipheriv, randomBytes } from 'node:crypto';
 import type { EventEmitter } from 'node:events';
@@ -19,6 +19,7 @@ import type { PostgresClient, PostgresPool } from './types.ts';
 const CIPHER = 'aes-256-gcm';
 const NONCE_BYTES = 12;
 const TAG_BYTES = 16;
+const NO_OWNER: TransactionOwner = { fleet: '', maxAgeMs: undefined, readErasures: async () => [] };
 
 const aPool = is.rule('a Pool of the package pg', (value) => {
   const { connect, query, processID } = (value ?? {}) as Partial<PostgresPool> & { readonly processID?: unknown };
@@ -34,6 +35,11 @@ interface TransactionOptions<C extends PostgresClient, T> {
   readonly runtime: AgentRuntime;
   /** Undefined in a run without a host. */
   readonly owner: TransactionOwner | undefined;
+  /** The idempotency key of the whole handler. */
+  readonly handlerKey: string;
+  /** Records that the message's user has rows in this database. Resolves with whether that is durable. */
+  readonly noteDatabase: (database: string) => Promise<boolean>;
+  readonly beforeCommit: (task: () => Promise<void>) => void;
 }
 
 export interface TransactionStep<T> {
@@ -43,24 +49,29 @@ export interface TransactionStep<T> {
 }
 
 export function transactionStep<C extends PostgresClient, T>(options: TransactionOptions<C, T>): TransactionStep<T> {
-  const { pool, run, message, runtime, owner = { fleet: '', maxAgeMs: undefined } } = options;
+  const { pool, run, message, runtime, owner = NO_OWNER } = options;
   checkArgument('transaction', 'pool', pool, aPool);
   checkArgument('transaction', 'run', run, is.function);
   const table = TransactionTable.of(pool, runtime, owner);
+  const handler = sha256Hex(`${owner.fleet} ${options.handlerKey}`);
+  const user = message.user === undefined ? null : userHash(message.user);
   let key = '';
+  options.beforeCommit(() => table.markFinished(handler));
 
   return {
     async run(step) {
       key = sha256Hex(`${owner.fleet} ${step.idempotencyKey}`);
       const secret = Buffer.from(sha256Hex(`${step.idempotencyKey} ${canonicalJson(message.data)}`), 'hex');
-      const earlier = await table.find(key);
+      const database = await table.open();
+      const [earlier, isNoted] = await Promise.all([table.find(key), user === null || options.noteDatabase(database)]);
+      if (!isNoted) throw new Error("the transaction did not start, because the fleet's store is unavailable");
       if (earlier !== undefined) return readResult(earlier.result, secret) as T;
 
       const commit = async (client: C): Promise<T> => {
         await table.begin(client);
         const value = await run(client, step);
-        const user = message.user === undefined ? null : userHash(message.user);
-        if (await table.insert(client, key, user, sealResult(value, secret))) return value;
+        if (await table.insert(client, { key, handler, user, sentAt: message.time, result: sealResult(value, secret) }))
+          return value;
         throw asFinal(
           new InvalidOptionError(
             'the function of ctx.transaction has ended the transaction itself: remove its COMMIT, ROLLBACK or nested transaction',

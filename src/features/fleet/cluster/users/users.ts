@@ -72,6 +72,7 @@ export function startUsers(
     fleet: definition.name,
     directory,
     memories,
+    database: { query: async (text: string, values?: unknown[]) => ({ rows: await node.database.query(text, values) }) },
     senders: [...senders, { withdraw }],
     userBlobs: [{ collectForErasure }],
   };

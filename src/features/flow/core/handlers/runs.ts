@@ -42,7 +42,7 @@ import { planRetry } from './retries.ts';
 import { type StateChange, stateOwner, States } from '../state.ts';
 import { EMITTED, errorInfo, type Failure, operationIdentity, type Report } from './steps.ts';
 import { countCrash, needsIsolation } from './suspects.ts';
-import { linkToUser, linkState } from '../retention/user-index.ts';
+import { linkToUser, linkState, traceUser } from '../retention/user-index.ts';
 import { addToThread, applyWrite, discardStream } from '../reports/views.ts';
 import { inheritedOptions, type Workload } from '../workload.ts';
 import { encodeSession, pickUser, withUser } from '../users.ts';
@@ -269,6 +269,10 @@ export class HandlerRuns {
     if (item === undefined) return;
     if (report.do === 'write') return applyWrite(item, report, work.items, out);
     if (report.do === 'compensates') return work.cancellation.noteCompensation(item.record.agent, out);
+    if (report.do === 'uses-database') {
+      if (item.record.user !== undefined) traceUser(item.record.user, 'database', report.database, out);
+      return;
+    }
     if (!item.record.running || item.record.run !== report.run || this.#startedBeforeLoad.has(item)) return;
     // A cancelled run may still record its progress, because a step that succeeds after the cancellation may need its
     // compensation.

@@ -325,6 +325,8 @@ export type StepRequest =
     }
   /** The handler has called `onAbort`. */
   | { readonly do: 'compensates' }
+  /** A `ctx.transaction` is about to store a row for the message's user. */
+  | { readonly do: 'uses-database'; readonly database: string }
   /** Reports that a dead letter no longer exists. Not sent by a run. */
   | { readonly do: 'discard'; readonly letter: string }
   /** Moves the retained records of old dead letters out of memory. */

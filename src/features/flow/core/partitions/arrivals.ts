@@ -58,6 +58,8 @@ export class Arrivals {
         return this.#acceptMessage(from, transfer, context, out);
       case 'permit':
         return work.keyLimits.receive(transfer, from, context.now, out);
+      case 'key':
+        return work.emittedKeys.receive(transfer, from, context, out);
       case 'find':
       case 'found':
       case 'signal-sent':

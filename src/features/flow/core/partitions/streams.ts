@@ -76,7 +76,14 @@ export type RequestTransfer =
   | { readonly is: 'signal-sent'; readonly id: Id; readonly name: string; readonly data: Json; readonly by: string }
   | { readonly is: 'result'; readonly id: Id; readonly agent: string; readonly parent: string; readonly ending: Ending };
 
+/** Between the item `key` and the partition that owns its idempotency key. See `emitted-keys.ts`. */
+export type KeyTransfer = { readonly is: 'key'; readonly key: string } & (
+  | { readonly do: 'claim' | 'store'; readonly hash: string }
+  | { readonly do: 'answer'; readonly isDuplicate: boolean }
+);
+
 export type Transfer =
+  | KeyTransfer
   | RequestTransfer
   | MessageTransfer
   | PermitTransfer

@@ -33,15 +33,23 @@ export type LinkKind = 'message' | 'cause' | 'state' | 'agent';
  * - `spreader`: a reader that then wrote state or sent messages
  * - `called`: the type of a contract that their messages called in another fleet
  * - `caller`: `fleet`, if a message of theirs is a call that another fleet made for the same user
+ * - `database`: a database of the application in which `ctx.transaction` keeps rows for them
  *
  * These are not under `user/`, where a node of release 0.3.0 accepts only a `LinkKind`.
  */
-export type TraceKind = 'sent' | 'reader' | 'spreader' | 'called' | 'caller';
+export type TraceKind = 'sent' | 'reader' | 'spreader' | 'called' | 'caller' | 'database';
 
 /** The start of the idempotency key of a call from another fleet. */
 export const CALL_KEY_PREFIX = 'shard/';
 
 export const SIGNAL_FIELD_PREFIX = 'signal/';
+
+export const ERASURE_PREFIX = 'erasure/';
+
+/** Reads the key of a finished erasure: when it was requested, and the hash of its user. */
+export function parseErasureKey(key: string): { readonly at: number; readonly user: string } {
+  return { at: Number.parseInt(key.slice(ERASURE_PREFIX.length), 10), user: key.slice(key.indexOf('-') + 1) };
+}
 
 export function signalFieldKey(type: string, field: string): string {
   return `${SIGNAL_FIELD_PREFIX}${type}/${field}`;
