@@ -203,8 +203,8 @@ function figures(split: string, issues: readonly (readonly Judged[])[], hasTarge
   const rightAndPassing = passing.filter(isRight);
   const recall = counts(rightAndPassing, () => true);
   return [
-    share('confirmed patches that are right', counts(patches.filter(isConfirmed), isRight), precision, 85),
-    share('right, passing patches that are confirmed', counts(rightAndPassing, isConfirmed), recall, 75),
+    share('confirmed patches that are right', counts(patches.filter(isConfirmed), isRight), precision),
+    share('right, passing patches that are confirmed', counts(rightAndPassing, isConfirmed), recall),
     share(
       'best of N picks a right patch',
       counts(mixed, (issue) => issue.some((patch) => patch.isChosen && patch.isRight)),

@@ -2958,6 +2958,11 @@ export interface components {
             readonly standing: string;
             /** @description What was measured about the held change, or else about the finished work */
             readonly evidence: readonly string[];
+            /** @description Both sides of a reviewer's objection that a failing test shows. Empty if there is none */
+            readonly objection: readonly {
+                readonly heading: string;
+                readonly text: string;
+            }[];
             readonly label: ("confirmed" | "verified" | "unverified") | null;
             /** @description The gaps in its evidence, such as code that no test checks */
             readonly unchecked: readonly string[];
@@ -4550,6 +4555,11 @@ export interface components {
             readonly standing: string;
             /** @description What was measured about its finished or held change, one statement each */
             readonly evidence: readonly string[];
+            /** @description Both sides of a reviewer's objection that a failing test shows. Empty if there is none */
+            readonly objection: readonly {
+                readonly heading: string;
+                readonly text: string;
+            }[];
             readonly reproduction: {
                 readonly author: string;
                 /** @description As a unified diff */

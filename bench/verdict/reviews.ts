@@ -5,7 +5,8 @@
 import { createHash } from 'node:crypto';
 import { existsSync, mkdirSync, readFileSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
-import { holdReason, reviewPrompt } from '../../src/features/run/verdict/reviewer.ts';
+import { readingPrompt } from '../../src/features/run/verdict/reviewer/prompt.ts';
+import { holdReason } from '../../src/features/run/verdict/reviewer/review-change.ts';
 import { REPRODUCTION_MANIFEST } from '../../src/shared/agents/reproduction-prompt.ts';
 import { type Issue, type Patch, RECORDINGS } from './patch-set.ts';
 
@@ -32,7 +33,7 @@ export function readReviews(issues: readonly Issue[], unanswered: string): Revie
   for (const issue of issues) {
     const text = withRequirements(issue);
     for (const patch of issue.patches) {
-      const said = ask(issue, 'review', reviewPrompt({ title: '', text }, readFileSync(patch.path)));
+      const said = ask(issue, 'review', readingPrompt({ task: { title: '', text } }, readFileSync(patch.path)));
       if (holdReason({ ended: 'exit', exitCode: 0, said, tail: '', touched: [] }) === null) passed.add(patch);
     }
 

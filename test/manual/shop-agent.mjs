@@ -53,6 +53,11 @@ function reproduce() {
   return 'Wrote three tests.';
 }
 
+function review() {
+  writeTests('free', 'formatPrice', 'price', { 'a free item has no sign': "formatPrice(0), '$0'" });
+  return 'VERDICT: HOLD a free item now costs -$0';
+}
+
 /** By a part of the task's title. Each returns the agent's last message. */
 const TASKS = {
   'two decimals': () => fixPrice(isCheap ? 'return `$${Math.round(cents / 100)}`;' : TWO_DECIMALS),
@@ -66,6 +71,11 @@ const TASKS = {
     );
     writeTests('cart', 'total', 'cart', { 'adds up prices': 'total([100, 250]), 350' });
     return 'Added total().';
+  },
+  refunds() {
+    writePrice(`return \`\${cents ${isRetry ? '>=' : '>'} 0 ? '' : '-'}$\${Math.abs(cents) / 100}\`;`);
+    writeTests('refund', 'formatPrice', 'price', { 'puts the sign first': "formatPrice(-525), '-$5.25'" });
+    return 'Refunds start with their sign.';
   },
   shipping() {
     write('src/shipping.js', 'export function shipping(cents) {\n  if (cents >= 5000) {\n    return 0;\n  }\n  return 499;\n}\n');
@@ -107,6 +117,6 @@ const TASKS = {
 };
 
 const [, work] = Object.entries(TASKS).find(([part]) => task.title.includes(part));
-const result = prompt.includes('Write a reproduction') ? reproduce() : work();
+const result = prompt.includes('Write a reproduction') ? reproduce() : prompt.includes('Review a change') ? review() : work();
 emit({ type: 'assistant', message: { content: [{ type: 'text', text: result }] } });
 emit({ type: 'result', subtype: 'success', is_error: false, result, total_cost_usd: isCheap ? 0.05 : 0.25 });

@@ -46,6 +46,7 @@ import { assessActivity } from './verdict/assess-change.ts';
 import { findingOmittedTests, withReproduction } from './verdict/reproduction/land-reproduction.ts';
 import { hidingGitObjects } from './verdict/reproduction/hide-changes.ts';
 import { vetReproduction, withDraft } from './verdict/reproduction/take-reproduction.ts';
+import { tryingReviewerTests } from './verdict/reviewer/try-tests.ts';
 import { screenedTake } from './verdict/screened-take.ts';
 import type { WorkTable, WorkTableOptions } from './activity-options.ts';
 import { programDirectories, relocating } from './goals/engine/goal-programs.ts';
@@ -95,6 +96,7 @@ export function createWorkActivities(
   // The baseline and compose activities, with support for regenerating generated files.
   const regeneration = regenerating({ places, pure, checks, mask }, baseline);
   const compose = withReproduction(options, regeneration.compose);
+  const checkInQueue = findingOmittedTests(checkingSides(checks, checkingAlone(places, compose, groupingLandedChecks(check))));
 
   const probeDependencies = (repository: string): ProbeDependencies => ({
     checks: checks(repository),
@@ -174,10 +176,7 @@ export function createWorkActivities(
       ),
     'work.compose': (payload, io) => withContent(places, compose)(payload, confine(payload.task, payload.repository, io)),
     'work.check': (payload, io) =>
-      findingOmittedTests(checkingSides(checks, checkingAlone(places, compose, groupingLandedChecks(check))))(
-        payload,
-        confine(payload.task, payload.repository, io),
-      ),
+      tryingReviewerTests(checks, checkInQueue)(payload, confine(payload.task, payload.repository, io)),
     'work.land': withChangeSummaries(landActivity()),
     'work.discard': async (payload, io) => {
       if (payload.endsReproduction) await removeTree(privateStateDirectory(places, payload.run, payload.task));

@@ -46,7 +46,7 @@ import { withRemoteAgents } from './agents/remote/placement.ts';
 import type { Machines } from './agents/remote/remote-workers.ts';
 import { CannotStart } from '../../platform/open-host.ts';
 import { hasValidSignature, type SignedCommand } from './delivery/signed-commands.ts';
-import { reviewerActivity } from './verdict/reviewer.ts';
+import { reviewerActivity } from './verdict/reviewer/review-change.ts';
 import { WorkHost } from './work-host.ts';
 import { SharedMemory } from './agents/context/shared-memory.ts';
 import { PassedSecrets } from './workspace/passed-secrets.ts';

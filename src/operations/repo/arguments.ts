@@ -109,6 +109,8 @@ const checkOptions = is.shape({
   message: text,
   reproduction: is.listOf(is.path),
   reproductionCommand: line,
+  reviewer: line,
+  maxCostUsd: is.number(0, 1_000_000),
   cwd: is.path,
   checks: is.listOf(line),
   allow: is.listOf(text),

@@ -34,7 +34,8 @@ export async function check(site: Site, options: CheckOptions): Promise<Outcome<
   return catchProblem(() => checkIn(site, located.top, options));
 }
 
-async function checkIn({ io }: Site, top: string, options: CheckOptions): Promise<CheckReport> {
+async function checkIn(site: Site, top: string, options: CheckOptions): Promise<CheckReport> {
+  const { io } = site;
   const range = await resolveChange(io, top, options);
   const head = range.base.commit;
   // The working tree of a sparse checkout has its other files from HEAD.
@@ -70,7 +71,11 @@ async function checkIn({ io }: Site, top: string, options: CheckOptions): Promis
     const { tree: headTree } = await readCommit(io, head, { cwd: top, asUser: true });
     return unwrap(await prepareRun(io, { top, head, headTree, branch: null, notes }, request));
   };
-  return checkChange({ request, notes, range, reproduction, options, prepare });
+  const reserveBudget: CheckJob['reserveBudget'] = async (name, spec) => {
+    const { withinDailyBudget } = await import('./daily-share.ts');
+    return unwrap(await withinDailyBudget(site, name, { ...spec, agents: [] }, 0, request));
+  };
+  return checkChange({ request, notes, range, reproduction, options, prepare, reserveBudget });
 }
 
 async function parseBaseConfig(text: string, commit: string): Promise<SkeinFile> {
@@ -81,7 +86,7 @@ async function parseBaseConfig(text: string, commit: string): Promise<SkeinFile>
 
 /** Builds the request of a run without tasks or agents. The options take the place of the flags of `skein run`. */
 function toRunRequest(top: string, options: CheckOptions, { reproduce: _reproduce, ...file }: SkeinFile): RunRequest {
-  const { checks, allow, hold, passEnv, access, require, evidence } = options;
+  const { checks, allow, hold, passEnv, access, require, evidence, reviewer, maxCostUsd } = options;
   const lists: Readonly<Record<string, readonly string[] | undefined>> = {
     check: checks,
     allow,
@@ -91,14 +96,15 @@ function toRunRequest(top: string, options: CheckOptions, { reproduce: _reproduc
     'sandbox-file': access?.files,
     'sandbox-service': access?.services,
   };
-  const texts: Readonly<Record<string, string | undefined>> = { require, evidence };
+  const texts: Readonly<Record<string, string | undefined>> = { require, evidence, reviewer, 'max-cost': maxCostUsd?.toString() };
   const flags: Overrides = {
     words: [],
     text: (name) => texts[name] ?? null,
     all: (name) => lists[name] ?? [],
     on: (name) => name === 'no-sandbox' && options.sandbox === false,
   };
-  const env = { SKEIN_PASS_ENV: process.env.SKEIN_PASS_ENV };
+  const { SKEIN_AGENT: _agent, ...withoutAgent } = process.env;
+  const env = reviewer === undefined ? { SKEIN_PASS_ENV: process.env.SKEIN_PASS_ENV } : withoutAgent;
   const request = unwrap(buildRunRequest(top, flags, env, file, unwrap(resolveSettings(flags, env, file))));
   return { ...request, wallTimeMs: NO_TIME_LIMIT_MS };
 }

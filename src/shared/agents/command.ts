@@ -65,6 +65,7 @@ export function failureText(failures: readonly string[]): string {
 const SHARED_INSTRUCTIONS =
   'Work in the current directory and leave the change in the files. Do not commit, push or change git settings: the change is ' +
   'taken from the files and judged by the checks of this repository. Do not skip tests or silence findings; such a change does not land without review. ' +
+  'Deal with the cause, so that the sibling cases that the task implies work too. Keep all behaviour that the task does not ask to change. ' +
   'If the task changes behaviour, add a test that fails without your change and passes with it, within the files that you may change.';
 
 /** It has no question mark itself, because an agent that echoes its prompt would otherwise seem to ask. */

@@ -1,6 +1,6 @@
 /** Names and counts a task's attempts for people. Neither a reproduction nor a further candidate is a retry. */
 import type { work } from '../../core/contracts/index.ts';
-import { assessedEvidence, shortfallReasons } from '../../features/run/verdict/evidence-display.ts';
+import { assessedEvidence, shortfallReasons, describeObjections } from '../../features/run/verdict/evidence-display.ts';
 import { plural } from './terminal.ts';
 
 /** An attempt's record, which has `isCandidate`, or its JSON document, which has `candidate`. */
@@ -52,6 +52,9 @@ export function newlySentBack(
   const known = new Set(before?.attempts.filter(({ outcome }) => outcome === 'sent-back').map(({ fence }) => fence));
   return after.attempts.flatMap((attempt) => {
     if (attempt.outcome !== 'sent-back' || known.has(attempt.fence)) return [];
+    if (attempt.reviewerTrial !== undefined) {
+      return [{ fence: attempt.fence, reason: `the reviewer shows ${describeObjections(attempt.reviewerTrial)}` }];
+    }
     if (attempt.assessment === undefined) return [{ fence: attempt.fence, reason: attempt.violations[0]?.detail ?? '' }];
     const evidence = assessedEvidence(attempt);
     const verifiedBy = evidence?.label === 'unverified' ? [] : (attempt.assessment.verifiedBy ?? []);

@@ -18,6 +18,27 @@ const RequirementResult = Type.Object(
     ),
     tests: described('The number of its tests that pass, or that fail if it is `failing`.', Count),
     why: Type.Optional(Text),
+    hasUnrunTest: described('Set if a test that is listed for it did not run.', Type.Optional(Type.Literal(true))),
+  },
+  closed,
+);
+
+const Objections = Type.Array(
+  Type.Object({ test: Text, isRegression: described('Whether the test passes without the change.', Type.Boolean()) }, closed),
+);
+
+const ReviewerEvidence = Type.Object(
+  {
+    author: Text,
+    failed: described('The number of its tests that fail with the change. `objections` has the first 10.', Count),
+    objections: Objections,
+    source: described('The files with the failing tests.', Type.Optional(Text)),
+    output: described('The end of their output.', Type.Optional(Text)),
+    reason: described("The reason in the reviewer's verdict.", Type.Optional(Text)),
+    response: described("The answer of the change's agent to an objection that stands.", Type.Optional(Text)),
+    repaired: described('The objections to an earlier version, if this one passes all tests.', Objections),
+    committed: described("The reviewer's files in the change's commit.", Type.Array(Text)),
+    leftOut: described('Why the tests are not usable, or not committed.', Type.Optional(Text)),
   },
   closed,
 );
@@ -37,7 +58,7 @@ const trials = <T extends TSchema>(survivor: T) =>
 export const EvidenceJson = Type.Object(
   {
     label: described(
-      '`confirmed`: an independent reproduction passes, and screening found no reason for a hold. `verified`: a test fails without the change and passes with it. `unverified`, shown as "unproven": neither.',
+      '`confirmed`: an independent reproduction passes and shows a requirement, and screening found no reason for a hold. `verified`: a test fails without the change and passes with it. `unverified`, shown as "unproven": neither.',
       Type.Enum(['confirmed', 'verified', 'unverified']),
     ),
     isCumulative: described(
@@ -106,6 +127,7 @@ export const EvidenceJson = Type.Object(
         ),
       ),
     ),
+    reviewer: described('The result of the tests that a reviewer agent wrote, if any.', Type.Optional(ReviewerEvidence)),
     pictures: described(
       'How the images that the checks write differ with the change. Absent if there are none, and no image file changes.',
       Type.Optional(

@@ -257,7 +257,7 @@ export const RUN: Flags = {
     type: 'string',
     value: 'SPEC',
     choices: PRESET_NAMES,
-    help: 'Agent that compares each diff with its task and can hold it for review',
+    help: 'Agent that looks for regressions and missed cases in each change, and proves them with tests',
   },
   routing: {
     type: 'string',

@@ -767,6 +767,15 @@ export const CheckDocument = Type.Object(
     verifiedBy: described('Tests that fail without the change and pass with it.', Type.Array(Text)),
     newTests: described('New tests that pass, but were not shown to fail without the change.', Type.Array(Text)),
     evidence: Type.Optional(EvidenceJson),
+    review: described(
+      'Set if a reviewer ran: its cost in millionths of a USD, if known, and the test files that it wrote.',
+      Type.Optional(
+        Type.Object(
+          { agent: Text, cost: orNull(Count), files: Type.Array(Type.Object({ path: Text, text: Text }, closed)) },
+          closed,
+        ),
+      ),
+    ),
     flaky: Type.Array(Text),
     notes: Type.Array(Text),
   },

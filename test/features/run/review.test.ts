@@ -176,7 +176,7 @@ describe('a reviewer', () => {
 
     expect(Object.fromEntries(run.tasks.map(({ id, state, needsReview }) => [id, needsReview?.[0]?.detail ?? state]))).toEqual({
       fine: 'landed',
-      wrong: 'critic: it does something else',
+      wrong: 'critic: it does something else (an opinion: no test shows it)',
       unclear: 'critic: it gave no verdict: hm',
     });
     expect(run.cost.spent).toBe(750_000);

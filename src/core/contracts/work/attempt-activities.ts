@@ -8,7 +8,7 @@
  */
 import type { BlobRef } from '../../ports/index.ts';
 import type { LeftOut } from '../../protocol/runs/left-out.ts';
-import type { NoReproduction, Reproduction } from './evidence.ts';
+import type { NoReproduction, Reproduction, RequirementResult, ReviewWithTests } from './evidence.ts';
 import type { AttachedImage } from './fields.ts';
 import type { Carry, Combines, LostWork, MarkedConflicts, Unresolved } from './merges.ts';
 import type { DecisionRecord, Dependencies, EarlierDecisions } from './results.ts';
@@ -190,18 +190,38 @@ export interface AgentResult {
 }
 
 /**
- * `work.review` (at most once) has the run's reviewer read a change in a separate workspace, so that none of its edits can land.
+ * `work.review` (at most once) has the run's reviewer examine a change in a separate workspace. Only its new test files are kept.
  */
 export interface ReviewerPayload extends Pick<
   AgentPayload,
-  'run' | 'repository' | 'task' | 'fence' | 'agent' | 'budget' | 'sandbox' | 'attachments' | 'images' | 'services'
+  | 'run'
+  | 'repository'
+  | 'task'
+  | 'fence'
+  | 'agent'
+  | 'budget'
+  | 'sandbox'
+  | 'attachments'
+  | 'images'
+  | 'services'
+  | 'checks'
+  | 'checksOmitted'
 > {
+  /** Those that the reproduction leaves to the reviewer. */
+  readonly requirements?: readonly RequirementResult[];
+  /** The tests of the task's previous review. */
+  readonly draft?: Reproduction;
+  readonly installOnline?: boolean;
   readonly base: string;
   readonly change: string;
   readonly patch: BlobRef;
   readonly setup: string | null;
 }
-export interface ReviewerResult extends AgentResult {
+export interface ReviewerResult extends AgentResult, Partial<Pick<ReviewWithTests, 'tests' | 'opinion'>> {
+  /** Set if it ended normally, with a verdict. */
+  readonly hasVerdict?: true;
+  /** Why the test files that it wrote were not taken. */
+  readonly testsLeftOut?: string;
   /** Why the change is held; null only when the reviewer clearly passed it. */
   readonly hold: string | null;
 }
@@ -254,6 +274,8 @@ export interface TakePayload {
    * repository: the result's `commit` and `tree` are those of `base`.
    */
   readonly reproductionBy?: string;
+  /** For a reviewer's tests: the reviewed commit. Files that it or `base` has are not collected. */
+  readonly reviewed?: string;
 }
 export interface TakeResult {
   /** A commit on `base` that holds the change, kept by refs/skein/<run>/<task>/<fence>. */

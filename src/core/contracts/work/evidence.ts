@@ -79,6 +79,8 @@ export interface RequirementResult {
   /** The number of its tests that pass, or that fail if it is `failing`. */
   readonly tests: number;
   readonly why?: string;
+  /** Set if a test that is listed for it did not run. */
+  readonly hasUnrunTest?: true;
 }
 
 /** What the author of a reproduction changed after seeing it fail with a change. */
@@ -180,6 +182,58 @@ export interface ReproductionResult {
   readonly renamed?: readonly RenamedTests[];
 }
 
+/** A test of the reviewer agent that fails with the change. It is a regression if it passes without the change. */
+export interface Objection {
+  readonly test: string;
+  readonly isRegression: boolean;
+}
+
+/** A reviewer's answer, if it wrote tests. They are stored like those of a reproduction. */
+export interface ReviewWithTests {
+  readonly tests: Reproduction;
+  /** The reason in its verdict, or null if it passed the change. */
+  readonly hold: string | null;
+  /** A further objection, which it could not put in a test. */
+  readonly opinion?: string;
+  /** The objections that went back to the change's agent. */
+  readonly shown?: readonly Objection[];
+}
+
+/** Asks `work.check` to run a reviewer's tests on two commits. `baseline` has the verdicts of `base`. */
+export interface ReviewerTestRequest {
+  readonly tests: Reproduction;
+  /** Those to an earlier version of the change. */
+  readonly objections: readonly Objection[];
+  readonly base: string;
+  readonly change: string;
+  readonly baseline: BlobRef;
+}
+
+/** How one change fares in a reviewer's tests. */
+export interface ReviewerTrial {
+  /** The first 10 of the `failed` tests. */
+  readonly objections: readonly Objection[];
+  readonly failed: number;
+  /** The files with those tests, and the end of their output. */
+  readonly source?: string;
+  readonly output?: string;
+  /** The files that the change passes. */
+  readonly passing?: Reproduction;
+  /** Why the tests are not usable or, with `passing`, why they are not committed. */
+  readonly leftOut?: string;
+}
+
+export interface ReviewerEvidence extends Omit<ReviewerTrial, 'passing'> {
+  readonly author: string;
+  /** The objections to an earlier version, if this one passes all tests. */
+  readonly repaired: readonly Objection[];
+  /** The reviewer's files in the change's commit. */
+  readonly committed: readonly string[];
+  /** The reviewer's own words, and the answer of the change's agent. */
+  readonly reason?: string;
+  readonly response?: string;
+}
+
 /** An image that a check writes differently with the change. The images are PNG, JPEG, GIF or WebP. */
 export interface ChangedPicture {
   readonly check: string;
@@ -220,6 +274,8 @@ export interface Pictures {
 export interface Measurements extends TestStrength {
   /** Absent if none was asked for. */
   readonly reproduction?: ReproductionResult;
+  /** Absent unless a reviewer agent wrote tests. */
+  readonly reviewer?: ReviewerEvidence;
   /** For a verified change, whether it brings the tests that verify it. Absent if 0.4.0 checked it. */
   readonly verifiedByAuthor?: boolean;
   /** The first 10 migrations of the change. `check` passed and applies them, on an empty private `database` if that is set. */

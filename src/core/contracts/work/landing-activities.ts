@@ -15,6 +15,8 @@ import type {
   RenamedTests,
   Reproduction,
   ReproductionResult,
+  ReviewerTestRequest,
+  ReviewerTrial,
 } from './evidence.ts';
 import type { AloneResult, CheckedSides, Combines, MergeStart } from './merges.ts';
 import type { FileChange } from './attempt-activities.ts';
@@ -103,6 +105,8 @@ export interface ComposePayload {
   readonly screening?: OutputScreening;
   /** A reproduction whose files become part of the commit, and the settings for screening them. */
   readonly reproduction?: { readonly tests: Reproduction; readonly screening: OutputScreening };
+  /** The same for the tests of a reviewer. */
+  readonly reviewerTests?: { readonly tests: Reproduction; readonly screening: OutputScreening };
   /** A committed reproduction that a reply has outdated. Its tests are removed, or replaced by those of `reproduction`. */
   readonly supersedes?: KeptReproduction;
 }
@@ -134,7 +138,7 @@ export interface Regeneration {
    */
   readonly failed?: { readonly cause: string; readonly output: string; readonly byChange: boolean };
 }
-/** Says that a composed commit contains the task's reproduction, and what screening found in its files. */
+/** Says that a composed commit contains a reproduction or a reviewer's tests, and what screening found in those files. */
 export interface AddedTests {
   readonly renamed?: readonly RenamedTests[];
   readonly review: readonly ReviewReason[];
@@ -154,6 +158,7 @@ export type ComposeResult =
       readonly tree: string;
       readonly regeneration?: Regeneration;
       readonly addedTests?: AddedTests;
+      readonly addedReviewerTests?: AddedTests;
       readonly content?: CommitContent;
       /** The first 50 files in which both sides' insertions were kept. Prose comes last. */
       readonly combined?: readonly string[];
@@ -214,6 +219,7 @@ export interface CheckPayload {
   readonly unusable?: readonly string[];
   /** What to measure about the batch's last change, if it passes. */
   readonly evidence?: EvidenceRequest;
+  readonly reviewerTests?: ReviewerTestRequest;
   /**
    * Set for a change whose baseline has not been taken, so that `baseline` is an empty list. The checks then run on this
    * tree after the change, and only where their results leave a question open or `isNeeded` is set.
@@ -269,6 +275,8 @@ export interface CheckResult {
   /** Set if the payload has `evidence`, and there are no violations. */
   readonly measured?: Measurements;
   readonly alone?: AloneResult;
+  /** Set if the payload has `reviewerTests`, and the change passed the checks. */
+  readonly reviewerTrial?: ReviewerTrial;
   /** Set if no check reports any of the payload's `addedTests`. */
   readonly omitsTests?: true;
   /** Tests (`check: test`) or checks that failed and then passed on the same tree, at most 20. */

@@ -10,7 +10,15 @@
 import type { BlobRef } from '../../ports/index.ts';
 import type { LeftOut } from '../../protocol/runs/left-out.ts';
 import type { AgentUsage, FileChange, Over, VetResult } from './attempt-activities.ts';
-import type { CandidateComparison, Evidence, EvidenceLabel, NoReproduction, Reproduction } from './evidence.ts';
+import type {
+  CandidateComparison,
+  Evidence,
+  EvidenceLabel,
+  NoReproduction,
+  Reproduction,
+  ReviewerTrial,
+  ReviewWithTests,
+} from './evidence.ts';
 import type { AttachedImage } from './fields.ts';
 import type { ProbeResult } from './goal-protocol.ts';
 import type {
@@ -196,8 +204,8 @@ export interface AttemptRecord {
   /**
    * The less obvious outcomes:
    * - `reproduced`: wrote the task's reproduction.
-   * - `sent-back`: passed the checks, but failed the reproduction or lacked the required evidence. Its change is still used if no
-   * later attempt does better.
+   * - `sent-back`: passed the checks, but failed the reproduction or a reviewer's test, or lacked the required evidence. Its change
+   * is still used if no later attempt does better.
    * - `candidate`: passed the quick checks, and waits for its rivals' attempts.
    *   A conflict resolution that loses work is sent back before the checks, with `violations`.
    * - `outscored`: a rival's change landed instead.
@@ -264,6 +272,13 @@ export interface AttemptRecord {
   readonly reviewCost?: number;
   /** The model that the reviewer's output named. */
   readonly reviewModel?: string;
+  /** The review of this change, or of the one whose objection it answers, and how this change fared in its tests. */
+  readonly reviewWithTests?: ReviewWithTests;
+  readonly reviewerTrial?: ReviewerTrial;
+  /** Set with `reviewerTrial` if the change brings no test that verifies it. */
+  readonly isVerifiedByOthers?: true;
+  /** Set if the reviewer was skipped because the change failed the reproduction. */
+  readonly isReviewPostponed?: true;
   /**
    * The check results, kept here only if they caused the change to be held or rejected. For a landed change, see
    * `TaskRecord.verdicts`.
@@ -379,6 +394,7 @@ export interface LandingEntry {
   readonly isTriedAlone?: boolean;
   readonly regeneration?: Regeneration;
   readonly addedTests?: AddedTests;
+  readonly addedReviewerTests?: AddedTests;
   readonly content?: CommitContent;
   /** The results of the entry's checks, other than `violations`. */
   readonly found?: Pick<
@@ -451,6 +467,8 @@ export interface TaskRecord {
   readonly revision?: 'writing' | 'assessing';
   /** How many of people's replies and rejections the reproduction accounts for. Default: 0. */
   readonly repliesReproduced?: number;
+  /** How many of them there were when an objection last went back to the agent. */
+  readonly objectedAtReply?: number;
   /** Set once the task's candidates have been compared. */
   readonly comparison?: CandidateComparison;
   /** The landed commit. It is on the run's branch, unless `merge.pick` is set. */

@@ -37,7 +37,8 @@ export async function checkChange(job: CheckJob): Promise<CheckReport> {
   const repository = job.request.cwd;
   const shared = repositoryPlaces(repository);
   const places = repositoryPlaces(repository, process.env, join(dirname(shared.verdicts), 'check'));
-  const readHalt = haltReader(shared);
+  const scopes: string[] = [];
+  const readHalt = haltReader(shared, scopes);
   const halted = await readHalt();
   if (halted !== null) throw new ProblemError(halted);
 
@@ -67,6 +68,11 @@ export async function checkChange(job: CheckJob): Promise<CheckReport> {
     // The activities take longer to load than a cached report takes to find.
     const { judgeChange } = await import('./judge-change.ts');
     const prepared = await job.prepare();
+    if (prepared.spec.reviewer !== undefined) {
+      scopes.push(...(await import('../halt-scopes.ts')).haltScopes(prepared.spec, [prepared.spec.reviewer]));
+      const refusal = await readHalt();
+      if (refusal !== null) throw new ProblemError(refusal);
+    }
     const report = await withRepository(own, () =>
       judgeChange({ places, run, gitObjectDirectory: own.objects, signal }, job, prepared, change),
     );
@@ -112,9 +118,9 @@ function claimRunName({ home }: Places): { readonly run: string; readonly lock: 
 }
 
 /** The halt record is polled, because registering in it like a run would create or modify `.skein`. */
-function haltReader(places: Places): () => Promise<Problem | null> {
+function haltReader(places: Places, scopes: readonly string[]): () => Promise<Problem | null> {
   const halts = new Halts(places);
-  return async () => (hasHaltRecord(places.haltRecord) || isHaltPending(places.haltRecord) ? halts.refusal([]) : null);
+  return async () => (hasHaltRecord(places.haltRecord) || isHaltPending(places.haltRecord) ? halts.refusal(scopes) : null);
 }
 
 /** Resolves with the first halt, or with null once `signal` aborts. */

@@ -80,6 +80,25 @@ export async function runChecksWithEvidence(
   return { base: result.base!, result };
 }
 
+/** The results of the checks themselves are cached by now. */
+export async function tryReviewerTests(
+  site: CheckSite,
+  base: work.BaselineResult,
+  change: Change,
+  tests: work.Reproduction,
+): Promise<work.ReviewerTrial> {
+  const { blob: baseline, unstable, serial } = base;
+  const {
+    single: _single,
+    evidence: _evidence,
+    ...payload
+  } = checkPayload(site, site.spec.base, change, { depth: 'off' }, false);
+  const reviewerTests = { tests, objections: [], base: site.spec.base, change: change.commit, baseline };
+  const unusable = toTipBaseline(base).unusable.map(({ check }) => check);
+  const result = await site.table['work.check']({ ...payload, baseline, unstable, serial, unusable, reviewerTests }, site.io);
+  return result.reviewerTrial ?? { objections: [], failed: 0, leftOut: 'the checks did not pass a second time' };
+}
+
 async function checkWithReproduction(
   site: CheckSite,
   base: Baseline,

@@ -2,11 +2,13 @@
 import { randomUUID } from 'node:crypto';
 import { join } from 'node:path';
 import { work } from '../../../core/contracts/index.ts';
-import type { ActivityIo, Places } from '../../../runtime/embedded/index.ts';
+import { type ActivityIo, createStateDirectory, type Places, repositoryPlaces } from '../../../runtime/embedded/index.ts';
 import type { SingleCheck } from '../activity-options.ts';
 import type { Prepared } from '../types.ts';
-import { openUnrecordedRun } from '../unrecorded-run.ts';
+import { StandaloneSpending } from '../plan/standalone-spending.ts';
+import { openUnrecordedRun, type UnrecordedOptions, type UnrecordedRun } from '../unrecorded-run.ts';
 import { mayInstallOnline } from '../verdict/core/review.ts';
+import { withReview } from './add-review.ts';
 import { emptyReport, reportChecks, reportScreening, type Screening, throwUnjudged } from './build-report.ts';
 import { type CheckSite, runChecksWithEvidence, TASK } from './check-runs.ts';
 import type { Snapshot } from './private-repository.ts';
@@ -43,9 +45,11 @@ export async function judgeChange(
     onProgress: (result, stage) => announceVerdict?.(result, stage),
   };
 
-  const { repository, limits, passEnv, access } = spec;
-  const host = await openUnrecordedRun(repository, run, { limits, passEnv, access, places, singleCheck, plan: () => spec });
+  const { repository, passEnv, access } = spec;
+  const { spending, ...metering } = await openBudget(job, spec);
+  let host: UnrecordedRun | undefined;
   try {
+    host = await openUnrecordedRun(repository, run, { ...metering, passEnv, access, places, singleCheck, plan: () => spec });
     // Checkouts borrow the private objects, which a check that runs git must be able to read.
     const io = { ...host.io, exec: execWithReadAccess(host.io, gitObjectDirectory), signal, idempotencyKey: run };
     const task = taskFromMessage(options.message?.trim() ?? '');
@@ -59,6 +63,7 @@ export async function judgeChange(
     options.onStage?.('change');
     const reproduction = { files: job.reproduction, command: options.reproductionCommand ?? null };
     const onFinalCheck = (base: work.BaselineResult | null): void => {
+      if (spending !== undefined) return; // the reviewer may still hold the change
       announceVerdict = (result, stage) => {
         if (stage === 'reviewed' && verdictNeedsVerification(site, job, screening)) return;
         announceVerdict = undefined;
@@ -68,10 +73,25 @@ export async function judgeChange(
     };
     const checked = await runChecksWithEvidence(site, taken, reproduction, onFinalCheck);
     const report = reportChecks(site, screening, checked) ?? throwUnjudged(checked, screening.report.notes);
-    return { ...report, ranBase };
+    if (spending === undefined) return { ...report, ranBase };
+    return await withReview(site, spending, { taken, base: checked.base, report: { ...report, ranBase } });
   } finally {
-    await host.close();
+    await Promise.all([host?.close(), spending?.close()]);
   }
+}
+
+/** A reviewer's spending is recorded in the repository's state directory, where the daily budget counts it. */
+async function openBudget(
+  job: CheckJob,
+  spec: Prepared['spec'],
+): Promise<Pick<UnrecordedOptions, 'limits' | 'agents' | 'onUsage'> & { readonly spending?: StandaloneSpending }> {
+  if (spec.reviewer === undefined) return { limits: spec.limits };
+  const places = repositoryPlaces(spec.repository);
+  const name = `review-${randomUUID().slice(0, 8)}`;
+  createStateDirectory(places.home);
+  const limits = await job.reserveBudget(name, spec);
+  const spending = new StandaloneSpending(name, 'the review', spec.reviewer, limits, places);
+  return { limits, agents: [spec.reviewer], onUsage: spending.onUsage, spending };
 }
 
 function verdictNeedsVerification({ spec }: CheckSite, job: CheckJob, { findings }: Screening): boolean {

@@ -24,8 +24,8 @@ interface Entry {
 
 export async function openReportCache(places: Places, job: CheckJob, change: Snapshot): Promise<ReportCache> {
   const cache = textCache(places.verdicts);
-  // Invalid settings have no key. They are reported when the check is prepared.
-  const key = await reportKey(job, change).catch(() => null);
+  // Invalid settings have no key. They are reported when the check is prepared. A review is asked for anew each time.
+  const key = job.request.reviewer === undefined ? await reportKey(job, change).catch(() => null) : null;
   const usesServices = (job.request.access?.services.length ?? 0) > 0;
   const stampOf = (directory: string): Promise<string> => dependencyStamp(join(job.request.cwd, directory)).catch(() => '');
   return {

@@ -15,6 +15,10 @@ export interface CheckOptions {
   readonly reproduction?: readonly string[];
   /** The shell line that runs those files. Default: the repository's test checks. */
   readonly reproductionCommand?: string;
+  /** An agent, named as for `--agent`, that examines a change which has passed the checks. It costs one attempt. Default: none. */
+  readonly reviewer?: string;
+  /** The most that the reviewer may spend, in USD. Default: as for a run. */
+  readonly maxCostUsd?: number;
   /** Default: the top of the repository. */
   readonly cwd?: string;
   /** Shell lines that replace the configured or detected checks. */
@@ -54,6 +58,8 @@ export interface CheckJob {
   readonly options: CheckOptions;
   /** Prepares that run at the base commit. Throws `ProblemError`. */
   prepare(): Promise<Pick<Prepared, 'spec' | 'notes'>>;
+  /** Reserves the reviewer's share of the daily budget under this name, and returns the limits with it. Throws `ProblemError`. */
+  reserveBudget(name: string, spec: Prepared['spec']): Promise<work.Limits>;
 }
 
 /** The verdict on one change, with its reasons and evidence. */
@@ -77,7 +83,7 @@ export interface CheckReport {
   readonly failure: string;
   /** Why the change is held. */
   readonly reasons: readonly work.ReviewReason[];
-  /** True if the change is held because a check could not run on it. */
+  /** True if the change is held because a check could not run on it, or the reviewer gave no verdict. */
   readonly isIncomplete: boolean;
   /** True if the change is held without the label that `require` asks for. */
   readonly lacksRequiredLabel: boolean;
@@ -93,6 +99,12 @@ export interface CheckReport {
   readonly newTests: readonly string[];
   /** Null if the change is rejected or empty, or could not be tested. */
   readonly evidence: work.Evidence | null;
+  /** Set if a reviewer ran: its cost in millionths of a USD, or null if that is unknown, and the test files that it wrote. */
+  readonly review?: {
+    readonly agent: string;
+    readonly cost: number | null;
+    readonly files: readonly { readonly path: string; readonly text: string }[];
+  };
   /** Tests that failed and then passed on the same tree. */
   readonly flaky: readonly string[];
   readonly notes: readonly string[];

@@ -19,6 +19,8 @@ import { commitMessage } from '../delivery/core/commit-message.ts';
 import { guardChecks, tipInstallsOnline } from '../delivery/core/landing-queue.ts';
 import { canResolve, carrySettings, resolutionText } from '../delivery/core/conflicts.ts';
 import { isPick, mergeClaims, pickClaims } from '../delivery/core/merges.ts';
+import { findEarlierReview } from '../delivery/core/reviewer-tests.ts';
+import { requirementsLeft } from '../verdict/core/objections.ts';
 import { lastAttempt, queuedAttempt } from './records.ts';
 import type { QueuedTask, TakingTask } from './task-states.ts';
 import { mayInstallOnline } from '../verdict/core/review.ts';
@@ -141,9 +143,7 @@ export function agentPayload(
     agent,
     workspace: workspace.path,
     ...(attempt.role === undefined ? {} : { role: attempt.role }),
-    checks: run.spec.checks.slice(0, CHECKS_NAMED).map(({ name, command, directory }) => ({ name, command, directory })),
-    ...(run.spec.checks.length > CHECKS_NAMED ? { checksOmitted: run.spec.checks.length - CHECKS_NAMED } : {}),
-    ...servicesField(run.spec),
+    ...checksForAgent(run.spec),
     ...(task.correcting === undefined ? { failures } : { failures: [task.correcting], isCorrection: true }),
     ...(attempt.isRevision ? { isRevision: true, ...(asked && { question: asked.question }) } : {}),
     session,
@@ -159,8 +159,19 @@ export function agentPayload(
   };
 }
 
+/** The checks that an agent's prompt names, and the services that it needs to run them. */
+export function checksForAgent(
+  spec: Pick<work.RunSpec, 'checks' | 'access'>,
+): Pick<work.AgentPayload, 'checks' | 'checksOmitted' | 'services'> {
+  return {
+    checks: spec.checks.slice(0, CHECKS_NAMED).map(({ name, command, directory }) => ({ name, command, directory })),
+    ...(spec.checks.length > CHECKS_NAMED ? { checksOmitted: spec.checks.length - CHECKS_NAMED } : {}),
+    ...servicesField(spec),
+  };
+}
+
 /** An agent gets the services of the tests, or else those of any check. */
-function servicesField({ checks, access }: work.RunRecord['spec']): Pick<work.AgentPayload, 'services'> {
+function servicesField({ checks, access }: Pick<work.RunSpec, 'checks' | 'access'>): Pick<work.AgentPayload, 'services'> {
   const withServices = checks.filter(({ job }) => (job?.services.length ?? 0) > 0);
   const check = withServices.find(({ kind }) => kind === 'tests') ?? withServices[0];
   if (check === undefined && (access?.privateServices ?? []).length === 0) return {};
@@ -246,7 +257,8 @@ export function reviewerPayload(
   reviewer: work.AgentSpec,
 ): work.ReviewerPayload {
   const { setup, sandbox } = run.spec;
-  const { fence: attemptNumber, base, change, patch } = lastAttempt(task);
+  const { fence: attemptNumber, base, change, patch, assessment } = lastAttempt(task);
+  const draft = findEarlierReview(task)?.tests;
   const conversation = conversationText(task);
   return {
     ...runFields(run),
@@ -260,7 +272,10 @@ export function reviewerPayload(
     patch: patch!,
     setup,
     ...attachmentFields(run, task),
-    ...servicesField(run.spec),
+    ...checksForAgent(run.spec),
+    requirements: requirementsLeft(assessment?.measured),
+    installOnline: mayInstallOnline(run, task.spec),
+    ...(draft && { draft }),
   };
 }
 

@@ -43,6 +43,8 @@ function withBriefHistory<T extends work.TaskRecord>(task: T): T {
       verdicts: _verdicts,
       route: _route,
       assessment: _assessment,
+      reviewWithTests: _reviewWithTests,
+      reviewerTrial: _reviewerTrial,
       ...rest
     } = attempt;
     return {

@@ -32,6 +32,10 @@ export function toAssessing(task: states.UnqueuedTask): states.AssessingTask {
   return { ...task, state: 'vetting', isAssessing: true };
 }
 
+export function toAwaitingReviewer(task: states.UnqueuedTask): states.ReadyTask {
+  return toReady(task, { detail: 'waiting for the reviewer', workspace: null, reviewer: { budget: null } });
+}
+
 export function toReviewing(task: states.ReadyTask, reviewer: string, budget: number | null): states.ReviewingTask {
   return { ...task, state: 'vetting', detail: `${reviewer} is reviewing it`, reviewer: { budget }, metered: null };
 }

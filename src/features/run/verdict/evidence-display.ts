@@ -5,6 +5,7 @@
 export { assessedEvidence, completionEvidence } from './core/completion.ts';
 export { evidenceLabel } from './core/evidence-label.ts';
 export {
+  describeObjections,
   differenceLines,
   type EvidenceDetail,
   evidenceLines,
@@ -12,6 +13,7 @@ export {
   evidenceWarnings,
   listedRequirements,
   NOT_MEASURED,
+  objectionSections,
   uncheckedLines,
 } from './core/evidence-text.ts';
 export {

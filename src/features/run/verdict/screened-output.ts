@@ -17,8 +17,8 @@ export interface Output extends work.OutputScreening {
   /** The trees before and after the command. */
   readonly before: string;
   readonly after: string;
-  /** Set if the files are an agent's reproduction instead of a command's output. */
-  readonly origin?: 'reproduction';
+  /** Set if the files are an agent's tests instead of a command's output. */
+  readonly origin?: 'reproduction' | 'reviewer';
 }
 
 /**

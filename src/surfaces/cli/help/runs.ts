@@ -4,7 +4,7 @@
  * the value, and `acceptsIn` replaces `accepts` for a given first argument.
  */
 import { REVIEW_KINDS } from '../../../core/protocol/runs/run-options.ts';
-import { ANY_NOTATION, integer, LENIENT_ADDRESS } from '../../shared/flag-types.ts';
+import { ANY_NOTATION, integer, LENIENT_ADDRESS, number } from '../../shared/flag-types.ts';
 import {
   CLUSTER,
   ON_CLUSTER,
@@ -290,7 +290,7 @@ export const REVIEW: Commands = {
     argumentsMax: 1,
     summary: 'Judge your uncommitted changes, a branch or a range',
     description: [
-      "Gives any change the verdict and evidence that an agent's change gets in a run: it passes, is held for review, or is rejected. Starts no agent, and changes nothing in the repository. Exits with 1 if the change is held or rejected.",
+      "Gives any change the verdict and evidence that an agent's change gets in a run: it passes, is held for review, or is rejected. Changes none of your files or branches, and starts no agent unless you name a `--reviewer`. Exits with 1 if the change is held or rejected.",
       'Without an argument, compares the working tree, with its untracked files, with HEAD. A branch or commit is compared with its merge base with HEAD, or with the default branch if HEAD contains it. Ranges mean what they mean to `git diff`. Settings come from the `skein.yaml` of the base commit.',
     ],
     flags: {
@@ -308,6 +308,13 @@ export const REVIEW: Commands = {
         needs: ['reproduction'],
         help: 'Command that runs those files, from the top of the repository',
         default: 'the checks that run tests',
+      },
+      reviewer: { ...RUN.reviewer!, help: 'Agent that looks for regressions and missed cases, and proves them with tests' },
+      'max-cost': {
+        ...RUN['max-cost']!,
+        accepts: number(0, 1_000_000),
+        needs: ['reviewer'],
+        help: 'The most that the reviewer may spend',
       },
       ...CHECK_SETTINGS,
       'fail-on': {

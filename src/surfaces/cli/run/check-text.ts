@@ -15,7 +15,8 @@ import {
 import type { Problem } from '../../../platform/index.ts';
 import { verdictDocument } from '../../shared/summary.ts';
 import { checkStatusText } from '../../shared/summary-text.ts';
-import { clean, plural, type Style, symbol, table } from '../../shared/terminal.ts';
+import { clean, plural, type Style, symbol, table, money } from '../../shared/terminal.ts';
+import { objectionLines } from './objection-text.ts';
 import { verdictRow } from './report.ts';
 
 const SYMBOLS = { passed: 'landed', held: 'conflict', rejected: 'refused', empty: 'waiting' } as const;
@@ -49,6 +50,7 @@ export function checkLines(report: CheckReport, exit: number, style: Style): str
       'note',
       report.notes.filter((note) => !headline(report, exit).endsWith(note)),
     ),
+    ...objectionLines(evidence?.reviewer, style),
     ...(failure === '' ? [] : ['', ...failure.split('\n').map(clean)]),
   ];
 }
@@ -97,10 +99,12 @@ function headline({ verdict, verdicts, verifiedBy, newTests, evidence }: CheckRe
 }
 
 /** For example `working tree against HEAD (3f9a1c0e5), 2 files`. */
-function subject({ base, change, filesTotal }: CheckReport): string {
+function subject({ base, change, filesTotal, review }: CheckReport): string {
   const named = ({ name, commit }: CheckReport['change']): string =>
     commit === null || commit.startsWith(name) ? name : `${name} (${commit.slice(0, 9)})`;
-  return `${named(change)} against ${named(base)}${filesTotal === 0 ? '' : `, ${plural(filesTotal, 'file')}`}`;
+  const cost = review?.cost == null ? '' : ` for ${money(review.cost)}`;
+  const reviewed = review === undefined ? '' : `, reviewed by ${review.agent}${cost}`;
+  return `${named(change)} against ${named(base)}${filesTotal === 0 ? '' : `, ${plural(filesTotal, 'file')}`}${reviewed}`;
 }
 
 /** Puts the rules in words. The first paragraph lists them; the later ones quote the checks' output, which stays as it is. */

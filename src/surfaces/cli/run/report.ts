@@ -13,7 +13,7 @@
  */
 import { exitText, ruleName, taskDetailText } from '../../../core/structures/plain-names.ts';
 import { singleQuoted } from '../../../core/kernel/shell-quote.ts';
-import { fileListText, unusableOutputLines } from '../../../features/run/verdict/evidence-display.ts';
+import { fileListText, unusableOutputLines, describeObjections } from '../../../features/run/verdict/evidence-display.ts';
 import { attemptCountText, attemptName, byNumber, isRejected } from '../../shared/attempt-text.ts';
 import { changeNotes, conflictNotes, conflictText } from '../../shared/change-notes.ts';
 import { collapsedLines, groupTasks, type TaskGroups } from '../../shared/collapsed-tasks.ts';
@@ -295,7 +295,9 @@ function sentBackPart(tasks: readonly Task[], style: Style): string[] {
   );
   const lines = sent.flatMap(({ task, attempt }) => {
     const failing = attempt.evidence?.reproduction?.failing ?? [];
-    const why = failing.length === 0 ? 'needs more evidence' : `fails the reproduction: ${failing.join(', ')}`;
+    const { reviewer } = attempt.evidence ?? {};
+    const shortfall = failing.length === 0 ? 'needs more evidence' : `fails the reproduction: ${failing.join(', ')}`;
+    const why = reviewer === undefined ? shortfall : `the reviewer shows ${describeObjections(reviewer)}`;
     return [
       `  ${style.paint('conflict', symbol(style, 'refused'))} ${clean(task.id)}  ${attemptName(attempt, task.attempts)} by ${clean(attempt.agent)}`,
       ...beside(style, '      ', 6, clean(attempt.violations[0]?.detail ?? `passes the checks, but ${why}`), DETAIL_LINES),

@@ -42,7 +42,8 @@ class World {
     measure() {},
   };
 
-  constructor(seed, isCalm) {
+  constructor(seed, isCalm, hasObjections = false) {
+    this.hasObjections = hasObjections;
     this.random = seededRandom(seed);
     this.isCalm = isCalm;
     const require = this.pick([undefined, 'verified', 'confirmed']);
@@ -61,10 +62,11 @@ class World {
           : undefined,
       }),
     );
+    if (hasObjections && this.random.chance(0.3)) this.evidence = {};
     const costMax = isCalm ? null : this.pick([null, null, 7]);
     this.limits = { agentsMax: this.pick([2, 3, 12]), checksMax: 2, attemptsMax: this.pick([1, 2, 3]), wallTime: 1e12, costMax };
     const agents = [agent('a'), agent('b'), ...(this.evidence.reproduce?.reserved ? [agent('qa')] : [])];
-    const reviewer = this.random.chance(0.3) ? { reviewer: agent('reviewer') } : {};
+    const reviewer = this.random.chance(0.3) || hasObjections ? { reviewer: agent('reviewer') } : {};
     const place = {
       run: '1',
       repository: '/r',
@@ -192,7 +194,12 @@ class World {
         }
         return { ...agentResult, session: `${payload.role ?? 'fix'} in ${payload.workspace}` };
       case 'work.review':
-        return { ...agentResult, session: null, hold: null };
+        return {
+          ...agentResult,
+          session: null,
+          hold: null,
+          ...(this.hasObjections && { tests: { ...tests, author: 'reviewer', paths: ['r.test.js'] } }),
+        };
       case 'work.take': {
         const taken = { commit: id, tree: id, files: [], filesTotal: 1, folders: [], patch: blob(id), violations: [] };
         if (payload.reproductionBy !== undefined) {
@@ -217,6 +224,7 @@ class World {
           commit: `${id}@${this.now}`,
           tree: id,
           ...(payload.reproduction === undefined ? {} : { addedTests: { review: [] } }),
+          ...(payload.reviewerTests && { addedReviewerTests: { review: [] } }),
         };
       case 'work.assess':
         return { ...this.check(this.changes.get(id), payload), crossTests: [] };
@@ -229,9 +237,15 @@ class World {
     }
   }
 
-  check(quality, { evidence }) {
+  check(quality, { evidence, reviewerTests }) {
     const result = { verdicts: [], violations: [], blob: blob('check'), failure: '' };
     if (quality === 'breaks') return { ...result, violations: [{ rule: 'test-failed', detail: 't' }], failure: 'from a fix' };
+    if (reviewerTests !== undefined) {
+      result.reviewerTrial =
+        quality === 'good'
+          ? { objections: [], failed: 0, passing: reviewerTests.tests }
+          : { objections: [{ test: 'r', isRegression: true }], failed: 1 };
+    }
     const verified = quality === 'untested' ? {} : { verifiedBy: ['t'] };
     if (evidence === undefined) return { ...result, ...verified };
     const { correction } = evidence.reproduction ?? {};
@@ -330,6 +344,27 @@ describe('a run with evidence settings', () => {
         if (qualities.includes('good') && task.reproduction?.files !== undefined) expect(task.evidence.label).toBe('confirmed');
       }
     }
+  });
+
+  it("sends a reviewer's objection back once, and neither lands nor rejects a change for it", () => {
+    let repairs = 0;
+    for (let seed = 0; seed < SEEDS; seed += 1) {
+      const world = new World(`objections ${seed}`, seed % 2 === 0, true).run();
+      expectInvariants(world);
+      for (const { spec, state, attempts, evidence } of world.view.tasks) {
+        const qualities = attempts.flatMap(({ change }) => world.changes.get(change) ?? []);
+        if (state === 'landed' && attempts.at(-1).approval === undefined) expect(qualities.at(-1)).toBe('good');
+        repairs += evidence?.reviewer?.repaired.length ?? 0;
+        if (!world.isCalm) continue;
+        expect(world.ledger.filter(({ task, sentBack }) => task === spec.id && sentBack === 'reviewer').length).toBeLessThan(2);
+        const reviewed = world.ledger.filter(({ task, reviewer }) => task === spec.id && reviewer !== undefined);
+        expect(reviewed.filter(({ change }) => world.changes.get(change) !== 'breaks').length).toBeLessThan(2);
+        expect(qualities.length).toBeLessThan((world.evidence.candidates ?? 1) + world.limits.attemptsMax);
+        expect(state === 'open').toBe(qualities.every((quality) => quality === 'breaks'));
+        if (state === 'landed') expect(evidence.reviewer.committed).toEqual(['r.test.js']);
+      }
+    }
+    expect(repairs).toBeGreaterThan(0);
   });
 
   it('starts all agents of a task before any has ended, if the concurrency limit allows it', () => {

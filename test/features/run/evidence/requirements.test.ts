@@ -9,12 +9,12 @@ import { git } from '../repositories.ts';
 import { FIX, INCOMPLETE_FIX, manifest, OWN_TEST, project, REPRODUCTION, run, scripted, TASK, testOf, write } from './project.ts';
 
 const LIST = manifest({
-  command: 'node --test blank.test.js',
+  command: 'node --test blank.test.js parse.test.js',
   requirements: [
     { text: 'an empty field is 0', tests: ['empty'] },
     { text: 'so are spaces', tests: ['spaces'] },
     { text: 'digits stay', tests: ['digits'] },
-    { text: 'tabs too', tests: ['tabs'] },
+    { text: 'so do numbers', tests: ['a number'] },
     { text: 'the README says so', untestable: 'it is prose' },
   ],
 });
@@ -32,6 +32,21 @@ describe('the requirements of a task', () => {
     expect(out).toContain('confirmed; 2 of 5 requirements tested');
     expect(out).toContain('left to the reviewer: the README says so (it is prose)');
     expect(git(top, 'log', '-1', 'skein/1')).toContain('Skein-Requirements: 3 of 5 requirements left to the reviewer');
+  });
+
+  it.each([
+    ['none of them is shown', ['digits'], 'shows none of the requirements'],
+    ['a listed test never ran', ['empty', 'tabs'], 'lists for "tabs" did not run'],
+  ])('do not confirm a change if %s', async (_, tests, why) => {
+    const top = project();
+    const author = scripted(
+      top,
+      'author',
+      REPRODUCTION + manifest({ requirements: tests.map((text) => ({ text, tests: [text] })) }),
+    );
+    const { task } = await runWith(top, author, scripted(top, 'fixer', FIX), '--require=confirmed', '--evidence=off');
+    expect(task.evidence.label).toBe('verified');
+    expect(task.needsReview).toEqual([{ kind: 'weak-evidence', detail: expect.stringContaining(why) }]);
   });
 
   it('hold a change that misses one, and name the missed requirement', async () => {

@@ -15,7 +15,6 @@ import { memoriesText, type MemoryNote } from '../../../../shared/agents/memory/
 import { PROPOSAL_CHARS_MAX, QUESTION_CHARS_MAX } from '../../../../shared/agents/memory/tools.ts';
 import { redactedNote } from '../../history/skills/redaction.ts';
 import type { AgentMemory, RememberedMemory, RunView } from '../../types.ts';
-import { reviewerObjection } from '../../verdict/reviewer.ts';
 import { learnLeftovers, learnPending, suppliedMemoryMarker } from './learn-pending.ts';
 import { findLesson, generalLessons } from './lessons.ts';
 import { addPending, isContinued, noteUse, readPending } from './pending-memories.ts';
@@ -107,7 +106,7 @@ export class SharedMemory {
   withObjections(review: Reviewer): Reviewer {
     return async (payload, io) => {
       const result = await review(payload, io);
-      const reason = reviewerObjection(result);
+      const reason = result.hasVerdict === true ? result.hold : null;
       if (reason !== null) await this.#saveReviewReason('objection', payload.task, payload.fence, payload.agent.name, reason);
       void this.learn();
       return result;

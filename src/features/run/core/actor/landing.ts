@@ -20,13 +20,7 @@ import type { Json } from '../../../../core/kernel/index.ts';
 import { truncate } from '../../../../core/kernel/truncate.ts';
 import type { ActivityOutcome } from '../../../../core/ports/index.ts';
 import { nextCheck, rejectionRiskEstimator } from '../../delivery/core/batches.ts';
-import {
-  aloneField,
-  newlyPassing,
-  reproductionToLand,
-  whyNotWithReproduction,
-  withAssessment,
-} from '../../delivery/core/assessment.ts';
+import { aloneField, newlyPassing, testsToLand, whyNotWithReproduction, withAssessment } from '../../delivery/core/assessment.ts';
 import { completionEvidence, taskEvidence } from '../../verdict/core/completion.ts';
 import { failureText } from '../../verdict/core/failure-text.ts';
 import {
@@ -43,11 +37,19 @@ import {
 } from '../../delivery/core/landing-queue.ts';
 import { conflictedTasks, findLockHolder, hasLocks, mayPassAlone, whyConflicted } from '../../delivery/core/conflicts.ts';
 import { isPick, mergeReviewReasons } from '../../delivery/core/merges.ts';
+import {
+  mustSendBack,
+  recordTrial,
+  testsToCommit,
+  trialField,
+  whyNotWithReviewerTests,
+  withReviewerTrial,
+} from '../../delivery/core/reviewer-tests.ts';
 import { isPermanentFailure, describeOutcome, wasInterrupted } from '../outcomes.ts';
 import { composePayload } from '../payloads.ts';
 import { combinedFiles, hasCommit, isQueued, newLandingEntry, queuedAttempt, withAttempt } from '../records.ts';
 import type { QueuedTask } from '../task-states.ts';
-import { toLanded, toStage } from '../task-transitions.ts';
+import { toAwaitingReviewer, toLanded, toStage } from '../task-transitions.ts';
 import { allowedKinds, asViolations, reasonsAsJson, boundedReasons, mayInstallOnline } from '../../verdict/core/review.ts';
 import { withChanges } from '../results.ts';
 import {
@@ -135,22 +137,40 @@ export class Landing {
     this.#state.putTask({ ...toStage(task, 'conflicted', { conflicts, otherTasks, violations }), errors: 0 });
   }
 
-  onCheck(task: QueuedTask, outcome: ActivityOutcome<work.CheckResult>): void {
-    const entry = task.landing;
-    if (outcome.status !== 'done') return this.#stepFailed(task, outcome);
-    if (isStale(this.#state.active, entry)) return this.#state.putTask({ ...toStage(task, 'composed'), errors: 0 });
+  onCheck(checked: QueuedTask, outcome: ActivityOutcome<work.CheckResult>): void {
+    const run = this.#state.active;
+    const entry = checked.landing;
+    if (outcome.status !== 'done') return this.#stepFailed(checked, outcome);
+    if (isStale(run, entry)) return this.#state.putTask({ ...toStage(checked, 'composed'), errors: 0 });
 
-    const { violations, failure, verdicts, blob: _blob, review = [], ...rest } = withRegeneration(outcome.value, entry);
+    const {
+      violations,
+      failure,
+      verdicts,
+      blob: _blob,
+      review = [],
+      reviewerTrial,
+      ...rest
+    } = withRegeneration(outcome.value, entry);
     const reasons =
-      task.merge === undefined ? review : mergeReviewReasons(this.#state.tasks.values(), review, altersChecks(task));
+      checked.merge === undefined ? review : mergeReviewReasons(this.#state.tasks.values(), review, altersChecks(checked));
     const reported = { ...rest, review: reasons };
-    const complete = violations.length > 0 ? reported : withAssessment(this.#state.active, task, reported);
+    const assessed = violations.length > 0 ? reported : withAssessment(run, checked, reported);
+    const task = reviewerTrial === undefined ? checked : recordTrial(checked, reviewerTrial, assessed.measured);
+    const complete = withReviewerTrial(task, assessed);
     const found = { ...complete, review: boundedReasons(complete.review ?? []) };
 
-    const reassessed = newlyPassing(this.#state.active, task, found);
-    if (reassessed !== null) {
-      // Compose the change again, now with the reproduction.
-      this.#state.putTask({ ...toStage(withAttempt(task, reassessed), 'composed'), errors: 0 });
+    const reassessed = newlyPassing(run, task, assessed);
+    const { isReviewPostponed, ...attempt } = reassessed ?? queuedAttempt(task);
+    const hasStoppedFailing = found.measured !== undefined && found.measured.reproduction?.status !== 'fails';
+    if (isReviewPostponed && hasStoppedFailing && attempt.approval === undefined) {
+      this.withdraw(task.spec.id);
+      const withdrawn = withAttempt(this.#state.queuedTask(task.spec.id), attempt);
+      return this.#state.putTask(toAwaitingReviewer({ ...withdrawn, landing: null, errors: 0 }));
+    }
+    if (reassessed !== null || (reviewerTrial !== undefined && testsToCommit(run, task) !== undefined)) {
+      // Compose the change again, now with the tests that it passes.
+      this.#state.putTask({ ...toStage(withAttempt(task, attempt), 'composed'), errors: 0 });
       return this.#recompose(this.#state.queue.indexOf(task.spec.id));
     }
 
@@ -242,6 +262,14 @@ export class Landing {
       return this.#decideHead();
     }
 
+    const leftOut = entry.stage === 'checked' ? whyNotWithReviewerTests(run, task) : null;
+    if (leftOut !== null) {
+      const attempt = queuedAttempt(task);
+      const reviewerTrial = { ...attempt.reviewerTrial!, leftOut: truncate(leftOut, DETAIL_MAX, '') };
+      this.#state.putTask(withAttempt(task, { ...attempt, reviewerTrial }));
+      return this.#recompose(0);
+    }
+
     // The change failed while others were ahead of it. Only the head is also tried on its own base.
     if (entry.stage === 'checked' && entry.violations.length > 0 && mayPassAlone(task) && entry.isTriedAlone !== true) {
       return this.#state.putTask(toStage(task, 'composed'));
@@ -281,8 +309,13 @@ export class Landing {
       // A change that is ranked automatically (`competes`) cannot be held, so its review reasons become violations.
       const violations = entry.violations.length > 0 || !this.#state.competes(task) ? entry.violations : asViolations(pending);
       const judged = { ...queuedAttempt(task), verdicts: task.verdicts };
-      if (violations.length === 0) this.#reviews.holdForReview(withAttempt(task, judged), pending);
-      else this.#retries.attemptFailed(task, judged, 'refused', violations, entry.failure || failureText({ violations }));
+      if (violations.length > 0) {
+        this.#retries.attemptFailed(task, judged, 'refused', violations, entry.failure || failureText({ violations }));
+      } else if (mustSendBack(run, task)) {
+        this.#reviews.sendBack(task);
+      } else {
+        this.#reviews.holdForReview(withAttempt(task, judged), pending);
+      }
       return this.#decideHead();
     }
 
@@ -316,7 +349,7 @@ export class Landing {
     const payload = {
       ...composePayload(run, task, onto, this.#state.now),
       ...regeneratePayload(run, this.#state.tasks, this.#state.queued(), task),
-      ...reproductionToLand(run, this.#state.tasks, task),
+      ...testsToLand(run, this.#state.tasks, task),
     };
     this.#state.perform(toStage(task, 'composing', { onto }), 'compose', 'work.compose', 'idempotent', payload);
   }
@@ -343,6 +376,7 @@ export class Landing {
       const isTriedAlone = at === 0 && mayPassAlone(task);
       const payload = {
         ...checkPayload(run, [...this.#state.tasks.values()], queue, task),
+        ...trialField(run, task),
         ...(isTriedAlone && aloneField(run, this.#state.tasks, task)),
       };
       const { found: _earlier, ...entry } = task.landing;

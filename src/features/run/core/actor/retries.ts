@@ -13,6 +13,7 @@
 import type { work } from '../../../../core/contracts/index.ts';
 import { truncate } from '../../../../core/kernel/truncate.ts';
 import { withMessage } from '../../agents/core/conversation.ts';
+import { findObjected } from '../../delivery/core/reviewer-tests.ts';
 import { followsField } from '../payloads.ts';
 import { lastAttempt, withAttempt } from '../records.ts';
 import type { BaseTask, QueuedTask, TakingTask, UnqueuedTask, VettingTask } from '../task-states.ts';
@@ -95,7 +96,8 @@ export class Retries {
   /** Gives the task another attempt, the last one to the senior agent (`escalated`), or else stops retrying it. */
   #retryOrGiveUp(task: UnqueuedTask): void {
     const { spec } = this.#state.active;
-    if (task.escalated === true) return this.fallBackOrGiveUp(task, 'open', task.detail);
+    // An objection gets one answer. If that fails, the change that got the objection is held.
+    if (task.escalated === true || findObjected(task) !== undefined) return this.fallBackOrGiveUp(task, 'open', task.detail);
     if (task.failures < spec.limits.attemptsMax) return this.#state.putTask(toReady(task));
     if (seniorFor(spec, task.spec) === undefined) return this.fallBackOrGiveUp(task, 'open', task.detail);
     this.#state.putTask(toReady(task, { escalated: true }));

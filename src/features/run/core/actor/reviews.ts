@@ -7,15 +7,17 @@ import type { Json } from '../../../../core/kernel/index.ts';
 import { truncate } from '../../../../core/kernel/truncate.ts';
 import type { ActivityOutcome } from '../../../../core/ports/index.ts';
 import { agentScopes } from '../../agents/core/halted-agents.ts';
+import { amendmentCount } from '../../agents/core/revisions.ts';
 import { interruptedSpending, agentSpending, describeOutcome, type Spending, wasInterrupted } from '../outcomes.ts';
 import { reviewerPayload } from '../payloads.ts';
 import { isActive, isReviewing, lastAttempt, queuedAttempt, withAttempt } from '../records.ts';
 import type { QueuedTask, ReadyTask, ReviewingTask, UnqueuedTask } from '../task-states.ts';
 import { toHeld, toReady, toReviewing } from '../task-transitions.ts';
 import { allowedKinds, extendApproval, reasonsAsJson, boundedReasons } from '../../verdict/core/review.ts';
-import { completionEvidence, taskEvidence } from '../../verdict/core/completion.ts';
+import { assessedLabel, completionEvidence, taskEvidence } from '../../verdict/core/completion.ts';
+import { objectionFeedback, objectionReasons, readReview } from '../../verdict/core/objections.ts';
 import { withoutContenders } from './selection.ts';
-import { INTERRUPTIONS_MAX, DETAIL_MAX } from './bounds.ts';
+import { INTERRUPTIONS_MAX, DETAIL_MAX, FAILURE_MAX } from './bounds.ts';
 import { activityKey, type RunState } from './run-state.ts';
 import type { Metering } from './metering.ts';
 
@@ -88,8 +90,8 @@ export class Reviews {
       }
     }
 
-    const hold = outcome.status === 'done' ? outcome.value.hold : `it could not run: ${describeOutcome(outcome)}`;
-    this.#recordReview(task, reviewer, hold);
+    const result = outcome.status === 'done' ? outcome.value : { hold: `it could not run: ${describeOutcome(outcome)}` };
+    this.#recordReview(task, reviewer, result);
   }
 
   #chargeReviewer(task: UnqueuedTask, reviewer: work.AgentSpec, spending: Spending | null): UnqueuedTask {
@@ -99,17 +101,54 @@ export class Reviews {
     return withAttempt(task, { ...last, ...modelField, reviewCost: Math.max(last.reviewCost ?? 0, cost) });
   }
 
-  #recordReview(task: UnqueuedTask, reviewer: work.AgentSpec, hold: string | null): void {
+  #recordReview(task: UnqueuedTask, reviewer: work.AgentSpec, result: Parameters<typeof readReview>[1]): void {
     const before = lastAttempt(task);
-    const reviewerReasons = boundedReasons(hold === null ? [] : [{ kind: 'reviewer', detail: `${reviewer.name}: ${hold}` }]);
-    const attempt = { ...before, review: [...(before.review ?? []), ...reviewerReasons] };
+    const { reasons, review } = readReview(reviewer.name, result);
+    const attempt = {
+      ...before,
+      review: [...(before.review ?? []), ...boundedReasons(reasons)],
+      ...(review && { reviewWithTests: review }),
+    };
 
     const { fence, change } = attempt;
+    const verdict = { reviewer: reviewer.name, hold: result.hold, ...(review && { tests: review.tests.files.sha256 }) };
     this.#state.effects.audit({
       kind: 'decision',
-      body: { run: this.#state.active.spec.run, task: task.spec.id, fence, change, reviewer: reviewer.name, hold },
+      body: { run: this.#state.active.spec.run, task: task.spec.id, fence, change, ...verdict },
     });
     this.#state.enqueue({ ...withAttempt(task, attempt), reviewer: null, metered: null }, attempt);
+  }
+
+  /** Returns a checked change to its agent with the reviewer's failing tests. It stays a contender, in case the answer is worse. */
+  sendBack(task: QueuedTask): void {
+    const run = this.#state.active;
+    const queued = queuedAttempt(task);
+    const trial = queued.reviewerTrial!;
+    const reviewWithTests = { ...queued.reviewWithTests!, shown: trial.objections };
+    const { verifiedBy = [], measured } = task.landing.found!;
+    const label = assessedLabel(queued, task.landing.found, allowedKinds(run, task.spec));
+    const attempt: work.AttemptRecord = {
+      ...queued,
+      outcome: 'sent-back',
+      endedAt: this.#state.now,
+      failure: truncate(objectionFeedback(reviewWithTests, trial), FAILURE_MAX, ''),
+      reviewWithTests,
+      assessment: { crossTests: [], ...queued.assessment, verifiedBy, label, ...(measured && { measured }) },
+      ...(task.session !== null && { session: task.session }),
+    };
+
+    const detail = truncate(objectionReasons(reviewWithTests, trial)[0]!.detail, DETAIL_MAX, '');
+    const next = { ...withAttempt(withoutContenders(task), attempt), landing: null };
+    this.#state.putTask(toReady(next, { detail, failures: task.failures + 1, objectedAtReply: amendmentCount(task) }));
+    const body = {
+      run: run.spec.run,
+      task: task.spec.id,
+      fence: attempt.fence,
+      agent: attempt.agent,
+      sentBack: 'reviewer',
+      detail,
+    };
+    this.#state.effects.audit({ kind: 'decision', body });
   }
 
   /** Holds a checked change for a person. Its git ref is kept, and no agent works on the task in the meantime. */

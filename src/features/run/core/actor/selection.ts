@@ -7,13 +7,14 @@ import type { work } from '../../../../core/contracts/index.ts';
 import { truncate } from '../../../../core/kernel/truncate.ts';
 import { hasAnswerForAuthor, hasOlderReproduction } from '../../agents/core/revisions.ts';
 import { isOutdated, mayCorrectReproduction, sinceRevision } from '../../agents/core/turns.ts';
+import { findEarlierReview, findStandingReview } from '../../delivery/core/reviewer-tests.ts';
 import { completionEvidence } from '../../verdict/core/completion.ts';
 import { compareCandidates, rankContenders } from '../../verdict/core/ranking.ts';
 import { allowedKinds, isAllowed } from '../../verdict/core/review.ts';
 import { correctionRequest, evidenceFeedback, reproductionFeedback, shortfallReasons } from '../../verdict/core/shortfalls.ts';
 import { type Contender, isContender, lastAttempt, withAttempt } from '../records.ts';
 import type { BaseTask, UnqueuedTask } from '../task-states.ts';
-import { toReady } from '../task-transitions.ts';
+import { toAwaitingReviewer, toReady } from '../task-transitions.ts';
 import { DETAIL_MAX, FAILURE_MAX } from './bounds.ts';
 import type { RunState } from './run-state.ts';
 
@@ -62,10 +63,19 @@ export class Selection {
   /** Passes the last attempt's change to the reviewer agent if one applies, and otherwise to the landing queue. */
   submit(task: UnqueuedTask): void {
     const run = this.#state.active;
-    const isApproved = lastAttempt(task).approval?.reasons.some(({ kind }) => kind === 'reviewer') === true;
-    const skipsReviewer = run.spec.reviewer === undefined || this.#state.competes(task) || isAllowed(run, task.spec, 'reviewer');
-    if (skipsReviewer || isApproved) return this.#state.enqueue(task, lastAttempt(task));
-    this.#state.putTask(toReady(task, { detail: 'waiting for the reviewer', workspace: null, reviewer: { budget: null } }));
+    const attempt = lastAttempt(task);
+    const enqueue = (fields: Partial<work.AttemptRecord>): void =>
+      this.#state.enqueue(withAttempt(task, { ...attempt, ...fields }), attempt);
+    if (run.spec.reviewer === undefined || this.#state.competes(task) || isAllowed(run, task.spec, 'reviewer'))
+      return enqueue({});
+
+    const isApproved = attempt.approval?.reasons.some(({ kind }) => kind === 'reviewer') === true;
+    const reviewWithTests = isApproved ? findEarlierReview(task) : findStandingReview(task);
+    if (isApproved || reviewWithTests !== undefined) return enqueue({ ...(reviewWithTests && { reviewWithTests }) });
+
+    const failsReproduction = attempt.assessment?.measured?.reproduction?.status === 'fails';
+    if (failsReproduction && !isAllowed(run, task.spec, 'reproduction')) return enqueue({ isReviewPostponed: true });
+    this.#state.putTask(toAwaitingReviewer(task));
   }
 
   /** Returns what to show the author of the reproduction, or null if no correction is due. */

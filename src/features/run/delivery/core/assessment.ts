@@ -12,6 +12,7 @@ import { allowedKinds, isAllowed } from '../../verdict/core/review.ts';
 import { shortfallReasons } from '../../verdict/core/shortfalls.ts';
 import { checkPayload, evidenceRequest, guardChecks } from './landing-queue.ts';
 import { regeneratePayload } from './regeneration.ts';
+import { testsToCommit } from './reviewer-tests.ts';
 
 type Tasks = ReadonlyMap<string, work.TaskRecord>;
 type Found = NonNullable<work.LandingEntry['found']>;
@@ -60,22 +61,25 @@ export function aloneField(run: work.RunRecord, tasks: Tasks, task: QueuedTask):
   };
 }
 
-/** Returns the fields that make `work.compose` add the reproduction to a change that passes it, and remove an outdated one. */
-export function reproductionToLand(
+/** Returns the fields that make `work.compose` add the tests of others that a change passes, and remove an outdated reproduction. */
+export function testsToLand(
   run: work.RunRecord,
   tasks: Tasks,
   task: QueuedTask,
-): Pick<work.ComposePayload, 'reproduction' | 'supersedes'> {
+): Pick<work.ComposePayload, 'reproduction' | 'reviewerTests' | 'supersedes'> {
   const { assessment, withoutReproduction } = queuedAttempt(task);
-  const tests = usableReproduction(task);
-  if (tests === undefined || assessment?.measured?.reproduction?.status !== 'passes' || withoutReproduction !== undefined) {
-    return supersedesField(task);
-  }
+  const passes = assessment?.measured?.reproduction?.status === 'passes' && withoutReproduction === undefined;
+  const reproduction = passes ? usableReproduction(task) : undefined;
+  const reviewerTests = testsToCommit(run, task);
+  if ((reproduction ?? reviewerTests) === undefined) return supersedesField(task);
+
   const guards = guardChecks([...tasks.values()].filter(({ state, landing }) => state === 'landed' || landing !== null));
   const { checks, hold = [] } = run.spec;
+  const screening = { checks, commands: guards.map(({ command }) => command), claims: [], hold };
   return {
     ...supersedesField(task),
-    reproduction: { tests, screening: { checks, commands: guards.map(({ command }) => command), claims: [], hold } },
+    ...(reproduction && { reproduction: { tests: reproduction, screening } }),
+    ...(reviewerTests && { reviewerTests: { tests: reviewerTests, screening } }),
   };
 }
 

@@ -32,15 +32,15 @@ type Queue = readonly QueuedTask[];
 /**
  * Whether a change must be checked on its own instead of in a batch. In a batch, one change could undo what another repaired, and
  * a newly passing test or a review reason could not be attributed to one change. So a change is checked alone if:
- * - the run assesses it or it is a follow-up, so that its label counts;
+ * - the run assesses it or it is a follow-up, so that its label counts, or a reviewer wrote tests for it;
  * - it alters checks, has review reasons or an approval, or is a merge;
  * - it combines code with another change's, resolves a conflict, or has a migration;
  * - regenerating its derived files failed or needs review;
  * - its task has checks of its own, or it may repair a failing check.
  */
 export function mustCheckAlone(run: work.RunRecord, task: QueuedTask): boolean {
-  const { review = [], approval, files } = queuedAttempt(task);
-  if (isAssessed(run, task) || task.spec.continues !== undefined) return true;
+  const { review = [], approval, files, reviewWithTests } = queuedAttempt(task);
+  if (isAssessed(run, task) || (task.spec.continues ?? reviewWithTests) !== undefined) return true;
   if (altersChecks(task) || review.length > 0 || approval !== undefined || task.merge !== undefined) return true;
   if (sidesToCheck(run, task) !== undefined || files.some(({ path }) => isMigration(path))) return true;
   // Only its own check shows what a change does to the pictures.
@@ -55,7 +55,11 @@ export function mustCheckAlone(run: work.RunRecord, task: QueuedTask): boolean {
  */
 export function altersChecks(task: QueuedTask): boolean {
   const entry = task.landing;
-  return queuedAttempt(task).altersChecks === true || entry.regeneration?.altersChecks === true || entry.addedTests !== undefined;
+  return (
+    queuedAttempt(task).altersChecks === true ||
+    entry.regeneration?.altersChecks === true ||
+    (entry.addedTests ?? entry.addedReviewerTests) !== undefined
+  );
 }
 
 /** Returns the review reasons of a queued change that neither `allow:` nor an approval covers. */

@@ -26,7 +26,7 @@ import {
 } from '../../../../runtime/embedded/index.ts';
 import { writeAtomic } from '../../../../runtime/embedded/atomic-file.ts';
 import { agentScopes } from '../../agents/core/halted-agents.ts';
-import { interruptedSpending, agentSpending, describeAgentFailure } from '../../core/outcomes.ts';
+import { describeAgentFailure } from '../../core/outcomes.ts';
 import { describeRefusal, RateLimits } from '../../agents/core/rate-limits.ts';
 import type { Prepared } from '../../types.ts';
 import { removeOrphanedRuns, removeUnrecordedRun } from '../../workspace/unrecorded-run-files.ts';
@@ -34,7 +34,7 @@ import { openUnrecordedRun, type UnrecordedRun } from '../../unrecorded-run.ts';
 import { PassedSecrets } from '../../workspace/passed-secrets.ts';
 import { type Output, readDraft, type Spec, writeOutput } from './files.ts';
 import { draftFileName, draftingText, validateDraft, SPEC_FILE, type Verdict } from './instructions.ts';
-import { DraftSpending } from './spending.ts';
+import { StandaloneSpending } from '../../plan/standalone-spending.ts';
 import type { DraftOptions, PlanDraft } from './types.ts';
 import { priceNotes } from '../../../../shared/agents/cost/price-notes.ts';
 
@@ -59,7 +59,7 @@ export function draftWithAgent(job: DraftJob): Promise<PlanDraft> {
 class Drafting {
   readonly #job: DraftJob;
   readonly #agent: work.AgentSpec;
-  readonly #spending: DraftSpending;
+  readonly #spending: StandaloneSpending;
   readonly #deadline: number;
   readonly #draftPath: string;
   readonly #abort = new AbortController();
@@ -68,15 +68,13 @@ class Drafting {
   #attempts = 0;
   /** Whether a copy of a draft has been saved at `#draftPath`. */
   #hasSavedDraft = false;
-  /** The usage that the running attempt has reported. */
-  #usage: work.AgentUsage | null = null;
 
   constructor(job: DraftJob) {
     const { run, prepared, output } = job;
     const places = repositoryPlaces(prepared.repository);
     this.#job = job;
     this.#agent = prepared.agents[0]!;
-    this.#spending = new DraftSpending(run, this.#agent, prepared.limits, places);
+    this.#spending = new StandaloneSpending(run, 'the draft', this.#agent, prepared.limits, places);
     const agentWallTime = prepared.limits.agents?.find(({ name }) => name === this.#agent.name)?.wallTime ?? Infinity;
     this.#deadline = awakeNow() + Math.min(prepared.limits.wallTime, agentWallTime);
     this.#draftPath = join(places.home, 'drafts', `${run}.${output.format}`);
@@ -123,11 +121,7 @@ class Drafting {
     signal?.addEventListener('abort', interrupt);
     if (signal?.aborted === true) interrupt();
 
-    const onUsage = (_: unknown, usage: work.AgentUsage): Promise<void> => {
-      this.#usage = usage;
-      return this.#spending.record(usage.cost).catch(() => {}); // the total is recorded again at the end
-    };
-
+    const { onUsage } = this.#spending;
     let host: UnrecordedRun | null = null;
     try {
       host = await openUnrecordedRun(repository, run, { limits, passEnv, access, agents, scopes, onUsage });
@@ -198,10 +192,12 @@ class Drafting {
         sandbox,
       };
 
-      const result = await this.#runAndCharge(() => table['work.agent'](payload, io)).catch(async (error: unknown) => {
-        await this.#validateDraft(join(workspace, name)); // saves what an interrupted agent has written
-        throw error;
-      });
+      const result = await this.#spending
+        .chargeFor(() => table['work.agent'](payload, io))
+        .catch(async (error: unknown) => {
+          await this.#validateDraft(join(workspace, name)); // saves what an interrupted agent has written
+          throw error;
+        });
       session = result.session;
       const verdict = await this.#validateDraft(join(workspace, name));
       const fatal = this.#fatalProblem(result);
@@ -230,21 +226,6 @@ class Drafting {
       ? 'correct the draft and check it with skein plan, or try another agent'
       : 'try again, or try another agent';
     return { ...(this.#stopReason ?? this.#timeProblem() ?? { kind: 'refused', what, next }), details: errors };
-  }
-
-  /** Runs one attempt and adds its cost to the spending, even if the attempt is interrupted. */
-  async #runAndCharge(attempt: () => Promise<work.AgentResult>): Promise<work.AgentResult> {
-    this.#usage = null;
-    await this.#spending.record(null);
-    try {
-      const result = await attempt();
-      this.#spending.charge(agentSpending(result));
-      return result;
-    } catch (error) {
-      const neverStarted = error instanceof ActivityError && !(error instanceof InterruptedError);
-      if (!neverStarted) this.#spending.charge(interruptedSpending(this.#agent, this.#usage, null));
-      throw error;
-    }
   }
 
   /** Validates the draft, and saves a copy whether or not it is valid. */

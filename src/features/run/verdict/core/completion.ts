@@ -54,9 +54,13 @@ export function completionEvidence(
     : { verifiedBy, ...(newTests === undefined ? {} : { newTests }) };
   if (measured === undefined) return proof;
   const isHeld = [...(attempt.review ?? []), ...(found?.review ?? [])].some(
-    (reason) => !NOT_FROM_SCREENING.has(reason.kind) && !allowed.includes(reason.kind) && !isDisproved(reason, found),
+    (reason) => isFromScreening(reason) && !allowed.includes(reason.kind) && !isDisproved(reason, found),
   );
   return { ...proof, evidence: { ...measured, label: evidenceLabel(proof.verifiedBy, measured, isHeld || measured.wasHeld) } };
+}
+
+export function isFromScreening({ kind }: work.ReviewReason): boolean {
+  return !NOT_FROM_SCREENING.has(kind);
 }
 
 /** The label to store with an assessment. */

@@ -1,6 +1,7 @@
 /** Decides what a follow-up inherits from the committed work on its task, so that both are judged as one change. */
 import type { work } from '../../../../core/contracts/index.ts';
-import { isDiscredited } from './completion.ts';
+import { isDiscredited, isFromScreening } from './completion.ts';
+import { requirementGap } from './evidence-label.ts';
 
 /** Describes the landed work of a task and its follow-ups, given in order. The task itself must have landed. */
 export function workSoFar(tasks: readonly work.TaskRecord[]): work.EarlierWork {
@@ -20,12 +21,17 @@ function withRound(before: work.EarlierWork, task: work.TaskRecord): work.Earlie
   const attempt = task.attempts.findLast(({ outcome }) => outcome === 'landed') ?? {};
   // A person has overruled the reproduction, or it passed for the wrong reason. A later change alters neither.
   const isVoid = accepted.some(({ kind }) => kind === 'reproduction') || isDiscredited(attempt, { review: accepted });
+  // If only the requirements were not shown, a revised reproduction may still confirm the work.
+  const wasHeld =
+    result?.status === 'passes' &&
+    evidence?.label !== 'confirmed' &&
+    (requirementGap(result) === null || accepted.some(isFromScreening));
   const current = { ...before, ...ownReproduction(task) };
   return {
     ...(isVoid ? withoutTests(current, 'an earlier change was accepted although the reproduction did not confirm it') : current),
     verifiedBy,
     ...(evidence && { label: evidence.label }),
-    ...(result?.status === 'passes' && evidence?.label !== 'confirmed' && { wasHeld: true }),
+    ...(wasHeld && { wasHeld }),
   };
 }
 

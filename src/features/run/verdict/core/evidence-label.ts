@@ -30,9 +30,19 @@ export function formatLineRange({ path, from, to }: work.LineRange): string {
   return from === to ? `${path}:${from}` : `${path}:${from}-${to}`;
 }
 
+/** Why a passing reproduction does not show the requirements that it lists, or null. */
+export function requirementGap({ requirements = [] }: work.ReproductionResult): string | null {
+  const unrun = requirements.find(({ hasUnrunTest }) => hasUnrunTest);
+  if (unrun !== undefined) return `a test that the reproduction lists for "${unrun.text}" did not run`;
+  const isShown = requirements.length === 0 || requirements.some(({ status }) => status === 'shown');
+  return isShown ? null : 'the reproduction shows none of the requirements that it lists';
+}
+
 function reproductionGap(reproduction: work.ReproductionResult | undefined): string | null {
   if (reproduction === undefined) return 'there is no independent reproduction';
   if (reproduction.status === 'missing') return `there is no independent reproduction: ${reproduction.detail}`;
   if (reproduction.status === 'fails') return `the reproduction still fails: ${reproduction.failing.join(', ')}`;
-  return (reproduction.correction?.concerns.length ?? 0) > 0 ? 'the reproduction was weakened after it failed' : null;
+  return (reproduction.correction?.concerns.length ?? 0) > 0
+    ? 'the reproduction was weakened after it failed'
+    : requirementGap(reproduction);
 }

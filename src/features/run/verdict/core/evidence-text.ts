@@ -8,6 +8,7 @@ import { WHOLE_TASK } from './requirements.ts';
 const NAME_CHARS_MAX = 160;
 const REASON_CHARS_MAX = 300;
 const OUTPUT_CHARS_MAX = 4000;
+const SECTION_CHARS_MAX = 10_000;
 const OWN_DIRECTORY = 'a hunk or mutant was tried only against the checks whose directory holds its file';
 const COVERAGE_UNKNOWN = 'it is not known whether the tests run all of the changed code';
 /** How many items of a list are named. `brief` also leaves out why something was not measured. */
@@ -33,6 +34,7 @@ export function evidenceLines(evidence: Described, detail: EvidenceDetail = 'nor
     ...(withResult ? reproductionLines(evidence.reproduction, NAMED[detail]) : []),
     ...requirementLines(evidence.reproduction?.requirements ?? []),
     ...correctionLines(evidence.reproduction?.correction, NAMED[detail]),
+    ...objectionLines(evidence.reviewer, NAMED[detail]),
     ...pictureLines(evidence.pictures),
     ...strengthLines(withoutUnrequested(evidence), detail),
     ...serviceLines(evidence, NAMED[detail], true),
@@ -48,7 +50,8 @@ export function uncheckedLines(measured: work.Measurements | undefined): string[
   const open = requirementLines((reproduction?.requirements ?? []).filter(({ status }) => status !== 'shown'));
   const unmeasured = notMeasured.length === 0 ? [] : [notMeasuredClause(measured, notMeasured)];
   const gaps = hunks?.total === 0 ? [] : [...gapLines(measured, NAMED.brief), ...unmeasured];
-  return [...failing, ...open, ...gaps, ...serviceLines(measured, NAMED.brief, false)].map(oneLine);
+  const objections = measured.reviewer?.failed ? objectionLines(measured.reviewer, NAMED.brief).slice(0, 1) : [];
+  return [...failing, ...objections, ...open, ...gaps, ...serviceLines(measured, NAMED.brief, false)].map(oneLine);
 }
 
 /** The gaps, and what else limits the reproduction: that there is none, that no check runs it, or that it was corrected. */
@@ -59,11 +62,39 @@ export function evidenceWarnings(measured: work.Measurements): string[] {
   return [...caveats, ...(correction === '' ? [] : [correction]), ...uncheckedLines(measured)].map(oneLine);
 }
 
-/** The evidence as a Markdown list, followed by the output of a failing reproduction. Empty if there is nothing to say. */
+/** The evidence as a Markdown list, followed by a failing reproduction's output and an objection. Empty if there is nothing to say. */
 export function evidenceMarkdown(evidence: Described): string {
   const list = evidenceLines(evidence, 'full').map((line) => `- ${escapeMarkdown(line)}`);
   const output = evidence.reproduction?.status === 'fails' ? evidence.reproduction.detail.trim() : '';
-  return [...list, ...(output === '' ? [] : ['', fenced(output, OUTPUT_CHARS_MAX)])].join('\n');
+  const sides = objectionSections(evidence.reviewer).flatMap(({ heading, text }) => [
+    '',
+    `${escapeMarkdown(heading)}:`,
+    '',
+    fenced(text, SECTION_CHARS_MAX),
+  ]);
+  return [...list, ...(output === '' ? [] : ['', fenced(output, OUTPUT_CHARS_MAX)]), ...sides].join('\n');
+}
+
+/** Both sides of a shown objection that stands. Empty if there is none. */
+export function objectionSections(reviewer: work.ReviewerEvidence | undefined): Record<'heading' | 'text', string>[] {
+  if (reviewer === undefined || reviewer.failed === 0) return [];
+  const { author, reason = '', source = '', output = '', response = '' } = reviewer;
+  const sections = [
+    { heading: `The objection of ${author}`, text: reason },
+    { heading: 'Its tests', text: source },
+    { heading: 'Their output with the change', text: output },
+    { heading: "The answer of the change's agent", text: response },
+  ];
+  return sections.filter(({ text }) => text !== '');
+}
+
+/** For example `a regression: keeps digits; a missed case: trims tabs`. */
+export function describeObjections(
+  { objections, failed }: Pick<work.ReviewerTrial, 'objections' | 'failed'>,
+  named: number = NAMED.full,
+): string {
+  const items = objections.map(({ test, isRegression }) => `${isRegression ? 'a regression' : 'a missed case'}: ${test}`);
+  return listed(items, failed, named, '; ');
 }
 
 /** Where the evidence tells the reviewer of a pull request to look, without the terms of the measurements. */
@@ -74,6 +105,7 @@ export function reviewerLines(measured: work.Measurements | undefined): string[]
   const isUnknown = notMeasured.some(({ what }) => what === 'lines') && notMeasured.some(({ what }) => what === 'hunks');
   return [
     ...caveats,
+    ...objectionLines(measured.reviewer, NAMED.full),
     ...(reproduction?.correction === undefined ? [] : [correctionLines(reproduction.correction, NAMED.normal).join(' ')]),
     ...(hunks?.total === 0 ? [] : [...gapLines(measured, NAMED.full), ...(isUnknown ? [COVERAGE_UNKNOWN] : [])]),
     ...serviceLines(measured, NAMED.full, false),
@@ -147,6 +179,21 @@ function requirementLines(requirements: readonly work.RequirementResult[]): stri
     if (status === 'left') return `left to the reviewer: ${text} (${why})`;
     return `${status === 'shown' ? 'shown by' : 'failing in'} ${counted(tests, 'test')}: ${text}`;
   });
+}
+
+function objectionLines(reviewer: work.ReviewerEvidence | undefined, named: number): string[] {
+  if (reviewer === undefined) return [];
+  const { failed, repaired, committed, leftOut } = reviewer;
+  const lines: string[] = [];
+  if (failed > 0) lines.push(`the reviewer's tests show ${describeObjections(reviewer, named)}`);
+  if (repaired.length > 0) {
+    lines.push(
+      `repaired after the reviewer showed ${describeObjections({ objections: repaired, failed: repaired.length }, named)}`,
+    );
+  }
+  if (committed.length > 0) lines.push(`the reviewer added ${listed(committed, committed.length, named)}`);
+  if (leftOut !== undefined) lines.push(`the reviewer's tests are left out: ${leftOut}`);
+  return lines;
 }
 
 function correctionLines(correction: work.Correction | undefined, named: number): string[] {

@@ -72,6 +72,8 @@ function weaknesses(attempt: work.AttemptRecord, crossTests: readonly work.Cross
     // Tests that do not load count as one failure, which must not beat a change that passes some of them.
     ['reproduction', Number(passesNone)],
     ['reproduction', reproduction?.failed ?? 0],
+    // The answer to a reviewer's objection replaces the change that got it.
+    ['review', Number(attempt.reviewerTrial !== undefined)],
     // Count rivals rather than tests, so that writing many tests does not win.
     ['rival-tests', crossTests.filter(({ codeOf }) => codeOf === attempt.fence).length],
     ['label', LABEL_RANK[evidence?.label ?? 'unverified']],

@@ -13,13 +13,15 @@ export interface TestOutcomes {
   readonly failing: readonly string[];
   /** All that pass. */
   readonly passing: readonly string[];
+  /** The repository's own tests that ran beside them and pass. A requirement may list one. */
+  readonly existing?: readonly string[];
   /** Set if the runner names no tests, or if they do not load, so that there is only one result for all. */
   readonly whole: 'passes' | 'fails' | null;
 }
 
 export function requirementResults(
   listed: readonly work.Requirement[] | undefined,
-  { repaired, failing, passing, whole }: TestOutcomes,
+  { repaired, failing, passing, existing = [], whole }: TestOutcomes,
 ): work.RequirementResult[] {
   if (listed === undefined) {
     const isFailing = whole === 'fails' || failing.length > 0;
@@ -37,9 +39,15 @@ export function requirementResults(
     const failed = failing.filter((name) => own.has(name)).length;
     if (failed > 0) return { text, status: 'failing', tests: failed };
 
-    const absent = tests.find((_, index) => matches[index]!.length === 0);
+    const absent = tests.find((test, index) => matches[index]!.length === 0 && namesOfTest(test, existing).length === 0);
     if (absent !== undefined) {
-      return { text, status: 'left', tests: own.size, why: own.size === 0 ? NO_SUCH_TEST : `its test "${absent}" did not run` };
+      return {
+        text,
+        status: 'left',
+        tests: own.size,
+        why: own.size === 0 ? NO_SUCH_TEST : `its test "${absent}" did not run`,
+        hasUnrunTest: true,
+      };
     }
     if (!repaired.some((name) => own.has(name))) return { text, status: 'left', tests: own.size, why: PASSED_BEFORE };
     return { text, status: 'shown', tests: own.size };

@@ -1,4 +1,4 @@
-/** Adds a reproduction to the commit of the change that passes it, so that it lands as a regression test. */
+/** Adds a reproduction and a reviewer's tests to the commit of the change that passes them, so that they land as regression tests. */
 import type { work } from '../../../../core/contracts/index.ts';
 import type { ActivityFunction, Places, PureThread } from '../../../../runtime/embedded/index.ts';
 import { readVerdicts, TreeEditor } from '../../checks/io/index.ts';
@@ -10,6 +10,7 @@ import { addReproduction, removeReproduction } from './reproduction-tree.ts';
 
 type Compose = ActivityFunction<work.ComposePayload, work.ComposeResult>;
 type Check = ActivityFunction<work.CheckPayload, work.CheckResult>;
+type TestsToAdd = NonNullable<work.ComposePayload['reproduction']>;
 
 const EXPECTED_IN_REVISION: ReadonlySet<work.ReviewKind> = new Set(['removed-test', 'loosened-test']);
 
@@ -20,34 +21,36 @@ export function withReproduction(
 ): Compose {
   return async (payload, io) => {
     const composed = await compose(payload, io);
-    const { reproduction, supersedes } = payload;
-    if (!composed.ok || (reproduction ?? supersedes) === undefined) return composed;
+    const { reproduction, reviewerTests, supersedes, repository } = payload;
+    if (!composed.ok || (reproduction ?? reviewerTests ?? supersedes) === undefined) return composed;
 
     const options = await runtimeGit(io, places, payload);
     const site = { io, options, trees: await TreeEditor.open(io, places, payload) };
-    if (reproduction === undefined) {
-      const without = await commitTree(io, places, payload, await removeReproduction(site, composed.tree, supersedes!));
-      return without.ok ? { ...composed, ...without } : without;
-    }
-
-    const { tests, screening } = reproduction;
-    const superseded = supersedes && { tests: supersedes, before: payload.onto };
-    const { tree, renamed } = await addReproduction(site, composed.tree, tests, superseded);
-
-    const output = {
-      ...screening,
-      repository: payload.repository,
-      before: composed.tree,
-      after: tree,
-      origin: 'reproduction' as const,
+    let tree = supersedes && !reproduction ? await removeReproduction(site, composed.tree, supersedes) : composed.tree;
+    const add = async (
+      { tests, screening }: TestsToAdd,
+      origin: 'reproduction' | 'reviewer',
+      outdated?: work.KeptReproduction,
+    ): Promise<work.AddedTests> => {
+      const superseded = outdated && { tests: outdated, before: payload.onto };
+      const { tree: after, renamed } = await addReproduction(site, tree, tests, superseded);
+      const { review: found = [] } = await screenOutput(
+        pure,
+        { ...screening, repository, before: tree, after, origin },
+        options,
+        io,
+      );
+      tree = after;
+      const review = found.filter(({ kind }) => outdated === undefined || !EXPECTED_IN_REVISION.has(kind));
+      return { review, ...(renamed.length > 0 && { renamed }) };
     };
-    const { review: found = [] } = await screenOutput(pure, output, options, io);
-    const review = found.filter(({ kind }) => supersedes === undefined || !EXPECTED_IN_REVISION.has(kind));
+    const added = {
+      ...(reproduction && { addedTests: await add(reproduction, 'reproduction', supersedes) }),
+      ...(reviewerTests && { addedReviewerTests: await add(reviewerTests, 'reviewer') }),
+    };
 
     const committed = await commitTree(io, places, payload, tree);
-    return committed.ok
-      ? { ...composed, ...committed, addedTests: { review, ...(renamed.length > 0 && { renamed }) } }
-      : committed;
+    return committed.ok ? { ...composed, ...committed, ...added } : committed;
   };
 }
 

@@ -29,6 +29,7 @@ export async function addReproduction(
   const outdated = superseded === undefined ? [] : await readReproductionFiles(site.io.blobs, superseded.tests);
   const edits = new Map<string, FileVersion>();
   const renamed: work.RenamedTests[] = [];
+  const writtenFor = tests.failsAt?.tree ?? null; // a reviewer's files are all new
 
   for (const file of files) {
     const old = outdated.find(({ path }) => path === file.path);
@@ -36,9 +37,9 @@ export async function addReproduction(
     const updated =
       old && (await updateInPlace(site, tree, superseded!.before, underName(old, oldName), underName(file, oldName)));
     const used = [...files.map(({ path }) => path), ...edits.keys()];
-    const name = updated === undefined ? await freeName(site, file, tests.failsAt!.tree, tree, used) : oldName;
+    const name = updated === undefined ? await freeName(site, file, writtenFor, tree, used) : oldName;
     const placed = underName(file, name);
-    const content = updated ?? (await mergeInto(site, placed, tests.failsAt!.tree, tree));
+    const content = updated ?? (await mergeInto(site, placed, writtenFor, tree));
     edits.set(placed.path, await store(site, content, file.mode));
     if (name !== undefined) renamed.push(name);
   }
@@ -66,7 +67,7 @@ export async function removeReproduction(site: TreeSite, tree: string, kept: wor
  * Returns the file's content. If the file has also changed between the trees `base` and `current`, usually because the fixing agent
  * added tests to it, the lines of both sides are kept. The checks then judge the result.
  */
-export async function mergeInto(site: GitSite, file: ReproductionFile, base: string, current: string): Promise<Buffer> {
+export async function mergeInto(site: GitSite, file: ReproductionFile, base: string | null, current: string): Promise<Buffer> {
   const ancestor = await readBlob(site, base, file.path);
   const ours = await readBlob(site, current, file.path);
   // `--diff3` keeps git from treating lines that both sides added, such as a closing brace, as shared.
@@ -74,7 +75,8 @@ export async function mergeInto(site: GitSite, file: ReproductionFile, base: str
 }
 
 /** Empty if the tree has no such file. */
-export async function readBlob({ io, options }: GitSite, tree: string, path: string): Promise<Buffer> {
+export async function readBlob({ io, options }: GitSite, tree: string | null, path: string): Promise<Buffer> {
+  if (tree === null) return Buffer.alloc(0);
   return (await git(io, ['cat-file', 'blob', `${tree}:${path}`], options)).bytes;
 }
 
@@ -100,7 +102,7 @@ export function hasAllLines(content: Buffer, ...sources: readonly Buffer[]): boo
 async function freeName(
   site: GitSite,
   { path, content }: ReproductionFile,
-  base: string,
+  base: string | null,
   tree: string,
   used: readonly string[],
 ): Promise<work.RenamedTests | undefined> {

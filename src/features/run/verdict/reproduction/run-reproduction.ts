@@ -17,6 +17,7 @@ import {
   type VerdictWithSpec,
 } from '../../checks/io/index.ts';
 import { missingReproduction } from '../core/completion.ts';
+import { quoteFailingLines } from '../core/failing-lines.ts';
 import {
   type Failure,
   failuresWithoutChange,
@@ -33,6 +34,7 @@ const NAMES_MAX = 10;
 const NAME_CHARS_MAX = 200;
 const REASON_CHARS_MAX = 400;
 const DETAIL_CHARS_MAX = 4000;
+const QUOTE_CHARS_MAX = 1500;
 
 /** Where a reproduction runs. `baseline` has the verdicts of the run's checks without the change and without the reproduction. */
 export interface ReproductionSite {
@@ -43,6 +45,18 @@ export interface ReproductionSite {
   readonly io: ActivityIo;
   /** Records the coverage of the first run with the change. */
   readonly probe?: CoverageProbe | undefined;
+}
+
+/** Reads the verdicts for a site's `baseline`. Those of an earlier release get their commands from `checks`. */
+export async function readBaseline(
+  io: ActivityIo,
+  blob: work.CheckResult['blob'],
+  checks: readonly work.CheckSpec[],
+): Promise<VerdictWithSpec[]> {
+  return (await readVerdicts(io.blobs, blob)).flatMap((verdict) => {
+    const spec = verdict.spec ?? checks.find(({ name }) => name === verdict.check);
+    return spec === undefined ? [] : [{ ...verdict, spec }];
+  });
 }
 
 export type Validated =
@@ -132,7 +146,7 @@ export async function tryReproduction(site: ReproductionSite, given: work.Reprod
     tests: tests.slice(0, NAMES_MAX),
     failed: failing.length,
     failing: failing.slice(0, NAMES_MAX),
-    detail: failing.length === 0 ? '' : outputTail(verdicts),
+    detail: failing.length === 0 ? '' : await describeFailure(site.io, verdicts, files),
     requirements: requirementResults(given.requirements, testOutcomes(before, verdicts, failures)),
     ...(correction === undefined ? {} : { correction }),
   };
@@ -145,20 +159,25 @@ function testOutcomes(before: ReproductionRun, verdicts: readonly Verdict[], fai
   const passedBefore = new Set(before.verdicts.flatMap((verdict) => testsInState(verdict as Verdict, 'pass')));
   const failedBefore = new Set(failuresWithoutChange(before).map(({ test }) => test));
   // A test of the repository may have the same name as one of the reproduction.
-  const passing = verdicts
-    .flatMap((verdict) => testsInState(verdict, 'pass'))
-    .filter((test) => failedBefore.has(test) || !known.has(test));
+  const passed = verdicts.flatMap((verdict) => testsInState(verdict, 'pass'));
+  const passing = passed.filter((test) => failedBefore.has(test) || !known.has(test));
   const failing = failures.flatMap(({ test }) => test ?? []);
   const isNamed = failures.length === 0 ? passing.length > 0 : failing.length === failures.length;
   const whole = failures.length === 0 ? 'passes' : 'fails';
-  return { repaired: passing.filter((test) => !passedBefore.has(test)), failing, passing, whole: isNamed ? null : whole };
+  return {
+    repaired: passing.filter((test) => !passedBefore.has(test)),
+    failing,
+    passing,
+    existing: passed.filter((test) => known.has(test)),
+    whole: isNamed ? null : whole,
+  };
 }
 
 /**
  * Runs the reproduction up to `times` times while `again` holds, and returns the verdicts of each run. The checkout is deleted
  * instead of reused, because an agent could read it in the meantime.
  */
-function runInPrivateCheckout(
+export function runInPrivateCheckout(
   { checks, target, baseline, io, probe }: ReproductionSite,
   { command, renamed = [] }: work.Reproduction,
   files: readonly ReproductionFile[],
@@ -200,13 +219,25 @@ function toRun({ baseline, unstable }: ReproductionSite, verdicts: readonly Verd
   return { verdicts, baseline, unstable };
 }
 
-function displayName({ check, test }: { readonly check: string; readonly test: string | null }): string {
+export function displayName({ check, test }: { readonly check: string; readonly test: string | null }): string {
   return truncate(test ?? check, NAME_CHARS_MAX, '');
 }
 
-function outputTail(verdicts: readonly Verdict[]): string {
+export function outputTail(verdicts: readonly Verdict[], charsMax: number = DETAIL_CHARS_MAX): string {
   const text = verdicts.flatMap(({ status, tail, cause }) => (status === 'green' ? [] : [tail.trim() || cause])).join('\n');
-  return text.slice(-DETAIL_CHARS_MAX).replace(/^[\uDC00-\uDFFF]/, '');
+  return text.slice(-charsMax).replace(/^[\uDC00-\uDFFF]/, '');
+}
+
+/** The end of the output, followed by the lines of the tests that it names. */
+async function describeFailure(
+  io: ActivityIo,
+  verdicts: readonly Verdict[],
+  files: readonly ReproductionFile[],
+): Promise<string> {
+  const sources = files.map(({ path, content }) => ({ path, text: String(content) }));
+  const lines = quoteFailingLines(await readOutput(io, verdicts), sources);
+  const quote = lines === '' ? '' : `\n\nThe failing lines of ${truncate(lines, QUOTE_CHARS_MAX, '...')}`;
+  return outputTail(verdicts, DETAIL_CHARS_MAX - quote.length) + quote;
 }
 
 async function readOutput(io: ActivityIo, verdicts: readonly Verdict[]): Promise<string> {

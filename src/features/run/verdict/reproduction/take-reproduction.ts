@@ -8,8 +8,8 @@ import { dirname, join } from 'node:path';
 import type { work } from '../../../../core/contracts/index.ts';
 import type { ActivityFunction, ActivityIo, Places } from '../../../../runtime/embedded/index.ts';
 import { REPRODUCTION_MANIFEST } from '../../../../shared/agents/reproduction-prompt.ts';
-import { type Checks, readVerdicts } from '../../checks/io/index.ts';
-import { withdrawCheckout } from '../../../../shared/workspace/index.ts';
+import type { Checks } from '../../checks/io/index.ts';
+import { listTreeFiles, withdrawCheckout } from '../../../../shared/workspace/index.ts';
 import { readCommit } from '../../../../shared/workspace/repository/commits.ts';
 import { runtimeGit } from '../../../../shared/workspace/repository/compose.ts';
 import { git, gitOk, type GitOptions, makeGitDirectory, repositoryAt } from '../../../../shared/workspace/repository/git.ts';
@@ -25,7 +25,7 @@ import {
   storeReproductionFiles,
   writeReproductionFiles,
 } from './reproduction-files.ts';
-import { validateReproduction } from './run-reproduction.ts';
+import { readBaseline, validateReproduction } from './run-reproduction.ts';
 
 const FILES_MAX = 200;
 const BYTES_MAX = 4 * 1024 * 1024;
@@ -53,7 +53,10 @@ export async function takeReproduction(
     takes: (path) => path === REPRODUCTION_MANIFEST,
   });
   const manifest = parseManifest(await readFile(io, options, withManifest.tree, REPRODUCTION_MANIFEST));
-  const tests = await collectTree(io, places, { ...collect, takes: (path) => isTestFile(path) && exists(path) });
+  const reviewed = payload.reviewed === undefined ? [] : [baseTree, (await readCommit(io, payload.reviewed, options)).tree];
+  const existing = await Promise.all(reviewed.map((tree) => listTreeFiles(io, options, tree)));
+  const takes = (path: string): boolean => isTestFile(path) && exists(path) && !existing.some((paths) => paths.has(path));
+  const tests = await collectTree(io, places, { ...collect, takes });
   const { files, diff } = await diffTrees(io, options, baseTree, tests.tree);
   const taken = {
     commit: payload.base,
@@ -115,10 +118,7 @@ export function withDraft(
 /** The variant of `work.vet` for a payload with `reproduction`. */
 export async function vetReproduction(checks: Checks, payload: work.VetPayload, io: ActivityIo): Promise<work.VetResult> {
   const started = performance.now();
-  const baseline = (await readVerdicts(io.blobs, payload.baseline)).flatMap((verdict) => {
-    const spec = verdict.spec ?? payload.checks.find(({ name }) => name === verdict.check);
-    return spec === undefined ? [] : [{ ...verdict, spec }];
-  });
+  const baseline = await readBaseline(io, payload.baseline, payload.checks);
   const site = { checks, target: payload, baseline, unstable: payload.unstable, io };
   const validated = await validateReproduction(site, payload.reproduction!, payload.reproduction!.expect);
   const result = { closed: [], more: 0, testFiles: payload.paths.length, durationMs: Math.round(performance.now() - started) };

@@ -50,6 +50,8 @@ function checkOptions(flags: Parsed): CheckOptions {
     message: flags.text('message'),
     reproduction: flags.all('reproduction'),
     reproductionCommand: flags.text('reproduction-command'),
+    reviewer: flags.text('reviewer'),
+    maxCostUsd: flags.number('max-cost'),
     checks: flags.all('check'),
     allow: flags.all('allow'),
     hold: flags.all('hold'),
@@ -91,6 +93,7 @@ function checkDocument(report: CheckReport, exit: ExitCode): CheckDocument {
     verifiedBy: [...report.verifiedBy],
     newTests: [...report.newTests],
     ...(evidence === null ? {} : { evidence: evidenceDocument(evidence) }),
+    ...(report.review && { review: { ...report.review, files: [...report.review.files] } }),
     flaky: [...report.flaky],
     notes: [...report.notes],
   };

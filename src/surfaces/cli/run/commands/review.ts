@@ -2,15 +2,14 @@
  * `skein review`: lists the fleet messages and the tasks of all runs that need a person, with the reasons. For named tasks it also
  * shows the diffs.
  */
-import { stripVTControlCharacters } from 'node:util';
 import type { Parsed } from '../../../shared/flags.ts';
 import { readReview, type Review, reviewDocument } from '../../../shared/review.ts';
 import { locationArguments, messageLines, reviewTarget } from '../../approvals/listing.ts';
-import { spellOut } from '../../../../core/structures/invisible-text.ts';
 import { shellWord } from '../../../../core/kernel/shell-quote.ts';
 import { operate } from '../../deployment.ts';
 import { waitingLines } from '../../../shared/waiting-tasks.ts';
 import { askWhichTask } from '../chosen-task.ts';
+import { objectionLines, quotedLines } from '../objection-text.ts';
 import { heldLines, verdictRow } from '../report.ts';
 import { arrangeDiff, diffLines } from '../review-diff.ts';
 import type { Surface, Reply } from '../../../shared/surface.ts';
@@ -83,7 +82,8 @@ function changeLines(
     ...(rounds.length === 1 && task.follows !== undefined ? [`one round; the whole change: ${review(task.follows)}`] : []),
   ].map((note) => style.paint('dim', clean(note)));
   const show = `git show ${commits.map((each) => each.slice(0, 12)).join(' ')}`;
-  return withCommands([...head, ...body, ...notes, ...reproductionLines(document, style)], show);
+  const otherSide = [...reproductionLines(document, style), ...objectionLines(document.evidence?.reviewer, style)];
+  return withCommands([...head, ...body, ...notes, ...otherSide], show);
 }
 
 /** The other side of a change that fails its reproduction: the tests, and how they fail. */
@@ -98,10 +98,7 @@ function reproductionLines({ reproduction, evidence }: Shown['document'], style:
       : [`its tests are not shown: ${clean(reproduction.omitted)}`]),
     '',
     style.paint('strong', hasPassed ? 'its correction' : 'its failure with the change'),
-    ...(hasPassed ? correction.diff : detail)
-      .trimEnd()
-      .split('\n')
-      .map((line) => `  ${spellOut(stripVTControlCharacters(line))}`),
+    ...quotedLines(hasPassed ? correction.diff : detail),
     '',
   ];
 }

@@ -3,7 +3,7 @@
  * fleet as a message.
  */
 import type { Static } from 'typebox';
-import { evidenceLines } from '../../../../features/run/verdict/evidence-display.ts';
+import { evidenceLines, objectionSections } from '../../../../features/run/verdict/evidence-display.ts';
 import { diffMarks } from '../../../shared/diff-marks.ts';
 import { fleetTaskLabel } from '../../../shared/task-evidence.ts';
 import { labelText } from '../../../../core/protocol/runs/completion.ts';
@@ -18,7 +18,7 @@ import { Diff, DIFF_QUERY, Files, FilesQuery, pageOfDiff, pageOfFiles } from '..
 import { formatReply, Reply } from '../runs/review-replies.ts';
 import { allDigests } from '../runs/runs-data.ts';
 import { fleetTaskPlace } from '../runs/runs-places.ts';
-import { Count, FleetTaskName, LABELLED, orNull, Place, Reasons, Text, Ticket } from '../runs/runs-schemas.ts';
+import { Count, FleetTaskName, LABELLED, orNull, Place, Reasons, Text, Ticket, Objection } from '../runs/runs-schemas.ts';
 
 const PATH = '/fleets/:fleet/coding-agents/:agent/tasks/:task';
 const Commit = Type.String({ pattern: '^[0-9a-f]{40,64}$' });
@@ -38,6 +38,7 @@ const FleetTask = Type.Object(
     completion: Type.String({ description: 'What shows that the finished work is complete' }),
     standing: Type.String({ description: 'The same as people read it, starting with the label' }),
     evidence: Type.Array(Text, { description: 'What was measured about the held change, or else about the finished work' }),
+    objection: Objection,
     ...LABELLED,
     place: orNull(Place),
     needsReview: Reasons,
@@ -80,6 +81,7 @@ export const FLEET_TASK_ROUTES: readonly Route[] = [
         completion: verdict?.completion ?? '',
         standing: labelText(verdict?.completion ?? '', verdict?.evidence),
         evidence: verdict?.evidence === undefined ? [] : evidenceLines(verdict.evidence, 'full'),
+        objection: objectionSections(verdict?.evidence?.reviewer),
         ...fleetTaskLabel(work),
         place: await fleetTaskPlace(context, work),
         needsReview: change?.reasons ?? [],

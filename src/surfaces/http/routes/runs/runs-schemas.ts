@@ -49,6 +49,10 @@ export const Place = Type.Object(
   },
   { title: 'TaskPlace', description: 'Where the change of a finished task is now' },
 );
+export const Objection = Type.Array(Type.Object({ heading: Text, text: Text }), {
+  description: "Both sides of a reviewer's objection that a failing test shows. Empty if there is none",
+});
+
 /** The fields that sum up the evidence of a change. */
 export const LABELLED = {
   label: orNull(
@@ -193,6 +197,7 @@ export const Task = Type.Object(
     notes: Type.Array(Type.String()),
     standing: Type.String({ description: 'Of a finished or held task: its label in a sentence, and who approved it' }),
     evidence: Type.Array(Text, { description: 'What was measured about its finished or held change, one statement each' }),
+    objection: Objection,
     reproduction: orNull(
       Type.Object({
         author: Text,

@@ -5,7 +5,7 @@ import { progressOf, runningUsage } from '../../../../features/run/projection.ts
 import type { Static } from 'typebox';
 import type { work } from '../../../../core/contracts/index.ts';
 import { requirementsTestedText } from '../../../../core/protocol/runs/completion.ts';
-import { listedRequirements } from '../../../../features/run/verdict/evidence-display.ts';
+import { listedRequirements, objectionSections } from '../../../../features/run/verdict/evidence-display.ts';
 import { reproductionPatch } from '../../../../features/run/history/reproduction-patch.ts';
 import type { RunView } from '../../../../features/run/index.ts';
 import { decisionLines } from '../../../../features/run/agents/context/run-context.ts';
@@ -59,6 +59,7 @@ export async function describeTask(
     needsReview: task.needsReview ?? [],
     standing: task.state === 'held' ? requirementsTestedText(task.evidence) : landedStatusText(summary),
     evidence: taskEvidenceLines(summary, 'full'),
+    objection: objectionSections(summary.evidence?.reviewer),
     reproduction: await readReproduction(runs.repository, params.run, reproduced, summary),
     notes: [
       ...changeNotes(summary),

@@ -148,3 +148,18 @@ export function Disagreement({ reproduction, said }: { readonly reproduction: Re
     </div>
   );
 }
+
+/** Both sides of a reviewer's objection that a test shows. */
+export function Objection({ sections }: { readonly sections: Schema<'Task'>['objection'] }): View {
+  return (
+    <div class="columns">
+      {sections.map(({ heading, text }) => (
+        <Panel key={heading} title={escapeInvisible(heading)}>
+          <div class="code" role="group" aria-label={heading} tabindex={0}>
+            <Ansi text={text} />
+          </div>
+        </Panel>
+      ))}
+    </div>
+  );
+}

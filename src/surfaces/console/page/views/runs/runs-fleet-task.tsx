@@ -20,7 +20,7 @@ import {
 import { Diff } from '../review/review-diff.tsx';
 import { Conversation, goToTaskDiff, SentNotice } from '../review/review-reply.tsx';
 import { type Reviewed, ApprovalSummary } from './runs-actions.tsx';
-import { evidenceList, EvidenceSummary } from './runs-evidence.tsx';
+import { evidenceList, EvidenceSummary, Objection } from './runs-evidence.tsx';
 import { formatCost, pullRequestLink, ReviewReasons, taskHref, ticketLink, stateTone } from './runs-labels.tsx';
 import { stateBadge } from './runs-places.tsx';
 import { Workspace } from './runs-workspace.tsx';
@@ -98,6 +98,7 @@ function drawTask(name: Name, task: Schema<'FleetTask'>): View {
   return (
     <>
       <EvidenceSummary {...task} standing={state === 'held' ? '' : task.standing} lines={task.evidence} />
+      {task.objection.length > 0 && <Objection sections={task.objection} />}
       <Workspace change={working || diff ? [working, diff] : <Empty title="No diff" />}>
         <Conversation
           task={name}

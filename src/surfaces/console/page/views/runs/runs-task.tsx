@@ -38,7 +38,7 @@ import { Conversation } from '../review/review-reply.tsx';
 import { CancelTask, DecisionButtons } from './runs-actions.tsx';
 import { Candidates } from './runs-candidates.tsx';
 import { RetryTask, StoppedRun } from './runs-continue.tsx';
-import { Disagreement, evidenceList, EvidenceSummary, labelBadge, ReproductionTests } from './runs-evidence.tsx';
+import { Disagreement, evidenceList, EvidenceSummary, labelBadge, ReproductionTests, Objection } from './runs-evidence.tsx';
 import {
   attemptBadge,
   attemptState,
@@ -128,6 +128,7 @@ export function TaskView({ params: { run, task: id }, query }: ViewProps<'run' |
             <StoppedRun run={run} task={task} />
           </Conversation>
         </Workspace>
+        {task.objection.length > 0 && <Objection sections={task.objection} />}
         {isDisputed && reproduction !== null && <Disagreement reproduction={reproduction} said={attempts.at(-1)!.said} />}
         {selected && (
           <div class="columns">

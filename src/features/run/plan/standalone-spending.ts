@@ -1,20 +1,20 @@
 /**
- * Tracks the cost and tokens of an agent's attempts at drafting a task file. The same limits apply as to a run. The spending also
- * counts towards the daily budget, a cost limit that all runs of the repository share.
+ * Tracks the cost and tokens of an agent that works outside a run: it drafts a task file, or reviews a change for `skein check`. The
+ * same limits apply as to a run. The spending also counts towards the daily budget, which all runs of the repository share.
  */
-import { isCostLimitExplicit, shownCostLimit } from '../../../../core/budget/cost-limit.ts';
-import type { work } from '../../../../core/contracts/index.ts';
-import { allot, type TaskUsage, findExhaustedLimit } from '../../../../core/budget/allowance.ts';
-import { formatExceededLimit } from '../../../../core/budget/limit-text.ts';
-import { spendingCap } from '../../../../core/budget/draws.ts';
-import { refuse } from '../../../../platform/problem.ts';
-import type { Outcome } from '../../../../platform/types.ts';
-import type { Places } from '../../../../runtime/embedded/places.ts';
-import { configuredModel } from '../../projection.ts';
-import { flatEstimate, type Spending } from '../../core/outcomes.ts';
-import { recordStandaloneSpending } from '../../plan/daily-budget.ts';
+import { isCostLimitExplicit, shownCostLimit } from '../../../core/budget/cost-limit.ts';
+import type { work } from '../../../core/contracts/index.ts';
+import { allot, type TaskUsage, findExhaustedLimit } from '../../../core/budget/allowance.ts';
+import { formatExceededLimit } from '../../../core/budget/limit-text.ts';
+import { spendingCap } from '../../../core/budget/draws.ts';
+import { refuse } from '../../../platform/problem.ts';
+import type { Outcome } from '../../../platform/types.ts';
+import { ActivityError, InterruptedError, type Places } from '../../../runtime/embedded/index.ts';
+import { configuredModel } from '../projection.ts';
+import { agentSpending, flatEstimate, interruptedSpending, type Spending } from '../core/outcomes.ts';
+import { recordStandaloneSpending } from './daily-budget.ts';
 
-export class DraftSpending {
+export class StandaloneSpending {
   /** In millionths of a USD. */
   spent = 0;
   tokens = 0;
@@ -25,6 +25,9 @@ export class DraftSpending {
   /** A warning that the agent's price is unknown or far too low. */
   priceNote: string | undefined;
   #model: string | undefined;
+  /** What the running attempt has reported. */
+  #usage: work.AgentUsage | null = null;
+  readonly #subject: string;
   readonly #attempts: TaskUsage['attempts'][number][] = [];
   readonly #spec: { readonly run: string; readonly agents: work.AgentSpec[]; readonly limits: work.Limits };
   readonly #agent: work.AgentSpec;
@@ -37,7 +40,9 @@ export class DraftSpending {
    */
   #hasEntry: boolean;
 
-  constructor(run: string, agent: work.AgentSpec, limits: work.Limits, places: Places) {
+  /** `subject` names the job in messages, such as `the draft`. */
+  constructor(run: string, subject: string, agent: work.AgentSpec, limits: work.Limits, places: Places) {
+    this.#subject = subject;
     this.#spec = { run, agents: [agent], limits };
     this.#agent = agent;
     this.#places = places;
@@ -65,16 +70,36 @@ export class DraftSpending {
   }
 
   /**
-   * Describes a limit that was reached. `share` is set if the limit was one attempt's share of the budget. Drafting runs one agent
+   * Describes a limit that was reached. `share` is set if the limit was one attempt's share of the budget. The job runs one agent
    * at a time, so that share is reported as the limit of the whole run.
    */
   describeLimit({ share, ...over }: work.Over): string {
-    const wording = { all: 'the draft', again: 'the same command and' };
+    const wording = { all: this.#subject, again: 'the same command and' };
     return formatExceededLimit(share === true ? { ...over, scope: 'run' } : over, this.#spec, wording);
   }
 
+  /** Runs one attempt and adds its cost, even if the attempt is interrupted. */
+  async chargeFor<Result extends work.AgentResult>(attempt: () => Promise<Result>): Promise<Result> {
+    this.#usage = null;
+    await this.#record(null);
+    try {
+      const result = await attempt();
+      this.#charge(agentSpending(result));
+      return result;
+    } catch (error) {
+      const neverStarted = error instanceof ActivityError && !(error instanceof InterruptedError);
+      if (!neverStarted) this.#charge(interruptedSpending(this.#agent, this.#usage, null));
+      throw error;
+    }
+  }
+
+  readonly onUsage = (_payload: unknown, usage: work.AgentUsage): Promise<void> => {
+    this.#usage = usage;
+    return this.#record(usage.cost).catch(() => {}); // the total is recorded again at the end
+  };
+
   /** Adds the usage of a finished attempt. If the agent reported no cost, its declared price per attempt is charged. */
-  charge({ cost: reported, tokens, durationMs, isEstimate, model, priceNote }: Spending): void {
+  #charge({ cost: reported, tokens, durationMs, isEstimate, model, priceNote }: Spending): void {
     this.priceNote = priceNote ?? this.priceNote;
     this.#model = model ?? this.#model;
     const cost = reported ?? this.#agent.attemptPrice;
@@ -89,7 +114,7 @@ export class DraftSpending {
    * Writes the spending to the daily budget, so that it counts even if this process is killed. `running` is the cost so far of an
    * attempt in progress.
    */
-  async record(running: number | null): Promise<void> {
+  async #record(running: number | null): Promise<void> {
     const spent = this.spent + (running ?? this.#agent.attemptPrice ?? 0);
     await this.#write(spent, Math.max(0, (shownCostLimit(this.#spec.limits) ?? 0) - spent));
   }
@@ -111,7 +136,7 @@ export class DraftSpending {
     const model = this.#model ?? configuredModel(this.#agent);
     const amounts = { cost: spent, tokens: this.tokens, isEstimate: this.isEstimate, unknownAttempts: this.unknown };
     const save = async (): Promise<void> =>
-      (await import('../../history/spending.ts')).saveCharges(this.#places, String(process.pid), [
+      (await import('../history/spending.ts')).saveCharges(this.#places, String(process.pid), [
         { id: `${at}/${this.#spec.run}`, at, agent, model, ...amounts },
       ]);
     await (this.#saving = this.#saving.then(save, save));

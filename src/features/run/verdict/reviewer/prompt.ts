@@ -1,0 +1,63 @@
+/** Builds the prompt of the reviewer agent. */
+import type { work } from '../../../../core/contracts/index.ts';
+import { checksText } from '../../../../shared/agents/command.ts';
+import { REPRODUCTION_MANIFEST } from '../../../../shared/agents/reproduction-prompt.ts';
+
+const DIFF_BYTES_MAX = 48 * 1024; // the diff and the task must fit in one command line argument
+
+const INSTRUCTIONS = `Read the code around the change, and run it. Look for two kinds of defect:
+
+- A regression: behaviour that worked before the change and no longer does, although the task does not ask for that. Follow the other callers and inputs of the changed code.
+- A missed case: something that the task states or clearly implies, such as the same fault with another ordinary input.
+
+Object only to what a user would meet with realistic input, and for which a maintainer would send the change back. Do not object to style, to faults that have nothing to do with the task, or to a choice that the task leaves open. Most changes have no such defect.
+
+Prove each objection with a test that fails now, and that every correct solution would pass:
+
+- Put it in a new, short test file, beside the repository's tests and in their style. Use one file for each objection, and only interfaces that existed before or that the task names. Edits to other files are discarded. Do not repair the change, and do not commit.
+- Write ${REPRODUCTION_MANIFEST} at the top of the repository, as {"command": "... {files}"}: one shell line that runs the test files that replace {files}, and prints the name and result of each test. Without it, the repository's checks must run your tests.
+- Run your tests, and delete your experiments. The tests are run again with and without the change. One that fails goes to the change's author, and one that passes is committed.
+
+If no test can show an objection, as for missing documentation, state it on a line that starts with "OPINION:". A person then decides.
+
+End your answer with one line: "VERDICT: PASS" if you have no objection, or else "VERDICT: HOLD" followed by the reason.`;
+
+type PromptInput = Pick<work.ReviewerPayload, 'checks' | 'checksOmitted' | 'requirements' | 'draft'> & {
+  readonly task: Pick<work.TaskSpec, 'title' | 'text'>;
+};
+
+export function reviewPrompt({ task, requirements = [], draft, ...checks }: PromptInput, patch: Buffer): string {
+  const parts = [
+    'Review a change that someone else made. It is applied, uncommitted, in the current directory, and HEAD is the code before it.',
+    ...describeChange(task, patch),
+    ...checksText(checks),
+  ];
+  if (requirements.length > 0) {
+    const list = requirements.map((requirement) => `- ${requirement.text} (${requirement.why})`);
+    parts.push(`No test shows these requirements of the task, so check each of them yourself:\n${list.join('\n')}`);
+  }
+  if (draft !== undefined) {
+    parts.push(`The review of an earlier version left these tests. Delete those that no longer apply: ${draft.paths.join(', ')}`);
+  }
+  return [...parts, INSTRUCTIONS].join('\n\n');
+}
+
+/** The prompt of a reviewer that may write no tests. */
+export function readingPrompt({ task }: PromptInput, patch: Buffer): string {
+  return [
+    'Review a change that another agent made. It is applied, uncommitted, in the current directory. Do not edit any file.',
+    ...describeChange(task, patch),
+    'Does the change do what the task asks, completely, and nothing harmful besides? End your answer with one line: ' +
+      '"VERDICT: PASS" if it does, or "VERDICT: HOLD" followed by the reason if a person should look at it.',
+  ].join('\n\n');
+}
+
+function describeChange({ title, text }: PromptInput['task'], patch: Buffer): string[] {
+  const task = text.includes(title) ? text : `${title}\n${text}`.trim();
+  return [
+    task === '' ? 'No task was given, so take the purpose of the change from its diff.' : `The task:\n\n${task}`,
+    patch.length <= DIFF_BYTES_MAX
+      ? `The change:\n\n${patch.toString('utf8').replaceAll('\0', '')}`
+      : 'The change is too long to include here. Read it with `git status` and `git diff`.',
+  ];
+}
