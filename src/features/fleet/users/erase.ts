@@ -358,7 +358,7 @@ function describeErasureGaps(
 }
 
 function databaseNote(database: string): string {
-  return `their rows in skein_steps.transactions of the database ${database} remain until the fleet next calls ctx.transaction there`;
+  return `skein_steps.transactions in the database ${database} was not reached: the fleet's next ctx.transaction there deletes their rows, and an erasure while it runs confirms that`;
 }
 
 function agentNote(agent: string): string {
