@@ -4256,6 +4256,8 @@ export interface components {
             readonly attemptsMax: number;
             /** @description A separate attempt writes tests from each task */
             readonly reproduce: boolean;
+            /** @description An agent reviews each change */
+            readonly reviewer: boolean;
             /** @description Attempts that compete for each task */
             readonly candidates: number;
             readonly agentsAtOnce: number;

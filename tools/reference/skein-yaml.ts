@@ -34,6 +34,7 @@ hold: [new-dependency]
 quarantine: 3
 evidence: full
 reproduce: true
+reviewer: true
 candidates: 2
 require: verified
 regenerate:

@@ -315,8 +315,10 @@ export interface RunRequest {
   readonly quarantine?: number;
   /** A shell command that regenerates derived files in each commit, and the globs that it may write. Default time limit: 10 minutes. */
   readonly regenerate?: { readonly command: string; readonly paths: readonly string[]; readonly timeoutMs?: number };
-  /** An agent that compares each diff with its task, and can hold the change for review. */
+  /** An agent that looks for regressions and missed cases in each change, and proves them with tests. */
   readonly reviewer?: AgentChoice;
+  /** Without `reviewer`, makes the first of `agents` that takes a prompt the reviewer. Default: false. */
+  readonly defaultReviewer?: boolean;
   /** How tasks are assigned to agents, like `--routing`. Default: `reputation`. */
   readonly routing?: work.RoutingStrategy;
   /**

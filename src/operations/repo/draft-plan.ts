@@ -35,7 +35,14 @@ export async function draftPlan(site: Site, request: RunRequest, options: DraftO
   if (!spec.ok) return spec;
   const { reviewer: _reviewer, senior: _senior, directory: _directory, ...given } = request;
   // A draft is not a change, so the settings for evidence do not apply.
-  const rest: RunRequest = { ...given, reproduce: false, candidates: 1, require: 'none', evidence: 'quick' };
+  const rest: RunRequest = {
+    ...given,
+    reproduce: false,
+    defaultReviewer: false,
+    candidates: 1,
+    require: 'none',
+    evidence: 'quick',
+  };
   const wallTimeMs = request.wallTimeMs ?? DRAFT_TIME_MS;
   const prepared = await prepareRun(site, { ...rest, wallTimeMs, tasksFile: null, messages: [TASK], goals: [], machines: [] });
   if (!prepared.ok) return prepared;

@@ -42,6 +42,7 @@ const fileRule = (dailyDefaultUsd: number): Rule<SkeinFile> =>
     quarantine: team,
     evidence: team,
     reproduce: (proposed, accepted) => (proposed !== undefined && namesAgent(proposed) ? accepted : proposed),
+    reviewer: team,
     candidates: team,
     require: team,
     regenerate: team,

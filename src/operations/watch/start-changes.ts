@@ -61,6 +61,7 @@ function listSettings({ agents = {}, prices }: SkeinFile, { run: { request }, tu
     agents,
     prices,
     reproduce: typeof reproduce === 'object' ? chosen(reproduce) : reproduce,
+    reviewer: request.defaultReviewer,
     candidates: request.candidates,
     setup: request.setup,
     checks: request.checks?.map(({ command }) => command),

@@ -259,6 +259,7 @@ export const RUN: Flags = {
     choices: PRESET_NAMES,
     help: 'Agent that looks for regressions and missed cases in each change, and proves them with tests',
   },
+  'no-reviewer': { type: 'boolean', excludes: { flags: ['reviewer'] }, help: 'Start no reviewer, whatever skein.yaml says' },
   routing: {
     type: 'string',
     value: 'STRATEGY',

@@ -169,6 +169,31 @@ describe('an agent that is reserved for reproductions', () => {
   });
 });
 
+describe('the setting reviewer: true', () => {
+  const MODEL = ['--agent', 'cat {prompt}'];
+
+  it.each([
+    [[...TASK, ...MODEL], 'cat'],
+    [[...TASK, ...MODEL, '--reviewer', 'echo {task}'], 'echo'],
+    [[...TASK, ...MODEL, '--no-reviewer'], undefined],
+    [['tasks.md'], undefined],
+  ])('with %j chooses the reviewer %s', async (args, name) => {
+    expect((await specOf(args, 'reviewer: true')).reviewer?.name).toBe(name);
+  });
+
+  it('says that a plain script does not review', async () => {
+    const { spec, notes } = unwrap(await prepare(TASK, 'reviewer: true'));
+    expect(spec.reviewer).toBeUndefined();
+    expect(notes).toContainEqual(expect.stringContaining('no change is reviewed'));
+  });
+
+  it('counts in the highest cost of the plan', async () => {
+    const yaml = 'reviewer: true\nagents: { fix: { command: "cat {prompt}", price: 1 } }';
+    const spec = await specOf(['tasks.md', '--agent', 'fix'], yaml);
+    expect(makePlan([spec.tasks[0]], spec).costMost).toBe(6e6);
+  });
+});
+
 describe('the plan', () => {
   it.each([
     [[], 2, 6],

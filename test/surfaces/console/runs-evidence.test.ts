@@ -1,7 +1,7 @@
 // The evidence in the console, for real runs: a change that fails its reproduction, one with weak tests, and candidates.
 import { writeFileSync } from 'node:fs';
 import { join } from 'node:path';
-import { afterAll, beforeAll, describe, expect, it } from 'vitest';
+import { afterAll, beforeAll, describe, expect, it, onTestFinished } from 'vitest';
 import {
   BREAKING_FIX,
   FIX,
@@ -10,6 +10,8 @@ import {
   project,
   REPRODUCTION,
   scripted,
+  run,
+  testOf,
 } from '../../features/run/evidence/project.ts';
 import { git, repository, request, runToEnd, shell } from '../../features/run/repositories.ts';
 import { startApi } from '../http/fixture.ts';
@@ -134,4 +136,25 @@ describe.skipIf(noChromium)('with Chromium, competing candidate changes for one 
     await ui.see(/confirmed\s+landed on main/, '.board-card');
     await ui.checkScreen('runs-landed');
   });
+});
+
+it.skipIf(noChromium)("with Chromium, a task shows both sides of a reviewer's objection", async () => {
+  const top = project();
+  const fixer = scripted(top, 'fixer', INCOMPLETE_FIX, 'echo A tab is not blank.');
+  const critic = scripted(
+    top,
+    'critic',
+    `${testOf('tabs.test.js', ['tabs', '\\t', 0])}echo "VERDICT: HOLD tabs give <b>NaN</b>"`,
+  );
+  const { task } = await run(top, '--agent', fixer.command, '--reviewer', critic.command, '--evidence=off');
+  const api = await startApi({ cwd: top });
+  onTestFinished(() => api.close());
+  const ui = await openConsole(api.urlAs('approver'));
+  onTestFinished(() => ui.close());
+
+  await ui.goto(`/runs/1/tasks/${task.id}`);
+  await ui.see('tabs give <b>NaN</b>', '[aria-label="The objection of critic"]');
+  await ui.see("test('tabs'", '[aria-label="Its tests"]');
+  await ui.see('A tab is not blank.', `[aria-label="The answer of the change's agent"]`);
+  await ui.checkScreen('runs-objection');
 });

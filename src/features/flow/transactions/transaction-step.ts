@@ -70,8 +70,8 @@ export function transactionStep<C extends PostgresClient, T>(options: Transactio
       const commit = async (client: C): Promise<T> => {
         await table.begin(client);
         const value = await run(client, step);
-        if (await table.insert(client, { key, handler, user, sentAt: message.time, result: sealResult(value, secret) }))
-          return value;
+        const row = { key, handler, user, sentAt: message.time, result: sealResult(value, secret) };
+        if (await table.insert(client, row)) return value;
         throw asFinal(
           new InvalidOptionError(
             'the function of ctx.transaction has ended the transaction itself: remove its COMMIT, ROLLBACK or nested transaction',

@@ -226,6 +226,7 @@ export function buildRunRequest(
       passEnv: [...new Set(passEnv)],
       ...(allow.value.length === 0 ? {} : { allow: allow.value }),
       ...(reviewer === null ? {} : { reviewer: toAgentChoice(reviewer) }),
+      ...(file.reviewer === true && !flags.on('no-reviewer') && { defaultReviewer: true }),
       ...(routing === undefined ? {} : { routing }),
       ...(seniorAgent === null ? {} : { senior: seniorAgent }),
       ...evidence.value,

@@ -259,6 +259,10 @@ export const SkeinFile = Type.Object(
       "Has a separate attempt write failing tests from each task, without seeing its change: `true` for the task's own agent, or a value of `--agent`. It acts only in a run with a selected agent. `--reproduce` takes precedence. Default: false.",
       Type.Union([Type.Boolean(), Line]),
     ),
+    reviewer: option(
+      'Has the first selected agent that takes a prompt also review each change, and prove its objections with tests. That costs one more attempt per task, and another for a repair. `--reviewer` and `--no-reviewer` take precedence. Default: false.',
+      Type.Boolean(),
+    ),
     candidates: option(
       'Attempts that each task is given to. The change with the best evidence is kept. `--candidates` takes precedence. Default: 1.',
       Type.Integer({ minimum: 1, maximum: CANDIDATES_MAX }),

@@ -31,6 +31,7 @@ import { makePlan } from './core/plan.ts';
 import { sortByDependencies } from '../tasks/core/task-order.ts';
 import { screeningSettings } from '../verdict/screening-settings.ts';
 import { agentSandboxProblem } from '../workspace/agent-sandbox.ts';
+import { chooseReviewer } from './default-reviewer.ts';
 import { costNotes } from './cost-notes.ts';
 import { checkedAccess, grantedServiceNotes, hiddenLoginNotes } from '../workspace/access.ts';
 import { mergeAllowances, NO_ALLOWANCES, defaultAllowances, defaultConcurrency } from '../../../platform/default-limits.ts';
@@ -87,7 +88,8 @@ export async function prepare(
   const { skipped, start } = tasks.value;
   const opened = start === undefined ? checkedOut : { ...checkedOut, head: start.commit, headTree: start.tree };
   const hasTasks = tasks.value.list.length + skipped.length > 0;
-  const reviewers = await resolveAgents(request.reviewer === undefined ? [] : [request.reviewer], request, path);
+  const reviewer = chooseReviewer(request, hasTasks ? agents.value : []);
+  const reviewers = await resolveAgents(reviewer.choices, request, path);
   if (!reviewers.ok) return reviewers;
 
   const template = request.commitMessage === undefined ? null : templateProblem(request.commitMessage);
@@ -212,7 +214,15 @@ export async function prepare(
   // If no agent was given, ignore the agents that tasks name, so that the work can still be planned and simulated.
   const planned = agents.value.length > 0 ? tasks.value.list : tasks.value.list.map((task) => ({ ...task, agent: null }));
   const { durations, failures, hasTaughtMemories } = await loadPlanningHistory(opened.top, tasks.value.list);
-  const plan = makePlan(planned, { agents: userAgents, checks, limits, durations, ...routing.value, ...evidence.value.settings });
+  const plan = makePlan(planned, {
+    agents: userAgents,
+    reviewer: reviewers.value[0],
+    checks,
+    limits,
+    durations,
+    ...routing.value,
+    ...evidence.value.settings,
+  });
   if (!plan.ok) {
     return refuse({
       kind: 'missing',
@@ -297,6 +307,7 @@ export async function prepare(
   const notes = [
     ...tasks.value.notes,
     ...placed.value.notes,
+    ...reviewer.notes,
     ...userAgents.flatMap((agent) => modelNote(agent, isUnpriced(agent, process.env)) ?? []),
     ...[...userAgents, ...reviewers.value].flatMap((agent) => modelAgentNotes(agent, sandbox.mode)),
     ...userAgents.flatMap((agent) => presetNotes(agent, sandbox.mode)),

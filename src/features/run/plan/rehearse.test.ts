@@ -133,3 +133,10 @@ describe('a simulated run with evidence settings', () => {
     }
   });
 });
+
+it('adds the time of a review to each task', () => {
+  const plain = prepared([[]]);
+  const reviewed = { ...plain, spec: { ...plain.spec, reviewer: { name: 'critic' } } };
+  const [before, after] = [plain, reviewed].map((one) => runRehearsal(one, {}, CERTAIN).byAgents[0].makespanMs);
+  expect(after - before).toBeCloseTo(60_000, -4);
+});

@@ -211,6 +211,7 @@ function simulateOnce(
       ...work.WITHOUT_GOAL,
     })),
     agents: [SIMULATED_AGENT],
+    ...(prepared.spec.reviewer && { reviewer: SIMULATED_AGENT }),
     routing: { strategy: 'round-robin' },
     ...(evidence?.reproduce === undefined ? {} : { evidence: { ...evidence, reproduce: { agent: null, reserved: false } } }),
     probes: [],
@@ -323,6 +324,7 @@ class RehearsalScenario implements Scenario {
     add('work.compose', (payload) => this.#compose(payload));
     add('work.check', (payload, { random }) => this.#check(payload, random));
     add('work.land', (payload) => this.#land(payload));
+    table.set('work.review', { orphan: false, run: (_: unknown, { random }: SimActivityContext) => this.#review(random) });
     add('work.discard', () => this.#finishAfter(GIT_MS, null));
     return table;
   }
@@ -357,6 +359,13 @@ class RehearsalScenario implements Scenario {
     const exitCode = failed ? 1 : 0;
     const none = { cost: 0, tokens: null, session: null, tail: '', output: null, touched: [] };
     return { status: 'done', value: { ...none, exitCode, ended: 'exit', durationMs } };
+  }
+
+  /** A review takes as long as an attempt, and finds nothing. */
+  #review(random: Random): Steps<work.ReviewerResult> {
+    const durationMs = Math.round(this.#model.attemptMs * logNormal(random, this.#model.spread));
+    const none = { cost: 0, tokens: null, session: null, tail: '', output: null, touched: [] };
+    return this.#finishAfter(durationMs, { ...none, exitCode: 0, ended: 'exit', durationMs, hold: null });
   }
 
   #take({ task, fence: attemptNumber, reproductionBy }: work.TakePayload): Steps<work.TakeResult> {

@@ -208,7 +208,7 @@ describe('the file that skein init writes', () => {
     const text = skeinYaml(prepared([], null, 10, 3)).replaceAll(/^(\s*)# (?=agents:|policies:|setup:|checks:| )/gm, '$1');
     const file = parseSkeinFile(text);
     if (!file.ok) throw new Error(`${file.problem.details.join('; ')}\n${text}`);
-    expect(Object.keys(file.value)).toEqual(['reproduce', 'checks', 'setup', 'agents', 'limits', 'policies']);
+    expect(Object.keys(file.value)).toEqual(['reproduce', 'reviewer', 'checks', 'setup', 'agents', 'limits', 'policies']);
     expect(file.value).toMatchObject({
       policies: { 'fail-on': 'open', sandbox: 'full' },
       agents: { careful: { preset: 'claude' } },

@@ -15,10 +15,13 @@ export function skeinYaml({ spec, agentsFound }: Prepared): string {
   const found = agentsFound[0]?.name ?? 'claude';
   const lines = [
     `# yaml-language-server: $schema=${SCHEMA_PATH}`,
-    '# This file is optional, and as written it changes only reproduce:. Flags and SKEIN_* variables take precedence.',
+    '# This file is optional, and as written it changes only reproduce: and reviewer:. Flags and SKEIN_* variables take precedence.',
     '',
     '# A second agent writes tests from each task, without seeing the change. A change that passes them is confirmed.',
     'reproduce: true # or false, or the agent to use; costs 1 more attempt per task, and 3 at most',
+    '',
+    '# Another agent then looks for regressions in the change, and proves each with a test.',
+    'reviewer: true # or false; costs 1 more attempt per task, and another if it shows a defect',
     '',
     '# Skein detects the checks again for each change, so an edited script is tested as edited.',
     '# A checks: list turns detection off, and its commands run as written. Prefer "npm test" to a copy of that script.',

@@ -73,6 +73,7 @@ export function planText(prepared: Prepared, settings: Settings, style: Style): 
     const { least = 0, most = 0 } = plan.attempts ?? {};
     const demands = evidenceDemands(spec.evidence);
     if (demands.length > 0 && most > 0) demands.push(`${least} to ${plural(most, 'attempt')} in all`);
+    if (spec.reviewer !== undefined) demands.push(`and a review of each change by ${clean(spec.reviewer.name)}`);
     lines.push(...demands.flatMap((text) => wrap(style, text, 2)));
   }
 

@@ -79,6 +79,15 @@ describe('a shown objection', () => {
     expect(task.needsReview[0].detail).toBe('critic shows a missed case: tabs');
   });
 
+  it('is named by its file if the runner names no tests', async () => {
+    const script = write(
+      'unit.test.js',
+      "import { parse } from './parse.js';\nif (parse('3px') !== 3) throw new Error('lost');\n",
+    );
+    const { task } = await review([REGRESSING_FIX, FIX], [script + manifest({ command: 'node {files}' }) + HOLD]);
+    expect(task.evidence.reviewer.repaired).toEqual([{ test: 'unit.test.js', isRegression: true }]);
+  });
+
   it('leaves a further opinion standing after the repair', async () => {
     const { task } = await review([REGRESSING_FIX, FIX], [`${UNIT_TEST}echo "OPINION: the README is outdated"\n${HOLD}`]);
     expect(task.needsReview).toEqual([

@@ -66,8 +66,8 @@ export class Selection {
     const attempt = lastAttempt(task);
     const enqueue = (fields: Partial<work.AttemptRecord>): void =>
       this.#state.enqueue(withAttempt(task, { ...attempt, ...fields }), attempt);
-    if (run.spec.reviewer === undefined || this.#state.competes(task) || isAllowed(run, task.spec, 'reviewer'))
-      return enqueue({});
+    const skipsReviewer = run.spec.reviewer === undefined || this.#state.competes(task) || isAllowed(run, task.spec, 'reviewer');
+    if (skipsReviewer) return enqueue({});
 
     const isApproved = attempt.approval?.reasons.some(({ kind }) => kind === 'reviewer') === true;
     const reviewWithTests = isApproved ? findEarlierReview(task) : findStandingReview(task);

@@ -40,6 +40,7 @@ export interface PlanInput {
   readonly durations?: Durations;
   readonly routing?: work.Routing;
   readonly evidence?: work.EvidenceSettings;
+  readonly reviewer?: work.AgentSpec | undefined;
 }
 
 /** The schedule of one task. Times are in milliseconds from the start of the first task. */
@@ -234,7 +235,8 @@ const SPEEDUP_TENTHS_MIN = 13;
 /** Estimates the time of the attempts that a task takes if none fails. */
 function estimateWork(task: work.TaskSpec, input: PlanInput, slots: number): { ms: number; source: PlanRow['source'] } {
   const { ms, source } = estimateAttempt(task, input);
-  return { ms: ms * Math.ceil(attemptCounts(input, task).least / slots), source };
+  const reviews = input.reviewer === undefined ? 0 : 1;
+  return { ms: ms * (Math.ceil(attemptCounts(input, task).least / slots) + reviews), source };
 }
 
 /** A run that demands evidence checks each reproduction and candidate on its own, and then the landing. */
@@ -264,7 +266,7 @@ function measuredDuration(table: Readonly<Record<string, number>> | undefined, n
 
 /**
  * Returns the cost if every task uses all its attempts. If the run has a senior agent, which takes over failed tasks, its final
- * attempt is included. `agents` are those that may get a task.
+ * attempt is included, and so is a review of each change. `agents` are those that may get a task.
  */
 function worstCaseCost(
   tasks: readonly work.TaskSpec[],
@@ -277,13 +279,14 @@ function worstCaseCost(
     highestPrice = highestPrice === null || agent.attemptPrice === null ? null : Math.max(highestPrice, agent.attemptPrice);
   }
   const reproducer = input.agents.find(({ name }) => name === input.evidence?.reproduce?.agent);
+  const reviewPrice = input.reviewer === undefined ? 0 : input.reviewer.attemptPrice;
   let total = 0;
   for (const task of tasks) {
     const price = task.agent === null ? highestPrice : agents.get(task.agent)!.attemptPrice;
     const { reproductions, most } = attemptCounts(input, task);
     const reproductionPrice = reproducer === undefined || reproductions === 0 ? price : reproducer.attemptPrice;
-    if (price === null || reproductionPrice === null) return null;
-    total += price * (most - reproductions) + reproductionPrice * reproductions;
+    if (price === null || reproductionPrice === null || reviewPrice === null) return null;
+    total += (price + reviewPrice) * (most - reproductions) + reproductionPrice * reproductions;
   }
   const most = Math.min(total, Number.MAX_SAFE_INTEGER);
   return Math.min(most, costLimit(limits) ?? most);

@@ -69,7 +69,7 @@ class Trial {
     }
 
     const [onBase = []] = await this.#runFiles(files, 1, baseTree);
-    const objections = failures.map((failure) => ({ test: displayName(failure), isRegression: passedIn(onBase, failure) }));
+    const objections = failures.map((failure) => ({ test: this.#name(failure), isRegression: passedIn(onBase, failure) }));
     const isUnexplained = failures[0]!.test === null && !objections.some(({ isRegression }) => isRegression);
     const broken = isUnexplained ? last.find(isBroken) : undefined;
     if (broken !== undefined) return unusable(`they did not run: ${broken.findings[0] ?? broken.cause}`);
@@ -109,6 +109,11 @@ class Trial {
     return runInPrivateCheckout(site, { ...tests, command }, files, times, (verdicts) => this.#failures(verdicts).length > 0);
   }
 
+  /** If the runner names no test, the files stand for it. */
+  #name({ check, test }: Failure): string {
+    return displayName({ check, test: test ?? this.#request.tests.paths.join(', ') });
+  }
+
   #failures(verdicts: readonly Verdict[]): Failure[] {
     return failuresWithoutChange({ ...this.#site, verdicts });
   }
@@ -118,7 +123,7 @@ class Trial {
     if (this.#failures(verdicts).length > 0) return false;
     const named = verdicts.flatMap((verdict) => testsInState(verdict, 'pass').map((test) => ({ check: verdict.check, test })));
     const green = verdicts.filter(({ status }) => status === 'green');
-    const passed = new Set([...named, ...green.map(({ check }) => ({ check, test: null }))].map(displayName));
+    const passed = new Set([...named, ...green.map(({ check }) => ({ check, test: null }))].map((test) => this.#name(test)));
     if (earlier.length > 0) return earlier.every(({ test }) => passed.has(test));
 
     if (this.#request.tests.command === null) return named.some(({ test }) => !this.#known.has(test));

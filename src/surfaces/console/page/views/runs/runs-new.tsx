@@ -188,8 +188,10 @@ function NewRun({ agents, files, filesTotal, costMax, costDayMax, reproduce }: O
 }
 
 /** The paid attempts that the settings for evidence add to a task, or an empty text. */
-function extraAttempts({ reproduce, candidates }: Plan): string {
-  return [reproduce && 'a reproduction', candidates > 1 && `${candidates} candidates`].filter(Boolean).join(' and ');
+function extraAttempts({ reproduce, candidates, reviewer }: Plan): string {
+  return [reproduce && 'a reproduction', candidates > 1 && `${candidates} candidates`, reviewer && 'a review']
+    .filter(Boolean)
+    .join(' and ');
 }
 
 function PlanView({ planned, costDayMax }: { readonly planned: Planned; readonly costDayMax: number | null }): View {
