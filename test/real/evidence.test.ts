@@ -58,6 +58,28 @@ async function killAt(machine: IsolatedMachine, args: string[], moment: () => Pr
 }
 
 describe.skipIf(!hasRealAgents)('evidence from real agent programs (needs root and the agent programs)', () => {
+  it.for(matrix(['claude', 'aider']))('%s as a reviewer shows a regression with a test', async (name, { expect }) => {
+    const files = { ...FILES, 'fix.sh': 'echo "export const parse = Number;" > parse.js' };
+    await using machine = await isolatedMachine({ uid: NOBODY, files });
+    const content = tests(['a unit', '3px', 3]);
+    const verdict = 'VERDICT: HOLD units are lost';
+    machine.model.script =
+      name === 'aider'
+        ? () => ({ say: `unit.test.js\n\`\`\`\n${content}\`\`\`\n\n${verdict}` })
+        : inOrder({ write: 'unit.test.js', content }, { run: 'node --test' }, { say: verdict });
+
+    const { summary, output } = await json(
+      machine,
+      'run',
+      'tasks.md',
+      '--agent=sh fix.sh',
+      '--reviewer',
+      name,
+      '--max-attempts=1',
+    );
+    expect(summary.tasks[0].needsReview, output).toEqual([{ kind: 'reviewer', detail: `${name} shows a regression: a unit` }]);
+  });
+
   it.for(
     matrix([
       { first: 'claude', second: 'codex', uid: 0 },

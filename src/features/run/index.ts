@@ -150,6 +150,8 @@ export {
   taskLeftOut,
   taskLabel,
   type Labelled,
+  describeObjections,
+  objectionSections,
 } from './verdict/evidence-display.ts';
 export { readPullRequestTemplate } from './delivery/pull-request-template.ts';
 export { withoutTests, workSoFar } from './verdict/core/earlier-work.ts';

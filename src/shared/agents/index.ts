@@ -4,7 +4,7 @@ export { ATTACHMENT_LIMITS, ATTACHMENT_NOTES, hasAttachments, safeStem } from '.
 export { hasImageName, IMAGE_BYTES_MAX, IMAGE_TOO_LARGE, imageFormat, NOT_AN_IMAGE } from './images.ts';
 export { type AgentActivityDependencies, agentActivity } from './activity.ts';
 export { settingNames, selectedCloud } from './agent-variables.ts';
-export { taskText } from './command.ts';
+export { taskText, checksText } from './command.ts';
 export { ConcurrentRuns } from './concurrent-runs.ts';
 export { isUnpriced } from './cost/agent-pricing.ts';
 export { modelFlag } from './cost/model-flag.ts';
@@ -53,3 +53,4 @@ export { splitChain, splitUnquoted, splitWords } from './split-words.ts';
 export { resolveStatePath } from './state-folders.ts';
 export { type CostPool } from './cost-pool.ts';
 export { presetNotes } from './presets/plan-notes.ts';
+export type { withRunnableChecks } from './runnable-checks.ts';

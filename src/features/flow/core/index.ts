@@ -147,6 +147,8 @@ export {
   USER_TABLE,
   userPrefix,
   writersPrefix,
+  ERASURE_PREFIX,
+  parseErasureKey,
 } from './retention/user-index.ts';
 export { userFromSession, withUser, namedUser } from './users.ts';
 export { isExpirable, OUTPUT_MARKS_KEY, stateUseKey, SWEPT_KEY } from './retention/expiry.ts';

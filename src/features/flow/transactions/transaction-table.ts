@@ -9,7 +9,7 @@ import type { AgentRuntime } from '../definition/context.ts';
 import type { PostgresClient, PostgresPool } from './types.ts';
 
 // `stored_at` is set once the fleet has stored the result too. Until then no retention may delete the row. The table's comment
-// identifies the database: it tells apart two of one name, and survives a dump.
+// tells apart two databases of one name, and survives a dump.
 const CREATE = `DO $$ BEGIN
   PERFORM pg_advisory_xact_lock(hashtext('skein_steps'));
   CREATE SCHEMA IF NOT EXISTS skein_steps;
@@ -18,10 +18,10 @@ const CREATE = `DO $$ BEGIN
     stored_at timestamptz);
   CREATE INDEX transactions_user ON skein_steps.transactions (fleet, user_hash) WHERE user_hash IS NOT NULL;
   CREATE INDEX transactions_age ON skein_steps.transactions (fleet, stored_at);
-  EXECUTE format('COMMENT ON TABLE skein_steps.transactions IS %L', current_database() || ' (' || left(md5(random()::text), 8) || ')');
+  EXECUTE format('COMMENT ON TABLE skein_steps.transactions IS %L', left(md5(random()::text), 8));
   EXCEPTION WHEN duplicate_table THEN NULL;
 END $$`;
-const IDENTIFY = `SELECT coalesce(obj_description(found, 'pg_class'), current_database()) AS name
+const IDENTIFY = `SELECT format('%s (%s)', current_database(), obj_description(found, 'pg_class')) AS name
   FROM to_regclass('skein_steps.transactions') AS found WHERE found IS NOT NULL`;
 const MARK_MS = 1000;
 const PRUNE_MS_MAX = 60_000;

@@ -93,7 +93,7 @@ export { hasSecret, newAttempt, newProbe, newRun, newTask, withAttempt } from '.
 export { interruptedSpending, type Spending, agentSpending, describeAgentFailure, flatEstimate } from './outcomes.ts';
 export { usageLimitWait } from './usage-limit-wait.ts';
 export { describeRefusal, RateLimits } from '../agents/core/rate-limits.ts';
-export { allReviewReasons, boundedReasons, mayInstallOnline, pendingReasons } from '../verdict/core/review.ts';
+export { allReviewReasons, boundedReasons, mayInstallOnline, pendingReasons, isAllowed } from '../verdict/core/review.ts';
 export { heldFlags } from '../verdict/core/holds.ts';
 export { shortfallReasons } from '../verdict/core/shortfalls.ts';
 export { toTipBaseline, unusableOutputLines } from '../verdict/core/tip-baseline.ts';
@@ -124,6 +124,8 @@ export {
   uncheckedLines,
   counted,
   reviewerLines,
+  describeObjections,
+  objectionSections,
 } from '../verdict/core/evidence-text.ts';
 export { currentTask, hasReply, replyRejectionReason } from '../agents/core/conversation.ts';
 export { imageNames, textWithImages } from '../verdict/core/task-content.ts';
@@ -185,3 +187,6 @@ export { isJudgedByTests, isProse, findLostTests, type LostTests } from '../deli
 export { type LineMerge, mergeLines, type LineEdit } from '../delivery/core/line-merge.ts';
 export { combinedField, REJECTED_COMBINATION, UNVERIFIED_COMBINATION } from '../delivery/core/conflicts.ts';
 export { hasLabelledMarkers, leavesMarkers } from '../delivery/core/markers.ts';
+export type { checksForAgent } from './payloads.ts';
+export type { objectionReasons, readReview, requirementsLeft, reviewerEvidence } from '../verdict/core/objections.ts';
+export type { quoteFailingLines } from '../verdict/core/failing-lines.ts';

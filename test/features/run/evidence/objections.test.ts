@@ -88,8 +88,20 @@ describe('a shown objection', () => {
     expect(task.evidence.reviewer.repaired).toEqual([{ test: 'unit.test.js', isRegression: true }]);
   });
 
+  it('keeps the admission of unfinished work through the repair', async () => {
+    const { task } = await review([`${REGRESSING_FIX}echo "I could not finish the task."`, FIX], [UNIT_TEST + HOLD]);
+    expect(task.evidence.reviewer.repaired).toEqual(REGRESSION);
+    expect(task.needsReview).toMatchObject([{ kind: 'incomplete' }]);
+  });
+
+  it('holds a repair whose test passes alone and fails among the checks', async () => {
+    const fragile = `${UNIT_TEST}echo "test('alone', () => assert.ok(process.env.ALONE));" >> unit.test.js\n`;
+    const { task } = await review([REGRESSING_FIX, FIX], [fragile + manifest({ command: 'ALONE=1 node --test {files}' }) + HOLD]);
+    expect(task.needsReview).toEqual([{ kind: 'reviewer', detail: expect.stringContaining('pass alone') }]);
+  });
+
   it('leaves a further opinion standing after the repair', async () => {
-    const { task } = await review([REGRESSING_FIX, FIX], [`${UNIT_TEST}echo "OPINION: the README is outdated"\n${HOLD}`]);
+    const { task } = await review([REGRESSING_FIX, FIX], [`${UNIT_TEST}echo "1. OPINION: the README is outdated"\n${PASS}`]);
     expect(task.needsReview).toEqual([
       { kind: 'reviewer', detail: 'critic: the README is outdated (an opinion: no test shows it)' },
     ]);

@@ -42,7 +42,7 @@ import {
   recordTrial,
   testsToCommit,
   trialField,
-  whyNotWithReviewerTests,
+  leaveOutReviewerTests,
   withReviewerTrial,
 } from '../../delivery/core/reviewer-tests.ts';
 import { isPermanentFailure, describeOutcome, wasInterrupted } from '../outcomes.ts';
@@ -163,7 +163,8 @@ export class Landing {
     const reassessed = newlyPassing(run, task, assessed);
     const { isReviewPostponed, ...attempt } = reassessed ?? queuedAttempt(task);
     const hasStoppedFailing = found.measured !== undefined && found.measured.reproduction?.status !== 'fails';
-    if (isReviewPostponed && hasStoppedFailing && attempt.approval === undefined) {
+    const isOverruled = attempt.approval?.reasons.some(({ kind }) => kind === 'reproduction') === true;
+    if (isReviewPostponed && hasStoppedFailing && !isOverruled) {
       this.withdraw(task.spec.id);
       const withdrawn = withAttempt(this.#state.queuedTask(task.spec.id), attempt);
       return this.#state.putTask(toAwaitingReviewer({ ...withdrawn, landing: null, errors: 0 }));
@@ -262,11 +263,9 @@ export class Landing {
       return this.#decideHead();
     }
 
-    const leftOut = entry.stage === 'checked' ? whyNotWithReviewerTests(run, task) : null;
-    if (leftOut !== null) {
-      const attempt = queuedAttempt(task);
-      const reviewerTrial = { ...attempt.reviewerTrial!, leftOut: truncate(leftOut, DETAIL_MAX, '') };
-      this.#state.putTask(withAttempt(task, { ...attempt, reviewerTrial }));
+    const withoutReviewerTests = leaveOutReviewerTests(run, task);
+    if (withoutReviewerTests !== null) {
+      this.#state.putTask(withAttempt(task, withoutReviewerTests));
       return this.#recompose(0);
     }
 

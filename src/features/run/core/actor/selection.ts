@@ -70,8 +70,9 @@ export class Selection {
     if (skipsReviewer) return enqueue({});
 
     const isApproved = attempt.approval?.reasons.some(({ kind }) => kind === 'reviewer') === true;
-    const reviewWithTests = isApproved ? findEarlierReview(task) : findStandingReview(task);
-    if (isApproved || reviewWithTests !== undefined) return enqueue({ ...(reviewWithTests && { reviewWithTests }) });
+    const reviewWithTests = findEarlierReview(task);
+    const standing = isApproved ? { ...(reviewWithTests && { reviewWithTests }) } : findStandingReview(task);
+    if (standing !== undefined) return enqueue(standing);
 
     const failsReproduction = attempt.assessment?.measured?.reproduction?.status === 'fails';
     if (failsReproduction && !isAllowed(run, task.spec, 'reproduction')) return enqueue({ isReviewPostponed: true });

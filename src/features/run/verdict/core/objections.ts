@@ -20,9 +20,8 @@ export function readReview(
   }: Pick<work.ReviewerResult, 'hold' | 'hasVerdict' | 'opinion' | 'tests' | 'testsLeftOut'>,
 ): { readonly reasons: work.ReviewReason[]; readonly review?: work.ReviewWithTests } {
   if (tests !== undefined) return { reasons: [], review: { tests, hold, ...(opinion !== undefined && { opinion }) } };
-  if (hold === null) return { reasons: [] };
-  if (hasVerdict !== true) return { reasons: [{ kind: 'reviewer', detail: `${author}: ${hold}` }] };
-  return { reasons: [opinionReason(author, hold, testsLeftOut)] };
+  if (hold !== null && hasVerdict !== true) return { reasons: [{ kind: 'reviewer', detail: `${author}: ${hold}` }] };
+  return { reasons: [hold ?? [], opinion ?? []].flat().map((text) => opinionReason(author, text, testsLeftOut)) };
 }
 
 /** The reasons to hold a change that has met the reviewer's tests. */
@@ -34,7 +33,7 @@ export function objectionReasons(
   if (trial.failed > 0) return [{ kind: 'reviewer', detail: `${author} shows ${describeObjections(trial)}` }, ...opinions];
 
   const unusable = trial.passing === undefined ? trial.leftOut : undefined;
-  if (shown === undefined) return hold === null ? [] : [opinionReason(author, hold, unusable)];
+  if (shown === undefined) return hold === null ? opinions : [opinionReason(author, hold, unusable), ...opinions];
   if (unusable === undefined) return opinions;
   return [
     { kind: 'reviewer', detail: `the tests of ${author} do not show that its objection is repaired: ${unusable}` },

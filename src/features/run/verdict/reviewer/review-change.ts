@@ -13,7 +13,7 @@ type ReviewerEnd = Pick<work.AgentResult, 'ended' | 'exitCode' | 'said' | 'tail'
 
 const REASON_CHARS_MAX = 1500;
 const VERDICT = /^[\s*_`#>]*VERDICT[\s*_`]*:[\s*_`]*(PASS|HOLD)\b[\s*_`:.,-]*(.*)$/i;
-const OPINION = /^[ *_`#>-]*OPINION[*_`]*:[ *_`]*(.+)$/gm;
+const OPINION = /^[ *_`#>\d.)-]*OPINION[*_`]*:[ *_`]*(.+)$/gm;
 
 /** `table` has the run's other activities by name, of which this one is composed. */
 export function reviewerActivity(table: WorkTable): ActivityFunction<work.ReviewerPayload, work.ReviewerResult> {
@@ -41,7 +41,7 @@ export function reviewerActivity(table: WorkTable): ActivityFunction<work.Review
         hold: hold ?? 'it passed the change',
         testsLeftOut: `they could not be collected: ${error.message}`,
       }));
-      return { ...result, hold, hasVerdict: true, ...(hold !== null && readOpinion(result)), ...tests };
+      return { ...result, hold, hasVerdict: true, ...readOpinion(result), ...tests };
     } finally {
       // Ignore failures. A leftover workspace is deleted with the run's other clones.
       await table['work.discard'](attempt, io).catch(() => null);
@@ -71,8 +71,9 @@ function hasVerdict({ ended, exitCode, said, tail, touched, provider }: work.Age
   return endedCleanly && VERDICT.test((said ?? tail).trim().split('\n').at(-1)!);
 }
 
-function readOpinion({ said, tail }: ReviewerEnd): Pick<work.ReviewerResult, 'opinion'> {
-  const opinions = Array.from((said ?? tail).matchAll(OPINION), ([, text]) => text!.trim());
+/** For some programs, `said` is only the last line. */
+function readOpinion({ said = '', tail }: ReviewerEnd): Pick<work.ReviewerResult, 'opinion'> {
+  const opinions = [...new Set(Array.from(`${tail}\n${said}`.matchAll(OPINION), ([, text]) => text!.trim()))];
   return opinions.length === 0 ? {} : { opinion: truncate(opinions.join(' '), REASON_CHARS_MAX, '...') };
 }
 

@@ -106,6 +106,7 @@ const AIDER_STATUS: ReadonlyMap<string, number> = new Map([
  * line, but every response is followed by a "Tokens:" line, which clears the error.
  */
 function usageParser(state: MutableUsage): (line: string) => void {
+  let answer = state.said;
   return (line) => {
     if (state.model === undefined) recordModel(state, /^(?:Main model|Model): (\S+) with /.exec(line)?.[1]);
     const tokens = /^Tokens: (.*?) received/.exec(line);
@@ -135,6 +136,9 @@ function usageParser(state: MutableUsage): (line: string) => void {
     const cost = /Cost: \$[\d.]+ message, \$([\d.]+) session/.exec(line);
     if (cost !== null) state.cost = micros(Number(cost[1])) ?? state.cost;
     else if (tokens === null && state.error === null) recordMessage(state, line);
+    // What aider prints while it applies edits is not the model's last message.
+    if (tokens !== null) answer = state.said;
+    else if (line.startsWith('Applied edit to ')) state.said = answer;
   };
 }
 
