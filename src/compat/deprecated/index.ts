@@ -77,10 +77,6 @@ export {
   /** @deprecated Internal to the CLI. */
   serveLeases,
 } from '../../platform/halt/leases.ts';
-export {
-  /** @deprecated Internal to the CLI. */
-  estimateParallelism as swarmOf,
-} from '../../features/run/plan/swarm.ts';
 export type {
   /** @deprecated Internal to the CLI. */
   Rehearsal,
@@ -274,6 +270,8 @@ export {
   forgetRuns,
   /** @deprecated Internal to the CLI. */
   rememberRuns,
+  /** @deprecated Internal to the CLI. */
+  estimateParallelism as swarmOf,
 } from './lazy.ts';
 export type {
   /** @deprecated Use `Actor`. */

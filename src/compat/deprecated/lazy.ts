@@ -6,6 +6,7 @@ import type * as Doctor from '../../operations/repo/doctor.ts';
 import type * as RemoteWorker from '../../features/run/agents/remote/worker.ts';
 import type * as FlowInspection from '../../features/flow/inspection/inspect.ts';
 import type * as Rehearse from '../../features/run/plan/rehearse.ts';
+import type * as Swarm from '../../features/run/plan/swarm.ts';
 import type * as Seeds from '../../features/simulate/seeds.ts';
 import type * as MeshControl from '../mesh/control.ts';
 import type * as MeshCommands from '../mesh/commands.ts';
@@ -37,6 +38,11 @@ export const readFlows: typeof FlowInspection.readFlows = requiredOnUse(
   'readFlows',
 );
 export const rehearse: typeof Rehearse.rehearse = requiredOnUse(import.meta.url, '../../features/run/plan/rehearse', 'rehearse');
+export const estimateParallelism: typeof Swarm.estimateParallelism = requiredOnUse(
+  import.meta.url,
+  '../../features/run/plan/swarm',
+  'estimateParallelism',
+);
 export const shrinkSeed: typeof Seeds.shrinkSeed = requiredOnUse(import.meta.url, '../../features/simulate/seeds', 'shrinkSeed');
 export const simulatedCode: () => string = requiredOnUse(import.meta.url, '../../features/simulate/code-hash', 'simulatedCode');
 export const simulateSeed: typeof Seeds.simulateSeed = requiredOnUse(

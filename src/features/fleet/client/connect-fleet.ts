@@ -3,7 +3,6 @@ import { checkOptions, InvalidOptionError, is } from '../../../core/kernel/index
 import { CLUSTER_RULES, type ClusterOptions } from '../cluster/options.ts';
 import { aFleetName, stateDirectory } from '../names.ts';
 import type { FleetClient } from './connect.ts';
-import { connectInHome } from './connection.ts';
 
 const RECONNECT_MS = 30_000;
 
@@ -51,7 +50,10 @@ export async function connectFleet(options: ConnectOptions = {}): Promise<FleetC
     const queueing = await connectQueueing({ store, nats, security, fleet: name, home }, timeoutMs);
     return createFleetClient(queueing.connection, home, queueing, queueing.queue);
   }
-  if (store === undefined) return createFleetClient(await connectInHome(home, name, timeoutMs, timeoutMs), home);
+  if (store === undefined) {
+    const { connectInHome } = await import('./connection.ts');
+    return createFleetClient(await connectInHome(home, name, timeoutMs, timeoutMs), home);
+  }
   const { connectToNodes } = await import('../cluster/fleet-connection.ts');
   const { connection, queue } = await connectToNodes({ store, nats, security, fleet: name, home }, timeoutMs, timeoutMs);
   return createFleetClient(connection, home, undefined, queue);

@@ -57,4 +57,5 @@ export type { EntryVersion } from './entries/entry-history.ts';
 // Only verification needs these two. It imports their files directly, so that opening a memory does not load them.
 export type { checkRecords } from './log/record-check.ts';
 export type { checkRows, isPlainRow } from './sync/row-check.ts';
-export { FactPeriods, hasValue, replacedIds } from './entries/fact-periods.ts';
+export { hasValue, replacedIds } from './entries/fact-fields.ts';
+export { FactPeriods } from './entries/fact-periods.ts';

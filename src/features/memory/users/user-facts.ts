@@ -1,7 +1,7 @@
 /** Selects among the memories of one end user: those that matter most, and those that are the history of a fact. */
 import type { memory } from '../../../core/contracts/index.ts';
 import { factKey } from '../core/entries/conflicts.ts';
-import { hasValue, replacedIds } from '../core/entries/fact-periods.ts';
+import { hasValue, replacedIds } from '../core/entries/fact-fields.ts';
 
 type Fact = memory.EngramRecord;
 

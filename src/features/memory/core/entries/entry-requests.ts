@@ -35,7 +35,7 @@ import type { EntryScope, EntryChanges } from './entry-scope.ts';
 import { tombstoneKind } from '../log/tombstones.ts';
 import { Erasures } from './erasures.ts';
 import { type Data, type MessageHandler, type MessageTurn, errorAnswer, on, type MemoryPart, type Turn } from '../actor-part.ts';
-import { replacedIds } from './fact-periods.ts';
+import { replacedIds } from './fact-fields.ts';
 import { checkReplaced, endsByDateAlone, withSuccession } from './replace-request.ts';
 import { choosePartition } from '../sync/placement.ts';
 import { redact, sharedForm } from './redact.ts';

@@ -3,11 +3,12 @@
  * `replaces`. The periods are derived instead of stored, so that replicas with the same operations agree on them, and so that
  * erasing the later memory makes the earlier one valid again.
  */
-import { memory } from '../../../../core/contracts/index.ts';
+import type { memory } from '../../../../core/contracts/index.ts';
 import { compareStamps, type HybridStamp } from '../../../../core/structures/hybrid-clock.ts';
 import { LargeMap } from '../../../../core/structures/large-map.ts';
 import { isInstanceScope, isUserScope } from '../sharing/access.ts';
 import { factKey } from './conflicts.ts';
+import { hasValue, replacedIds } from './fact-fields.ts';
 import { derivePeriods, type Period, type Statement, type Succession } from './fact-order.ts';
 
 const DAY_MS = 86_400_000;
@@ -167,19 +168,6 @@ export class FactPeriods {
     const key = this.#seriesKeyById.get(id);
     return key === undefined ? undefined : this.#series.get(key);
   }
-}
-
-/** Whether a memory gives a value for a subject. Records of trust between agents do not count. */
-export function hasValue({
-  subject,
-  relation,
-  object,
-}: { readonly [K in 'subject' | 'relation' | 'object']?: string | null }): boolean {
-  return subject != null && object != null && relation?.startsWith('trust:') !== true;
-}
-
-export function replacedIds({ links = [] }: { readonly links?: readonly memory.Link[] }): readonly string[] {
-  return links.flatMap(({ kind, to }) => (kind === memory.REPLACES_LINK ? to : []));
 }
 
 /**

@@ -7,7 +7,8 @@ import { CONSOLIDATED } from './copy-index.ts';
 import type { EntryDraft } from './entry-derivation.ts';
 import type { EntryScope } from './entry-scope.ts';
 import type { Succession } from './fact-order.ts';
-import { hasValue, ownerKey, replacedIds } from './fact-periods.ts';
+import { hasValue, replacedIds } from './fact-fields.ts';
+import { ownerKey } from './fact-periods.ts';
 
 const INHERITED_MAX = 16;
 

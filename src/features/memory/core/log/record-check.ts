@@ -15,7 +15,7 @@ import { baseScopeName, DEFAULT_SCOPE_SETTINGS, validOperationCount, SCOPE_TABLE
 import { Backlog } from '../entries/backlog.ts';
 import { byKey } from '../scopes/cold-source.ts';
 import { type DerivationRules, type DerivedEntry, deriveEntry, fitToRecord, formatEntryId } from '../entries/entry-derivation.ts';
-import { replacedIds } from '../entries/fact-periods.ts';
+import { replacedIds } from '../entries/fact-fields.ts';
 import { GroupKeys, type KeyBoxes, readBoxed } from '../sharing/group-keys.ts';
 import { ScopeLogs } from './log-storage.ts';
 import { Scope, type ScopeOptions } from '../scopes/scope.ts';

@@ -38,7 +38,7 @@ import { scopeKeyPrefix } from '../log/log-storage.ts';
 import { ENTRY_FIELDS, type EntryDraft } from '../entries/entry-derivation.ts';
 import { EntryScope, type EntryChanges, type ScopeRules } from '../entries/entry-scope.ts';
 import { GroupKeys, type KeyBoxes, readBoxed } from '../sharing/group-keys.ts';
-import { hasValue, replacedIds } from '../entries/fact-periods.ts';
+import { hasValue, replacedIds } from '../entries/fact-fields.ts';
 import { LazyScope } from './lazy-scope.ts';
 import type { Log } from '../log/log.ts';
 import { openScope, type Quota } from './scope.ts';
