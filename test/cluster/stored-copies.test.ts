@@ -11,7 +11,7 @@ import { cli, expectVerified, tablesWith } from '../features/fleet/erasure.ts';
 import { clusterPlace } from '../features/fleet/places.ts';
 import { countCopies, newItem, pipeline, Process, storedCopiesTests } from '../features/fleet/stored-copies.ts';
 import { until } from '../support/poll.ts';
-import { hasCluster, useCluster } from './cluster.ts';
+import { hasCluster, ignoreLoadedAdapters, useCluster } from './cluster.ts';
 
 const TEXT = 'Quixobar said: "é\\語"\n🧶\u0001\\'.repeat(300);
 const VALUES = [
@@ -165,6 +165,7 @@ describe.skipIf(!hasCluster)('with PostgreSQL and NATS, the copies of a payload'
   });
 
   it('step results are deduplicated only after the last node of an earlier release has left', async () => {
+    ignoreLoadedAdapters();
     const cluster = await servers.create({ partitions: 1 });
     const { database } = await cluster.join('other');
     const settings = await ensureFleetSettings(database, 'shop', cluster.settings);

@@ -18,7 +18,7 @@ import { Ask, fleet, person } from '../../src/entry/index.ts';
 import { shard } from '../../src/entry/shards.ts';
 import { shop, Tell } from '../features/fleet/erasure.ts';
 import { until } from '../support/poll.ts';
-import { hasCluster, useCluster } from './cluster.ts';
+import { hasCluster, ignoreLoadedAdapters, useCluster } from './cluster.ts';
 
 const REFUSED = /the node old runs an earlier version of Skein than the fleet shop .*: upgrade Skein on this node/;
 const enabled = ({ view }) => FEATURES.filter((feature) => everyNodeSupports(view, feature));
@@ -46,6 +46,7 @@ describe.skipIf(!hasCluster)('with PostgreSQL and NATS, a rolling upgrade', { ti
 
   /** A fleet without nodes. `writeOld` adds or renews the row of a node of an earlier release. */
   async function setUp() {
+    ignoreLoadedAdapters();
     const cluster = await servers.create();
     const other = await cluster.join('other');
     const { database } = other;
