@@ -4,10 +4,10 @@
  */
 import { hasLlamaServer, sumTokens, type Tokens, withLlamaServer } from '../examples/cost/llama-server.ts';
 import { type ChatRequest, recordRun, withoutSharing } from '../examples/cost/record-run.ts';
-import { retriedTasks, scriptedTasks, withQuickCheck } from '../examples/cost/workload.ts';
+import { scriptedTasks, withQuickCheck } from '../examples/cost/workload.ts';
 import type { Measurement } from '../tools/bench/measurement.ts';
 import { replayAgents } from './context/agents.ts';
-import { assertChecksPassed, seededDraw } from './context/tasks.ts';
+import { assertChecksPassed, row, seededDraw } from './context/tasks.ts';
 
 /** The requests of each attempt. */
 type Conversations = readonly (readonly ChatRequest[])[];
@@ -16,13 +16,10 @@ const UNRELATED: ChatRequest = { messages: [{ role: 'user', content: 'Another cl
 
 export default async function bench(): Promise<Measurement[]> {
   if (!hasLlamaServer()) throw new Error('this benchmark needs llama-server on the PATH');
-  // Each arm uses one core, and tokens do not depend on the load, so two run at a time.
-  const [attempts, retries] = await Promise.all([
-    recordRun(scriptedTasks(seededDraw(1), 80).map(withQuickCheck), {}),
-    measureRetries(4),
-  ]);
+  const attempts = await recordRun(scriptedTasks(seededDraw(1), 80).map(withQuickCheck), {});
   assertChecksPassed(attempts);
   const tasks = attempts.map(({ requests }) => requests);
+  // Each arm uses one core, and tokens do not depend on the load, so two run at a time.
   const [unshared, { shared, eviction }] = await Promise.all([
     countEach(tasks.map((requests) => requests.map(withoutSharing))),
     countEach(tasks).then(async (counts) => ({ shared: counts, eviction: await measureEviction(tasks.slice(0, 5)) })),
@@ -32,15 +29,10 @@ export default async function bench(): Promise<Measurement[]> {
     row('80 tasks', mean(shared), 'all tokens sent', mean(shared, 'sent')),
     ...eviction,
     ...(await measureAgents(tasks.slice(0, 4))),
-    ...retries,
   ];
 }
 
 const mean = (counts: readonly Tokens[], kind: keyof Tokens = 'processed'): number => sumTokens(counts)[kind] / counts.length;
-
-function row(name: string, tokens: number, baseline: string, baselineTokens: number): Measurement {
-  return { name, unit: '', samples: [Math.round(tokens)], baseline: { name: baseline, samples: [Math.round(baselineTokens)] } };
-}
 
 function countEach(conversations: Conversations, flags: readonly string[] = []): Promise<Tokens[]> {
   return withLlamaServer(flags, async (server) => {
@@ -90,19 +82,4 @@ async function measureAgents(tasks: Conversations): Promise<Measurement[]> {
     }
   }
   return rows;
-}
-
-async function measureRetries(tasks: number): Promise<Measurement[]> {
-  const recorded = await recordRun(retriedTasks(seededDraw(1), tasks), {});
-  // The order of a run's retries depends on how long its checks take.
-  const attempts = recorded.toSorted((a, b) => a.retry - b.retry || a.task.localeCompare(b.task));
-  // The prefix is cached beforehand: as part of the first attempts, it would make retries look cheaper.
-  const [, ...counts] = await countEach([attempts[tasks - 1]!.requests.slice(0, 1), ...attempts.map(({ requests }) => requests)]);
-  return (['processed', 'sent'] as const).flatMap((kind) => {
-    const upTo = (attempt: number): number => sumTokens(counts.slice(0, attempt * tasks))[kind] / tasks;
-    return [
-      row(`With a repair, tokens ${kind}`, upTo(2), 'first attempt', upTo(1)),
-      row(`With a repair and a restart, tokens ${kind}`, upTo(3), 'first attempt', upTo(1)),
-    ];
-  });
 }

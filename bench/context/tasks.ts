@@ -1,6 +1,7 @@
-/** What the two benchmarks of prompt tokens add to the workload of examples/cost. */
+/** What the benchmarks of prompt tokens add to the workload of examples/cost. */
 import type { Attempt } from '../../examples/cost/record-run.ts';
 import { seededRandom } from '../../src/core/kernel/index.ts';
+import type { Measurement } from '../../tools/bench/measurement.ts';
 
 export function seededDraw(seed: number): (limit: number) => number {
   const random = seededRandom(`bench/context/${seed}`);
@@ -14,4 +15,8 @@ export function assertChecksPassed(attempts: readonly Attempt[]): void {
       throw new Error(`${task} did not end with a passing check; this benchmark needs the full sandbox`);
     }
   }
+}
+
+export function row(name: string, tokens: number, baseline: string, baselineTokens: number): Measurement {
+  return { name, unit: '', samples: [Math.round(tokens)], baseline: { name: baseline, samples: [Math.round(baselineTokens)] } };
 }

@@ -23,6 +23,7 @@ export interface LlamaServer {
   readonly url: string;
   /** Sends the requests through the proxy, one after another, and adds up the server's own counts. */
   count(requests: readonly ChatRequest[]): Promise<Tokens>;
+  countText(text: string): Promise<number>;
   /** Writes the first slot to disk, or reads it back. The server needs `--slot-save-path`. */
   slot(action: 'save' | 'restore'): Promise<void>;
 }
@@ -74,6 +75,7 @@ export async function withLlamaServer<T>(flags: readonly string[], use: (server:
         }
         return sumTokens(counts);
       },
+      countText: async (content) => JSON.parse(await post(`${direct}/tokenize`, { content })).tokens.length,
       slot: async (action) => void (await post(`${direct}/slots/0?action=${action}`, { filename: 'prefix.bin' })),
     });
   } finally {

@@ -20,7 +20,11 @@ export interface Attempt {
   /** 0 for a task's first attempt. */
   readonly retry: number;
   readonly requests: ChatRequest[];
+  /** The model's output for each request. */
+  readonly outputs: string[];
 }
+
+const FINAL_ANSWER = 'The function is marked as deprecated.';
 
 /** Node's arguments for the `skein` command. */
 export const SKEIN = [
@@ -37,12 +41,18 @@ export async function recordRun(
   const attempts: Attempt[] = [];
   const nextReply = (request: ChatRequest): Reply | undefined => {
     const { id, attempts: scripts } = tasks.find((task) => request.messages[1]?.content?.includes(`Task ${task.id}: `))!;
-    const step = request.messages.filter(({ role }) => role === 'assistant').length;
-    if (step === 0) attempts.push({ task: id, retry: attempts.filter(({ task }) => task === id).length, requests: [] });
+    // A repair continues the conversation with another message of the user.
+    const ownMessages = request.messages.slice(request.messages.findLastIndex(({ role }) => role === 'user'));
+    const step = ownMessages.filter(({ role }) => role === 'assistant').length;
+    const retry = attempts.filter(({ task }) => task === id).length;
+    if (step === 0) attempts.push({ task: id, retry, requests: [], outputs: [] });
+
     const attempt = attempts.at(-1)!;
-    attempt.requests.push(request);
     // Outside the full sandbox the agent has no `check` tool.
-    return scripts[attempt.retry]?.filter(([name]) => request.tools?.some((tool) => tool.function.name === name))[step];
+    const reply = scripts[attempt.retry]?.filter(([name]) => request.tools?.some((tool) => tool.function.name === name))[step];
+    attempt.requests.push(request);
+    attempt.outputs.push(reply === undefined ? FINAL_ANSWER : JSON.stringify({ name: reply[0], arguments: reply[1] }));
+    return reply;
   };
   const model = createServer((request, response) => {
     if (request.method !== 'POST') return void response.writeHead(404).end();
@@ -61,7 +71,10 @@ export async function recordRun(
     commitFiles(cwd);
     const scripted = { model: 'openai-compatible/tiny.gguf', baseUrl: `http://127.0.0.1:${address.port}/v1`, context };
     writeFileSync(join(cwd, 'skein.yaml'), JSON.stringify({ agents: { scripted }, limits: { minutes: 30 } }));
-    writeFileSync(join(cwd, 'tasks.json'), JSON.stringify(tasks.map(({ id, title, checks }) => ({ id, title, checks }))));
+    writeFileSync(
+      join(cwd, 'tasks.json'),
+      JSON.stringify(tasks.map(({ id, title, checks, needs }) => ({ id, title, checks, needs }))),
+    );
     const args = ['run', 'tasks.json', '--agent', 'scripted', '--check', 'true', '--max-agents', '1', ...flags];
     const run = spawn(process.execPath, [...SKEIN, ...args], { cwd, stdio: ['ignore', 'pipe', 'pipe'] });
     const [summary, progress] = await Promise.all([text(run.stdout), text(run.stderr), once(run, 'close')]);
@@ -109,7 +122,7 @@ function formatStream(reply: Reply | undefined, position: number): string {
   };
   const choice =
     call === undefined
-      ? { delta: { content: 'The function is marked as deprecated.' }, finish_reason: 'stop' }
+      ? { delta: { content: FINAL_ANSWER }, finish_reason: 'stop' }
       : { delta: { tool_calls: [call] }, finish_reason: 'tool_calls' };
   return `data: ${JSON.stringify({ choices: [{ index: 0, ...choice }] })}\n\ndata: [DONE]\n\n`;
 }

@@ -14,6 +14,7 @@ export interface ScriptedTask {
   /** The file that it edits. */
   readonly path: string;
   readonly checks: readonly string[];
+  readonly needs?: readonly string[];
   /** The tool calls of each attempt, one for each request. After the last, the model says that it is done. */
   readonly attempts: readonly (readonly Reply[])[];
 }
@@ -40,11 +41,11 @@ export function scriptedTasks(below: Draw, count: number, others = 1): ScriptedT
   });
 }
 
-/** Tasks that are rejected twice. The second attempt reads and edits only the faulty file, and the third starts again. */
-export function retriedTasks(below: Draw, count: number): ScriptedTask[] {
+/** Tasks that are rejected twice. The repair edits the faulty file, and with `rereads` reads it first. The third attempt starts again. */
+export function retriedTasks(below: Draw, count: number, rereads = false): ScriptedTask[] {
   return drawTasks(below, count, 1, ({ explore, read, mark }) => [
     [...explore, mark('@depreciated')],
-    [read, mark('@depreciated.', '@depreciated')],
+    [...(rereads ? [read] : []), mark('@depreciated.', '@depreciated')],
     [...explore, mark('@deprecated')],
   ]);
 }

@@ -25,6 +25,8 @@ export interface AgentActivityDependencies {
   readonly hidden?: () => Promise<readonly string[]>;
   /** A directory that no agent can read, for the conversation in which this task's reproduction is written. */
   readonly privateState?: (payload: work.AgentPayload) => string;
+  /** Another such directory, for the sessions of the run's model agents. */
+  readonly sessions?: (run: string) => string;
   /**
    * Builds a child process's restricted environment, with `temp` as its temporary directory and the `passEnv` variables passed
    * through.

@@ -23,6 +23,8 @@ import { knownReset, shareReset } from './known-limits.ts';
 import { prepareLaunch } from './launch.ts';
 import { type MemoryAccess, NO_MEMORY, openMemoryAccess } from './memory/access.ts';
 import type { AgentActivityDependencies } from './activity-dependencies.ts';
+import { parseModelArgv, resolveContextSettings } from './model/model-config.ts';
+import { openStoredSession, type StoredSession } from './model/stored-sessions.ts';
 import { outputTraits } from './output-formats.ts';
 import { type Preset, presetForAgent } from './presets/preset-table.ts';
 import { type AgentError, oneLine, classifyProviderError, classifyUnreachable } from './provider-errors.ts';
@@ -125,7 +127,8 @@ async function runAgent(
   const preset = agent.kind === 'preset' ? presetForAgent(agent) : undefined;
   const images = new Map<string, Buffer>();
   for (const image of payload.images ?? []) images.set(image.name, await io.blobs.get(image));
-  const launch = await prepareLaunch(payload, dependencies, scratch, temp, memory, images);
+  const modelSession = await openModelSession(payload, dependencies, scratch);
+  const launch = await prepareLaunch(payload, dependencies, { scratch, temp, memory, images, modelSession });
   const session = agent.resume.length === 0 ? null : payload.session;
   const before = readdirSync(payload.workspace);
   const firstLaunch = launch(session !== null);
@@ -134,7 +137,12 @@ async function runAgent(
   if (resetsAt !== null) {
     return notStarted({ kind: 'usage-limit', message: 'an earlier attempt with this account was refused', resetsAt });
   }
-  let outcome = await runMonitored(firstLaunch, payload, io, dependencies);
+  let outcome: AgentProcessOutcome;
+  try {
+    outcome = await runMonitored(firstLaunch, payload, io, dependencies);
+  } finally {
+    await modelSession?.keep(dependencies.mask ?? String);
+  }
   if (session !== null && preset !== undefined && sessionIsGone(outcome, preset)) {
     outcome = await runMonitored(launch(false), payload, io, dependencies);
   }
@@ -178,6 +186,20 @@ async function runAgent(
     ...(error === null ? {} : { cause: oneLine(error.message + stateHint(error.message, payload)) }),
     ...(provider === null ? {} : { provider }),
   };
+}
+
+/** Returns null unless a later attempt could continue the conversation of this model agent. */
+async function openModelSession(
+  payload: work.AgentPayload,
+  { sessions, privateState }: AgentActivityDependencies,
+  scratch: string,
+): Promise<StoredSession | null> {
+  const { agent, role, run, session } = payload;
+  const model = agent.kind === 'model' && role !== 'reviewer' ? parseModelArgv(agent.argv) : null;
+  if (model === null || !resolveContextSettings(model).resume) return null;
+
+  const directory = role === 'reproduction' ? privateState?.(payload) : sessions?.(run);
+  return directory === undefined ? null : openStoredSession(directory, session, scratch);
 }
 
 /** The result for a program that is not started, because the provider would refuse it. */

@@ -73,7 +73,7 @@ const HOW_TO_ASK =
   'If you cannot do the task without an answer from a person, change no files, and make your last message the question, with a question mark. ' +
   'The task then waits for the reply.';
 
-const RESUME_NOTE =
+export const RESUME_NOTE =
   'An earlier attempt at this task was interrupted. Its edits are in the files (see `git status`): continue from there.';
 
 /**

@@ -25,12 +25,15 @@ import {
   filesText,
   fitsArgument,
   promptText,
+  RESUME_NOTE,
   taskText,
   commandVariables,
 } from './command.ts';
 import { mcpExtensionText, memoriesText, type MemoryAccess } from './memory/access.ts';
 import { parseModelArgv, modelAgentCommand, installationPaths } from './model/model-config.ts';
 import type { ModelJob } from './model/main.ts';
+import type { SessionJob } from './model/session.ts';
+import type { StoredSession } from './model/stored-sessions.ts';
 import type { AgentActivityDependencies, Briefing } from './activity-dependencies.ts';
 import { pictureInstructions } from './picture-prompt.ts';
 import { withRunnableChecks } from './runnable-checks.ts';
@@ -67,6 +70,15 @@ export interface Launch {
   readonly journal: { readonly folders: readonly string[]; readonly pattern: string } | null;
 }
 
+/** What the activity has set up for one attempt. */
+export interface AttemptResources {
+  readonly scratch: string;
+  readonly temp: string;
+  readonly memory: MemoryAccess;
+  readonly images: ReadonlyMap<string, Buffer>;
+  readonly modelSession: StoredSession | null;
+}
+
 /**
  * Writes the task file, a JSON description of the task, into `scratch`. Creates the folders in which the agent program keeps its
  * own state, such as logins and sessions. Returns a function that builds the `Launch` for a new or a resumed session.
@@ -74,10 +86,7 @@ export interface Launch {
 export async function prepareLaunch(
   payload: work.AgentPayload,
   dependencies: AgentActivityDependencies,
-  scratch: string,
-  temp: string,
-  memory: MemoryAccess,
-  images: ReadonlyMap<string, Buffer>,
+  { scratch, temp, memory, images, modelSession }: AttemptResources,
 ): Promise<(isResuming: boolean) => Launch> {
   const { agent, task, workspace } = payload;
   const preset = presetForAgent(agent) ?? presetInShellCommand(agent);
@@ -193,7 +202,14 @@ export async function prepareLaunch(
 
   return (isResuming) => {
     if (agent.kind === 'model') {
-      return { ...common, argv: modelAgentCommand(agent.argv), ...modelInput(payload, fullValues.prompt, briefing, env) };
+      const session = modelSession && sessionJob(payload, modelSession.file, fullValues.prompt, [attached.text, briefing.delta]);
+      const stdinAndEnv = modelInput(payload, fullValues.prompt, briefing, env, session);
+      return {
+        ...common,
+        argv: modelAgentCommand(agent.argv),
+        ...stdinAndEnv,
+        ...(modelSession && { session: modelSession.id }),
+      };
     }
     if (agent.kind === 'acp') {
       return { ...common, argv: acpClientCommand(agent.argv), stdin: serializeAcpJob(payload, fullValues.prompt) };
@@ -299,6 +315,16 @@ function isFileIn(workspace: string, claim: string): boolean {
   }
 }
 
+/** `context` has the texts that the prompt has besides those of the payload. */
+function sessionJob(payload: work.AgentPayload, file: string, prompt: string, context: readonly string[]): SessionJob {
+  const { task, role, failures, continues, conversation = '' } = payload;
+  // The instructions for a reproduction differ from one attempt to the next.
+  if (role !== undefined) return { file, task: task.id, failures: [], news: [prompt] };
+
+  const rejections = failures.map((failure) => `Your change was rejected. Correct it.\n\n${failureText([failure])}`);
+  return { file, task: task.id, failures: rejections, news: [...context, continues === true ? RESUME_NOTE : '', conversation] };
+}
+
 /**
  * Builds the stdin and environment of a model agent. `prefix` and `delta` describe the repository: `prefix` goes before the task
  * in the prompt, and `delta` after it. The API key is moved from the environment to stdin, because every child process could read
@@ -309,6 +335,7 @@ function modelInput(
   taskPrompt: string,
   { prefix, delta }: Briefing,
   baseEnv: Readonly<Record<string, string>>,
+  session: SessionJob | null,
 ): Pick<Launch, 'env' | 'stdin'> {
   const model = parseModelArgv(agent.argv);
   const { [model?.keyFrom ?? '']: key = '', ...env } = baseEnv;
@@ -330,6 +357,7 @@ function modelInput(
     checks: [...checks, ...ownChecks],
     checksOmitted,
     project: repository,
+    ...(session && { session }),
   };
   return { env, stdin: JSON.stringify(job) };
 }

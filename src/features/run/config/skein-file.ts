@@ -192,6 +192,10 @@ export const AGENTS = {
               Type.Boolean(),
             ),
             prune: option('Drop superseded, failed and unused results from the conversation. Default: false.', Type.Boolean()),
+            resume: option(
+              'Continue the conversation in a repair, after a limit and after a reply. Default: true.',
+              Type.Boolean(),
+            ),
             window: option(
               "The model's context window in tokens. Default: what the server reports, or else 100000.",
               Type.Integer({ minimum: 1024, maximum: 100_000_000 }),

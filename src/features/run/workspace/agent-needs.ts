@@ -30,6 +30,7 @@ export function agentNeeds({ places, passEnv, services, meter, onUsage }: WorkTa
     // The other clones, in use or awaiting deletion, may contain a reproduction or a rival's change.
     hidden: async () => ((await usesMountPlan()) ? [dirname(places.trash)] : []),
     privateState: ({ run, task }) => privateStateDirectory(places, run, task.id),
+    sessions: (run) => join(places.runDirectory(run), 'model-sessions'),
     shared: (run) => sharedDirectory(places, run),
     ...(meter === undefined ? {} : { meter: (payload, onStop) => meter.begin(payload, onStop) }),
     ...(onUsage === undefined ? {} : { onUsage }),

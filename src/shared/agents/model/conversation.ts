@@ -17,6 +17,7 @@ import type { ToolExchange } from './pruning.ts';
 import { findReplyProblem, isOverflow, isUnparsableCall } from './reply-problems.ts';
 import { windowRemedy } from './server-report.ts';
 import type { ServerFacts } from '../../llm/server-probe.ts';
+import type { Session } from './session.ts';
 import { Spending, type UsageTotals } from './spending.ts';
 import type { Tool } from './tools.ts';
 import type { Pricing, ReportedCall } from '../cost/call-tally.ts';
@@ -60,6 +61,7 @@ export interface ConversationIo {
   /** Sends one request to the model. */
   readonly ask: AskModel;
   readonly tools: Readonly<Record<string, Tool>>;
+  readonly session?: Pick<Session, 'resumed' | 'save'> | undefined;
   /** Prints an event. */
   readonly say: (event: ModelAgentEvent) => void;
   readonly now: () => number;
@@ -100,6 +102,7 @@ export async function runConversation(
     instructions: INSTRUCTIONS,
     prefix,
     task: prompt,
+    resumed: io.session?.resumed,
     toolCount: tools.length,
     window: limits.window,
     note,
@@ -111,10 +114,14 @@ export async function runConversation(
     return { ok, why };
   };
 
+  const firstStep = io.session?.resumed?.steps ?? 0;
+  const save = (step: number): void =>
+    io.session?.save({ messages: history.messages, exchanges: history.exchanges, steps: step + 1 });
+
   let invalidSteps = 0;
   let repeats = 0;
   let previousCalls = '';
-  for (let step = 0; step < limits.stepsMax; step++) {
+  for (let step = firstStep; step < firstStep + limits.stepsMax; step++) {
     history.fit(limits.prunes === true ? step : null);
     const answer = await askWithRetries(history, signal, limits, io, spending);
     io.say({ type: 'usage', ...spending.totals(), call: answer.ok ? answer.tokens : null });
@@ -133,7 +140,10 @@ export async function runConversation(
     } else if (answer.ok) {
       history.messages.push(...answer.messages);
       if (answer.text.trim() !== '') io.say({ type: 'text', text: answer.text });
-      if (answer.calls.length === 0) return finishWith(true, 'the model finished without another tool call');
+      if (answer.calls.length === 0) {
+        save(step);
+        return finishWith(true, 'the model finished without another tool call');
+      }
 
       const calls = JSON.stringify(answer.calls.map(({ tool, input }) => [tool, input]));
       repeats = calls === previousCalls ? repeats + 1 : 1;
@@ -143,6 +153,7 @@ export async function runConversation(
       }
 
       const errors = await runToolCalls(answer.calls, history.messages, io, (call) => history.exchanges.push({ ...call, step }));
+      save(step);
       invalidSteps = errors.length === answer.calls.length ? invalidSteps + 1 : 0;
       if (invalidSteps >= INVALID_STEPS_MAX) {
         return finishWith(

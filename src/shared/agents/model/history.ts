@@ -2,12 +2,15 @@
 import type { ModelMessage } from './messages.ts';
 import { fitHistory, historyChars, prune, type ToolExchange } from './pruning.ts';
 import { messageText } from './schema-calls.ts';
+import type { Progress } from './session.ts';
 
 export interface HistoryOptions {
   readonly instructions: string;
   /** Repository context, which follows the instructions for as long as it fits. */
   readonly prefix: string;
   readonly task: string;
+  /** An earlier conversation to continue. `task` replaces it if it does not fit. */
+  readonly resumed?: Progress | null | undefined;
   readonly toolCount: number;
   /** In tokens, or undefined if it is unknown. */
   readonly window: number | undefined;
@@ -20,7 +23,7 @@ const TOKENS_PER_MESSAGE = 12;
 
 export class History {
   readonly messages: ModelMessage[];
-  readonly exchanges: ToolExchange[] = [];
+  readonly exchanges: ToolExchange[];
   readonly #options: HistoryOptions;
   #prefix: string;
   #charsMax: number | undefined;
@@ -31,7 +34,8 @@ export class History {
     this.#options = options;
     this.#prefix = options.prefix;
     this.#charsMax = options.window === undefined ? undefined : Infinity;
-    this.messages = [{ role: 'user', content: options.task }];
+    this.messages = [...(options.resumed?.messages ?? [{ role: 'user', content: options.task }])];
+    this.exchanges = [...(options.resumed?.exchanges ?? [])];
   }
 
   get instructions(): string {
@@ -94,9 +98,13 @@ export class History {
     }
 
     const replies = this.messages.flatMap(({ role }, at) => (role === 'assistant' ? at : []));
-    if (replies.length < 2) return fitHistory(this.messages, historyChars(this.messages) - 1) !== null;
+    // Before its first reply, an attempt can give up the whole earlier conversation, because the task includes its last message.
+    const isEarlier = replies.length === 1 && this.messages.at(-1) === this.#options.resumed?.messages.at(-1);
+    if (replies.length < 2 && !isEarlier) return fitHistory(this.messages, historyChars(this.messages) - 1) !== null;
+
     const content = `${this.#options.task}\n\n[Your first steps were dropped for lack of space. Their edits are in the files.]`;
-    this.messages.splice(0, replies[Math.floor(replies.length / 2)]!, { role: 'user', content });
+    const count = isEarlier ? this.messages.length : replies[Math.floor(replies.length / 2)]!;
+    this.messages.splice(0, count, { role: 'user', content });
     this.exchanges.length = 0;
     return true;
   }

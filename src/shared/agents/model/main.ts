@@ -4,6 +4,7 @@
  * child processes and process listings can expose the environment. It prints NDJSON with the key redacted. It exits with 0 if the
  * model finished on its own, and otherwise with 1 and a message on stderr.
  */
+import { realpathSync } from 'node:fs';
 import { text } from 'node:stream/consumers';
 import { setTimeout as wait } from 'node:timers/promises';
 import { awakeNow } from '../../../runtime/embedded/awake-clock.ts';
@@ -12,6 +13,7 @@ import { type Model, resolveContextSettings, parseModelArgv } from './model-conf
 import { runConversation, type ModelAgentEvent } from './conversation.ts';
 import { connectModel, formatModelError } from './provider.ts';
 import { withServerFacts } from './server-report.ts';
+import { Session, type SessionJob } from './session.ts';
 import { type Seat, SlotCache } from './slot-cache.ts';
 import { type Command, createModelTools, type ToolOutput } from './tools.ts';
 import { callControl } from '../../../runtime/embedded/control/host-file.ts';
@@ -36,6 +38,8 @@ export interface ModelJob {
   /** Where the run accepts commands. They execute code that the model wrote, so it exists only in the full sandbox. */
   readonly commandSocket?: string | undefined;
   readonly seat?: Seat;
+  /** Absent if the conversation is not stored. */
+  readonly session?: SessionJob;
   /** Sent with every request to an `openai-compatible` endpoint. */
   readonly headers?: Readonly<Record<string, string>>;
   /** The user's repository, where the AI SDK is resolved if it is not installed beside Skein. */
@@ -76,8 +80,10 @@ async function runAttempt(): Promise<string> {
   });
 
   const { checks, checksOmitted, commandSocket, pricing, budget } = job;
+  const root = realpathSync(process.env['SKEIN_WORKSPACE'] ?? process.cwd());
+  const session = job.session && new Session(job.session, job.prompt, `${model.provider}/${model.name}`, root);
   const tools = createModelTools({
-    root: process.env['SKEIN_WORKSPACE'] ?? process.cwd(),
+    root,
     checks,
     checksOmitted,
     runCommand: commandSocket === undefined ? undefined : (command) => sendCommand(commandSocket, command),
@@ -91,7 +97,7 @@ async function runAttempt(): Promise<string> {
   const outcome = await runConversation(
     job.prompt,
     { stepsMax, tokensMax, price, pricing, budget, idleMs, deadline, prunes, window, server },
-    { ask: askModel, tools, say: printEvent, now: () => awakeNow(), wait: (ms) => wait(ms), random: () => Math.random() },
+    { ask: askModel, tools, session, say: printEvent, now: awakeNow, wait: (ms) => wait(ms), random: () => Math.random() },
     job.prefix,
   );
   return outcome.ok ? '' : outcome.why;

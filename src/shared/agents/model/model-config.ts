@@ -36,6 +36,8 @@ export interface ContextSettings {
   readonly share: boolean;
   /** Whether obsolete tool results are dropped from the conversation. */
   readonly prune: boolean;
+  /** Whether a later attempt at a task continues the conversation. */
+  readonly resume: boolean;
   /** Which provider's fields for prompt caching to send. */
   readonly cache: CacheStyle;
   /** The model's context window in tokens, if it is known. */
@@ -79,7 +81,14 @@ const DEFAULT_STEPS_MAX = 60; // published agents finish well-specified tasks on
 const DEFAULT_TOKENS_MAX = 2_000_000; // each request resends the conversation: 60 steps of about 30,000 tokens
 
 // The default size of the repository map equals the size limit of one tool result.
-const DEFAULT_CONTEXT: ContextSettings = { map: 24_000, share: true, prune: false, cache: 'auto', window: undefined };
+const DEFAULT_CONTEXT: ContextSettings = {
+  map: 24_000,
+  share: true,
+  prune: false,
+  resume: true,
+  cache: 'auto',
+  window: undefined,
+};
 const FIXED_TOKENS = 2_048; // the instructions, the tools and a reply
 /** The agent's own fields of a request. */
 const RESERVED_FIELDS = ['model', 'messages', 'tools', 'stream', 'stream_options', 'response_format'];
@@ -186,13 +195,14 @@ export function resolveContextSettings({ context = {}, server }: Pick<Model, 'co
   const {
     share = DEFAULT_CONTEXT.share,
     prune = DEFAULT_CONTEXT.prune,
+    resume = DEFAULT_CONTEXT.resume,
     cache = DEFAULT_CONTEXT.cache,
     window = server?.window,
   } = context;
   // `map` is in characters and `window` in tokens. At about four characters per token, this caps the default map at a quarter of
   // the window.
   const room = context.window ?? Math.max(0, (window ?? Infinity) - FIXED_TOKENS);
-  return { map: context.map ?? Math.min(DEFAULT_CONTEXT.map, room), share, prune, cache, window };
+  return { map: context.map ?? Math.min(DEFAULT_CONTEXT.map, room), share, prune, resume, cache, window };
 }
 
 const JSON_FLAGS = ['context', 'shell', 'request', 'server'] as const;

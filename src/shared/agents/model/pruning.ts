@@ -129,7 +129,7 @@ function supersedes(later: ToolExchange, earlier: ToolExchange): boolean {
   return later.tool === 'read' && later.isPartial !== true && now.from <= was.from && now.to >= was.to;
 }
 
-function targetPath({ input }: ToolExchange): string | null {
+export function targetPath({ input }: ToolExchange): string | null {
   const path = (input as { readonly path?: unknown } | null)?.path;
   return typeof path === 'string' ? posix.normalize(path) : null;
 }
