@@ -39,6 +39,8 @@ export interface MemoryOptions {
    * the same `realm.seed` in their state directory.
    */
   readonly nats?: string | NatsPlace;
+  /** With false, `universal` syncs live only among instances of this agent, and not with its federations. Default: true. */
+  readonly federateUniversal?: boolean;
   /**
    * How many replicas a read or a write waits for. If too few respond in time, the call rejects with `MemoryRefused`. Default: it
    * waits for none.
@@ -144,6 +146,7 @@ const RULES: OptionRules<MemoryOptions> = {
   config: is.shape<MemoryConfig>(CONFIG),
   retention: retentionRule,
   peers: is.oneOf('machine', 'none'),
+  federateUniversal: is.boolean,
   nats: (value, name) => (typeof value === 'string' ? is.text : is.object)(value, name), // `openHost` checks the fields
   consistency: is.shape<Consistency>({ read: aLevel, write: aLevel, timeoutMs: is.integer(1, 30_000) }),
   consensus: aGroup,

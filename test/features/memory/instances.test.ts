@@ -1,14 +1,15 @@
 /** Hosts of one state directory that are open at the same time. */
 import { expect, it, onTestFinished } from 'vitest';
 import { openMemory } from '../../../src/entry/index.ts';
+import { readCard } from '../../../src/features/memory/sync/card.ts';
 import { temporaryDirectory } from '../../support/temporary.ts';
 import { filesHolding } from './erased-text.ts';
 import { syncPair } from './sync-pair.ts';
 
 const PATIENT = { timeout: 45_000 };
 
-async function open(home, host, name) {
-  const memory = await openMemory({ home, host, agent: `agent:memory/${name}`, peers: 'machine' });
+async function open(home, host, name, options = {}) {
+  const memory = await openMemory({ home, host, agent: `agent:memory/${name}`, peers: 'machine', ...options });
   onTestFinished(() => memory.close());
   return memory;
 }
@@ -50,4 +51,64 @@ it('a federation can be used as soon as join resolves, and recall waits for it',
   const written = await coder.learn({ text: 'the disk is full', scope });
   expect(await asked).toEqual(['the cache is cold']);
   expect(await recalled(planner, 'disk', written)).toEqual(['the disk is full']);
+});
+
+async function federated(options = {}) {
+  const home = temporaryDirectory('federated');
+  const [planner, coder] = [await open(home, 'planner', 'planner', options), await open(home, 'coder', 'coder', options)];
+  const federation = await planner.federate('project', [coder.agent]);
+  await coder.join(federation.id, planner.identity.address);
+  return { home, planner, coder, ...federation };
+}
+
+const universalPeers = async (memory) => (await memory.peers()).filter(({ scope }) => scope === 'universal');
+
+it('syncs universal, and no private scope, with federated agents only', async () => {
+  const { home, planner, coder } = await federated();
+  const stranger = await open(home, 'stranger', 'stranger');
+  const secret = await planner.learn({ text: 'my own note', scope: 'agent' });
+  const common = await planner.learn({ text: 'never deploy on Fridays', scope: 'universal' });
+
+  await expect.poll(() => coder.get(common)?.author, PATIENT).toBe(planner.agent);
+  expect(coder.get(secret)).toBeNull();
+  expect(stranger.get(common)).toBeNull();
+});
+
+it('keeps universal from federated agents with federateUniversal: false', async () => {
+  const { home, planner, coder } = await federated({ federateUniversal: false });
+  const twin = await open(home, 'twin', 'planner', { federateUniversal: false });
+  const common = await planner.learn({ text: 'never deploy on Fridays', scope: 'universal' });
+
+  await expect.poll(() => twin.get(common), PATIENT).not.toBeNull();
+  expect(await universalPeers(coder)).toEqual([]);
+});
+
+it('keeps the writes of a member that leaves, and sends it nothing more', async () => {
+  const { planner, coder, id, scope } = await federated();
+  await expect.poll(() => universalPeers(planner), PATIENT).toHaveLength(1);
+  const last = await coder.learn({ text: 'the disk is full', scope });
+
+  await coder.leave(id);
+
+  expect(planner.get(last).author).toBe(coder.agent);
+  expect((await planner.federations())[0].members.map(({ agent }) => agent)).toEqual([planner.agent]);
+  expect(await coder.federations()).toEqual([]);
+  await expect(coder.learn({ text: 'too late', scope })).rejects.toThrow(scope);
+  await expect.poll(() => universalPeers(planner), PATIENT).toEqual([]);
+  await expect.poll(() => universalPeers(coder), PATIENT).toEqual([]);
+  expect((await planner.syncHealth()).status).toBe('healthy');
+  await expect(coder.leave(id)).rejects.toThrow('not a member');
+  await expect(planner.leave(id)).rejects.toThrow('leads');
+});
+
+it('lets a member that has left join again once it is admitted', async () => {
+  const { planner, coder, id, scope } = await federated();
+  await coder.leave(id);
+  await expect(coder.join(id, planner.identity.address)).rejects.toThrow('not invited');
+
+  await planner.admit(id, readCard(coder.card));
+  await coder.join(id, planner.identity.address);
+  const later = await planner.learn({ text: 'welcome back', scope });
+
+  await expect.poll(() => coder.get(later)?.text, PATIENT).toBe('welcome back');
 });

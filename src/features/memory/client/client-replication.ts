@@ -3,6 +3,8 @@ import { memory, memorySync } from '../../../core/contracts/index.ts';
 import { checkArgument, checkOptions, hex, is } from '../../../core/kernel/index.ts';
 import type { Contract } from '../../../core/protocol/index.ts';
 import type { Metrics } from '../../../runtime/embedded/index.ts';
+import { getRecord } from '../../../core/ports/record-source.ts';
+import { SCOPE_TABLE } from '../core/sharing/access.ts';
 import type { MemoryParts } from './client-parts.ts';
 import type { MemoryConfig, ReplicaProblem } from '../core/index.ts';
 import { syncHealth, syncMetrics, type PeerState, type SyncHealth, type SyncMetrics } from '../core/sync/sync-health.ts';
@@ -103,6 +105,19 @@ export abstract class ReplicationMethods {
     checkOptions('letHold', options, { authors: is.listOf(is.string), region: is.nullable(is.string) });
     const added = buildAddReplicaRequest(this.#records, this.#config.region ?? null, scope, peer, options);
     if (added !== null) await this.#requests.request(memory.ReplicateIntent, added, this.#host.address);
+  }
+
+  /** @internal Stops replicating a scope to a peer. What the peer has written stays valid. */
+  async dropReplica(scope: string, peer: string): Promise<void> {
+    const { replicas = [], authors = [] } = getRecord(this.#records, SCOPE_TABLE, scope) ?? {};
+    const dropped = replicas.find(({ host }) => host === peer);
+    if (dropped === undefined) return;
+    const update = {
+      scope,
+      replicas: replicas.filter((each) => each !== dropped),
+      authors: [...new Set([...authors, dropped.key])],
+    };
+    await this.#requests.request(memory.ReplicateIntent, update, this.#host.address);
   }
 
   /** Syncs one scope with a peer and returns the outcome. */

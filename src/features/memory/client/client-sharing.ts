@@ -1,6 +1,6 @@
 /** The methods of `Memory` that involve other agents: federations, shares and messages. */
 import { memory } from '../../../core/contracts/index.ts';
-import { checkArgument, hex, is } from '../../../core/kernel/index.ts';
+import { checkArgument, errorMessage, hex, is } from '../../../core/kernel/index.ts';
 import { type Card, formatCard } from '../sync/card.ts';
 import type { MemoryParts } from './client-parts.ts';
 import { type Placing, ReplicationMethods } from './client-replication.ts';
@@ -9,7 +9,7 @@ import { offerKey, type Offer } from '../core/sharing/shares.ts';
 import { MemoryRefused } from '../errors.ts';
 import type { MemoryIdentity } from '../keys.ts';
 import type { MemoryRecords } from '../records.ts';
-import { waitForMembership } from '../sync/replication.ts';
+import { outboxEmptied, waitForMembership } from '../sync/replication.ts';
 import { ANSWER_MS, type MemoryCaller, type MemoryRequests } from './requests.ts';
 import type { MemoryHost } from '../shared/link.ts';
 import { askMemory } from '../ask.ts';
@@ -106,6 +106,34 @@ export abstract class SharingMethods extends ReplicationMethods {
     );
     if (!accepted) throw new MemoryRefused('denied', reason ?? `federation ${federation} did not admit ${this.agent}`);
     await waitForMembership(this.#records, federation, this.agent, this.identity.address);
+  }
+
+  /**
+   * Leaves a federation. What this agent has written stays with the members, and it gets no later memories. It can `join` again
+   * once the founder has called `admit`.
+   *
+   * @throws MemoryRefused if this agent is no member or is the founder, or if the founder's host cannot be reached.
+   */
+  async leave(federation: string): Promise<void> {
+    checkArgument('leave', 'federation', federation, is.string);
+    const { members = [] } = (await this.federations()).find(({ id }) => id === federation) ?? {};
+    const founder = members.find(({ key }) => federation.endsWith(`~${key.slice(0, 16)}`))?.host;
+    const isRemote = founder !== undefined && founder !== this.identity.address;
+    const unreachable = (detail: string): MemoryRefused =>
+      new MemoryRefused('unavailable', `cannot leave ${federation}, because its founder's host ${founder} ${detail}`);
+
+    // The members keep only what the founder has received by then.
+    if (isRemote) {
+      const { outcome, detail } = await this.sync(`collective/${federation}`, founder).catch((error: unknown) => {
+        throw unreachable(`does not answer (${errorMessage(error)}): try again when it is open, or have the founder call revoke`);
+      });
+      if (outcome !== 'clean' && outcome !== 'merged') throw unreachable(`did not take the last writes: ${detail}`);
+    }
+
+    await this.#requests.request(memory.LeaveIntent, { federation });
+    if (isRemote && !(await outboxEmptied(this.#host, founder))) {
+      throw unreachable('has not confirmed it. This host no longer syncs, so have the founder call revoke');
+    }
   }
 
   /** Offers copies of memories to an agent, without the text that `transform` redacts. The recipient calls `accept`. */

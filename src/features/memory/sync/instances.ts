@@ -1,7 +1,7 @@
 /**
  * Makes the running instances of one agent replicate each other's memory. Each host announces itself in the shared coordination
  * store. When it sees another host's announcement for the same agent, it lets that host replicate (`letHold`) the agent's scope
- * and the scope `universal`.
+ * and the scope `universal`. The host of another agent replicates `universal` for as long as both are members of a federation.
  */
 import { createHash } from 'node:crypto';
 import { existsSync } from 'node:fs';
@@ -9,7 +9,7 @@ import { join } from 'node:path';
 import { hex, errorMessage } from '../../../core/kernel/index.ts';
 import { warn } from '../../../platform/callbacks.ts';
 import type { RecordSource, Register } from '../../../core/ports/index.ts';
-import { getRecord } from '../../../core/ports/record-source.ts';
+import { eachRecord, getRecord } from '../../../core/ports/record-source.ts';
 import { SCOPE_TABLE } from '../core/sharing/access.ts';
 import type { Memory } from '../client/client.ts';
 import { MemoryRefused } from '../errors.ts';
@@ -40,7 +40,7 @@ export async function followInstances(
   memory: Memory,
   register: Register,
   records: RecordSource,
-  { home, config, nats }: MemoryOptions,
+  { home, config, nats, federateUniversal = true }: MemoryOptions,
 ): Promise<() => void> {
   const { address, keys } = memory.identity;
   const scopes = [`agent/${memory.agent.slice(memory.agent.indexOf('/') + 1)}`, 'universal'];
@@ -69,29 +69,56 @@ export async function followInstances(
     if (value !== announced && (await put(register, PREFIX + hostIdFromAddress(address), value))) announced = value;
   };
 
-  const addReplica = async (other: Announcement): Promise<void> => {
-    if (other.agent !== own.agent || other.address === address) return;
+  const addReplica = async (other: Announcement, shared: readonly string[]): Promise<void> => {
     if (nats === undefined && !existsSync(join(home, 'hosts', hostIdFromAddress(other.address)))) return; // that host's directory was deleted
-    for (const [i, scope] of scopes.entries()) {
-      await memory.letHold(scope, other, { authors: [other.key, ...(other.authors[i] ?? [])] }).catch((error: unknown) => {
+    for (const scope of shared) {
+      const authors = [other.key, ...(other.authors[scopes.indexOf(scope)] ?? [])];
+      await memory.letHold(scope, other, { authors }).catch((error: unknown) => {
         // Skip a scope that a region restriction or a policy keeps from the other instance. The ledger records why.
         if (!(error instanceof MemoryRefused && ['region', 'denied'].includes(error.reason))) throw error;
       });
     }
   };
 
+  const otherAgents = new Map<string, Announcement>();
+  const followFederations = async (): Promise<void> => {
+    if (otherAgents.size === 0) return;
+    const { current, former } = federatedKeys(records, own.key);
+    for (const other of otherAgents.values()) {
+      if (current.has(other.key) && federateUniversal) await addReplica(other, ['universal']);
+      else if (former.has(other.key) && !current.has(other.key)) await memory.dropReplica('universal', other.address);
+    }
+  };
+
   const unwatch = register.watch(PREFIX, ({ value }) => {
-    if (value !== null) void enqueue(() => addReplica(JSON.parse(value) as Announcement));
+    if (value === null) return;
+    void enqueue(async () => {
+      const other = JSON.parse(value) as Announcement;
+      if (other.agent !== own.agent) otherAgents.set(other.address, other);
+      else if (other.address !== address) await addReplica(other, scopes);
+    });
   });
   // Announce again periodically, because a sync with a third replica adds authors that the other instances must accept too.
-  const timer = setInterval(() => void enqueue(announce), REFRESH_MS).unref();
+  const timer = setInterval(() => void enqueue(() => followFederations().then(announce)), REFRESH_MS).unref();
   await enqueue(announce);
-  await queue; // wait for the instances that the watch has reported so far
+  await enqueue(followFederations); // after the hosts that the watch has reported so far
   return () => {
     isStopped = true;
     clearInterval(timer);
     unwatch();
   };
+}
+
+/** The keys of the hosts that read a federation together with this host, and of those that have done so. A relay reads nothing. */
+function federatedKeys(records: RecordSource, ownKey: string): { current: ReadonlySet<string>; former: ReadonlySet<string> } {
+  const current = new Set<string>();
+  const former = new Set<string>();
+  for (const { value: settings } of eachRecord(records, SCOPE_TABLE, 'control/')) {
+    const readers = (settings.members ?? []).filter(({ role }) => role !== 'relay').map(({ key }) => key);
+    if (readers.includes(ownKey)) for (const key of readers) current.add(key);
+    for (const { key } of settings.former) former.add(key);
+  }
+  return { current, former };
 }
 
 /** Writes a key by compare-and-swap. Returns false if it was changed concurrently. */

@@ -65,11 +65,12 @@ export async function waitForMembership(records: MemoryRecords, federation: stri
   }
 }
 
-/** Resolves when the peer has acknowledged all messages, or after five seconds. */
-export async function outboxEmptied(host: MemoryHost, peer: string): Promise<void> {
+/** Resolves with true when the peer has acknowledged all messages, or with false after five seconds. */
+export async function outboxEmptied(host: MemoryHost, peer: string): Promise<boolean> {
   for (const until = Date.now() + DELIVERED_MS; Date.now() < until;) {
     const { peers } = await askHostActor(host, { kind: 'outbox' });
-    if (!peers.some(({ audience, pending }) => audience === peer && pending > 0)) return;
+    if (!peers.some(({ audience, pending }) => audience === peer && pending > 0)) return true;
     await new Promise((resolve) => setTimeout(resolve, SETTLE_POLL_MS));
   }
+  return false;
 }

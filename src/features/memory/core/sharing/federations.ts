@@ -36,6 +36,10 @@ const DISCOVERED_MAX = 16;
 const AGENT_HOST_TABLE: TableOf<'place', AgentLocation> = 'place';
 /** By federation, the control entries that are queued to be written. */
 const PENDING_WRITES_TABLE: TableOf<'owed', readonly PendingWrite[]> = 'owed';
+/**
+ * The federations that this host has left. The founder no longer syncs with it, so its copy of the control scope still lists it.
+ */
+const LEFT_TABLE: TableOf<'left-federation', true> = 'left-federation';
 /** The prefix of the timers that write queued control entries. */
 const PENDING_WRITES_TIMER = 'federation/owed/';
 const WRITES_PER_TURN = 4; // queued entries written per turn; each takes about 0.1 ms to encrypt, sign and derive
@@ -100,6 +104,7 @@ export class Federations implements MemoryPart {
   /** Join requests that wait for discovery to find the leader, by activity key. */
   readonly #discovering: Map<string, { readonly federation: string; readonly member: memory.FederationMember }> = new Map();
 
+  readonly #left: Set<string> = new Set();
   readonly #locations: Map<string, AgentLocation> = new Map();
   readonly #pendingWrites: Map<string, readonly PendingWrite[]> = new Map();
   /**
@@ -133,6 +138,7 @@ export class Federations implements MemoryPart {
    */
   load(record: StoredRecord, now: Millis, out: TableEffects): void {
     if (isRecordOf(AGENT_HOST_TABLE, record)) this.#locations.set(record.key, record.value);
+    if (isRecordOf(LEFT_TABLE, record)) this.#left.add(record.key);
     if (isRecordOf(PENDING_WRITES_TABLE, record)) {
       this.#pendingWrites.set(record.key, record.value);
       out.timer(`${PENDING_WRITES_TIMER}${record.key}`, now);
@@ -142,7 +148,12 @@ export class Federations implements MemoryPart {
     if (scope.startsWith('control/')) out.timer(`${this.name}/${scope.slice('control/'.length)}`, now);
   }
 
+  /** Empty once this host has left. */
   members(id: string): readonly memory.FederationMember[] {
+    return this.#left.has(id) ? [] : this.#listedMembers(id);
+  }
+
+  #listedMembers(id: string): readonly memory.FederationMember[] {
     return [...(this.#federations.get(id)?.standings.values() ?? [])].flatMap(({ standing }) =>
       'member' in standing ? [standing.member] : [],
     );
@@ -197,7 +208,8 @@ export class Federations implements MemoryPart {
   }
 
   views(): readonly FederationView[] {
-    return [...this.#federations].map(([id, { rules }]) => {
+    const joined = [...this.#federations].filter(([id]) => !this.#left.has(id));
+    return joined.map(([id, { rules }]) => {
       const sealed = rules.sealed !== undefined;
       const readable = !sealed || this.#scopes.groupKeysFor(`collective/${id}`).mayWrite;
       return { id, sealed, readable, members: this.members(id) };
@@ -261,6 +273,8 @@ export class Federations implements MemoryPart {
     const federation = this.#federations.get(id);
     if (federation === undefined) return;
     const former = [...federation.standings.values()].flatMap(({ standing }) => ('former' in standing ? [standing.former] : []));
+    if (this.#left.has(id)) former.push(...this.#listedMembers(id).map((member) => this.#asFormer(id, member)));
+
     const shared: ScopeSettings = {
       ...DEFAULT_SCOPE_SETTINGS,
       region: federation.rules.region,
@@ -371,8 +385,11 @@ export class Federations implements MemoryPart {
   #admit({ federation: id, member }: Data<typeof memory.ApplyIntent>, incoming: MessageTurn): memory.MemoryAnswer {
     const { envelope, out, now } = incoming;
     const federation = this.#federations.get(id);
-    const reason = this.#refusal(id, member, incoming);
-    if (reason === null) {
+    // A host that has left and was then admitted by its card learns of that only by joining.
+    const byCard = federation?.standings.get(`${member.agent} ${envelope.source}`)?.standing;
+    const isAdmitted = this.#isFounderHost(id) && byCard !== undefined && 'member' in byCard;
+    const reason = isAdmitted ? null : this.#refusal(id, member, incoming);
+    if (reason === null && !isAdmitted) {
       const { standing } = federation!.standings.get(member.agent)!;
       const { role, trust } = 'invited' in standing ? standing.invited : (standing as { member: memory.FederationMember }).member;
       const admitted = { ...member, role, trust };
@@ -459,6 +476,7 @@ export class Federations implements MemoryPart {
     if (!accepted && left > 0) return null;
     this.#openApplications.delete(`${id} ${agent}`);
     this.#notify(joined, out);
+    if (accepted && this.#left.has(id)) this.#setLeft(id, false, incoming);
     const name = `control/${id}`;
     if (!accepted || this.#scopes.settings(name).members !== null) return null;
     // The federation's id reveals only the first 16 digits of the founder's key, so pad the rest. The access rule of a control
@@ -525,7 +543,22 @@ export class Federations implements MemoryPart {
     const leader = this.members(id).find(({ key }) => id.endsWith(`~${key.slice(0, 16)}`));
     if (leader === undefined) return errorAnswer('unavailable', `${id} has no leader`);
     out.send({ contract: memory.LeaveIntent, data: { federation: id, agent: target }, audience: leader.host, subject: id });
+    const isLastHere = member.key === this.#key && this.members(id).every((each) => each === member || each.key !== this.#key);
+    if (isLastHere) this.#setLeft(id, true, incoming);
     return { ok: true };
+  }
+
+  #setLeft(id: string, hasLeft: boolean, turn: Turn): void {
+    if (hasLeft) this.#left.add(id);
+    else this.#left.delete(id);
+    turn.out.put(LEFT_TABLE, id, hasLeft ? true : null);
+    this.timer(`${this.name}/${id}`, turn);
+  }
+
+  /** What the member has written so far stays valid. */
+  #asFormer(id: string, { agent, key }: memory.FederationMember): FormerMember {
+    const logs = this.#scopes.get(`collective/${id}`)?.scope.logs.filter(({ name }) => hex(name.author) === key) ?? [];
+    return { agent, key, cuts: Object.fromEntries(logs.map((log) => [log.name.epoch, log.signed])) };
   }
 
   /** Revokes a member, given by its agent name or host address, and rotates the group key. */
@@ -535,11 +568,9 @@ export class Federations implements MemoryPart {
     if (member === undefined) return errorAnswer('not-found', `${target} is not a member of ${id}`);
     const { agent, host } = member;
     if (member.key === this.#key) return errorAnswer('invalid', `${target} leads ${id}, or runs on the leader's host`);
-    const logs = this.#scopes.get(`collective/${id}`)?.scope.logs.filter(({ name }) => hex(name.author) === member.key) ?? [];
-    const cuts = Object.fromEntries(logs.map((log) => [log.name.epoch, log.signed]));
     // A member that was admitted directly is stored under its agent and host, and one that was invited under its agent alone.
     const subject = this.#federations.get(id)!.standings.has(`${agent} ${host}`) ? `${agent} ${host}` : agent;
-    this.#writeControlEntry(id, subject, MEMBER, { former: { agent, key: member.key, cuts } }, now, out);
+    this.#writeControlEntry(id, subject, MEMBER, { former: this.#asFormer(id, member) }, now, out);
     this.#rekey(
       id,
       this.members(id).filter((each) => each !== member),

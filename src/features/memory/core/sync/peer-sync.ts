@@ -10,7 +10,7 @@ import { memory, memorySync } from '../../../../core/contracts/index.ts';
 import { base64, fromBase64, type Millis } from '../../../../core/kernel/index.ts';
 import type { StoredRecord } from '../../../../core/ports/index.ts';
 import { type TableOf, type TableEffects, isRecordOf } from '../../../../core/ports/tables.ts';
-import { eligibleHosts, isInstanceScope, mayHold, resolveScopeName } from '../sharing/access.ts';
+import { baseScopeName, eligibleHosts, isInstanceScope, mayHold, resolveScopeName } from '../sharing/access.ts';
 import type { EntryScope } from '../entries/entry-scope.ts';
 import { LATE_INTERVALS, type PeerState, syncHealth, syncMetrics } from './sync-health.ts';
 import { type MessageHandler, type MessageTurn, errorAnswer, on, type MemoryPart, type Turn } from '../actor-part.ts';
@@ -242,7 +242,14 @@ export class PeerSync implements MemoryPart {
 
   /** Called after a scope's placement settings change. Starts the election of a primary if the scope needs one. */
   onPlacementChanged(name: string, { now, out }: Pick<Turn, 'now' | 'out'>): void {
-    if (this.#scopes.settings(name).primary) this.#primaries?.watch(name, now, out);
+    const settings = this.#scopes.settings(name);
+    // A host that no longer replicates the scope would count as behind for good.
+    for (const [key, { peer, scope }] of this.#peers) {
+      if (baseScopeName(scope) !== name || mayHold(peer, name, settings) !== 'no') continue;
+      this.#peers.delete(key);
+      out.put(PEER_TABLE, key, null);
+    }
+    if (settings.primary) this.#primaries?.watch(name, now, out);
   }
 
   #onSyncRequest(
