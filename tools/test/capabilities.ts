@@ -35,7 +35,7 @@ const PATTERNS = {
     'test/chaos/liars',
     'test/real/{member-*,python-member}',
     'test/manual/{coordinated-actions,guides-mesh,scatter-gather}',
-    'examples/{incident,mesh-30k,quorum-vote}/**',
+    'examples/{incident,mesh,mesh-30k,quorum-vote}/**',
   ],
   surfaces: [
     '{src,test}/surfaces/**',

@@ -20,7 +20,22 @@ const ANSWER_MS_MAX = 90_000; // an operation may take a minute
  */
 const SLOW_COMMANDS = ['delegate', 'say', 'ask', 'broadcast', 'calibrate'];
 /** The commands that the mesh of a fleet has too. */
-const FLEET_COMMANDS = ['status', 'top', 'broadcast', 'ask', 'delegate', 'heal', 'freeze', 'thaw', 'say', 'daily', 'kpis'];
+const FLEET_COMMANDS = [
+  'status',
+  'top',
+  'broadcast',
+  'ask',
+  'delegate',
+  'heal',
+  'freeze',
+  'thaw',
+  'say',
+  'daily',
+  'kpis',
+  'incidents',
+  'conflicts',
+  'report',
+];
 /** The most phases that any delivery strategy has. */
 const PHASES_MAX = 5;
 

@@ -124,3 +124,5 @@ export { answerSentence, type MeshConversation } from './mesh/sentences.ts';
 export { countPlainValues } from './cluster/security/encrypt-stored.ts';
 export { findUsers, type UserPage } from './search/users.ts';
 export type { KeyTable } from './keys/key-table.ts';
+export type { ARRIVAL_MS_MAX, ARRIVAL_STEP_MS, formatIncident, Incident, listArrivals, listIncidents } from './mesh/incidents.ts';
+export type { classSelectors } from './mesh/members/declared-class.ts';

@@ -1,3 +1,4 @@
 /** Self-contained HTML reports for runs and meshes. */
+export type { fleetMeshPage } from './fleet-mesh-page.ts';
 export { meshPage } from './mesh-page.ts';
 export { keepReport } from './write.ts';

@@ -10,7 +10,6 @@
  * `invited` agents, `inWindow` committed within `windowMs` of T. `offUs` is their offset from T in microseconds, and `told`
  * counts the instructions that were sent to them.
  */
-import { createHash } from 'node:crypto';
 import {
   AGENT_STATES,
   type Calibration,
@@ -23,7 +22,7 @@ import {
 import { formatDuration } from '../../core/kernel/duration.ts';
 import { meshMap } from './mesh-map.ts';
 import { type Markup, markup, short } from './markup.ts';
-import { STYLE } from './style.ts';
+import { pageDocument } from './page-document.ts';
 
 /** Agents are grouped into classes by their typical latency. `CLASS_NAMES` describes each class. */
 const CLASSES = ['A', 'B', 'C', 'D', 'E', 'F'];
@@ -45,19 +44,6 @@ const MESH_STYLE = `
 .story{list-style:none;padding:0;margin-top:14px;display:grid;gap:14px}.story li{display:grid;grid-template-columns:64px minmax(0,1fr);gap:2px 14px}.story time{color:var(--ink3);font-size:12px;padding-top:1px}.story code{color:var(--ink);overflow-wrap:anywhere}.story p{color:var(--ink2);grid-column:2;margin:0}.story p.bad{color:var(--open-ink)}
 @media (max-width:760px){.story li{grid-template-columns:minmax(0,1fr)}.story p{grid-column:1}}
 `;
-const SCRIPT = `const root = document.documentElement;
-root.classList.add('js');
-const toggleTheme = () => {
-  const theme = root.dataset.theme ?? (matchMedia('(prefers-color-scheme: dark)').matches ? 'dark' : 'light');
-  root.dataset.theme = theme === 'dark' ? 'light' : 'dark';
-};
-document.querySelector('[data-do=theme]').onclick = toggleTheme;
-onkeydown = (event) => {
-  if (event.key === 't' && !event.ctrlKey && !event.metaKey && !event.altKey) toggleTheme();
-};
-onbeforeprint = () => document.querySelectorAll('details').forEach((each) => (each.open = true));`;
-const cspHash = (text: string): string => `'sha256-${createHash('sha256').update(text).digest('base64')}'`;
-const ALL_STYLE = STYLE + MESH_STYLE;
 
 const formatCount = (value: number): string => String(Math.round(value)).replaceAll(/\B(?=(\d{3})+$)/g, ',');
 /** Formats a percentage, rounded down so that it shows 100 only if nothing is missing. */
@@ -121,11 +107,7 @@ export function meshPage(data: MeshReport): string {
       </section>
       <footer><p>All figures were measured on the running mesh. Latencies depend on the machine's load average, which was ${data.load.toFixed(1)}.</p></footer>
     </main>`;
-  const policy = `default-src 'none'; style-src ${cspHash(ALL_STYLE)}; script-src ${cspHash(SCRIPT)}; img-src data:; base-uri 'none'; form-action 'none'; require-trusted-types-for 'script'`;
-  return `<!doctype html>
-<html lang="en"><head><meta charset="utf-8"><meta http-equiv="Content-Security-Policy" content="${policy}"><meta name="viewport" content="width=device-width, initial-scale=1"><meta name="color-scheme" content="light dark"><meta name="referrer" content="no-referrer"><title>${String(markup`${headline}`)} · Skein</title><link rel="icon" href="data:,"><style>${ALL_STYLE}</style></head>
-<body>${String(body)}<script>${SCRIPT}</script></body></html>
-`;
+  return pageDocument(headline, body, MESH_STYLE);
 }
 
 /** Describes the agents' workload. `work` is `none`, `pace` (simulated delays), or the path of the user's module. */

@@ -3,12 +3,13 @@
  * its own members and idempotency key. The strategy selects the phases:
  * - `parallel`: all members at once.
  * - `wave`: one member of each sector, then the clusters' leads, then the rest. It stops at a phase that misses its quorum.
- * - `priority-first`: one latency class (A to E) at a time, then the rest.
+ * - `priority-first`: one class (A to E) at a time, then the rest. If any member declares its class, only declared classes count.
  */
 import { randomUUID } from 'node:crypto';
 import { InvalidOptionError, SkeinError } from '../../../core/kernel/index.ts';
 import type { ActRequest, MemberScope } from '../../mesh/core/index.ts';
 import { amountToCount } from '../../mesh/gather/tally.ts';
+import { declaredClass } from './members/declared-class.ts';
 import { pickScope } from './requests.ts';
 import type { ActOptions, ActResult, CascadeOptions, CascadePhase, CascadeResult, MemberSelector, MeshMember } from './types.ts';
 
@@ -40,7 +41,7 @@ interface Phase {
   readonly quorum: number;
   readonly windowMs?: number;
   /** Chooses among the members that no earlier phase has invited. */
-  readonly pick: (remaining: readonly MeshMember[]) => readonly MeshMember[];
+  readonly pick: (remaining: readonly MeshMember[], classOf: (member: MeshMember) => string | null) => readonly MeshMember[];
 }
 
 const all: Phase['pick'] = (remaining) => remaining;
@@ -60,7 +61,7 @@ const PHASES: Readonly<Record<NonNullable<CascadeOptions['strategy']>, readonly 
     ...Object.entries({ D: 0.99, C: 0.98, B: 0.95, A: 0.9, E: 0.85 }).map(([name, quorum]): Phase => ({
       name: `class ${name}`,
       quorum,
-      pick: (remaining) => remaining.filter((member) => member.class === name),
+      pick: (remaining, classOf) => remaining.filter((member) => classOf(member) === name),
     })),
     { name: 'others', quorum: 0.85, pick: all },
   ],
@@ -111,6 +112,8 @@ export async function runCascade(type: string, options: CascadeOptions, mesh: Ca
   ) {
     throw new InvalidOptionError('cascade: members outside these sectors or clusters have the same names: select them by labels');
   }
+  // A slow device must not go first because its latency is that of a GPU.
+  const classOf = remaining.some(declaredClass) ? declaredClass : (member: MeshMember): string | null => member.class;
   const phases: CascadePhase[] = [];
   const isOutline = 'outline' in listing;
   const listed = new Set<string>();
@@ -135,7 +138,8 @@ export async function runCascade(type: string, options: CascadeOptions, mesh: Ca
     throw error;
   };
   for (const [index, { name, pick, ...phaseOptions }] of PHASES[strategy].entries()) {
-    const members = [...new Set(pick(remaining.filter((member) => !uncertain.has(member.name))).map((member) => member.name))];
+    const reachable = remaining.filter((member) => !uncertain.has(member.name));
+    const members = [...new Set(pick(reachable, classOf).map((member) => member.name))];
     // When resuming, skip the phases up to `lastBegun` that the earlier run skipped. Skip a later phase if it has no members.
     if (index <= lastBegun ? begun[index] !== true : members.length === 0) continue;
     const overBudget = index > lastBegun && phases.length > 0 ? await mesh.findExhausted?.() : null;

@@ -3,6 +3,7 @@
  * the root samples the mesh's health. The counts are statistics, not evidence: a crash loses those of the last few seconds.
  */
 import type { ActRequest, ActResult, MeshHealth } from '../../mesh/core/index.ts';
+import { actionIncidents, arrivalBin, type Incident } from './incidents.ts';
 
 export const SAMPLE_MS = 10_000;
 const HOUR_MS = 3_600_000;
@@ -10,6 +11,7 @@ const HOURS_KEPT = 24;
 const NEAR_MS = 50;
 const ACTIVE_SHARE = 0.95;
 const CASCADES_KEPT = 1_000;
+const INCIDENTS_PER_HOUR = 100;
 
 /** `timed` commits have a known distance from T, and `near` ones were within `NEAR_MS`. `fullMs` is part of the sampled `upMs`. */
 export type Counter =
@@ -25,7 +27,8 @@ export type Counter =
   | 'upMs'
   | 'fullMs'
   | 'gained'
-  | 'lost';
+  | 'lost'
+  | 'omittedIncidents';
 
 export interface Hour {
   /** Its start, in milliseconds since the epoch. */
@@ -34,6 +37,9 @@ export interface Hour {
   /** The number of mesh-wide actions and cascades, by their rounded duration in milliseconds. */
   readonly durations: Record<number, number>;
   readonly longestOutageMs: { cluster?: number; sector?: number };
+  incidents?: Incident[];
+  /** The number of commits, by `arrivalBin`. */
+  arrivals?: Record<number, number>;
 }
 
 export interface History {
@@ -75,7 +81,8 @@ export class MeshHistory {
     for (const name of Object.keys(amounts) as Counter[]) counts[name] = (counts[name] ?? 0) + amounts[name]!;
   }
 
-  addAction({ request, startedAt }: { request: ActRequest; startedAt: number }, { counts, members, windowMs }: ActResult): void {
+  addAction({ request, startedAt }: { request: ActRequest; startedAt: number }, result: ActResult): void {
+    const { counts, members, windowMs } = result;
     const { invited, committed, inWindow } = counts;
     if (request.isDelivery === true || invited === 0) return;
     const reached = committed / invited >= (request.quorum ?? 1);
@@ -83,6 +90,9 @@ export class MeshHistory {
     const answers =
       counts.prepared + members.filter(({ outcome, prepareMs }) => outcome === 'failed' && prepareMs === undefined).length;
     this.add({ operations: 1, reached: Number(reached), invited, inWindow, answers, conflicts });
+    this.#addIncidents(actionIncidents(request.action, result, reached, Date.now()));
+    if (request.outcomes !== 'exceptions') this.#addArrivals(members);
+
     // A commit that is not listed was inside the window.
     const far = members.filter(({ outcome, lateMs = Infinity }) => outcome === 'committed' && Math.abs(lateMs) > NEAR_MS);
     if (windowMs <= NEAR_MS || request.outcomes !== 'exceptions') this.add({ timed: committed, near: committed - far.length });
@@ -108,6 +118,23 @@ export class MeshHistory {
     this.#isClosed = true;
     clearTimeout(this.#timer);
     return this.#save();
+  }
+
+  #addIncidents(incidents: readonly Incident[]): void {
+    if (incidents.length === 0) return;
+    const kept = (this.#currentHour().incidents ??= []);
+    const added = incidents.slice(0, INCIDENTS_PER_HOUR - kept.length);
+    kept.push(...added);
+    if (added.length < incidents.length) this.add({ omittedIncidents: incidents.length - added.length });
+  }
+
+  #addArrivals(members: ActResult['members']): void {
+    const arrivals = (this.#currentHour().arrivals ??= {});
+    for (const { outcome, lateMs } of members) {
+      if (outcome !== 'committed' || lateMs === undefined) continue;
+      const bin = arrivalBin(lateMs);
+      arrivals[bin] = (arrivals[bin] ?? 0) + 1;
+    }
   }
 
   /** A cascade counts once, from its first phase to its latest. */
@@ -138,6 +165,11 @@ export class MeshHistory {
       if (sector.active < ACTIVE_SHARE * sector.members) noteOutage('sector', sector.name);
       for (const name of sector.trippedClusters) noteOutage('cluster', name);
     }
+    const changed = (kind: Incident['kind'], names: object, others: object): Incident[] =>
+      Object.keys(names).flatMap((name) => (name in others ? [] : { at: Date.now(), kind, name, members: 0 }));
+    const wasDown = before?.downMs ?? {};
+    this.#addIncidents([...changed('outage', downMs, wasDown), ...changed('recovered', wasDown, downMs)]);
+
     const members = health.sectors.reduce((sum, sector) => sum + sector.members - sector.lost, 0);
     const change = members - (before?.members ?? members);
     this.add({ gained: Math.max(0, change), lost: Math.max(0, -change) });

@@ -136,7 +136,7 @@ export interface MeshMember {
   readonly idempotent: boolean;
   /** The predicted time for an action to reach it and be prepared, in milliseconds. */
   readonly impedanceMs: number | null;
-  /** The latency class that `impedanceMs` falls into. `A` is the fastest, and a person is in `F`. */
+  /** The class of its label `class`, or else the one that `impedanceMs` falls into. `A` is the fastest, and a person is in `F`. */
   readonly class: string | null;
   /** How far its clock is ahead of the clock of the mesh's root, in milliseconds. */
   readonly clockOffsetMs: number | null;

@@ -227,7 +227,9 @@ function currentUser(): string {
 /** @throws SkeinError with the code `no-members` for an unknown name, whose members would otherwise be left out unnoticed. */
 function selectMembers(all: readonly MeshMember[], choice: GatherChoice): MeshMember[] {
   const known = new Set(choice.members === undefined ? [] : all.flatMap(selectorNames));
-  const unknown = choice.members?.find((name) => !known.has(name) && !/^class\/[A-F]$/.test(name));
+  const unknown = choice.members?.find(
+    (name) => !known.has(name) && !/^class\/(?:[A-F]|edge|serverless|persistent|gpu|local|human)$/.test(name),
+  );
   if (unknown !== undefined) throw new SkeinError('no-members', `the mesh has no member, cluster or sector called ${unknown}`);
   return all.filter(isChosen(choice));
 }

@@ -35,7 +35,7 @@ export const MESH: Commands = {
     summary: "Coordinate and administer the members of a fleet's mesh",
     description: [
       '`members`, `act` and `gather` address the named members of a running fleet, embedded or a cluster. A contract is its full type, or its name if that is unique. The data is JSON, or `-` for standard input.',
-      '`status`, `freeze`, `thaw`, `daily` and `kpis` work on either kind of mesh. `up` starts a standalone mesh: thousands of lightweight agents in one process. Agents form clusters, and clusters form sectors. A target is `mesh`, `sector/N`, `cluster/N` or `agent/N`.',
+      '`status`, `freeze`, `thaw`, `daily`, `kpis`, `incidents`, `conflicts` and `report` work on either kind of mesh. `up` starts a standalone mesh: thousands of lightweight agents in one process. Agents form clusters, and clusters form sectors. A target is `mesh`, `sector/N`, `cluster/N` or `agent/N`.',
       'Instead of a subcommand you can give either kind of mesh a sentence such as "what\'s happening in sector 7?" or "route around them". A sentence is understood as a whole or refused, and a change runs only after "do it". No model is used unless you name one.',
     ],
     subcommands: [

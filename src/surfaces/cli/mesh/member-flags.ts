@@ -7,16 +7,15 @@ import { type Parsed, usage } from '../../shared/flags.ts';
 import { MEMBER_COMMAND_FLAGS, MESH_FLAGS } from '../help/mesh-flags.ts';
 import type { CascadeOptions } from '../../../features/flow/definition/mesh-types.ts';
 
+const FOR_EITHER_MESH = ['status', 'freeze', 'thaw', 'daily', 'kpis', 'incidents', 'conflicts', 'report'];
+
 /** Returns a usage error for the first flag that does not apply to `skein mesh <action>`. */
 export function checkFlags(action: string, flags: Parsed): Outcome<null> {
   const memberFlags = MEMBER_COMMAND_FLAGS.get(action);
   // A subcommand for a fleet's members accepts only its own flags. A subcommand of a standalone mesh refuses the members' flags,
   // except for those in `allowed`. For compatibility, it accepts and ignores the flags of other numbered-mesh subcommands.
   const flagsToCheck = memberFlags === undefined ? [...MEMBER_COMMAND_FLAGS.values()].flat() : Object.keys(MESH_FLAGS);
-  const allowed = memberFlags ?? [
-    'yes',
-    ...(['status', 'freeze', 'thaw', 'daily', 'kpis'].includes(action) ? MEMBER_COMMAND_FLAGS.get('members')! : []),
-  ];
+  const allowed = memberFlags ?? ['yes', ...(FOR_EITHER_MESH.includes(action) ? MEMBER_COMMAND_FLAGS.get('members')! : [])];
   const stray = flagsToCheck.find((name) => !allowed.includes(name) && isGiven(flags, name));
   return stray === undefined ? { ok: true, value: null } : usage(`--${stray} does not apply to this command`, 'skein help mesh');
 }

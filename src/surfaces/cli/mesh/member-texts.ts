@@ -130,7 +130,9 @@ function textOptions(verb: Verb, flags: Parsed, surface: Surface): Options {
   const to = flags.text('to') ?? 'all';
   const labels = flags.values<Pair>('label');
   const minutes = flags.number('minutes');
-  const member = to.replace(/^agent\//, '').replace(/^class\/(.)$/i, (_, letter: string) => `class/${letter.toUpperCase()}`);
+  const member = to
+    .replace(/^agent\//, '')
+    .replace(/^class\/(.+)$/i, (_, name: string) => `class/${name.length === 1 ? name.toUpperCase() : name.toLowerCase()}`);
   const options = {
     members: to === 'all' || to === 'mesh' ? null : [member],
     labels: labels.length === 0 ? null : Object.fromEntries(labels),

@@ -7,6 +7,7 @@ import { createMeshClient } from '../../../features/fleet/client/connect.ts';
 import { isFunctionId, isTokenId } from '../../../features/fleet/keys/token-ids.ts';
 import type { FleetMesh, MeshMember } from '../../../features/fleet/index.ts';
 import { selectorNames } from '../../../features/fleet/mesh/cascade.ts';
+import { classSelectors } from '../../../features/fleet/mesh/members/declared-class.ts';
 import { formatDuration } from '../../../core/kernel/index.ts';
 import { normalizeMeshTarget } from '../../../operations/mesh-targets.ts';
 import { hasRunningFleet } from '../../../operations/running-fleet.ts';
@@ -44,7 +45,7 @@ export function listMembers(flags: Parsed, surface: Surface, target = 'mesh'): P
       normalizeMeshTarget(name)
         ?.toLowerCase()
         .replace(/^agent\//, '') === wanted || name.toLowerCase() === wanted;
-    const members = all.filter((each) => target === 'mesh' || [...selectorNames(each), `class/${each.class}`].some(isWanted));
+    const members = all.filter((each) => target === 'mesh' || [...selectorNames(each), ...classSelectors(each)].some(isWanted));
     if (members.length === 0 && target !== 'mesh' && !health.sectors.some(({ name }) => isWanted(name))) {
       return {
         kind: 'missing',

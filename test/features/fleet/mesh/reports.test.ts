@@ -1,3 +1,5 @@
+import { readFileSync } from 'node:fs';
+import { join } from 'node:path';
 import { expect, onTestFinished, test } from 'vitest';
 import { agent, fleet } from '../../../../src/entry/index.ts';
 import { newHome } from '../running-fleets.ts';
@@ -43,4 +45,30 @@ test('KPIs count each operation once across a restart, and never pass without a 
     backup: null,
   });
   expect((await terminalCommand(home, 'mesh', 'daily')).out).toContain('warn  conflicts: 1 open, 0 critical; 1 in 24 h');
+}, 90_000);
+
+test('conflicts, incidents and the report describe a fleet, also after a conflict is healed', async () => {
+  const home = newHome();
+  const { handlers } = recorder((_, ctx) => {
+    if (ctx.member === 'gateway.2') ctx.conflict('<b>too new</b>');
+    if (ctx.member === 'gateway.3') throw new Error('no disk');
+  });
+  const gateway = agent('gateway', { actions: [Switch], instances: 4 }, handlers);
+  const app = await fleet({ name: 'edge', agents: [gateway] }).open({ home, onEvent() {} });
+  onTestFinished(() => app.close());
+  const report = async (...words) => JSON.parse((await command(home, 'mesh', ...words)).out).data;
+  await app.mesh.act(Switch, { version: 1 }, { quorum: 0.5, marginMs: 1_100, windowMs: 60_000 });
+
+  expect((await report('conflicts')).open).toMatchObject([{ member: 'gateway.2', detail: '<b>too new</b>' }]);
+  expect((await report('conflicts', 'gateway.1')).log).toEqual([]);
+  expect((await report('conflicts', '--type', 'hash-mismatch')).open).toEqual([]);
+  expect((await terminalCommand(home, 'mesh', 'incidents')).out).toContain('gateway.3 failed in an action');
+
+  await command(home, 'mesh', 'report', join(home, 'mesh.html'));
+  const page = readFileSync(join(home, 'mesh.html'), 'utf8');
+  expect(page).toContain('of 2 commits were within 50 ms of T');
+  expect(page).toContain('&lt;b&gt;too new');
+
+  await app.mesh.heal();
+  expect(await report('conflicts')).toMatchObject({ open: [], log: [{ name: 'gateway.2' }] });
 }, 90_000);

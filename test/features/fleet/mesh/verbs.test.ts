@@ -343,3 +343,15 @@ it("mesh commands over HTTP are attributed to the operator's token", async () =>
   expect(await post('delegate', { text: 'other' }, keyed)).toMatchObject({ status: 409, code: 'conflict' });
   expect(await post('ask', {}, { as: 'viewer' })).toMatchObject({ status: 403 });
 }, 60_000);
+
+it('a declared class selects members and orders a priority-first cascade', async () => {
+  const { app, mesh } = await shop();
+  const handlers = { offers: [Delegate], answer: (_, { member }) => member, actions: [Switch], commit() {} };
+  await joined(app, { members: ['trainer'], labels: { class: 'GPU' }, ...handlers });
+  await joined(app, { members: ['sensor'], ...handlers });
+
+  expect((await mesh.members()).find(({ name }) => name === 'trainer').class).toBe('D');
+  expect((await mesh.delegate('train', { members: ['class/gpu'] })).value).toBe('trainer');
+  const { phases } = await mesh.cascade(Switch, { version: 1 }, { ...SAFE, strategy: 'priority-first' });
+  expect(phases.map(({ name }) => name)).toEqual(['class D', 'others']);
+});

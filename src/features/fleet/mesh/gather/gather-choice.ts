@@ -11,14 +11,9 @@ import type { Answerers } from './answerers.ts';
 import { selectorNames } from '../cascade.ts';
 import type { MemberTask, Veto } from '../guard.ts';
 import { handlingMember } from '../members/member-info.ts';
+import { classSelectors } from '../members/declared-class.ts';
 import type { MeshMember } from '../types.ts';
-
-// The terms of a rank for a task, from the weakest to the strongest. The latency class adds 0 to 5, and chance less than 1.
-const CANDIDATE = 10;
-const BUSY = 10_000;
-const TRIPPED = 1e10;
-const UNRANKED = 1e11;
-const PERSON = 1e12;
+import { isExploring, type TaskRanks, UNRANKED } from './task-ranks.ts';
 
 type TargetRefusal = NonNullable<GatherTarget['refusal']>;
 type Selectable = Pick<MeshMember, 'name' | 'node' | 'kind' | 'labels' | 'actions' | 'offers' | 'idempotent' | 'class'> &
@@ -30,8 +25,7 @@ export interface ChoiceSource {
   readonly choice: GatherChoice;
   readonly ended: AbortSignal;
   readonly createVeto: (task: MemberTask) => Promise<Veto>;
-  /** By name, what the tasks that this node has given out, or may give out, add to a member's rank. */
-  readonly loads: Map<string, number>;
+  readonly taskRanks: TaskRanks;
 }
 
 /** Identifies a member in the whole mesh. */
@@ -47,7 +41,7 @@ export function isChosen({ members, labels = {}, capability, failed }: GatherCho
     member.labels['capability'] === capability ||
     [...member.offers, ...member.actions].some((type) => type === capability || type.split('.')[2] === capability);
   return (member) =>
-    (named.size === 0 || named.has(`class/${member.class}`) || selectorNames(member).some((name) => named.has(name))) &&
+    (named.size === 0 || [...classSelectors(member), ...selectorNames(member)].some((name) => named.has(name))) &&
     wanted.every(([key, value]) => member.labels[key] === value) &&
     (capability === undefined || isCapable(member)) &&
     (failed === undefined || (member.idempotent && !failed.includes(memberKey(member.name, member.node))));
@@ -94,17 +88,9 @@ export async function chooseJoined(
     if (refusal === undefined) ranks.set(member.name, rank);
     else refused.push(refusedTarget(member, refusal));
   }
-  // Tasks that are delegated at the same moment should go to different members, so being a candidate counts a little.
-  if (choice.isTask === true) for (const name of ranks.keys()) addLoad(source, name, CANDIDATE);
+  if (choice.isTask === true) for (const name of ranks.keys()) source.taskRanks.addCandidate(name, source.ended);
   const targets = await toTargets({ ...joined, list: () => Promise.resolve(matching.filter(({ name }) => ranks.has(name))) });
-  const available = targets.map((target): GatherTarget => ({
-    ...target,
-    rank: ranks.get(target.name)!,
-    call(signal) {
-      if (choice.isTask === true) addLoad(source, target.name, BUSY);
-      return target.call(signal);
-    },
-  }));
+  const available = targets.map((target): GatherTarget => ({ ...tracked(source, target), rank: ranks.get(target.name)! }));
   const denied = refused.filter(({ refusal }) => refusal!.code !== 'no-members');
   // One refused member is enough to explain why there is nobody to choose.
   return [...available, ...(choice.count === undefined ? denied : [...denied, ...refused].slice(0, 1))];
@@ -153,28 +139,21 @@ export async function chooseTargets(
     .filter(({ refusal }) => refusal === undefined)
     .toSorted(byRank)
     .slice(0, choice.count);
-  for (const target of chosen) if (choice.isTask === true && ownTargets.includes(target)) addLoad(source, target.name, CANDIDATE);
-  if (chosen.length > 0) return chosen;
+  for (const target of chosen) {
+    if (choice.isTask === true && ownTargets.includes(target)) source.taskRanks.addCandidate(target.name, source.ended);
+  }
+  if (chosen.length > 0) return chosen.map((target) => (ownTargets.includes(target) ? tracked(source, target) : target));
   const { name, refusal } = all.find((target) => target.refusal!.code !== 'no-members') ?? all[0]!;
   throw new SkeinError(refusal!.code, `no selected member that offers ${request.type} is available; ${name}: ${refusal!.reason}`);
 }
 
 /** `busy` is the number of open messages of an agent. */
-function rankOf({ choice, loads }: ChoiceSource, member: MeshMember, busy: number): number {
-  if (choice.isTask !== true) return Math.random();
-  const latency = Math.max(0, 'ABCDEF'.indexOf(member.class ?? 'A')) + (member.kind === 'person' ? PERSON : 0);
-  return Math.random() + latency + (loads.get(member.name) ?? 0) + busy * BUSY + (member.breaker === 'closed' ? 0 : TRIPPED);
+function rankOf({ request, choice, taskRanks }: ChoiceSource, member: MeshMember, busy: number): number {
+  return choice.isTask === true ? taskRanks.rank(member, busy, isExploring(request.id)) : Math.random();
 }
 
-/** Adds to a member's rank until the gather has ended. */
-function addLoad({ loads, ended }: ChoiceSource, name: string, load: number): void {
-  if (ended.aborted) return;
-  loads.set(name, (loads.get(name) ?? 0) + load);
-  ended.addEventListener('abort', () => {
-    const left = loads.get(name)! - load;
-    if (left === 0) loads.delete(name);
-    else loads.set(name, left);
-  });
+function tracked({ choice, taskRanks, ended }: ChoiceSource, target: GatherTarget): GatherTarget {
+  return choice.isTask === true ? taskRanks.track(target, ended) : target;
 }
 
 function refusedTarget({ name, node }: Pick<GatherTarget, 'name' | 'node'>, refusal: TargetRefusal): GatherTarget {

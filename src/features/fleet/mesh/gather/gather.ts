@@ -55,7 +55,7 @@ export class FleetGathers {
   /** The sessions that are being opened, by request id. A repeated request shares the one in progress. */
   readonly #opening = new Map<string, Promise<OpenedSession>>();
   readonly #sessions = new Map<string, GatherSession>();
-  readonly #loads: ChoiceSource['loads'] = new Map();
+  #taskRanks: ChoiceSource['taskRanks'] | undefined;
   readonly #recorded = async (): Promise<void> => (await this.#options.accounts()).written();
 
   constructor(options: FleetGathersOptions) {
@@ -195,7 +195,7 @@ export class FleetGathers {
     const { choice } = request;
     const choosing = choice && {
       ...(await import('./gather-choice.ts')),
-      source: { request, choice, ended, createVeto: this.#options.createVeto, loads: this.#loads },
+      source: { request, choice, ended, createVeto: this.#options.createVeto, taskRanks: await this.#loadTaskRanks() },
     };
     const toTargets = (answerers: Answerers): Promise<GatherTarget[]> =>
       joinedTargets(answerers, accounts, request, contract, ended);
@@ -228,6 +228,11 @@ export class FleetGathers {
     const away = await this.#options.findAway(selection, choice === undefined ? listed : undefined);
     const onVerdict = (reached: boolean): void => accounts.history.add({ operations: 1, reached: Number(reached) });
     return Object.assign(accounts.observeGather(request, targets, ended), { away, ...(choice === undefined && { onVerdict }) });
+  }
+
+  async #loadTaskRanks(): Promise<ChoiceSource['taskRanks']> {
+    const { TaskRanks } = await import('./task-ranks.ts');
+    return (this.#taskRanks ??= new TaskRanks());
   }
 
   async #targetsOnOtherNodes(request: GatherRequest, ended: AbortSignal): Promise<GatherTarget[]> {

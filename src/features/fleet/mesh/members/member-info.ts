@@ -6,6 +6,7 @@ import type { Agent } from '../../../flow/index.ts';
 import type { MemberInfo } from '../../../mesh/core/index.ts';
 import { impedance } from '../../../mesh/core/members/listing.ts';
 import type { MeshMember } from '../types.ts';
+import { declaredClass } from './declared-class.ts';
 
 type Labels = Readonly<Record<string, string>>;
 
@@ -26,7 +27,8 @@ export function offerLabels(host: string, offers: readonly string[], results: re
 export function publicMembers(info: MemberInfo, isCluster: boolean): MeshMember[] {
   const first = publicMember(info, isCluster);
   const peers = (info.peers ?? []).map(([name, prepareMs]) => ({ ...first, name, ...impedance(info.delayMs, prepareMs) }));
-  return [first, ...peers];
+  const declared = declaredClass(first);
+  return declared === null ? [first, ...peers] : [first, ...peers].map((member) => ({ ...member, class: declared }));
 }
 
 function publicMember(info: MemberInfo, isCluster: boolean): MeshMember {

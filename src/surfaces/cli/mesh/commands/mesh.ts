@@ -127,8 +127,12 @@ export async function meshCommand(flags: Parsed, surface: Surface): Promise<Exit
       }
       return (await import('../member-reports.ts')).printReport(action, flags, surface);
     case 'incidents':
-      return askMesh({ verb: action }, flags, surface);
+      if ((await memberCommandsIfFleet(flags, surface)) === null) return askMesh({ verb: action }, flags, surface);
+      return (await import('../member-incidents.ts')).printIncidents(flags, surface);
     case 'conflicts': {
+      if ((await memberCommandsIfFleet(flags, surface)) !== null) {
+        return (await import('../member-incidents.ts')).printConflicts(first, flags, surface);
+      }
       const type = flags.text('type');
       const hours = flags.number('hours');
       const before = flags.text('before');
@@ -246,8 +250,11 @@ export async function meshCommand(flags: Parsed, surface: Surface): Promise<Exit
         surface,
       );
     }
-    case 'report':
-      return report(path(surface.cwd, first ?? 'mesh-report.html'), json, surface);
+    case 'report': {
+      const file = path(surface.cwd, first ?? 'mesh-report.html');
+      if ((await memberCommandsIfFleet(flags, surface)) === null) return report(file, json, surface);
+      return (await import('../member-incidents.ts')).writeReport(file, flags, surface);
+    }
     case 'backup':
     case 'restore':
       if (first === undefined) {

@@ -1,0 +1,112 @@
+/** `skein mesh conflicts`, `incidents` and `report` for a running fleet. */
+import { writeFile } from 'node:fs/promises';
+import { createMeshClient } from '../../../features/fleet/client/connect.ts';
+import type { FleetConnection } from '../../../features/fleet/index.ts';
+import type { History } from '../../../features/fleet/mesh/history.ts';
+import {
+  ARRIVAL_MS_MAX,
+  ARRIVAL_STEP_MS,
+  formatIncident,
+  type Incident,
+  listArrivals,
+  listIncidents,
+} from '../../../features/fleet/mesh/incidents.ts';
+import { meshKpis } from '../../../features/fleet/mesh/reports.ts';
+import { fleetMeshPage } from '../../report/fleet-mesh-page.ts';
+import { meshDocument } from '../../shared/documents.ts';
+import { type Parsed, usage } from '../../shared/flags.ts';
+import { emit, type ExitCode, type Surface } from '../../shared/surface.ts';
+import { plural } from '../../shared/terminal.ts';
+import { withFleet } from '../fleet/running-fleet.ts';
+import { meshLines } from './client.ts';
+import type { MeshHealth } from './members.ts';
+
+const LINES_MAX = 50;
+const HOUR_MS = 3_600_000;
+
+/** `target` is the name of a member, or of a sector for open conflicts. */
+export function printConflicts(target: string | undefined, flags: Parsed, surface: Surface): Promise<ExitCode> {
+  return withFleet('mesh', flags, surface, async (connection, json) => {
+    if (flags.text('before') !== null) {
+      return usage('--before applies only to a standalone mesh', 'skein mesh conflicts --hours 1').problem;
+    }
+    const [history, health] = await readMesh(connection);
+    const type = flags.text('type')?.toUpperCase().replaceAll('-', '_');
+    const since = surface.now() - (flags.number('hours') ?? Infinity) * HOUR_MS;
+    const isWanted = (at: number, conflict: string | undefined, ...names: string[]): boolean =>
+      at >= since && (type ?? conflict) === conflict && (target === undefined || target === 'mesh' || names.includes(target));
+
+    const open = health.conflicts.filter((each) => isWanted(each.at, each.type, each.member, each.sector));
+    const { incidents, omitted } = listIncidents(history);
+    const reported = incidents.filter(({ kind, at, conflict, name }) => kind === 'conflict' && isWanted(at, conflict, name));
+    const log = flags.on('open') ? [] : reported;
+
+    const texts = [...open.map(formatOpenConflict), ...incidentTexts(log, flags.on('open') ? 0 : omitted)];
+    const title = `${plural(open.length, 'open conflict')}, and ${reported.length} reported in 24 h`;
+    return print('conflicts', connection, [title, ...texts], { open, log, omitted }, surface, json);
+  });
+}
+
+export function printIncidents(flags: Parsed, surface: Surface): Promise<ExitCode> {
+  return withFleet('mesh', flags, surface, async (connection, json) => {
+    const { incidents, omitted } = listIncidents(await readHistory(connection));
+    const title = `${plural(incidents.length + omitted, 'incident')} in 24 h`;
+    return print('incidents', connection, [title, ...incidentTexts(incidents, omitted)], { incidents, omitted }, surface, json);
+  });
+}
+
+export function writeReport(file: string, flags: Parsed, surface: Surface): Promise<ExitCode> {
+  return withFleet('mesh', flags, surface, async (connection, json) => {
+    const [history, health] = await readMesh(connection);
+    const { name: fleet } = connection.fleet;
+    const { incidents, omitted } = listIncidents(history);
+    const page = fleetMeshPage({
+      ...health,
+      fleet,
+      at: surface.now(),
+      kpis: meshKpis(history).rows,
+      arrivals: { bins: listArrivals(history), stepMs: ARRIVAL_STEP_MS, limitMs: ARRIVAL_MS_MAX },
+      conflicts: health.conflicts.map(formatOpenConflict),
+      incidents: incidentTexts(incidents, omitted),
+    });
+
+    await writeFile(file, page);
+    emit(surface, json, { schema: 'skein.mesh-report.v1', file, fleet, synthetic: false }, () => [file]);
+    return 0;
+  });
+}
+
+function readHistory(connection: FleetConnection): Promise<History> {
+  return connection.request({ op: 'mesh-2', do: 'history' }) as Promise<History>;
+}
+
+function readMesh(connection: FleetConnection): Promise<[History, MeshHealth]> {
+  return Promise.all([readHistory(connection), createMeshClient(connection).status()]);
+}
+
+function formatOpenConflict({ member, type, detail }: MeshHealth['conflicts'][number]): string {
+  return `open: ${member}, ${type}: ${detail}`;
+}
+
+function incidentTexts(incidents: readonly Incident[], omitted: number): string[] {
+  const texts = incidents.map((incident) => `${new Date(incident.at).toISOString()}  ${formatIncident(incident)}`);
+  return omitted === 0 ? texts : [...texts, `${plural(omitted, 'further incident')} came too fast to be listed`];
+}
+
+function print(
+  command: string,
+  { fleet }: FleetConnection,
+  [title, ...texts]: readonly string[],
+  data: object,
+  surface: Surface,
+  json: boolean,
+): ExitCode {
+  const more = texts.length > LINES_MAX ? [`and ${texts.length - LINES_MAX} more; --json lists all`] : [];
+  const says = [
+    { text: `fleet ${fleet.name}: ${title}`, tone: 'strong' } as const,
+    ...[...texts.slice(0, LINES_MAX), ...more].map((text) => ({ text, tone: 'plain' }) as const),
+  ];
+  const reply = { ok: true, says, data };
+  emit(surface, json, { ...meshDocument(command, reply), fleet: fleet.name }, (style) => meshLines(reply, style));
+  return 0;
+}
