@@ -5,7 +5,7 @@
 import { type ChildProcess, fork } from 'node:child_process';
 import { once } from 'node:events';
 import { rmSync } from 'node:fs';
-import { incidentFleet, Repair } from '../examples/incident/fleet.ts';
+import { Alert, incidentFleet } from '../examples/incident/fleet.ts';
 import { Traffic } from '../examples/incident/traffic.ts';
 import type { Measurement } from '../tools/bench/measurement.ts';
 import { temporary } from '../tools/bench/repositories.ts';
@@ -69,7 +69,8 @@ async function repair(responder: 'shards' | 'one agent', killsPlanner: boolean):
   try {
     if (await firstCheck) throw new Error('the traffic did not overload the service');
     const detectedAt = performance.now();
-    await app.call(Repair, { service: 'api-service' });
+    await app.call(Alert, { service: 'api-service', queued: CUSTOMERS - WORKERS });
+    await app.settled();
     if (wasKilled !== killsPlanner) throw new Error(`${responder}: the planner was not killed`);
     return { scaledMs: scaledAt - detectedAt, resolvedMs: performance.now() - detectedAt };
   } finally {

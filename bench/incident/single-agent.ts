@@ -2,7 +2,7 @@
 import { type ChildProcess, fork } from 'node:child_process';
 import { once } from 'node:events';
 import { agent, fleet, type FleetDefinition } from 'skein/fleet';
-import { ask, type incidentFleet, Repair } from '../../examples/incident/fleet.ts';
+import { Alert, ask, type incidentFleet } from '../../examples/incident/fleet.ts';
 
 /** `signal` ends the planner's process. */
 export function singleAgentFleet(
@@ -23,7 +23,7 @@ export function singleAgentFleet(
   }
   const runningPlanner = (): Promise<ChildProcess> => (planner ??= startPlanner());
 
-  const responder = agent('responder', { offers: [Repair], timeoutMs: Infinity }, async ({ service }, ctx) => {
+  const responder = agent('responder', { offers: [Alert], timeoutMs: Infinity }, async ({ service }, ctx) => {
     await ctx.step('report', () => screen.say('responder', `repairs ${service}`));
     await ctx.recall({ tags: [service], limit: 100 }); // finds nothing in a new state directory, but the shards pay for it too
     const { workers, customers } = await ctx.step('plan', async () => ask(await runningPlanner(), '/state'));
@@ -36,7 +36,6 @@ export function singleAgentFleet(
     }
     while (!(await ctx.step('verify', isHealthy)));
     ctx.learn({ text: `${service} was slow and recovered with ${customers} workers`, tags: [service] });
-    return { workers: customers, recalled: null };
   });
   return fleet({ name: 'incident', agents: [responder] });
 }

@@ -10,6 +10,7 @@ it('repairs a slow API although the planner is killed, and reuses the fix from m
   const run = () => {
     const { status, stdout, stderr } = spawnSync(process.execPath, [main, home], {
       encoding: 'utf8',
+      env: { ...process.env, TMPDIR: home },
     });
     expect(status, stderr).toBe(0);
     expect(stderr).toMatch(
@@ -17,15 +18,15 @@ it('repairs a slow API although the planner is killed, and reuses the fix from m
     );
     return JSON.parse(stdout);
   };
-  const { events, known, recalled } = run();
+  const { events, known } = run();
+  const steps = events.flatMap(({ what }) => (/^\d \w+:/.test(what) ? Number(what[0]) : []));
+  expect(steps).toEqual([1, 2, 3, 3, 4, 5, 6, 7]);
   const progress = events.flatMap(({ what }) => /^(?:worker \d|killed)/.exec(what) ?? []);
   expect(progress).toEqual(['worker 3', 'worker 4', 'killed', 'worker 5', 'worker 6', 'worker 7']);
   expect(known.status).toBe('healthy');
-  expect(recalled).toBeNull();
   expect(known.workers).toBe(7);
 
   const next = run();
   expect(next.known.status).toBe('healthy');
-  expect(next.recalled).toEqual(known.workers);
-  expect(next.events.find(({ what }) => what.startsWith('plans')).what).toContain(`plans ${known.workers} workers as last time`);
+  expect(next.events.find(({ what }) => what.includes('plans')).what).toContain(`plans ${known.workers} workers as last time`);
 });

@@ -9,7 +9,7 @@
  */
 import { fork } from 'node:child_process';
 import { once } from 'node:events';
-import { incidentFleet, Repair } from './fleet.ts';
+import { Alert, incidentFleet, Service } from './fleet.ts';
 import { Screen } from './screen.ts';
 import { type Round, Traffic } from './traffic.ts';
 
@@ -23,7 +23,7 @@ const screen = new Screen(WANTED_MS);
 screen.begin(
   'An API slows down',
   `Starting a service with two workers, and a fleet whose planner can grow to two instances.
-Notice that one planner is killed in mid-repair, and another continues after its last step.`,
+Follow the seven numbered steps. One planner is killed in mid-repair, and another continues after its last step.`,
 );
 const [port] = (await once(fork(new URL('service.ts', import.meta.url), [String(WORKERS)]), 'message')) as [number];
 const url = `http://127.0.0.1:${port}`;
@@ -68,18 +68,17 @@ screen.say('customers', `traffic rises from ${WORKERS} to ${traffic.customers} c
 while (await isHealthy());
 const detected = findings.at(-1)!;
 const detectedAt = performance.now();
-const { workers, recalled } = await app.call(Repair, { service: SERVICE });
+await app.call(Alert, { service: SERVICE, queued: detected.queued });
+await app.settled();
 const recoveryMs = Math.round(performance.now() - detectedAt);
 traffic.customers = 0;
 await sending;
-await app.settled();
-screen.say('application', 'resolves the incident, which retires a planner, and records the outcome in memory');
+const { value: known } = await app.call(Service.Delta, { entity: SERVICE });
 await app.close();
 screen.end({
   ok: true,
   ...planners,
-  known: { status: 'healthy', workers },
-  recalled,
+  known: known ?? {},
   refused: traffic.refused,
   recoveryMs,
   detected,

@@ -1,4 +1,7 @@
 /** Narrates each event with its second, and ends with latency and workers over time. A piped stdout gets one JSON document. */
+import { writeFileSync } from 'node:fs';
+import { tmpdir } from 'node:os';
+import { join } from 'node:path';
 import type { Round } from './traffic.ts';
 
 const isTerminal = process.stdout.isTTY;
@@ -17,8 +20,6 @@ export interface Ending {
   readonly finishedBy: string;
   /** What the fleet knows of the service. */
   readonly known: Readonly<Record<string, unknown>>;
-  /** The number of workers that memory suggested. */
-  readonly recalled: number | null;
   readonly refused: number;
   /** From the detection to the verified repair. */
   readonly recoveryMs: number;
@@ -76,6 +77,24 @@ export class Screen {
       `${strong('Result:')} resolved ${(ending.recoveryMs / 1000).toFixed(1)} s after detection, with no operator and ${ending.refused} rejected requests.\n` +
         `Queued requests went from ${detected.queued} to ${verified.queued}, and p95 latency from ${detected.p95Ms} to ${now} ms.`,
     );
+    this.#print(`Open the chart: ${this.#writeChart(worst)}`);
+  }
+
+  /** Draws each round's latency as a bar, with the number of workers below it. Returns the file. */
+  #writeChart(worstMs: number): string {
+    const bars = this.#measured.map(({ p95Ms, workers }, i) => {
+      const height = Math.round((160 * p95Ms) / worstMs);
+      const fill = p95Ms > this.#wantedMs ? '#d9480f' : '#2b8a3e';
+      return `<g transform="translate(${20 + 44 * i})"><rect y="${220 - height}" width="36" height="${height}" fill="${fill}"/><text y="${214 - height}">${p95Ms}</text><text y="238">${workers}</text></g>`;
+    });
+    const title = '<text x="20" y="24">p95 latency in ms for each round of requests, and below it the number of workers</text>';
+    const size = `width="${Math.max(560, 40 + 44 * bars.length)}" height="250"`;
+    const file = join(tmpdir(), 'skein-incident.svg');
+    writeFileSync(
+      file,
+      `<svg xmlns="http://www.w3.org/2000/svg" ${size} style="background:#fff;font:13px sans-serif">${title}${bars.join('')}</svg>\n`,
+    );
+    return file;
   }
 
   #second(): number {

@@ -4,6 +4,8 @@
 export { shard } from '../features/fleet/shards/shard.ts';
 export type { BidContext, FleetShardOptions, ShardHandler } from '../features/fleet/shards/types.ts';
 export type { InstanceOptions, ShardInstance } from '../features/fleet/shards/instance-types.ts';
+export { entity } from '../features/fleet/shards/entity.ts';
+export type { Entity, EntityChange, EntityLease, EntitySnapshot } from '../features/fleet/shards/entity-types.ts';
 export { IncidentStatus } from '../features/fleet/shards/incidents.ts';
 export { capabilityContract, shardFromDefinition } from '../compat/shards/from-definition.ts';
 export { offerFromFleet } from '../compat/shards/from-fleet.ts';

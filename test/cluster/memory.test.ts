@@ -192,7 +192,7 @@ describe.skipIf(!hasCluster)("with PostgreSQL and NATS, a fleet's memory", { tim
     await a.store.pending.put('k', { text: 'the xylophone code' });
     const id = await b.store.learn(b.store.pending.get('k'), caller('k'), 0);
     await b.store.pending.remove('k');
-    expect(await a.store.search({ text: 'xylophone' }, caller('r'))).toEqual([id]);
+    expect(await a.store.search({ text: 'xylophone' }, caller('r'))).toMatchObject([{ id }]);
     const holding = () => count(a.node.database, "memory_row WHERE position('xylophone'::bytea IN bytes) > 0");
     expect(await holding()).toBe(1);
 

@@ -25,6 +25,12 @@ it('in the documented example, setting an optimization goal changes which shard 
   expect(stdout, stderr).toBe(blockOf(guide, { heading: 'Goals and costs', language: 'text' }).text);
 });
 
+it('the documented entity triggers its repair', async () => {
+  const guide = blocksOf('docs/reference/fleet-shards.md');
+  const { stdout, stderr } = await scratchProject().run(blockOf(guide, { file: 'entities.ts' }));
+  expect(stdout, stderr).toBe(blockOf(guide, { heading: 'Entities', language: 'text' }).text);
+});
+
 it('the documented autoscaling shard grows to three instances', async ({ annotate }) => {
   await annotate('runs a fleet in a new process');
   const guide = blocksOf('docs/reference/fleet-shards.md');

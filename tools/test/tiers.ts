@@ -17,7 +17,7 @@ export const SLOW: readonly string[] = [
   'examples/support-desk/fleet.test.ts',
   'examples/quorum-vote/main.test.ts',
   'test/public-api/{entry-points,full-disk,hostile-values,long-lists}.test.ts',
-  'test/features/fleet/{addressing,calls,client,failure-model,many-dead-letters,real-failures,flags,gather,memory,restored-data,schedules,stored-schedules,user-model,user-namespaces,work-ids,external/*,partition/partitions}.test.ts',
+  'test/features/fleet/{addressing,calls,client,failure-model,many-dead-letters,real-failures,flags,gather,memory,restored-data,schedules,shared-state,stored-schedules,user-model,user-namespaces,work-ids,external/*,partition/partitions}.test.ts',
   'test/{runtime/proxy/clients,features/forges/gitlab-polls}.test.ts',
   'test/features/flow/{approvals,calls,compensations,data,explicit-identity,lost-waits,map,parallel-steps,recovery,retention,steps,storm-handlers,worker-pools}.test.ts',
   'test/runtime/store/prune.test.ts',
@@ -57,7 +57,7 @@ export const SLOW: readonly string[] = [
   'test/core/governance/{alerts,contracts,run}.test.ts',
   'test/platform/halt/{fleet,later-runs}.test.ts',
   'test/runtime/bus/{members,moves,refused,socket-bus}.test.ts',
-  'test/features/run/model-agent/run.test.ts',
+  'test/features/run/model-agent/{run,session}.test.ts',
   'test/features/run/repository/{commit-rules,filters,landing,open,take,trees,workspace}.test.ts',
   'test/runtime/store/kill.test.ts',
   'test/runtime/supervisor/{host-death,logins,probe,sandbox,sandbox-runtime}.test.ts',
@@ -68,7 +68,7 @@ export const SLOW: readonly string[] = [
 /** Never in `npm test`, and with longer time limits: outside programs, killed processes, live meshes. */
 export const LONG: readonly string[] = [
   'examples/delegation/demonstration.test.ts',
-  'examples/{incident,mesh-30k}/main.test.ts',
+  'examples/{incident,mesh,mesh-30k}/main.test.ts',
   'examples/{trading,watch}/main.test.ts',
   'test/operations/watch{,-linear,-provider,-restarts,-waits}.test.ts',
   'test/features/flow/killed.test.ts',

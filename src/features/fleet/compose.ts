@@ -4,10 +4,10 @@
  */
 import { parseExactJson } from '../../core/kernel/exact-json.ts';
 import { canonicalJson } from '../../core/kernel/index.ts';
-import { FLOW_ACTOR, STATE_TABLE, stateOwner, statePrefix } from '../flow/core/index.ts';
+import { stateOwner, statePrefix } from '../flow/core/index.ts';
 import { type Contract, defineContract, Type } from '../../core/protocol/index.ts';
 import { type Agent, agent as defineAgent, NonRetryableError } from '../flow/open.ts';
-import type { FlowPort } from '../flow/port.ts';
+import type { FlowClient } from '../flow/client/client.ts';
 import { callbackMethod } from './calls/callback-url.ts';
 import { flagMethod } from './flags/read.ts';
 import { agentAddress, connectorName, partitionHost } from './names.ts';
@@ -20,25 +20,27 @@ import { RefusedOutput } from './topics/refused-output.ts';
 import type { ComposedFleet, FleetDefinition, FleetServices, ShardProbe, ShardSupport, SharedFlowOptions } from './types.ts';
 import { agentFleets, meshAgent, meshMethods } from './mesh/handler-methods.ts';
 import { withWork } from '../flow/execution/work-ids.ts';
-import { askFlow } from '../flow/ask.ts';
 
 interface FleetParts extends Omit<
   FleetDefinition,
   'compose' | 'open' | 'replay' | 'memoryOptions' | 'hasBudget' | 'hasDollarBudget' | 'expiresOutputs' | 'closeResources'
 > {
   readonly shared: SharedFlowOptions;
+  readonly weighsConfidence: boolean;
 }
 
 /**
  * Creates the `ShardProbe` of a fleet with a single host. When shard agents bid for a request, the probe tells them the fleet's
- * current load and whether an agent already has state for an ordering key.
+ * current load, and the state of incidents and entities.
  */
-export function localProbe(withHost: <T>(use: (host: Pick<FlowPort, 'ask' | 'read'>) => Promise<T>) => Promise<T>): ShardProbe {
+export function localProbe(
+  withClient: <T>(use: (client: Pick<FlowClient, 'status' | 'readStates'>) => Promise<T>) => Promise<T>,
+): ShardProbe {
   return {
-    status: () => withHost((host) => askFlow(host, { ask: 'status' })),
-    async hasState({ name }, key) {
-      const prefix = statePrefix(stateOwner(name, canonicalJson(key)).owner);
-      return (await withHost((host) => host.read(FLOW_ACTOR, { table: STATE_TABLE, prefix, limit: 1 }))).length > 0;
+    status: () => withClient((client) => client.status()),
+    async readState({ name }, key) {
+      const { owner } = stateOwner(name, canonicalJson(key));
+      return (await withClient((client) => client.readStates(statePrefix(owner)))).get(owner) ?? null;
     },
   };
 }
@@ -144,7 +146,7 @@ export function composeFleet(parts: FleetParts, services: FleetServices): Compos
         if (agent.isMetered === true) fleetMemories.set(ctx, { store: memory.of?.(address) ?? memory, fleet: name, cluster });
         if (mesh !== undefined && !agentFleets.has(ctx.runtime)) agentFleets.set(ctx.runtime, { fleet: name, partition, mesh });
         return {
-          ...memoryMethods(memory, ctx, address, beforeCommit),
+          ...memoryMethods(memory, ctx, address, beforeCommit, parts.weighsConfidence),
           ...callMethods(offered, ctx, address),
           ...meshMethods(ctx, agent.name),
           callback: callbackMethod(name, ctx),

@@ -2,7 +2,14 @@
  * `fleet` defines a fleet: it validates its options and infers its inputs and outputs from its agents, and opens nothing. `openFlow`
  * is here too, because a flow shares the retention of a fleet.
  */
-import { checkOptions, errorMessage, InvalidOptionError, is, type OptionRule } from '../../core/kernel/index.ts';
+import {
+  checkOptions,
+  errorMessage,
+  InvalidOptionError,
+  is,
+  type OptionRule,
+  type OptionRules,
+} from '../../core/kernel/index.ts';
 import { aContract, type Contract } from '../../core/protocol/index.ts';
 import { RETENTION_RULES } from '../../runtime/embedded/store/pruning/retention.ts';
 import { anAgent } from '../flow/definition/agent.ts';
@@ -130,7 +137,7 @@ export function fleet(options: FleetOptions): FleetDefinition {
     hasBudget: shared.budget !== undefined,
     hasDollarBudget: shared.budget?.usd !== undefined,
     closeResources: onClose && (() => closeResources(owner, onClose)),
-    compose: (services) => composeFleet({ ...parts, shared }, services),
+    compose: (services) => composeFleet({ ...parts, shared, weighsConfidence: memory?.weighConfidence !== false }, services),
     open: async (openOptions = {}) => (await import('./open.ts')).startFleet(definition, openOptions),
     replay: async (openOptions = {}) => (await import('./replay.ts')).replayFleet(definition, openOptions),
   };
@@ -147,6 +154,21 @@ async function closeResources(owner: string, onClose: () => unknown): Promise<vo
   }
 }
 
+const aShare = is.required(is.integer(0, 1000));
+const TRUST_FIELDS: Readonly<Record<string, OptionRules>> = {
+  uniform: { trust: aShare },
+  'per-agent': { agents: is.required(is.recordOf(aShare)), otherwise: aShare },
+  reputation: { initial: aShare, decay: aShare, boost: aShare, penalty: aShare, bucket: is.required(is.integer(1)) },
+  transitive: { decay: aShare, hops: is.required(is.integer(1, 8)) },
+  'eigen-trust': { pretrusted: is.required(is.listOf(is.text, 1, 64)) },
+};
+
+const aTrustModel: OptionRule = (value, name) => {
+  const model = is.oneOf(...Object.keys(TRUST_FIELDS));
+  const chosen = (value as { readonly model?: string } | null)?.model ?? '';
+  return is.object(value, name) ?? model(chosen, `${name}.model`) ?? is.shape({ model, ...TRUST_FIELDS[chosen] })(value, name);
+};
+
 /** Validates the `memory` option. `openMemory` checks the fields of `consensus` and `nats` when the fleet starts. */
 const aFleetMemory = is.shape<FleetMemoryOptions>({
   reranker: aReranker,
@@ -154,6 +176,8 @@ const aFleetMemory = is.shape<FleetMemoryOptions>({
   consensus: is.object,
   nats: (value, name) => (typeof value === 'string' ? is.text : is.object)(value, name),
   functional: is.listOf(is.string),
+  trust: aTrustModel,
+  weighConfidence: is.boolean,
   conflicts: (value, name) =>
     is.object(value, name) ?? rulesProblem(value as Record<string, unknown>)?.replace(/^/, `"${name}": `) ?? null,
 });
@@ -210,8 +234,8 @@ function copyTopic<T extends object>(topic: T): T {
 }
 
 function toMemoryOptions(given: FleetMemoryOptions | undefined, embeddings: Embeddings | undefined): Partial<MemoryOptions> {
-  const { conflicts, functional, ...options } = given ?? {};
-  const config = { ...(conflicts && { conflicts }), ...(functional && { functional }) };
+  const { conflicts, functional, trust, weighConfidence: _, ...options } = given ?? {};
+  const config = { ...(conflicts && { conflicts }), ...(functional && { functional }), ...(trust && { trust }) };
   return { ...options, config, ...(embeddings === undefined ? {} : { embeddings }) };
 }
 

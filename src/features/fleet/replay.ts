@@ -133,5 +133,6 @@ const NO_MEMORY: RecallStore = {
   read: () => null,
   learn: unavailable,
   change: unavailable,
+  verify: unavailable,
   pending: { put: unavailable, get: unavailable, remove: unavailable },
 };

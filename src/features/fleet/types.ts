@@ -95,6 +95,10 @@ export interface FleetMemoryOptions extends Pick<MemoryOptions, 'reranker' | 'on
   readonly conflicts?: NonNullable<MemoryOptions['config']>['conflicts'];
   /** The relations for which a subject has only one value at a time, so that two different values conflict. Default: `['is']`. */
   readonly functional?: readonly string[];
+  /** How far agents believe each other's memories. Default: a reputation that starts at two thirds and follows `ctx.verify`. */
+  readonly trust?: NonNullable<MemoryOptions['config']>['trust'];
+  /** With false, `ctx.recall` returns the confidence that the author stated, without applying trust. Default: true. */
+  readonly weighConfidence?: boolean;
 }
 
 /** The result of `fleet`, which accepts the contracts `C`. Export it as the default of a file for `skein up`, or call `open`. */
@@ -240,8 +244,8 @@ export interface ShardProbe {
   readonly layout?: Layout;
   /** Rejects if no node holds the partition, or once the signal aborts. */
   status(partition: number, signal: AbortSignal): Promise<FlowStatus>;
-  /** Whether the agent has a state for this ordering key. */
-  hasState(agent: Agent['plan'], key: string): Promise<boolean>;
+  /** The agent's committed state for this ordering key, as stored, or null if it has none. */
+  readState(agent: Agent['plan'], key: string): Promise<unknown>;
 }
 
 /**

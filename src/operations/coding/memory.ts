@@ -20,8 +20,11 @@ export function fleetMemory(ctx: Pick<AgentContext, 'message'>, signal: AbortSig
 
   return {
     async recall(request, reader, accepts) {
-      const ids = await store.search(request, { ...buildCaller(reader, id), accepts });
-      return { found: ids.flatMap((one) => store.read(one) ?? []).map((record) => ({ ...record, why: '' })), gaps: [] };
+      const matches = await store.search(request, { ...buildCaller(reader, id), accepts });
+      return {
+        found: matches.flatMap((match) => store.read(match.id) ?? []).map((record) => ({ ...record, why: '' })),
+        gaps: [],
+      };
     },
     // What an agent learns from an end user's task may quote that user, so it is kept in the private `instance` scope.
     learn: (request, author, key) =>

@@ -129,8 +129,8 @@ it('a simulated memory selects coding notes by relevance and by tag', async () =
   const learn = (text, tags) => store.learn({ text, tags }, { agent: 'agent:shop/desk', idempotencyKey: text }, 0);
   const [parser, theme] = [await learn('The parser is strict', []), await learn('Add the theme last', ['rule'])];
   const text = 'Add the parser';
-  expect(await store.search({ text }, { accepts: (why) => isRelevant(why, text, text) })).toEqual([parser]);
-  expect(await store.search({ tags: ['rule'] }, {})).toEqual([theme]);
+  expect(await store.search({ text }, { accepts: (why) => isRelevant(why, text, text) })).toEqual([{ id: parser }]);
+  expect(await store.search({ tags: ['rule'] }, {})).toEqual([{ id: theme }]);
 });
 
 it("extraction uses the last complete answer anywhere in the model's text", () => {

@@ -28,6 +28,7 @@ const DEAD_NODE_RETENTION = "interval '1 hour'";
  * - `tool-keys`: tool calls whose idempotency keys derive from their input, which an earlier node would retry with other keys.
  * - `stored-schedules`: schedules that are set at run time, which would not tick in the partitions of an earlier node.
  * - `key-claims`: transfers that claim the idempotency key of an emitted message, which an earlier node would never answer.
+ * - `weighted-recall`: confidences in the stored result of a recall, where an earlier node expects only ids.
  */
 export const FEATURES = [
   'user-addresses',
@@ -49,6 +50,7 @@ export const FEATURES = [
   'tool-keys',
   'stored-schedules',
   'key-claims',
+  'weighted-recall',
 ] as const;
 
 /** The fields of its row that a node writes itself. */

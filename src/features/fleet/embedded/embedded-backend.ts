@@ -118,7 +118,7 @@ export async function embeddedBackend(context: BackendContext): Promise<FleetBac
       };
       const served = backlog.then(async (one) => ({ ...(await host.flow), ...one.served, ...users, answerToken, schedules }));
       const server = new CommandServer(definition, directory, served, host.log, mesh, flags);
-      const shards = { home, ...localProbe(async (use) => use((await host.flow).host)) };
+      const shards = { home, ...localProbe(async (use) => use(await host.client)) };
       const { options, internals } = definition.compose({
         memory,
         remote: shard,

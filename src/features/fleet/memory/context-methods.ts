@@ -1,7 +1,7 @@
 /**
- * Implements `ctx.recall`, `ctx.learn`, `ctx.revise` and `ctx.forget` for a fleet's handlers, on top of any `RecallStore`.
+ * Implements `ctx.recall`, `ctx.learn`, `ctx.revise`, `ctx.forget` and `ctx.verify` for a fleet's handlers, on top of any `RecallStore`.
  *
- * A recall is a durable step that stores only the ids of the entries that it found. `ctx.learn` works in three stages:
+ * A recall is a durable step that stores only the ids and weighted confidences of the entries that it found. `ctx.learn` works in three stages:
  * 1. The request is saved in `RecallStore.pending`, under a key.
  * 2. When the handler completes, a `Learn` message with that key is committed.
  * 3. The system agent `skein-memory` receives the message and writes the entry to the memory.
@@ -18,7 +18,7 @@ import { acceptPayload } from '../../flow/storage/payloads.ts';
 import { userMemoryHooks } from '../../flow/operations/user-memory-hooks.ts';
 import { refuseUndefinedUser } from '../../memory/errors.ts';
 import { forgetOwn, NEWEST_OWN, searchOwn } from './own-memories.ts';
-import type { Caller, PendingLearn, RecallStore } from './recall-store.ts';
+import type { Caller, Match, PendingLearn, RecallStore } from './recall-store.ts';
 
 export type { Caller, PendingLearn, RecallStore };
 
@@ -49,7 +49,8 @@ export function memoryMethods(
   ctx: AgentContext,
   address: string,
   beforeCommit: (task: () => Promise<void>) => void,
-): Pick<AgentContext, 'recall' | 'learn' | 'revise' | 'forget'> {
+  weighsConfidence = true,
+): Pick<AgentContext, 'recall' | 'learn' | 'revise' | 'forget' | 'verify'> {
   let learnCount = 0;
   const change = (name: string, id: string, revision: memory.Revision | null): Promise<boolean> =>
     ctx.step(
@@ -73,22 +74,31 @@ export function memoryMethods(
   const recall = async (
     runner: Pick<AgentContext, 'step' | 'busy'>,
     query: string | memory.RecallRequest,
-    search: (store: RecallStore, caller: Caller, request: memory.RecallRequest) => Promise<readonly string[]>,
+    search: (store: RecallStore, caller: Caller, request: memory.RecallRequest) => Promise<readonly Match[]>,
   ): Promise<memory.EngramRecord[]> => {
     const store = rootStore.of?.(address) ?? rootStore;
     const request = parseArgument(memory.RecallIntent, query, 'the query of recall()');
-    const ids = await runner.step(
+    const stored = await runner.step(
       'recall',
-      () => {
+      async () => {
         // A user's export lists their queries.
         if (ctx.message.user !== undefined) noteStepInput(() => request);
-        return search(store, callerFromContext(ctx, address), request).catch(rethrowMarkingStorage);
+        const matches = await search(store, callerFromContext(ctx, address), request).catch(rethrowMarkingStorage);
+        // Earlier releases store and read only ids.
+        return matches.map(({ id, confidence }) => (confidence === undefined || !weighsConfidence ? id : { id, confidence }));
       },
       { ledger: true },
     );
+    const matches = stored.map((match): Match => (typeof match === 'string' ? { id: match } : match));
+
     // The step may have run on another node, so this replica may not have the memories yet.
-    if (store.catchUp !== undefined && ids.some((id) => store.read(id) === null)) await runner.busy(store.catchUp(ctx.signal));
-    const found = ids.flatMap((id) => store.read(id) ?? []);
+    if (store.catchUp !== undefined && matches.some(({ id }) => store.read(id) === null)) {
+      await runner.busy(store.catchUp(ctx.signal));
+    }
+    const found = matches.flatMap(({ id, confidence }) => {
+      const record = store.read(id);
+      return record === null ? [] : { ...record, confidence: confidence ?? record.confidence };
+    });
     return request.tags === undefined ? found : found.map((record) => withValuesFrom(found, record));
   };
   if (ctx.message.user !== undefined) {
@@ -107,6 +117,19 @@ export function memoryMethods(
       await change('revise', id, revision);
     },
     forget: async (id) => change('forget', parseArgument(memory.EraseIntent, { id }, 'the id of forget()').id, null),
+    async verify(id, holds, check) {
+      const verification = parseArgument(memory.VerifyIntent, { id, holds, check }, 'the arguments of verify()');
+      await ctx.step(
+        'verify-memory',
+        async ({ idempotencyKey, signal }) => {
+          const store = rootStore.of?.(address) ?? rootStore;
+          if (store.read(id) === null) await store.catchUp?.(signal);
+          const caller = { ...callerFromContext(ctx, address), idempotencyKey, signal };
+          await store.verify(id, verification, caller).catch(rethrowMarkingStorage);
+        },
+        { ledger: true },
+      );
+    },
     recall: (query) => recall(ctx, query, (store, caller, request) => store.search(request, caller)),
     learn(fact) {
       const what = 'the argument of learn()';

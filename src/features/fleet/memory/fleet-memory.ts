@@ -16,6 +16,7 @@ import { PendingLearns } from './fleet-memory-pending.ts';
 import type { AgentCalls } from '../mesh/gather/gather-agents.ts';
 import { fleetHaltScopes, memoryHost } from '../names.ts';
 import { type Caller, MEMORY_AGENT, type RecallStore } from './context-methods.ts';
+import type { Match, Verification } from './recall-store.ts';
 import type { FleetDefinition } from '../types.ts';
 import { embeddingBudget } from './embedding-budget.ts';
 import { SweptRequests } from './uncommitted-learns.ts';
@@ -87,7 +88,7 @@ export class FleetMemory implements RecallStore, UserMemory {
     return this.#files.discardForUser(user);
   }
 
-  async search(request: memory.RecallRequest, caller: Caller): Promise<readonly string[]> {
+  async search(request: memory.RecallRequest, caller: Caller): Promise<readonly Match[]> {
     const opened = await this.open();
     await Promise.allSettled(this.#learning); // so that the search finds what earlier messages have learned
     const { agent, userKey, correlation, signal } = caller;
@@ -96,7 +97,7 @@ export class FleetMemory implements RecallStore, UserMemory {
     // `gaps` describes what the recall could not search. Throw if the search failed, or the step would store an empty result.
     const failure = gaps.find((gap) => gap.startsWith('the memory search failed'));
     if (failure !== undefined) throw new Error(failure);
-    return found.filter(({ why }) => caller.accepts?.(why) !== false).map(({ id }) => id);
+    return found.filter(({ why }) => caller.accepts?.(why) !== false).map(({ id, confidence }) => ({ id, confidence }));
   }
 
   async userRecords({ userKey }: Caller): Promise<readonly memory.EngramRecord[]> {
@@ -137,6 +138,12 @@ export class FleetMemory implements RecallStore, UserMemory {
       () => true,
       (error: unknown) => (error instanceof MemoryRefused && error.reason === 'not-found' ? false : rethrow(error)),
     );
+  }
+
+  async verify(id: string, { holds, check }: Verification, { signal, ...caller }: Caller): Promise<void> {
+    const opened = await this.open();
+    signal.throwIfAborted();
+    await opened.verify(id, holds, check, caller).catch(rethrow);
   }
 
   async close(): Promise<void> {

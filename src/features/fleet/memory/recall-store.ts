@@ -20,10 +20,22 @@ export interface Caller {
  */
 export type PendingLearn = memory.LearnRequest & { readonly user?: string };
 
+/** A result of a search. `confidence` is weighted by the caller's trust in its authors. */
+export interface Match {
+  readonly id: string;
+  readonly confidence?: number;
+}
+
+/** An agent's finding on another agent's memory. `check` says how it found out. */
+export interface Verification {
+  readonly holds: boolean;
+  readonly check: string;
+}
+
 /** A fleet's memory. An error is retried unless it is a `NonRetryableError`. */
 export interface RecallStore {
-  /** The ids of the best matches, best first. */
-  search(request: memory.RecallRequest, caller: Caller): Promise<readonly string[]>;
+  /** The best matches, best first. */
+  search(request: memory.RecallRequest, caller: Caller): Promise<readonly Match[]>;
   /**
    * Returns an entry, or null once it is erased. It is synchronous, so that a replaying handler reaches its next stored step
    * without a pause.
@@ -41,6 +53,7 @@ export interface RecallStore {
   untilSupported?(request: memory.LearnRequest, signal: AbortSignal): Promise<void>;
   /** Revises an entry, or erases it if `revision` is null. Returns false if the caller cannot see such an entry. */
   change(id: string, revision: memory.Revision | null, caller: Caller): Promise<boolean>;
+  verify(id: string, verification: Verification, caller: Caller): Promise<void>;
   /** The store for one agent. It differs from this store if the agent runs in a region that has its own database. */
   of?(agent: string): RecallStore;
   /** Keeps requests until they are learned, so that their text stays out of the fleet's history. */

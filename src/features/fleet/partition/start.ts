@@ -123,12 +123,12 @@ export async function startPartitions(
   // An agent's `plan.next` is its canary. `alignCanaries` keeps a canary's share and verdict the same in all partitions.
   const canaries = definition.agents.flatMap((one) => (one.plan.next === undefined ? [] : [one.plan]));
   if (canaries.length > 0) void (await import('./canaries.ts')).alignCanaries(node, link, canaries);
-  // What the fleet needs to know to compare the bids of shard agents: whether one has state for an ordering key, and each
+  // What the fleet needs to know to compare the bids of shard agents: the state of incidents and entities, and each
   // partition's load.
   const shards: ShardProbe = {
     home: node.home,
     layout,
-    hasState: async (agent, key) => (await router.readState(agent, key)) !== null,
+    readState: (agent, key) => router.readState(agent, key),
     status: (number, signal) =>
       node.view.owners.some((one) => one.host === partitionHost(fleet, number) && one.node === null)
         ? Promise.reject(new SkeinError('unreachable', 'no node holds the partition'))

@@ -11,6 +11,7 @@ import { errorMessage } from '../../../core/kernel/index.ts';
 import type { FlagValue } from '../../flow/definition/flag.ts';
 import { type FlowMessage, readLabel } from '../../flow/core/index.ts';
 import { rankBids } from '../../shards/index.ts';
+import type { Entity } from './entity-types.ts';
 import type { Conditions } from './survey.ts';
 import type { ShardAgent } from './types.ts';
 
@@ -23,6 +24,9 @@ export interface BidRequest {
    */
   readonly goals: ReadonlyMap<string, FlagValue>;
   readonly isIncidentOpen: boolean;
+  /** The stored state of each entity that the request names, by `entityKey`. */
+  readonly entities: ReadonlyMap<string, unknown>;
+  readonly now: number;
 }
 
 /** The outcome of a round. It is recorded in the ledger, which cannot be erased, so it contains no data of the request. */
@@ -34,6 +38,8 @@ export interface BiddingRound {
   /** By shard: why it does not bid. */
   readonly declined: Readonly<Record<string, string>>;
 }
+
+export const entityKey = ({ plan }: Entity, field: string): string => `${plan.name} ${field}`;
 
 export function collectBids(shards: readonly ShardAgent[], request: BidRequest, conditions: Conditions): BiddingRound {
   const { id, data } = request.message;
@@ -75,7 +81,7 @@ export function collectBids(shards: readonly ShardAgent[], request: BidRequest, 
 /** Returns a shard's bid in US dollars, or a string with the reason why it declines. */
 function evaluateBid(
   { plan, terms }: ShardAgent,
-  { message: { type, data }, goals, isIncidentOpen }: BidRequest,
+  { message: { type, data }, goals, isIncidentOpen, entities, now }: BidRequest,
 ): number | string {
   const { name, maxCostUsd = Infinity } = plan;
   const mismatchedLabel = Object.entries(terms.scope).find(([label, value]) => (readLabel(data, label) ?? value) !== value);
@@ -83,7 +89,15 @@ function evaluateBid(
   if (terms.kind === 'swat' && !isIncidentOpen) return 'the request names no open incident';
   try {
     const values = Object.entries(terms.goals).map(([key, flag]) => [key, goals.get(flag.name)!] as const);
-    const usd: unknown = terms.bid(structuredClone(data), { type, goals: Object.fromEntries(values) });
+    const snapshots = Object.entries(terms.entities).map(([field, entity]) => {
+      const id = readLabel(data, field);
+      return [
+        field,
+        id === undefined ? null : entity.fromStored(id, structuredClone(entities.get(entityKey(entity, field))), now),
+      ] as const;
+    });
+    const context = { type, goals: Object.fromEntries(values), entities: Object.fromEntries(snapshots) };
+    const usd: unknown = terms.bid(structuredClone(data), context);
     if (usd === null) return 'it declined';
     if (usd instanceof Promise) usd.catch(() => {}); // avoids an unhandled rejection; the async bid is declined below
     if (typeof usd !== 'number' || !Number.isFinite(usd) || usd < 0) {

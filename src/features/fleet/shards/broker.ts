@@ -3,13 +3,14 @@
  * choice of the winner (the *award*) and the call are both stored, so only one shard at a time works on a request, even if a node
  * fails. If the winner fails with an error that has `mayReassign` set, the remaining shards bid again.
  */
+import type { Json } from '../../../core/kernel/index.ts';
 import { backoffMs } from '../../../core/structures/retry.ts';
 import { BROKER_AGENT, readLabel } from '../../flow/core/index.ts';
 import { agent, type Agent, type AgentContext, NonRetryableError } from '../../flow/index.ts';
 import type { AddressedContract } from '../../flow/operations/operations.ts';
 import { defaultRolloutKey, resolveFlagValue } from '../flags/read.ts';
-import type { FleetServices } from '../types.ts';
-import { collectBids, type BiddingRound } from './bids.ts';
+import type { FleetServices, ShardProbe } from '../types.ts';
+import { collectBids, type BiddingRound, entityKey } from './bids.ts';
 import { INCIDENT_AGENT } from './incidents.ts';
 import { shardRegions } from './regions.ts';
 import { type RecentAwards, recentAwards, surveyShards, withAwards } from './survey.ts';
@@ -83,6 +84,7 @@ async function negotiate(shards: readonly ShardAgent[], market: Market, ctx: Bro
  * - `conditions`: each shard's load and health.
  * - `isIncidentOpen`: whether the request names an unresolved incident. Shards of the kind `swat` bid only then.
  * - `goals`: the values of the feature flags that the bids read.
+ * - `entities`: the shared state that the bids read.
  */
 async function holdRound(
   shards: readonly ShardAgent[],
@@ -91,25 +93,35 @@ async function holdRound(
 ): Promise<BiddingRound> {
   const probe = services.shards;
   const incident = shards.some(({ terms }) => terms.kind === 'swat') ? readLabel(message.data, 'incident') : undefined;
+  const incidentPlan = plans.find(({ name }) => name === INCIDENT_AGENT);
   const flags = shards.flatMap(({ shard }) => shard.goals);
-  const [conditions = new Map<string, never>(), isIncidentOpen = false, settings] = await Promise.all([
+  const [conditions = new Map<string, never>(), incidentState = null, settings, entities] = await Promise.all([
     probe && surveyShards(fleet, plans, probe),
-    incident !== undefined &&
-      probe?.hasState(
-        plans.find(({ name }) => name === INCIDENT_AGENT)!,
-        incident,
-      ),
+    incident === undefined ? null : probe?.readState(incidentPlan!, incident),
     flags.length === 0 ? undefined : services.flags?.read(),
+    readEntities(shards, message.data, probe),
   ]);
+
   const goals = new Map(
     flags.map((flag) => [
       flag.name,
       resolveFlagValue(flag, settings?.get(flag.name), defaultRolloutKey({ message }, shards[0]!.plan)),
     ]),
   );
-  const round = collectBids(shards, { message, goals, isIncidentOpen }, withAwards(conditions, awards, now));
+  const request = { message, goals, isIncidentOpen: incidentState !== null, entities, now };
+  const round = collectBids(shards, request, withAwards(conditions, awards, now));
   if (round.bids.length > 0) awards.set(message.id, { shard: round.bids[0]!.shard, at: now });
   if (round.bids.length + Object.keys(round.paused).length > 0) return round;
   const reasons = Object.entries(round.declined).map(([name, reason]) => `${name}: ${reason}`);
   throw new NonRetryableError(`no shard takes the request (${reasons.join('; ')})`);
+}
+
+async function readEntities(shards: readonly ShardAgent[], data: unknown, probe?: ShardProbe): Promise<Map<string, unknown>> {
+  const states = new Map<string, unknown>();
+  for (const [field, entity] of shards.flatMap(({ terms }) => Object.entries(terms.entities))) {
+    const id = readLabel(data as Json, field);
+    const key = entityKey(entity, field);
+    if (id !== undefined && !states.has(key)) states.set(key, (await probe?.readState(entity.plan, id)) ?? null);
+  }
+  return states;
 }

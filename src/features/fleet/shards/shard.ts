@@ -12,6 +12,7 @@ import { aFlag } from '../../flow/definition/flag.ts';
 import { agent, type Agent, type AgentRelease, type Handler } from '../../flow/index.ts';
 import { TRUST_MAX, TRUST_MIN } from '../../shards/index.ts';
 import { brokerAgent, shardsByType } from './broker.ts';
+import type { Entities } from './entity-types.ts';
 import { incidentAgent, type IncidentStatus } from './incidents.ts';
 import type { InstanceOptions } from './instance-types.ts';
 import { checkResidency } from './regions.ts';
@@ -31,6 +32,9 @@ const RULES = {
   trust: is.integer(TRUST_MIN, TRUST_MAX),
   maxCostUsd: is.rule('a positive number of US dollars', (usd) => Number.isFinite(usd) && (usd as number) > 0),
   goals: is.recordOf(aFlag),
+  entities: is.recordOf(
+    is.rule('the result of entity()', (value) => is.object(value, '') === null && 'fromStored' in (value as object)),
+  ),
   bid: is.function,
   instances: is.shape<InstanceOptions>({
     min: is.integer(0, INSTANCES_MAX),
@@ -56,9 +60,10 @@ export function shard<
   const O extends Contracts = readonly [],
   G extends Goals = Goals,
   R = undefined,
+  E extends Entities = Entities,
 >(
   name: string,
-  options: FleetShardOptions<I, M, O, F, G, R>,
+  options: FleetShardOptions<I, M, O, F, G, R, E>,
   handler: NoInfer<ShardHandler<I, M, O, F, R>>,
   release?: NoInfer<AgentRelease<ShardHandler<I, M, O, F, R>>>,
 ): Agent<NoInfer<I>, NoInfer<O>, readonly (NoInfer<F>[number] | typeof IncidentStatus)[]>;
@@ -71,8 +76,18 @@ export function shard(
   checkArgument('shard', 'name', name, is.text);
   const owner = `shard ${name}`;
   checkArgument(owner, 'options', options, is.object);
-  const { kind = 'domain', scope = {}, trust, maxCostUsd, goals = {}, bid = (): number => 0, instances, ...others } = options;
-  checkOptions(owner, { offers: others.offers, kind, scope, trust, maxCostUsd, goals, bid, instances }, RULES);
+  const {
+    kind = 'domain',
+    scope = {},
+    trust,
+    maxCostUsd,
+    goals = {},
+    entities = {},
+    bid = (): number => 0,
+    instances,
+    ...others
+  } = options;
+  checkOptions(owner, { offers: others.offers, kind, scope, trust, maxCostUsd, goals, entities, bid, instances }, RULES);
   const problem = findProblem(options);
   if (problem !== null) throw new InvalidOptionError(`${owner}: ${problem}`);
   const placed = kind === 'geographic' && { placement: { ...others.placement, region: scope['region']! } };
@@ -99,7 +114,7 @@ export function shard(
     },
     run: withInstance(base.run, { name, resource: undefined }) as Agent['run'],
     ...(scaling && { scaling }),
-    terms: { kind, scope: { ...scope }, goals: { ...goals }, bid },
+    terms: { kind, scope: { ...scope }, goals: { ...goals }, entities: { ...entities }, bid },
     shard: {
       goals: Object.values(goals),
       commands: scaling === undefined ? [] : [scaling.command],
@@ -149,6 +164,12 @@ function companions(name: string, agents: readonly Agent[]): Agent[] {
       throw new InvalidOptionError(
         `fleet ${name}: shards offer ${type}, so define ${other.plan.name}, which also does, with shard()`,
       );
+    }
+    const missing = shards
+      .flatMap(({ terms }) => Object.values(terms.entities))
+      .find(({ plan }) => !agents.some((one) => one.plan === plan));
+    if (missing !== undefined) {
+      throw new InvalidOptionError(`fleet ${name}: a bid for ${type} reads ${missing.plan.name}, so add that entity to "agents"`);
     }
     if (new Set(shards.flatMap(({ terms }) => Object.keys(terms.scope))).size > LABELS_MAX) {
       throw new InvalidOptionError(

@@ -5,6 +5,7 @@ import type { fleet } from '../../../core/contracts/index.ts';
 import type { Contract, DataOf } from '../../../core/protocol/index.ts';
 import type { Agent, AgentOptions, FeatureFlag, Handler } from '../../flow/index.ts';
 import type { ShardSupport } from '../types.ts';
+import type { Entities } from './entity-types.ts';
 import type { InstanceOptions, ShardInstance } from './instance-types.ts';
 import type { ScalingRules } from './scaling.ts';
 
@@ -12,9 +13,11 @@ export type Contracts = readonly Contract[];
 export type Goals = Readonly<Record<string, FeatureFlag>>;
 
 /** The second argument of a shard's `bid`. */
-export interface BidContext<G extends Goals = Goals> {
+export interface BidContext<G extends Goals = Goals, E extends Entities = Entities> {
   /** The current values of the shard's `goals`. */
   readonly goals: { readonly [K in keyof G]: G[K]['default'] };
+  /** The entities that the request names. One is null if the request lacks its field. */
+  readonly entities: { readonly [K in keyof E]: ReturnType<E[K]['fromStored']> | null };
   /** The type of the request's contract. */
   readonly type: string;
 }
@@ -27,6 +30,7 @@ export interface FleetShardOptions<
   F extends Contracts = Contracts,
   G extends Goals = Goals,
   R = unknown,
+  E extends Entities = Entities,
 > extends AgentOptions<I, M, O, F> {
   /** The contracts for which it bids. Other shards may offer the same. */
   readonly offers: F;
@@ -51,8 +55,10 @@ export interface FleetShardOptions<
    * The feature flags that `bid` reads, each from `defineFlag()`. They become flags of the fleet, so operators can change them.
    */
   readonly goals?: G;
+  /** The entities that `bid` reads, each from `entity()`. A key is the field of the request that has the entity's id. */
+  readonly entities?: E;
   /** Estimates the cost in US dollars, or declines with null. It may run on any node, and must have no effects. Default: 0. */
-  readonly bid?: (request: DataOf<F[number]>, context: BidContext<G>) => number | null;
+  readonly bid?: (request: DataOf<F[number]>, context: BidContext<G, E>) => number | null;
   /**
    * Lets the shard grow under load or for an incident, and shrink again. `concurrency` then applies to each instance, in the whole
    * fleet. Default: the shard has a fixed capacity.
@@ -79,5 +85,5 @@ export interface Scaling {
 export interface ShardAgent extends Agent {
   readonly shard: ShardSupport;
   readonly scaling?: Scaling;
-  readonly terms: Required<Pick<FleetShardOptions, 'kind' | 'scope' | 'goals' | 'bid'>>;
+  readonly terms: Required<Pick<FleetShardOptions, 'kind' | 'scope' | 'goals' | 'entities' | 'bid'>>;
 }

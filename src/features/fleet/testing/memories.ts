@@ -1,10 +1,12 @@
 /**
  * An in-memory stand-in for a fleet's memory (`ctx.recall`, `ctx.learn`) in simulations. It survives simulated crashes, and ranks
- * by the number of shared words instead of using the real index.
+ * by the number of shared words instead of using the real index. It has no trust model.
  */
 import { type memory, memoryMetadata } from '../../../core/contracts/index.ts';
 import { isStopWord } from '../../../core/structures/stop-words.ts';
 import type { Caller, RecallStore } from '../memory/context-methods.ts';
+import type { Match, Verification } from '../memory/recall-store.ts';
+import { NonRetryableError } from '../../flow/index.ts';
 import { isUserScope, userScopeFor } from '../../memory/core/sharing/access.ts';
 import { FactPeriods } from '../../memory/core/entries/fact-periods.ts';
 
@@ -30,7 +32,7 @@ export class SimulatedMemories implements RecallStore {
   async search(
     { text = '', limit = LIMIT, filter = {}, tags, validAt = this.#now() }: memory.RecallRequest,
     caller: Caller,
-  ): Promise<readonly string[]> {
+  ): Promise<readonly Match[]> {
     const wanted = wordsIn(text);
     return [...this.#records.values()]
       .filter((record) => isVisible(record, caller) && memoryMetadata.matches(filter, record.metadata))
@@ -42,7 +44,7 @@ export class SimulatedMemories implements RecallStore {
       .toSorted((a, b) => b.shared.length - a.shared.length)
       .slice(0, limit)
       .filter(({ shared }) => caller.accepts?.(explain(shared)) !== false)
-      .map(({ id }) => id);
+      .map(({ id }) => ({ id }));
   }
 
   read(id: string): memory.EngramRecord | null {
@@ -62,6 +64,16 @@ export class SimulatedMemories implements RecallStore {
     this.#changes.add(idempotencyKey);
     this.#put(id, revision === null ? null : { ...record, ...revision }, caller);
     return true;
+  }
+
+  async verify(id: string, { holds }: Verification, caller: Caller): Promise<void> {
+    const record = this.#records.get(id);
+    const isReachable = record !== undefined && isVisible(record, caller);
+    if (!isReachable || (caller.userKey !== undefined && !isUserScope(record.scope))) {
+      throw new NonRetryableError(`there is no memory ${id} that ${caller.agent} may verify`);
+    }
+    if (record.author === caller.agent) throw new NonRetryableError(`${id} is your own memory: another agent must verify it`);
+    this.#records.set(id, { ...record, status: holds ? 'verified' : 'assumed' });
   }
 
   async learn(given: memory.LearnRequest | Promise<memory.LearnRequest>, caller: Caller, since: number): Promise<string> {

@@ -79,7 +79,7 @@ export class World {
       remote: { call },
       flags: { read: () => Promise.resolve(settings) },
     };
-    const shards = localProbe((use) => this.attempt(({ queries }) => use(queries)));
+    const shards = localProbe((use) => this.attempt(({ engine }) => use(engine.client)));
     const mesh: HandlerMesh | undefined = onMesh && {
       run: async ({ kind, type, data }) => (await onMesh(kind, type, data)) ?? null,
       abort: async () => {},

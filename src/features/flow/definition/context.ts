@@ -351,7 +351,7 @@ export interface AgentContext<M = unknown, O extends Contract = Contract, G exte
   readonly setAttributes: (attributes: AttributeChanges) => void;
   /** Counts tokens and cost against the budgets, even if the attempt then fails. Call it in the step that incurs them. */
   readonly spend: (spend: SpendReport) => void;
-  /** Searches the fleet's memory. Needs `fleet()`. */
+  /** Searches the fleet's memory. Each `confidence` is weighted by this agent's trust in the author. Needs `fleet()`. */
   readonly recall: (query: string | memory.RecallRequest) => Promise<readonly memory.EngramRecord[]>;
   /** Adds to the fleet's memory when the handler returns. Needs `fleet()`. */
   readonly learn: (fact: string | memory.LearnRequest) => void;
@@ -362,6 +362,11 @@ export interface AgentContext<M = unknown, O extends Contract = Contract, G exte
    * such memory, and rejects if some copy of its text could not be erased. Needs `fleet()`.
    */
   readonly forget: (id: string) => Promise<boolean>;
+  /**
+   * Confirms or refutes another agent's memory, as a step, which changes the trust in its author. `check` says how it was checked.
+   * A user's message can verify only that user's memories. Needs `fleet()`.
+   */
+  readonly verify: (id: string, holds: boolean, check: string) => Promise<void>;
   /** Reads a feature flag of the fleet. The value is stored like a step's, so every run and replay gets the same. Needs `fleet()`. */
   readonly flag: <T extends FlagValue = FlagValue>(flag: FeatureFlag<T> | string, options?: ReadFlagOptions) => Promise<T>;
   /** A number from 0 up to 1. The sequence is the same in every run for this message, so it is not for secrets. */

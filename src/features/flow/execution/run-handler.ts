@@ -444,6 +444,7 @@ class HandlerRun implements SuspendedRun {
       learn: () => needsFleet('learn'),
       revise: () => needsFleet('revise'),
       forget: () => needsFleet('forget'),
+      verify: () => needsFleet('verify'),
       flag: (flag) => (dry === true && typeof flag === 'object' ? Promise.resolve(flag.default) : needsFleet('flag', 'flags')),
       random: () => Number.parseInt(this.#nextRandomHex().slice(0, 13), 16) / 2 ** 52,
       uuid: () => formatUuid(this.#nextRandomHex()),

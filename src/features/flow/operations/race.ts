@@ -17,7 +17,18 @@ import { WaitPromise } from './wait-promise.ts';
 const NAME_CHARS_MAX = 200;
 const CALL_METHODS: ReadonlySet<string> = new Set(['call', 'callAll', 'act', 'cascade', 'gather']);
 /** The methods of a context that a fleet wraps in async functions. */
-const WRAPPED_METHODS = ['call', 'callAll', 'act', 'cascade', 'gather', 'callback', 'recall', 'revise', 'forget'] as const;
+const WRAPPED_METHODS = [
+  'call',
+  'callAll',
+  'act',
+  'cascade',
+  'gather',
+  'callback',
+  'recall',
+  'revise',
+  'forget',
+  'verify',
+] as const;
 
 interface Contestant {
   readonly name: string;

@@ -180,14 +180,15 @@ async function startReplica(
     catchUp: (signal) => retryDuringOutage(() => opened.syncStore(), signal),
     search: (request, caller) =>
       retryDuringOutage(async () => {
-        const ids = await replica.search(request, caller);
+        const matches = await replica.search(request, caller);
         // Write the operations behind these results to PostgreSQL first. After a failover, another node must be able to read the
         // ids.
         await opened.flushStore();
-        return ids;
+        return everyNodeSupports(node.view, 'weighted-recall') ? matches : matches.map(({ id }) => ({ id }));
       }, caller.signal),
     userRecords: (caller) => retryDuringOutage(() => replica.userRecords(caller), caller.signal),
     change: (id, revision, caller) => retryDuringOutage(() => replica.change(id, revision, caller), caller.signal),
+    verify: (id, verification, caller) => retryDuringOutage(() => replica.verify(id, verification, caller), caller.signal),
     learn: (request, caller, since) => retryDuringOutage(() => replica.learn(request, caller, since), caller.signal),
   };
 }

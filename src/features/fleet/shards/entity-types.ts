@@ -1,0 +1,60 @@
+/** The types of `entity()`, which defines state that the agents of a fleet share. */
+import type { Static, TSchema } from 'typebox';
+import type { Contract, StandardSchema } from '../../../core/protocol/index.ts';
+import type { Agent, AgentContext, Duration } from '../../flow/index.ts';
+
+export type EntitySchema = TSchema | StandardSchema;
+export type EntityData<S> = S extends StandardSchema<unknown, infer O> ? O : S extends TSchema ? Static<S> : unknown;
+
+/** The context of any handler. */
+export type EntityContext = Pick<AgentContext, 'call' | 'idempotencyKey'>;
+
+/** One entity at one time. */
+export interface EntitySnapshot<T = unknown> {
+  /** Null if nothing has been published, or the entity is deleted. */
+  readonly value: T | null;
+  /** The number of deltas that have changed it. */
+  readonly version: number;
+  /** The name of the agent that holds its lease, or null. */
+  readonly leasedBy: string | null;
+}
+
+/** The message that tells of a delta. `changes` and `value` are null after a deletion, and `by` is the publishing agent's name, or null. */
+export interface EntityChange<T = unknown> {
+  readonly entity: string;
+  readonly changes: Partial<T> | null;
+  readonly value: T | null;
+  readonly version: number;
+  readonly by: string | null;
+}
+
+/** The entity as it was when the lease began. Both methods extend the lease, and fail if another agent has taken it meanwhile. */
+export interface EntityLease<T = unknown> extends EntitySnapshot<T> {
+  renew(): Promise<EntitySnapshot<T>>;
+  publish(changes: Partial<T> | null): Promise<EntitySnapshot<T>>;
+}
+
+/** A kind of entity, from `entity()`. It is an agent, which the fleet must list. */
+export interface Entity<T = unknown> extends Agent<readonly [], readonly Contract[], readonly Contract[]> {
+  /** Publishes from outside a handler, as in `app.call(Service.Delta, { entity, changes })`. Without `changes` it only reads. */
+  readonly Delta: Contract<{ entity: string; changes?: Partial<T> | null }, EntitySnapshot<T>>;
+  /** List it in an agent's `inputs` to get each change, in order. */
+  readonly Changed: Contract<EntityChange<T>>;
+  read(ctx: EntityContext, id: string): Promise<EntitySnapshot<T>>;
+  /** Replaces the given fields, or deletes the entity if `changes` is null. Fails if the result does not match the schema. */
+  publish(ctx: EntityContext, id: string, changes: Partial<T> | null): Promise<EntitySnapshot<T>>;
+  /**
+   * Runs `work` while no other message holds the entity's lease. If one does, it resolves with null at once. The lease ends when
+   * `work` returns, or else after `ttl` (default: five minutes).
+   */
+  lease<R>(
+    ctx: EntityContext,
+    id: string,
+    work: (lease: EntityLease<T>) => R | Promise<R>,
+    options?: { readonly ttl?: number | Duration },
+  ): Promise<R | null>;
+  /** @internal Reads the stored state of its agent. */
+  fromStored(id: string, stored: unknown, now: number): EntitySnapshot<T>;
+}
+
+export type Entities = Readonly<Record<string, Entity>>;

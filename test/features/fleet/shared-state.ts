@@ -1,0 +1,86 @@
+// Entities and trusted memory, embedded and in a cluster. `newPlace` returns one of `places.ts`.
+import { expect, it } from 'vitest';
+import { agent, defineContract, fleet, Type } from '../../../src/entry/fleet.ts';
+import { entity, shard } from '../../../src/entry/shards.ts';
+import { until } from '../../support/poll.ts';
+
+export const Service = entity('service', Type.Object({ status: Type.String(), replicas: Type.Optional(Type.Integer()) }));
+export const Repair = defineContract('repair', Type.Object({ service: Type.String() }));
+
+export function sharedStateTests(newPlace) {
+  const open = async (agents, options = {}) => (await newPlace()).open(fleet({ name: 'ops', agents, ...options }));
+  const publish = (app, changes) => app.call(Service.Delta, { entity: 'api', changes });
+
+  it('triggers an agent once for each delta that changes an entity, in order', async () => {
+    const seen = [];
+    const watcher = agent('watcher', { inputs: [Service.Changed] }, ({ value }, ctx) => ctx.step('note', () => seen.push(value)));
+    const app = await open([Service, watcher]);
+
+    for (const changes of [{ status: 'slow' }, { status: 'slow' }, { replicas: 3 }, null]) await publish(app, changes);
+
+    await until(() => seen.length === 3);
+    expect(seen).toEqual([{ status: 'slow' }, { status: 'slow', replicas: 3 }, null]);
+  });
+
+  it('rejects a delta whose result breaks the schema, and keeps the entity', async () => {
+    const app = await open([Service]);
+    await publish(app, { status: 'slow' });
+
+    await expect(publish(app, { replicas: 'many' })).rejects.toThrow('/replicas');
+
+    expect(await publish(app)).toEqual({ value: { status: 'slow' }, version: 1, leasedBy: null });
+  });
+
+  it('lets bids read the entity that a request names', async () => {
+    const bid = (_, { entities }) => (entities.service.value?.status === 'down' ? 0 : 9);
+    const expert = shard('expert', { offers: [Repair], entities: { service: Service }, bid }, () => 'expert');
+    const app = await open([Service, expert, shard('junior', { offers: [Repair], bid: () => 1 }, () => 'junior')]);
+    expect(await app.call(Repair, { service: 'api' })).toBe('junior');
+
+    await publish(app, { status: 'down', notes: 'a long text '.repeat(20_000) });
+
+    expect(await app.call(Repair, { service: 'api' })).toBe('expert');
+    expect(await app.call(Repair, { service: 'web' })).toBe('junior');
+  });
+
+  it('lets one message at a time hold a lease, also through a restart', async () => {
+    const place = await newPlace();
+    const repairer = agent('repairer', { offers: [Repair] }, ({ service }, ctx) =>
+      Service.lease(ctx, service, async (lease) => (await lease.publish({ status: await ctx.waitForSignal('go') })).version),
+    );
+    const start = () => place.open(fleet({ name: 'ops', agents: [Service, repairer] }));
+    const first = await start();
+    await first.send(Repair, { service: 'api' }, { id: 'winner' });
+    await until(async () => (await publish(first)).leasedBy === 'repairer');
+    await first.drain();
+
+    const app = await start();
+    expect(await app.call(Repair, { service: 'api' })).toBeNull();
+    await app.signal('winner', 'go', 'healthy');
+
+    expect(await app.result('winner')).toBe(1);
+    expect(await publish(app)).toEqual({ value: { status: 'healthy' }, version: 1, leasedBy: null });
+  });
+
+  const [Scout, Check] = ['scout', 'check'].map((name) => defineContract(name, Type.Null()));
+  const scout = agent('scout', { offers: [Scout] }, (_, ctx) => ctx.learn({ text: 'the bridge is open', confidence: 900 }));
+  const checker = agent('checker', { offers: [Check] }, async (_, ctx) => {
+    const [before] = await ctx.recall({ text: 'bridge' });
+    await ctx.verify(before.id, false, 'went there');
+    await ctx.sleep(1500); // the handler is suspended, and replays
+    const [after] = await ctx.recall({ text: 'bridge' });
+    return [before.confidence, after.confidence];
+  });
+  const reputation = { model: 'reputation', initial: 800, boost: 20, penalty: 400, decay: 1000, bucket: 86_400_000 };
+
+  it.for([
+    ['weighs a recall by trust, stable on replay', { trust: reputation }, [720, 360]],
+    ['returns the stated confidence with weighConfidence: false', { weighConfidence: false }, [900, 900]],
+  ])('%s', async ([, memory, confidences]) => {
+    const app = await open([scout, checker], { memory });
+    await app.call(Scout, null);
+    await app.settled();
+
+    expect(await app.call(Check, null)).toEqual(confidences);
+  });
+}
