@@ -81,6 +81,7 @@ it.each(['handler', 'item'])(
       'recall',
       'revise',
       'forget',
+      'verify',
     ]);
     expect(unhandled).not.toHaveBeenCalled();
   },

@@ -1,6 +1,7 @@
 import { afterEach, beforeEach, expect, it, vi } from 'vitest';
 import { meshHealth } from '../../mesh/core/index.ts';
 import { MeshHistory } from './history.ts';
+import { listIncidents } from './incidents.ts';
 import { dailyChecks, meshKpis } from './reports.ts';
 
 beforeEach(() => void vi.useFakeTimers());
@@ -60,9 +61,20 @@ it('does not count a sector as recovered when its lost members are merely remove
   });
 });
 
+it('lists the start and the end of an outage once each', async () => {
+  const { sector, history } = mesh();
+  sector.active = 70;
+  await pass(2);
+  sector.active = 100;
+  await pass(2);
+
+  const { incidents } = listIncidents(await history.read());
+  expect(incidents.map(({ kind, name }) => `${kind} ${name}`)).toEqual(['recovered sector/a', 'outage sector/a']);
+});
+
 it("measures a cascade's duration as the total of all its phases", async () => {
   const { history } = mesh();
-  const result = { counts: { invited: 1, prepared: 1, committed: 1, inWindow: 1 }, members: [], windowMs: 50 };
+  const result = { counts: { invited: 1, prepared: 1, committed: 1, inWindow: 1 }, members: [], unreachable: [], windowMs: 50 };
   for (const phase of [1, 2, 3]) {
     const startedAt = Date.now();
     vi.advanceTimersByTime(400);
