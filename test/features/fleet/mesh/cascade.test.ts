@@ -40,7 +40,7 @@ test('a priority-first cascade continues after a failed phase, and invites no me
       { strategy: 'priority-first', idempotencyKey: 'k' },
       {
         members: async () =>
-          Object.entries(classes).map(([name, letter]) => ({ name, class: letter, state: 'up', actions: ['t'] })),
+          Object.entries(classes).map(([name, letter]) => ({ name, class: letter, labels: {}, state: 'up', actions: ['t'] })),
         hasBegun: async (id) => stored.has(id),
         async act({ idempotencyKey: id, members }) {
           if (stored.size === phasesMax) throw new Error('crash');
