@@ -80,7 +80,8 @@ it.each([
     'skein up',
   ]),
   ['mesh kpis', 'skein up'],
-  ['mesh incidents', 'skein mesh up'],
+  ['mesh incidents', 'skein up'],
+  ['mesh jobs', 'skein mesh up'],
 ])('without a mesh, skein %s starts nothing and suggests %s', async (line, next) => {
   const answer = await runCommand(temporaryDirectory('no-mesh'), line.split(' '));
   expect(answer.code).toBe(4);
