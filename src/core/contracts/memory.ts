@@ -616,7 +616,16 @@ const Member = Type.Object(
 );
 export type FederationMember = Static<typeof Member>;
 
-const Replica = Type.Object({ host: Identity, key: PublicKey, region: nullable(Tag) }, closed);
+const Replica = Type.Object(
+  {
+    host: Identity,
+    key: PublicKey,
+    region: nullable(Tag),
+    /** Set if the host replicates the scope only for as long as it reads a federation together with this host. */
+    isFederated: Type.Optional(Type.Literal(true)),
+  },
+  closed,
+);
 export type Replica = Static<typeof Replica>;
 const Partition = Type.Union([
   Type.Object({ by: Type.Literal('hash'), count: Type.Integer({ minimum: 2, maximum: 1024 }) }, closed),

@@ -1,5 +1,6 @@
 /** Hosts of one state directory that are open at the same time. */
 import { expect, it, onTestFinished } from 'vitest';
+import { memory as contracts } from '../../../src/core/contracts/index.ts';
 import { openMemory } from '../../../src/entry/index.ts';
 import { readCard } from '../../../src/features/memory/sync/card.ts';
 import { temporaryDirectory } from '../../support/temporary.ts';
@@ -61,6 +62,8 @@ async function federated(options = {}) {
   return { home, planner, coder, ...federation };
 }
 
+const Govern = contracts.GovernIntent;
+const relay = (invite) => ({ invite, role: 'relay', trust: 1000 });
 const universalPeers = async (memory) => (await memory.peers()).filter(({ scope }) => scope === 'universal');
 
 it('syncs universal, and no private scope, with federated agents only', async () => {
@@ -90,15 +93,48 @@ it('keeps the writes of a member that leaves, and sends it nothing more', async 
 
   await coder.leave(id);
 
+  expect(await universalPeers(planner)).toEqual([]);
+  expect(await universalPeers(coder)).toEqual([]);
   expect(planner.get(last).author).toBe(coder.agent);
   expect((await planner.federations())[0].members.map(({ agent }) => agent)).toEqual([planner.agent]);
   expect(await coder.federations()).toEqual([]);
   await expect(coder.learn({ text: 'too late', scope })).rejects.toThrow(scope);
-  await expect.poll(() => universalPeers(planner), PATIENT).toEqual([]);
-  await expect.poll(() => universalPeers(coder), PATIENT).toEqual([]);
   expect((await planner.syncHealth()).status).toBe('healthy');
   await expect(coder.leave(id)).rejects.toThrow('not a member');
   await expect(planner.leave(id)).rejects.toThrow('leads');
+});
+
+it.for([
+  ['is revoked', ({ planner, coder, id }) => planner.revoke(id, coder.agent)],
+  ['becomes a relay', ({ planner, coder, id }) => planner.govern(Govern, { federation: id, change: relay(coder.agent) })],
+])('stops syncing universal at once with a member that %s', async ([, change]) => {
+  const federation = await federated();
+  await expect.poll(() => universalPeers(federation.planner), PATIENT).toHaveLength(1);
+
+  await change(federation);
+
+  expect(await universalPeers(federation.planner)).toEqual([]);
+});
+
+it('stops syncing universal with a federation when it is reopened with federateUniversal: false', async () => {
+  const { home, planner } = await federated();
+  await expect.poll(() => universalPeers(planner), PATIENT).toHaveLength(1);
+  await planner.close();
+
+  const reopened = await open(home, 'planner', 'planner', { federateUniversal: false });
+
+  expect(await universalPeers(reopened)).toEqual([]);
+});
+
+it('keeps a replica of universal that was added by hand when its host leaves the federation', async () => {
+  const { planner, coder, id } = await federated();
+  await expect.poll(() => universalPeers(planner), PATIENT).toHaveLength(1);
+  const { host: address, key } = readCard(coder.card);
+  await planner.letHold('universal', { address, key, region: null });
+
+  await coder.leave(id);
+
+  expect(await universalPeers(planner)).toHaveLength(1);
 });
 
 it('lets a member that has left join again once it is admitted', async () => {

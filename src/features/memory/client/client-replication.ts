@@ -4,7 +4,7 @@ import { checkArgument, checkOptions, hex, is } from '../../../core/kernel/index
 import type { Contract } from '../../../core/protocol/index.ts';
 import type { Metrics } from '../../../runtime/embedded/index.ts';
 import { getRecord } from '../../../core/ports/record-source.ts';
-import { SCOPE_TABLE } from '../core/sharing/access.ts';
+import { DEFAULT_SCOPE_SETTINGS, SCOPE_TABLE, withoutReplicas } from '../core/sharing/access.ts';
 import type { MemoryParts } from './client-parts.ts';
 import type { MemoryConfig, ReplicaProblem } from '../core/index.ts';
 import { syncHealth, syncMetrics, type PeerState, type SyncHealth, type SyncMetrics } from '../core/sync/sync-health.ts';
@@ -107,16 +107,20 @@ export abstract class ReplicationMethods {
     if (added !== null) await this.#requests.request(memory.ReplicateIntent, added, this.#host.address);
   }
 
-  /** @internal Stops replicating a scope to a peer. What the peer has written stays valid. */
-  async dropReplica(scope: string, peer: string): Promise<void> {
-    const { replicas = [], authors = [] } = getRecord(this.#records, SCOPE_TABLE, scope) ?? {};
-    const dropped = replicas.find(({ host }) => host === peer);
-    if (dropped === undefined) return;
-    const update = {
-      scope,
-      replicas: replicas.filter((each) => each !== dropped),
-      authors: [...new Set([...authors, dropped.key])],
-    };
+  /** @internal Lets a peer replicate `universal` for as long as it reads a federation together with this host. */
+  async addFederatedReplica(peer: Pick<SyncPeer, 'address' | 'key' | 'region'>, authors: readonly string[]): Promise<void> {
+    const options = { authors, isFederated: true };
+    const added = buildAddReplicaRequest(this.#records, this.#config.region ?? null, 'universal', peer, options);
+    if (added !== null) await this.#requests.request(memory.ReplicateIntent, added, this.#host.address);
+  }
+
+  /** @internal Removes every replica that `addFederatedReplica` has added. */
+  async dropFederatedReplicas(): Promise<void> {
+    const settings = getRecord(this.#records, SCOPE_TABLE, 'universal') ?? DEFAULT_SCOPE_SETTINGS;
+    const next = withoutReplicas(settings, ({ isFederated }) => isFederated === true);
+    if (next === settings) return;
+
+    const update = { scope: 'universal', replicas: [...next.replicas], authors: [...(next.authors ?? [])] };
     await this.#requests.request(memory.ReplicateIntent, update, this.#host.address);
   }
 

@@ -20,6 +20,9 @@ export {
   parseRequester,
   resolveScopeName,
   baseScopeName,
+  DEFAULT_SCOPE_SETTINGS,
+  fellowReaders,
+  withoutReplicas,
 } from './sharing/access.ts';
 export type { CommonLink } from './entries/user-links.ts';
 export { DEFAULTS, type MemoryConfig } from './config.ts';

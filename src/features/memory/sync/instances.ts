@@ -10,7 +10,7 @@ import { hex, errorMessage } from '../../../core/kernel/index.ts';
 import { warn } from '../../../platform/callbacks.ts';
 import type { RecordSource, Register } from '../../../core/ports/index.ts';
 import { eachRecord, getRecord } from '../../../core/ports/record-source.ts';
-import { SCOPE_TABLE } from '../core/sharing/access.ts';
+import { fellowReaders, SCOPE_TABLE } from '../core/sharing/access.ts';
 import type { Memory } from '../client/client.ts';
 import { MemoryRefused } from '../errors.ts';
 import { hostIdFromAddress } from '../names.ts';
@@ -69,33 +69,36 @@ export async function followInstances(
     if (value !== announced && (await put(register, PREFIX + hostIdFromAddress(address), value))) announced = value;
   };
 
-  const addReplica = async (other: Announcement, shared: readonly string[]): Promise<void> => {
+  const addReplica = async (other: Announcement): Promise<void> => {
     if (nats === undefined && !existsSync(join(home, 'hosts', hostIdFromAddress(other.address)))) return; // that host's directory was deleted
-    for (const scope of shared) {
+    const isInstance = other.agent === own.agent;
+    for (const scope of isInstance ? scopes : ['universal']) {
       const authors = [other.key, ...(other.authors[scopes.indexOf(scope)] ?? [])];
-      await memory.letHold(scope, other, { authors }).catch((error: unknown) => {
+      const added = isInstance ? memory.letHold(scope, other, { authors }) : memory.addFederatedReplica(other, authors);
+      await added.catch((error: unknown) => {
         // Skip a scope that a region restriction or a policy keeps from the other instance. The ledger records why.
         if (!(error instanceof MemoryRefused && ['region', 'denied'].includes(error.reason))) throw error;
       });
     }
   };
 
+  // The memory's actor removes these replicas again, in the commit that ends a membership.
   const otherAgents = new Map<string, Announcement>();
   const followFederations = async (): Promise<void> => {
-    if (otherAgents.size === 0) return;
-    const { current, former } = federatedKeys(records, own.key);
-    for (const other of otherAgents.values()) {
-      if (current.has(other.key) && federateUniversal) await addReplica(other, ['universal']);
-      else if (former.has(other.key) && !current.has(other.key)) await memory.dropReplica('universal', other.address);
-    }
+    if (otherAgents.size === 0 || !federateUniversal) return;
+    const federations = [...eachRecord(records, SCOPE_TABLE, 'control/')];
+    const readers = new Set(federations.flatMap(({ value }) => fellowReaders(value.members ?? [], own.key)));
+    for (const other of otherAgents.values()) if (readers.has(other.key)) await addReplica(other);
   };
+
+  if (!federateUniversal) await memory.dropFederatedReplicas();
 
   const unwatch = register.watch(PREFIX, ({ value }) => {
     if (value === null) return;
     void enqueue(async () => {
       const other = JSON.parse(value) as Announcement;
       if (other.agent !== own.agent) otherAgents.set(other.address, other);
-      else if (other.address !== address) await addReplica(other, scopes);
+      else if (other.address !== address) await addReplica(other);
     });
   });
   // Announce again periodically, because a sync with a third replica adds authors that the other instances must accept too.
@@ -107,18 +110,6 @@ export async function followInstances(
     clearInterval(timer);
     unwatch();
   };
-}
-
-/** The keys of the hosts that read a federation together with this host, and of those that have done so. A relay reads nothing. */
-function federatedKeys(records: RecordSource, ownKey: string): { current: ReadonlySet<string>; former: ReadonlySet<string> } {
-  const current = new Set<string>();
-  const former = new Set<string>();
-  for (const { value: settings } of eachRecord(records, SCOPE_TABLE, 'control/')) {
-    const readers = (settings.members ?? []).filter(({ role }) => role !== 'relay').map(({ key }) => key);
-    if (readers.includes(ownKey)) for (const key of readers) current.add(key);
-    for (const { key } of settings.former) former.add(key);
-  }
-  return { current, former };
 }
 
 /** Writes a key by compare-and-swap. Returns false if it was changed concurrently. */

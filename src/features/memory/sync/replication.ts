@@ -28,10 +28,10 @@ export function buildAddReplicaRequest(
   ownRegion: string | null,
   scope: string,
   peerInfo: { readonly address: string; readonly key: string; readonly region: string | null },
-  options: { readonly authors?: readonly string[]; readonly region?: string | null },
+  options: { readonly authors?: readonly string[]; readonly region?: string | null; readonly isFederated?: boolean },
 ): Replicate | null {
   const { address, key, region } = peerInfo;
-  const { authors = [], region: requiredRegion = null } = options;
+  const { authors = [], region: requiredRegion = null, isFederated = false } = options;
   if (requiredRegion !== null && requiredRegion !== ownRegion) {
     throw new MemoryRefused(
       'region',
@@ -41,11 +41,12 @@ export function buildAddReplicaRequest(
   const settings: Partial<ScopeSettings> = getRecord(records, SCOPE_TABLE, scope) ?? {};
   const { replicas = [], authors: known = [] } = settings;
   const all = [...new Set([...known, ...authors])];
-  const isPeer = replicas.some(({ host }) => host === address);
+  // A peer that is added for its own sake outlasts its federation.
+  const isPeer = replicas.some((each) => each.host === address && (isFederated || each.isFederated !== true));
   if (isPeer && all.length === known.length) return null;
-  const peer = isPeer ? [] : [{ host: address, key, region }];
+  const peer = isPeer ? [] : [{ host: address, key, region, ...(isFederated && { isFederated }) }];
   const settingsUpdate = {
-    replicas: [...replicas, ...peer],
+    replicas: [...replicas.filter(({ host }) => isPeer || host !== address), ...peer],
     authors: all,
     ...(requiredRegion === null ? {} : { region: requiredRegion }),
   };

@@ -246,6 +246,21 @@ export function mayHold(host: string, scope: string, { replicas, region, members
   return region === null || holder.region === region ? 'yes' : 'region';
 }
 
+/** Removes replicas, and keeps their writes valid. Returns the same object if none matches. */
+export function withoutReplicas(settings: ScopeSettings, isRemoved: (replica: memory.Replica) => boolean): ScopeSettings {
+  const removed = settings.replicas.filter(isRemoved);
+  if (removed.length === 0) return settings;
+
+  const authors = [...new Set([...(settings.authors ?? []), ...removed.map(({ key }) => key)])];
+  return { ...settings, replicas: settings.replicas.filter((each) => !removed.includes(each)), authors };
+}
+
+/** The keys of the hosts that read these members' federation, if the host with `ownKey` is one of them. A relay reads nothing. */
+export function fellowReaders(members: readonly memory.FederationMember[], ownKey: string): readonly string[] {
+  const readers = members.filter(({ role }) => READER_ROLES.has(role)).map(({ key }) => key);
+  return readers.includes(ownKey) ? readers : [];
+}
+
 /** Returns all hosts that may replicate the scope. */
 export function eligibleHosts(scope: string, { replicas, region, members }: ScopeSettings): readonly string[] {
   const regionByHost = new Map<string, string | null>();

@@ -19,7 +19,7 @@ import { memory } from '../../../../core/contracts/index.ts';
 import { canonicalJson, equalJson, hex, type Millis } from '../../../../core/kernel/index.ts';
 import type { ActivityOutcome, StoredRecord } from '../../../../core/ports/index.ts';
 import { type TableOf, type TableEffects, isRecordOf } from '../../../../core/ports/tables.ts';
-import { DEFAULT_SCOPE_SETTINGS, type FormerMember, type ScopeSettings, parseRequester } from './access.ts';
+import { DEFAULT_SCOPE_SETTINGS, fellowReaders, type FormerMember, type ScopeSettings, parseRequester } from './access.ts';
 import type { MemoryConfig } from '../config.ts';
 import type { KeyBoxes } from './group-keys.ts';
 import type { Log } from '../log/log.ts';
@@ -119,6 +119,8 @@ export class Federations implements MemoryPart {
     this.#config = config;
     this.#host = host;
     this.#key = hex(key);
+    syncs.isFederatedWith = (other) =>
+      [...this.#federations.keys()].some((id) => fellowReaders(this.members(id), this.#key).includes(other));
   }
 
   get handles(): readonly MessageHandler[] {
@@ -292,6 +294,7 @@ export class Federations implements MemoryPart {
       this.#syncs.onPlacementChanged(name, turn);
       this.#syncs.onScopeChanged(this.#scopes.getForWrite(name, turn.out), turn);
     }
+    this.#syncs.onMembershipChanged(turn);
   }
 
   outcome(key: string, outcome: ActivityOutcome, turn: Turn): void {

@@ -10,7 +10,15 @@ import { memory, memorySync } from '../../../../core/contracts/index.ts';
 import { base64, fromBase64, type Millis } from '../../../../core/kernel/index.ts';
 import type { StoredRecord } from '../../../../core/ports/index.ts';
 import { type TableOf, type TableEffects, isRecordOf } from '../../../../core/ports/tables.ts';
-import { baseScopeName, eligibleHosts, isInstanceScope, mayHold, resolveScopeName } from '../sharing/access.ts';
+import {
+  baseScopeName,
+  eligibleHosts,
+  isInstanceScope,
+  mayHold,
+  resolveScopeName,
+  type ScopeSettings,
+  withoutReplicas,
+} from '../sharing/access.ts';
 import type { EntryScope } from '../entries/entry-scope.ts';
 import { LATE_INTERVALS, type PeerState, syncHealth, syncMetrics } from './sync-health.ts';
 import { type MessageHandler, type MessageTurn, errorAnswer, on, type MemoryPart, type Turn } from '../actor-part.ts';
@@ -62,6 +70,8 @@ export class PeerSync implements MemoryPart {
   onSyncEnded: (peer: string, result: SyncResult, turn: Turn) => void = () => {};
   /** Called when a direct connection (a stream) to this peer opens or closes, which loses any messages in flight. */
   reconnected: (peer: string) => void = () => {};
+  /** Whether the host with this key reads a federation together with this host. */
+  isFederatedWith: (key: string) => boolean = () => false;
   /** Peers that are reached only while a direct connection to them is open. */
   readonly #onDemand: Set<string> = new Set();
   /** By peer, byte counts that have not been added to a `PeerState` yet. */
@@ -234,10 +244,23 @@ export class PeerSync implements MemoryPart {
         `${name} is restricted to region ${region}, but ${outside.host} is in ${outside.region ?? 'no region'}`,
       );
     }
-    this.#scopes.configure(name, next, now, out);
+    this.#scopes.configure(name, this.#withoutFormerMembers(next), now, out);
     out.timer(`${this.name}/all`, now + SYNC_DELAY_MS);
     this.onPlacementChanged(name, incoming);
     return { ok: true, scope: name };
+  }
+
+  /** Stops syncing `universal` with the hosts that had it only through a federation, and no longer share one with this host. */
+  onMembershipChanged(turn: Turn): void {
+    const settings = this.#scopes.settings('universal');
+    const next = this.#withoutFormerMembers(settings);
+    if (next === settings) return;
+    this.#scopes.configure('universal', next, turn.now, turn.out);
+    this.onPlacementChanged('universal', turn);
+  }
+
+  #withoutFormerMembers(settings: ScopeSettings): ScopeSettings {
+    return withoutReplicas(settings, ({ key, isFederated }) => isFederated === true && !this.isFederatedWith(key));
   }
 
   /** Called after a scope's placement settings change. Starts the election of a primary if the scope needs one. */
@@ -246,8 +269,14 @@ export class PeerSync implements MemoryPart {
     // A host that no longer replicates the scope would count as behind for good.
     for (const [key, { peer, scope }] of this.#peers) {
       if (baseScopeName(scope) !== name || mayHold(peer, name, settings) !== 'no') continue;
+      this.#sessions.get(peer)?.forget(scope);
       this.#peers.delete(key);
       out.put(PEER_TABLE, key, null);
+    }
+
+    const { scope, peers } = this.#starting;
+    if (baseScopeName(scope) === name) {
+      this.#starting = { scope, peers: peers.filter((peer) => mayHold(peer, name, settings) !== 'no') };
     }
     if (settings.primary) this.#primaries?.watch(name, now, out);
   }
@@ -379,6 +408,9 @@ export class PeerSync implements MemoryPart {
     const received = result.received + (compacted?.received ?? 0);
     const sent = result.sent + (compacted?.sent ?? 0);
     const known = this.#peers.get(key);
+    // The peer was removed while the sync ran.
+    if (known === undefined && !this.#requested.has(key) && mayHold(peer, scope, this.#scopes.settings(scope)) === 'no') return;
+
     const equal = outcome === 'clean' || outcome === 'merged';
     const traffic = this.#traffic.get(peer);
     this.#traffic.delete(peer);
