@@ -137,12 +137,9 @@ async function runAgent(
   if (resetsAt !== null) {
     return notStarted({ kind: 'usage-limit', message: 'an earlier attempt with this account was refused', resetsAt });
   }
-  let outcome: AgentProcessOutcome;
-  try {
-    outcome = await runMonitored(firstLaunch, payload, io, dependencies);
-  } finally {
-    await modelSession?.keep(dependencies.mask ?? String);
-  }
+
+  const runFirst = (): Promise<AgentProcessOutcome> => runMonitored(firstLaunch, payload, io, dependencies);
+  let outcome = await (modelSession?.keepDuring(runFirst, dependencies.mask ?? String) ?? runFirst());
   if (session !== null && preset !== undefined && sessionIsGone(outcome, preset)) {
     outcome = await runMonitored(launch(false), payload, io, dependencies);
   }

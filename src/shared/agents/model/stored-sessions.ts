@@ -1,14 +1,17 @@
 /** Keeps a model agent's session between attempts, in a directory that no agent can read. The agent's process works on a copy. */
 import { randomUUID } from 'node:crypto';
+import { unwatchFile, watchFile } from 'node:fs';
 import { mkdir, readFile, rename, writeFile } from 'node:fs/promises';
 import { join } from 'node:path';
+
+const POLL_MS = 100;
 
 export interface StoredSession {
   readonly id: string;
   /** The attempt's copy. It does not exist in a new session. */
   readonly file: string;
-  /** Stores the copy, with `mask` applied to each text. */
-  keep(mask: (text: string) => string): Promise<void>;
+  /** Stores the copy whenever the agent saves it during `run`, and at the end, with `mask` applied to each text. */
+  keepDuring<T>(run: () => Promise<T>, mask: (text: string) => string): Promise<T>;
 }
 
 /** Opens the session `id`, or a new one if this machine does not have it. */
@@ -20,7 +23,7 @@ export async function openStoredSession(directory: string, id: string | null, sc
   if (earlier !== null) await writeFile(file, earlier);
 
   const ownId = earlier === null ? randomUUID() : id!;
-  const keep: StoredSession['keep'] = async (mask) => {
+  const keep = async (mask: (text: string) => string): Promise<void> => {
     const text = await readIfPresent(file);
     if (text === null) return;
 
@@ -29,7 +32,32 @@ export async function openStoredSession(directory: string, id: string | null, sc
     await writeFile(`${storedPath(ownId)}.new`, masked, { mode: 0o600, flush: true });
     await rename(`${storedPath(ownId)}.new`, storedPath(ownId));
   };
-  return { id: ownId, file, keep };
+
+  const keepDuring: StoredSession['keepDuring'] = async (run, mask) => {
+    let stored = Promise.resolve();
+    let isQueued = false;
+    const onSaved = (): void => {
+      if (isQueued) return;
+      isQueued = true;
+      stored = stored
+        .then(() => {
+          isQueued = false;
+          return keep(mask);
+        })
+        .catch(() => {}); // the last copy reports a lasting failure
+    };
+
+    // Polling needs no inotify watch, of which a user has few.
+    watchFile(file, { interval: POLL_MS, persistent: false }, onSaved);
+    try {
+      return await run();
+    } finally {
+      unwatchFile(file, onSaved);
+      await stored;
+      await keep(mask);
+    }
+  };
+  return { id: ownId, file, keepDuring };
 }
 
 function readIfPresent(path: string): Promise<string | null> {

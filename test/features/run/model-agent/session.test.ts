@@ -3,7 +3,7 @@ import { execFileSync } from 'node:child_process';
 import { writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { afterEach, expect, it, vi } from 'vitest';
-import { runInProcess } from '../process.ts';
+import { runInProcess, skein } from '../process.ts';
 import { git, repository } from '../repositories.ts';
 import { calls, type Endpoint, endpoint, fails, repliesWith } from './endpoint.ts';
 
@@ -37,6 +37,8 @@ const run = (top: string, ...flags: string[]) =>
     'off',
     ...flags,
   ]);
+const storedSessions = (top: string) =>
+  execFileSync('sh', ['-c', 'find .skein -path "*/model-sessions/*.json" -exec cat {} +'], { cwd: top, encoding: 'utf8' });
 const messagesOf = (request: number) => server.sent[request]!.body.messages;
 const lastText = (request: number) => JSON.stringify(messagesOf(request).at(-1));
 
@@ -72,6 +74,19 @@ it('continues the conversation after a refusal has stopped the run', async () =>
   expect(messagesOf(2).map(({ role }) => role)).toEqual(['system', 'user', 'assistant', 'tool', 'assistant', 'user']);
 });
 
+it('continues the conversation after Skein was killed', async () => {
+  server = await endpoint(READ, () => {}, answer('right\n'), repliesWith('Done.'));
+  const top = project();
+  const killed = skein(top, ['run', '-m', 'Write the answer', '--agent', 'mine', '--check', 'true', '--evidence', 'off']);
+  await expect.poll(() => (server.sent.length === 2 ? storedSessions(top) : ''), { timeout: 90_000 }).toContain(MARKER);
+  killed.kill('SIGKILL');
+  await killed.ended;
+
+  expect((await skein(top, ['resume']).ended).code).toBe(0);
+
+  expect(JSON.stringify(messagesOf(2))).toContain(MARKER);
+});
+
 it('continues the conversation after a reply', async () => {
   server = await endpoint(READ, repliesWith('Which answer do you want?'), answer('right\n'), repliesWith('Done.'));
   const top = project();
@@ -91,10 +106,7 @@ it("stores the conversation without the run's secrets", async () => {
 
   await run(top, '--pass-env', 'SERVICE_TOKEN');
 
-  const stored = execFileSync('sh', ['-c', 'find .skein -path "*/model-sessions/*" -exec cat {} +'], {
-    cwd: top,
-    encoding: 'utf8',
-  });
+  const stored = storedSessions(top);
   expect(stored).toContain('I used ');
   expect(stored).not.toContain(secret);
 });
