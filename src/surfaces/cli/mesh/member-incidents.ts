@@ -38,6 +38,11 @@ export function printConflicts(target: string | undefined, flags: Parsed, surfac
 
     const open = health.conflicts.filter((each) => isWanted(each.at, each.type, each.member, each.sector));
     const { incidents, omitted } = listIncidents(history);
+    if (target !== undefined && target !== 'mesh' && !(await isKnownName(target, connection, health, incidents))) {
+      const what = `the fleet ${connection.fleet.name} has no member or sector "${target}"`;
+      return { kind: 'missing', what, details: [], next: 'skein mesh members' };
+    }
+
     const reported = incidents.filter(({ kind, at, conflict, name }) => kind === 'conflict' && isWanted(at, conflict, name));
     const log = flags.on('open') ? [] : reported;
 
@@ -74,6 +79,18 @@ export function writeReport(file: string, flags: Parsed, surface: Surface): Prom
     emit(surface, json, { schema: 'skein.mesh-report.v1', file, fleet, synthetic: false }, () => [file]);
     return 0;
   });
+}
+
+/** A member that has left is known for as long as it has an incident. */
+async function isKnownName(
+  target: string,
+  connection: FleetConnection,
+  { sectors, conflicts }: MeshHealth,
+  incidents: readonly Incident[],
+): Promise<boolean> {
+  const isTarget = ({ name }: { readonly name: string }): boolean => name === target;
+  if (sectors.some(isTarget) || incidents.some(isTarget) || conflicts.some(({ member }) => member === target)) return true;
+  return (await createMeshClient(connection).members()).some(isTarget);
 }
 
 function readHistory(connection: FleetConnection): Promise<History> {

@@ -61,6 +61,7 @@ test('conflicts, incidents and the report describe a fleet, also after a conflic
 
   expect((await report('conflicts')).open).toMatchObject([{ member: 'gateway.2', detail: '<b>too new</b>' }]);
   expect((await report('conflicts', 'gateway.1')).log).toEqual([]);
+  expect((await command(home, 'mesh', 'conflicts', 'gateway.9')).out).toContain('has no member or sector');
   expect((await report('conflicts', '--type', 'hash-mismatch')).open).toEqual([]);
   expect((await terminalCommand(home, 'mesh', 'incidents')).out).toContain('gateway.3 failed in an action');
 
