@@ -21,7 +21,7 @@ _SETTLE_ITERATIONS = 32
 """asyncio cannot tell when tasks have nothing left to do. A result takes about two iterations for each nested task."""
 
 _NAME_FIELDS = {"step": "name", "signal": "name", "flag": "name", "call": "contract", "call-all": "contract", "start": "contract"}
-_NAMED_BY_KIND = frozenset({"time", "recall", "revise", "forget", "callback"})
+_NAMED_BY_KIND = frozenset({"time", "recall", "revise", "forget", "verify", "callback"})
 
 
 @dataclass(eq=False)

@@ -154,6 +154,10 @@ class AsyncContext(AsyncAttempt):
         """Erases a recalled memory. False if there is none; fails if a copy had to be kept."""
         return self._ask("forget", {"memory": memory_id})
 
+    def verify(self, memory_id: str, holds: bool, check: str) -> Pending[None]:
+        """Confirms or refutes another agent's memory, which changes the trust in its author. `check` says how it was checked."""
+        return self._ask("verify", {"memory": memory_id, "holds": holds, "check": check})
+
     def flag(self, name: str, key: str | None = None) -> Pending[Any]:
         """Reads a feature flag. The value is stored, so a replay gets the same."""
         return self._ask("flag", {"name": name, "key": key})

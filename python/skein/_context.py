@@ -160,6 +160,10 @@ class Context(Attempt):
         """Erases a recalled memory. False if there is none; fails if a copy had to be kept."""
         return cast(bool, self._ask("forget", {"memory": memory_id}))
 
+    def verify(self, memory_id: str, holds: bool, check: str) -> None:
+        """Confirms or refutes another agent's memory, which changes the trust in its author. `check` says how it was checked."""
+        self._ask("verify", {"memory": memory_id, "holds": holds, "check": check})
+
     def flag(self, name: str, key: str | None = None) -> Any:
         """Reads a feature flag. The value is stored, so a replay gets the same."""
         return self._ask("flag", {"name": name, "key": key})

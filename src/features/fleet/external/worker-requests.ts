@@ -57,6 +57,7 @@ export function requestTable(
     recall: ({ query }) => ctx.recall(query as string),
     revise: ({ memory, change }) => ctx.revise(memory as string, change as string),
     forget: ({ memory }) => ctx.forget(memory as string),
+    verify: ({ memory, holds, check }) => ctx.verify(memory as string, holds as boolean, check as string),
     patched: ({ name }) => Promise.resolve(ctx.patched(name as string)),
   };
   return new Map(Object.entries(table));

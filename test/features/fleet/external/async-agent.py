@@ -106,6 +106,11 @@ async def learns(ctx):
     ctx.learn("lamps shine", tags=["bob"])
 
 
+async def verifies(ctx):
+    [found] = await ctx.recall("break")
+    await ctx.verify(found["id"], False, "switched one on")
+
+
 async def revises(ctx):
     [found] = await ctx.recall("shine")
     await ctx.revise(found["id"], "lamps glow", confidence=300)

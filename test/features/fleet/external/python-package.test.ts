@@ -96,6 +96,7 @@ describe.skipIf(!hasPython)('a Python worker (needs python3)', { timeout: 60_000
       expect(await run('recalls')).toEqual(['lamps shine']);
       expect(await run('revises')).toEqual(['lamps glow', 300, true, false]);
       expect(await run('recalls')).toEqual([]);
+      await expect(run('verifies')).rejects.toThrow('is your own memory');
     });
 
     it('replaces the chunks of a step that fails or times out, and repeats none in a replay', async () => {

@@ -107,6 +107,11 @@ def learns(ctx):
     ctx.learn("lamps shine", tags=["bob"])
 
 
+def verifies(ctx):
+    [found] = ctx.recall("break")
+    ctx.verify(found["id"], False, "switched one on")
+
+
 def revises(ctx):
     [found] = ctx.recall("shine")
     ctx.revise(found["id"], "lamps glow", confidence=300)
