@@ -1,5 +1,5 @@
 import { spawnSync } from 'node:child_process';
-import { existsSync, readdirSync, symlinkSync } from 'node:fs';
+import { existsSync, readdirSync, readFileSync, symlinkSync } from 'node:fs';
 import { delimiter, join } from 'node:path';
 import { fileURLToPath } from 'node:url';
 import { describe, expect, it } from 'vitest';
@@ -27,7 +27,9 @@ describe('npm run start:cost', { timeout: 600_000 }, () => {
     expect(later).toHaveLength(4);
     // The map has 24,000 characters.
     for (const saved of later) expect(saved).toBeGreaterThan(6_000);
-    const [, shown, mean] = /\n(.+): (\d+) prompt tokens a task instead of \d+ \(\d\d %\)\.\n$/.exec(plain);
+    const [, shown, mean, picture] =
+      /\n(.+): (\d+) prompt tokens a task instead of \d+ \(\d\d %\)\.\nOpen the picture: (.+)\n$/.exec(plain);
+    expect(readFileSync(picture, 'utf8').match(/no shared prefix/g)).toHaveLength(5);
     expect(shown).toBe(label);
     expect(Number(mean)).toBeCloseTo(rows.reduce((sum, [shared]) => sum + shared, 0) / 5, -1);
     return stdout;

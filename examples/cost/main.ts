@@ -4,6 +4,7 @@
  */
 import { CHARS_PER_TOKEN, createEstimator } from './estimate.ts';
 import { hasLlamaServer, type LlamaServer, withLlamaServer } from './llama-server.ts';
+import { writePicture } from './picture.ts';
 import { type ChatRequest, recordRun, withoutSharing } from './record-run.ts';
 import { FILES, scriptedTasks, withQuickCheck } from './workload.ts';
 
@@ -49,10 +50,16 @@ for (const [i, { task }] of attempts.entries()) {
   console.log(`${task.padEnd(13)}${format(shared[i]!).padStart(16)}${format(unshared[i]!).padStart(19)}`);
 }
 
+const picture = writePicture(
+  `Prompt tokens ${isMeasured ? 'measured' : 'computed'} for each task`,
+  attempts.map(({ task }, i) => ({ task, shared: shared[i]!, unshared: unshared[i]! })),
+);
+
 console.log(`
 Notice that the first task costs the same either way: the server reads the repository map.
 Skein puts the map before the task, so later tasks pay only for their own conversation. With
 the same map after the task, each pays for it again. These tasks ran one at a time;
 docs/benchmarks/runs.md has 80 tasks, agents that take turns, evicted prefixes and retries.
 
-${isMeasured ? 'Measured by llama.cpp' : 'Computed, not measured'}: ${format(mean(shared))} prompt tokens a task instead of ${format(mean(unshared))} (${format((100 * mean(shared)) / mean(unshared))} %).`);
+${isMeasured ? 'Measured by llama.cpp' : 'Computed, not measured'}: ${format(mean(shared))} prompt tokens a task instead of ${format(mean(unshared))} (${format((100 * mean(shared)) / mean(unshared))} %).
+Open the picture: ${picture}`);

@@ -6,6 +6,7 @@ import { mkdtempSync, rmSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { type Memory, openMemory } from 'skein/memory';
+import { Picture } from './picture.ts';
 
 const home = mkdtempSync(join(tmpdir(), 'skein-harbour-'));
 const AGENTS = ['ann', 'ben', 'cleo'] as const;
@@ -33,6 +34,7 @@ async function together(all: readonly Memory[], scope: string, enough: (texts: r
   }
 }
 
+const picture = new Picture('depth at quay 4');
 print('Notice that two contradicting offline writes both survive, and that one decision settles them on every host.\n');
 print('ann creates the harbour federation; ben and cleo join it, and each trusts the others at 80 %');
 let ann = await open('ann', 'machine');
@@ -56,6 +58,7 @@ const written = [
   await ben.learn({ ...depth, object: '5 m', text: 'read from the old chart', confidence: 600 }),
 ];
 print('  ann: 7 m, sounded at low tide          ben: 5 m, read from the old chart');
+await picture.add('Two hosts write offline', [ann, ben, cleo]);
 await ann.close();
 await ben.close();
 
@@ -65,6 +68,7 @@ ben = await open('ben', 'machine');
 const mergedMs = await together([ann, ben, cleo], scope, (texts) => texts.length === 3);
 const [conflict] = await cleo.conflicts();
 if (conflict === undefined) throw new Error('expected a conflict about the depth');
+await picture.add('They sync, and all see the conflict', [ann, ben, cleo]);
 print(`  ◆ ${conflict.about}`);
 for (const [i, side] of conflict.sides.entries()) {
   print(`    ${i + 1}  ${side.text}  (${side.author.split('/')[1]}, ${side.confidence / 10} % confidence)`);
@@ -81,10 +85,12 @@ for (const [name, each] of [
   const { found } = await each.recall({ text: 'depth quay 4', scopes: [scope], limit: 1 });
   print(`  ${name.padEnd(5)} ${found[0]!.text}  (${found[0]!.confidence / 10} % confidence, after trust)`);
 }
+await picture.add('One decision reaches all', [ann, ben, cleo]);
 const unresolved = (await Promise.all([ann, ben, cleo].map((each) => each.conflicts()))).flat();
 for (const each of [ann, ben, cleo]) await each.close();
 rmSync(home, { recursive: true, force: true });
 print('\nTry it in your repository: skein memory learn, sync, conflicts, resolve.');
 print(`
 Result: ${conflict.sides.length} of ${written.length} offline writes survived, and ${unresolved.length} conflicts remain on ${AGENTS.length} replicas.
-Replication lag: they converged ${mergedMs} ms after both hosts were back, and ${resolvedMs} ms after the decision.`);
+Replication lag: they converged ${mergedMs} ms after both hosts were back, and ${resolvedMs} ms after the decision.
+Open the picture: ${picture.write()}`);
