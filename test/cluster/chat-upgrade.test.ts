@@ -108,14 +108,19 @@ describe.skipIf(!hasCluster)('with PostgreSQL and NATS, a rolling upgrade with L
     expect(bank.keys).toHaveLength(1);
   });
 
-  it.skipIf(released === undefined).each([
-    ['its approval', (node) => node.waitFor(({ message }) => message.includes('approval/'))],
-    ['a retry', (node, approve) => approve().then(() => node.waitFor(({ event }) => event === 'failed'))],
-  ])('with SKEIN_TEST_RELEASED, sends one request for an approved tool that waited for %s', async (_, isDue) => {
-    const bank = await bankServer((response) => response.writeHead(503, { 'retry-after': '5' }).end());
-    expect(await takeOver(bank, { sdk: 0, isReleased: true, isDue })).toContain('is unknown');
-    expect(bank.keys).toHaveLength(1);
-  });
+  const forApproval = ['its approval', (node) => node.waitFor(({ message }) => message.includes('approval/'))];
+  const forRetry = ['a retry', (node, approve) => approve().then(() => node.waitFor(({ event }) => event === 'failed'))];
+  // From 0.6.0 on, an approved tool is not retried.
+  const waits = ['0.4.0', '0.5.0'].includes(releasedVersion) ? [forApproval, forRetry] : [forApproval];
+
+  it.skipIf(released === undefined).each(waits)(
+    'with SKEIN_TEST_RELEASED, sends one request for an approved tool that waited for %s',
+    async (_, isDue) => {
+      const bank = await bankServer((response) => response.writeHead(503, { 'retry-after': '5' }).end());
+      expect(await takeOver(bank, { sdk: 0, isReleased: true, isDue })).toContain('is unknown');
+      expect(bank.keys).toHaveLength(1);
+    },
+  );
 
   it.skipIf(released === undefined).each(['unplaced', 'placed'])(
     'with SKEIN_TEST_RELEASED, neither loses nor duplicates a turn or tool call of %s agents',
