@@ -79,6 +79,7 @@ export {
   /** Contracts for market data: ticks and bars. */
   marketdata,
 } from '../core/contracts/index.ts';
+export { approvalKey, PENDING_APPROVAL, verifyApproval } from '../features/fleet/calls/order-approvals.ts';
 
 export type * from './result-types.ts';
 export * from '../compat/deprecated/index.ts';

@@ -35,3 +35,9 @@ it('checks, activates and explains the policy of the reference', async () => {
     ],
   });
 }, 180_000);
+
+it('the documented order is signed by the gate', async () => {
+  const reference = blocksOf('docs/reference/policy.md');
+  const { stdout, stderr } = await scratchProject().run(blockOf(reference, { file: 'orders.ts' }));
+  expect(stdout, stderr).toBe(blockOf(reference, { heading: 'Signed orders', language: 'text' }).text);
+});

@@ -205,7 +205,7 @@ export const RiskContextState: Contract<RiskContext> = builtInContract('risk.sta
   p50: 70,
   p95: 110,
 });
-/** An order must carry an approval from the policy gate, or it is rejected. */
+/** Emit it with `PENDING_APPROVAL`, which the policy gate replaces. The receiver checks the result with `verifyApproval`. */
 export const RouteIntent: Contract<Route> = builtInContract('order.intent.route.v2', Route, {
   idempotency: 'order_id',
   orderingKey: 'symbol',

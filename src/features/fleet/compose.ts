@@ -3,11 +3,8 @@
  * agents, and the extra methods of a handler's context (memory, calls, mesh, feature flags). Does no I/O.
  */
 import { parseExactJson } from '../../core/kernel/exact-json.ts';
-import { canonicalJson } from '../../core/kernel/index.ts';
-import { stateOwner, statePrefix } from '../flow/core/index.ts';
 import { type Contract, defineContract, Type } from '../../core/protocol/index.ts';
 import { type Agent, agent as defineAgent, NonRetryableError } from '../flow/open.ts';
-import type { FlowClient } from '../flow/client/client.ts';
 import { callbackMethod } from './calls/callback-url.ts';
 import { flagMethod } from './flags/read.ts';
 import { agentAddress, connectorName, partitionHost } from './names.ts';
@@ -15,9 +12,11 @@ import { fleetMemories, Learn, memoryAgent, memoryMethods } from './memory/conte
 import { callAgent, callMethods } from './calls/remote-calls.ts';
 import { ClockReport, scheduleAgent } from './schedules/schedules.ts';
 import { schedulableContracts, storedSchedulesAgent } from './schedules/stored-schedules.ts';
+import { prepareApproval } from './calls/order-approvals.ts';
+import { shardProbes } from './shards/probe.ts';
 import { toolAgent } from './calls/tool-calls.ts';
 import { RefusedOutput } from './topics/refused-output.ts';
-import type { ComposedFleet, FleetDefinition, FleetServices, ShardProbe, ShardSupport, SharedFlowOptions } from './types.ts';
+import type { ComposedFleet, FleetDefinition, FleetServices, ShardSupport, SharedFlowOptions } from './types.ts';
 import { agentFleets, meshAgent, meshMethods } from './mesh/handler-methods.ts';
 import { withWork } from '../flow/execution/work-ids.ts';
 
@@ -27,22 +26,6 @@ interface FleetParts extends Omit<
 > {
   readonly shared: SharedFlowOptions;
   readonly weighsConfidence: boolean;
-}
-
-/**
- * Creates the `ShardProbe` of a fleet with a single host. When shard agents bid for a request, the probe tells them the fleet's
- * current load, and the state of incidents and entities.
- */
-export function localProbe(
-  withClient: <T>(use: (client: Pick<FlowClient, 'status' | 'readStates'>) => Promise<T>) => Promise<T>,
-): ShardProbe {
-  return {
-    status: () => withClient((client) => client.status()),
-    async readState({ name }, key) {
-      const { owner } = stateOwner(name, canonicalJson(key));
-      return (await withClient((client) => client.readStates(statePrefix(owner)))).get(owner) ?? null;
-    },
-  };
 }
 
 /**
@@ -97,7 +80,7 @@ function sinkAgent(parts: FleetParts, hasTopics: boolean): Agent {
 }
 
 export function composeFleet(parts: FleetParts, services: FleetServices): ComposedFleet {
-  const { memory, remote, flags, cluster, mesh, partition = 0 } = services;
+  const { memory, remote, flags, cluster, mesh, shards: probe, partition = 0 } = services;
   const { name, agents, inputs, outputs, timetables, policy, shared } = parts;
   const offered = new Set(parts.offers.map(({ type }) => type));
   const [shards] = findShardSupport(agents);
@@ -145,6 +128,8 @@ export function composeFleet(parts: FleetParts, services: FleetServices): Compos
         // A metered agent, such as a coding agent, looks up its memory here to pass it on to the programs that it starts.
         if (agent.isMetered === true) fleetMemories.set(ctx, { store: memory.of?.(address) ?? memory, fleet: name, cluster });
         if (mesh !== undefined && !agentFleets.has(ctx.runtime)) agentFleets.set(ctx.runtime, { fleet: name, partition, mesh });
+        if (probe !== undefined && !shardProbes.has(ctx.runtime)) shardProbes.set(ctx.runtime, probe);
+        prepareApproval(ctx, services.approvalSeed);
         return {
           ...memoryMethods(memory, ctx, address, beforeCommit, parts.weighsConfidence),
           ...callMethods(offered, ctx, address),

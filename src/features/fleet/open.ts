@@ -15,6 +15,7 @@ import { userView } from '../flow/client/user-view.ts';
 import type { BackendContext } from './backend.ts';
 import { CLUSTER_RULES } from './cluster/options.ts';
 import { embeddedBackend } from './embedded/embedded-backend.ts';
+import { publicApprovalKey } from './calls/order-approvals.ts';
 import { flagControl, flagHandlers } from './flags/control.ts';
 import { type FleetInstance, openOrHandOver } from './handover.ts';
 import { MeshService } from './mesh/service.ts';
@@ -109,6 +110,7 @@ async function startInstance(
       ...flagControl(flagHandlers(definition.flags, started.flags)),
       ...scheduleControl(schedules),
       forUser: (id) => ({ ...userView(fleet, id), ...scheduleControl(schedules, id) }),
+      approvalKey: async () => publicApprovalKey(await started.answerToken({ op: 'approval-seed' })),
       name,
       home,
       mesh: mesh.mesh,

@@ -208,6 +208,8 @@ export interface RunningFleet<Types extends string = string>
    * fleet closes. If `subscriber` throws, rejects with its error and leaves the cursor before that output.
    */
   subscribe<C extends Contract>(options: SubscribeOptions<C>, subscriber: Subscriber<C>): Promise<void>;
+  /** The public key with which the policy gate signs orders, for `verifyApproval`. All nodes of a cluster have the same. */
+  approvalKey(): Promise<string>;
   /** The fleet's metrics in the Prometheus text format. */
   metrics(): Promise<string>;
   /** Whether the fleet takes work, and if not, why. */
@@ -222,6 +224,8 @@ export interface FleetServices {
   readonly flags?: Pick<FlagStore, 'read'>;
   /** Reads the state of the agents that bid for requests. Default: every such agent is idle, and no incident is open. */
   readonly shards?: ShardProbe;
+  /** Default: the policy gate cannot sign orders. */
+  readonly approvalSeed?: () => Promise<Uint8Array>;
   /** The id of the fleet's cluster, if it has one. */
   readonly cluster?: string;
   readonly partition?: number;
@@ -246,6 +250,8 @@ export interface ShardProbe {
   status(partition: number, signal: AbortSignal): Promise<FlowStatus>;
   /** The agent's committed state for this ordering key, as stored, or null if it has none. */
   readState(agent: Agent['plan'], key: string): Promise<unknown>;
+  /** Whether the message with this id has neither completed nor failed, and was not cancelled. */
+  isOpen(id: string): Promise<boolean>;
 }
 
 /**

@@ -128,7 +128,7 @@ export { notUpgraded, requireUser, userOfInput } from './client/user-addresses.t
 export { type WaitingSend, WaitingSends } from './client/admission.ts';
 export { findOwnMessage, requireOwnMessage, userView } from './client/user-view.ts';
 export type { Input } from './client/input.ts';
-export { beforeReturn, hasMarker } from './execution/run-hooks.ts';
+export { beforeReturn, hasMarker, inputPreparers } from './execution/run-hooks.ts';
 export {
   authorizationName,
   contextItems,

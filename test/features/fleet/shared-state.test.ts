@@ -6,17 +6,17 @@ import { Repair, Service, sharedStateTests } from './shared-state.ts';
 
 sharedStateTests(embeddedPlace);
 
-it('refuses the delta of a holder whose expired lease another has taken', async () => {
+it('keeps the lease of a handler that waits for longer than its ttl, through crashes', async () => {
   const repairer = agent('repairer', { offers: [Repair] }, ({ service: status }, ctx) =>
     Service.lease(ctx, 'api', (lease) => ctx.sleep(status === 'late' ? '10m' : '1s').then(() => lease.publish({ status }))),
   );
   await simulateFleet(fleet({ name: 'ops', agents: [Service, repairer] }), { seeds: 3 }, async (app) => {
     await app.send(Repair, { service: 'late' }, { id: 'late' });
     await app.advance(420_000);
-    await app.call(Repair, { service: 'prompt' });
+    expect(await app.call(Repair, { service: 'prompt' })).toBeNull();
 
-    await expect(app.result('late')).rejects.toThrow('another agent has taken it');
-    expect((await app.call(Service.Delta, { entity: 'api' })).value).toEqual({ status: 'prompt' });
+    await app.result('late');
+    expect((await app.call(Service.Delta, { entity: 'api' })).value).toEqual({ status: 'late' });
   });
 });
 

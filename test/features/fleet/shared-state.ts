@@ -1,8 +1,10 @@
 // Entities and trusted memory, embedded and in a cluster. `newPlace` returns one of `places.ts`.
+import { setTimeout as sleep } from 'node:timers/promises';
 import { expect, it } from 'vitest';
 import { agent, defineContract, fleet, Type } from '../../../src/entry/fleet.ts';
 import { entity, shard } from '../../../src/entry/shards.ts';
 import { until } from '../../support/poll.ts';
+import { runCli } from './places.ts';
 
 export const Service = entity('service', Type.Object({ status: Type.String(), replicas: Type.Optional(Type.Integer()) }));
 export const Repair = defineContract('repair', Type.Object({ service: Type.String() }));
@@ -60,6 +62,71 @@ export function sharedStateTests(newPlace) {
 
     expect(await app.result('winner')).toBe(1);
     expect(await publish(app)).toEqual({ value: { status: 'healthy' }, version: 1, leasedBy: null });
+  });
+
+  /** Repairs under a lease whose `ttl` passes at once. `repair` gets the number of the step's run. */
+  const hasty = (repair) => {
+    const runs = [];
+    const work = (ctx, service) => () => ctx.step('repair', () => repair(runs.push(service)));
+    const handler = ({ service }, ctx) => Service.lease(ctx, service, work(ctx, service), { ttl: 1 });
+    return { runs, repairer: agent('repairer', { offers: [Repair], maxAttempts: 1, breaker: false }, handler) };
+  };
+
+  it('keeps a lease beyond its ttl while the work goes on', async () => {
+    const finish = Promise.withResolvers();
+    const { runs, repairer } = hasty(() => finish.promise);
+    const app = await open([Service, repairer]);
+    const first = app.call(Repair, { service: 'api' });
+    await until(() => runs.length === 1);
+
+    expect(await app.call(Repair, { service: 'api' })).toBeNull();
+    expect((await publish(app)).leasedBy).toBe('repairer');
+
+    finish.resolve('done');
+    expect(await first).toBe('done');
+    expect(runs).toHaveLength(1);
+  });
+
+  it('passes on the lease of a failed message, whose retry then does no work', async () => {
+    const { runs, repairer } = hasty((run) => (run === 1 ? Promise.reject(new Error('no access')) : 'done'));
+    const app = await open([Service, repairer]);
+    await expect(app.call(Repair, { service: 'api' })).rejects.toThrow('no access');
+    expect((await publish(app)).leasedBy).toBeNull();
+    expect(await app.call(Repair, { service: 'api' })).toBe('done');
+
+    await app.retry((await app.deadLetters())[0].key);
+
+    await expect.poll(async () => (await app.deadLetters())[0]?.detail).toContain('another message took the lease');
+    expect(runs).toHaveLength(2);
+  });
+
+  it('changes no entity while its agent is halted', async () => {
+    const place = await newPlace();
+    const app = await place.open(fleet({ name: 'ops', agents: [Service] }));
+    await publish(app, { status: 'slow' });
+    const halt = JSON.parse((await runCli(['halt', 'agent/entity-service', ...place.flags])).out);
+
+    const { id } = await app.send(Service.Delta, { entity: 'api', changes: { status: 'down' } });
+    await sleep(1000);
+    expect((await app.describe(id)).state).toBe('queued');
+    await runCli(['resume', halt.id, '--yes', ...place.flags]);
+
+    expect(await app.result(id)).toMatchObject({ value: { status: 'down' }, version: 2 });
+  });
+
+  it('erases an entity that only one user wrote, and reports one that others wrote too', async () => {
+    const Note = defineContract('note', Type.Object({ user: Type.String(), service: Type.String() }), { user: 'user' });
+    const writer = agent('writer', { offers: [Note] }, ({ user, service }, ctx) =>
+      Service.publish(ctx, service, { status: user }),
+    );
+    const app = await open([Service, writer]);
+    await app.call(Note, { user: 'ann', service: 'api' });
+    for (const user of ['bob', 'ann']) await app.call(Note, { user, service: 'web' });
+
+    const { unreached } = await app.forgetUser('ann');
+
+    expect((await publish(app)).value).toBeNull();
+    expect(JSON.stringify(unreached)).toContain('entity-service');
   });
 
   const [Scout, Check] = ['scout', 'check'].map((name) => defineContract(name, Type.Null()));

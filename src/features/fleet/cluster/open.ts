@@ -167,6 +167,7 @@ async function startNode(
 
   // Erasing needs open partitions, which meanwhile run no handler and answer no client.
   const cancelled = Promise.withResolvers<void>();
+  const tokens = Promise.withResolvers<StartedFleet['answerToken']>();
   let monitor: ConnectorMonitor | null = null;
   const partitions = addPlugin(
     await startPartitions(node, definition, {
@@ -180,6 +181,7 @@ async function startNode(
       pausedUntil: services.mustErase ? cancelled.promise : undefined,
       connect: (fleet) => connectCluster({ store, nats, security, fleet }),
       mesh,
+      approvalSeed: async () => (await tokens.promise)({ op: 'approval-seed' }),
       // Gives the first partition the actor and the command that write the mesh's ledger entries.
       ofFirst: MESH_LEDGER,
     }),
@@ -187,6 +189,7 @@ async function startNode(
   calls.resolve(partitions.calls);
 
   const { answerToken, directory, backlog, users } = await startServing(context, services, partitions, mesh, cancelled.resolve);
+  tokens.resolve(answerToken);
   await startMaintenance(context, partitions, regions);
   const health = exposeHealth(context, services, partitions, () => monitor);
 

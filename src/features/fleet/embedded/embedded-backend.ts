@@ -19,7 +19,7 @@ import { CLUSTER_RULES } from '../cluster/options.ts';
 import { encryptedFields } from '../cluster/security/fields.ts';
 import { isKeySource } from '../../../runtime/embedded/crypto/master-key.ts';
 import { CommandServer } from '../client/command-server.ts';
-import { localProbe } from '../compose.ts';
+import { localProbe } from '../shards/probe.ts';
 import { SavePositions } from '../core/index.ts';
 import { findFleet } from '../client/connection.ts';
 import { hostFlags } from '../flags/store.ts';
@@ -125,6 +125,7 @@ export async function embeddedBackend(context: BackendContext): Promise<FleetBac
         flags,
         mesh,
         shards,
+        approvalSeed: () => answerToken({ op: 'approval-seed' }),
         warn,
         hasTopics: openOptions.topics !== false,
       });

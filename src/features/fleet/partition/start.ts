@@ -36,6 +36,7 @@ import { NodeLimits } from './node-limits.ts';
 import { type OpenPartition, openPartition, toFlowPlan } from './open.ts';
 import { FleetRouter, type RoutedMethods } from './router.ts';
 import { mergeStatus } from './status.ts';
+import { isOpenMessage } from '../shards/probe.ts';
 import { FleetTables } from './tables.ts';
 
 // The timeout of one request. A running partition replies within two seconds, even if only to say that it is still working.
@@ -49,6 +50,7 @@ export interface PartitionServices {
   readonly memory: RecallStore & { ofPartition(name: string): PartitionMemory };
   readonly onEvent?: ((event: FleetEvent) => void) | undefined;
   readonly mesh?: FleetServices['mesh'];
+  readonly approvalSeed: () => Promise<Uint8Array>;
   readonly telemetry: Metrics;
   readonly hasTopics?: boolean;
   /** No handler and no schedule runs until it resolves. */
@@ -129,6 +131,7 @@ export async function startPartitions(
     home: node.home,
     layout,
     readState: (agent, key) => router.readState(agent, key),
+    isOpen: async (id) => (await router.access.parts(id)).some(isOpenMessage),
     status: (number, signal) =>
       node.view.owners.some((one) => one.host === partitionHost(fleet, number) && one.node === null)
         ? Promise.reject(new SkeinError('unreachable', 'no node holds the partition'))
@@ -142,6 +145,7 @@ export async function startPartitions(
       shards,
       cluster: node.fleet.id,
       mesh: services.mesh,
+      approvalSeed: services.approvalSeed,
       hasTopics: services.hasTopics === true,
       warn: (detail) => process.emitWarning(`the fleet ${fleet}: ${detail}`, 'SkeinWarning'),
       partition,

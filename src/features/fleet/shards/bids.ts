@@ -11,7 +11,7 @@ import { errorMessage } from '../../../core/kernel/index.ts';
 import type { FlagValue } from '../../flow/definition/flag.ts';
 import { type FlowMessage, readLabel } from '../../flow/core/index.ts';
 import { rankBids } from '../../shards/index.ts';
-import type { Entity } from './entity-types.ts';
+import type { Entity, EntitySnapshot } from './entity-types.ts';
 import type { Conditions } from './survey.ts';
 import type { ShardAgent } from './types.ts';
 
@@ -24,9 +24,8 @@ export interface BidRequest {
    */
   readonly goals: ReadonlyMap<string, FlagValue>;
   readonly isIncidentOpen: boolean;
-  /** The stored state of each entity that the request names, by `entityKey`. */
-  readonly entities: ReadonlyMap<string, unknown>;
-  readonly now: number;
+  /** Returns a copy of each entity that the request names, by `entityKey`. */
+  readonly entities: ReadonlyMap<string, () => EntitySnapshot>;
 }
 
 /** The outcome of a round. It is recorded in the ledger, which cannot be erased, so it contains no data of the request. */
@@ -81,7 +80,7 @@ export function collectBids(shards: readonly ShardAgent[], request: BidRequest, 
 /** Returns a shard's bid in US dollars, or a string with the reason why it declines. */
 function evaluateBid(
   { plan, terms }: ShardAgent,
-  { message: { type, data }, goals, isIncidentOpen, entities, now }: BidRequest,
+  { message: { type, data }, goals, isIncidentOpen, entities }: BidRequest,
 ): number | string {
   const { name, maxCostUsd = Infinity } = plan;
   const mismatchedLabel = Object.entries(terms.scope).find(([label, value]) => (readLabel(data, label) ?? value) !== value);
@@ -89,13 +88,9 @@ function evaluateBid(
   if (terms.kind === 'swat' && !isIncidentOpen) return 'the request names no open incident';
   try {
     const values = Object.entries(terms.goals).map(([key, flag]) => [key, goals.get(flag.name)!] as const);
-    const snapshots = Object.entries(terms.entities).map(([field, entity]) => {
-      const id = readLabel(data, field);
-      return [
-        field,
-        id === undefined ? null : entity.fromStored(id, structuredClone(entities.get(entityKey(entity, field))), now),
-      ] as const;
-    });
+    const snapshots = Object.entries(terms.entities).map(
+      ([field, entity]) => [field, entities.get(entityKey(entity, field))?.() ?? null] as const,
+    );
     const context = { type, goals: Object.fromEntries(values), entities: Object.fromEntries(snapshots) };
     const usd: unknown = terms.bid(structuredClone(data), context);
     if (usd === null) return 'it declined';

@@ -10,7 +10,8 @@ import { agent, type Agent, type AgentContext, NonRetryableError } from '../../f
 import type { AddressedContract } from '../../flow/operations/operations.ts';
 import { defaultRolloutKey, resolveFlagValue } from '../flags/read.ts';
 import type { FleetServices, ShardProbe } from '../types.ts';
-import { collectBids, type BiddingRound, entityKey } from './bids.ts';
+import { collectBids, type BiddingRound, type BidRequest, entityKey } from './bids.ts';
+import type { EntitySnapshot } from './entity-types.ts';
 import { INCIDENT_AGENT } from './incidents.ts';
 import { shardRegions } from './regions.ts';
 import { type RecentAwards, recentAwards, surveyShards, withAwards } from './survey.ts';
@@ -99,7 +100,7 @@ async function holdRound(
     probe && surveyShards(fleet, plans, probe),
     incident === undefined ? null : probe?.readState(incidentPlan!, incident),
     flags.length === 0 ? undefined : services.flags?.read(),
-    readEntities(shards, message.data, probe),
+    readEntities(shards, message.data, now, probe),
   ]);
 
   const goals = new Map(
@@ -108,7 +109,7 @@ async function holdRound(
       resolveFlagValue(flag, settings?.get(flag.name), defaultRolloutKey({ message }, shards[0]!.plan)),
     ]),
   );
-  const request = { message, goals, isIncidentOpen: incidentState !== null, entities, now };
+  const request = { message, goals, isIncidentOpen: incidentState !== null, entities };
   const round = collectBids(shards, request, withAwards(conditions, awards, now));
   if (round.bids.length > 0) awards.set(message.id, { shard: round.bids[0]!.shard, at: now });
   if (round.bids.length + Object.keys(round.paused).length > 0) return round;
@@ -116,12 +117,17 @@ async function holdRound(
   throw new NonRetryableError(`no shard takes the request (${reasons.join('; ')})`);
 }
 
-async function readEntities(shards: readonly ShardAgent[], data: unknown, probe?: ShardProbe): Promise<Map<string, unknown>> {
-  const states = new Map<string, unknown>();
+async function readEntities(
+  shards: readonly ShardAgent[],
+  data: unknown,
+  now: number,
+  probe?: ShardProbe,
+): Promise<BidRequest['entities']> {
+  const states = new Map<string, () => EntitySnapshot>();
   for (const [field, entity] of shards.flatMap(({ terms }) => Object.entries(terms.entities))) {
     const id = readLabel(data as Json, field);
     const key = entityKey(entity, field);
-    if (id !== undefined && !states.has(key)) states.set(key, (await probe?.readState(entity.plan, id)) ?? null);
+    if (id !== undefined && !states.has(key)) states.set(key, await entity.readCommitted(probe, id, now));
   }
   return states;
 }

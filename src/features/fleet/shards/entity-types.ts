@@ -2,12 +2,13 @@
 import type { Static, TSchema } from 'typebox';
 import type { Contract, StandardSchema } from '../../../core/protocol/index.ts';
 import type { Agent, AgentContext, Duration } from '../../flow/index.ts';
+import type { ShardProbe } from '../types.ts';
 
 export type EntitySchema = TSchema | StandardSchema;
 export type EntityData<S> = S extends StandardSchema<unknown, infer O> ? O : S extends TSchema ? Static<S> : unknown;
 
 /** The context of any handler. */
-export type EntityContext = Pick<AgentContext, 'call' | 'idempotencyKey'>;
+export type EntityContext = Pick<AgentContext, 'busy' | 'call' | 'idempotencyKey' | 'runtime' | 'signal' | 'step'>;
 
 /** One entity at one time. */
 export interface EntitySnapshot<T = unknown> {
@@ -28,7 +29,7 @@ export interface EntityChange<T = unknown> {
   readonly by: string | null;
 }
 
-/** The entity as it was when the lease began. Both methods extend the lease, and fail if another agent has taken it meanwhile. */
+/** The entity as it was when the lease began. Both methods restart its `ttl`, and fail if another message has taken it. */
 export interface EntityLease<T = unknown> extends EntitySnapshot<T> {
   renew(): Promise<EntitySnapshot<T>>;
   publish(changes: Partial<T> | null): Promise<EntitySnapshot<T>>;
@@ -45,7 +46,7 @@ export interface Entity<T = unknown> extends Agent<readonly [], readonly Contrac
   publish(ctx: EntityContext, id: string, changes: Partial<T> | null): Promise<EntitySnapshot<T>>;
   /**
    * Runs `work` while no other message holds the entity's lease. If one does, it resolves with null at once. The lease ends when
-   * `work` returns, or else after `ttl` (default: five minutes).
+   * `work` returns. If the message fails or is cancelled instead, it ends once `ttl` has passed (default: five minutes).
    */
   lease<R>(
     ctx: EntityContext,
@@ -53,8 +54,8 @@ export interface Entity<T = unknown> extends Agent<readonly [], readonly Contrac
     work: (lease: EntityLease<T>) => R | Promise<R>,
     options?: { readonly ttl?: number | Duration },
   ): Promise<R | null>;
-  /** @internal Reads the stored state of its agent. */
-  fromStored(id: string, stored: unknown, now: number): EntitySnapshot<T>;
+  /** @internal Reads the entity without a call. The returned function makes a copy, and throws if the schema now rejects it. */
+  readCommitted(probe: ShardProbe | undefined, id: string, now: number): Promise<() => EntitySnapshot<T>>;
 }
 
 export type Entities = Readonly<Record<string, Entity>>;

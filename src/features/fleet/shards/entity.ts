@@ -7,15 +7,31 @@ import { type Contract, defineContract, type StandardSchema, Type } from '../../
 import { FLOW_ACTOR } from '../../flow/core/index.ts';
 import { agent, NonRetryableError } from '../../flow/index.ts';
 import { decodeValue } from '../../flow/storage/values.ts';
-import type { Entity, EntityContext, EntityData, EntityLease, EntitySchema, EntitySnapshot } from './entity-types.ts';
+import { shardProbes } from './probe.ts';
+import type { ShardProbe } from '../types.ts';
+import type { Entity, EntityContext, EntityData, EntitySchema, EntitySnapshot } from './entity-types.ts';
 
 type Fields = Readonly<Record<string, unknown>>;
+
+/** It lasts as long as the message `message` is open, and at least until `until`. */
+interface Lease {
+  /** The idempotency key of the handler, or of its item of `ctx.map`. */
+  readonly holder: string;
+  readonly message: string;
+  readonly by: string | null;
+  readonly until: number;
+}
+
+/** `replaced` is the message whose lease the new one has replaced. */
+type Grant = EntitySnapshot & { readonly replaced?: string };
 
 interface EntityState {
   /** As published, so that a schema's transforms apply only once. Null until the first delta, and after a deletion. */
   readonly fields: Fields | null;
   readonly version: number;
-  readonly lease: { readonly holder: string; readonly by: string | null; readonly until: number } | null;
+  readonly lease: Lease | null;
+  /** The holders that lost the lease after they had failed. A retry of their message must not continue the work. */
+  readonly evicted: readonly string[];
 }
 
 interface Request {
@@ -27,7 +43,7 @@ interface Request {
   readonly ttlMs?: number | undefined;
 }
 
-const EMPTY: EntityState = { fields: null, version: 0, lease: null };
+const EMPTY: EntityState = { fields: null, version: 0, lease: null, evicted: [] };
 const DEFAULT_TTL_MS = 300_000;
 
 const Id = Type.String({ minLength: 1 });
@@ -73,82 +89,100 @@ export function entity(name: string, schema: EntitySchema): Entity {
   const { parse } = defineContract(`entities.state.${name}.v1`, schema as StandardSchema);
   const ordered = { orderingKey: 'entity' } as const;
   const Delta = defineContract(`entities.intent.${name}-delta.v1`, Type.Object({ entity: Id, changes: Changes }), ordered);
-  const Lease = defineContract(`entities.intent.${name}-lease.v1`, LeaseRequest, ordered);
+  const LeaseIntent = defineContract(`entities.intent.${name}-lease.v1`, LeaseRequest, ordered);
   const Changed = defineContract(`entities.event.${name}-changed.v1`, Change, ordered);
 
-  const snapshot = (id: string, { fields, version, lease }: EntityState, now: number): EntitySnapshot => ({
+  const snapshot = (id: string, { fields, version }: EntityState, lease: Lease | null): EntitySnapshot => ({
     value: fields === null ? null : parse(fields, `the ${name} ${id}`),
     version,
-    leasedBy: lease !== null && lease.until > now ? lease.by : null,
+    leasedBy: lease?.by ?? null,
   });
+  const leaseLost = (id: string): Error =>
+    new NonRetryableError(`another message took the lease of the ${name} ${id} after this one had failed`);
 
   const keeper = agent(
     `entity-${name}`,
-    { offers: [Delta, Lease], outputs: [Changed], state: EMPTY, breaker: false },
-    (request: Request, ctx) => {
-      const { entity: id, changes } = request;
-      const by = senderName(ctx.message.source);
-      const lease = nextLease(ctx.state, request, by, ctx.now);
-      if (lease === 'held') return null;
-      if (lease === 'lost') {
-        throw new NonRetryableError(`the lease of the ${name} ${id} has expired, and another agent has taken it`);
+    { offers: [Delta, LeaseIntent], outputs: [Changed], state: EMPTY, breaker: false },
+    async (request: Request, ctx): Promise<Grant | null> => {
+      const { entity: id, changes, holder, action, ttlMs = 0 } = request;
+      const { state: before, message, now } = ctx;
+      const by = senderName(message.source);
+      const isOwn = before.lease !== null && before.lease.holder === holder;
+      const isHeld = isOwn || (await isInForce(before.lease, now, (other) => isStillOpen(ctx, other)));
+      if (action === 'acquire' && isHeld && !isOwn) return null;
+      if (action === 'renew' && !isOwn) throw leaseLost(id);
+
+      let { lease, evicted } = before;
+      const replaced = action === 'acquire' && !isOwn ? lease : null;
+      if (action === 'release' && isOwn) lease = null;
+      if (action === 'acquire' || action === 'renew') {
+        lease = { holder: holder!, message: message.causation!, by, until: now + ttlMs };
+        evicted = [...evicted.filter((each) => each !== holder), ...(replaced === null ? [] : [replaced.holder])];
       }
 
-      const fields = changes === undefined ? ctx.state.fields : changes && { ...ctx.state.fields, ...changes };
-      const hasChanged = !equalJson(fields, ctx.state.fields);
-      const state = { fields, version: ctx.state.version + Number(hasChanged), lease };
-      const result = withoutRetry(() => snapshot(id, state, ctx.now));
+      const fields = changes === undefined ? before.fields : changes && { ...before.fields, ...changes };
+      const hasChanged = !equalJson(fields, before.fields);
+      const state = { fields, version: before.version + Number(hasChanged), lease, evicted };
+      const result = withoutRetry(() => snapshot(id, state, isHeld || lease !== before.lease ? lease : null));
 
-      if (hasChanged || lease !== ctx.state.lease) ctx.setState(fields === null && lease === null ? null : state);
+      const isEmpty = fields === null && lease === null && evicted.length === 0;
+      if (hasChanged || lease !== before.lease) ctx.setState(isEmpty ? null : state);
       if (hasChanged) {
         ctx.emit(Changed, { entity: id, changes: changes ?? null, value: result.value, version: state.version, by });
       }
-      return result;
+      return replaced === null ? result : { ...result, replaced: replaced.message };
     },
   );
 
+  const readState = async (probe: ShardProbe | undefined, id: string): Promise<EntityState> =>
+    (decodeValue(((await probe?.readState(keeper.plan, id)) ?? null) as Json) as EntityState | null) ?? EMPTY;
   const call = (ctx: EntityContext, contract: Contract, request: Request): Promise<EntitySnapshot> =>
     ctx.call(contract, request) as Promise<EntitySnapshot>;
+
   return {
     ...keeper,
     Delta: Delta as Entity['Delta'],
     Changed: Changed as Entity['Changed'],
-    fromStored: (id, stored, now) => snapshot(id, (decodeValue(stored as Json) as EntityState | null) ?? EMPTY, now),
     read: (ctx, id) => call(ctx, Delta, { entity: id }),
     publish: (ctx, id, changes) => call(ctx, Delta, { entity: id, changes }),
+
+    async readCommitted(probe, id, now) {
+      const state = await readState(probe, id);
+      const isHeld = await isInForce(state.lease, now, async (other) => (await probe?.isOpen(other)) ?? false);
+      return () => snapshot(id, structuredClone(state), isHeld ? state.lease : null);
+    },
+
     async lease(ctx, id, work, options = {}) {
       checkArgument('lease', 'work', work, is.function);
       checkOptions('lease', options, { ttl: aTtl });
       const terms = { entity: id, holder: ctx.idempotencyKey, ttlMs: toMs(options.ttl ?? DEFAULT_TTL_MS) };
-      const acquired: EntitySnapshot | null = await call(ctx, Lease, { ...terms, action: 'acquire' });
-      if (acquired === null) return null;
+      const send = (action: Request['action'], changes?: Request['changes']): Promise<EntitySnapshot> =>
+        call(ctx, LeaseIntent, { ...terms, action, ...(changes !== undefined && { changes }) });
+      const grant: Grant | null = await send('acquire');
+      if (grant === null) return null;
 
-      const lease: EntityLease = {
-        ...acquired,
-        renew: () => call(ctx, Lease, { ...terms, action: 'renew' }),
-        publish: (changes) => call(ctx, Lease, { ...terms, action: 'renew', changes }),
-      };
+      // A failed message may be retried while its lease is taken. Each side looks at the other after its own change is stored,
+      // so at least one of them stops.
+      const { replaced, ...acquired } = grant;
+      if (replaced !== undefined && (await isStillOpen(ctx, replaced))) return send('release').then(() => null);
+      // This is no step, because a retry has to read it again.
+      const { evicted } = await ctx.busy(readState(shardProbes.get(ctx.runtime), id));
+      if (evicted.includes(terms.holder) && !ctx.signal.aborted) throw leaseLost(id);
+
       // After a failure the lease stays, because the handler's retry continues under it.
-      const result = await work(lease);
-      await call(ctx, Lease, { ...terms, action: 'release' });
+      const result = await work({ ...acquired, renew: () => send('renew'), publish: (changes) => send('renew', changes) });
+      await send('release');
       return result;
     },
   };
 }
 
-/** Returns the lease after the request, `held` if the sender cannot have it, or `lost` if the sender no longer has it. */
-function nextLease(
-  { lease }: EntityState,
-  { holder, action, ttlMs = 0 }: Request,
-  by: string | null,
-  now: number,
-): EntityState['lease'] | 'held' | 'lost' {
-  if (holder === undefined) return lease;
+async function isInForce(lease: Lease | null, now: number, isOpen: (message: string) => Promise<boolean>): Promise<boolean> {
+  return lease !== null && (lease.until > now || (await isOpen(lease.message)));
+}
 
-  const isOwn = lease?.holder === holder;
-  if (action === 'release') return isOwn ? null : lease;
-  if (action === 'renew' && !isOwn) return 'lost';
-  return isOwn || lease === null || lease.until <= now ? { holder, by, until: now + ttlMs } : 'held';
+function isStillOpen(ctx: EntityContext, message: string): Promise<boolean> {
+  return ctx.step('lease holder', async () => (await shardProbes.get(ctx.runtime)?.isOpen(message)) ?? false);
 }
 
 /** The address of an agent ends with its actor and its name, after the address of its partition's host. */

@@ -33,7 +33,7 @@ const RULES = {
   maxCostUsd: is.rule('a positive number of US dollars', (usd) => Number.isFinite(usd) && (usd as number) > 0),
   goals: is.recordOf(aFlag),
   entities: is.recordOf(
-    is.rule('the result of entity()', (value) => is.object(value, '') === null && 'fromStored' in (value as object)),
+    is.rule('the result of entity()', (value) => is.object(value, '') === null && 'readCommitted' in (value as object)),
   ),
   bid: is.function,
   instances: is.shape<InstanceOptions>({

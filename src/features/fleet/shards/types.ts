@@ -17,7 +17,7 @@ export interface BidContext<G extends Goals = Goals, E extends Entities = Entiti
   /** The current values of the shard's `goals`. */
   readonly goals: { readonly [K in keyof G]: G[K]['default'] };
   /** The entities that the request names. One is null if the request lacks its field. */
-  readonly entities: { readonly [K in keyof E]: ReturnType<E[K]['fromStored']> | null };
+  readonly entities: { readonly [K in keyof E]: Awaited<ReturnType<E[K]['read']>> | null };
   /** The type of the request's contract. */
   readonly type: string;
 }

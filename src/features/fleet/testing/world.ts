@@ -21,7 +21,7 @@ import { FLOW_REALM } from '../../flow/inspection/inspect.ts';
 import { describeFlow } from '../../flow/definition/description.ts';
 import type { HostInternals } from '../../flow/open.ts';
 import { ClockReport, type Timetable } from '../schedules/schedules.ts';
-import { localProbe } from '../compose.ts';
+import { localProbe } from '../shards/probe.ts';
 import type { FleetDefinition } from '../types.ts';
 import { SimulatedMemories } from './memories.ts';
 import { CRASHED, type Machine, SimulatedProcess } from './process.ts';
@@ -78,6 +78,7 @@ export class World {
       memory: new SimulatedMemories(() => this.now),
       remote: { call },
       flags: { read: () => Promise.resolve(settings) },
+      approvalSeed: () => Promise.resolve(new Uint8Array(32)),
     };
     const shards = localProbe((use) => this.attempt(({ engine }) => use(engine.client)));
     const mesh: HandlerMesh | undefined = onMesh && {

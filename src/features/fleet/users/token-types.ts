@@ -73,6 +73,7 @@ export interface MemberTokenCheck {
 /** Made only within the fleet's process, because the answer holds a secret. */
 export interface LocalTokenRequests extends TokenRequests {
   'check-member-token'(request: { token: string }): MemberTokenCheck;
+  'approval-seed'(request: object): Uint8Array;
 }
 
 /** Creates tokens for end users and remote members. */

@@ -78,6 +78,7 @@ export class UserTokens {
     'check-token': ({ token }) => this.#check(token),
     'create-member-token': ({ options }) => this.#createForMembers(options),
     'check-member-token': ({ token }) => this.#checkForMembers(token),
+    'approval-seed': async () => this.#deriveKey('order approval', await this.#secret(), new Uint8Array()),
     'user-memories': (query) => this.#memories(query.user, query),
   };
 

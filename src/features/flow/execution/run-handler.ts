@@ -54,7 +54,7 @@ import { type Meter, meters } from '../operations/meter.ts';
 import { offlineLink } from '../testing/offline.ts';
 import { deterministicHex, Operations, splitIntoParts } from '../operations/operations.ts';
 import { acceptPayload, staysInline, storePayload } from '../storage/payloads.ts';
-import { beforeReturn } from './run-hooks.ts';
+import { beforeReturn, inputPreparers } from './run-hooks.ts';
 import { contextItems, executions } from './run-log.ts';
 import { Publisher } from '../streams/publisher.ts';
 import { trackWrappedCalls } from '../operations/race.ts';
@@ -247,7 +247,9 @@ class HandlerRun implements SuspendedRun {
     const isReplayOnly = compensating === true || io.isCheck === true;
     const cancelled = isReplayOnly ? new AbortController() : null;
     const ctx = this.#context(data, state, runtime, cancelled?.signal);
-    const handler = (): unknown => this.#agent.handler(data as never, ctx as never);
+    const callHandler = (): unknown => this.#agent.handler(data as never, ctx as never);
+    const prepare = inputPreparers.get(ctx.message);
+    const handler = prepare === undefined ? callHandler : (): unknown => prepare().then(callHandler);
     if (cancelled !== null) return this.#finish(await this.#execution.run(() => this.#compensate(handler, cancelled)));
     return this.#finish(await this.#execution.run(handler, () => beforeReturn.get(ctx.message)?.()));
   }

@@ -12,3 +12,6 @@ export function hasMarker({ message }: Pick<AgentContext, 'message'>, name: stri
  * its promise, and a rejection counts as the handler's own error.
  */
 export const beforeReturn: WeakMap<object, () => Promise<void> | undefined> = new WeakMap();
+
+/** By `ctx.message`: a task that completes the message's data before the handler is called. It may use steps. */
+export const inputPreparers: WeakMap<object, () => Promise<unknown>> = new WeakMap();

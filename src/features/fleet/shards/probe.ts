@@ -1,0 +1,27 @@
+/** How bids and entities read a fleet's load, its agents' states and whether a message is open, without sending a message. */
+import { canonicalJson } from '../../../core/kernel/index.ts';
+import type { FlowClient } from '../../flow/client/client.ts';
+import { stateOwner, statePrefix } from '../../flow/core/index.ts';
+import type { AgentContext, MessagePhase } from '../../flow/index.ts';
+import type { ShardProbe } from '../types.ts';
+
+/** The probe of the fleet in which an agent runs. */
+export const shardProbes: WeakMap<AgentContext['runtime'], ShardProbe> = new WeakMap();
+
+export function isOpenMessage({ state }: { readonly state: MessagePhase }): boolean {
+  return state !== 'completed' && state !== 'failed' && state !== 'cancelled';
+}
+
+/** Creates the probe of a fleet with a single host. */
+export function localProbe(
+  withClient: <T>(use: (client: Pick<FlowClient, 'status' | 'readStates' | 'access'>) => Promise<T>) => Promise<T>,
+): ShardProbe {
+  return {
+    status: () => withClient((client) => client.status()),
+    async readState({ name }, key) {
+      const { owner } = stateOwner(name, canonicalJson(key));
+      return (await withClient((client) => client.readStates(statePrefix(owner)))).get(owner) ?? null;
+    },
+    isOpen: async (id) => (await withClient((client) => client.access.parts(id))).some(isOpenMessage),
+  };
+}

@@ -1,0 +1,4 @@
+import { orderApprovalTests } from './order-approvals.ts';
+import { embeddedPlace } from './places.ts';
+
+orderApprovalTests(embeddedPlace);
