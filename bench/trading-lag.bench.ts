@@ -21,10 +21,9 @@ const INTERVAL_MS = 100;
 const SPANS = [
   { from: 'feed', to: 'signal', statistic: 'p50' },
   { from: 'feed', to: 'signal', statistic: 'maximum' },
-  { from: 'risk', to: 'portfolio', statistic: 'p50' },
-  { from: 'risk', to: 'portfolio', statistic: 'maximum' },
-  // Only a session with an order reaches the guard, which completes once that order is filled.
-  { from: 'risk', to: 'policy-guard', statistic: 'maximum' },
+  // Only a session with an order reaches these. The risk agent calls the guard as soon as the order is open.
+  { from: 'order', to: 'policy-guard', statistic: 'maximum' },
+  { from: 'policy-guard', to: 'execution', statistic: 'maximum' },
 ] as const;
 const SHARES = { p50: 0.5, maximum: 1 };
 

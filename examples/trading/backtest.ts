@@ -44,7 +44,7 @@ export async function runBacktest(
   let progress = 0;
   const onEvent = (event: FleetEvent): void => {
     waiting.dispatchEvent(new Event(event.kind));
-    if (event.kind !== 'completed' || event.agent !== 'portfolio') return;
+    if (event.kind !== 'completed' || event.agent !== 'optimizer') return;
     progress += 1;
     if (progress % PROGRESS_SESSIONS === 0) say(`Traded ${progress} of ${sessions.length} sessions.`);
   };

@@ -1,4 +1,8 @@
-/** The messages of the desk. Prices and statistics are numbers; cash and sizes are exact decimal text. */
+/**
+ * The messages of the desk. Its stages exchange Skein's built-in trading contracts, and the desk's own carry prices and books. In
+ * those, prices and statistics are numbers, and cash and sizes are exact decimal text.
+ */
+import { trading } from 'skein';
 import { type DataOf, defineContract, Type } from 'skein/fleet';
 import { HEDGE_SUFFIX } from './hedge.ts';
 
@@ -6,6 +10,16 @@ export const SYMBOLS_MAX = 100;
 export const SYMBOL_CHARS_MAX = 100;
 export const PRICE_MIN = 1e-6;
 export const PRICE_MAX = 1e9;
+
+export const {
+  OpportunityEvent: Opportunity,
+  AllocateIntent: Allocate,
+  RiskContextState: RiskContext,
+  RouteIntent: Route,
+  FillEvent: Fill,
+  AlertEvent: Alert,
+  SnapshotEvent: Snapshot,
+} = trading;
 
 const date = Type.String({ pattern: '^[12][0-9]{3}-(0[1-9]|1[0-2])-(0[1-9]|[12][0-9]|3[01])$' });
 const symbol = Type.String({ minLength: 1, maxLength: SYMBOL_CHARS_MAX });
@@ -25,27 +39,22 @@ export const Session = defineContract(
 /** A session that is newer than the last, with one bar for each symbol. */
 export const Bars = defineContract('desk.event.bars.v1', Type.Object({ date, bars: Type.Array(bar) }));
 
-const view = Type.Object({
+const quote = Type.Object({
   bar,
   /** The return since the previous close. */
   change: Type.Number(),
   /** The recent standard deviation of that return. */
   volatility: Type.Number(),
-  /** Whether to hold the symbol from the next session on. */
-  long: Type.Boolean(),
-  /** The rule that decided it. */
-  reason: Type.String(),
 });
-const views = Type.Object({ date, views: Type.Array(view) });
+/** A session's prices. They follow the opportunities that the signal agent has found in them. */
+export const Quotes = defineContract('desk.event.quotes.v1', Type.Object({ date, quotes: Type.Array(quote) }));
 
-export const Signals = defineContract('desk.event.signals.v1', views);
-/** The signals after the risk rules, which can only turn `long` off. */
-export const Targets = defineContract('desk.event.targets.v1', views);
-/** The targets, with the fraction of the Kelly size that the portfolio is to hold. */
-export const TunedTargets = defineContract(
-  'desk.event.tuned-targets.v1',
-  Type.Object({ ...views.properties, kelly: Type.Number({ minimum: 0, maximum: 1 }) }),
-);
+/** `long` says whether to hold the symbol from the next session on. */
+const view = Type.Object({ ...quote.properties, long: Type.Boolean() });
+/** The result is the fraction of the Kelly size that the portfolio is to hold. */
+export const Targets = defineContract('desk.intent.tune.v1', Type.Object({ date, views: Type.Array(view) }), {
+  result: Type.Number({ minimum: 0, maximum: 1 }),
+});
 
 const order = Type.Object({
   /** The same for every attempt, also after a crash. */
@@ -77,16 +86,26 @@ const execution = Type.Object({
   value: decimal,
   fee: decimal,
   slippageBps: Type.Number(),
-  /** The SHA-256 of the desk's policy when the order was cleared. */
+  /** The hash of the policy under which the gate approved the order. */
   policyHash: Type.Optional(Type.String()),
 });
 
-export const Order = defineContract('desk.intent.order.v1', order, { result: execution });
-const cleared = { order, policyHash: Type.String() };
-export const ClearedOrder = defineContract('desk.intent.cleared-order.v1', Type.Object(cleared), { result: execution });
-export const RoutedOrder = defineContract('desk.intent.routed-order.v1', Type.Object({ ...cleared, timing }), {
-  result: execution,
+/** Opens an order in the order agent's blotter. Only an open order is routed. */
+export const Order = defineContract('desk.intent.order.v1', order, { result: Type.Null() });
+/** Reads an open order. */
+export const FindOrder = defineContract('desk.intent.find-order.v1', Type.Object({ id: Type.String() }), {
+  result: Type.Union([order, Type.Null()]),
 });
+/** Closes an order, so that it can no longer be executed. The result is its execution, if it had one. */
+export const CloseOrder = defineContract('desk.intent.close-order.v1', Type.Object({ id: Type.String() }), {
+  result: Type.Union([execution, Type.Null()]),
+});
+/** The approved order, with what a paper venue needs besides. A gated contract cannot be called, so this one wraps it. */
+export const RoutedOrder = defineContract(
+  'desk.intent.routed-order.v2',
+  Type.Object({ route: Type.Unsafe<trading.Route>(Route.schema), order, timing }),
+  { result: execution },
+);
 export const Execution = defineContract('desk.event.execution.v1', execution);
 
 /** The positions as they will be after the planned trades, with their present hedges. The result adjusts the hedges. */
@@ -99,8 +118,11 @@ export const Exposure = defineContract(
   }),
   { result: Type.Array(Type.Object({ symbol: instrument, side, size: decimal, notional: Type.Number(), decisionPrice: price })) },
 );
-/** Why the hedges change: the unhedged volatility as a share of the equity, and the share of the positions to hedge. */
-export const Cover = defineContract('desk.event.cover.v1', Type.Object({ date, risk: Type.Number(), ratio: Type.Number() }));
+/** Why a hedge was traded: the unhedged volatility as a share of the equity, and the share of the positions to hedge. */
+export const Cover = defineContract(
+  'desk.event.cover.v2',
+  Type.Object({ orderId: Type.String(), ticker: Type.String(), risk: Type.Number(), ratio: Type.Number() }),
+);
 
 /** The books at a session's close. */
 export const Valuation = defineContract(
@@ -142,7 +164,8 @@ export const Statement = defineContract(
 
 export type Session = DataOf<typeof Session>;
 export type Bar = Session['bars'][number];
-export type View = DataOf<typeof Signals>['views'][number];
+export type View = DataOf<typeof Targets>['views'][number];
+export type Quote = DataOf<typeof Quotes>['quotes'][number];
 export type Order = DataOf<typeof Order>;
 export type Execution = DataOf<typeof Execution>;
 /** A trade that is decided, and becomes an order in the next session. */

@@ -1,7 +1,7 @@
 /** What goes wrong during a backtest, on purpose. None of it changes a trading decision. */
 import { setTimeout as sleep } from 'node:timers/promises';
 import { type FlowStatus, MessageFailedError, type RunningFleet } from 'skein/fleet';
-import { Execution, Order, type Session } from './contracts.ts';
+import { Execution, Order, Route, type Session } from './contracts.ts';
 import { must, type Operators } from './operators.ts';
 import type { PaperVenue } from './paper-venue.ts';
 
@@ -60,6 +60,7 @@ export async function pullKillSwitch({ desk, operators, venue, say }: Stage): Pr
   const during = venue.log().length - before;
   const status = await desk.status();
   const second = first.over ? first : must(await control.resumeHalt(halt.id, 'all clear', keys.compliance));
+  await releaseStoppedOrders(desk);
   say(
     `${halt.id} stopped the desk: ${status.open} messages waited, and ${during} orders reached the venue until both officers lifted it.`,
   );
@@ -73,7 +74,7 @@ export async function pullKillSwitch({ desk, operators, venue, say }: Stage): Pr
 }
 
 /** Lifts a drill's halt that a crash left in force. Any other halt stays. */
-export async function finishInterruptedDrill({ operators: { control, keys }, say }: Stage): Promise<void> {
+export async function finishInterruptedDrill({ desk, operators: { control, keys }, say }: Stage): Promise<void> {
   for (const { id, reason, confirmed } of must(await control.halts())) {
     if (reason !== HALT_REASON) {
       say(`${id} is in force. The backtest continues when both officers have run skein resume ${id} --key FILE.`);
@@ -82,6 +83,14 @@ export async function finishInterruptedDrill({ operators: { control, keys }, say
         if (!confirmed.includes(role)) must(await control.resumeHalt(id, 'all clear', key));
       }
     }
+  }
+  await releaseStoppedOrders(desk);
+}
+
+/** An order that a halt has interrupted may be stale, so it becomes a dead letter. The officers decide to send it again. */
+async function releaseStoppedOrders(desk: RunningFleet): Promise<void> {
+  for (const { key, type, reason } of await desk.deadLetters()) {
+    if (type === Route.type && reason === 'halted') await desk.retry(key);
   }
 }
 

@@ -12,9 +12,9 @@ import { orderRouter } from './agents/order.ts';
 import { policyGuard } from './agents/policy-guard.ts';
 import { portfolio } from './agents/portfolio.ts';
 import { reporter } from './agents/reporter.ts';
-import { risk, SelloffExit } from './agents/risk.ts';
-import { signal } from './agents/signal.ts';
-import { Execution, Session, Valuation } from './contracts.ts';
+import { risk } from './agents/risk.ts';
+import { SelloffExit, signal } from './agents/signal.ts';
+import { Execution, Route, Session, Valuation } from './contracts.ts';
 import { PaperVenue } from './paper-venue.ts';
 import type { Venue } from './venue.ts';
 
@@ -29,6 +29,9 @@ export interface DeskOptions {
   /** Kafka brokers, as `host:port`, from whose topic `prices` the desk takes its sessions. */
   readonly brokers?: readonly string[] | undefined;
 }
+
+/** A gated contract needs a permit. The policy can only take away from it. */
+export const GATED_RULES = [{ kind: 'message', name: Route.type }] as const;
 
 export const DEFAULT_SEED = 'a quiet day';
 
@@ -47,10 +50,10 @@ export function tradingDesk({
     agents: [
       marketData,
       signal,
-      risk,
-      optimizer,
       portfolio({ alpha: 1, beta: riskAversion, gamma: 1 }),
-      policyGuard(policy),
+      optimizer,
+      risk,
+      policyGuard,
       orderRouter(seed),
       execution(venue),
       hedger,
@@ -61,6 +64,7 @@ export function tradingDesk({
     sources: brokers === undefined ? [] : [{ contract: Session, kafka: { brokers }, topic: 'prices' }],
     outputs: [Execution, Valuation],
     policy,
+    rules: GATED_RULES,
     flags: [SelloffExit, Hedging],
     slo: { p95: 60_000, until: Valuation },
     strictReplay: true,

@@ -41,7 +41,8 @@ beforeAll(async () => {
 }, 180_000);
 
 it('prints its result without warnings, also when piped', () => {
-  expect(narration.trim().split('\n').at(-1)).toContain(`Total return: ${(100 * whole.strategy.totalReturn).toFixed(2)}%`);
+  expect(narration.trim().split('\n').at(-1)).toBe(`Open the report: ${whole.report}`);
+  expect(narration).toContain(`Total return: ${(100 * whole.strategy.totalReturn).toFixed(2)}%`);
   expect(narration).not.toContain('SkeinWarning');
 });
 

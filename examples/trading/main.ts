@@ -54,8 +54,8 @@ async function backtest(prices: Prices, { out, seed, json, quiet }: Options): Pr
   const summary = summarize(prices, result, analysis, { seed, report });
   // Wait for the write, so that the text follows the document when both go to one pipe.
   if (json) await new Promise((written) => process.stdout.write(`${JSON.stringify(summary, null, 2)}\n`, written));
-  say(`\nReport:       ${report}\nPost-mortem:  npm run skein -- postmortem --home ${join(directory, '.skein')}\n`);
-  say(formatSummary(summary, analysis));
+  say(`\n${formatSummary(summary, analysis)}`);
+  say(`\nPost-mortem:     npm run skein -- postmortem --home ${join(directory, '.skein')}\nOpen the report: ${report}`);
   process.exitCode = checksOf(summary).every(([, holds]) => holds) ? 0 : 1;
 }
 

@@ -24,7 +24,7 @@ const backtest: Summary = JSON.parse(read('soak/backtest.json'));
 const requests = new PaperVenue('soak/venue.jsonl', backtest.seed).log();
 const placed = requests.filter(({ report }) => report !== null);
 const expected = new PaperVenue('soak/backtest/venue.jsonl', backtest.seed).log().filter(({ report }) => report !== null);
-const expectedOutputs = backtest.prices.sessions + expected.length + backtest.statements.length;
+const expectedOutputs = backtest.prices.sessions + expected.length + 2 * backtest.statements.length; // each has a snapshot
 const archived = new Set(read('soak/archive.jsonl').trim().split('\n')).size;
 
 console.log(

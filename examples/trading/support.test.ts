@@ -12,16 +12,14 @@ const HISTORY = [0, ...Array.from({ length: 20 }, (_, day) => (day % 2 === 0 ? 0
 
 /** The Kelly fractions for the sessions after the history, which start on 31 March. */
 async function choicesAfter(history, changes) {
-  let choices;
+  const choices = [];
   await simulateFleet(fleet({ name: 'desk', agents: [optimizer] }), { faults: false }, async (desk) => {
     for (const [day, change] of [...history, ...changes].entries()) {
       const date = new Date(Date.UTC(2024, 2, 31 + day - history.length)).toISOString().slice(0, 10);
-      await desk.send(Targets, { date, views: [{ bar, change, volatility: 0.1, long: true, reason: 'hold' }] });
+      choices.push(await desk.call(Targets, { date, views: [{ bar, change, volatility: 0.1, long: true }] }));
     }
-    await desk.settled();
-    choices = (await desk.outputs()).slice(history.length).map(({ message }) => message.data.kelly);
   });
-  return choices;
+  return choices.slice(-changes.length);
 }
 
 it("the optimizer chooses a quarter's parameter from earlier returns only, not from that quarter's returns", async ({

@@ -3,10 +3,8 @@ import { expect, it } from 'vitest';
 import { fleet } from 'skein/fleet';
 import { newHome, opened } from '../../test/features/fleet/running-fleets.ts';
 import { hedger, Hedging } from './agents/hedger.ts';
-import { policyGuard } from './agents/policy-guard.ts';
-import { risk, SelloffExit } from './agents/risk.ts';
-import { ClearedOrder, Exposure, Order, RoutedOrder, Signals } from './contracts.ts';
-import { tradingDesk } from './fleet.ts';
+import { SelloffExit, signal } from './agents/signal.ts';
+import { Bars, Exposure, Opportunity } from './contracts.ts';
 import { PaperVenue } from './paper-venue.ts';
 import { planTrades, proposeTrade, PURCHASE_MAX, sizer } from './rebalance.ts';
 
@@ -15,16 +13,16 @@ const bar = { symbol: 'X', open: 100, close: 110 };
 it('the paper venue places an order once, also when it is opened again', async () => {
   const file = join(newHome(), 'venue.jsonl');
   const order = { clientOrderId: 'a', symbol: 'X', side: 'BUY', size: '10', timing: 'open', bar };
-  const { signal } = new AbortController();
-  const first = await new PaperVenue(file, 'test').submit(order, signal);
+  const { signal: open } = new AbortController();
+  const first = await new PaperVenue(file, 'test').submit(order, open);
   expect(first).toMatchObject({ status: 'filled', size: '10', value: '1000.2', fee: '0.1' });
   const reopened = new PaperVenue(file, 'test');
-  expect(await reopened.submit(order, signal)).toEqual(first);
+  expect(await reopened.submit(order, open)).toEqual(first);
   expect(await reopened.account()).toEqual({ cash: '998999.7', positions: [{ symbol: 'X', size: '10' }] });
-  expect(await reopened.submit({ ...order, clientOrderId: 'b', side: 'SELL', size: '11' }, signal)).toMatchObject({
+  expect(await reopened.submit({ ...order, clientOrderId: 'b', side: 'SELL', size: '11' }, open)).toMatchObject({
     status: 'rejected',
   });
-  await reopened.submit({ ...order, clientOrderId: 'c', size: '99999' }, signal);
+  await reopened.submit({ ...order, clientOrderId: 'c', size: '99999' }, open);
   expect(Number((await reopened.account()).cash)).toBeGreaterThanOrEqual(0);
 });
 
@@ -53,14 +51,19 @@ it('the planner sells first, and adds only the smallest sales that pay for the p
   expect(planned(42)).toEqual(['exit', 'spare 30', 'spare 20', 'buy']);
 });
 
-it('the risk agent exits a position on the third sharp price fall, unless its feature flag is off', async () => {
-  const desk = await opened(fleet({ name: 'desk', agents: [risk], flags: [SelloffExit] }));
-  const fall = (day) =>
-    desk.call(Signals, { date: `2024-03-0${day}`, views: [{ bar, change: -0.03, volatility: 0, long: true, reason: 'hold' }] });
-  for (const day of [1, 2, 3]) await fall(day);
+it('the signal agent exits a position on the third sharp price fall, unless its feature flag is off', async () => {
+  const desk = await opened(fleet({ name: 'desk', agents: [signal], flags: [SelloffExit] }));
+  const fall = (day) => desk.call(Bars, { date: `2024-03-0${day}`, bars: [{ ...bar, close: 100 * 0.97 ** day }] });
+  for (const day of [1, 2, 3, 4]) await fall(day);
   await desk.setFlag(SelloffExit, false);
-  await fall(4);
-  expect((await desk.outputs()).map(({ message }) => message.data.views[0].long)).toEqual([true, true, false, true]);
+  await fall(5);
+
+  const opportunities = (await desk.outputs()).map(({ message }) => message.data).filter(Opportunity.check);
+  expect(opportunities.map(({ signal_id: id, score, explanations }) => [id, score, ...explanations])).toEqual([
+    ['2024-03-01/X', '1', 'hold'],
+    ['2024-03-04/X', '-1', 'selloff'],
+    ['2024-03-05/X', '1', 'hold'],
+  ]);
 });
 
 it('the hedger brings the volatility down to its target, and closes a hedge that is not needed', async () => {
@@ -78,15 +81,4 @@ it('the hedger brings the volatility down to its target, and closes a hedge that
   expect(await hedge(0, 0.03, '-0.000249')).toMatchObject([{ side: 'BUY', size: '0.000249' }]);
   await desk.setFlag(Hedging, false);
   expect(await hedge(10_000, 0.03, '-7500')).toMatchObject([{ side: 'BUY', size: '7500' }]);
-});
-
-it('an order is rejected if it understates its value or bypasses the policy guard agent', async ({ annotate }) => {
-  await annotate('opens two fleets, and loads the Cedar engine');
-  const terms = { id: 'a', side: 'BUY', size: '1000', notional: 1, decisionPrice: 100, newSymbol: false };
-  const order = { ...terms, decidedOn: '2024-03-01', date: '2024-03-04', bar };
-  const guard = await opened(fleet({ name: 'desk', agents: [policyGuard('')] }));
-  await expect(guard.call(Order, order)).rejects.toThrow('is worth 100000');
-  const desk = await opened(tradingDesk({ venue: new PaperVenue(join(newHome(), 'venue.jsonl'), 'test'), seed: 'test' }));
-  await expect(desk.call(ClearedOrder, { order, policyHash: '' })).rejects.toThrow('only-the-guard-clears');
-  await expect(desk.call(RoutedOrder, { order, policyHash: '', timing: 'open' })).rejects.toThrow('only-the-router-executes');
 });

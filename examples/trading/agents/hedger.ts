@@ -1,8 +1,12 @@
-/** Sells hedges short when the positions are too volatile, and buys them back when the positions shrink or calm down. */
+/**
+ * Sells hedges short when the positions are too volatile, and buys them back when the positions shrink or calm down. It reports
+ * each fill of a hedge to compliance, with the reason for it.
+ */
 import { agent, defineFlag } from 'skein/fleet';
-import { Cover, Exposure, type Ticket } from '../contracts.ts';
+import { Cover, Exposure, Fill, type Ticket } from '../contracts.ts';
 import { toDecimal } from '../decimal.ts';
 import { HEDGE_SUFFIX } from '../hedge.ts';
+import { isHedgeTicker } from '../identifiers.ts';
 import { PURCHASE_MAX } from '../rebalance.ts';
 
 export const Hedging = defineFlag('hedging', { default: true, description: 'Hedge volatile positions' });
@@ -12,7 +16,17 @@ const VOLATILITY_MAX = 0.0075;
 /** A hedge that is within this share of the position of its target is not worth an order. */
 const TOLERANCE = 0.1;
 
-export const hedger = agent('hedger', { offers: [Exposure], outputs: [Cover] }, async ({ date, equity, positions }, ctx) => {
+/** Why the last hedges were decided. */
+const initial = { risk: 0, ratio: 0 };
+const options = { inputs: [Fill], offers: [Exposure], outputs: [Cover], order: 'all', state: initial } as const;
+
+export const hedger = agent('hedger', options, async (event, ctx) => {
+  if ('fill_id' in event) {
+    if (isHedgeTicker(event.symbol)) ctx.emit(Cover, { orderId: event.order_id, ticker: event.symbol, ...ctx.state });
+    return [];
+  }
+
+  const { equity, positions } = event;
   // Adding the risks assumes that all symbols fall together, as they do when a hedge matters.
   const risk = positions.reduce((sum, { size, price, volatility }) => sum + size * price * volatility, 0) / equity;
   const ratio = risk > VOLATILITY_MAX && (await ctx.flag(Hedging)) ? 1 - VOLATILITY_MAX / risk : 0;
@@ -24,6 +38,7 @@ export const hedger = agent('hedger', { offers: [Exposure], outputs: [Cover] }, 
     const side = change > 0 ? 'BUY' : 'SELL';
     return [{ symbol: symbol + HEDGE_SUFFIX, side, size, notional: Number(size) * price, decisionPrice: price }];
   });
-  if (tickets.length > 0) ctx.emit(Cover, { date, risk, ratio });
+
+  if (tickets.length > 0) ctx.setState({ risk, ratio });
   return tickets;
 });

@@ -1,10 +1,10 @@
 /**
  * Chooses the portfolio's Kelly fraction by walk-forward optimization. It keeps a shadow account for each candidate, and at the
- * start of each quarter selects the one that has grown most after costs. Every session passes through it in date order, so a
+ * start of each quarter selects the one that has grown most after costs. The portfolio consults it for every session in date order, so a
  * choice cannot depend on a later price.
  */
 import { agent } from 'skein/fleet';
-import { Targets, TunedTargets } from '../contracts.ts';
+import { Targets } from '../contracts.ts';
 import { COMMISSION, HALF_SPREAD } from '../paper-venue.ts';
 import { DEFAULT_KELLY, sizer, targetShare } from '../rebalance.ts';
 
@@ -33,8 +33,8 @@ const initial: Trial = { quarter: '', kelly: DEFAULT_KELLY, growth: zeros, shado
 
 export const optimizer = agent(
   'optimizer',
-  { inputs: [Targets], outputs: [TunedTargets], order: 'all', state: initial },
-  ({ date, views }, { state, setState, emit }) => {
+  { offers: [Targets], order: 'all', state: initial },
+  ({ date, views }, { state, setState }) => {
     const shadows = new Map(state.shadows);
     const symbols = new Set([...shadows.keys(), ...views.map(({ bar }) => bar.symbol)]).size;
     let growth = state.growth.map((past) => DECAY * past);
@@ -48,7 +48,7 @@ export const optimizer = agent(
     const quarter = `${date.slice(0, 4)}-Q${Math.ceil(Number(date.slice(5, 7)) / 3)}`;
     const kelly = quarter === state.quarter ? state.kelly : CANDIDATES[growth.indexOf(Math.max(...growth))]!;
     setState({ quarter, kelly, growth, shadows: [...shadows] });
-    emit(TunedTargets, { date, views, kelly });
+    return kelly;
   },
 );
 
