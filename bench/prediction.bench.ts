@@ -21,7 +21,7 @@ export default async function predictionBench(): Promise<readonly Measurement[]>
   compiled();
   // `impedanceMs` is that of a member's slowest action, so the fast workload must come first.
   const compareBoth = async (cluster: Cluster): Promise<Measurement[]> => [
-    ...(await compare(cluster, 'instant', 'Prepared at once')),
+    ...(await compare(cluster, 'classes', "The design's classes")),
     ...(await compare(cluster, 'mixed', 'Prepared in 20 ms to 3 s')),
   ];
   return withCluster(MEMBERS / LINKS.length, compareBoth, ROOT_MEMBERS);

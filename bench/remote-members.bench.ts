@@ -19,6 +19,9 @@ import { machineMs, type NodeSettings, USES_SOURCE } from './remote-members/work
 const MEMBERS = Number(process.env.BENCH_MEMBERS ?? 30_000);
 const CONNECTIONS = Math.min(MEMBERS, Number(process.env.BENCH_CONNECTIONS ?? 600));
 const ROUNDS = Number(process.env.BENCH_ROUNDS ?? 10);
+const CASCADE_ROUNDS = 4 * ROUNDS;
+/** The share of the members at which the design's cascade ends. */
+const READY_SHARE = 0.9;
 const PROCESSES = 3;
 const MULTIPLEXED_MAX = 1_100;
 const WINDOW_MS = 50;
@@ -27,6 +30,12 @@ const SETTLE_MS = 3_000; // for the pings that measure the clocks
 const FAILED_MS = 90_000;
 
 type Orders = NodeOrders & MemberOrders;
+
+/** From the call of `cascade`. */
+interface CascadeTimes {
+  readonly readyMs: number;
+  readonly committedMs: number;
+}
 
 interface Cluster {
   /** The first node that was started, and so the root. */
@@ -46,11 +55,15 @@ export default async function remoteMembersBench(): Promise<readonly Measurement
     ];
     if (process.env.BENCH_ONLY === 'first') return firstRound;
     const later = await repeat(ROUNDS, async () => (await act(cluster)).inWindow);
-    const parallel = await repeat(ROUNDS, () => cascade(cluster, 'parallel'));
+    const parallel = await repeat(CASCADE_ROUNDS, () => cascade(cluster, 'parallel'));
     const wave = await repeat(ROUNDS, () => cascade(cluster, 'wave'));
-    const cascades = [p95('Parallel', parallel), p95('Wave', wave)];
+    const cascades = [
+      { ...p95('Parallel cascade, until 90 % are ready', parallel, 'readyMs'), target: { value: 1000 } },
+      p95('Parallel cascade, until the last member commits', parallel, 'committedMs'),
+      p95('Wave cascade, until the last member commits', wave, 'committedMs'),
+    ];
     if (process.env.BENCH_ONLY === 'cascade') return cascades;
-    const gathers = await repeat(2 * ROUNDS, (round) => order(cluster.caller, 'gather', round));
+    const gathers = await repeat(2 * ROUNDS, (round) => gather(cluster, round));
     const atQuorum = gathers.filter(({ reached, invited }) => reached && invited === MEMBERS).length;
     const recoveryMs = await recover(cluster);
     return [
@@ -66,6 +79,13 @@ export default async function remoteMembersBench(): Promise<readonly Measurement
       share(`Gathers at quorum with 5 % of members failing, of ${gathers.length}`, [(100 * atQuorum) / gathers.length], 99),
       { name: 'Time of a gather', unit: 'ms', samples: gathers.map(({ durationMs }) => durationMs) },
       {
+        name: 'Requests and answers delivered in a gather',
+        unit: 'messages/s',
+        better: 'higher',
+        samples: gathers.map(({ asked, answered, durationMs }) => (1000 * (asked + answered)) / durationMs),
+        target: { value: 18_000 },
+      },
+      {
         name: 'From killing the root until every member commits an action',
         unit: 's',
         samples: [recoveryMs / 1000],
@@ -79,13 +99,9 @@ function share(name: string, samples: number[], value: number): Measurement {
   return { name, unit: '%', better: 'higher', samples, target: { value } };
 }
 
-function p95(name: string, times: readonly number[]): Measurement {
-  return {
-    name: `${name} cascade, until the last member commits: p95 of ${times.length}`,
-    unit: 'ms',
-    samples: [times.toSorted((a, b) => a - b)[Math.ceil(0.95 * times.length) - 1]!],
-    target: { value: 1000 },
-  };
+function p95(name: string, rounds: readonly CascadeTimes[], until: keyof CascadeTimes): Measurement {
+  const times = rounds.map((round) => round[until]).toSorted((a, b) => a - b);
+  return { name: `${name}: p95 of ${times.length}`, unit: 'ms', samples: [times[Math.ceil(0.95 * times.length) - 1]!] };
 }
 
 /** Returns the percentage of all members that committed inside the window, and the number that did not commit. */
@@ -96,10 +112,26 @@ async function act(cluster: Cluster): Promise<{ inWindow: number; missing: numbe
   return { inWindow, missing: MEMBERS - times.length };
 }
 
-async function cascade(cluster: Cluster, strategy: 'wave' | 'parallel'): Promise<number> {
+async function cascade(cluster: Cluster, strategy: 'wave' | 'parallel'): Promise<CascadeTimes> {
+  await takeReadyTimes(cluster);
   const { startedAt, completed } = await order(cluster.caller, 'cascade', strategy);
   const times = await takeCommitTimes(cluster);
-  return completed && times.length >= 0.95 * MEMBERS ? times.at(-1)! - startedAt : FAILED_MS;
+  if (!completed || times.length < 0.95 * MEMBERS) return { readyMs: FAILED_MS, committedMs: FAILED_MS };
+
+  const readyAt = (await takeReadyTimes(cluster))[Math.ceil(READY_SHARE * MEMBERS) - 1]!;
+  return { readyMs: readyAt - startedAt, committedMs: times.at(-1)! - startedAt };
+}
+
+/** `asked` counts the requests that reached a member's handler before the gather returned, and `answered` the answers in its result. */
+async function gather({ caller, processes }: Cluster, round: number) {
+  const result = await order(caller, 'gather', round);
+  const counts = await Promise.all(processes.map((one) => order(one, 'countAsked', result)));
+  return { ...result, asked: counts.reduce((sum, count) => sum + count) };
+}
+
+async function takeReadyTimes({ processes }: Cluster): Promise<number[]> {
+  const times = (await Promise.all(processes.map((one) => order(one, 'takeReadyLog')))).flatMap((log) => [...log]);
+  return times.filter((time) => !Number.isNaN(time)).toSorted((a, b) => a - b);
 }
 
 async function recover(cluster: Cluster): Promise<number> {

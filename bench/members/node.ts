@@ -15,7 +15,7 @@ let log = emptyLog();
 function prepare(workload: Workload, member: number): number | Promise<number> {
   log.startedAt ??= machineMs();
   const prepared = (): number => ((log.preparedAt[member] = machineMs()), member);
-  return workload === 'instant' ? prepared() : sleep(prepareMs(member)).then(prepared);
+  return workload === 'instant' ? prepared() : sleep(prepareMs(workload, member)).then(prepared);
 }
 
 function act(member: number): void {
@@ -23,12 +23,12 @@ function act(member: number): void {
   log.actedAt[member] = machineMs();
 }
 
+const WORKLOADS = new Map<string, Workload>(Object.entries(ACTIONS).map(([workload, { type }]) => [type, workload as Workload]));
 const gateway = skein.agent(
   'gateway',
   { actions: Object.values(ACTIONS), instances: Math.max(members, 1), placement: { role: 'member' } },
   {
-    prepare: (_, { type, member }) =>
-      prepare(type === ACTIONS.instant.type ? 'instant' : 'mixed', Number.parseInt(member.slice('gateway.'.length), 10) - 1),
+    prepare: (_, { type, member }) => prepare(WORKLOADS.get(type)!, Number.parseInt(member.slice('gateway.'.length), 10) - 1),
     commit: (_, member) => act(member),
   },
 );

@@ -1,4 +1,4 @@
-/** One process of members in the `remote-members` benchmark. Each member logs when it commits. */
+/** One process of members in the `remote-members` benchmark. Each member logs when it is asked, is prepared and commits. */
 import type * as Member from '../../src/entry/member.ts';
 import { load, machineMs, serveOrders, SWITCH, VOTE } from './workload.ts';
 
@@ -19,7 +19,9 @@ interface JoinSettings {
   readonly sizes: readonly number[];
 }
 
+let readyAt = new Float64Array(0);
 let committedAt = new Float64Array(0);
+let askedAt = new Float64Array(0);
 
 function answer(member: number, round: number): boolean | Promise<boolean> {
   const turn = (member + round) % (2 * FAILING_ONE_IN);
@@ -38,7 +40,9 @@ const ORDERS = {
     const number = (name: string): number => Number(name.slice(1));
     let count = 0;
     const connections = sizes.map((length) => Array.from({ length }, () => `m${first + count++}`)).entries();
-    committedAt = new Float64Array(count).fill(NaN);
+    readyAt = new Float64Array(count).fill(NaN);
+    committedAt = readyAt.slice();
+    askedAt = readyAt.slice();
     const connect = async (): Promise<void> => {
       for (const [index, members] of connections) {
         await connectMember({
@@ -47,18 +51,33 @@ const ORDERS = {
           members,
           key: memoryStorage(),
           actions: [SWITCH],
-          prepare: (_payload, { member }) => number(member) - first,
+          prepare(_payload, { member }) {
+            const slot = number(member) - first;
+            readyAt[slot] = performance.now() + ORIGIN_MS;
+            return slot;
+          },
           commit(_payload, slot) {
             committedAt[slot] = Number.isNaN(committedAt[slot]) ? performance.now() + ORIGIN_MS : Infinity;
           },
           offers: [VOTE],
-          answer: (payload, { member }) => answer(number(member), (payload as { round: number }).round),
+          answer(payload, { member }) {
+            askedAt[number(member) - first] = performance.now() + ORIGIN_MS;
+            return answer(number(member), (payload as { round: number }).round);
+          },
           onError() {},
         });
       }
     };
     await Promise.all(Array.from({ length: JOINING_MAX }, connect));
   },
+  /** NaN for a member that has not been prepared since the last call. */
+  takeReadyLog(): Float64Array {
+    const log = readyAt.slice();
+    readyAt.fill(NaN);
+    return log;
+  },
+  countAsked: ({ startedAt, durationMs }: { readonly startedAt: number; readonly durationMs: number }): number =>
+    askedAt.filter((time) => time >= startedAt && time <= startedAt + durationMs).length,
   /** NaN for a member that has not committed since the last call, and Infinity for one that has committed twice. */
   takeLog(): Float64Array {
     const log = committedAt.slice();

@@ -40,8 +40,8 @@ const ORDERS = {
   },
   async gather(round: number) {
     const startedAt = machineMs();
-    const { reached, invited } = await app.mesh.gather(Vote, { round }, { quorum: QUORUM, timeoutMs: TIMEOUT_MS });
-    return { reached, invited, durationMs: machineMs() - startedAt };
+    const { reached, invited, answers } = await app.mesh.gather(Vote, { round }, { quorum: QUORUM, timeoutMs: TIMEOUT_MS });
+    return { reached, invited, answered: answers.length, startedAt, durationMs: machineMs() - startedAt };
   },
 };
 export type NodeOrders = typeof ORDERS;
