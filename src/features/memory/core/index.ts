@@ -20,7 +20,6 @@ export {
   parseRequester,
   resolveScopeName,
   baseScopeName,
-  DEFAULT_SCOPE_SETTINGS,
   fellowReaders,
   withoutReplicas,
 } from './sharing/access.ts';
