@@ -121,3 +121,12 @@ function toCedarRecord(objects: readonly Alternative[], depth: number): CedarRec
   });
   return { type: 'Record', attributes: Object.fromEntries(attributes) };
 }
+
+/** Declares the string fields with these names as decimals, at any depth. Exact amounts are sent as text. */
+export function withDecimalFields(record: CedarRecord, names: ReadonlySet<string>): CedarRecord {
+  const attributes = Object.entries(record.attributes).map(([name, type]) => {
+    if (type.type === 'Record') return [name, { ...type, ...withDecimalFields(type, names) }] as const;
+    return [name, type.type === 'String' && names.has(name) ? { ...type, ...DECIMAL } : type] as const;
+  });
+  return { ...record, attributes: Object.fromEntries(attributes) };
+}

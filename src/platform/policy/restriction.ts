@@ -12,7 +12,7 @@ import type { CedarPolicy, CedarProblem } from '../../runtime/embedded/index.ts'
 import { cedarEngine } from '../../runtime/embedded/policy/cedar.ts';
 import { refuse } from '../problem.ts';
 import type { Outcome } from '../types.ts';
-import { type CedarRecord, type CedarType, toCedarType } from './contract-schema.ts';
+import { type CedarRecord, type CedarType, toCedarType, withDecimalFields } from './contract-schema.ts';
 
 /** The messages, senders, receivers and handlers that the policy can refer to. */
 export interface Vocabulary {
@@ -34,6 +34,13 @@ interface PolicyJson {
   readonly action: Scope;
   readonly resource: Scope;
 }
+
+/** An expression in Cedar's JSON format, which may read an attribute. */
+interface Operand {
+  readonly '.'?: { readonly attr: string };
+}
+
+const DECIMAL_METHODS: ReadonlySet<string> = new Set(['lessThan', 'lessThanOrEqual', 'greaterThan', 'greaterThanOrEqual']);
 
 interface Scope {
   readonly entity?: { readonly id: string };
@@ -72,8 +79,13 @@ export function loadRestriction(owner: string, source: string | URL, vocabulary:
   }
   const mistakes = policies.flatMap((policy) => findMistakes(policy, vocabulary).map((mistake) => `${policy.id}: ${mistake}`));
   if (mistakes.length > 0) return invalid(mistakes);
-  const schema = buildCedarSchema(vocabulary);
-  const problems = engine.validate(policies, schema);
+  let schema = buildCedarSchema(vocabulary, new Set());
+  let problems = engine.validate(policies, schema);
+  // A string field is read as a decimal if a rule compares it as one, which would otherwise be a type error.
+  if (problems.length > 0) {
+    schema = buildCedarSchema(vocabulary, new Set(policies.flatMap(({ json }) => fieldsComparedAsDecimals(json))));
+    problems = engine.validate(policies, schema);
+  }
   if (problems.length > 0) return invalid(problems.map(explainProblem));
   const entities = [...vocabulary.trust].flatMap(([id, trust]) =>
     ['Agent', 'Resource'].map((type) => ({ uid: { type, id }, attrs: { trust }, parents: [] })),
@@ -88,10 +100,11 @@ export function loadRestriction(owner: string, source: string | URL, vocabulary:
  * Builds a Cedar schema with one action for each message type, and one action `do <activity>` for each handler. The message's
  * data appears under `context.input`.
  */
-function buildCedarSchema({ messages, handlers }: Vocabulary): object {
+function buildCedarSchema({ messages, handlers }: Vocabulary, decimalFields: ReadonlySet<string>): object {
   const record = (attributes: CedarRecord['attributes']): CedarRecord => ({ type: 'Record', attributes });
   const optional = (name: string, type: CedarType | null): CedarRecord['attributes'] => (type === null ? {} : { [name]: type });
-  const action = (input: CedarRecord): object => {
+  const action = (data: CedarRecord): object => {
+    const input = withDecimalFields(data, decimalFields);
     const attributes = { input, at: { type: 'Extension', name: 'datetime' }, retried: { type: 'Boolean' } };
     return { appliesTo: { principalTypes: ['Agent'], resourceTypes: ['Resource'], context: { type: 'Record', attributes } } };
   };
@@ -156,6 +169,14 @@ function namesIn(json: unknown, types: readonly string[]): readonly string[] {
   return types.includes(type as string) && typeof id === 'string'
     ? [id]
     : Object.values(json).flatMap((part) => namesIn(part, types));
+}
+
+function fieldsComparedAsDecimals(json: unknown): readonly string[] {
+  if (typeof json !== 'object' || json === null) return [];
+  return Object.entries(json).flatMap(([name, part]) => {
+    const operands = DECIMAL_METHODS.has(name) && Array.isArray(part) ? (part as readonly Operand[]) : [];
+    return [...operands.flatMap((operand) => operand['.']?.attr ?? []), ...fieldsComparedAsDecimals(part)];
+  });
 }
 
 function explainProblem({ policy, message, help }: CedarProblem): string {
