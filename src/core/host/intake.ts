@@ -210,6 +210,11 @@ export class Intake {
     if (earlier !== null) {
       this.#options.telemetry.measure('skein_host_duplicate_messages_total', 1);
       if (letter !== null) letters.remove(letter, batch);
+      // An actor gets no reply to what it sends, so only the ledger can show that a gated message went no further.
+      if (contract.risk === 'gated' && outbox !== null) {
+        const by = `deduplication: an earlier ${envelope.type} had the same ${contract.idempotency}, so this one was dropped`;
+        batch.audit({ kind: 'decision', body: { message: envelope.id, cancelled: 1, by } }, nextId(), envelope.id, now);
+      }
       return this.#acknowledgeWhenDurable(input, null, earlier.result, false, batch);
     }
 

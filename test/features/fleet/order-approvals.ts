@@ -13,7 +13,7 @@ import {
 import { until } from '../../support/poll.ts';
 
 const { RouteIntent: Route } = trading;
-const Place = defineContract('place', Type.Unknown());
+export const Place = defineContract('place', Type.Unknown());
 const ORDER = {
   order_id: 'a',
   symbol: 'X',
@@ -23,25 +23,27 @@ const ORDER = {
   routing_plan: [{ venue: 'v', weight: '1' }],
 };
 
+export async function openDesk(where, options = {}) {
+  const received = [];
+  const guard = agent('guard', { inputs: [Place], outputs: [Route] }, (order, ctx) => ctx.emit(Route, { ...ORDER, ...order }));
+  const execution = agent('execution', { inputs: [Route] }, async (order, ctx) => {
+    const isValid = verifyApproval(order, await approvalKey(ctx));
+    await ctx.step('note', () => received.push({ order, isValid }));
+  });
+  const app = await where.open(
+    fleet({ name: 'desk', agents: [guard, execution], rules: [{ kind: 'message', name: Route.type }], ...options }),
+  );
+  const place = async (order) => {
+    const count = received.length;
+    await app.send(Place, order);
+    await until(() => received.length > count);
+    return received.at(-1);
+  };
+  return { app, place, received };
+}
+
 export function orderApprovalTests(newPlace) {
-  async function open(options = {}) {
-    const received = [];
-    const guard = agent('guard', { inputs: [Place], outputs: [Route] }, (order, ctx) => ctx.emit(Route, { ...ORDER, ...order }));
-    const execution = agent('execution', { inputs: [Route] }, async (order, ctx) => {
-      const isValid = verifyApproval(order, await approvalKey(ctx));
-      await ctx.step('note', () => received.push({ order, isValid }));
-    });
-    const app = await (
-      await newPlace()
-    ).open(fleet({ name: 'desk', agents: [guard, execution], rules: [{ kind: 'message', name: Route.type }], ...options }));
-    const place = async (order) => {
-      const count = received.length;
-      await app.send(Place, order);
-      await until(() => received.length > count);
-      return received.at(-1);
-    };
-    return { app, place, received };
-  }
+  const open = async (options) => openDesk(await newPlace(), options);
 
   it('signs an order that passes the gate, and exactly that order', async () => {
     const { app, place } = await open();
@@ -64,6 +66,18 @@ export function orderApprovalTests(newPlace) {
 
     expect(await place({ order_id: 'b', approval: invented })).toMatchObject({ order: { approval: invented }, isValid: false });
     expect((await place({ order_id: 'c', approval: real.approval })).isValid).toBe(false);
+  });
+
+  it('limits the size, which is decimal text, as a number', async () => {
+    const policy = `@id("size") forbid (principal, action == Action::"${Route.type}", resource)
+      when { context.input.size.greaterThan(decimal("5.0")) };`;
+    const { app, place, received } = await open({ policy });
+
+    await app.send(Place, { order_id: 'large', size: '10', approval: PENDING_APPROVAL });
+    await place({ size: '4.5', approval: PENDING_APPROVAL });
+
+    await expect.poll(async () => (await app.deadLetters())[0]?.detail).toContain('size');
+    expect(received.map(({ order }) => order.size)).toEqual(['4.5']);
   });
 
   it('signs an order that needs a person only once it is approved', async () => {

@@ -76,7 +76,7 @@ function describe(body: Body): readonly [FlowEvent['event'], string] {
     ];
   }
   if (signal !== undefined) return ['signalled', format(signal)];
-  if (cancelled !== undefined) return ['cancelled', ''];
+  if (cancelled !== undefined) return ['cancelled', typeof body['by'] === 'string' ? `by ${body['by']}` : ''];
   if (requested !== undefined) return ['approval', `${format(approval)} requested: ${format(requested)}`];
   if (approval !== undefined) {
     return ['approval', `${format(approval)}: ${formatFields(body, ['decision', 'verdict', 'by', 'comment'])}`];
