@@ -45,7 +45,7 @@ export function fleet<
 export function fleet(options: FleetOptions): FleetDefinition {
   checkOptions<FleetOptions>('fleet', options, {
     name: is.required(aFleetName),
-    agents: is.required(is.listOf(anAgent, 1)),
+    agents: is.required(is.listOf(anAgent)),
     inputs: is.listOf(aContract),
     outputs: is.listOf(aContract),
     policy: is.rule(
@@ -261,6 +261,8 @@ function findDefinitionProblems({ agents, inputs, offers, outputs, timetables, f
   for (const [i, { name }] of flags.entries()) {
     if (flags.findIndex((one) => one.name === name) < i) problems.push(`two flags are called ${name}`);
   }
+  // The built-in agents are added later, so a fleet of only joined members is not empty.
+  if (plans.length + inputs.length + outputs.length === 0) return problems;
   return [...problems, ...findPlanProblems({ agents: plans, takes: inputs, says: outputs })];
 }
 

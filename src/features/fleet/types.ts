@@ -57,7 +57,7 @@ export interface FleetOptions<
 > extends SharedFlowOptions {
   /** Lower-case letters, digits and hyphens. The fleet's data is stored under it, and its agents are `agent:<name>/<agent>`. */
   readonly name: string;
-  /** The agents, each from `agent()`. */
+  /** The agents, each from `agent()`. A fleet that only has members which join its mesh needs none. */
   readonly agents: A;
   /**
    * Further contracts that `send` accepts. It always accepts the contracts that agents offer, and those that an agent receives

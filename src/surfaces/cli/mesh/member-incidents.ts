@@ -22,6 +22,7 @@ import { meshLines } from './client.ts';
 import type { MeshHealth } from './members.ts';
 
 const LINES_MAX = 50;
+const LOG_HOURS = 24;
 const HOUR_MS = 3_600_000;
 
 /** `target` is the name of a member, or of a sector for open conflicts. */
@@ -30,6 +31,11 @@ export function printConflicts(target: string | undefined, flags: Parsed, surfac
     if (flags.text('before') !== null) {
       return usage('--before applies only to a standalone mesh', 'skein mesh conflicts --hours 1').problem;
     }
+    const hours = flags.number('hours') ?? LOG_HOURS;
+    if (hours > LOG_HOURS && !flags.on('open')) {
+      return usage(`a fleet keeps its conflict log for ${LOG_HOURS} hours`, `skein mesh conflicts --hours ${LOG_HOURS}`).problem;
+    }
+
     const [history, health] = await readMesh(connection);
     const type = flags.text('type')?.toUpperCase().replaceAll('-', '_');
     const since = surface.now() - (flags.number('hours') ?? Infinity) * HOUR_MS;
@@ -47,7 +53,8 @@ export function printConflicts(target: string | undefined, flags: Parsed, surfac
     const log = flags.on('open') ? [] : reported;
 
     const texts = [...open.map(formatOpenConflict), ...incidentTexts(log, flags.on('open') ? 0 : omitted)];
-    const title = `${plural(open.length, 'open conflict')}, and ${reported.length} reported in 24 h`;
+    const logged = flags.on('open') ? '' : `, and ${reported.length} reported in ${hours} h`;
+    const title = plural(open.length, 'open conflict') + logged;
     return print('conflicts', connection, [title, ...texts], { open, log, omitted }, surface, json);
   });
 }

@@ -1,7 +1,7 @@
 import { readFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { expect, onTestFinished, test } from 'vitest';
-import { agent, fleet } from '../../../../src/entry/index.ts';
+import { agent, fleet, joinMesh } from '../../../../src/entry/index.ts';
 import { newHome } from '../running-fleets.ts';
 import { command, recorder, Switch, terminalCommand, Vote } from './meshes.ts';
 
@@ -62,6 +62,7 @@ test('conflicts, incidents and the report describe a fleet, also after a conflic
   expect((await report('conflicts')).open).toMatchObject([{ member: 'gateway.2', detail: '<b>too new</b>' }]);
   expect((await report('conflicts', 'gateway.1')).log).toEqual([]);
   expect((await command(home, 'mesh', 'conflicts', 'gateway.9')).out).toContain('has no member or sector');
+  expect((await command(home, 'mesh', 'conflicts', '--hours', '72')).out).toContain('for 24 hours');
   expect((await report('conflicts', '--type', 'hash-mismatch')).open).toEqual([]);
   expect((await terminalCommand(home, 'mesh', 'incidents')).out).toContain('gateway.3 failed in an action');
 
@@ -73,3 +74,12 @@ test('conflicts, incidents and the report describe a fleet, also after a conflic
   await app.mesh.heal();
   expect(await report('conflicts')).toMatchObject({ open: [], log: [{ name: 'gateway.2' }] });
 }, 90_000);
+
+test('a fleet without agents acts through the members that join it', async () => {
+  const app = await fleet({ name: 'edge', agents: [] }).open({ home: newHome() });
+  onTestFinished(() => app.close());
+  const member = await joinMesh({ home: app.home, members: ['gateway'], actions: [Switch], prepare() {}, commit() {} });
+  onTestFinished(() => member.leave());
+
+  expect((await app.mesh.act(Switch, { version: 1 }, { windowMs: 60_000 })).counts.committed).toBe(1);
+});
