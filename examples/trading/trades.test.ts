@@ -1,11 +1,16 @@
+import { once } from 'node:events';
 import { join } from 'node:path';
 import { expect, it } from 'vitest';
 import { fleet } from 'skein/fleet';
 import { newHome, opened } from '../../test/features/fleet/running-fleets.ts';
 import { hedger, Hedging } from './agents/hedger.ts';
 import { SelloffExit, signal } from './agents/signal.ts';
-import { Bars, Exposure, Opportunity } from './contracts.ts';
+import { Bars, Exposure, Opportunity, Session, Valuation } from './contracts.ts';
+import { pullKillSwitch } from './drills.ts';
+import { tradingDesk } from './fleet.ts';
+import { openOperators } from './operators.ts';
 import { PaperVenue } from './paper-venue.ts';
+import { loadPrices } from './prices.ts';
 import { planTrades, proposeTrade, PURCHASE_MAX, sizer } from './rebalance.ts';
 
 const bar = { symbol: 'X', open: 100, close: 110 };
@@ -81,4 +86,32 @@ it('the hedger brings the volatility down to its target, and closes a hedge that
   expect(await hedge(0, 0.03, '-0.000249')).toMatchObject([{ side: 'BUY', size: '0.000249' }]);
   await desk.setFlag(Hedging, false);
   expect(await hedge(10_000, 0.03, '-7500')).toMatchObject([{ side: 'BUY', size: '7500' }]);
+});
+
+it('places an order once although the kill switch stops it at the venue', async ({ annotate }) => {
+  await annotate('opens a desk, and halts it');
+  const directory = newHome();
+  const home = join(directory, '.skein');
+  const paper = new PaperVenue(join(directory, 'venue.jsonl'), 'test');
+  const reached = Promise.withResolvers();
+  const submit = async (order, stopped) => {
+    const report = await paper.submit(order, stopped);
+    if (paper.log().length > 1) return report;
+    reached.resolve();
+    await once(stopped, 'abort');
+    throw stopped.reason;
+  };
+  const venue = { submit, account: () => paper.account() };
+  const desk = await opened(tradingDesk({ venue, archive: async () => {}, seed: 'test', unattended: true }), { home });
+  const operators = await openOperators(directory, home);
+  for (const session of loadPrices({ from: '2009-03-09', to: '2009-05-15' }).sessions) await desk.send(Session, session);
+
+  await reached.promise;
+  await pullKillSwitch({ desk, operators, venue: paper, say() {} });
+  await desk.settled();
+
+  const valuations = (await desk.outputs(0, 1000)).map(({ message }) => message.data).filter(Valuation.check);
+  expect(valuations.at(-1).cash).toBe((await paper.account()).cash);
+  expect(paper.log()[1]).toEqual({ order: paper.log()[0].order, report: null });
+  expect(await desk.deadLetters()).toEqual([]);
 });

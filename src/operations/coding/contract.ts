@@ -92,7 +92,10 @@ export interface CodingVerdict {
   readonly isUnchecked?: boolean;
   /** The newest commit of `branch` on the remote when the call ended, or null if there was no such branch. */
   readonly branchHead?: string | null;
-  /** The commits of base branches that the work started from or was updated from, without those that a later one contains. */
+  /**
+   * The commits of base branches that the work started from or was updated from. If someone else has put the work on top of
+   * other commits, those count as the base's too, because the base may have had them and lost them since.
+   */
   readonly bases?: readonly { readonly branch: string; readonly commit: string }[];
   /** The commit of the change that awaits review, or null. */
   readonly heldChange: string | null;

@@ -206,7 +206,9 @@ export class Remote {
   async #check(branch: string | undefined): Promise<void> {
     if (this.#isRemoteFound && (branch === undefined || PLAIN_BRANCH.test(branch))) return;
     if (!(await this.#exists())) {
-      throw new NonRetryableError(`${this.#repository} has no remote ${this.#name}: add it with git remote add`);
+      throw new NonRetryableError(
+        `${this.#repository} has no remote ${this.#name}: add it with git remote add, or set remote: '.' to use this repository`,
+      );
     }
     this.#isRemoteFound = true;
     await this.#checkName(branch);

@@ -1,5 +1,6 @@
 import { expect, it } from 'vitest';
-import { agent, fleet, simulateFleet } from '../../../src/entry/index.ts';
+import { agent, defineContract, fleet, simulateFleet, Type } from '../../../src/entry/index.ts';
+import { readCard } from '../../../src/entry/memory.ts';
 import { shard } from '../../../src/entry/shards.ts';
 import { embeddedPlace } from './places.ts';
 import { Repair, Service, sharedStateTests } from './shared-state.ts';
@@ -30,4 +31,23 @@ it.each([
   [{ model: 'uniform', trust: 0.5 }, 'memory.trust.trust'],
 ])('refuses the trust model %j', (trust, field) => {
   expect(() => fleet({ name: 'ops', agents: [Service], memory: { trust } })).toThrow(field);
+});
+
+it("shares a federation's scope among the fleet's agents that are admitted", async () => {
+  const names = ['scout', 'guide', 'stranger'];
+  const [Scout, Guide, Stranger] = names.map((name) => defineContract(name, Type.String()));
+  const reader = (name, contract) => agent(name, { offers: [contract] }, async (text, ctx) => (await ctx.recall(text)).length);
+  const scout = agent('scout', { offers: [Scout] }, (scope, ctx) => ctx.learn({ text: 'the bridge is open', scope }));
+  const app = await embeddedPlace().open(
+    fleet({ name: 'ops', agents: [scout, reader('guide', Guide), reader('stranger', Stranger)] }),
+  );
+  const memory = await app.memory();
+  const { id, scope } = await memory.federate('team', []);
+  for (const name of ['scout', 'guide']) await memory.admit(id, { ...readCard(memory.card), agent: `agent:ops/${name}` });
+
+  await app.call(Scout, scope);
+  await app.settled();
+
+  expect(await app.call(Guide, 'bridge')).toBe(1);
+  expect(await app.call(Stranger, 'bridge')).toBe(0);
 });

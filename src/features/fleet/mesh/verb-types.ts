@@ -143,8 +143,8 @@ export interface MeshTextMethods {
    */
   ask(question: string, options?: MeshAskOptions): Promise<MeshAskResult>;
   /**
-   * Gives a task to the least busy available member that offers `Delegate`, and waits for its answer. Another member gets the task
-   * only if the first fails and both are `idempotent`.
+   * Gives a task to the member that offers `Delegate` and will probably answer first, and waits for its answer. Another member gets
+   * the task only if the first fails and both are `idempotent`.
    *
    * @throws SkeinError as `ask` does; with the code `conflict` if the idempotency key was used with another task, or its result is no
    * longer stored; and with `unreachable` if `signal` could not cancel the task.

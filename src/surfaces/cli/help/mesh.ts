@@ -162,7 +162,7 @@ export const MESH: Commands = {
     summary: 'Give a task to the best-suited agent of the mesh',
     description: [
       'Assigns the task to one agent, which may run an agent program or be a person on call, and waits for the answer. After Ctrl-C the job continues; `skein mesh jobs` lists it.',
-      'In a fleet, the least busy member that offers `Delegate` gets the task. Repeat the command with the same `--key` to get its result.',
+      'In a fleet, the task goes to the member that offers `Delegate` and will probably answer first. Repeat the command with the same `--key` to get its result.',
       WHICH_MESH,
     ],
     flags: {
