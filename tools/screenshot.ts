@@ -1,4 +1,4 @@
-/** `node tools/screenshot.ts REPORT.html`: writes the README's screenshot from the report of `npm start`. Needs Chromium. `pngquant` then shrinks it. */
+/** `node tools/screenshot.ts REPORT.html`: writes `docs/images/report.png` from the report of `npm start`. Needs Chromium. `pngquant` then shrinks it. */
 import { statSync } from 'node:fs';
 import { fileURLToPath, pathToFileURL } from 'node:url';
 import { executable, openBrowser } from '../test/fixtures/browser.ts';

@@ -39,7 +39,7 @@ describe('the demo scripts, with an empty HOME', () => {
     expect(stdout).toContain('Result: 3 tasks took 5 attempts, 1.67 times the minimum, and 2 flawed changes were stopped.');
     expect(stdout).toContain('# Unreleased\n\n- Accept a string as `url.query`.\n- Run the tests in CI.\n');
     const stable = (text: string) => text.replaceAll(/\b[\da-f]{9}\b/g, 'COMMIT');
-    const sample = blockOf(blocksOf('README.md'), { language: 'text' }).text.split('\n');
+    const sample = blockOf(blocksOf('examples/README.md'), { containing: 'ready  3 of 3 tasks' }).text.split('\n');
     expect(stable(stdout).split('\n')).toEqual(expect.arrayContaining(sample.filter((line) => line !== '...').map(stable)));
     const top = /Repository: (.*)/.exec(stdout)![1]!;
     const changed = execFileSync('git', ['diff', '--name-only', 'main', 'skein/1'], { cwd: top, encoding: 'utf8' });

@@ -9,6 +9,7 @@ import { hasPostgres } from '../runtime/postgres/server.ts';
 import { noChromium, openConsole } from '../surfaces/console/harness.ts';
 
 const TOKEN = 'the-token-of-the-reader-of-this-guide';
+const README_IMAGE = 'docs/images/pictures.png';
 const WAIT = { timeout: 300_000, interval: 500 };
 
 const APPLICATION = {
@@ -23,7 +24,7 @@ const APPLICATION = {
   'migrations/1_notes.sql': "create table notes (title text);\ninsert into notes values ('Buy milk');\n",
   'page.js': `const { execFileSync } = require('node:child_process');
 const query = (sql) => execFileSync('psql', ['-XAtc', sql, process.env.DATABASE_URL]);
-exports.render = () => '<h1>Notes</h1>' + query("select title from notes");
+exports.render = () => '<body style="font: 20px sans-serif; margin: 32px"><h1>Notes</h1>' + query("select title from notes");
 `,
   'server.js': `require('node:http')
   .createServer((_, response) => response.setHeader('content-type', 'text/html').end(require('./page.js').render()))
@@ -66,6 +67,7 @@ async function seeBeforeAndAfter(ui) {
   await ui.page.getByRole('link', { name: 'Pictures 1' }).click();
   const images = () => ui.page.locator('.pictures img').evaluateAll((all) => all.map(({ naturalWidth }) => naturalWidth));
   await expect.poll(images, WAIT).toEqual([480, 480]);
+  if (process.env.SKEIN_UPDATE === '1') await ui.page.locator('.pictures').screenshot({ path: README_IMAGE });
 }
 
 /** Returns a screenshot of the application. */
