@@ -92,6 +92,7 @@ async function replyAndLand(ui, project, screenshot) {
 
   await ui.goto('/runs/1');
   await ui.page.getByRole('button', { name: 'Land…' }).click(WAIT);
+  await ui.page.getByText('fast-forward').waitFor(WAIT);
   await ui.page.getByRole('button', { name: 'Land', exact: true }).click(WAIT);
   await expect.poll(() => pageOn('main'), WAIT).toContain('Keep on top');
 }
