@@ -666,7 +666,7 @@ const Replicate = Type.Object(
   closed,
 );
 export type Replicate = Static<typeof Replicate>;
-export const ReplicateIntent: Contract<Replicate> = builtInContract('memory.intent.replicate.v1', Replicate);
+export const ReplicateIntent: Contract<Replicate> = builtInContract('memory.intent.replicate.v1', Replicate, { minor: 1 });
 
 /**
  * The model that decides how much other agents' memories are trusted. In the `reputation` model, an agent starts at `initial`.
