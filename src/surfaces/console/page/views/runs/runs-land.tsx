@@ -25,8 +25,9 @@ export function Land(props: {
 }): View {
   const { run, task, isReady, disabled } = props;
   const land = async (_: string, { plan }: Readonly<Record<string, string>>): Promise<Schema<'LandedRun'>> => {
-    if (plan === undefined)
+    if (plan === undefined) {
       throw new Error('Nothing has landed: the plan had not loaded, or has no changes. Read it, and try again.');
+    }
     return post('/runs/{run}/land', { run }, { plan, task });
   };
   const result = ({ branch, to, notes }: Schema<'LandedRun'>): string =>
