@@ -22,7 +22,7 @@ test('a fleet derives its input, offered and output contracts from its agents, a
 describe('fleet() rejects an invalid definition with an error that names the mistake', () => {
   test.for([
     [{ name: 'My Desk' }, /"name" must be .*lower-case/],
-    [{ agents: [] }, /"agents" must have at least 1/],
+    [{ agents: undefined }, /"agents" is required/],
     [{ agents: [write, () => {}] }, /"agents\[1\]" must be an agent/],
     [{ agents: [check, check] }, /two agents are called check/],
     [{ schedule: [] }, /did you mean "schedules"/],

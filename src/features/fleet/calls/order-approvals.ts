@@ -36,7 +36,10 @@ export function approvalKey(ctx: Pick<AgentContext, 'runtime' | 'step'>): Promis
     'approvalKey',
     'ctx',
     ctx,
-    is.rule("a handler's context", (value) => is.object(value, '') === null && 'step' in (value as object)),
+    is.rule(
+      "a handler's context",
+      (value) => is.object(value, '') === null && typeof (value as { step?: unknown }).step === 'function',
+    ),
   );
   return ctx.step('approval key', async () => publicApprovalKey(await readSeed(ctx.runtime)));
 }

@@ -109,6 +109,8 @@ export abstract class ReplicationMethods {
 
   /** @internal Lets a peer replicate `universal` for as long as it reads a federation together with this host. */
   async addFederatedReplica(peer: Pick<SyncPeer, 'address' | 'key' | 'region'>, authors: readonly string[]): Promise<void> {
+    checkArgument('addFederatedReplica', 'peer', peer, is.object);
+    checkArgument('addFederatedReplica', 'authors', authors, is.listOf(is.string));
     const options = { authors, isFederated: true };
     const added = buildAddReplicaRequest(this.#records, this.#config.region ?? null, 'universal', peer, options);
     if (added !== null) await this.#requests.request(memory.ReplicateIntent, added, this.#host.address);
