@@ -16,7 +16,7 @@ tools_for() {
     runs) echo postgresql redis-server mariadb-server iproute2 bubblewrap busybox gcc fuse oldest_git git-lfs git-crypt gnupg openssh-client openssh-server python3-pytest python3-pip maven gradle cmake cargo go ruff managers python_managers runners other_runners runner_versions agents actionlint ;;
     watch) echo postgresql nats-server iproute2 gnupg openssh-client gitea schemas claude ;;
     fleet) echo postgresql nats-server python3-pip maven kafka ;;
-    cluster) echo postgresql nats-server iproute2 openssl chromium pgbouncer prometheus deployment kubernetes maven kafka ;;
+    cluster) echo postgresql nats-server iproute2 openssl chromium pgbouncer prometheus deployment kubernetes containerd containernetworking-plugins nftables buildah debootstrap debian maven kafka ;;
     llm) echo postgresql nats-server chromium llama chat_model ai_sdks ;;
     memory) echo postgresql nats-server redis-server llama models ;;
     mesh) echo postgresql nats-server iproute2 openssl curl chromium nginx workerd python_tools ;;
@@ -32,13 +32,15 @@ debian_command() {
     mariadb-server) echo mariadb-install-db ;;
     iproute2) echo ip ;;
     bubblewrap) echo bwrap ;;
+    containernetworking-plugins) echo /usr/lib/cni/bridge ;;
+    nftables) echo /usr/sbin/nft ;;
     gnupg) echo gpg ;;
     openssh-client) echo ssh-keygen ;;
     openssh-server) echo /usr/sbin/sshd ;;
     python3-pytest) echo pytest-3 ;;
     python3-pip) echo pip3 ;;
     maven) echo mvn ;;
-    buildah | busybox | cargo | chromium | cmake | curl | debootstrap | fish | gcc | git-crypt | git-lfs | nats-server | nginx | openssl | pgbouncer | prometheus | redis-server | zsh) echo "$1" ;;
+    buildah | busybox | cargo | chromium | cmake | containerd | curl | debootstrap | fish | gcc | git-crypt | git-lfs | nats-server | nginx | openssl | pgbouncer | prometheus | redis-server | zsh) echo "$1" ;;
     *) return 1 ;;
   esac
 }
@@ -93,12 +95,16 @@ install_fuse() { [ -d /usr/include/fuse3 ] || install_debian_packages libfuse3-d
 install_gitea() { from_conda forge gitea=1.25.5 gitea; }
 install_go() { from_conda go go go gofmt; }
 install_gradle() { from_conda gradle gradle=9.3.1 gradle; }
-install_kubernetes() { from_conda kubernetes 'kubernetes-server etcd' kube-apiserver etcd; }
 install_llama() { from_conda llama llama.cpp llama-server; }
 install_ruff() { from_conda scanner ruff ruff; }
 install_seaweedfs() { from_conda storage seaweedfs=4.18 weed; }
 install_claude() { node_modules/.bin/node test/real/install-agents.ts claude; }
 install_agents() { node_modules/.bin/node test/real/install-agents.ts; }
+
+install_kubernetes() {
+  from_conda kubernetes 'kubernetes-server kubernetes-client etcd' \
+    etcd kube-apiserver kube-controller-manager kube-proxy kube-scheduler kubectl kubelet
+}
 
 install_kafka() {
   [ ! -d "$tools-kafka" ] || return 0

@@ -50,7 +50,8 @@ const PATTERNS = {
     'test/{cluster,chaos/cluster}/**',
     'test/chaos/machines',
     'test/manual/multiple-machines',
-    'test/real/{kubernetes,prometheus}',
+    'test/real/prometheus',
+    'test/real/kubernetes/**',
   ],
   fleet: [
     'src/compat/inference/**',

@@ -115,7 +115,7 @@ export const INTEROP_ONLY: readonly string[] = [
   'test/real/{watch,watch-team}.test.ts',
   // Further journeys with an outside program.
   'test/real/{pull-requests,watch-guide,watch-merge-rules,watch-provider,watch-review,watch-settings,watch-steering}.test.ts',
-  'test/{cluster/console-review,packed/image,surfaces/console/jobs}.test.ts',
+  'test/{cluster/console-review,packed/image,real/kubernetes/pods,surfaces/console/jobs}.test.ts',
   // Guides and examples, from start to end.
   'test/{manual,cluster}/guides-*.test.ts',
   'test/{real/applications-guide,cluster/mesh-example,cluster/security/example}.test.ts',

@@ -15,6 +15,7 @@ const DEBIAN = '/usr/lib/postgresql';
 const versions = existsSync(DEBIAN) ? readdirSync(DEBIAN).map((version) => join(DEBIAN, version, 'bin')) : [];
 const programs = [...versions, ...(process.env.PATH ?? '').split(delimiter)].find((one) => existsSync(join(one, 'initdb')));
 export const hasPostgres = programs !== undefined;
+export const postgresProgram = (name) => join(programs, name);
 
 /** PostgreSQL refuses to run as root. */
 function serverUser() {
@@ -85,7 +86,7 @@ export class PostgresServer {
   /** Runs one of PostgreSQL's programs as the server's user. */
   program(name, ...args) {
     const env = { PATH: process.env.PATH, HOME: this.directory, LC_ALL: 'C' };
-    return promisify(execFile)(join(programs, name), args, { cwd: this.directory, env, ...this.user });
+    return promisify(execFile)(postgresProgram(name), args, { cwd: this.directory, env, ...this.user });
   }
 
   /** Starts it, again on the same port with the same data. */
