@@ -1,8 +1,8 @@
 /**
  * A durable pipeline of three steps on Skein and on four peers, all with fsync on. Each round gives every system a fresh directory
  * and server. CPU time and memory include the server. Needs Linux, `npm ci --ignore-scripts` in bench/peers, `redis-server` on PATH
- * and PostgreSQL. `SYSTEMS=Skein,BullMQ` selects some of them, and `ROWS` only one group of rows: `http`, `large`,
- * `written` or `idle`.
+ * and PostgreSQL. `SYSTEMS=Skein,BullMQ` selects some of them, and `ROWS` only one group of rows: `http`, `sustained`,
+ * `large`, `written` or `idle`.
  */
 import { compiled } from '../tools/bench/command.ts';
 import { median } from '../tools/bench/figures.ts';
@@ -10,7 +10,7 @@ import type { Measurement } from '../tools/bench/measurement.ts';
 import { measureIdle } from './peers/idle.ts';
 import { measure, requirePeers, type Round, type System } from './peers/round.ts';
 import { startPostgres, startRedis, startRestate, startSkein } from './peers/servers.ts';
-import { LARGE, type Workload } from './peers/workload.ts';
+import { LARGE, SUSTAINED, type Workload } from './peers/workload.ts';
 import { measureWritten } from './peers/written.ts';
 
 const ROUNDS = 3;
@@ -39,6 +39,8 @@ const HTTP_METRICS: readonly Metric[] = [
   { key: 'itemsPerSecond', name: 'Throughput over HTTP', unit: 'items/s', better: 'higher', target: { ratio: 1 } },
   { key: 'latencyMs', name: 'Latency over HTTP (p50)', unit: 'ms', target: { ratio: 1 } },
 ];
+const SUSTAINED_METRIC: Metric = { ...METRICS[0]!, name: 'Sustained throughput' };
+const SUSTAINED_HTTP_METRIC: Metric = { ...METRICS[0]!, name: 'Sustained throughput over HTTP', target: { ratio: 1.1 } };
 const LARGE_METRICS: readonly Metric[] = [
   { key: 'itemsPerSecond', name: 'Throughput with 20 kB payloads', unit: 'items/s', better: 'higher', target: { ratio: 1 } },
   { key: 'diskKb', name: 'Disk per item with 20 kB payloads', unit: 'kB', target: { value: 70 } },
@@ -55,6 +57,8 @@ export default async function peersBench(): Promise<readonly Measurement[]> {
   const wanted = process.env.SYSTEMS?.split(',');
   const systems = SYSTEMS.filter(({ name }) => name === 'Skein' || (wanted?.includes(name) ?? true));
   if (process.env.ROWS === 'large') return measureRows(LARGE_METRICS, systems, LARGE);
+  if (process.env.ROWS === 'sustained') return measureSustained(systems);
+
   const small: Results = systems.map((system) => ({ system, rounds: [] }));
   const large: Results = systems.map((system) => ({ system, rounds: [] }));
   const overHttp: Round[] = [];
@@ -68,18 +72,30 @@ export default async function peersBench(): Promise<readonly Measurement[]> {
   return [
     ...METRICS.flatMap((metric) => compare(metric, small)),
     ...HTTP_METRICS.map((metric) => compare(metric, http)[0]!),
+    ...(await measureSustained(systems)),
     ...LARGE_METRICS.map((metric) => compare(metric, large)[0]!),
     ...(await measureWritten()),
     ...(await measureIdle()),
   ];
 }
 
-async function measureRows(metrics: readonly Metric[], systems: readonly System[], workload?: Workload): Promise<Measurement[]> {
+async function measureRounds(systems: readonly System[], workload?: Workload): Promise<Results> {
   const results: Results = systems.map((system) => ({ system, rounds: [] }));
   for (let round = 1; round <= ROUNDS; round++) {
     for (const { system, rounds } of results) rounds.push(await measure(system, workload));
   }
+  return results;
+}
+
+async function measureRows(metrics: readonly Metric[], systems: readonly System[], workload?: Workload): Promise<Measurement[]> {
+  const results = await measureRounds(systems, workload);
   return metrics.map((metric) => compare(metric, results)[0]!);
+}
+
+async function measureSustained(systems: readonly System[]): Promise<Measurement[]> {
+  const [overHttp, ...others] = await measureRounds([OVER_HTTP, ...systems], SUSTAINED);
+  const restate = others.filter(({ system }) => system.name === 'Restate');
+  return [...compare(SUSTAINED_METRIC, others), compare(SUSTAINED_HTTP_METRIC, [overHttp!, ...restate])[0]!];
 }
 
 /** Skein's row, with the best peer as its baseline, and then the row of each peer. Skein is the first of `results`. */

@@ -4,7 +4,7 @@ import { cpuSecondsBelow, megabytesBelow } from './resources.ts';
 import { CONCURRENCY, createItem, executed, type Pipeline, STEPS, type WorkerResult, type Workload } from './workload.ts';
 
 const [module, directory, workload, ...ports] = process.argv.slice(2) as [string, string, string, ...string[]];
-const { items: batch, textChars } = JSON.parse(workload) as Workload;
+const { items: batch, textChars, includesPostponed } = JSON.parse(workload) as Workload;
 const few = Math.min(200, Math.ceil(batch / 10));
 const { open } = (await import(`./systems/${module}.ts`)) as {
   open: (directory: string, ports: readonly number[]) => Promise<Pipeline>;
@@ -34,6 +34,7 @@ await runItems(CONCURRENCY, few);
 const cpuBefore = cpuSecondsBelow(process.ppid);
 const start = performance.now();
 await runItems(CONCURRENCY, batch);
+if (includesPostponed === true) await pipeline.catchUp?.();
 const itemsPerSecond = (batch * 1000) / (performance.now() - start);
 const cpuMs = ((cpuSecondsBelow(process.ppid) - cpuBefore) * 1000) / batch;
 const memoryMb = megabytesBelow(process.ppid);

@@ -13,6 +13,8 @@ export interface Pipeline {
   run(item: Item): Promise<Item>;
   /** For a system whose steps run in another process. */
   countSteps?(): Promise<number>;
+  /** Does the work that the system has postponed. */
+  catchUp?(): Promise<void>;
   close(): unknown;
 }
 
@@ -20,6 +22,8 @@ export interface Workload {
   /** The size of the concurrent batch. The warm-up and the serial part have a tenth of it, and at most 200. */
   readonly items: number;
   readonly textChars: number;
+  /** Whether the batch's time includes the work that the system has postponed. */
+  readonly includesPostponed?: boolean;
 }
 
 export interface WorkerResult {
@@ -34,6 +38,7 @@ export interface WorkerResult {
 
 /** Items of about 135 bytes. */
 export const SMALL: Workload = { items: 2000, textChars: 100 };
+export const SUSTAINED: Workload = { ...SMALL, items: 20_000, includesPostponed: true };
 export const LARGE: Workload = { items: 1000, textChars: 20_000 };
 export const STEPS: readonly string[] = ['one', 'two', 'three'];
 /** Items in flight, and the concurrency of every system that has such a setting. */

@@ -2,6 +2,7 @@
 import { readFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { post } from '../http.ts';
+import { finishIndexing } from '../search-index.ts';
 import type { Item, Pipeline } from '../workload.ts';
 
 export async function open(home: string, [port]: readonly number[]): Promise<Pipeline> {
@@ -17,6 +18,7 @@ export async function open(home: string, [port]: readonly number[]): Promise<Pip
   return {
     run: async (item) => (await call('process', item, item.id)) as Item,
     countSteps: async () => (await call('count', {}, 'count')) as number,
+    catchUp: () => finishIndexing(home),
     close: () => {},
   };
 }
