@@ -47,6 +47,8 @@ export interface ApiContext {
    * A value that is created once and shared by all requests. If it has a `close` method, that is called when the server closes.
    */
   shared<T>(key: string, create: () => T | Promise<T>): Promise<T>;
+  /** Settles like `wait`, or resolves with null as soon as the server begins to stop. */
+  unlessStopping<T>(wait: Promise<T>): Promise<T | null>;
   /** Set if all responses describe one moment, as in a report, so that they can share what they read. */
   readonly isSnapshot?: boolean;
 }
@@ -57,7 +59,7 @@ export function openContext({
   cluster = {},
   hasRuns = true,
   basePath = '',
-}: ContextOptions): ApiContext & { close(): Promise<void> } {
+}: ContextOptions): ApiContext & { endWaits(): void; close(): Promise<void> } {
   const resources = new Resources();
   const { cwd, openRuns: openRepository } = surface;
   const deployments = new Deployments({ cwd, env: surface.env, home, create: true, hasRuns, cluster, openRepository });
@@ -69,6 +71,8 @@ export function openContext({
     SKEIN_OIDC_CLIENT_SECRET: undefined,
     SKEIN_HOME: home,
   };
+  const waits = new Set<(value: null) => void>();
+  let isStopping = false;
   let runningCommands = 0;
   let noRepositoryUntil = 0;
   return {
@@ -106,6 +110,16 @@ export function openContext({
       }
     },
     shared: (key, create) => resources.get(`shared ${key}`, create),
+    unlessStopping: (wait) =>
+      new Promise((resolve, reject) => {
+        if (isStopping) resolve(null);
+        waits.add(resolve);
+        void wait.then(resolve, reject).finally(() => waits.delete(resolve));
+      }),
+    endWaits() {
+      isStopping = true;
+      for (const end of waits) end(null);
+    },
     close: async () => void (await Promise.all([calls.end(), resources.close(), deployments.close()])),
   };
 }

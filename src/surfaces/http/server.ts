@@ -8,6 +8,7 @@ import { mountConsoleRoutes } from './console-routes.ts';
 import { type ContextOptions, openContext } from './context.ts';
 import { ApiError } from './errors.ts';
 import { MemberEndpoint } from './member-endpoint.ts';
+import { OpenResponses } from './open-responses.ts';
 import { isCallback } from './routes/messages/callbacks.ts';
 import { ROUTES } from './routes/index.ts';
 import { corsHeaders, userTokenOf } from './user-tokens/requests.ts';
@@ -67,7 +68,9 @@ export async function serveApi(options: ServeOptions): Promise<ApiServer> {
     refuse,
     onError,
   };
+  const responses = new OpenResponses();
   const server: Server = createGuardedServer(guard, (request, response) => {
+    responses.add(response);
     if (members.hasPath(request)) return members.refusePlain(request, response);
     return (isProbe(request.url) && userTokenOf(request) === null ? probes! : handleRequest)(request, response);
   });
@@ -81,6 +84,9 @@ export async function serveApi(options: ServeOptions): Promise<ApiServer> {
     server,
     async close() {
       members.close();
+      server.close(); // accepts no more connections
+      context.endWaits();
+      await responses.finish();
       await listening.close();
       await context.close();
       stopDirectCalls();

@@ -4,7 +4,7 @@ import { afterAll, beforeAll, expect, onTestFinished, test, vi } from 'vitest';
 import { agent, fleet } from '../../../src/entry/index.ts';
 import { Calls } from '../../../src/surfaces/shared/calls.ts';
 import { type Api, startApi } from './fixture.ts';
-import { Note, shop, take } from './shop.ts';
+import { Note, Order, shop, take } from './shop.ts';
 
 let api: Api;
 beforeAll(async () => void (api = await startApi({ fleets: [shop({ keepOutputs: 20 })] })));
@@ -204,4 +204,19 @@ test('a fleet in the same process is called without its socket, also after it ha
   await own.fleets[0].close();
   own.fleets[0] = await fleet({ name: 'shop', agents: [agent('clerk', { inputs: [Note] }, () => {})] }).open({ home: own.home });
   expect(await call('cup')).toMatchObject({ status: 422, code: 'unknown-contract' });
+});
+
+test('a server that stops answers the requests that wait for a result', async () => {
+  const started = Promise.withResolvers();
+  const waiter = agent('waiter', { offers: [Order] }, async (_, ctx) => {
+    started.resolve(ctx.message.id);
+    return String(await ctx.waitForSignal('never'));
+  });
+  const own = await startApi({ fleets: [fleet({ name: 'shop', agents: [waiter] })] });
+  const sent = own.post('/fleets/shop/messages?wait=300', { contract: 'order', data: { item: 'vase' } }, { as: 'operator' });
+  const id = await started.promise;
+
+  const [answer] = await Promise.all([sent, own.close()]);
+  expect(answer).toMatchObject({ status: 202, body: { id, state: 'pending' } });
+  expect(answer.headers.get('connection')).toBe('close');
 });

@@ -214,9 +214,9 @@ async function awaitResult(
   fleet: FleetConnection,
   message: string,
   seconds: number,
-  { signal, http }: ApiRequest,
+  { context, signal, http }: ApiRequest,
 ): Promise<Static<typeof Result>> {
-  const outcome = await resultWaiters(fleet).outcome(message, seconds * 1000, signal);
+  const outcome = await context.unlessStopping(resultWaiters(fleet).outcome(message, seconds * 1000, signal));
   if (outcome === null) return { id: message, state: 'pending' };
   if ('error' in outcome && !MESSAGE_FAILURE_CODES.includes(outcome.error.code)) throw decodeError(outcome.error);
   http.status(200);
