@@ -289,11 +289,13 @@ describe.skipIf(!readdirSync('/').includes('proc'))('a halt of a real run (Linux
   });
 
   it('drains a frozen run and starts nothing until it is thawed', { timeout: 300_000 }, async () => {
-    const top = repository('freeze', { ...FILES, 'slow.sh': 'until test -s "$PACE"; do sleep 0.1; done; touch $SKEIN_TASK\n' });
+    const script = `sleep ${LONG} & until test -s "$PACE"; do sleep 0.1; done; kill $!; touch $SKEIN_TASK\n`;
+    const top = repository('freeze', { ...FILES, 'slow.sh': script });
     const gate = join(dirname(top), 'gate');
     writeFileSync(gate, ''); // an agent's HOME layer does not show files that are created later
     const first = startRun(top, RUN, gate);
-    await waitForTwoAgents(first);
+    // A task is `working` before its agent has started, and a freeze in between would rightly keep the agent from starting.
+    await until(() => agents(top).length >= 2, { what: 'agents sleep', timeout: 60_000 });
     const frozen = haltReport(await skein(top, ['freeze', 'run/1']).ended);
     expect(frozen.answers).toMatchObject([{ acknowledged: true, left: [] }]);
     writeFileSync(gate, 'open');
