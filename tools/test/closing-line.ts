@@ -33,6 +33,10 @@ export default class ClosingLine {
     if (test.result().state !== 'failed') return;
     this.#failed.push(testName(test));
     this.#save();
+
+    // A long run may be interrupted before its summary.
+    const failure = { name: testName(test), errors: test.result().errors ?? [] };
+    if (process.env.SKEIN_TEST_PROGRESS !== undefined) process.stdout.write(`${explain(failure).join('\n')}\n`);
   }
 
   onTestModuleEnd(module: TestModule): void {
@@ -63,9 +67,7 @@ export default class ClosingLine {
       );
       if (reason === null && (process.env.CI ?? '') !== '') failures.push({ name: `${testName(test)} (skipped)`, errors: [] });
     }
-    for (const { name, errors } of failures) {
-      if (errors.length > 0) lines.push(`why ${name} failed:`, ...errors.map((error) => `  ${shortened(error)}`));
-    }
+    lines.push(...failures.flatMap(explain));
     lines.push(...failures.map(({ name }) => failedLine(name)));
     lines.push(`${inState('passed').length} passed, ${failures.length} failed, ${inState('skipped').length} skipped`);
     if (failures.length > 0) process.exitCode ||= 1;
@@ -82,6 +84,10 @@ export default class ClosingLine {
 const modulePath = (module: TestModule): string => relative(process.cwd(), module.moduleId);
 const testName = (test: TestCase): string => `${modulePath(test.module)} > ${test.fullName}`;
 const failedLine = (name: string): string => `FAILED ${name.replaceAll('\n', ' ')}`;
+
+function explain({ name, errors }: Failure): string[] {
+  return errors.length === 0 ? [] : [`why ${name} failed:`, ...errors.map((error) => `  ${shortened(error)}`)];
+}
 
 /** A file that does not load, and a hook that throws, have no test to fail. */
 function outsideTests(module: TestModule): Failure[] {
