@@ -112,6 +112,18 @@ describe.skipIf(!hasHelm)('the Helm chart (needs helm)', () => {
     expect(container.volumeMounts.map(({ mountPath }) => mountPath)).toEqual([IMAGE.env.HOME, '/tmp']);
   });
 
+  it('keeps a deleted pod serving for a while, if it has the API', () => {
+    const ending = (...values: string[]) => {
+      const { pod, container } = render(...values);
+      return [container.lifecycle?.preStop.exec.command, pod.terminationGracePeriodSeconds];
+    };
+    const api = 'api.publicUrl=https://desk.example.org';
+    expect(ending()).toEqual([undefined, 40]);
+    expect(ending(api)).toEqual([['sleep', '5'], 45]);
+    expect(ending(api, 'api.shutdownDelaySeconds=30')).toEqual([['sleep', '30'], 70]);
+    expect(ending(api, 'api.shutdownDelaySeconds=0')).toEqual([undefined, 40]);
+  });
+
   it("mounts the TLS secret and points Skein's TLS environment variables at its files", () => {
     const { pod, container } = render('tls.existingSecret=certs,tls.trustDomain=example.org,nodeSelector.pool=a');
     const { mountPath } = container.volumeMounts.find(({ name }) => name === 'tls');

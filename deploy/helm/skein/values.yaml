@@ -26,6 +26,8 @@ api:
   publicUrl: ''
   # An existing Secret with access.yaml and the files that it names, for sign-in and further tokens.
   accessSecret: ''
+  # How long a deleted pod keeps serving before it drains, so that the Service and your ingress can stop using it.
+  shutdownDelaySeconds: 5
 
 # Runs the nodes as a StatefulSet, so that each keeps its witness of the ledgers, its membership and its copy of the memory.
 # Without it, a fleet with end users or remote members needs a saved `skein forget --list` after a restore of PostgreSQL.

@@ -40,7 +40,7 @@ async function startServers(machine: Machine) {
 
   const query = (sql: string) => machine.run(postgresProgram('psql'), databaseUrl('postgres'), '-XAtc', sql);
   await eventually(() => query('CREATE DATABASE skein'), WAIT);
-  await query('CREATE TABLE effects (id text, step text, pod text); CREATE TABLE held (id text)');
+  await query('CREATE TABLE effects (id text, step text, pod text, n serial); CREATE TABLE held (id text)');
   return query;
 }
 
@@ -92,7 +92,7 @@ async function installChart() {
       }, WAIT),
     /** The executions of steps, in order, as `[id, step, pod]`. */
     effects: async (prefix: string) =>
-      (await query(`SELECT * FROM effects WHERE id LIKE '${prefix}%'`))
+      (await query(`SELECT id, step, pod FROM effects WHERE id LIKE '${prefix}%' ORDER BY n`))
         .split('\n')
         .filter(Boolean)
         .map((line) => line.split('|')),
@@ -140,8 +140,7 @@ async function expectContinued(desk: Desk, id: string) {
 async function expectAnswers(desk: Desk) {
   await desk.threePods({ isReady: true, container: { restartCount: 0 } });
   await expectEachOnce(desk, 'first', async () => {});
-  const report = await desk.skein('deploy/desk-skein', 'doctor');
-  console.log(report);
+  expect(JSON.parse(await desk.skein('deploy/desk-skein', 'doctor'))).toMatchObject({ fit: true });
 }
 
 async function expectRollingUpdate(desk: Desk) {
@@ -170,7 +169,7 @@ async function expectHaltHolds(desk: Desk) {
   const halted = { isReady: false, container: { started: true } };
   await hold(desk, 'halted');
   const order = JSON.parse(await desk.skein('deploy/desk-skein', 'halt'));
-  console.log(order);
+  expect(order).toMatchObject({ schema: 'skein.halt.v1' });
   await desk.threePods(halted);
 
   // New pods have empty state directories, and learn of the halt from PostgreSQL.

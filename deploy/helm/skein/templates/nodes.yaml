@@ -1,5 +1,6 @@
 {{- /* The defaults are for `helm upgrade --reuse-values` from a chart that lacks these values. */}}
 {{- $api := .Values.api | default dict }}
+{{- $delay := $api.publicUrl | empty | ternary 0 (dig "shutdownDelaySeconds" 5 $api | int) }}
 {{- $tls := .Values.tls }}
 {{- if and $tls.trustDomain (not (and $tls.existingSecret $tls.mutual)) }}
 {{- fail "tls.trustDomain requires tls.existingSecret and tls.mutual" }}
@@ -51,7 +52,7 @@ spec:
         {{- toYaml . | nindent 8 }}
       {{- end }}
     spec:
-      terminationGracePeriodSeconds: {{ add .Values.drainSeconds 15 }}
+      terminationGracePeriodSeconds: {{ add $delay .Values.drainSeconds 15 }}
       automountServiceAccountToken: false
       # A Service named skein-store or skein-nats would otherwise add SKEIN_* variables.
       enableServiceLinks: false
@@ -157,6 +158,13 @@ spec:
           ports:
             - name: health
               containerPort: {{ .Values.port }}
+          {{- with $delay }}
+          # A Service and an ingress send requests to a pod for a while after its deletion.
+          lifecycle:
+            preStop:
+              exec:
+                command: [sleep, {{ quote . }}]
+          {{- end }}
           startupProbe:
             httpGet:
               path: /healthz
