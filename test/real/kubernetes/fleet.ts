@@ -11,10 +11,10 @@ const Ticket = defineContract('ticket', Type.Object({ id: Type.String() }), { re
 
 const desk = agent('desk', { offers: [Ticket] }, async ({ id }, ctx) => {
   await ctx.step('open', () => record(id, 'open'));
-  await ctx.step('work', async () => {
+  await ctx.step('work', async ({ signal }) => {
     await record(id, 'work');
     do {
-      await sleep(300);
+      await sleep(300, null, { signal });
     } while ((await pool.query('SELECT FROM held WHERE id = $1', [id])).rowCount > 0);
   });
   await ctx.step('close', () => record(id, 'close'));

@@ -152,6 +152,7 @@ async function expectRollingUpdate(desk: Desk) {
   expect(workers.size).toBeGreaterThan(3);
 }
 
+/** Returns the name of the pod that never came back. */
 async function expectKilledWorkContinues(desk: Desk) {
   const kill = ({ container }) => desk.ctr('tasks', 'kill', '--signal=KILL', container.containerID.replace('containerd://', ''));
 
@@ -163,13 +164,18 @@ async function expectKilledWorkContinues(desk: Desk) {
   await kill(lost);
   await desk.kubectl('delete', 'pod', lost.name, '--force');
   await expectContinued(desk, 'lost');
+  return lost.name;
 }
 
-async function expectHaltHolds(desk: Desk) {
+async function expectHaltHolds(desk: Desk, lostPod: string) {
   const halted = { isReady: false, container: { started: true } };
   await hold(desk, 'halted');
-  const order = JSON.parse(await desk.skein('deploy/desk-skein', 'halt'));
-  expect(order).toMatchObject({ schema: 'skein.halt.v1' });
+  // The pod that was lost cannot confirm the halt, and the command says so.
+  const { code, stdout } = await desk.skein('deploy/desk-skein', 'halt').catch((error) => error);
+  const { nodes } = JSON.parse(stdout);
+  expect(code).toBe(1);
+  expect(nodes.filter(({ state }) => state !== 'acknowledged')).toMatchObject([{ node: lostPod, state: 'silent' }]);
+  expect(nodes.flatMap(({ left }) => left)).toEqual([]);
   await desk.threePods(halted);
 
   // New pods have empty state directories, and learn of the halt from PostgreSQL.
@@ -178,7 +184,7 @@ async function expectHaltHolds(desk: Desk) {
   await desk.threePods(halted);
   expect((await desk.effects('halted')).map(([, step]) => step)).toEqual(['open', 'work']);
 
-  await desk.skein('deploy/desk-skein', 'resume', 'halt/1');
+  await desk.skein('deploy/desk-skein', 'resume', 'halt/1', '--yes');
   await expectContinued(desk, 'halted');
 }
 
@@ -213,10 +219,10 @@ it.skipIf(!hasApiServer || !hasNode || !canBuildImage || !hasPostgres || !hasNat
     try {
       await expectAnswers(desk);
       await expectRollingUpdate(desk);
-      await expectKilledWorkContinues(desk);
-      await expectHaltHolds(desk);
+      const lostPod = await expectKilledWorkContinues(desk);
+      await expectHaltHolds(desk, lostPod);
       await expectPersistence(desk);
-      expect(JSON.parse(await desk.skein('desk-skein-0', 'verify'))).toMatchObject({ ok: true });
+      expect(JSON.parse(await desk.skein('desk-skein-0', 'verify'))).toMatchObject({ sound: true });
     } catch (error) {
       console.error(await desk.kubectl('events'));
       console.error(
