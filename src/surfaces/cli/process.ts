@@ -10,9 +10,9 @@ import type { Surface, Terminal } from '../shared/surface.ts';
 const STOP_SIGNALS = ['SIGINT', 'SIGTERM', 'SIGHUP'] as const;
 
 function terminal(stream: NodeJS.WriteStream): Terminal {
-  // If the reader goes away, as in `skein run | head`, the output ends but the run continues.
+  // If the reader goes away, as in `skein run | head`, the output ends but the run continues. A closed terminal gives EIO.
   stream.on('error', (error: NodeJS.ErrnoException) => {
-    if (error.code !== 'EPIPE') throw error;
+    if (error.code !== 'EPIPE' && !(error.code === 'EIO' && stream.isTTY)) throw error;
   });
   return {
     write: (text) => void stream.write(text),

@@ -24,7 +24,7 @@ export const PrivateService = Type.Object(
     password: Type.Optional(Text),
     rootPassword: Type.Optional(Text),
     database: Type.Optional(Text),
-    /** For the kind `command`: the shell line that starts it, and the variables that lead to it. */
+    /** The shell line that starts one of the kind `command`, and the user's variables that lead to it. */
     command: Type.Optional(Text),
     env: Type.Optional(Variables),
   },

@@ -6,7 +6,7 @@ const redis = { kind: 'redis', port: 6379 } as const;
 const mysql = { kind: 'mysql', port: 3306, database: 'app' } as const;
 
 export type ServiceName = 'postgres' | 'postgresql' | 'redis' | 'valkey' | 'mysql' | 'mariadb';
-type OwnService = Pick<work.PrivateService, 'name' | 'env'> & { readonly command: string; readonly port?: number };
+type OwnService = Pick<work.PrivateService, 'name' | 'env'> & { readonly command?: string; readonly port?: number };
 
 export const KNOWN_SERVICES: Readonly<Record<ServiceName, Omit<work.PrivateService, 'name'>>> = {
   postgres,
@@ -18,5 +18,6 @@ export const KNOWN_SERVICES: Readonly<Record<ServiceName, Omit<work.PrivateServi
 };
 
 export function configuredService(entry: ServiceName | OwnService): work.PrivateService {
-  return typeof entry === 'string' ? { ...KNOWN_SERVICES[entry], name: entry } : { kind: 'command', port: 0, ...entry };
+  const own: OwnService = typeof entry === 'string' ? { name: entry } : entry;
+  return { ...(own.command === undefined ? KNOWN_SERVICES[own.name as ServiceName] : { kind: 'command', port: 0 }), ...own };
 }

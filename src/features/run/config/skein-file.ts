@@ -66,9 +66,12 @@ const ServiceEntry = Type.Object(
       "Its name. That of a service in CI replaces CI's image.",
       Type.String({ pattern: '^[A-Za-z0-9][A-Za-z0-9_.-]{0,63}$' }),
     ),
-    command: described('Shell command that runs the server in the foreground, on the port `{port}` or `$PORT`.', Line),
+    command: option(
+      "Shell command that runs the server in the foreground, on the port `{port}` or `$PORT`. Default: Skein's own, for a server that it knows by this name.",
+      Line,
+    ),
     port: option(
-      'Its port where a check has a network of its own. Default: a free one.',
+      "Its port where a check has a network of its own. Default: a known server's usual one, or a free one.",
       Type.Integer({ minimum: 1024, maximum: 65_535 }),
     ),
     env: option(
@@ -506,6 +509,14 @@ function findProblems(value: unknown): Finding[] {
           ['allow', String(i)],
           `${JSON.stringify(kind)} is not a kind of change${hint(String(kind), REVIEW_KINDS)} (known: ${REVIEW_KINDS.join(', ')})`,
         );
+      }
+    }
+  }
+  if (Array.isArray(value.services)) {
+    const names = Object.keys(KNOWN_SERVICES);
+    for (const [i, entry] of value.services.entries()) {
+      if (isRecord(entry) && entry.command === undefined && !names.some((name) => name === entry.name)) {
+        add(['services', String(i)], `a service needs a command, unless its name is one of ${names.join(', ')}`);
       }
     }
   }

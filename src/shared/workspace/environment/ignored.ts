@@ -26,6 +26,11 @@ export function isByProduct(path: string): boolean {
   return NOISE.test(path);
 }
 
+/** Git lists the contents of a cache that ignores itself with a `.gitignore` of its own. */
+function isInByProduct(path: string): boolean {
+  return NOISE.test(path) || /(?:^|\/)\.(?:\w+_cache|venv|tox)\//.test(path);
+}
+
 export async function listMissingIgnoredFiles(
   top: string,
   exec: Exec,
@@ -42,7 +47,7 @@ export async function listMissingIgnoredFiles(
   return listed.stdout
     .toString('utf8')
     .split('\0')
-    .filter((path) => path !== '' && !path.startsWith('.skein/') && !NOISE.test(path) && !provided.includes(path))
+    .filter((path) => path !== '' && !path.startsWith('.skein/') && !isInByProduct(path) && !provided.includes(path))
     .slice(0, FILES_MAX)
     .map((path) => ({ path, secret: SECRET.test(basename(path)) }));
 }

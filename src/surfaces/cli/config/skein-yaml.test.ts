@@ -225,6 +225,7 @@ describe('the file that skein init writes', () => {
 
 test.for([
   ['checks:\n  - command: npm test\n    minutes: "2.5"\n', 'skein.yaml:3: checks.0.minutes must be number'],
+  ['services:\n  - name: mail\n', 'skein.yaml:2: a service needs a command, unless its name is one of postgres,'],
   ['allow: [dependancy]\n', 'skein.yaml:1: "dependancy" is not a kind of change; did you mean dependency?'],
   ['sandbox:\n  service: [5432]\n', 'skein.yaml:2: unknown key "service"; did you mean services?'],
 ])('the one mistake in %j is named with its line', ([text, message]) => {

@@ -245,6 +245,8 @@ describe('ignored files', () => {
       '.env.test': '',
       'a.log': '',
       'local.json': '',
+      '.ruff_cache/.gitignore': '*\n',
+      '.ruff_cache/CACHEDIR.TAG': '',
     });
     expect(await listMissingIgnoredFiles(repository.top, direct, { PATH: process.env.PATH!, HOME: '/' })).toEqual([
       { path: '.env.test', secret: true },

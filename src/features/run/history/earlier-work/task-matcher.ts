@@ -3,7 +3,7 @@
  * or without indentation. It does no I/O.
  */
 import type { work } from '../../../../core/contracts/index.ts';
-import { commitBody, IDENTITY_TRAILER } from '../../delivery/core/commit-message.ts';
+import { commitBody, EARLIER_FAILURE, IDENTITY_TRAILER } from '../../delivery/core/commit-message.ts';
 import { collapse, NO_NAME, parseIdentity, type TaskIdentity } from '../../tasks/core/identity.ts';
 
 export interface Matches {
@@ -31,8 +31,6 @@ interface Listed extends TaskIdentity {
 
 const IDENTITY = new RegExp(`^[\\s>*]*${IDENTITY_TRAILER}: ((?:-|[0-9a-f]+) [0-9a-f]+ [0-9a-f]+)\\s*$`);
 const TRAILER = /^(?: {4})?Skein-(\w+): (.*)$/;
-/** Starts the paragraph that planning appends to the text of a task that has failed before. */
-const EARLIER_FAILURE = 'An earlier attempt was rejected:';
 
 export class TaskMatcher {
   readonly #by: Readonly<Record<keyof TaskIdentity | 'stem', ReadonlyMap<string, readonly Listed[]>>>;

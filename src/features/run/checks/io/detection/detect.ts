@@ -164,7 +164,7 @@ export async function detectChecks(
   }
 
   // The user's own list does not depend on whether CI's files can be read.
-  const ciSteps = await workflowSteps(tree, config.checks === undefined ? notes : []);
+  const ciSteps = await workflowSteps(tree, config.checks === undefined ? notes : [], config.access?.privateServices);
   const jobs = await ServiceJobs.read(ciSteps, { tree, packages, access: config.access, path, notes });
   if (config.checks !== undefined) {
     for (const configured of config.checks) {

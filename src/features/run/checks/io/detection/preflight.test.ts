@@ -5,6 +5,7 @@ import { beforeAll, describe, expect, it } from 'vitest';
 import { temporaryDirectory } from '../../../../../../test/support/temporary.ts';
 import type { ChecksConfig } from './detect.ts';
 import { detectForRun } from './preflight.ts';
+import { missingTestDependencies } from './python-test-dependencies.ts';
 import { isDetected } from './redetect.ts';
 
 const home = temporaryDirectory('preflight');
@@ -118,6 +119,22 @@ def test_a(mocker): pass`;
   ])('stop a run when they are missing: %s %j', async (file, text, name) => {
     expect((await refusal(file, text))?.what).toContain(`lacks ${name}, declared in ${file}`);
     expect(await refusal(file, text, { setup: 'make install' })).toBeNull();
+  });
+
+  it.each([
+    [
+      'True',
+      /python3 -m venv \.venv && \.venv\/bin\/python -m pip install -r requirements-dev\.txt && \S+ -m pip install pytest/,
+    ],
+    ['False', /\/python3 -m pip install -r requirements-dev\.txt$/],
+  ])('are installed in a new environment if pip refuses the system one: %s', async (isManaged, remedy) => {
+    const bin = temporaryDirectory('bin', home);
+    const answers = `case "$2" in *EXTERNALLY-MANAGED*) echo ${isManaged} ;; *) echo 'freezegun;' ;; esac`;
+    writeFileSync(join(bin, 'python3'), `#!/bin/sh\n${answers}\n`, { mode: 0o755 });
+    writeFileSync(join(bin, 'pytest'), '', { mode: 0o755 });
+    const files = { 'requirements-dev.txt': 'freezegun', 'tests/test_a.py': TEST };
+    const tree = { treeFiles: Object.keys(files), readFile: async (path: string) => files[path] ?? null };
+    expect((await missingTestDependencies(bin, tree, '', { PATH: bin })).todo).toMatch(remedy);
   });
 
   it('do not include tools, other groups, other platforms or what the tests skip', async () => {

@@ -62,6 +62,15 @@ for name, marker in zip(sys.argv[1::2], sys.argv[2::2]):
         print(name, marker, sep=";")
 `;
 
+/** Prints whether pip refuses to install into this Python, as into Debian's and Homebrew's (PEP 668). */
+const IS_MANAGED = `
+import sys
+sys.path[:] = [entry for entry in sys.path if entry]
+import os, sysconfig
+print(sys.prefix == sys.base_prefix and os.path.isfile(os.path.join(sysconfig.get_path("stdlib"), "EXTERNALLY-MANAGED")))
+`;
+const NEW_PYTHON = '.venv/bin/python';
+
 /** Returns the problem of the pytest check in `directory`, or null. `env.PATH` is the user's PATH. */
 export async function missingTestDependencies(top: string, tree: Tree, directory: string, env: Env): Promise<Unavailable | null> {
   const declared = (await declaredPackages(tree, directory)).filter(({ name }) => name !== 'pytest');
@@ -88,9 +97,11 @@ export async function missingTestDependencies(top: string, tree: Tree, directory
   const shown = names.slice(0, NAMED_MAX).join(', ') + (names.length > NAMED_MAX ? ` and ${names.length - NAMED_MAX} more` : '');
   const files = [...new Set(missing.map(({ file }) => pathInDirectory(directory, file)))].join(' and ');
   const manager = projectManager(top, directory, env);
-  const commands = new Set(
-    missing.map((each) => installCommand(each, manager, venv === null ? python : join(venv, 'bin', 'python'))),
-  );
+  const needsVenv = venv === null && (await queryTool([python, '-c', IS_MANAGED], root, env))?.trim() === 'True';
+  const target = needsVenv ? NEW_PYTHON : venv === null ? python : join(venv, 'bin', 'python');
+  const installs = [...new Set(missing.map((each) => installCommand(each, manager, target)))];
+  const createsVenv = installs.some((command) => command.startsWith(NEW_PYTHON));
+  const commands = createsVenv ? [`${python} -m venv .venv`, ...installs, `${NEW_PYTHON} -m pip install pytest`] : installs;
   return {
     check: checkLabel(directory, 'pytest'),
     cause: `${python} lacks ${shown}, declared in ${files}`,

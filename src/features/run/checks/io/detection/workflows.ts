@@ -1,5 +1,6 @@
 /** Extracts the shell commands that a repository's CI runs on a push or pull request, from GitHub Actions and GitLab CI files. */
 import { posix } from 'node:path';
+import type { work } from '../../../../../core/contracts/index.ts';
 import { shellWord } from '../../../../../core/kernel/shell-quote.ts';
 import { table, type Table } from '../../../../../shared/workspace/environment/install/files.ts';
 import { splitChain, splitUnquoted } from '../../../../../shared/agents/split-words.ts';
@@ -13,6 +14,7 @@ import {
   withVariables,
 } from './ci-services.ts';
 import { programArgs } from './script.ts';
+import { servicesOfSteps, unreadServers } from './server-actions.ts';
 import type { Tree } from './tree.ts';
 
 export interface Step {
@@ -56,8 +58,11 @@ const ACTIONS: Readonly<Record<string, string>> = {
   'pre-commit/action': 'pre-commit run --all-files',
 };
 
-/** Returns the steps of all CI workflows in the tree. Unreadable files are reported in `notes`. */
-export async function workflowSteps(tree: Tree, notes: string[]): Promise<Step[]> {
+/** The `services` of skein.yaml, if it has that key. */
+type Configured = work.Access['privateServices'];
+
+/** Returns the steps of all CI workflows in the tree. Unreadable files and servers are reported in `notes`. */
+export async function workflowSteps(tree: Tree, notes: string[], configured?: Configured): Promise<Step[]> {
   const files = tree.treeFiles.filter((file) => WORKFLOW.test(file) && /\.ya?ml$/.test(file));
   if (files.length > FILES_MAX) notes.push(`${files.length} CI workflows: only the first ${FILES_MAX} are searched for checks`);
   const steps: Step[] = [];
@@ -66,7 +71,7 @@ export async function workflowSteps(tree: Tree, notes: string[]): Promise<Step[]
       const text = (await tree.readFile(file)) ?? '';
       if (text.length > TEXT_MAX) throw new Error(`it is larger than ${TEXT_MAX / 1024} KiB`);
       const workflow = table((await import('yaml')).parse(text, { merge: true, logLevel: 'error' }));
-      steps.push(...(file.startsWith('.gitlab') ? gitlabSteps(file, workflow) : actionSteps(file, workflow)));
+      steps.push(...(file.startsWith('.gitlab') ? gitlabSteps(file, workflow) : actionSteps(file, workflow, notes, configured)));
     } catch (error) {
       notes.push(`${file} was not searched for checks: ${(error as Error).message.split('\n')[0]}`);
     }
@@ -77,7 +82,7 @@ export async function workflowSteps(tree: Tree, notes: string[]): Promise<Step[]
 /**
  * Returns the steps of a GitHub Actions workflow that runs on pushes or pull requests. Deployment workflows and jobs are skipped.
  */
-function actionSteps(file: string, workflow: Table): Step[] {
+function actionSteps(file: string, workflow: Table, notes: string[], configured: Configured): Step[] {
   const { on } = workflow;
   const events = typeof on === 'string' || Array.isArray(on) ? toStrings(on) : Object.keys(table(on));
   const push = table(table(on).push);
@@ -89,9 +94,15 @@ function actionSteps(file: string, workflow: Table): Step[] {
     const job = table(value);
     if (DEPLOYMENT_NAME.test(id) || job.environment !== undefined) return [];
 
+    const unread = configured === undefined ? unreadServers(job).join(', ') : '';
+    if (unread !== '') {
+      notes.push(`CI's job ${id} starts ${unread} in a step that Skein does not run: add "services: [${unread}]" to skein.yaml`);
+    }
+
     const resolve = (text: string, env: Variables): string => resolveExpressions(text, job, env);
     let jobEnv = withVariables(withVariables({}, workflow.env, resolve), job.env, resolve);
-    const services = actionServices(job, jobEnv);
+    const started = configured?.length === 0 ? {} : servicesOfSteps(job);
+    const services = actionServices({ ...job, services: { ...started, ...table(job.services) } }, jobEnv);
     const withServices = services.length === 0 ? undefined : { name: id, services };
 
     const steps = (Array.isArray(job.steps) ? job.steps : []).map(table).flatMap((step) => {

@@ -19,7 +19,7 @@ export function readFindings(text: string): string[] {
    * --verbose).
    */
   let file = '';
-  /** The pending message, for tools that print it before its location (rustc, clippy, oxlint). */
+  /** The pending message, for tools that print it before its location (rustc, clippy, oxlint, ruff). */
   let message = '';
 
   for (const line of lines(text)) {
@@ -42,16 +42,18 @@ export function readFindings(text: string): string[] {
       continue;
     }
 
-    // rustc, clippy and oxlint print a finding on two lines: the message (matched below), and then this location.
+    // rustc, clippy, oxlint and ruff print a finding on two lines: the message (matched below), and then this location.
     const location = /^\s*(?:-->|[,╭]-\[|╭─\[)\s*([^\]]+?):\d+:\d+\]?/.exec(line);
     if (location !== null && message !== '') {
       add(location[1]!, message);
       message = '';
       continue;
     }
-    const messageLine = /^(?:(?:error|warning)(?:\[\w+\])?: |\s*[!x×⚠✖]\s+(?=[\w@/-]+\())(.*)$/.exec(line);
+    const messageLine =
+      /^(?:(?:error|warning)(?:\[\w+\])?: |\s*[!x×⚠✖]\s+(?=[\w@/-]+\())(.*)$/.exec(line) ??
+      /^((?:[A-Z]{1,5}\d{3,4}|invalid-syntax:) .*)$/.exec(line);
     if (messageLine !== null) {
-      message = messageLine[1]!;
+      message = messageLine[1]!.replace(' [*] ', ' '); // ruff marks what it can fix
       continue;
     }
 

@@ -430,6 +430,23 @@ warning: \`x\` (lib) generated 1 warning
     ['src/lib.rs: cannot find value `q` in this scope', 'src/lib.rs: unused variable: `z`'],
   ],
   [
+    "ruff's full format",
+    `UP006 [*] Use \`dict\` instead of \`Dict\`
+  --> app/views.py:29:50
+   |
+29 |     def context(self) -> Dict[str, Any]:
+   |                          ^^^^
+help: Replace with \`dict\`
+
+invalid-syntax: Expected an expression
+ --> app/b.py:1:4
+
+Found 2 errors.
+[*] 1 fixable with \`--fix\`.
+`,
+    ['app/b.py: invalid-syntax: Expected an expression', 'app/views.py: UP006 Use `dict` instead of `Dict`'],
+  ],
+  [
     'path:line:col: message (ruff, flake8, mypy, go vet, eslint unix)',
     `src/a.py:3:1: F401 'os' imported but unused
 src/a.py:9: error: Incompatible return value type  [return-value]

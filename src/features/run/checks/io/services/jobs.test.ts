@@ -144,6 +144,59 @@ describe('a job whose service is missing', () => {
   });
 });
 
+describe('a server that a step starts', () => {
+  const withStep = (step) => github([step, 'npm run db:migrate', 'npm test'], { services: undefined });
+  const action = { uses: 'ikalnytskyi/action-setup-postgres@v8', with: { username: 'shop', database: 'shop_test', port: 5433 } };
+
+  it('is a service of the job, if its action is known', async () => {
+    const found = await detect(withStep(action));
+    expect(named(found, 'npm test').job).toMatchObject({
+      services: [{ kind: 'postgres', user: 'shop', database: 'shop_test', port: 5433 }],
+      env: { DATABASE_URL: 'postgres://shop:shop@localhost:{port:postgres}/shop_test' },
+      before: [{ command: 'npm run db:migrate' }],
+    });
+    expect(found.notes.join()).not.toContain('does not run');
+  });
+
+  it.each([
+    [
+      { uses: 'ikalnytskyi/action-setup-postgres@v8', with: { username: 'shop' } },
+      { user: 'shop', database: 'postgres', port: 5432 },
+    ],
+    [
+      { uses: 'Harmon758/postgresql-action@v1', with: { 'postgresql user': 'shop' } },
+      { user: 'shop', database: 'shop' },
+    ],
+    [
+      { uses: 'supercharge/redis-github-action@1.8.0', with: { 'redis-port': 7000 } },
+      { kind: 'redis', port: 7000 },
+    ],
+  ])('has the settings of %j', async (step, service) => {
+    expect(named(await detect(withStep(step)), 'npm test').job.services).toMatchObject([service]);
+  });
+
+  it('is ignored with an empty list of services', async () => {
+    const files = github([action, 'oxlint .', 'npm test'], { services: undefined });
+    const { checks } = await detect(files, { access: { ...NO_GRANTS, privateServices: [] } });
+    expect(checks.map(({ name, job }) => [name, job])).toEqual([
+      ['npm test', undefined],
+      ['oxlint .', undefined],
+    ]);
+  });
+
+  it.each([
+    { uses: 'ankane/setup-postgres@v1' },
+    'sudo systemctl start postgresql.service',
+    'sudo service postgresql start',
+    'docker run -d -p 5432:5432 postgres:17',
+  ])('is named with the remedy, if the step is %j', async (step) => {
+    const note = `CI's job ci starts postgres in a step that Skein does not run: add "services: [postgres]" to skein.yaml`;
+    expect((await detect(withStep(step))).notes).toContain(note);
+    const access = { ...NO_GRANTS, privateServices: [configuredService('postgres')] };
+    expect((await detect(withStep(step), { access })).notes).not.toContain(note);
+  });
+});
+
 describe("the user's settings", () => {
   const files = github(['oxlint .', 'npm run db:migrate', 'npm test']);
 
@@ -164,6 +217,15 @@ describe("the user's settings", () => {
     const { checks, notes } = await detect(files, { access: { ...NO_GRANTS, privateServices: [] } });
     expect(checks).toEqual([expect.not.objectContaining({ job: expect.anything() })]);
     expect(notes).toContain('not run (needs a service): oxlint .');
+  });
+
+  it.each([
+    ['without CI', {}, '{port:postgres}'],
+    ["for CI's server", files, '{port:db}'],
+  ])('name the variables of a known server %s', async (_, ci, port) => {
+    const privateServices = [configuredService({ name: 'postgres', env: { DB_PORT: '{port}' } })];
+    const { job } = named(await detect(ci, { access: { ...NO_GRANTS, privateServices } }), 'npm test');
+    expect(job).toMatchObject({ services: [{ kind: 'postgres' }], env: { DB_PORT: port, PGPORT: port } });
   });
 
   it('give services and their usual variables without CI', async () => {

@@ -28,9 +28,27 @@ export function withConfigured(job: work.CheckJob | undefined, access: work.Acce
   const { services = [], env = {}, before = [] } = job ?? {};
   const isPresent = ({ name, kind }: work.PrivateService): boolean =>
     services.some((other) => other.name === name || (kind !== 'command' && other.kind === kind));
-  const added = (access?.privateServices ?? []).filter((service) => !isPresent(service) && !isGranted(service.port, access));
-  if (added.length === 0) return job;
-  return { services: [...services, ...added], env: { ...defaultVariables(added), ...clientVariables(added), ...env }, before };
+  const configured = (access?.privateServices ?? []).filter((service) => !isGranted(service.port, access));
+  const added = configured.filter((service) => !isPresent(service));
+  const all = [...services, ...added];
+
+  // The user's variables for a known server also apply where CI's job has that server, under whichever name.
+  const own = configured.flatMap(({ kind, env: variables }) => {
+    const server = kind === 'command' ? undefined : all.find((service) => service.kind === kind);
+    return server === undefined ? [] : Object.entries(withPort(variables, server));
+  });
+  if (added.length === 0 && own.length === 0) return job;
+  return {
+    services: all,
+    env: { ...defaultVariables(added), ...clientVariables(added), ...env, ...Object.fromEntries(own) },
+    before,
+  };
+}
+
+function withPort(env: work.PrivateService['env'], service: work.PrivateService): Record<string, string> {
+  return Object.fromEntries(
+    Object.entries(env ?? {}).map(([name, value]) => [name, value.replaceAll('{port}', portOf(service))]),
+  );
 }
 
 /** Whether the user lets checks reach their own server on this port. */
@@ -40,11 +58,7 @@ export function isGranted(port: number, access: work.Access | undefined): boolea
 
 export function clientVariables(services: readonly work.PrivateService[]): Record<string, string> {
   const variables = (service: work.PrivateService): Record<string, string> =>
-    service.kind === 'command'
-      ? Object.fromEntries(
-          Object.entries(service.env ?? {}).map(([name, value]) => [name, value.replaceAll('{port}', portOf(service))]),
-        )
-      : SERVICE_TYPES[service.kind].clientVariables(portOf(service));
+    service.kind === 'command' ? withPort(service.env, service) : SERVICE_TYPES[service.kind].clientVariables(portOf(service));
   return Object.fromEntries(services.toReversed().flatMap((service) => Object.entries(variables(service))));
 }
 
