@@ -48,7 +48,10 @@ export class Machine {
       stdio: ['pipe', 'pipe', 'inherit'],
     });
     const ended = once(holder, 'exit');
-    onTestFinished(async () => void (await (holder.stdin.end(), ended)), 120_000);
+    onTestFinished(async () => {
+      holder.stdin.end();
+      await ended;
+    }, 120_000);
     const nextLine = () =>
       Promise.race([once(holder.stdout, 'data'), ended.then(() => Promise.reject(new Error('could not create the namespaces')))]);
 
@@ -92,6 +95,9 @@ export class Machine {
     const ended = once(child, 'exit').then(() => {
       if (!child.killed) console.error(`${program} exited:\n${readFileSync(path, 'utf8').slice(-3000)}`);
     });
-    onTestFinished(async () => void (await (child.kill('SIGKILL'), ended)));
+    onTestFinished(() => {
+      child.kill('SIGKILL');
+      return ended;
+    });
   }
 }

@@ -1,6 +1,7 @@
 /** Reads the database servers that the steps of a GitHub Actions job start, in place of its `services`. */
 import { table, type Table } from '../../../../../shared/workspace/environment/install/files.ts';
 import { SERVICE_TYPES, type ServiceKind } from '../services/service-table.ts';
+import { asText } from './ci-services.ts';
 
 /** A service as the job could have declared it. */
 interface ServiceDefinition {
@@ -67,9 +68,9 @@ export function servicesOfSteps(job: Table): Record<string, ServiceDefinition> {
     const inputs = { ...defaults, ...table(step.with) };
     const inner = SERVICE_TYPES[kind].port;
     const service = {
-      image: `${kind}:${String(inputs[version] ?? 'latest')}`,
+      image: `${kind}:${asText(inputs[version]) ?? 'latest'}`,
       env: Object.fromEntries(Object.entries(env).map(([variable, input]) => [variable, inputs[input]])),
-      ports: [`${String(inputs[port] ?? inner)}:${inner}`],
+      ports: [`${asText(inputs[port]) ?? inner}:${inner}`],
     };
     return [[kind, service] as const];
   });
@@ -80,7 +81,7 @@ export function servicesOfSteps(job: Table): Record<string, ServiceDefinition> {
 export function unreadServers(job: Table): string[] {
   const names = stepsOf(job)
     .filter((step) => knownAction(step) === undefined)
-    .flatMap((step) => (OTHER_ACTION.exec(actionName(step)) ?? START_COMMAND.exec(String(step.run)))?.[1] ?? []);
+    .flatMap((step) => (OTHER_ACTION.exec(actionName(step)) ?? START_COMMAND.exec(asText(step.run) ?? ''))?.[1] ?? []);
   return [...new Set(names)];
 }
 
