@@ -206,7 +206,7 @@ describe('Python', () => {
       [`${packages}/_pkg.pth`]: `${repository.top}/src\n/usr/share/other\n`,
       [`${packages}/__editable___other_finder.py`]: `MAPPING = {'other': '${repository.top}/lib/other'}\n`,
     });
-    const env = await languageEnv('/clone', repository.top, '', '/temp');
+    const env = await languageEnv('/clone', repository.top, '', '/temp', { PATH: process.env.PATH! });
     expect(env.extra).toMatchObject({ VIRTUAL_ENV: join(repository.top, '.venv'), PYTHONPATH: '/clone/lib:/clone/src' });
     expect(env.bins).toEqual(['/clone/node_modules/.bin', join(repository.top, '.venv/bin')]);
   });
