@@ -17,6 +17,7 @@ export {
   commitMessage,
   defuseTrailers,
   IDENTITY_TRAILER,
+  EARLIER_FAILURE,
   templateProblem,
   verdictText,
   completionTrailer,
