@@ -17,7 +17,7 @@ export interface System {
 
 export type Round = WorkerResult & { readonly diskKb: number };
 
-const TIMEOUT_MS = 300_000;
+const TIMEOUT_MS = 900_000;
 const HERE = import.meta.dirname;
 
 export function requirePeers(): void {
