@@ -289,15 +289,16 @@ describe.skipIf(!readdirSync('/').includes('proc'))('a halt of a real run (Linux
   });
 
   it('drains a frozen run and starts nothing until it is thawed', { timeout: 300_000 }, async () => {
-    const script = `sleep ${LONG} & until test -s "$PACE"; do sleep 0.1; done; kill $!; touch $SKEIN_TASK\n`;
-    const top = repository('freeze', { ...FILES, 'slow.sh': script });
+    const top = repository('freeze', { ...FILES, 'slow.sh': 'until test -s "$PACE"; do sleep 0.1; done; touch $SKEIN_TASK\n' });
     const gate = join(dirname(top), 'gate');
     writeFileSync(gate, ''); // an agent's HOME layer does not show files that are created later
     const first = startRun(top, RUN, gate);
-    // A task is `working` before its agent has started, and a freeze in between would rightly keep the agent from starting.
-    await until(() => agents(top).length >= 2, { what: 'agents sleep', timeout: 60_000 });
+    await waitForTwoAgents(first);
     const frozen = haltReport(await skein(top, ['freeze', 'run/1']).ended);
-    expect(frozen.answers).toMatchObject([{ acknowledged: true, left: [] }]);
+    // If the disk takes over a second to store the freeze, the acknowledgement lists it as left.
+    const answers = frozen.answers.map(({ acknowledged, stopped, left }) => [acknowledged, ...stopped, ...left]);
+    expect(answers).toEqual([[true, 'new work (halt/1)']]);
+    await first.event(({ type, phase }) => type === 'phase' && phase === 'draining');
     writeFileSync(gate, 'open');
     const ended = await first.ended;
     expect(ended.document.phase).toBe('stopped');
