@@ -224,12 +224,21 @@ async function uncausedCalls(
   // A call is repeated only if a kill has interrupted it, or a person's push has made its result useless.
   const left = rounds.map(({ cause, from, until }) => {
     const repeats = [...kills, ...byPeople.map(({ at }) => at)].filter((at) => from <= at && at <= until).length;
-    return { from, until, tasks: isMergeOnly(cause) ? 0 : 1 + repeats, merges: 1 + repeats + byPeople.length };
+    return {
+      from,
+      until,
+      tasks: isMergeOnly(cause) ? 0 : 1 + repeats,
+      merges: 1 + repeats + byPeople.length,
+      restorations: 1 + repeats,
+    };
   });
   for (const { at, isMerge, wasFailing, prompt } of site.calls.filter(({ ticket }) => ticket === number)) {
     // An instruction that arrives while a merge is held goes to that merge, whose files the agent has already repaired.
     const isInstructed = isMerge && !wasFailing && Object.values(INSTRUCTIONS).some((text) => prompt.includes(text));
-    const [kind, time] = [isMerge && !isInstructed ? 'merges' : 'tasks', new Date(at).toISOString()];
+    // A resolution that drops an edit, as the removal of a draft does, goes back to the agent once although its checks pass.
+    const isRestoration = isMerge && !wasFailing && prompt.includes('undoes an edit');
+    const kind = isRestoration ? 'restorations' : isMerge && !isInstructed ? 'merges' : 'tasks';
+    const time = new Date(at).toISOString();
     const round = left.find((one) => one.from <= at && at <= one.until && one[kind] > 0);
     if (round === undefined) found.push(`cause: no round accounts for the call at ${time}`);
     else round[kind] -= 1;
