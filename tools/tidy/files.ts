@@ -65,6 +65,7 @@ export class RepositoryFile {
 }
 
 const SKIPPED = new Set(['node_modules', '.git', 'dist', '.skein']);
+const SITE_PAGES = 'tools/site/pages'; // copies of the manual, which a build of the site leaves behind
 const BINARY = /\.(png|jpg|gif|ico|woff2?|db|gz|tgz|zip)$/;
 
 export function readRepository(root: string): readonly RepositoryFile[] {
@@ -75,7 +76,7 @@ export function readRepository(root: string): readonly RepositoryFile[] {
       if (SKIPPED.has(entry.name) || (entry.name === 'coverage' && !directory.startsWith('src/'))) continue;
       const path = directory === '' ? entry.name : `${directory}/${entry.name}`;
       if (entry.isDirectory()) {
-        walk(path);
+        if (path !== SITE_PAGES) walk(path);
       } else if (entry.isFile() && !entry.name.endsWith('.tsbuildinfo')) {
         files.push(new RepositoryFile(path, BINARY.test(path) ? '' : readFileSync(join(root, path), 'utf8')));
       }
