@@ -47,8 +47,8 @@ export interface ApiContext {
    * A value that is created once and shared by all requests. If it has a `close` method, that is called when the server closes.
    */
   shared<T>(key: string, create: () => T | Promise<T>): Promise<T>;
-  /** Settles like `wait`, or resolves with null as soon as the server begins to stop. */
-  unlessStopping<T>(wait: Promise<T>): Promise<T | null>;
+  /** Settles like `wait`, or like the result of `instead` if the server begins to stop first. */
+  unlessStopping<T>(wait: Promise<T>, instead: () => Promise<T>): Promise<T>;
   /** Set if all responses describe one moment, as in a report, so that they can share what they read. */
   readonly isSnapshot?: boolean;
 }
@@ -71,7 +71,7 @@ export function openContext({
     SKEIN_OIDC_CLIENT_SECRET: undefined,
     SKEIN_HOME: home,
   };
-  const waits = new Set<(value: null) => void>();
+  const waits = new Set<() => void>();
   let isStopping = false;
   let runningCommands = 0;
   let noRepositoryUntil = 0;
@@ -110,15 +110,16 @@ export function openContext({
       }
     },
     shared: (key, create) => resources.get(`shared ${key}`, create),
-    unlessStopping: (wait) =>
+    unlessStopping: (wait, instead) =>
       new Promise((resolve, reject) => {
-        if (isStopping) resolve(null);
-        waits.add(resolve);
-        void wait.then(resolve, reject).finally(() => waits.delete(resolve));
+        const end = (): void => resolve(instead());
+        if (isStopping) end();
+        else waits.add(end);
+        void wait.then(resolve, reject).finally(() => waits.delete(end));
       }),
     endWaits() {
       isStopping = true;
-      for (const end of waits) end(null);
+      for (const end of waits) end();
     },
     close: async () => void (await Promise.all([calls.end(), resources.close(), deployments.close()])),
   };

@@ -1,4 +1,7 @@
+import { once } from 'node:events';
+import { request } from 'node:http';
 import { Socket } from 'node:net';
+import { json } from 'node:stream/consumers';
 import { CloudEvent, emitterFor, httpTransport, Mode } from 'cloudevents';
 import { afterAll, beforeAll, expect, onTestFinished, test, vi } from 'vitest';
 import { agent, fleet } from '../../../src/entry/index.ts';
@@ -219,4 +222,19 @@ test('a server that stops answers the requests that wait for a result', async ()
   const [answer] = await Promise.all([sent, own.close()]);
   expect(answer).toMatchObject({ status: 202, body: { id, state: 'pending' } });
   expect(answer.headers.get('connection')).toBe('close');
+});
+
+test('a server that stops gives the result of a message that has ended', async () => {
+  const own = await startApi({ fleets: [fleet({ name: 'shop', agents: [agent('clerk', { offers: [Order] }, () => 'sold')] })] });
+  const vase = { contract: 'order', data: { item: 'vase' }, id: 'one' };
+  const { body: first } = await own.post('/fleets/shop/messages?wait=300', vase);
+  const headers = { authorization: `Bearer ${own.token}`, 'content-type': 'application/json' };
+  const repeated = request(`${own.origin}/api/v1/fleets/shop/messages?wait=300`, { method: 'POST', headers });
+  repeated.flushHeaders();
+  await once(own.server, 'request');
+
+  const closed = own.close();
+  const [answer] = await once(repeated.end(JSON.stringify(vase)), 'response');
+  expect(await json(answer)).toEqual({ id: first.id, state: 'completed', result: 'sold' });
+  await closed;
 });

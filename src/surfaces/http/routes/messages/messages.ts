@@ -4,6 +4,7 @@ import type { Static } from 'typebox';
 import type { FleetConnection } from '../../../../features/fleet/client/connection.ts';
 import { CONTRACT_ROLES } from '../../../../features/fleet/catalog/contract-list.ts';
 import { decodeError } from '../../../../features/fleet/client/wire.ts';
+import type { PartitionReply } from '../../../../features/fleet/partition/requests.ts';
 import type { Attributes, DeliveryOptions } from '../../../../features/flow/index.ts';
 import { findOwnMessage, requireOwnMessage } from '../../../../features/flow/client/user-view.ts';
 import { copyJson, PAYLOAD_BYTES_MAX, sha256Hex, SkeinError } from '../../../../core/kernel/index.ts';
@@ -27,6 +28,8 @@ import {
 import { PAGE, Page, paginate } from '../../pagination.ts';
 import { type ApiRequest, type Route, route } from '../../route.ts';
 import { METADATA } from './metadata-schemas.ts';
+
+const LAST_LOOKUP_MS = 1_000;
 
 const id = Type.String({ description: "The message's own id after a send, and otherwise the id in the path" });
 /** The request body for sending a message. */
@@ -216,7 +219,11 @@ async function awaitResult(
   seconds: number,
   { context, signal, http }: ApiRequest,
 ): Promise<Static<typeof Result>> {
-  const outcome = await context.unlessStopping(resultWaiters(fleet).outcome(message, seconds * 1000, signal));
+  const waiters = resultWaiters(fleet);
+  // The fleet may be stopping too. Its message is stored, so the caller then gets the id and asks again.
+  const lookUp = (): Promise<PartitionReply | null> =>
+    waiters.outcome(message, 0, AbortSignal.timeout(LAST_LOOKUP_MS)).catch(() => null);
+  const outcome = await context.unlessStopping(waiters.outcome(message, seconds * 1000, signal), lookUp);
   if (outcome === null) return { id: message, state: 'pending' };
   if ('error' in outcome && !MESSAGE_FAILURE_CODES.includes(outcome.error.code)) throw decodeError(outcome.error);
   http.status(200);
