@@ -1,7 +1,7 @@
 /** Reads the database servers that the steps of a GitHub Actions job start, in place of its `services`. */
 import { table, type Table } from '../../../../../shared/workspace/environment/install/files.ts';
 import { SERVICE_TYPES, type ServiceKind } from '../services/service-table.ts';
-import { asText } from './ci-services.ts';
+import { asText, resolveExpressions } from './ci-services.ts';
 
 /** A service as the job could have declared it. */
 interface ServiceDefinition {
@@ -52,6 +52,7 @@ const SERVER_ACTIONS: Readonly<Record<string, ServerAction>> = {
   'shogo82148/actions-setup-redis': { kind: 'redis', version: 'redis-version', port: 'redis-port', env: {} },
 };
 
+const MATRIX_CONDITION = /^(?:\$\{\{\s*)?(matrix\.[\w-]+) *([=!]=) *'([^']*)'(?:\s*\}\})?$/;
 const SERVER_NAME = String.raw`(postgres|mysql|mariadb|redis|valkey)`;
 const OTHER_ACTION = new RegExp(`setup-${SERVER_NAME}`);
 const START_COMMAND = new RegExp(
@@ -85,7 +86,15 @@ export function unreadServers(job: Table): string[] {
   return [...new Set(names)];
 }
 
-const stepsOf = (job: Table): Table[] => (Array.isArray(job.steps) ? job.steps : []).map(table);
+/** Leaves out the steps for other rows of the matrix than the first, which is the one that checks stand for. */
+function stepsOf(job: Table): Table[] {
+  return (Array.isArray(job.steps) ? job.steps : []).map(table).filter((step) => {
+    const [, variable, operator, wanted = ''] = MATRIX_CONDITION.exec(asText(step.if)?.trim() ?? '') ?? [];
+    const value = resolveExpressions(`\${{ ${variable} }}`, job, {});
+    return value.includes('${{') || (value.toLowerCase() === wanted.toLowerCase()) === (operator === '==');
+  });
+}
+
 const actionName = ({ uses }: Table): string => (typeof uses === 'string' ? uses.split('@')[0]!.toLowerCase() : '');
 
 function knownAction(step: Table): ServerAction | undefined {

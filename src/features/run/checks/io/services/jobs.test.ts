@@ -10,7 +10,7 @@ import { agentJob } from './agent-job.ts';
 import { isRedirected } from './jobs.ts';
 
 const bin = temporaryDirectory('servers');
-for (const name of ['postgres', 'redis-server', 'npm', 'python', 'oxlint']) {
+for (const name of ['postgres', 'mysqld', 'redis-server', 'npm', 'python', 'oxlint']) {
   writeFileSync(join(bin, name), '#!/bin/sh\necho "server 99.1"\n', { mode: 0o755 });
 }
 
@@ -171,8 +171,29 @@ describe('a server that a step starts', () => {
       { uses: 'supercharge/redis-github-action@1.8.0', with: { 'redis-port': 7000 } },
       { kind: 'redis', port: 7000 },
     ],
+    [
+      { uses: 'shogo82148/actions-setup-redis@v1', with: { 'redis-port': 7001 } },
+      { kind: 'redis', port: 7001 },
+    ],
+    [
+      { uses: 'mirromutth/mysql-action@v1.1', with: { 'host port': 3800, 'mysql user': 'shop', 'mysql database': 'orders' } },
+      { kind: 'mysql', port: 3800, user: 'shop', database: 'orders' },
+    ],
   ])('has the settings of %j', async (step, service) => {
     expect(named(await detect(withStep(step)), 'npm test').job.services).toMatchObject([service]);
+  });
+
+  it.each([
+    ["matrix.db == 'postgres'", ['postgres']],
+    ["${{ matrix.db != 'Redis' }}", ['postgres']],
+    ["matrix.db != 'postgres'", []],
+    ["matrix.other == 'x'", ['postgres']],
+    ["runner.os == 'Linux'", ['postgres']],
+  ])("is read for the matrix's first row, if its condition is %s", async (condition, kinds) => {
+    const other = { uses: 'shogo82148/actions-setup-redis@v1', if: "matrix.db == 'redis'" };
+    const job = { services: undefined, strategy: { matrix: { db: ['postgres', 'redis'] } } };
+    const found = await detect(github([{ ...action, if: condition }, other, 'npm test'], job));
+    expect(named(found, 'npm test').job?.services.map(({ kind }) => kind) ?? []).toEqual(kinds);
   });
 
   it('is ignored with an empty list of services', async () => {
