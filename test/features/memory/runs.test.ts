@@ -1,7 +1,7 @@
 import { describe, expect, it } from 'vitest';
 import { rememberRuns, forgetRuns, openMemory } from '../../../src/entry/index.ts';
 import { join } from 'node:path';
-import { fleetOf, repository, request, runToEnd, shell } from '../run/repositories.ts';
+import { fleetOf, git, repository, request, runToEnd, shell } from '../run/repositories.ts';
 
 const MESSAGES = ['write one', 'write two', 'write the slow one'];
 const WRITER = shell(
@@ -40,5 +40,16 @@ describe('a second run of the same kind of work', () => {
 
     await forgetRuns(top);
     expect((await planned()).makespanMs).toBe(first.makespanMs);
+  });
+
+  it("tells the agent why the first was rejected, and commits only the task's own text", async () => {
+    const top = repository('rejected-before', { 'readme.md': 'x\n' });
+    const message = 'Write a note\n\nAn earlier attempt was rejected: it was too long.\n\nKeep it short.';
+    const run = (script) => runToEnd(top, request(top, { messages: [message], agents: [shell('writer', script)] }));
+    expect((await run('exit 7')).view.run.landed).toBe(0);
+
+    expect((await run('echo "$SKEIN_PROMPT" > prompt.txt')).view.run.landed).toBe(1);
+    expect(git(top, 'show', 'skein/2:prompt.txt')).toMatch(/Keep it short\.\n\nAn earlier attempt was rejected: .*7/);
+    expect(git(top, 'log', '-1', '--format=%B', 'skein/2').split('\n\nSkein-Run')[0]).toBe(message);
   });
 });

@@ -83,6 +83,8 @@ export const TaskSpec = Type.Object(
     isFollowUp: Type.Optional(Type.Boolean()),
     /** Set if `text` ends with a person's reply to the work of an earlier run. */
     hasReply: Type.Optional(Type.Boolean()),
+    /** Why an earlier run's attempt at it was rejected. Only its agent is told. */
+    earlierFailure: Type.Optional(Text),
     /** The committed work together with which its change is judged. */
     continues: Type.Optional(Type.Unsafe<EarlierWork>({ type: 'object' })),
   },

@@ -17,7 +17,6 @@ export {
   commitMessage,
   defuseTrailers,
   IDENTITY_TRAILER,
-  EARLIER_FAILURE,
   templateProblem,
   verdictText,
   completionTrailer,

@@ -20,6 +20,7 @@ import { guardChecks, tipInstallsOnline } from '../delivery/core/landing-queue.t
 import { canResolve, carrySettings, resolutionText } from '../delivery/core/conflicts.ts';
 import { isPick, mergeClaims, pickClaims } from '../delivery/core/merges.ts';
 import { findEarlierReview } from '../delivery/core/reviewer-tests.ts';
+import { withEarlierFailure } from '../tasks/core/earlier-failure.ts';
 import { requirementsLeft } from '../verdict/core/objections.ts';
 import { lastAttempt, queuedAttempt } from './records.ts';
 import type { QueuedTask, TakingTask } from './task-states.ts';
@@ -138,7 +139,7 @@ export function agentPayload(
 
   return {
     ...runFields(run),
-    task: task.spec,
+    task: withEarlierFailure(task.spec),
     fence: attempt.fence,
     agent,
     workspace: workspace.path,

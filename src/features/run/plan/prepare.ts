@@ -26,7 +26,7 @@ import { mcpNotes } from '../../../shared/agents/memory/access.ts';
 import { placeholderNotes } from '../../../shared/agents/shell-line.ts';
 import { NO_TIME_LIMIT_MS } from '../../../core/kernel/duration.ts';
 import { shellWord } from '../../../core/kernel/shell-quote.ts';
-import { EARLIER_FAILURE, templateProblem } from '../delivery/core/commit-message.ts';
+import { templateProblem } from '../delivery/core/commit-message.ts';
 import { makePlan } from './core/plan.ts';
 import { sortByDependencies } from '../tasks/core/task-order.ts';
 import { screeningSettings } from '../verdict/screening-settings.ts';
@@ -235,7 +235,7 @@ export async function prepare(
   const byId = new Map(markCritical(placed.value.tasks, plan).map((task) => [task.id, task]));
   const ordered = sortByDependencies(plan.order.map((id) => byId.get(id)!)).map((task) => ({
     ...task,
-    ...withEarlierFailure(task, failures),
+    ...(failures.has(task.id) && { earlierFailure: failures.get(task.id)! }),
   }));
 
   const setup = request.setup ?? detected.setup;
@@ -351,12 +351,6 @@ export function unavailableNote({ check, cause, todo }: Prepared['unavailable'][
   return /^(?:dependencies|npm|pnpm|yarn|bun)$/.test(check)
     ? `${cause}: ${todo}`
     : `check ${check} cannot run: ${cause}; ${todo}`;
-}
-
-/** Appends to a task's text why an earlier run's attempt at it was rejected. */
-function withEarlierFailure({ id, text }: work.TaskSpec, failures: ReadonlyMap<string, string>): Partial<work.TaskSpec> {
-  const failure = failures.get(id);
-  return failure === undefined ? {} : { text: `${text}\n\n${EARLIER_FAILURE} ${failure}`.trim() };
 }
 
 async function resolveAgents(

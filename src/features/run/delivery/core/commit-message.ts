@@ -13,9 +13,6 @@ export const IDENTITY_TRAILER = 'Skein-Identity';
 /** Names the tree of a rebased commit whose label still holds. */
 export const RECHECKED_TRAILER = 'Skein-Rechecked';
 
-/** Starts the paragraph that planning appends to the text of a task that has failed before. It is for the agent alone. */
-export const EARLIER_FAILURE = 'An earlier attempt was rejected:';
-
 const PLACEHOLDERS = ['title', 'text', 'id', 'run', 'agent'] as const;
 
 export interface CommitFacts {
@@ -66,7 +63,7 @@ export function commitBody({
   // A suffix leaves intact the prefixes that commit hooks look for, such as `fix:` or a ticket's key.
   const suffix = attempt.editedBy === undefined ? ' (address feedback)' : ' (manual edit)';
   const title = isFollowUp ? shortened(oneLine(task.title), SUBJECT_MAX - suffix.length) + suffix : oneLine(task.title);
-  const written = `\n\n${task.text}`.split(`\n\n${EARLIER_FAILURE} `)[0]!.trim();
+  const written = task.text.trim();
   const text = merge !== undefined || isFollowUp || written === task.title.trim() ? '' : shortened(written, BODY_MAX);
   const values: Readonly<Record<string, string>> = {
     title,

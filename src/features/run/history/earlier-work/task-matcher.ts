@@ -3,7 +3,8 @@
  * or without indentation. It does no I/O.
  */
 import type { work } from '../../../../core/contracts/index.ts';
-import { commitBody, EARLIER_FAILURE, IDENTITY_TRAILER } from '../../delivery/core/commit-message.ts';
+import { commitBody, IDENTITY_TRAILER } from '../../delivery/core/commit-message.ts';
+import { EARLIER_FAILURE } from '../../tasks/core/earlier-failure.ts';
 import { collapse, NO_NAME, parseIdentity, type TaskIdentity } from '../../tasks/core/identity.ts';
 
 export interface Matches {
