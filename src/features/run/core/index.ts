@@ -21,6 +21,7 @@ export {
   verdictText,
   completionTrailer,
 } from '../delivery/core/commit-message.ts';
+export { EARLIER_FAILURE } from '../tasks/core/earlier-failure.ts';
 export { isOutage, attemptVerdict } from '../history/core/attempt-verdict.ts';
 export { ATTEMPTS_MAX } from './record-size.ts';
 export { withStandings } from '../history/core/standings.ts';

@@ -4,7 +4,6 @@ import type { Static } from 'typebox';
 import type { FleetConnection } from '../../../../features/fleet/client/connection.ts';
 import { CONTRACT_ROLES } from '../../../../features/fleet/catalog/contract-list.ts';
 import { decodeError } from '../../../../features/fleet/client/wire.ts';
-import type { PartitionReply } from '../../../../features/fleet/partition/requests.ts';
 import type { Attributes, DeliveryOptions } from '../../../../features/flow/index.ts';
 import { findOwnMessage, requireOwnMessage } from '../../../../features/flow/client/user-view.ts';
 import { copyJson, PAYLOAD_BYTES_MAX, sha256Hex, SkeinError } from '../../../../core/kernel/index.ts';
@@ -221,7 +220,7 @@ async function awaitResult(
 ): Promise<Static<typeof Result>> {
   const waiters = resultWaiters(fleet);
   // The fleet may be stopping too. Its message is stored, so the caller then gets the id and asks again.
-  const lookUp = (): Promise<PartitionReply | null> =>
+  const lookUp = (): ReturnType<typeof waiters.outcome> =>
     waiters.outcome(message, 0, AbortSignal.timeout(LAST_LOOKUP_MS)).catch(() => null);
   const outcome = await context.unlessStopping(waiters.outcome(message, seconds * 1000, signal), lookUp);
   if (outcome === null) return { id: message, state: 'pending' };
