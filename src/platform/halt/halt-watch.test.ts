@@ -1,8 +1,8 @@
 import { join } from 'node:path';
 import { expect, it } from 'vitest';
 import { temporaryDirectory } from '../../../test/support/temporary.ts';
-import { HaltRegister } from '../../runtime/embedded/index.ts';
-import { StagedAgents } from './halt-watch.ts';
+import { HaltRegister, openOperator } from '../../runtime/embedded/index.ts';
+import { StagedAgents, watchRun } from './halt-watch.ts';
 
 it('an agent that waits for machine capacity reports the wait and its start', async () => {
   const home = temporaryDirectory('turns');
@@ -39,4 +39,23 @@ it('an agent that waits for machine capacity reports the wait and its start', as
     'two begins',
   ]);
   register.close();
+});
+
+it.each([
+  ['FROZEN', 'drain'],
+  ['REDUCING', 'drain'],
+  ['HALTED', 'kill'],
+])('a halt of the level %s tells its run to %s', async (level, expected) => {
+  const home = temporaryDirectory('run-halt');
+  const path = join(home, 'halt.db');
+  const operator = openOperator(join(home, 'operator.seed'));
+  const register = new HaltRegister({ path, authority: operator.alone });
+  const order = { scope: 'run/1', kind: 'halt', level, names: null, share: 0, by: operator.name, reason: '', at: Date.now() };
+  register.append(order, operator.sign);
+
+  const calls = [];
+  const note = (name) => async () => void calls.push(name);
+  await watchRun(path, '1', ['run/1'], { drain: note('drain'), kill: note('kill'), hold: note('hold') }).close();
+  register.close();
+  expect(calls).toEqual([expected]);
 });
