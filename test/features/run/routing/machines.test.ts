@@ -1,7 +1,7 @@
 /** Work stealing between machines, each a clone with a real `skein worker` process. */
 import { execFileSync } from 'node:child_process';
 import { writeFileSync } from 'node:fs';
-import { join } from 'node:path';
+import { dirname, join } from 'node:path';
 import { describe, expect, it } from 'vitest';
 import type { LiveRun, RunRequest } from '../../../../src/entry/index.ts';
 import { temporaryDirectory } from '../../../support/temporary.ts';
@@ -9,7 +9,8 @@ import { clone } from '../elsewhere.ts';
 import { fleetOf, git, repository, request, shell } from '../repositories.ts';
 
 const REAL_GIT = execFileSync('sh', ['-c', 'command -v git'], { encoding: 'utf8' }).trim();
-const until = (file: string): string => `while [ ! -e '${file}' ]; do sleep 0.1; done`;
+/** The wait also ends when the test removes the folder, so that no process outlives it. */
+const until = (file: string): string => `while [ ! -e '${file}' ] && [ -d '${dirname(file)}' ]; do sleep 0.1; done`;
 
 /** A worker that runs `script` when it receives the base commit, which only the run's machine has. */
 function workerThat(top: string, script: string): string {
