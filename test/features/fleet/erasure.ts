@@ -233,7 +233,10 @@ export function erasureTests(newPlace) {
     const definition = fleet({ name: 'shop', agents: [slow] });
     await (await place.open(definition)).drain();
     const client = await place.connect({ name: 'shop', queueWhenDown: true });
-    for (let n = 0; n < 13; n++) await client.send(Tell, { who: n < 12 ? 'bob' : 'ann', text: n < 12 ? '' : 'Quixobar' });
+    // Queued messages are spread over a cluster's partitions by their random ids, and each partition admits up to `waitingMax`.
+    const earlier = Array(40).fill('bob');
+    for (const who of earlier) await client.send(Tell, { who, text: '' });
+    await client.send(Tell, { who: 'ann', text: 'Quixobar' });
     const app = await place.open(definition);
     await expect.poll(async () => (await client.status()).pressed, { timeout: 60_000 }).toBe(true);
     const behind = client.send(Tell, { who: 'ann', text: 'Quixobar' }).catch(({ code }) => code);
@@ -244,7 +247,7 @@ export function erasureTests(newPlace) {
     await client.send(Tell, { who: 'eve', text: '' });
     await app.settled();
     expect(await place.holders('Quixobar')).toEqual([]);
-    expect(handled()).toEqual([...Array(12).fill('bob'), 'eve']);
+    expect(handled()).toEqual([...earlier, 'eve']);
   });
 
   it('a payload that two users sent is deleted only when both are erased', async () => {
