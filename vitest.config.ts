@@ -5,7 +5,7 @@ import { defineConfig } from 'vitest/config';
 import { BaseSequencer, type TestSpecification } from 'vitest/node';
 import { SOAK } from './test/seeds.ts';
 import { readDurations } from './tools/test/durations.ts';
-import { ISOLATED, LONG, MACHINE, SEEDED, SLOW } from './tools/test/tiers.ts';
+import { ISOLATED, LONG, MACHINE, MEDIUM, SEEDED, SLOW } from './tools/test/tiers.ts';
 
 // Workers and every process that a test starts share Node's default compile cache.
 process.env.NODE_COMPILE_CACHE ??= join(tmpdir(), 'node-compile-cache');
@@ -13,7 +13,7 @@ process.env.NODE_COMPILE_CACHE ??= join(tmpdir(), 'node-compile-cache');
 for (const name of Object.keys(process.env)) if (/^SKEIN_(?:EMBEDDINGS_|RERANKER)/.test(name)) delete process.env[name];
 
 const globalSetup = './test/support/build.ts';
-const PROJECT_ORDER = ['chaos', 'isolated', 'slow', 'system', 'unit'];
+const PROJECT_ORDER = ['chaos', 'isolated', 'slow', 'medium', 'system', 'unit'];
 const UNRECORDED = 1e6; // seconds
 
 /** A long file that started last would leave the other workers idle. A project's files stay together, so that they share workers. */
@@ -49,7 +49,7 @@ export default defineConfig({
           pool: 'threads',
           isolate: false,
           include: ['src/**/*.test.ts'],
-          exclude: [...MACHINE, ...SLOW],
+          exclude: [...MACHINE, ...MEDIUM, ...SLOW],
           testTimeout: 30_000,
         },
       },
@@ -61,7 +61,18 @@ export default defineConfig({
           pool: 'forks',
           isolate: false,
           include: ['test/**/*.test.ts', 'examples/**/*.test.ts', ...MACHINE],
-          exclude: ['test/fixtures/**', ...SLOW, ...LONG, ...ISOLATED],
+          exclude: ['test/fixtures/**', ...MEDIUM, ...SLOW, ...LONG, ...ISOLATED],
+          testTimeout: 60_000,
+        },
+      },
+      {
+        extends: true,
+        test: {
+          name: 'medium',
+          globalSetup,
+          pool: 'forks',
+          isolate: false,
+          include: [...MEDIUM],
           testTimeout: 60_000,
         },
       },

@@ -2,6 +2,7 @@
  * Runs a tier of the tests with vitest.
  *
  * - `npm test [-- FILTER...]`: unit tests, properties and quick system tests. A filter selects from all tests.
+ * - `npm test -- medium`: the files of a few seconds each, which the gate adds.
  * - `npm test -- smoke`: the gate's few tests against real programs.
  * - `npm test -- full [CAPABILITY...]`: what the gate omits or shortens. After an interruption, the same command continues.
  * - `npm test -- interop [CAPABILITY...]`: matrices of versions, SDKs and agents, long chaos runs and journeys. It continues too.
@@ -33,6 +34,7 @@ const isOption = (arg: string): boolean => arg.startsWith('-');
 
 function select(args: readonly string[]): Selection {
   const [tier, ...rest] = args;
+  if (tier === 'medium') return { args: [...projects('medium'), ...rest] };
   if (tier === 'smoke') return selectSmoke(rest);
   if (tier === 'full' || tier === 'interop') return selectByCapability(tier, rest);
   if (tier !== 'chaos') return { args: [...(args.every(isOption) ? projects('unit', 'system') : []), ...args] };

@@ -42,6 +42,7 @@ jobs:
       - run: npm ci
       - run: npm start
       - run: npm test
+      - run: npm test -- medium
         env:
           CI: '' # these systems lack programs for some tests, which the summary names
       - name: Require the sandbox

@@ -5,7 +5,7 @@ import { matchesGlob } from 'node:path';
 import { expect, it } from 'vitest';
 import { parse } from 'yaml';
 import { CAPABILITIES, findOwner } from '../../tools/test/capabilities.ts';
-import { INTEROP_ONLY, isInInteropTier, ISOLATED, listTestFiles, LONG, SEEDED, SLOW } from '../../tools/test/tiers.ts';
+import { INTEROP_ONLY, isInInteropTier, ISOLATED, listTestFiles, LONG, MEDIUM, SEEDED, SLOW } from '../../tools/test/tiers.ts';
 
 const run = (command: string, ...args: string[]) => spawnSync(command, args, { encoding: 'utf8' });
 
@@ -44,5 +44,7 @@ it('every file that a tier lists exists', () => {
   };
   const files = listTestFiles();
   const exists = (glob: string) => (glob.includes('*') ? files.some((file) => matchesGlob(file, glob)) : files.includes(glob));
-  expect([...SLOW, ...LONG, ...ISOLATED, ...SEEDED, ...INTEROP_ONLY].flatMap(expand).filter((glob) => !exists(glob))).toEqual([]);
+  expect(
+    [...MEDIUM, ...SLOW, ...LONG, ...ISOLATED, ...SEEDED, ...INTEROP_ONLY].flatMap(expand).filter((glob) => !exists(glob)),
+  ).toEqual([]);
 });

@@ -1,4 +1,4 @@
-/** Which test files run when: in `npm test`, in the gate's smoke set, in `.ci/run full` or in `.ci/run interop`. */
+/** Which test files run when: in `npm test`, in the gate, in `.ci/run full` or in `.ci/run interop`. */
 import { globSync, readFileSync } from 'node:fs';
 import { matchesGlob } from 'node:path';
 
@@ -10,6 +10,42 @@ export const SMOKE: readonly { readonly file: string; readonly name: string }[] 
   { file: 'test/real/imitated-mac.test.ts', name: 'two conflicting tasks finish and land' },
   { file: 'test/packed/packed.test.ts', name: 'what is published' },
   { file: 'test/packed/packed.test.ts', name: 'installed globally from a git URL' },
+];
+
+/** A few seconds each: too slow for every save, so not in a plain `npm test`, but the gate and `full` run them. */
+export const MEDIUM: readonly string[] = [
+  'examples/trading/trades.test.ts',
+  'src/features/memory/core/convergence.test.ts',
+  'src/features/memory/core/sync/{replicas,snapshot-transfers}.test.ts',
+  'src/features/run/history/reputation/reverts.test.ts',
+  'src/features/run/plan/rehearse.test.ts',
+  'src/features/run/tasks/core/task-file.test.ts',
+  'src/features/run/verdict/coverage/line-coverage.test.ts',
+  'src/runtime/embedded/store/write-ahead-log.test.ts',
+  'src/shared/agents/{activity,machine-connection}.test.ts',
+  'src/shared/agents/model/tools.test.ts',
+  'test/core/ports/history.test.ts',
+  'test/features/fleet/{commands,in-application,ordinary-code,other-messages,reservations,step-failures}.test.ts',
+  'test/features/fleet/mesh/resilience.test.ts',
+  'test/features/flow/{canary,replay-data,replay-lint}.test.ts',
+  'test/features/memory/{conflicts,sync-auth,transfer,yjs}.test.ts',
+  'test/features/mesh/{liars,operations,stories}.test.ts',
+  'test/features/run/{apply-change,evidence-settings,pull-request-template,secret-changes,task-change}.test.ts',
+  'test/features/run/checks/{landed-checks,node-test-events,vet}.test.ts',
+  'test/features/run/model-agent/conversation.test.ts',
+  'test/features/run/perf/git-starts.test.ts',
+  'test/features/run/repository/{checkout-pool,left-out,obstacles}.test.ts',
+  'test/features/run/simulation/work.test.ts',
+  'test/features/shards/storm.test.ts',
+  'test/operations/watch/{base-settings,invariants}.test.ts',
+  'test/platform/halt/record.test.ts',
+  'test/public-api/bundle.test.ts',
+  'test/runtime/simulation/reference-fleet/reference-fleet.test.ts',
+  'test/runtime/store/damage.test.ts',
+  'test/runtime/supervisor/{confinement,supervisor}.test.ts',
+  'test/surfaces/cli/{init,run}.test.ts',
+  'test/surfaces/http/routes.test.ts',
+  'test/tools/{rules,workflows}.test.ts',
 ];
 
 /** Not in a plain `npm test`: mostly whole runs, many processes or real waits. `npm test -- <path>` selects them too. */
@@ -160,7 +196,9 @@ export function listTestFiles(): string[] {
 /** Whether `.ci/run full` runs the file. That includes quick files with a test that the gate shortens or may skip. */
 export function isInFullTier(file: string): boolean {
   if (isListed(file, INTEROP_ONLY)) return false;
-  return isListed(file, [...SLOW, ...LONG, ...ISOLATED]) || /\b(?:skipIf|runIf|tiered)\(/.test(readFileSync(file, 'utf8'));
+  return (
+    isListed(file, [...MEDIUM, ...SLOW, ...LONG, ...ISOLATED]) || /\b(?:skipIf|runIf|tiered)\(/.test(readFileSync(file, 'utf8'))
+  );
 }
 
 /** Whether `.ci/run interop` runs the file. That includes files of which `full` runs only a part of a matrix. */
