@@ -12,7 +12,7 @@ export const SMOKE: readonly { readonly file: string; readonly name: string }[] 
   { file: 'test/packed/packed.test.ts', name: 'installed globally from a git URL' },
 ];
 
-/** A few seconds each: too slow for every save, so not in a plain `npm test`, but the gate and `full` run them. */
+/** One to a few seconds each: too slow for every save, so not in a plain `npm test`, but the gate and `full` run them. */
 export const MEDIUM: readonly string[] = [
   'examples/trading/trades.test.ts',
   'src/features/memory/core/convergence.test.ts',
@@ -25,18 +25,21 @@ export const MEDIUM: readonly string[] = [
   'src/shared/agents/{activity,machine-connection}.test.ts',
   'src/shared/agents/model/tools.test.ts',
   'test/core/ports/history.test.ts',
-  'test/features/fleet/{commands,in-application,ordinary-code,other-messages,reservations,step-failures}.test.ts',
+  'test/features/decide/learning.test.ts',
+  'test/features/fleet/{commands,early-failures,in-application,ordinary-code,other-messages,reservations,step-failures}.test.ts',
   'test/features/fleet/mesh/resilience.test.ts',
-  'test/features/flow/{canary,replay-data,replay-lint}.test.ts',
-  'test/features/memory/{conflicts,sync-auth,transfer,yjs}.test.ts',
+  'test/features/flow/{aliases,budgets,canary,command,replay-data,replay-lint}.test.ts',
+  'test/features/memory/{conflicts,notes,sync-auth,transfer,yjs}.test.ts',
   'test/features/mesh/{liars,operations,stories}.test.ts',
   'test/features/run/{apply-change,evidence-settings,pull-request-template,secret-changes,task-change}.test.ts',
   'test/features/run/checks/{landed-checks,node-test-events,vet}.test.ts',
+  'test/features/run/evidence/actor-properties.test.ts',
   'test/features/run/model-agent/conversation.test.ts',
   'test/features/run/perf/git-starts.test.ts',
   'test/features/run/repository/{checkout-pool,left-out,obstacles}.test.ts',
   'test/features/run/simulation/work.test.ts',
   'test/features/shards/storm.test.ts',
+  'test/operations/directory.test.ts',
   'test/operations/watch/{base-settings,invariants}.test.ts',
   'test/platform/halt/record.test.ts',
   'test/public-api/bundle.test.ts',
