@@ -41,8 +41,7 @@ jobs:
           persist-credentials: false
       - run: npm ci
       - run: npm start
-      - run: npm test
-      - run: npm test -- medium
+      - run: npm test && npm test -- medium
         env:
           CI: '' # these systems lack programs for some tests, which the summary names
       - name: Require the sandbox

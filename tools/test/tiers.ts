@@ -164,7 +164,7 @@ export const INTEROP_ONLY: readonly string[] = [
 /** They register global OpenTelemetry providers, so each needs a process of its own. */
 export const ISOLATED: readonly string[] = ['test/features/fleet/tracing/*.test.ts'];
 
-/** `npm test` runs a few seeds of each; `npm run test:chaos` runs them again with many. */
+/** The gate or `full` runs a few seeds of each; `npm run test:chaos` runs them again with many. */
 export const SEEDED: readonly string[] = [
   'test/features/fleet/{addressing,failure-model,testing,user-model}.test.ts',
   'test/{runtime/proxy/clients,features/forges/gitlab-polls}.test.ts',

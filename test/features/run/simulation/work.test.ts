@@ -1,6 +1,6 @@
 /**
  * A whole run of the room `work` on a simulated host: seeds decide tasks, agents, limits, a person's actions and every fault.
- * `npm test` runs a few of them, `npm run test:chaos` and SKEIN_SEEDS=1000 more; `node test/features/run/simulation/seed.ts <seed>` prints one with its trace.
+ * The gate runs a few of them, `npm run test:chaos` and SKEIN_SEEDS=1000 more; `node test/features/run/simulation/seed.ts <seed>` prints one with its trace.
  */
 import { expect, it, describe } from 'vitest';
 import {

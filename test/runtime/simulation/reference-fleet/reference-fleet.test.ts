@@ -1,6 +1,6 @@
 /**
  * The small fleet: 300 agents as rows on three to eight hosts, 36 s of storm and then quiet, 40 s on average, under seeds that draw every fault.
- * `npm test` runs 5 of them, the full tier 40, SKEIN_SEEDS=10000 more; `skein simulate --seed N` prints one.
+ * The gate runs 5 of them, the full tier 40, SKEIN_SEEDS=10000 more; `skein simulate --seed N` prints one.
  */
 import { describe, expect, it } from 'vitest';
 import { fromUtf8 } from '../../../../src/core/kernel/index.ts';
