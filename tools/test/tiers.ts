@@ -157,7 +157,7 @@ export const INTEROP_ONLY: readonly string[] = [
   'test/{cluster/console-review,packed/image,real/kubernetes/pods,surfaces/console/jobs}.test.ts',
   // Guides and examples, from start to end.
   'test/{manual,cluster}/guides-*.test.ts',
-  'test/{real/applications-guide,cluster/mesh-example,cluster/security/example}.test.ts',
+  'test/{real/applications-guide,cluster/mesh-example}.test.ts',
   'examples/{incident,mesh-30k,trading,watch}/main.test.ts',
 ];
 
