@@ -8,7 +8,7 @@
  *   <home>/hosts/<host>/  store.db · identity.seed · blobs/         one host's own files
  */
 import { randomBytes } from 'node:crypto';
-import { existsSync, mkdtempSync, rmSync } from 'node:fs';
+import { mkdtempSync, rmSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { setImmediate as soon } from 'node:timers';
@@ -21,7 +21,6 @@ import { HOST_ACTOR } from '../core/contracts/host.ts';
 import { system } from '../core/contracts/index.ts';
 import { checkArgument, describeValue, is, errorMessage, SkeinError, StorageError } from '../core/kernel/index.ts';
 import type { Bus, Clock, Directory, Gate, Observed, Permit, Telemetry } from '../core/ports/index.ts';
-import { StoreError } from '../core/ports/store.ts';
 import { validatorLibrary, type Contract, findEncodingProblem, isToken, formatSubject } from '../core/protocol/index.ts';
 // oxlint-disable-next-line import/no-unassigned-import -- registers the loader of the validator, which every host needs
 import '../runtime/embedded/schema-library.ts';
@@ -179,12 +178,7 @@ async function assembleHost(options: HostOptions, reporting: Reporting, cleanups
   const parts = createHost(context, member, onUndelivered, (error) => reportStorageFailure(error));
   const { host, calls, bus, agentDirectory } = parts;
 
-  const isNewFile = backend === undefined && !existsSync(path);
   const failure = await new Promise<Error | null>((resolve) => host.open(resolve));
-  // A full disk can leave a new store without its tables, which the next attempt would take for a truncated store.
-  if (isNewFile && failure instanceof StoreError && failure.code === 'full') {
-    for (const suffix of ['', '-wal', '-shm']) rmSync(path + suffix, { force: true });
-  }
   if (failure !== null) throw failure;
 
   automaticHalts.checkNewOrders(); // checks the orders that were written while no host ran

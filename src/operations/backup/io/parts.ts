@@ -41,7 +41,7 @@ const PARTS: readonly (readonly [PartKind, RegExp])[] = [
   ['file', /^(?:watch\/merged-[0-9a-f]{12}|drafts\/\d{1,9}\.[a-z]+)$/],
   ['soft', /^policy\/decisions\.(?:lock|jsonl\.new)$/],
   ['file', /^(?:policy|mesh\/jobs\/\d{1,15})\/./],
-  ['soft', /-(?:wal|shm|journal)$|\.[0-9a-f-]{36}$|\.(?:new|now|\d+)$/], // database side files and temporary files
+  ['soft', /-(?:wal|shm|journal|creating)$|\.[0-9a-f-]{36}$|\.(?:new|now|\d+)$/], // database side files and temporary files
   ['soft', /^(?:api\.token$|passkeys\/)|\/user-tokens\.key$/], // a restore must not bring back a revoked credential
   ['soft', /^hosts\/[0-9a-f]{12}\/search\.db$/], // derived from the journal
   ['soft', /^hosts\/[0-9a-f]{12}\/mesh-history-1\.json$/], // statistics of the last day

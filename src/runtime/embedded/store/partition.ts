@@ -6,7 +6,7 @@
  * "Checkpoint" here means a signed ledger checkpoint, whose text is called a note. In SQLite's pragmas it means merging the
  * write-ahead log into the database file.
  */
-import { mkdirSync } from 'node:fs';
+import { existsSync, mkdirSync } from 'node:fs';
 import { dirname } from 'node:path';
 import type { DatabaseSync, StatementSync } from 'node:sqlite';
 import { equalBytes } from '../../../core/kernel/bytes.ts';
@@ -17,6 +17,7 @@ import { checkpointText, isSignedBy, noteKey, parseNote, signNote } from '../../
 import { erasedIndexes, LEDGER_HEADER_BYTES, LEDGER_KINDS, readLedgerKind, ledgerNodes } from '../../../core/protocol/ledger.ts';
 import { consistencyPath, emptyMerkleRoot, merklePeaks, MerkleRange } from '../../../core/structures/merkle.ts';
 import { isAlive } from '../process-identity.ts';
+import { beginCreation, endCreation } from './creation.ts';
 import { type HostRow, openForWriting, prepareTables, storeError } from './database.ts';
 import { signerBeside } from './ledger/host-key.ts';
 import { rowWeight } from './history/history-archive.ts';
@@ -71,6 +72,7 @@ export class Partition {
     try {
       if (data.witness !== null) refuseNewerWitness(data.witness.path);
       mkdirSync(dirname(data.path), { recursive: true, mode: 0o700 });
+      if (!existsSync(data.path)) beginCreation(data.path);
       syncLeftovers(data.path);
       database = openForWriting(data.path);
       this.#database = database;
@@ -105,6 +107,7 @@ export class Partition {
       if (data.witness !== null) writeLedgerName(database, data.witness.name);
       this.#history = new HistoryKeeper(database, { ...data, witnessedSizes: () => this.#witnessedSizes() });
       database.exec('COMMIT');
+      endCreation(data.path);
       this.#writeAheadLog = new WriteAheadLog(database, data.path);
     } catch (error) {
       const known = storeError(data.path, error);

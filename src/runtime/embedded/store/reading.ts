@@ -11,6 +11,7 @@ import type { StoredWrite, StoreQuery, TableName } from '../../../core/ports/ind
 import { StoreError } from '../../../core/ports/store.ts';
 import { isAlive, temporaryName } from '../process-identity.ts';
 import { type HostRow, readStoreLayout, readRecords, storeError, type Tables } from './database.ts';
+import { isBeingCreated } from './creation.ts';
 import { decodeReads } from './encryption.ts';
 import { RecordReader } from './record-reader.ts';
 
@@ -62,9 +63,9 @@ export function readStoreContents(database: DatabaseSync, path: string, only: Ta
   };
 }
 
-/** Returns the host time of the last commit, or 0 if the store does not exist yet. Throws `StoreError`. */
+/** Returns the host time of the last commit, or 0 if the store has not been created yet. Throws `StoreError`. */
 export function committedAt(path: string): Millis {
-  if (!existsSync(path)) return 0;
+  if (!existsSync(path) || (isBeingCreated(path) && readStoreStatus(path) === null)) return 0;
   return withSnapshot(path, (database) => Number(database.prepare('SELECT committed_at FROM host').get()?.['committed_at'] ?? 0));
 }
 
