@@ -3,11 +3,12 @@
  * first. The `host` table has one row, with the file's owner, its incarnation and the end of its ledger. Every commit updates
  * that row, so a host that was replaced by another cannot write, and a truncated ledger is detected.
  */
-import { statfsSync } from 'node:fs';
+import { existsSync, rmSync, statfsSync, writeFileSync } from 'node:fs';
 import { dirname } from 'node:path';
 import { DatabaseSync } from 'node:sqlite';
 import type { StoredWrite } from '../../../core/ports/index.ts';
 import { NewerStoreError, StoreError } from '../../../core/ports/store.ts';
+import { syncPathSync } from '../atomic-file.ts';
 import { prepareStamps } from './history/history-stamps.ts';
 import { HISTORY_TABLES } from './history/history-tables.ts';
 import { prepareLargeValues } from './large-values.ts';
@@ -99,6 +100,25 @@ export interface HostRow {
   readonly committed_at: number;
   readonly ledger_length: number;
   readonly ledger_root: Uint8Array;
+}
+
+const creationMarker = (path: string): string => `${path}-creating`;
+
+/**
+ * Marks a store from before its file exists until its first commit. A store without tables is normally refused, because it was
+ * truncated or has lost its write-ahead log. With the marker, its creation was only interrupted, and the next host completes it.
+ */
+export function beginCreation(path: string): void {
+  writeFileSync(creationMarker(path), '', { mode: 0o600 });
+  syncPathSync(dirname(path));
+}
+
+export function endCreation(path: string): void {
+  rmSync(creationMarker(path), { force: true });
+}
+
+export function isBeingCreated(path: string): boolean {
+  return existsSync(creationMarker(path));
 }
 
 /** Checkpoint the WAL every 16 MiB. Each checkpoint costs an extra sync, and the default would run one for most large commits. */

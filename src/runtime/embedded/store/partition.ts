@@ -17,8 +17,7 @@ import { checkpointText, isSignedBy, noteKey, parseNote, signNote } from '../../
 import { erasedIndexes, LEDGER_HEADER_BYTES, LEDGER_KINDS, readLedgerKind, ledgerNodes } from '../../../core/protocol/ledger.ts';
 import { consistencyPath, emptyMerkleRoot, merklePeaks, MerkleRange } from '../../../core/structures/merkle.ts';
 import { isAlive } from '../process-identity.ts';
-import { beginCreation, endCreation } from './creation.ts';
-import { type HostRow, openForWriting, prepareTables, storeError } from './database.ts';
+import { beginCreation, endCreation, type HostRow, openForWriting, prepareTables, storeError } from './database.ts';
 import { signerBeside } from './ledger/host-key.ts';
 import { rowWeight } from './history/history-archive.ts';
 import { HistoryKeeper } from './history/history-keeper.ts';

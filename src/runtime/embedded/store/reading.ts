@@ -10,8 +10,7 @@ import type { Millis } from '../../../core/kernel/index.ts';
 import type { StoredWrite, StoreQuery, TableName } from '../../../core/ports/index.ts';
 import { StoreError } from '../../../core/ports/store.ts';
 import { isAlive, temporaryName } from '../process-identity.ts';
-import { type HostRow, readStoreLayout, readRecords, storeError, type Tables } from './database.ts';
-import { isBeingCreated } from './creation.ts';
+import { type HostRow, isBeingCreated, readStoreLayout, readRecords, storeError, type Tables } from './database.ts';
 import { decodeReads } from './encryption.ts';
 import { RecordReader } from './record-reader.ts';
 
