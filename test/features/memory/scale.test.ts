@@ -39,6 +39,7 @@ describe('a reopened memory', () => {
     const first = await openMemory(options);
     await first.replicate('agent', [await memoryIdentity({ home: temporaryDirectory('scale'), agent })]);
     await first.learn({ text: 'checked', sources: [ids[0]!] });
+    await first.recall({ text: 'checked' }); // waits for the search index, which closing may leave incomplete
     await first.close();
 
     const reads = countReads();
