@@ -1,6 +1,7 @@
 /** A project whose tasks all start from the same commit, and reach the landing queue in the order in which they are listed. */
 import { readFileSync } from 'node:fs';
 import { join } from 'node:path';
+import { onTestFailed } from 'vitest';
 import { openRuns } from '../../../src/entry/runs.ts';
 import { project } from './moving-main.ts';
 import { git } from './repositories.ts';
@@ -47,6 +48,8 @@ export function overlapping(name, files = {}) {
       ]);
       const check = flags.includes('--check') ? [] : ['--check', 'node run-tests.cjs'];
       const evidence = flags.includes('--evidence') ? [] : ['--evidence', 'off'];
+      // If the first task never lands, the others wait until the test times out, and a timeout alone names no cause.
+      onTestFailed(async () => console.error(`the tasks of the failed test: ${JSON.stringify(await tasks())}`));
       await site.run(Object.fromEntries(ordered), '--max-agents', '8', ...evidence, ...check, ...flags);
       return tasks();
     },
