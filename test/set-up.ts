@@ -1,8 +1,9 @@
 /** Runs before each system test file: what one file leaves behind, on the machine or in the environment, the next one never sees. */
 import { isMainThread } from 'node:worker_threads';
-import { afterAll } from 'vitest';
+import { afterAll, afterEach } from 'vitest';
 import { readCpuSeconds } from './cpu-time.ts';
 import { clearLeavings } from './leavings.ts';
+import { describeWait } from './timeouts.ts';
 
 // Unit tests run in threads, and need no build.
 if (isMainThread) await import('./bundled-threads.ts');
@@ -10,6 +11,11 @@ if (isMainThread) await import('./bundled-threads.ts');
 const CLEARING_MS_MAX = 300_000; // whole installations, on a disk that others use as well
 const environment = { ...process.env };
 const cpuAtStart = readCpuSeconds();
+
+afterEach(({ task }) => {
+  const timeout = task.result?.errors?.find(({ message }) => message.startsWith('Test timed out'));
+  if (timeout !== undefined) timeout.message += `\n${describeWait()}`;
+});
 
 // oxlint-disable-next-line no-empty-pattern -- vitest reads the names of fixtures from this parameter
 afterAll(async ({}, file) => {

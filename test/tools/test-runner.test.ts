@@ -26,6 +26,7 @@ describe('npm test', () => {
       'test/bundled-threads.ts',
       'test/leavings.ts',
       'test/seeds.ts',
+      'test/timeouts.ts',
       'test/support/build.ts',
       'test/support/shared-servers.ts',
       'vitest.config.ts',
@@ -103,6 +104,26 @@ describe('npm test', () => {
         'FAILED test/failing/crash.test.ts (did not finish)',
       ]),
     );
+  });
+
+  it('lists the processes of a test that timed out', () => {
+    const file = join(project, 'test/waits.test.ts');
+    writeFileSync(
+      file,
+      `import { spawn } from 'node:child_process';
+       import { it } from 'vitest';
+       it('waits', { timeout: 50 }, ({ onTestFinished }) => {
+         const child = spawn('sleep', ['86']);
+         onTestFinished(() => void child.kill());
+         return new Promise(() => {});
+       });`,
+    );
+    const { code, lines } = run('', 'test/waits.test.ts');
+    rmSync(file);
+
+    expect(code).toBe(1);
+    expect(lines).toContainEqual(expect.stringMatching(/Active in this worker: .*ProcessWrap/));
+    expect(lines).toContainEqual(expect.stringMatching(/\d+ +\d+ .* sleep 86$/));
   });
 
   it('names the running file when vitest itself dies', () => {
