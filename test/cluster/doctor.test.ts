@@ -191,11 +191,7 @@ describe.skipIf(!hasCluster)('with PostgreSQL and NATS, skein doctor', () => {
     await admin.query(`CREATE ROLE app LOGIN PASSWORD '${PASSWORD}'`);
     await admin.query('CREATE DATABASE shop OWNER app');
     const startStandby = async (name) => {
-      const data = `${postgres.data}.${name}`;
-      const port = await freePort();
-      await postgres.program('pg_basebackup', '-d', postgres.urlOf('postgres'), '-D', data, '-RN', '-c', 'fast');
-      await postgres.program('pg_ctl', 'start', '-wD', data, '-l', `${data}.log`, '-o', `-p ${port} -c cluster_name=${name}`);
-      onTestFinished(() => postgres.program('pg_ctl', 'stop', '-m', 'immediate', '-D', data));
+      const port = await postgres.startReplica(`cluster_name=${name}`);
       const streaming = "SELECT FROM pg_stat_replication WHERE application_name = $1 AND state = 'streaming'";
       await until(async () => (await admin.query(streaming, [name])).length > 0);
       return port;

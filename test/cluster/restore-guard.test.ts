@@ -14,7 +14,6 @@ import { filesWith } from '../features/fleet/erasure.ts';
 import { clusterPlace, runCli } from '../features/fleet/places.ts';
 import { chatFleet, restoredDataTests, saveList } from '../features/fleet/restored-data.ts';
 import { newHome } from '../features/fleet/running-fleets.ts';
-import { freePort } from '../runtime/nats/server.ts';
 import { hasPgBouncer, startPgBouncer } from '../runtime/postgres/pgbouncer.ts';
 import { until } from '../support/poll.ts';
 import { hasCluster, useCluster } from './cluster.ts';
@@ -361,20 +360,7 @@ describe.skipIf(!hasCluster)('with PostgreSQL and NATS, the database restore gua
     await say(first, 'ann');
     await first.close();
     await sql(store, 'CREATE ROLE reader; GRANT USAGE ON SCHEMA skein TO reader; GRANT SELECT ON skein.messages TO reader');
-    const data = `${postgres.data}.replica`;
-    const port = await freePort();
-    await postgres.program('pg_basebackup', '-d', store, '-D', data, '-RN', '-c', 'fast');
-    await postgres.program(
-      'pg_ctl',
-      'start',
-      '-wD',
-      data,
-      '-l',
-      `${data}.log`,
-      '-o',
-      `-p ${port} -c wal_retrieve_retry_interval=200`,
-    );
-    onTestFinished(() => postgres.program('pg_ctl', 'stop', '-m', 'immediate', '-D', data));
+    const port = await postgres.startReplica('wal_retrieve_retry_interval=200');
     const read = () =>
       sql(store.replace(`:${postgres.port}/`, `:${port}/`), 'SET ROLE reader; SELECT count(*) FROM skein.messages');
     expect(await read()).toBe('1');

@@ -1,11 +1,12 @@
 /** A PostgreSQL server on a free loopback port: the one that all test files share, or a test's own. */
-import { execFile, execFileSync } from 'node:child_process';
+import { execFile, execFileSync, spawn } from 'node:child_process';
 import { randomUUID } from 'node:crypto';
-import { chownSync, existsSync, readdirSync, rmSync, writeFileSync } from 'node:fs';
+import { chownSync, closeSync, existsSync, openSync, readdirSync, readFileSync, rmSync, writeFileSync } from 'node:fs';
 import { delimiter, join } from 'node:path';
 import { promisify } from 'node:util';
-import { afterAll, beforeAll } from 'vitest';
+import { afterAll, beforeAll, onTestFinished } from 'vitest';
 import { freePort } from '../nats/server.ts';
+import { until } from '../../support/poll.ts';
 import { sharedServer } from '../../support/shared-servers.ts';
 import { temporaryDirectory } from '../../support/temporary.ts';
 
@@ -21,6 +22,18 @@ export const postgresProgram = (name) => join(programs, name);
 function serverUser() {
   const id = (flag) => Number(execFileSync('id', [flag, 'nobody'], { encoding: 'utf8' }));
   return process.getuid() === 0 ? { uid: id('-u'), gid: id('-g') } : null;
+}
+
+/** As in `pg_ctl start`: the first line of the lock file is the server's pid, and the eighth is its status. */
+function hasStarted(data, pid) {
+  const file = join(data, 'postmaster.pid');
+  try {
+    const lines = readFileSync(file, 'utf8').split('\n');
+    return lines[0] === String(pid) && /^(?:ready|standby)/.test(lines[7] ?? '');
+  } catch (error) {
+    if (error.code === 'ENOENT') return false;
+    throw error;
+  }
 }
 
 export class PostgresServer {
@@ -85,13 +98,22 @@ export class PostgresServer {
 
   /** Runs one of PostgreSQL's programs as the server's user. */
   program(name, ...args) {
-    const env = { PATH: process.env.PATH, HOME: this.directory, LC_ALL: 'C' };
-    return promisify(execFile)(postgresProgram(name), args, { cwd: this.directory, env, ...this.user });
+    return promisify(execFile)(postgresProgram(name), args, this.#spawnOptions());
   }
 
   /** Starts it, again on the same port with the same data. */
   async run() {
-    await this.program('pg_ctl', 'start', '-w', '-D', this.data, '-l', join(this.directory, 'log'));
+    await this.#serve(this.data);
+  }
+
+  /** Starts a streaming replica that runs until the test ends, and resolves with its port. `setting` is `NAME=VALUE`. */
+  async startReplica(setting) {
+    const port = await freePort();
+    const data = `${this.data}.${port}`;
+    await this.program('pg_basebackup', '-d', this.urlOf('postgres'), '-D', data, '-RN', '-c', 'fast');
+    await this.#serve(data, '-p', String(port), '-c', setting);
+    onTestFinished(() => this.program('pg_ctl', 'stop', '-m', 'immediate', '-D', data));
+    return port;
   }
 
   /** Without a checkpoint, so that the next start recovers from the write-ahead log. */
@@ -105,6 +127,26 @@ export class PostgresServer {
     if (!this.#isShared) await this.kill();
     else if (drops.length > 0) await this.program('psql', this.urlOf('postgres'), '-X', ...drops);
     rmSync(this.directory, { recursive: true, force: true });
+  }
+
+  /** `pg_ctl start` would move the server out of the run's process group, where it would outlive a Ctrl-C. */
+  async #serve(data, ...args) {
+    const logFile = `${data}.log`;
+    const log = openSync(logFile, 'a');
+    const server = spawn(postgresProgram('postgres'), ['-D', data, ...args], {
+      ...this.#spawnOptions(),
+      stdio: ['ignore', log, log],
+    });
+    closeSync(log);
+    server.unref();
+
+    const hasExited = () => server.exitCode !== null || server.signalCode !== null;
+    await until(() => hasExited() || hasStarted(data, server.pid), { what: 'PostgreSQL has started' });
+    if (hasExited()) throw new Error(`PostgreSQL did not start:\n${readFileSync(logFile, 'utf8')}`);
+  }
+
+  #spawnOptions() {
+    return { cwd: this.directory, env: { PATH: process.env.PATH, HOME: this.directory, LC_ALL: 'C' }, ...this.user };
   }
 }
 
