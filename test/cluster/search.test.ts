@@ -74,13 +74,16 @@ describe.skipIf(!hasCluster || noChromium)(
       const { database } = await cluster.link();
       await database.query("CREATE ROLE search_reader LOGIN PASSWORD 'reader' IN ROLE pg_read_all_data");
       const id = await order(app, 'cart-r');
+      await skein(cluster, ['messages', id, ...remote(cluster)]); // gives every partition a row to lock
       const store = Object.assign(new URL(cluster.store), { username: 'search_reader', password: 'reader' }).href;
       await database.transaction(async (transaction) => {
         // No node can index it first.
         await transaction.query('SET LOCAL idle_in_transaction_session_timeout = 0; SELECT FROM skein.search_head FOR UPDATE');
         await order(app, 'cart-r', 'lose');
-        const { json } = await skein(cluster, ['messages', id, '--store', store]);
-        expect(json).toMatchObject({ messages: [{ id }], notes: [expect.stringContaining('history was read instead')] });
+        // In this process, the search would queue behind a node's indexer that waits for the lock.
+        const { stdout } = await cluster.skein(['messages', id, '--store', store]);
+        const notes = [expect.stringMatching(/history was read instead.*denied a permission/)];
+        expect(JSON.parse(stdout)).toMatchObject({ messages: [{ id }], notes });
       });
     });
 
