@@ -35,9 +35,9 @@ describe('an idle machine', () => {
   it('steals an attempt from a worker that hangs before its agent starts, and the agent runs once', async () => {
     const top = repository('near', { 'a.txt': '\n' });
     const [gate, log] = [join(temporaryDirectory('gate'), 'open'), join(temporaryDirectory('log'), 'starts')];
-    const agent = shell('sh', `echo "\${WHERE:-near}" >> '${log}'; cp '${log}' a.txt`);
+    // The worker continues once the local agent has started, and must not start its own.
+    const agent = shell('sh', `echo "\${WHERE:-near}" >> '${log}'; cp '${log}' a.txt; touch '${gate}'`);
     const live = await start(top, { messages: ['a'], agents: [agent], machines: [workerThat(top, until(gate))] });
-    live.onChange(({ tasks }) => tasks[0]!.state === 'landed' && writeFileSync(gate, ''));
     const { tasks } = await live.ended;
     expect(tasks[0]!.attempts.map(({ outcome, machine }) => [outcome, machine])).toEqual([['landed', undefined]]);
     expect(execFileSync('cat', [log], { encoding: 'utf8' })).toBe('near\n');
