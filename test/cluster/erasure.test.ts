@@ -4,6 +4,7 @@ import { setTimeout as sleep } from 'node:timers/promises';
 import { describe, expect, it, onTestFinished, vi } from 'vitest';
 import { userHash } from '../../src/core/protocol/user-key.ts';
 import { agent, defineContract, fleet, Type } from '../../src/entry/fleet.ts';
+import { HANDOVER_MS } from '../../src/features/fleet/cluster/partition-holder.ts';
 import { postgresBlobs } from '../../src/runtime/postgres/blobs.ts';
 import {
   cli,
@@ -18,6 +19,7 @@ import {
 } from '../features/fleet/erasure.ts';
 import { clusterPlace, runCli } from '../features/fleet/places.ts';
 import { newHome } from '../features/fleet/running-fleets.ts';
+import { shortenTimers } from '../support/timers.ts';
 import { hasCluster, useCluster } from './cluster.ts';
 
 const APPLY = 'skein forget --apply';
@@ -188,6 +190,7 @@ describe.skipIf(!hasCluster)('with PostgreSQL and NATS, erasure and proofs in a 
   });
 
   it('a handler whose partition has moved stores nothing after an erasure', async () => {
+    shortenTimers('setTimeout', HANDOVER_MS, 100);
     const [place, erased, started, moved] = [await newPlace(), Promise.withResolvers(), [], []];
     const desk = (think) =>
       fleet({ name: 'shop', agents: [agent('desk', { inputs: [Tell] }, (data, ctx) => ctx.step('think', () => think(data)))] });

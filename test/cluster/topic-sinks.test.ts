@@ -1,6 +1,7 @@
 import { dirname } from 'node:path';
 import { setTimeout as sleep } from 'node:timers/promises';
 import { afterAll, beforeAll, describe, expect, it, onTestFinished } from 'vitest';
+import { ALERT_INTERVAL } from '../../src/core/governance/index.ts';
 import { userHash } from '../../src/core/protocol/user-key.ts';
 import { recordPath } from '../../src/features/fleet/cluster/node-record.ts';
 import { partitionDirectory } from '../../src/features/fleet/names.ts';
@@ -10,6 +11,7 @@ import { NatsClient } from '../../src/runtime/nats/index.ts';
 import { hasKafka, startKafka } from '../fixtures/kafka.ts';
 import { NatsServer } from '../runtime/nats/server.ts';
 import { until } from '../support/poll.ts';
+import { shortenTimers } from '../support/timers.ts';
 import { startApi } from '../surfaces/http/fixture.ts';
 import { hasCluster, TestCluster, useCluster } from './cluster.ts';
 
@@ -158,6 +160,7 @@ describe.skipIf(!hasCluster)('with PostgreSQL and NATS, a sink', { timeout: 180_
   it.each(['embedded', 'clustered'])(
     '(%s) reports an outage and retains unpublished outputs beyond keepOutputs',
     async (mode) => {
+      shortenTimers('setInterval', ALERT_INTERVAL, 500);
       const { nats, add, keys } = await newServer();
       await add('fast');
       const sinks = ['late', 'fast'].map((subject) => ({ nats, subject, name: subject }));

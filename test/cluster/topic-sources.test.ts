@@ -60,6 +60,14 @@ async function expireKeys(where) {
   expect(deleted.length).toBeGreaterThan(10);
 }
 
+/** Applies to the Kafka connections that are opened until the test ends. The client's default is 30 s. */
+async function shortenRequestTimeout(ms) {
+  const { defaultOptions } = await import('@platformatic/kafka');
+  const { requestTimeout } = defaultOptions;
+  defaultOptions.requestTimeout = ms;
+  onTestFinished(() => void Object.assign(defaultOptions, { requestTimeout }));
+}
+
 /** The behaviour that both brokers share. A topic's `publish` keeps the order of its records. */
 function sharedCases(newTopic, servers) {
   it(
@@ -603,6 +611,7 @@ describe.skipIf(!hasCluster)('with PostgreSQL and NATS, a topic source', () => {
         const source = { kafka: { brokers: broker.brokers }, topic: 'spread' };
         const publish = (n, partition) => broker.produceTo('spread', partition, [{ value: Buffer.from(json([n])[0]) }]);
         await publish(1, 0);
+        await shortenRequestTimeout(5000); // the source reports a frozen leader after four timeouts
         const events = [];
         const { running, receives } = await read(source, undefined, { onEvent: ({ detail }) => events.push(detail) });
         await receives(1);

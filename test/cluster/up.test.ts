@@ -5,6 +5,7 @@ import { agent, connectFleet, defineContract, fleet, Type } from '../../src/entr
 import { startLink } from '../features/fleet/mesh/remote-members.ts';
 import { TOKEN } from '../runtime/nats/server.ts';
 import { PASSWORD } from '../runtime/postgres/server.ts';
+import { until } from '../support/poll.ts';
 import { hasCluster, useCluster } from './cluster.ts';
 
 const Order = defineContract('order', Type.Object({ n: Type.Number() }));
@@ -147,7 +148,7 @@ describe.skipIf(!hasCluster)('with PostgreSQL and NATS, an idle client', { timeo
     const connect = () => connectFleet({ store: cluster.store, nats: nats.href, home: cluster.directory, timeoutMs: 100_000 });
     const client = await connect();
     link.isDown = true;
-    await sleep(1500); // it disconnects after one idle second
+    await until(() => !link.hasClients(), { what: 'the idle client has disconnected' });
     const called = client.call(Order, { n: 1 }).catch((error) => error);
     // A client that has never had an answer may have a wrong address, and says so at once.
     await expect(connect()).rejects.toThrow('cannot connect to the NATS server');

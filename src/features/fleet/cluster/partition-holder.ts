@@ -17,7 +17,7 @@ import { Leases, type Roster } from './roster.ts';
 import { type TenancyEnding, Tenancy, type TenancyOptions } from './tenancy.ts';
 import type { FleetSettings, LeasedHost, NodeInfo } from './types.ts';
 
-const HANDOVER_MS = 25_000; // how long running handlers get when a host moves to balance the load
+export const HANDOVER_MS = 25_000; // how long running handlers get when a host moves to balance the load
 /**
  * How long, in lease periods, a node waits before it tries a host again:
  * - `failed`: after the host failed while running.

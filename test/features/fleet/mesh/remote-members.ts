@@ -71,6 +71,7 @@ export async function startLink(origin: string, delayMs = 0) {
   const link = {
     url: `http://127.0.0.1:${server.address().port}`,
     isDown: false,
+    hasClients: () => [...pairs].some(({ client }) => !client.destroyed),
     /** The open connections lose everything from now on, and neither end is told. */
     silence() {
       for (const pair of pairs) pair.isSilent = true;
