@@ -1,10 +1,9 @@
 /** Two places that never meet, and a third one that carries what they say and cannot read it; all by the command line. */
 import { spawnSync } from 'node:child_process';
-import { readdirSync, readFileSync } from 'node:fs';
-import { join } from 'node:path';
 import { describe, expect, it } from 'vitest';
 import { BIN } from '../support/cli.ts';
 import { temporaryDirectory } from '../support/temporary.ts';
+import { readFiles } from '../support/stored-files.ts';
 
 /** The document that a command writes. */
 function skein(home: string, ...words: readonly string[]): Record<string, unknown> {
@@ -39,9 +38,8 @@ describe('an untrusted memory relay', () => {
     expect(JSON.stringify(skein(desktop, 'recall', 'urchin'))).not.toContain('for nobody else');
     const sealed = (skein(server, 'scopes')['scopes'] as { name: string }[]).find(({ name }) => name.startsWith('collective/'));
     expect(sealed).toMatchObject({ sealed: true, readable: false, engrams: 0 });
-    const bytes = readdirSync(server, { recursive: true, withFileTypes: true })
-      .filter((each) => each.isFile())
-      .map((each) => readFileSync(join(each.parentPath, each.name), 'latin1'))
+    const bytes = readFiles(server)
+      .map((file) => file.bytes.toString('latin1'))
       .join('\n');
     const opened = bytes.replaceAll(/[A-Za-z0-9+/]{16,}/g, (each) =>
       [0, 1, 2, 3].map((by) => Buffer.from(each.slice(by), 'base64').toString('latin1')).join(' '),

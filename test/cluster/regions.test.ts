@@ -1,4 +1,4 @@
-import { readdirSync, readFileSync, rmSync } from 'node:fs';
+import { readFileSync, rmSync } from 'node:fs';
 import { join } from 'node:path';
 import { describe, expect, it, onTestFinished } from 'vitest';
 import { readClusterStatus } from '../../src/features/fleet/cluster/control/status.ts';
@@ -9,6 +9,7 @@ import { agent, defineContract, fleet, Type } from '../../src/entry/index.ts';
 import { Database } from '../../src/runtime/postgres/index.ts';
 import { shard } from '../../src/entry/shards.ts';
 import { until } from '../support/poll.ts';
+import { readFiles } from '../support/stored-files.ts';
 import { hasCluster, useCluster } from './cluster.ts';
 import { unpacked } from '../features/fleet/erasure.ts';
 
@@ -76,8 +77,9 @@ async function tablesWithMarker(url) {
 }
 
 function filesWithMarker(home) {
-  const files = readdirSync(home, { recursive: true, withFileTypes: true }).filter((one) => one.isFile());
-  return files.filter(({ parentPath, name }) => hasMarker(readFileSync(join(parentPath, name)))).map(({ name }) => name);
+  return readFiles(home)
+    .filter(({ bytes }) => hasMarker(bytes))
+    .map(({ name }) => name);
 }
 
 describe.skipIf(!hasCluster)('with PostgreSQL and NATS, a region with its own database', { timeout: 180_000 }, () => {

@@ -1,8 +1,9 @@
-import { readdirSync, readFileSync, writeFileSync } from 'node:fs';
+import { writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { expect, it } from 'vitest';
 import { skein } from '../features/run/process.ts';
 import { git, repository } from '../features/run/repositories.ts';
+import { pathsContaining } from '../support/stored-files.ts';
 
 const KEY = 'dummy-0000-1111-2222-3333';
 const AGENT = `case $1 in
@@ -25,10 +26,7 @@ it('a passed secret is in no output, stored file or reachable commit of a run', 
   expect(shown).not.toContain(KEY);
   expect(git(top, 'diff', '--name-only', 'main', 'skein/1')).toBe('note.txt');
   expect(git(top, 'log', '--all', '--reflog', '-p')).not.toContain(KEY);
-  const files = readdirSync(join(top, '.skein'), { recursive: true, withFileTypes: true })
-    .filter((entry) => entry.isFile())
-    .map((entry) => join(entry.parentPath, entry.name));
-  const holding = (text: string) => files.filter((path) => readFileSync(path).includes(text));
+  const holding = (text: string) => pathsContaining(join(top, '.skein'), text);
   expect(holding('using *** in production')).not.toEqual([]);
   expect(holding(KEY)).toEqual([]);
 });
@@ -45,6 +43,5 @@ it('a file from sandbox.files is in no change, even when the agent copies it or 
   expect(ended.out).toContain('.env.example is a copy of .env, an ignored file from sandbox.files');
   expect(git(top, 'show', 'skein/1:lines')).toBe('1');
   expect(git(top, 'log', '--all', '--reflog', '-p')).not.toContain(KEY);
-  const files = readdirSync(join(top, '.skein'), { recursive: true, withFileTypes: true }).filter((entry) => entry.isFile());
-  expect(files.filter((entry) => readFileSync(join(entry.parentPath, entry.name)).includes(KEY))).toEqual([]);
+  expect(pathsContaining(join(top, '.skein'), KEY)).toEqual([]);
 });

@@ -1,4 +1,4 @@
-import { existsSync, readdirSync, readFileSync } from 'node:fs';
+import { existsSync, readdirSync } from 'node:fs';
 import { join } from 'node:path';
 import { expect, test } from 'vitest';
 import { FleetMemory } from '../../../src/features/fleet/memory/fleet-memory.ts';
@@ -7,6 +7,7 @@ import { partitionDirectory } from '../../../src/features/fleet/names.ts';
 import { listMemories } from '../../../src/features/memory/list-memories.ts';
 import { agent, defineContract, NonRetryableError, Type } from '../../../src/entry/index.ts';
 import { filesHolding } from '../memory/erased-text.ts';
+import { pathsContaining } from '../../support/stored-files.ts';
 import { newHome, opened } from './running-fleets.ts';
 
 const text = Type.Object({ text: Type.String() });
@@ -66,10 +67,7 @@ test('a replayed handler recalls the same memories except erased ones, without s
   expect(seen[0]).toEqual(['kettle leaks', 'kettle xylophone']);
   expect(seen.at(-1)).toEqual(['kettle leaks']);
   await second.close();
-  const files = readdirSync(partitionDirectory(home, 'notes', 0), { recursive: true, withFileTypes: true }).filter((one) =>
-    one.isFile(),
-  );
-  for (const file of files) expect(readFileSync(join(file.parentPath, file.name)).includes('xylophone')).toBe(false);
+  expect(pathsContaining(partitionDirectory(home, 'notes', 0), 'xylophone')).toEqual([]);
 });
 
 test('a memory that is submitted twice is stored once, even after its idempotency key expires', async () => {

@@ -1,5 +1,3 @@
-import { readdirSync, readFileSync } from 'node:fs';
-import { join } from 'node:path';
 import * as ai from 'ai';
 import { chatAgent, chatHandler } from 'skein/ai-sdk';
 import { connectFleet, fleet } from 'skein/fleet';
@@ -7,6 +5,7 @@ import { describe, expect, it } from 'vitest';
 import { z } from 'zod';
 import { hasCluster, useCluster } from '../../cluster/cluster.ts';
 import { opened } from '../fleet/running-fleets.ts';
+import { pathsContaining } from '../../support/stored-files.ts';
 import { pendingApprovalId, lines, site } from './chat-client.ts';
 import { modelServer, shop } from './model-server.ts';
 import { aiModel, QUICK, SDKS } from './sdks.ts';
@@ -46,10 +45,7 @@ describe.each(SDKS)('a chat with $name', (sdk) => {
     expect((await ai.validateUIMessages({ messages: await history() }))[0].parts).toEqual(files);
 
     const marker = files[0].url.slice(100, 156);
-    const copies = () =>
-      readdirSync(app.home, { recursive: true, withFileTypes: true }).filter(
-        (entry) => entry.isFile() && readFileSync(join(entry.parentPath, entry.name)).includes(marker),
-      );
+    const copies = () => pathsContaining(app.home, marker);
     expect(copies()).not.toEqual([]);
     await app.forgetUser('a');
     expect(copies()).toEqual([]);
@@ -165,8 +161,7 @@ describe('the HTTP routes of a chat', () => {
     const chat = await site(app, { bodyFields }).page();
     await chat.sendMessage({ text: 'hello' }, { body: { tone: 'dry', apiKey: 'sk-of-the-page' } });
     expect(chat.lastMessage.metadata).toEqual({ body });
-    const files = readdirSync(app.home, { recursive: true, withFileTypes: true }).filter((one) => one.isFile());
-    const isStored = (text) => files.some(({ parentPath, name }) => readFileSync(join(parentPath, name)).includes(text));
+    const isStored = (text) => pathsContaining(app.home, text).length > 0;
     expect(isStored('hello')).toBe(true);
     expect(isStored('sk-of-the-page')).toBe(false);
     expect(() => site(app, { bodyFields: ['messages'] })).toThrow('bodyFields');

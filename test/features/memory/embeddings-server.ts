@@ -1,14 +1,13 @@
 /** An OpenAI-compatible embeddings server on loopback. Its model is a bag of words in which a few words are synonyms. */
 import { hash } from 'node:crypto';
 import { once } from 'node:events';
-import { readdirSync, readFileSync } from 'node:fs';
 import { createServer } from 'node:http';
-import { join } from 'node:path';
 import { json } from 'node:stream/consumers';
 import { onTestFinished } from 'vitest';
 import { quantize, toBytes } from '../../../src/features/memory/io/vectors/vector.ts';
 import { openMemory } from '../../../src/entry/index.ts';
 import { temporaryDirectory } from '../../support/temporary.ts';
+import { readFiles } from '../../support/stored-files.ts';
 
 const SYNONYMS = { automobile: 'car', physician: 'doctor', puppy: 'dog', beverage: 'tea' };
 
@@ -69,10 +68,7 @@ export async function recallTexts(memory, text, more = {}) {
 /** The files of `home` that have the start of the stored vector of `text`. */
 export function filesWithVector(home, text) {
   const bytes = toBytes(quantize(vectorOf(text))).subarray(0, 24);
-  return readdirSync(home, { recursive: true, withFileTypes: true })
-    .filter((entry) => entry.isFile() && /\.vectors(-wal)?$/.test(entry.name))
-    .filter((entry) =>
-      [bytes, bytes.toString('base64')].some((form) => readFileSync(join(entry.parentPath, entry.name)).includes(form)),
-    )
+  return readFiles(home, (name) => /\.vectors(-wal)?$/.test(name))
+    .filter((file) => [bytes, bytes.toString('base64')].some((form) => file.bytes.includes(form)))
     .map(({ name }) => name);
 }

@@ -1,5 +1,5 @@
 import { execFile } from 'node:child_process';
-import { cpSync, readdirSync, readFileSync, statSync } from 'node:fs';
+import { cpSync, readdirSync, statSync } from 'node:fs';
 import { join } from 'node:path';
 import { promisify } from 'node:util';
 import { agent, defineContract, fleet, Type } from 'skein/fleet';
@@ -9,6 +9,7 @@ import { temporaryDirectory } from '../../support/temporary.ts';
 import { skein } from '../../surfaces/cli/fake.ts';
 import { modelServer } from '../llm/model-server.ts';
 import { aiModel } from '../llm/sdks.ts';
+import { readFiles } from '../../support/stored-files.ts';
 import { command } from './commands.ts';
 import { BIN } from '../../support/cli.ts';
 
@@ -27,8 +28,8 @@ async function closing(opening) {
 }
 
 const filesWith = (home, text) =>
-  readdirSync(home, { recursive: true, withFileTypes: true })
-    .filter((one) => one.isFile() && readFileSync(join(one.parentPath, one.name)).includes(text))
+  readFiles(home)
+    .filter(({ bytes }) => bytes.includes(text))
     .map(({ name }) => name);
 
 it.each(['openMemory', 'connectMemory'])(

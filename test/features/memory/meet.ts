@@ -1,10 +1,10 @@
 /** Two memories over a unix socket, as two processes would have it. */
 import { once } from 'node:events';
-import { readdirSync, readFileSync } from 'node:fs';
 import { connect, createServer, type Socket } from 'node:net';
 import { join } from 'node:path';
 import { Transform } from 'node:stream';
 import { type Memory, type MemoryPlan, type Sharing, type StreamSync, syncOverStream } from '../../../src/entry/index.ts';
+import { readFiles } from '../../support/stored-files.ts';
 
 /** Every byte that went over a line of this process. */
 export const transferredBytes: Buffer[] = [];
@@ -44,11 +44,10 @@ export function filesContaining(directory: string, text: string): readonly strin
       .replace(/=+$/, '');
     return coded.slice(by === 0 ? 0 : by + 1, -2);
   });
-  return readdirSync(directory, { recursive: true, withFileTypes: true })
-    .filter((each) => each.isFile())
-    .map((each) => join(each.parentPath, each.name))
-    .filter((path) => {
-      const bytes = readFileSync(path, 'latin1');
-      return bytes.toLowerCase().includes(text) || forms.some((each) => bytes.includes(each));
-    });
+  return readFiles(directory)
+    .filter(({ bytes }) => {
+      const content = bytes.toString('latin1');
+      return content.toLowerCase().includes(text) || forms.some((each) => content.includes(each));
+    })
+    .map(({ path }) => path);
 }

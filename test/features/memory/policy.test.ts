@@ -1,11 +1,11 @@
 /** One policy of who owns a memory: who may learn, recall and share in which scope. */
-import { readdirSync, readFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { describe, expect, it } from 'vitest';
 import { openMemory } from '../../../src/entry/index.ts';
 import { memory } from '../../../src/core/contracts/index.ts';
 import { activate, reviewer, writePolicy } from '../../core/governance/reviewers.ts';
 import { temporaryDirectory } from '../../support/temporary.ts';
+import { readFiles } from '../../support/stored-files.ts';
 
 const SCHEMA = `
 entity Agent; entity Resource;
@@ -78,8 +78,9 @@ describe('a memory under a policy', () => {
     expect(recalled.found.map(({ text }) => text)).toEqual([learn.text]);
     expect(recalled.gaps.join()).toContain('may not recall in universal');
     await asGuest.close();
-    const files = readdirSync(join(home, 'policy'), { recursive: true, withFileTypes: true }).filter((each) => each.isFile());
-    const kept = files.map(({ parentPath, name }) => readFileSync(join(parentPath, name), 'utf8')).join('\n');
+    const kept = readFiles(join(home, 'policy'))
+      .map(({ bytes }) => bytes.toString())
+      .join('\n');
     expect(kept).toContain('memory.intent.learn.v1');
     expect(kept, 'what was said or looked for').not.toMatch(/anemone|urchin|quay/);
   });

@@ -8,6 +8,7 @@ import { personAgent } from '../../../src/features/memory/names.ts';
 import { hex, utf8 } from '../../../src/core/kernel/index.ts';
 import { openCrypto, verifyLedger } from '../../../src/runtime/embedded/index.ts';
 import { temporaryDirectory } from '../../support/temporary.ts';
+import { readFiles } from '../../support/stored-files.ts';
 import { filesContaining, syncReplicas } from './meet.ts';
 
 const learned = async (opened: Memory, text: string): Promise<string> => opened.learn({ text, tags: ['note'] });
@@ -109,8 +110,9 @@ describe('a relay between two replicas that never connect directly', () => {
     const { crypto } = await openCrypto();
     const key = Buffer.from(crypto.derive(keys.secretKey, utf8(id), utf8('skein memory group key 1'), 32));
     for (const { home } of [laptop, desktop, server]) {
-      const files = readdirSync(home, { recursive: true, withFileTypes: true }).filter((each) => each.isFile());
-      const bytes = files.map(({ parentPath, name }) => readFileSync(join(parentPath, name), 'latin1')).join('\n');
+      const bytes = readFiles(home)
+        .map((file) => file.bytes.toString('latin1'))
+        .join('\n');
       for (const form of ['latin1', 'hex', 'base64'] as const) expect(bytes.includes(key.toString(form)), form).toBe(false);
     }
   });

@@ -1,9 +1,9 @@
 // What keeps the memories of different people apart, and what becomes of a fact that changes.
-import { readdirSync, readFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { describe, expect, it, onTestFinished } from 'vitest';
 import { connectMemory, openMemory } from '../../../src/entry/memory.ts';
 import { newHome } from '../fleet/running-fleets.ts';
+import { readFiles } from '../../support/stored-files.ts';
 
 async function open(options = {}) {
   const home = options.home ?? newHome();
@@ -259,8 +259,7 @@ it('no file keeps erased text, also after SQLite has moved rows between pages', 
   const ids = await Promise.all(Array.from({ length: 1200 }, (_, i) => memory.learn({ text: textOf(i) })));
   await memory.forget(ids.filter((_, i) => i % 2 === 0));
   await memory.close();
-  const files = readdirSync(home, { recursive: true, withFileTypes: true }).filter((one) => one.isFile());
-  const bytes = Buffer.concat(files.map(({ parentPath, name }) => readFileSync(join(parentPath, name))));
+  const bytes = Buffer.concat(readFiles(home).map((file) => file.bytes));
   expect(bytes.includes('ordinary1 ')).toBe(true);
   expect(bytes.includes('quixobar')).toBe(false);
 });

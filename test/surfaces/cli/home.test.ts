@@ -1,5 +1,5 @@
 /** The operating commands on a state directory outside git, beside live flows, hosts and memories. */
-import { existsSync, mkdirSync, readdirSync, readFileSync, statSync, writeFileSync } from 'node:fs';
+import { existsSync, mkdirSync, readdirSync, readFileSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { DatabaseSync } from 'node:sqlite';
 import { afterEach, beforeEach, describe, expect, test, vi } from 'vitest';
@@ -9,6 +9,7 @@ import { listHosts } from '../../../src/platform/stored-hosts.ts';
 import { main } from '../../../src/surfaces/cli/main.ts';
 import { processSurface } from '../../../src/surfaces/cli/process.ts';
 import { temporaryDirectory } from '../../support/temporary.ts';
+import { pathsContaining } from '../../support/stored-files.ts';
 
 const Job = defineContract('demo.event.job.v1', Type.Object({ does: Type.String() }, { additionalProperties: false }));
 const own = processSurface();
@@ -259,10 +260,7 @@ describe('inspection', () => {
 });
 
 describe('memory', () => {
-  const holding = (word) =>
-    readdirSync(home, { recursive: true })
-      .map((file) => join(home, file))
-      .filter((path) => statSync(path).isFile() && readFileSync(path).includes(word));
+  const holding = (word) => pathsContaining(home, word);
 
   test('recalls, learns and erases in a named memory that a program has open', async () => {
     const memory = await keep(openMemory({ home, host: 'one', agent: 'agent:memory/ann' }));

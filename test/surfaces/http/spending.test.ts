@@ -1,4 +1,3 @@
-import { readdirSync, readFileSync, statSync } from 'node:fs';
 import { join } from 'node:path';
 import { DatabaseSync } from 'node:sqlite';
 import { describe, expect, it, onTestFinished } from 'vitest';
@@ -10,6 +9,7 @@ import { agent, fleet } from '../../../src/entry/index.ts';
 import { main } from '../../../src/surfaces/cli/main.ts';
 import { processSurface } from '../../../src/surfaces/cli/process.ts';
 import { hasCluster, useCluster } from '../../cluster/cluster.ts';
+import { pathsContaining } from '../../support/stored-files.ts';
 import { startApi } from './fixture.ts';
 import { startRun } from './runs-fixture.ts';
 import { Ask, costs, expectCounters, shop, spendAndCount, WAIT } from './spending-fleet.ts';
@@ -45,8 +45,7 @@ describe('the spending and counters of a fleet', { timeout: 180_000 }, () => {
     expect(await skein(api.cwd, 'status')).toMatch(/spending .*\$5\.35 \+ unknown in 7 days\n.*shop\/clerk.*\n.*local unknown/);
     expect(await skein(api.cwd, 'status', 'shop', '--spending')).toMatch(/^spending [^]*shop\/bob +\$2\.20/);
     expect(await skein(api.cwd, 'verify', '--all', '--json')).toMatchObject({ sound: true });
-    const files = readdirSync(api.home, { recursive: true, encoding: 'utf8' }).map((name) => join(api.home, name));
-    expect(files.filter((path) => statSync(path).isFile() && readFileSync(path).includes('ada@example.com'))).toEqual([]);
+    expect(pathsContaining(api.home, 'ada@example.com')).toEqual([]);
   });
 
   it("are filtered by date range, refuse an invalid range, and cannot be read with an end user's token", async () => {

@@ -1,7 +1,7 @@
 // What the token of one end user can and cannot do.
 import { randomBytes } from 'node:crypto';
 import { EventEmitter } from 'node:events';
-import { readdirSync, readFileSync, rmSync, writeFileSync } from 'node:fs';
+import { readdirSync, rmSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { afterAll, beforeAll, describe, expect, onTestFinished, test, vi } from 'vitest';
 import { createClient } from '../../../src/entry/client.ts';
@@ -18,6 +18,7 @@ import { UserAdmission } from '../../../src/surfaces/http/user-tokens/admission.
 import { hasCluster, useCluster } from '../../cluster/cluster.ts';
 import { newHome } from '../../features/fleet/running-fleets.ts';
 import { eventually } from '../../support/poll.ts';
+import { pathsContaining } from '../../support/stored-files.ts';
 import { ask } from './access-fixture.ts';
 import { type Api, startApi } from './fixture.ts';
 import { Ask, Audit, desk, holds, Ping, UserReply } from './user-token-fleet.ts';
@@ -462,8 +463,7 @@ describe('token invalidation', () => {
     expect((await app.forgetUser('erased-user')).unreached).toEqual([]);
     expect((await Array.fromAsync(stream)).at(-1).event).toBeOneOf(['end', 'problem']);
     await expect(gone.send('ask', { text: 'hi' })).rejects.toMatchObject({ code: 'unauthenticated' });
-    const files = readdirSync(api.home, { recursive: true, withFileTypes: true }).filter((one) => one.isFile());
-    expect(files.filter(({ parentPath, name }) => readFileSync(join(parentPath, name)).includes('erased-user'))).toEqual([]);
+    expect(pathsContaining(api.home, 'erased-user')).toEqual([]);
     expect(await bob.call('ping', {})).toBe('bob');
     expect(await (await signIn('erased-user')).call('ping', {})).toBe('erased-user');
   });

@@ -1,6 +1,4 @@
 /** Shards as agents of an embedded fleet. */
-import { readdirSync, readFileSync } from 'node:fs';
-import { join } from 'node:path';
 import { describe, expect, it, afterEach } from 'vitest';
 import { z } from 'zod';
 import {
@@ -18,6 +16,7 @@ import { capabilityContract, IncidentStatus, shard, shardFromDefinition } from '
 import { until } from '../../../support/poll.ts';
 import { runCommand } from '../../shards/command.ts';
 import { useShards } from '../../shards/fixture.ts';
+import { pathsContaining } from '../../../support/stored-files.ts';
 import { expectTrustLevels, TRUSTING } from './shard-trust.ts';
 
 const POLLING = { interval: 5 };
@@ -300,10 +299,7 @@ describe('shards in a fleet', () => {
         ctx.step('read', () => 'quokka').then(() => Promise.reject(new Error('down'))),
       ),
     ]);
-    const isStored = () =>
-      readdirSync(fixture.home, { recursive: true, withFileTypes: true }).some(
-        (one) => one.isFile() && readFileSync(join(one.parentPath, one.name)).includes('quokka'),
-      );
+    const isStored = () => pathsContaining(fixture.home, 'quokka').length > 0;
     await expect(app.call(Fix, {}, { user: 'ada' })).rejects.toThrow('down');
     expect(JSON.stringify(await app.exportUser('ada'))).toContain('quokka');
     await app.forgetUser('ada');

@@ -1,16 +1,14 @@
-import { readdirSync, readFileSync } from 'node:fs';
-import { join } from 'node:path';
 import { describe, expect, it } from 'vitest';
 import { agent, defineContract, fleet, Type } from '../../../../src/entry/fleet.ts';
 import { simulateFleet } from '../../../../src/entry/testing.ts';
 import { embeddedPlace, runCli } from '../places.ts';
 import { CONTRACTS, desk, userTests } from '../users.ts';
+import { readFiles } from '../../../support/stored-files.ts';
 
 const { Say, Ask, Plain } = CONTRACTS;
 const logsWith = (home, text) =>
-  readdirSync(home, { recursive: true, withFileTypes: true })
-    .filter((one) => one.isFile() && !one.name.includes('.db'))
-    .filter((one) => readFileSync(join(one.parentPath, one.name)).includes(text))
+  readFiles(home, (name) => !name.includes('.db'))
+    .filter(({ bytes }) => bytes.includes(text))
     .map(({ name }) => name);
 
 describe('the end users of an embedded fleet', () => {
@@ -38,9 +36,8 @@ describe('the end users of an embedded fleet', () => {
     await expect.poll(async () => JSON.parse((await pruned()).out).fleets[0].entries, { interval: 500 }).toEqual([]);
     expect(await cli('forget', '--user', who)).toMatchObject({ code: 1, out: expect.stringContaining('common memory') });
     expect(await cli('forget', '--user', who, '--common')).toMatchObject({ code: 0 });
-    const files = readdirSync(app.home, { recursive: true, withFileTypes: true }).filter((one) => one.isFile());
-    const holds = ({ parentPath, name }) => /Quixobar|Zyxwell/i.test(readFileSync(join(parentPath, name), 'latin1'));
-    expect(files.filter(holds)).toEqual([]);
+    const holding = readFiles(app.home).filter(({ bytes }) => /Quixobar|Zyxwell/i.test(bytes.toString('latin1')));
+    expect(holding.map(({ path }) => path)).toEqual([]);
   });
 
   it('must be identified by a contract field that exists and is not encrypted', () => {
