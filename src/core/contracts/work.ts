@@ -14,7 +14,7 @@ export type * from './work/goal-protocol.ts';
 export type * from './work/attempt-activities.ts';
 export type * from './work/landing-activities.ts';
 export type * from './work/activities.ts';
-export type { CheckJob, PrivateService } from './work/jobs.ts';
+export type { CheckJob, CheckStep, Job, JobStep, PrivateService } from './work/jobs.ts';
 export type * from './work/records.ts';
 export type * from './work/results.ts';
 export type { LeftOut } from '../protocol/runs/left-out.ts';
@@ -26,4 +26,4 @@ export const WORK_ROOM = 'work';
  * The version of the run's decision logic, written to the ledger when a session starts. A ledger without it used version 1. Raise
  * it, once per release, when the same inputs lead to different records, activities, messages or ledger entries.
  */
-export const RULES_VERSION = 8;
+export const RULES_VERSION = 9;

@@ -30,7 +30,7 @@ export interface WorkTableOptions {
   readonly access?: work.Access | undefined;
   /** Every agent of the run, the reviewer included. */
   readonly agents?: readonly work.AgentSpec[];
-  readonly plan?: () => Pick<work.RunSpec, 'base' | 'checks' | 'jobsNotRun'>;
+  readonly plan?: () => Pick<work.RunSpec, 'base' | 'checks' | 'jobs' | 'jobsNotRun' | 'sandbox'>;
   readonly onUsage?: OnUsage;
   /** Answers an agent's requests to the shared memory. Without it, agents have no memory tools. */
   readonly askMemory?: AskMemory;

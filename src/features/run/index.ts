@@ -110,6 +110,7 @@ export { checkChange } from './change-check/check-change.ts';
 export { resolveChange } from './change-check/resolve-change.ts';
 export type { CheckJob, CheckOptions, CheckReport } from './change-check/types.ts';
 export { readUserReproduction } from './change-check/user-reproduction.ts';
+export type { PlannedJob } from './checks/io/index.ts';
 export { NO_CHECKS } from './checks/io/detection/detect.ts';
 export { landRun } from './delivery/land-run.ts';
 export { allPatches, type ChangedFile, changedFiles, type FilePatch, filePatch } from './history/changed-files.ts';

@@ -2,6 +2,7 @@
  * The public types for working with runs: requests, options and results. They serve both a run that is live in this process and
  * one that is read from outside. Callers never access the run's actor, only its committed records.
  */
+import type { PlannedJob } from './checks/io/index.ts';
 import type { memory, work } from '../../core/contracts/index.ts';
 import type { RunCaller } from './caller.ts';
 import type { GoalPack } from './goals/engine/goal-types.ts';
@@ -279,6 +280,8 @@ export interface RunRequest {
   readonly agentsDefined: readonly string[];
   /** The checks to run; null detects them. */
   readonly checks: readonly CheckChoice[] | null;
+  /** Jobs that replace CI's of the same name, as `jobs:` in `skein.yaml` does. One with `skip` leaves CI's out. */
+  readonly jobs?: readonly work.Job[];
   /** A shell command that prepares each fresh clone; null detects it. */
   readonly setup: string | null;
   /** Halt scopes that stop the whole run. */
@@ -438,6 +441,8 @@ export interface Prepared {
   readonly plan: PlanView;
   /** Every command that the run would start. */
   readonly commands: readonly PlannedCommand[];
+  /** The jobs of CI and `skein.yaml`, with what becomes of each step. */
+  readonly jobs?: readonly PlannedJob[];
   /** Agent programs on PATH that were not selected. */
   readonly agentsFound: readonly { readonly name: string; readonly command: string }[];
   /** Warnings, such as uncommitted changes, checks without tests or a reduced sandbox. */

@@ -12,7 +12,7 @@ import { shellWord } from '../../core/kernel/shell-quote.ts';
 import { ProblemError, refuse, unwrap } from '../../platform/problem.ts';
 import type { Outcome } from '../../platform/types.ts';
 import type {
-  CheckChoice,
+  RunRequest,
   LandOptions,
   LandReport,
   PublishOptions,
@@ -68,9 +68,10 @@ export async function land(
   return { ok: true, value: { ...landed.value, notes: [...notes, `the ledger may not have this landing: ${failure}`] } };
 }
 
-async function parseChecks(text: string): Promise<CheckChoice[] | null> {
-  const { configuredChecks, parseSkeinText } = await import('../../features/run/config/index.ts');
-  return configuredChecks([], unwrap(await parseSkeinText(text)));
+async function parseChecks(text: string): Promise<Pick<RunRequest, 'checks' | 'jobs'>> {
+  const { configuredChecks, configuredJobs, parseSkeinText } = await import('../../features/run/config/index.ts');
+  const file = unwrap(await parseSkeinText(text));
+  return { checks: configuredChecks([], file), ...(file.jobs && { jobs: configuredJobs(file.jobs) }) };
 }
 
 /** Records in the run's ledger that a person has set a task aside, together with its follow-ups. */

@@ -34,6 +34,7 @@ const AMOUNTS = { tokens: lower(), memory: lower(), processes: lower(), files: l
 const fileRule = (dailyDefaultUsd: number): Rule<SkeinFile> =>
   mapping<SkeinFile>({
     checks: team,
+    jobs: team,
     setup: team,
     services: team,
     directory: team,

@@ -182,7 +182,7 @@ export class BaseSettings implements SettingsSource {
 function withVersions(settings: WatchSettings, { watch: _watch, limits = {}, ...file }: SkeinFile): WatchSettings {
   const { cost: _cost, 'cost-day': _day, agents: _agents, ...runLimits } = limits;
   const hash = (value: unknown): string => sha256Hex(canonicalJson(value)).slice(0, 16);
-  const checks = hash([file.checks ?? null, file.setup ?? null, file.regenerate ?? null]);
+  const checks = hash([file.checks ?? null, file.setup ?? null, file.regenerate ?? null, ...(file.jobs ? [file.jobs] : [])]);
   const versions = { all: hash([file, runLimits]), checks };
   return { ...settings, turn: { ...settings.turn, checks }, run: { ...settings.run, versions } };
 }

@@ -76,7 +76,7 @@ export const EvidenceJson = Type.Object(
       ),
     ),
     jobsNotRun: described(
-      "CI's jobs that need a service which this machine lacks, each with the cause.",
+      "One line for each of CI's jobs that does not run whole, with what is left out and why.",
       Type.Optional(Type.Array(Text)),
     ),
     verifiedByAuthor: described(

@@ -643,6 +643,38 @@ export const PlanDocument = Type.Object(
       ),
     ),
     skipped: Skipped,
+    jobs: described(
+      'The jobs of CI and skein.yaml, with what becomes of each step.',
+      Type.Optional(
+        Type.Array(
+          Type.Object(
+            {
+              name: Text,
+              source: Text,
+              leftOut: described('Why none of its steps runs.', orNull(Text)),
+              missingServices: described('The services that it is tried without.', Type.Array(Text)),
+              steps: Type.Array(
+                Type.Object(
+                  {
+                    name: Text,
+                    fate: described(
+                      '`same` repeats a step that runs, and `setup` only installs or prints.',
+                      Type.Unsafe<'runs' | 'same' | 'setup' | 'left-out'>({
+                        type: 'string',
+                        enum: ['runs', 'same', 'setup', 'left-out'],
+                      }),
+                    ),
+                    reason: Text,
+                  },
+                  closed,
+                ),
+              ),
+            },
+            closed,
+          ),
+        ),
+      ),
+    ),
     commands: described(
       'Every command that the run would execute.',
       Type.Array(Type.Object({ what: Text, name: Text, command: Text, source: Text }, closed)),

@@ -342,6 +342,13 @@ export function planDocument(prepared: Prepared, repository: string, versions: R
     })),
     ...optionalList('skipped', spec.skipped),
     commands: prepared.commands.map(({ what, name, command, source }) => ({ what, name, command, source })),
+    jobs: (prepared.jobs ?? []).map(({ name, source, leftOut, missingServices, steps }) => ({
+      name,
+      source,
+      leftOut,
+      missingServices: [...missingServices],
+      steps: steps.map((step) => ({ name: step.name, fate: step.fate, reason: step.reason })),
+    })),
     agents: spec.agents.map(plannedAgent),
     ...(spec.reviewer === undefined ? {} : { reviewer: plannedAgent(spec.reviewer) }),
     ...(routing === undefined ? {} : { routing: { strategy: routing.strategy, senior: routing.senior?.agent ?? null } }),

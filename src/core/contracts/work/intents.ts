@@ -79,7 +79,7 @@ export type Resume = Static<typeof Resume>;
 export const RunIntent: Contract<RunSpec> = builtInContract('work.intent.run.v1', RunSpec, {
   idempotency: 'run',
   orderingKey: 'run',
-  minor: 5,
+  minor: 6,
 });
 /** Running work finishes and lands; nothing new starts. */
 export const DrainIntent: Contract<Static<typeof Control>> = builtInContract('work.intent.drain.v1', Control);

@@ -1,9 +1,12 @@
-/** The private services of a check or an agent, with the variables and steps of the CI job that declares them. */
+/** The jobs that judge a change, and what a check or an agent gets from one: services, variables and earlier steps. */
 import type { Static } from 'typebox';
 import { Type } from '../../protocol/schemas/schema.ts';
 
 const closed = { additionalProperties: false } as const;
 const Text = Type.String({ maxLength: 4096 });
+const Script = Type.String({ maxLength: 16_384 });
+const Label = Type.String({ minLength: 1, maxLength: 200 });
+const Directory = Type.String({ maxLength: 1024 });
 const Variables = Type.Unsafe<Record<string, string>>({
   type: 'object',
   patternProperties: { '^[A-Za-z_][A-Za-z0-9_]*$': Text },
@@ -32,17 +35,74 @@ export const PrivateService = Type.Object(
 );
 export type PrivateService = Static<typeof PrivateService>;
 
+/** One step of a job. Its text may contain `{path:workspace}` and `{path:temp}`. */
+const JobStep = Type.Object(
+  {
+    /** The script. It is empty for an action, which always has a reason in `skip`. */
+    run: Script,
+    name: Type.Optional(Label),
+    /** Relative to the repository. Default: its top. */
+    directory: Type.Optional(Directory),
+    /** `bash`, `sh`, `python`, or a command line with `{0}` for the script's file. Default: `bash -e {0}`. */
+    shell: Type.Optional(Text),
+    env: Type.Optional(Variables),
+    minutes: Type.Optional(Type.Number({ exclusiveMinimum: 0 })),
+    /** Why the step does not run. */
+    skip: Type.Optional(Text),
+  },
+  closed,
+);
+export type JobStep = Static<typeof JobStep>;
+
+/** A job as CI or `skein.yaml` defines it. A service of the kind `command` without a command is one that Skein does not know. */
+export const Job = Type.Object(
+  {
+    name: Label,
+    /** The file of CI that it was translated from, with `@` and a hash of that translation. */
+    from: Type.Optional(Text),
+    services: Type.Array(PrivateService, { maxItems: 16 }),
+    env: Variables,
+    steps: Type.Array(JobStep, { maxItems: 256 }),
+    /** Why no step of it runs. */
+    skip: Type.Optional(Text),
+  },
+  closed,
+);
+export type Job = Static<typeof Job>;
+
+/** Makes a check a step of a job. The steps of one job run in one sandbox, on the same services. */
+export const CheckStep = Type.Object(
+  {
+    job: Label,
+    /** A command line with `{0}` for the file that has the check's command. */
+    shell: Text,
+    /** Its own variables, which take precedence over those that earlier steps export. */
+    env: Variables,
+    /** A hash of the earlier steps, on which its result depends. */
+    after: Label,
+    /** Why this test step cannot run. */
+    obstacle: Type.Optional(Text),
+  },
+  closed,
+);
+export type CheckStep = Static<typeof CheckStep>;
+
 export const CheckJob = Type.Object(
   {
     services: Type.Array(PrivateService, { maxItems: 16 }),
     /** A variable that the program gets in any case keeps its value. */
     env: Variables,
-    /** The steps that run first, on the same services. One that fails ends the check only if it `isRequired`. */
+    /** What CI's job has at this point and the check does not, such as a service. Its failing tests are then not known failures. */
+    lacks: Type.Optional(Text),
+    /**
+     * The steps that run first, on the same services. One that fails ends the check only if it `isRequired`. A check with a `step`
+     * does not run them, but lends them to agents, previews and the checks of tasks.
+     */
     before: Type.Array(
       Type.Object(
         {
           command: Text,
-          directory: Type.String({ maxLength: 1024 }),
+          directory: Directory,
           env: Type.Optional(Variables),
           isRequired: Type.Optional(Type.Boolean()),
         },

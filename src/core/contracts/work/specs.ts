@@ -16,7 +16,7 @@ import {
 } from '../../protocol/runs/run-options.ts';
 import type { EarlierWork } from './evidence.ts';
 import { AttachedImages, closed, Count, Name, Policy, Sha } from './fields.ts';
-import { CheckJob, PrivateService } from './jobs.ts';
+import { CheckJob, CheckStep, Job, PrivateService } from './jobs.ts';
 import { AgentCard, AgentStanding, CAPABILITIES_MAX, Capability } from './reputation.ts';
 import type { Inherited } from './results.ts';
 import { Routing } from './routing.ts';
@@ -210,8 +210,8 @@ export const CheckSpec = Type.Object(
   {
     /** The display name and key, such as `npm run lint`. */
     name: Name,
-    /** One shell line, run by `sh -c` at `directory`. */
-    command: Type.String({ minLength: 1, maxLength: 4096 }),
+    /** A shell script, run at `directory` by `sh -c`, or by the shell of its `step`. */
+    command: Type.String({ minLength: 1, maxLength: 16_384 }),
     /** Relative to the repository root, for which it is ''. */
     directory: Type.String({ maxLength: 1024 }),
     /** `tests` reports named tests or at least a count. `findings` prints diagnostics. `build` has only an exit code. */
@@ -231,6 +231,7 @@ export const CheckSpec = Type.Object(
     /** The lowest SARIF level that counts. Default: `warning`. */
     sarifLevel: Type.Optional(Type.Union([Type.Literal('note'), Type.Literal('warning'), Type.Literal('error')])),
     job: Type.Optional(CheckJob),
+    step: Type.Optional(CheckStep),
   },
   closed,
 );
@@ -413,8 +414,10 @@ export const RunSpec = Type.Object(
     skipped: Type.Optional(Type.Array(SkippedTask)),
     agents: Type.Array(AgentSpec, { maxItems: 64 }),
     checks: Type.Array(CheckSpec, { maxItems: 256 }),
-    /** CI's jobs that need a service which this machine cannot provide, each with the cause. */
-    jobsNotRun: Type.Optional(Type.Array(Type.String({ maxLength: 300 }), { maxItems: 10 })),
+    /** The `jobs` of `skein.yaml`. Each replaces CI's job of the same name. */
+    jobs: Type.Optional(Type.Array(Job, { maxItems: 256 })),
+    /** One line for each job that does not run whole, with what is left out and why. */
+    jobsNotRun: Type.Optional(Type.Array(Type.String({ maxLength: 1000 }), { maxItems: 40 })),
     /** Ordered by expected benefit, highest first. */
     probes: Type.Array(ProbeSpec, { maxItems: 32 }),
     services: Type.Array(ServiceSpec, { maxItems: 8 }),

@@ -15,6 +15,6 @@ export {
   configuredChecks,
 } from './request.ts';
 export { AGENTS, parseSkeinFile, SkeinFile } from './skein-file.ts';
-export { configuredService } from './services.ts';
+export { configuredJobs, configuredService } from './services.ts';
 export { isSwitchedOff, namesAgent } from './evidence.ts';
 export { readReproduceAnswer, saveReproduceAnswer } from './reproduce-answer.ts';

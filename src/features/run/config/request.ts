@@ -13,7 +13,7 @@ import { type TaskReading, READINGS } from '../../../core/protocol/runs/task-rea
 import { parseEvidenceOptions } from './evidence.ts';
 import { resolveAllowances } from './limits.ts';
 import { type Overrides, usage } from './overrides.ts';
-import { configuredService } from './services.ts';
+import { configuredJobs, configuredService } from './services.ts';
 import type { AgentEntry, AGENTS, SkeinFile } from './skein-file.ts';
 import { parseScreeningOptions } from './screening.ts';
 
@@ -212,6 +212,7 @@ export function buildRunRequest(
       // The agents that are defined but not selected. They only improve error messages.
       agentsDefined: [...defined.keys()].filter((name) => !selectedAgents.includes(name) && name !== senior),
       checks: configuredChecks(flags.all('check'), file),
+      ...(file.jobs === undefined || flags.all('check').length > 0 ? {} : { jobs: configuredJobs(file.jobs) }),
       setup: file.setup ?? null,
       scopes: file.scopes ?? [],
       agentsMax: settings.agentsMax.value,

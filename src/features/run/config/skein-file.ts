@@ -2,7 +2,7 @@
  * The schema of `skein.yaml`, and a parser that reports each problem with its line. The file defines agents, but only the command
  * line or `SKEIN_AGENT` selects them, because they cost money. This module does no I/O, and is loaded only if the file exists.
  */
-import type { Static, TSchema } from 'typebox';
+import type { Static, TObject, TSchema } from 'typebox';
 import { isMap as isMapNode, LineCounter, parseDocument, type YAMLError } from 'yaml';
 import { isRecord } from '../../../core/kernel/copy.ts';
 import type { Outcome, Problem } from '../../../platform/index.ts';
@@ -19,6 +19,7 @@ import {
 } from '../../../core/protocol/runs/run-options.ts';
 import { validatorLibrary, Type } from '../../../core/protocol/schemas/schema.ts';
 import { described } from '../../../core/protocol/schemas/described.ts';
+import { JobEntry, Jobs, JobServiceEntry, StepEntry } from './jobs.ts';
 import { AgentAmounts, EachAmounts, RunAmounts } from './limits.ts';
 import { KNOWN_SERVICES, type ServiceName } from './services.ts';
 import { hint } from '../../../core/kernel/edit-distance.ts';
@@ -231,6 +232,10 @@ export const SkeinFile = Type.Object(
     checks: option(
       'Commands that judge each change. Listing any turns detection off, and `--check` replaces the list. Default: detected.',
       Type.Array(Type.Union([Line, CheckEntry]), { maxItems: 256 }),
+    ),
+    jobs: option(
+      "Jobs that judge each change, by name. Each replaces CI's job of that name, and `false` leaves that out. Default: CI's jobs.",
+      Jobs,
     ),
     setup: option(
       'Shell command that prepares a fresh clone, when the installed dependencies are not enough. Default: none.',
@@ -590,6 +595,29 @@ function findProblems(value: unknown): Finding[] {
     }
   }
 
+  for (const [name, job] of Object.entries(isRecord(value.jobs) ? value.jobs : {})) {
+    const path = ['jobs', name];
+    if (!isRecord(job)) {
+      if (job !== false) add(path, `job ${name} must be false, or a mapping with steps`);
+      continue;
+    }
+    const entries = (key: string, schema: TObject) =>
+      (Array.isArray(job[key]) ? job[key] : []).map((entry: unknown, at) => [entry, [...path, key, String(at)], schema] as const);
+    for (const [entry, place, schema] of [
+      ...entries('services', JobServiceEntry),
+      ...entries('steps', StepEntry),
+      [job, path, JobEntry] as const,
+    ]) {
+      if (!isRecord(entry)) continue;
+      reportUnknownKeys(entry, [...place], Object.keys(schema.properties));
+      if (schema === StepEntry && (entry.run ?? entry.skip) === undefined) add([...place], `a step of job ${name} needs run:`);
+      const hasFinding = (error: SchemaError): boolean =>
+        [...found.keys()].some((key) => key.startsWith(place.join('/') + error.instancePath.split('/').slice(0, 3).join('/')));
+      for (const error of validatorLibrary().Errors(schema, entry)[1])
+        if (!hasFinding(error)) addSchemaError(place, schema, error);
+    }
+  }
+
   if (isRecord(value.preview)) {
     reportUnknownKeys(value.preview, ['preview'], Object.keys(PreviewEntry.properties));
     for (const error of validatorLibrary().Errors(PreviewEntry, value.preview)[1]) {
@@ -601,7 +629,9 @@ function findProblems(value: unknown): Finding[] {
   // explain why the agent is not one of the other two kinds.
   const reportedAgents = [...found.values()].flatMap(({ path: [key, name] }) => (key === 'agents' ? [`/agents/${name}/`] : []));
   for (const error of validatorLibrary().Errors(SkeinFile, value)[1]) {
-    if (!reportedAgents.some((start) => error.instancePath.startsWith(start))) addSchemaError([], SkeinFile, error);
+    const isReported =
+      error.instancePath.startsWith('/jobs/') || reportedAgents.some((start) => error.instancePath.startsWith(start));
+    if (!isReported) addSchemaError([], SkeinFile, error);
   }
 
   return [...found.values()].slice(0, 20);

@@ -164,9 +164,14 @@ export function agentPayload(
 export function checksForAgent(
   spec: Pick<work.RunSpec, 'checks' | 'access'>,
 ): Pick<work.AgentPayload, 'checks' | 'checksOmitted' | 'services'> {
+  // An agent has the network, so it is not told to run a step that may publish something.
+  const checks = spec.checks.filter(
+    ({ step, kind, command }) =>
+      step === undefined || (!/[\n;|&]|\{\w+:/.test(command) && (kind !== 'build' || /\bbuild$/.test(command))),
+  );
   return {
-    checks: spec.checks.slice(0, CHECKS_NAMED).map(({ name, command, directory }) => ({ name, command, directory })),
-    ...(spec.checks.length > CHECKS_NAMED ? { checksOmitted: spec.checks.length - CHECKS_NAMED } : {}),
+    checks: checks.slice(0, CHECKS_NAMED).map(({ name, command, directory }) => ({ name, command, directory })),
+    ...(checks.length > CHECKS_NAMED ? { checksOmitted: checks.length - CHECKS_NAMED } : {}),
     ...servicesField(spec),
   };
 }
@@ -174,7 +179,7 @@ export function checksForAgent(
 /** An agent gets the services of the tests, or else those of any check. */
 function servicesField({ checks, access }: Pick<work.RunSpec, 'checks' | 'access'>): Pick<work.AgentPayload, 'services'> {
   const withServices = checks.filter(({ job }) => (job?.services.length ?? 0) > 0);
-  const check = withServices.find(({ kind }) => kind === 'tests') ?? withServices[0];
+  const check = withServices.find(({ kind }) => kind === 'tests') ?? withServices.at(-1);
   if (check === undefined && (access?.privateServices ?? []).length === 0) return {};
   return { services: { checks: check === undefined ? [] : [check], ...(access && { access }) } };
 }

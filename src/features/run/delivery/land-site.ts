@@ -3,7 +3,7 @@ import type { work } from '../../../core/contracts/index.ts';
 import type { Halts } from '../../../platform/halt/halts.ts';
 import type { Places } from '../../../runtime/embedded/index.ts';
 import type { GitIo } from '../../../shared/workspace/index.ts';
-import type { CheckChoice } from '../types.ts';
+import type { RunRequest } from '../types.ts';
 
 /** The repository and services that landing and publishing use. `places` gives the paths of Skein's directories. */
 export interface LandSite {
@@ -16,6 +16,6 @@ export interface LandSite {
 }
 
 export interface LocalLandSite extends LandSite {
-  /** Returns the checks that the text of a `skein.yaml` lists, or null if it has no list. Throws `ProblemError`. */
-  readonly parseChecks: (text: string) => Promise<readonly CheckChoice[] | null>;
+  /** Returns the checks and jobs that the text of a `skein.yaml` lists. Throws `ProblemError`. */
+  readonly parseChecks: (text: string) => Promise<Pick<RunRequest, 'checks' | 'jobs'>>;
 }

@@ -15,24 +15,37 @@ export async function addedChecks(
   spec: work.RunRecord['spec'],
   head: string,
 ): Promise<work.CheckSpec[]> {
-  const { access } = spec;
+  const { access, sandbox } = spec;
   const path = userPath(process.env);
   const tree = await readTree(io, repository, head);
   const text = await tree.readFile('skein.yaml');
-  const configured = text === null ? null : await parseChecks(text);
+  const { checks: configured, jobs = spec.jobs } = text === null ? { checks: null } : await parseChecks(text);
   if (configured === null && head === spec.base) return [];
 
-  const without = (checks: readonly work.CheckSpec[], known: readonly work.CheckSpec[]): work.CheckSpec[] =>
-    checks.filter(({ command, directory }) => !known.some((other) => other.command === command && other.directory === directory));
-  let added = without((await detectChecks(repository, tree, { ...checksConfig(configured), access }, path)).checks, spec.checks);
+  let added = without(
+    (await detectChecks(repository, tree, { ...checksConfig(configured), jobs, access, sandbox }, path)).checks,
+    spec.checks,
+  );
   if (added.length === 0) return [];
 
   const base = await readTree(io, repository, spec.base);
-  if (configured === null) added = without(added, (await detectChecks(repository, base, { access }, path)).checks);
+  if (configured === null)
+    added = without(added, (await detectChecks(repository, base, { jobs: spec.jobs, access, sandbox }, path)).checks);
   // The run may have replaced these checks because they cannot work on this machine.
   else if ((await base.readFile('skein.yaml')) === text) added = added.map((check) => ({ ...check, optional: true }));
   // Verdicts are compared by the check's name.
-  return added.map((check) =>
+  const renamed = added.map((check) =>
+    check.step ? { ...check, step: { ...check.step, job: `${check.step.job} (current)` } } : check,
+  );
+  return renamed.map((check) =>
     spec.checks.some(({ name }) => name === check.name) ? { ...check, name: `${check.name} (current)` } : check,
   );
+}
+
+/** A step needs those before it, so a job with a new step stays whole. */
+function without(checks: readonly work.CheckSpec[], known: readonly work.CheckSpec[]): work.CheckSpec[] {
+  const added = checks.filter(
+    ({ command, directory }) => !known.some((other) => other.command === command && other.directory === directory),
+  );
+  return checks.filter((check) => added.some((other) => other === check || (other.step && other.step.job === check.step?.job)));
 }

@@ -4,7 +4,6 @@
  */
 import { stat } from 'node:fs/promises';
 import { isAbsolute, join, normalize, resolve } from 'node:path';
-import { truncate } from '../../../core/kernel/truncate.ts';
 import { unusableProgramNotes } from '../../../shared/agents/presets/resolve-agent.ts';
 import { isUnpriced } from '../../../shared/agents/cost/agent-pricing.ts';
 import { priceRemedy } from '../../../shared/agents/cost/price-notes.ts';
@@ -21,7 +20,8 @@ import {
 } from '../../../shared/agents/index.ts';
 import { checkUserIdentity, type GitIo, type OpenRepository, readTree, userPath } from '../../../shared/workspace/index.ts';
 import { checksConfig } from '../checks/checks-config.ts';
-import { detectForRun, findExposedServer, serviceNotes } from '../checks/io/index.ts';
+import { detectForRun, findExposedServer, omissionLines, serviceNotes } from '../checks/io/index.ts';
+import { plainChecks } from '../checks/io/selection/runner-command.ts';
 import { mcpNotes } from '../../../shared/agents/memory/access.ts';
 import { placeholderNotes } from '../../../shared/agents/shell-line.ts';
 import { NO_TIME_LIMIT_MS } from '../../../core/kernel/duration.ts';
@@ -139,7 +139,8 @@ export async function prepare(
   );
   if (reproducerProblem !== null) return { ok: false, problem: reproducerProblem };
 
-  const config = { ...checksConfig(request.checks), access: request.access };
+  const sandbox = request.sandbox ? await detectSandbox() : { mode: 'none' as const, why: 'disabled by --no-sandbox' };
+  const config = { ...checksConfig(request.checks), jobs: request.jobs, access: request.access, sandbox: sandbox.mode };
   const detected = await detectForRun(opened.top, tree, config, request.setup ?? null, path);
   // A linter that cannot run only gets a note, but a command without its package manager or tests that nothing runs refuse the run.
   const fatal = detected.missingManager;
@@ -156,7 +157,6 @@ export async function prepare(
     return refuse({ kind: 'missing', what: refusal.what, details: refusal.details, next: refusal.next });
   }
 
-  const sandbox = request.sandbox ? await detectSandbox() : { mode: 'none' as const, why: 'disabled by --no-sandbox' };
   if (request.sandboxRequired === true && sandbox.mode !== 'full') {
     return refuse({
       kind: 'policy',
@@ -174,7 +174,7 @@ export async function prepare(
     opened,
     tree,
     request,
-    checks: detected.checks,
+    checks: await plainChecks(detected.checks, { repository: opened.top, tree: opened.head }, io),
     // Leaves out the senior agent, if it was added only to take over failed tasks.
     agents: agents.value.slice(0, request.agents.length),
     sandbox: sandbox.mode,
@@ -239,6 +239,7 @@ export async function prepare(
   }));
 
   const setup = request.setup ?? detected.setup;
+  const jobsNotRun = omissionLines(detected.jobs);
   const spec: Prepared['spec'] = {
     repository: opened.top,
     base: opened.head,
@@ -248,7 +249,8 @@ export async function prepare(
     ...(skipped.length === 0 ? {} : { skipped: [...skipped] }),
     agents: [...userAgents, ...goals.agents],
     checks,
-    ...(detected.jobsNotRun.length > 0 && { jobsNotRun: detected.jobsNotRun.slice(0, 10).map((job) => truncate(job, 300, '')) }),
+    ...(request.jobs === undefined ? {} : { jobs: [...request.jobs] }),
+    ...(jobsNotRun.length > 0 && { jobsNotRun }),
     probes: [...goals.probes],
     services: [...goals.services],
     setup,
@@ -338,6 +340,7 @@ export async function prepare(
       ...(spec.images && { images: images.value.contents }),
       plan: view,
       commands: plannedCommands(spec, request.machines ?? []),
+      jobs: detected.jobs,
       machines: request.machines ?? [],
       agentsFound,
       notes,

@@ -59,7 +59,7 @@ export async function readChange(
   const taskChecks = [...payload.spec.checks, ...(payload.guards ?? [])].map((command) => ({ command, directory: '' }));
   const tree = { treeFiles, readFile };
   const { checks } = payload;
-  const areDetected = checks?.every(({ source }) => source !== 'skein.yaml checks') === true;
+  const areDetected = checks?.every(({ source }) => !source.startsWith('skein.yaml ')) === true;
   // If the run's checks were detected rather than configured, detect them again, because earlier tasks may have added checks.
   const added = areDetected ? (await detectChecks(payload.repository, tree)).checks : [];
   const use = checks === undefined ? null : await readCheckUse(tree, [...checks, ...added, ...taskChecks]);

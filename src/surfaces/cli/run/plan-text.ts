@@ -8,6 +8,7 @@ import type { Settings } from '../config/config.ts';
 import { maxAttemptCount } from '../../shared/summary.ts';
 import { bytes, type Cell, clean, clock, money, plural, type Style, symbol, table, wrap } from '../../shared/terminal.ts';
 import { formatDuration, formatTimeLimit, NO_TIME_LIMIT_MS } from '../../../core/kernel/duration.ts';
+import { jobLines } from './job-text.ts';
 import { titleBeside } from '../../shared/titles.ts';
 
 /**
@@ -109,10 +110,17 @@ export function planText(prepared: Prepared, settings: Settings, style: Style): 
   const labelWidth = Math.max(0, ...granted.map(([label]) => label.length));
   for (const [label, values] of granted) lines.push(`  ${label.padEnd(labelWidth)}  ${clean(values.join(', '))}`);
 
-  addHeading('commands', prepared.commands.length === 0 ? 'none' : 'everything that the run would start');
+  const { jobs = [] } = prepared;
+  if (jobs.length > 0) addHeading('jobs');
+  lines.push(...jobs.flatMap((job) => jobLines(job, style)));
+
+  const steps = new Set(spec.checks.flatMap(({ name, step }) => (step === undefined ? [] : name)));
+  const commands = prepared.commands.filter(({ what, name }) => what !== 'check' || !steps.has(name));
+  const all = steps.size === 0 ? 'everything that the run would start' : 'everything else that the run would start';
+  addHeading('commands', commands.length === 0 ? 'none' : all);
   // Commands are never truncated, because the user must be able to review each one in full.
-  const width = Math.max(0, ...prepared.commands.map((command) => command.what.length));
-  for (const command of prepared.commands) {
+  const width = Math.max(0, ...commands.map((command) => command.what.length));
+  for (const command of commands) {
     const name = clean(command.name) === clean(command.command) ? '' : style.paint('dim', `${clean(command.name)}: `);
     lines.push(
       `  ${style.paint('dim', command.what.padEnd(width))}  ${name}${clean(command.command)}  ${style.paint('dim', clean(command.source))}`.trimEnd(),

@@ -42,7 +42,9 @@ export class BaselineRuns {
     if (saved.notes !== undefined) return saved as RunChecks;
 
     const done = new Map(saved.verdicts.map((verdict) => [verdict.check, verdict]));
-    const needed = specs.filter((spec) => !done.has(spec.name) || mayBeNeeded(spec, done.get(spec.name)!));
+    const isOpen = (spec: work.CheckSpec): boolean =>
+      specs.some((other) => (other === spec || (other.step && other.step.job === spec.step?.job)) && !done.has(other.name));
+    const needed = specs.filter((spec) => isOpen(spec) || (spec.step === undefined && mayBeNeeded(spec, done.get(spec.name)!)));
     let saving: Promise<unknown> = Promise.resolve();
     const onVerdict = (brief: work.VerdictSummary, verdict: Verdict): void => {
       if (this.#io.signal.aborted || done.has(verdict.check)) return;

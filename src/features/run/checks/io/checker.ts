@@ -18,6 +18,7 @@ import { removeInBackground } from '../../../../shared/workspace/repository/remo
 import { pictureCacheDirectory } from '../../../../runtime/embedded/places.ts';
 import { checkConditions, queryNodeVersion } from './conditions.ts';
 import { redetectChecks, isDetected, type PlanOption, treeOnDisk } from './detection/redetect.ts';
+import { runInOrder } from './jobs/job-runner.ts';
 import { PictureCache } from './pictures/picture-cache.ts';
 import { watchPictures } from './pictures/written-pictures.ts';
 import { runPostinstall } from './postinstall.ts';
@@ -214,6 +215,7 @@ export class Checks {
       'checks of the tree',
       JSON.stringify(request.checks),
       this.options.plan?.().base ?? null,
+      JSON.stringify(this.options.plan?.().jobs ?? null),
     ]);
 
     const planFromCache = async (checks: readonly work.CheckSpec[]): Promise<Plan> => {
@@ -354,13 +356,23 @@ export class Checks {
       this.withCheckout(target, label, io, (checkout, options, status) => {
         if (isPrivate) withdrawCheckout(checkout.directory);
         const run: EditableCheckout['run'] = async (checks, wants = () => true, probe) => {
-          const needed = await withPrerequisites(checks, wants, target, io);
-          const verdicts = await runAll(needed, checkout, options, status, { probe, isProbed: wants, keepsPictures });
-          return needed.flatMap((spec, index) => (wants(spec) ? [{ ...verdicts[index]!, spec }] : []));
+          const isWanted = (check: work.CheckSpec): boolean => checks.includes(check) && wants(check);
+          const needed = await withPrerequisites(this.#withEarlierSteps(checks), isWanted, target, io);
+          const verdicts = await runAll(needed, checkout, options, status, { probe, isProbed: isWanted, keepsPictures });
+          return needed.flatMap((spec, index) => (isWanted(spec) ? [{ ...verdicts[index]!, spec }] : []));
         };
         return job({ ...checkout, options, run });
       }),
     );
+  }
+
+  /** A job's services start empty, so a step that is run by itself needs the planned steps that prepare them. */
+  #withEarlierSteps(checks: readonly work.CheckSpec[]): readonly work.CheckSpec[] {
+    const [{ name, step, job } = {}] = checks;
+    if (step === undefined || (job?.services.length ?? 0) === 0) return checks;
+    const own = (this.options.plan?.().checks ?? []).filter((check) => check.step?.job === step.job);
+    const position = own.findIndex((check) => check.name === name);
+    return [...own.slice(0, Math.max(0, position)), ...checks];
   }
 
   /** Hashes everything that a verdict depends on, apart from the check itself. */
@@ -402,7 +414,7 @@ function toMeasured({ checks, rows }: Plan, fresh: ReadonlyMap<work.CheckSpec, V
 
 /** The kind is left out, because a check becomes a test check once its output has named tests. */
 function checkCacheKey(conditions: string, check: work.CheckSpec): string {
-  const { command, directory, junit = null, sarif = null, sarifLevel = null, job } = check;
+  const { command, directory, junit = null, sarif = null, sarifLevel = null, job, step } = check;
   return verdictKey([
     conditions,
     command,
@@ -411,6 +423,7 @@ function checkCacheKey(conditions: string, check: work.CheckSpec): string {
     sarif,
     sarifLevel,
     ...(job === undefined ? [] : [canonicalJson(job)]),
+    ...(step === undefined ? [] : [canonicalJson(step)]),
   ]);
 }
 
@@ -432,16 +445,21 @@ async function runAll(
   { onVerdict, probe, isProbed, keepsPictures = true }: Observers,
 ): Promise<Verdict[]> {
   const verdicts: Verdict[] = [];
-  for (const check of checks) {
-    if (options.signal.aborted) break;
-    const runner = probe !== undefined && isProbed?.(check) === true && probe.wants(check) ? probe : { run: runCheck };
-    const readPictures = keepsPictures && !isStatic(check) ? await watchPictures(checkout.directory, options.blobs) : null;
-    const result = failed === null ? await runner.run(check, checkout, options) : { ...failed, check: check.name };
-    const pictures = await readPictures?.();
-    const verdict = { ...result, ...(postinstall.length > 0 && { postinstall }), ...(pictures && { pictures }) };
-    verdicts.push(verdict);
-    onVerdict?.(summarizeVerdict(verdict), verdict);
-  }
+  await runInOrder(checks, checkout, options, {
+    async run(check, own) {
+      if (failed !== null) return { ...failed, check: check.name };
+      const isMeasured = probe !== undefined && isProbed?.(check) === true && probe.wants(check);
+      return isMeasured ? probe.run(check, checkout, own) : runCheck(check, checkout, own);
+    },
+    async observe(check, run) {
+      const readPictures = keepsPictures && !isStatic(check) ? await watchPictures(checkout.directory, options.blobs) : null;
+      const result = await run();
+      const pictures = await readPictures?.();
+      const verdict = { ...result, ...(postinstall.length > 0 && { postinstall }), ...(pictures && { pictures }) };
+      verdicts.push(verdict);
+      onVerdict?.(summarizeVerdict(verdict), verdict);
+    },
+  });
   if (options.signal.aborted) throw new ActivityError('the checks were cancelled', { retryable: true });
   return verdicts;
 }

@@ -16,6 +16,7 @@ import { editableHook, installHookCommand } from '../../../../shared/workspace/e
 import type { TreeDependencies } from '../../../../shared/workspace/environment/tree-dependencies.ts';
 import { errorLines, firstFailureMessage, OFFLINE, READ_ONLY } from './error-messages.ts';
 import { withRunnerHooks } from './events/hooks.ts';
+import { stepScript } from './jobs/step-script.ts';
 import { watchReports } from './reports/junit-reports.ts';
 import { compileError, isLoadFailure } from './parse/crashes.ts';
 import { readFailures } from './parse/failures.ts';
@@ -23,7 +24,7 @@ import { parseOutput, type ParsedOutput } from './parse/index.ts';
 import { extractClues } from './sandbox-causes.ts';
 import { watchSarif, withScan } from './reports/sarif-reports.ts';
 import { withJob } from './services/with-job.ts';
-import type { Verdict } from './verdicts.ts';
+import { notRunVerdict, type Verdict } from './verdicts.ts';
 
 export interface Checkout {
   /** The clone. Checks run inside it and may write to it. */
@@ -49,6 +50,8 @@ export interface RunCheckOptions {
   readonly network?: boolean;
   /** The services, variables and earlier steps of the command. A check has its own. */
   readonly job?: work.CheckJob | undefined;
+  /** For a step of a job: resolves when the earlier steps have ended, with what runs a program in their sandbox. */
+  readonly awaitTurn?: () => Promise<Exec>;
 }
 
 /** How much output is parsed, enough for about 100,000 test names. If a check prints more, only its counts are used. */
@@ -65,10 +68,33 @@ const CAUSE_TEXT_MAX = 64 * 1024;
  * the output lines that may indicate a cause outside the code, such as a refused connection.
  */
 export async function runCheck(spec: work.CheckSpec, checkout: Checkout, options: RunCheckOptions): Promise<Verdict> {
-  const readNewReports = await watchReports(spec, checkout.directory);
-  const readNewScan = await watchSarif(spec, checkout);
-  const { result, logs } = await withRunnerHooks(spec, checkout.temp, (command) =>
-    runInCheckout(command, spec.directory, checkout, { ...options, job: spec.job }, spec.timeout),
+  const obstacle = spec.step !== undefined && options.sandbox !== 'full' ? 'needs the full sandbox' : spec.step?.obstacle;
+  if (obstacle !== undefined) return { ...notRunVerdict(`the step ${obstacle}`), check: spec.name };
+
+  const watch = () => Promise.all([watchReports(spec, checkout.directory), watchSarif(spec, checkout)]);
+  let [readNewReports, readNewScan] = await watch();
+  const exec: Exec = async (argv, given) => {
+    if (options.awaitTurn === undefined) return options.exec(argv, given);
+    const inJob = await options.awaitTurn();
+    [readNewReports, readNewScan] = await watch();
+    return inJob(argv, given);
+  };
+  const script =
+    spec.step &&
+    (await stepScript(
+      spec,
+      spec.step,
+      checkout,
+      options.passEnv.filter((name) => name in options.env),
+    ));
+  // A step sets its own variables, and its job has started the services.
+  const services = spec.job && options.awaitTurn === undefined ? { ...spec.job, env: {}, before: [] } : undefined;
+  const job = script === undefined ? spec.job : services;
+  const { result, logs } = await withRunnerHooks(
+    { ...spec, command: script?.command ?? spec.command },
+    checkout.temp,
+    (command) =>
+      runInCheckout((script?.variables ?? '') + command, spec.directory, checkout, { ...options, exec, job }, spec.timeout),
   );
   const { stdout, stderr } = result;
   const directories = [await realpath(checkout.directory).catch(() => ''), checkout.directory, checkout.temp];

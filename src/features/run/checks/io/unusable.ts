@@ -20,7 +20,7 @@ import { type Cause, causeOutsideCode } from './sandbox-causes.ts';
 import { verdictKey } from './verdict-cache.ts';
 import { type VerdictWithSpec, summarizeVerdict, type Verdict } from './verdicts.ts';
 import { isDetected } from './detection/redetect.ts';
-import { WORKFLOW } from './detection/workflows.ts';
+import { CI_FILE } from './detection/detect.ts';
 
 const OUTPUT_LINES = 20;
 /** How many unusable checks have their output quoted. More would not fit in a record. */
@@ -135,7 +135,8 @@ export async function setAsideNote(
   return `${verdict.check} does not judge changes until it passes. ${why}`;
 }
 
-const passesInCi = ({ source, kind }: work.CheckSpec): boolean => kind === 'build' || (WORKFLOW.test(source) && kind !== 'tests');
+const passesInCi = ({ source, kind, step }: work.CheckSpec): boolean =>
+  kind === 'build' || ((step !== undefined || CI_FILE.test(source)) && kind !== 'tests');
 
 /** Whether at least one test check has results that can be compared. */
 function hasUsableTests(all: readonly VerdictWithSpec[]): boolean {

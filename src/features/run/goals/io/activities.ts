@@ -13,6 +13,7 @@ import { ActivityError, type ActivityFunction, type ActivityIo } from '../../../
 import { lineSplitter } from '../../../../shared/agents/lines.ts';
 import type { Checkout, RunCheckOptions } from '../../checks/io/run.ts';
 import type { Checks } from '../../checks/io/checker.ts';
+import { plainChecks } from '../../checks/io/selection/runner-command.ts';
 import { readVerdicts } from '../../checks/io/verdicts.ts';
 import { textCache, verdictKey } from '../../checks/io/verdict-cache.ts';
 import { TreeEditor } from '../../checks/io/mixed-trees.ts';
@@ -113,7 +114,7 @@ export function probeActivity(deps: ProbeDependencies): ActivityFunction<work.Pr
           argument: probe.argument,
           workspace: checkout.directory,
           files: await listHandWritten(checkout.directory, deps, options),
-          checks: payload.checks,
+          checks: await plainChecks(payload.checks, payload, io),
           baseline: JSON.parse((await io.blobs.get(payload.baseline)).toString('utf8')) as work.CheckVerdict[],
           changes,
           shared,

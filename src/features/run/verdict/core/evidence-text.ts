@@ -12,6 +12,7 @@ const SECTION_CHARS_MAX = 10_000;
 const OWN_DIRECTORY = 'a hunk or mutant was tried only against the checks whose directory holds its file';
 const COVERAGE_UNKNOWN = 'it is not known whether the tests run all of the changed code';
 /** How many items of a list are named. `brief` also leaves out why something was not measured. */
+const JOB_CHARS_MAX = 300;
 const NAMED = { brief: 2, normal: 3, full: 10 } as const;
 
 export type EvidenceDetail = keyof typeof NAMED;
@@ -114,7 +115,10 @@ export function reviewerLines(measured: work.Measurements | undefined): string[]
 
 /** Without `withApplied`, only what was left out. */
 function serviceLines({ migrations, jobsNotRun = [] }: work.Measurements, named: number, withApplied: boolean): string[] {
-  const jobs = jobsNotRun.map((job) => `not checked: CI's job ${job}`);
+  const isFull = named >= NAMED.full;
+  const shown = isFull ? jobsNotRun : jobsNotRun.slice(0, named + 1).map((job) => truncate(job, JOB_CHARS_MAX));
+  const jobs = shown.map((job) => `not checked: CI's job ${job}`);
+  if (shown.length < jobsNotRun.length) jobs.push(`not checked: more of CI's jobs, which skein review lists`);
   if (migrations === undefined) return jobs;
   const { paths, total, check, database } = migrations;
   const names = listed(paths, total, named);

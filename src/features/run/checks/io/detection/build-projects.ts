@@ -26,7 +26,7 @@ const REGISTERS_TESTS = /\b(?:enable_testing|add_test|gtest_add_tests|\w+_discov
 const TESTS_OFF =
   /\boption\s*\(\s*((?:\w+_)?(?:BUILD|ENABLE|WITH)_(?:UNIT_?)?TEST(?:S|ING)?|[A-Z\d]+_TEST(?:S|ING)?)\s+"[^"]*"\s*(?:OFF|FALSE|NO|0)?\s*\)/gi;
 const NOT_UNIT_TESTS = /^(?:DISABLE|SKIP|NO|WITHOUT|FUZZ|SLOW|LONG|PERF|STRESS|NETWORK|INTEGRATION|INSTALL|CUDA|GPU)_/i;
-export const BUILD_JOBS = 4;
+const BUILD_JOBS = 4;
 
 const withoutForeign = (files: ReadonlySet<string>): Set<string> => new Set([...files].filter((file) => !FOREIGN.test(file)));
 
@@ -57,7 +57,7 @@ export async function cmakeProjects(tree: Tree, allFiles: ReadonlySet<string>): 
 }
 
 /** A daemon would outlive the check, and the build cache would replace a test run with an earlier result. */
-export const GRADLE_OPTIONS = '--offline --no-daemon --no-build-cache --console=plain';
+const GRADLE_OPTIONS = '--offline --no-daemon --no-build-cache --console=plain';
 
 /** Returns the Gradle builds. A multi-project build is one check, which starts at its root. */
 export async function gradleProjects(tree: Tree, files: ReadonlySet<string>, path: string, env: Env): Promise<BuildProject[]> {

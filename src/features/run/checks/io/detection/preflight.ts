@@ -1,5 +1,6 @@
 /** Detects the checks of a new run, and finds what would keep the project's tests from judging its changes. */
 import { forgetPythonEnvironments } from '../../../../../shared/workspace/environment/python-environment.ts';
+import { withoutLauncher } from '../jobs/installs.ts';
 import { type ChecksConfig, detectChecks, type Detection } from './detect.ts';
 import { callsManager } from './packages.ts';
 import { isWithin, pythonProjects } from './projects.ts';
@@ -58,7 +59,9 @@ function findMissingManager({ packageManager, checks, unavailable }: Detection, 
 
 /** Returns the directories of the pytest checks and of the projects around them, since a workspace's root declares packages too. */
 function pytestProjects({ checks }: Detection, tree: Tree): Set<string> {
-  const directories = checks.filter(({ command }) => /^pytest(?:$| --ignore=)/.test(command)).map(({ directory }) => directory);
+  const directories = checks
+    .filter(({ command }) => /^pytest(?: |$)/.test(withoutLauncher(command)))
+    .map(({ directory }) => directory);
   const roots = pythonProjects(new Set(tree.treeFiles)).filter((root) => directories.some((at) => isWithin(at, root)));
   return new Set([...roots, ...directories]);
 }

@@ -59,6 +59,15 @@ export function readJson(text: string | null): Table {
   }
 }
 
+/** Parses a TOML file, or returns an empty table. */
+export async function readToml(text: string | null): Promise<Readonly<Record<string, unknown>>> {
+  try {
+    return table((await import('smol-toml')).parse(text ?? ''));
+  } catch {
+    return {}; // the tools that read the file will report its syntax error
+  }
+}
+
 /** Whether `path` is `directory` or lies below it. */
 export const isWithin = (path: string, directory: string): boolean =>
   directory === '' || path === directory || path.startsWith(`${directory}/`);

@@ -1,17 +1,13 @@
 /**
- * Decides where pytest runs in a Python project that contains other projects, such as a uv workspace. Tests run in the directory
- * that CI uses, or else at the manifest nearest to them. Each test file belongs to one run.
+ * Decides where pytest runs in a Python project that contains other projects, such as a uv workspace. Tests run at the manifest
+ * nearest to them. Each test file belongs to one run.
  */
 import { posix } from 'node:path';
 import { shellWord } from '../../../../../core/kernel/shell-quote.ts';
 import { table } from '../../../../../shared/workspace/environment/install/files.ts';
 import { directoryAndAncestors } from '../../../../../shared/workspace/environment/python-environment.ts';
-import { withoutLauncher } from './further-checks.ts';
-import { readToml } from './project-tasks.ts';
-import { hasPythonManifest, isWithin, matchesWorkspaceGlob, pathInDirectory } from './projects.ts';
-import { programArgs } from './script.ts';
+import { hasPythonManifest, isWithin, matchesWorkspaceGlob, pathInDirectory, readToml } from './projects.ts';
 import type { Tree } from './tree.ts';
-import type { Step } from './workflows.ts';
 
 export interface PytestRun {
   readonly directory: string;
@@ -37,18 +33,11 @@ const TEST_FILE = /(?:^|\/)(?:test_[^/]*|[^/]*_test)\.py$/;
 const NOT_COLLECTED = /(?:^|\/)(?:\.[^/]*|[^/]*\.egg|build|dist|node_modules|venv)\//;
 /** A manifest in one of these directories is test data, or lists the requirements of the enclosing project's tests. */
 const AUXILIARY = /(?:^|\/)(?:tests?|testing|testdata|vendor|third_party|fixtures?|examples?|templates?|docs?)\//;
-const RUNS_PYTEST = /^(?:\S*\/)?(?:(?:python[\d.]*|coverage) (?:.* )?-m )?(?:pytest|py\.test)(?: |$)/;
 /** How many test files of a project are searched for imports from the enclosing one. */
 const IMPORTERS_MAX = 20;
 
-/** Returns the runs that cover the tests below `root`. `steps` are those of the repository's CI. */
-export async function pytestRuns(
-  tree: Tree,
-  files: ReadonlySet<string>,
-  root: string,
-  steps: readonly Step[],
-): Promise<PytestRun[]> {
-  const inCi = new Set(steps.flatMap(pytestDirectory));
+/** Returns the runs that cover the tests below `root`. */
+export async function pytestRuns(tree: Tree, files: ReadonlySet<string>, root: string): Promise<PytestRun[]> {
   return runsIn(
     root,
     tree.treeFiles.filter((file) => isWithin(file, root) && TEST_FILE.test(file)),
@@ -60,10 +49,9 @@ export async function pytestRuns(
     const isCollected = (file: string): boolean =>
       !NOT_COLLECTED.test(relativeTo(directory, file)) &&
       (testPaths.length === 0 || testPaths.some((path) => matchesWorkspaceGlob(`${path}/**`, file)));
-    const coversNested = isConfigured || inCi.has(directory) || files.has(pathInDirectory(directory, 'conftest.py'));
+    const coversNested = isConfigured || files.has(pathInDirectory(directory, 'conftest.py'));
     const testsOf = (nested: string): string[] => tests.filter((file) => isWithin(file, nested));
     const isSeparate = async (nested: string): Promise<boolean> => {
-      if (inCi.has(nested)) return true;
       if (!hasPythonManifest(files, nested)) return false;
       const isCovered = testsOf(nested).some(isCollected);
       if (isCovered && coversNested) return false;
@@ -93,13 +81,6 @@ export async function pytestRuns(
     for (const nested of separate) runs.push(...(await runsIn(nested, testsOf(nested))));
     return runs;
   }
-}
-
-/** Returns the directory in which the step runs pytest, as a list of one, or an empty list. */
-function pytestDirectory({ command, directory }: Step): string[] {
-  const [option = '', moved = '.'] = /(?<=^(?:uv|poetry) .*)(?:--directory|-C)[ =](\S+) +/.exec(command) ?? [];
-  const line = programArgs(withoutLauncher(programArgs(command.replace(option, '')).join(' '))).join(' ');
-  return RUNS_PYTEST.test(line) ? [resolveIn(directory, moved)] : [];
 }
 
 async function readSettings(tree: Tree, directory: string): Promise<Settings> {

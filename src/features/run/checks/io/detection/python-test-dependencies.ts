@@ -18,8 +18,7 @@ import {
   type PythonManager,
 } from '../../../../../shared/workspace/environment/python-environment.ts';
 import { type Env, queryTool } from '../../../../../shared/workspace/environment/query-tool.ts';
-import { readToml } from './project-tasks.ts';
-import { checkLabel, isWithin, pathInDirectory } from './projects.ts';
+import { checkLabel, isWithin, pathInDirectory, readToml } from './projects.ts';
 import { findProgram, type Unavailable } from './tools.ts';
 import type { Tree } from './tree.ts';
 

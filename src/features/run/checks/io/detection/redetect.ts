@@ -10,11 +10,10 @@ import { userPath } from '../../../../../shared/workspace/environment/env.ts';
 import type { GitIo } from '../../../../../shared/workspace/repository/git.ts';
 import { readTree } from '../../../../../shared/workspace/repository/read-tree.ts';
 import type { Env } from '../../../../../shared/workspace/environment/query-tool.ts';
-import { detectChecks } from './detect.ts';
+import { CI_FILE, detectChecks } from './detect.ts';
 import type { Tree } from './tree.ts';
-import { WORKFLOW } from './workflows.ts';
 
-/** `PACKAGE_SCRIPT_SOURCE`, `PROJECT_FILE_SOURCE` and the imported `WORKFLOW` match a check's `source`, which says where the check was found. */
+/** `PACKAGE_SCRIPT_SOURCE`, `PROJECT_FILE_SOURCE` and `CI_FILE` match a check's `source`, which says where the check was found. */
 const PACKAGE_SCRIPT_SOURCE = /(?:^|\/)package\.json scripts\./;
 const PROJECT_FILE_SOURCE =
   /(?:^|\/)(?:manage\.py|go\.mod|Cargo\.toml|pom\.xml|CMakeLists\.txt|(?:build|settings)\.gradle(?:\.kts)?)$|^(?:pytest settings|test_\*\.py|(?:GNUm|[Mm])akefile|\.?[Jj]ustfile)$/;
@@ -22,14 +21,14 @@ const TEXT_BYTES_MAX = 4 * 1024 * 1024; // the same limit as for a tree read fro
 
 export interface PlanOption {
   /** Returns the run's base commit and the checks that were planned for it. */
-  readonly plan?: (() => Pick<work.RunSpec, 'base' | 'checks' | 'jobsNotRun'>) | undefined;
+  readonly plan?: (() => Pick<work.RunSpec, 'base' | 'checks' | 'jobs' | 'jobsNotRun' | 'sandbox'>) | undefined;
   /** The extra files and the services that the user gives checks. */
   readonly access?: work.Access | undefined;
 }
 
 /** Whether a check was auto-detected. A check defined by the user, a task or a goal has the same command on every tree. */
 export function isDetected({ source }: work.CheckSpec): boolean {
-  return PACKAGE_SCRIPT_SOURCE.test(source) || PROJECT_FILE_SOURCE.test(source) || WORKFLOW.test(source);
+  return PACKAGE_SCRIPT_SOURCE.test(source) || PROJECT_FILE_SOURCE.test(source) || CI_FILE.test(source);
 }
 
 /**
@@ -43,12 +42,14 @@ export async function redetectChecks(
   { env, options }: { readonly env: Env; readonly options: PlanOption },
   io: GitIo,
 ): Promise<work.CheckSpec[]> {
-  const config = { access: options.access };
-  let found = (await detectChecks(repository, tree, config, userPath(env), env)).checks;
   const plan = options.plan?.();
+  const config = { access: options.access, jobs: plan?.jobs, sandbox: plan?.sandbox };
+  const detect = async (files: Tree): Promise<work.CheckSpec[]> =>
+    (await detectChecks(repository, files, config, userPath(env), env)).checks.filter(isDetected);
+  let found = await detect(tree);
   const planned = plan?.checks.filter(isDetected) ?? [];
   if (plan !== undefined && found.map(identity).join() !== planned.map(identity).join()) {
-    const atBase = (await detectChecks(repository, await readTree(io, repository, plan.base), config, userPath(env), env)).checks;
+    const atBase = await detect(await readTree(io, repository, plan.base));
     const unchanged = new Set(atBase.map(identity));
     const asPlanned = successors(atBase, planned);
     found = found.flatMap((check) => (unchanged.has(identity(check)) ? (asPlanned.get(check.name) ?? []) : check));
@@ -60,8 +61,8 @@ export async function redetectChecks(
   return [...found.filter(({ name }) => !kept.some((check) => check.name === name)), ...kept];
 }
 
-const identity = ({ name, command, directory, job }: work.CheckSpec): string =>
-  canonicalJson([name, command, directory, job ?? null]);
+const identity = ({ name, command, directory, job, step }: work.CheckSpec): string =>
+  canonicalJson([name, command, directory, job ?? null, step ?? null]);
 
 /** Exposes a fresh checkout as a `Tree`. Does not follow links. */
 export async function treeOnDisk(directory: string): Promise<Tree> {

@@ -34,6 +34,13 @@ const VISITS_PACKAGES =
 /** Tools that search all files below their working directory, and so cover the workspace's packages. */
 const VISITS_FILES = /^(?:vitest|jest|tsc|eslint|oxlint|oxfmt|biome|prettier|ava|mocha|borp)$/;
 
+export interface ScriptChecks {
+  /** Adds a further script. */
+  add(pkg: Package, script: string, optional: boolean): void;
+  /** Whether the checks already include the script. */
+  runs(pkg: Package, script: string): boolean;
+}
+
 /** Whether a test runner's config sets `reporters`. A command line option would replace them and change what the check does. */
 export async function hasReporters(tree: Tree): Promise<boolean> {
   const configs = tree.treeFiles.filter((file) => /(?:^|\/)(?:vite|vitest|jest)\.config\.[cm]?[jt]s(?:on)?$/.test(file));
@@ -46,8 +53,6 @@ export async function hasReporters(tree: Tree): Promise<boolean> {
  *
  * `built` lists the packages that must be built before the other checks run. With `nameTests`, test runners get an option that
  * makes them print test names. Commands that never exit are reported in `unavailable`, and other remarks for the user in `notes`.
- *
- * In the returned object, `add` adds a further script, and `runs` tells whether the checks already include a script.
  */
 export function scriptChecks(
   packages: readonly Package[],
@@ -58,7 +63,7 @@ export function scriptChecks(
   add: (check: Omit<work.CheckSpec, 'timeout'>) => void,
   unavailable: Unavailable[],
   notes: string[],
-): { add(pkg: Package, script: string, optional: boolean): void; runs(pkg: Package, script: string): boolean } {
+): ScriptChecks {
   // The scripts added so far, as `directory/script`, and their commands, as `directory\0command`.
   const added = new Set<string>();
 

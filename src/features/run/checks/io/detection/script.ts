@@ -42,11 +42,11 @@ export const NON_CHECK_SCRIPT: RegExp =
  * Commands that query a registry, whose result does not depend on the change. The version may be quoted, as in
  * `npx npm@'>= 10' audit`.
  */
-export const QUERIES_REGISTRY: RegExp =
+const QUERIES_REGISTRY =
   /(?:^|\s)(?:npm|pnpm|yarn|bun)(?:@(?:'[^']*'|"[^"]*"|[^\s'"])+)?(?:\s+npm)?\s+(?:audit|outdated)(?:\s|$)|(?:^|\s)(?:npm-audit\S*|audit-ci|better-npm-audit|aud|auditjs|snyk|pip-audit|govulncheck|cargo (?:audit|outdated|deny))(?:\s|$)/;
 
 /** Whether a linter or formatter is invoked with an option that modifies files. */
-export function writesFiles(command: string): boolean {
+function writesFiles(command: string): boolean {
   return /(?:^|\s)(?:--fix|--write)(?:\s|$)/.test(command);
 }
 
@@ -251,6 +251,17 @@ const LINTERS =
 
 const STYLE_CHECKERS =
   /^(?:eslint|oxlint|oxfmt|biome|prettier|standard|semistandard|neostandard|xo|ruff|flake8|pylint|black|isort|knip|stylelint|golangci-lint|gofmt|dprint|markdownlint(?:-cli2)?|cspell|shellcheck)$/;
+
+/** Commands that only read the code and report their verdict through the exit code, beyond the programs of `LINTERS`. */
+const LINT_COMMAND =
+  /^(?:(?:based)?pyright|(?:ty|pyrefly) check|staticcheck|gofmt|rubocop|black|isort|codespell|mix (?:credo|format)|python3? manage\.py check)(?: |$)/;
+
+/** True for a linter, type checker or formatter that leaves the files as they are. */
+export function isLinter(command: string): boolean {
+  return (
+    (classifyCommand(command, '') === 'findings' || LINT_COMMAND.test(programArgs(command).join(' '))) && !writesFiles(command)
+  );
+}
 
 /** Returns the program name if the line is one simple command, else ''. */
 function onlyProgram(command: string): string {

@@ -3,7 +3,6 @@ import type { work } from '../../../../../core/contracts/index.ts';
 import { isWithin } from './projects.ts';
 import type { Unavailable } from './tools.ts';
 import type { Tree } from './tree.ts';
-import { WORKFLOW } from './workflows.ts';
 
 export interface UntestedSystem extends Unavailable {
   readonly directory: string;
@@ -30,7 +29,7 @@ const UNSUPPORTED: readonly (readonly [manifest: RegExp, tests: RegExp, command:
   [/^pubspec\.yaml$/, /_test\.dart$/m, 'dart test'],
 ];
 
-/** `found` has the systems whose check cannot run, and `skipped` the test commands of scripts and CI that were left out. */
+/** `found` has the systems whose check cannot run, and `skipped` the test scripts that were left out. */
 export async function untestedSystems(
   tree: Tree,
   checks: readonly work.CheckSpec[],
@@ -38,14 +37,16 @@ export async function untestedSystems(
   skipped: readonly { readonly name: string; readonly reason: string }[],
 ): Promise<Unavailable[]> {
   const tests = checks.filter(({ kind }) => kind === 'tests');
-  const wrappers = tests.filter(({ source }) => WORKFLOW.test(source) || /^(?:\w*make|\.?just)file$/i.test(source));
+  const wrappers = tests.filter(({ source, step }) => step !== undefined || /^(?:\w*make|\.?just)file$/i.test(source));
   const stops = found.filter(
     ({ need, directory }) =>
       need === 'required' ||
       (need === 'wrappable' ? !wrappers.some((check) => isWithin(directory, check.directory)) : tests.length === 0),
   );
   if (stops.length > 0) return stops.map(({ check, cause, todo }) => ({ check, cause, todo }));
-  const unsupported = tests.some(({ directory }) => directory === '') ? [] : await unsupportedSystems(tree);
+  const unsupported = tests.some(({ directory, step }) => directory === '' || step !== undefined)
+    ? []
+    : await unsupportedSystems(tree);
   if (unsupported.length > 0 || tests.length > 0) return unsupported;
   return skipped.map(({ name, reason }) => ({ check: name, cause: `it is left out (${reason})`, todo: NAME_IT }));
 }

@@ -5,8 +5,9 @@ import type { GitIo } from '../../../../../shared/workspace/repository/git.ts';
 import { readTree } from '../../../../../shared/workspace/repository/read-tree.ts';
 import { readScripts } from '../detection/packages.ts';
 import { pathInDirectory, readJson } from '../detection/projects.ts';
-import { expandScript, toOneShotCommand } from '../detection/script.ts';
+import { classifyCommand, expandScript, splitChain, toOneShotCommand } from '../detection/script.ts';
 import type { Tree } from '../detection/tree.ts';
+import { withoutLauncher } from '../jobs/installs.ts';
 
 const SCRIPT_CALL = /^(?:npm|pnpm|yarn) +(?:run +)?(?<script>[\w:-]+)$/;
 const MEMBER_CALL =
@@ -33,6 +34,39 @@ export async function withRunnerCommand(
   // Vitest takes `run` from anywhere among its arguments, but is only recognised with it in front.
   const command = `${only!.command}${args}`.replace(/^vitest\b(.*) run$/, 'vitest run$1');
   return { ...check, directory, command: toOneShotCommand(command, false)?.command ?? command };
+}
+
+/**
+ * Returns the checks for a goal, whose programs run and edit their commands in a plain shell. A step of a job is among them only if
+ * it needs no more than that, and a package script is replaced by the commands in it.
+ */
+export async function plainChecks(
+  checks: readonly work.CheckSpec[],
+  target: { readonly repository: string; readonly tree: string },
+  io: GitIo,
+): Promise<work.CheckSpec[]> {
+  const plain: work.CheckSpec[] = [];
+  for (const { step, ...check } of checks) {
+    if (step === undefined) {
+      plain.push(check);
+    } else if (
+      splitChain(check.command)?.length === 1 &&
+      !check.command.includes('$') &&
+      (check.kind !== 'build' || /\bbuild$/.test(check.command))
+    ) {
+      const script = SCRIPT_CALL.exec(check.command)?.groups?.script ?? '';
+      const manifest = readJson(
+        await (await readTree(io, target.repository, target.tree)).readFile(pathInDirectory(check.directory, 'package.json')),
+      );
+      const { parts } = expandScript(script, readScripts(manifest), check.directory);
+      for (const { command, directory } of parts) {
+        const kind = parts.length === 1 ? check.kind : classifyCommand(command, script);
+        plain.push({ ...check, kind, directory, command: toOneShotCommand(command, false)?.command ?? command });
+      }
+      if (parts.length === 0) plain.push({ ...check, command: withoutLauncher(check.command) });
+    }
+  }
+  return plain;
 }
 
 /** Like pnpm, takes a name without its scope if that is unambiguous. Only directories that are named like it are searched. */

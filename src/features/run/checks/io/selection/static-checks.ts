@@ -13,8 +13,9 @@ const TYPESCRIPT = /^(?:npx +)?(?:vue-)?tsc(?: +(?:-p|--project) +(?<project>[\w
 const USES_NEXT_BUILD = String.raw`\.next[/'"]|(next|npm|yarn|run) start|['"/](next|start)['"]`;
 
 /** True for a type check, linter or build. Any other check may run tests, even if its output names none. */
-export function isStatic({ kind, command, source, optional }: work.CheckSpec): boolean {
+export function isStatic({ kind, command, source, optional, step }: work.CheckSpec): boolean {
   if (kind === 'tests') return checksStyle(command);
+  if (step !== undefined) return true;
   if (kind === 'build' && optional === true) return true;
   const isBuildScript = source.endsWith(' scripts.build');
   const isTool = (part: string): boolean => checksStyle(part) || classifyCommand(part, '') === 'findings';
@@ -30,17 +31,29 @@ export async function withPrerequisites(
   io: GitIo,
 ): Promise<work.CheckSpec[]> {
   const needed: work.CheckSpec[] = [];
+  const lastJob = checks.findLast(({ step }) => step !== undefined)?.step?.job;
   for (const check of checks.toReversed()) {
-    if (wants(check) || (needed.length > 0 && (await mayBuildFor(check, needed, tree, io)))) needed.unshift(check);
+    const isInLastJob = check.step?.job === lastJob;
+    if (wants(check) || (needed.length > 0 && (await mayBuildFor(check, needed, isInLastJob, tree, io)))) needed.unshift(check);
   }
   return needed;
 }
 
-async function mayBuildFor(check: work.CheckSpec, later: work.CheckSpec[], tree: RepositoryTree, io: GitIo): Promise<boolean> {
+async function mayBuildFor(
+  check: work.CheckSpec,
+  later: work.CheckSpec[],
+  isInLastJob: boolean,
+  tree: RepositoryTree,
+  io: GitIo,
+): Promise<boolean> {
   const { command, directory } = await withRunnerCommand(check, tree, io);
-  // Whatever needs a job's steps repeats them, on its own services.
-  const isPreparation = check.kind === 'build' && (check.job?.services.length ?? 0) > 0 && check.optional === true;
-  if (isPreparation || !mayBuild(command)) return false;
+  if (check.step !== undefined) {
+    // A job starts from the tracked files, so only its own steps and the checks after the last job see what it built.
+    const isSeen =
+      later.some(({ step }) => step?.job === check.step!.job) || (isInLastJob && later.some(({ step }) => step === undefined));
+    if (!isSeen || check.kind === 'build') return isSeen;
+  }
+  if (!mayBuild(command)) return false;
 
   const compiler = TYPESCRIPT.exec(command);
   if (compiler !== null) {
@@ -55,5 +68,9 @@ async function mayBuildFor(check: work.CheckSpec, later: work.CheckSpec[], tree:
       (await grepTree(io, tree, ['-lE', USES_NEXT_BUILD], ['*test*', '*spec*', '*e2e*', '*etup*', ':!*config*']))?.length !== 0
     );
   }
-  return check.kind === 'build' || /tsc|build/.test(`${command} ${check.source}`) || !isStatic({ ...check, command });
+  return (
+    check.kind === 'build' ||
+    /tsc|build/.test(`${command} ${check.step === undefined ? check.source : ''}`) ||
+    !isStatic({ ...check, command })
+  );
 }

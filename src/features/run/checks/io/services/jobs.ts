@@ -16,11 +16,13 @@ export function appliesMigrations(command: string): boolean {
 export function projectJob(checks: readonly work.CheckSpec[], access?: work.Access): work.CheckJob | undefined {
   const withServices = checks.filter(({ job }) => (job?.services.length ?? 0) > 0);
   const tests = withServices.find(({ kind }) => kind === 'tests');
-  if (tests !== undefined || withServices.length === 0) return tests?.job ?? withConfigured(undefined, access);
+  if (withServices.length === 0) return withConfigured(undefined, access);
+  if (tests !== undefined) return { services: tests.job!.services, env: tests.job!.env, before: tests.job!.before };
 
   // The check is itself the last step.
-  const { job, command, directory } = withServices[0]!;
-  return { ...job!, before: [...job!.before, { command, directory }].map((step) => ({ ...step, isRequired: false })) };
+  const { job, command, directory } = withServices.at(-1)!;
+  const before = [...job!.before, { command, directory }].map((step) => ({ ...step, isRequired: false }));
+  return { services: job!.services, env: job!.env, before };
 }
 
 /** Adds the services of `skein.yaml` that the job lacks, with their variables. */
@@ -39,6 +41,7 @@ export function withConfigured(job: work.CheckJob | undefined, access: work.Acce
   });
   if (added.length === 0 && own.length === 0) return job;
   return {
+    ...job,
     services: all,
     env: { ...defaultVariables(added), ...clientVariables(added), ...env, ...Object.fromEntries(own) },
     before,

@@ -22,6 +22,8 @@ export interface JobSettings {
   readonly root: string;
   /** If set, the program starts even without a service, as an agent does. */
   readonly isOptional?: boolean;
+  /** Called with the services' ports, before the program starts. */
+  readonly onStart?: (instances: readonly Instance[]) => void;
 }
 
 /** Says why a service cannot be provided. */
@@ -32,7 +34,7 @@ const CREATE_MS_MAX = 300_000;
 const OUTPUT_BYTES_MAX = 1024 * 1024;
 
 /** Wraps `exec`. If a service cannot be started, the result is `not-started`, and its `error` says why. */
-export function withJob(exec: Exec, job: work.CheckJob, { root, isOptional = false }: JobSettings): Exec {
+export function withJob(exec: Exec, job: work.CheckJob, { root, isOptional = false, onStart }: JobSettings): Exec {
   return async (argv, options) => {
     const directory = await createDirectory();
     const locks: Lock[] = [];
@@ -52,6 +54,7 @@ export function withJob(exec: Exec, job: work.CheckJob, { root, isOptional = fal
         instances.push(instance);
       }
 
+      onStart?.(instances);
       const script = join(directory, 'start.sh');
       await writeFile(
         script,

@@ -2,8 +2,9 @@
  * Finds the variables for a service's port that CI leaves out, because the application's default is right there. An agent's
  * service has another port, and without such a variable the application would reach the user's own server.
  */
-import { type DeclaredService, isLoopback, type Variables } from './ci-services.ts';
-import type { Tree } from './tree.ts';
+import type { Tree } from '../detection/tree.ts';
+import { type DeclaredService, isLoopback } from './addresses.ts';
+import type { Variables } from './ci/translation.ts';
 
 const HOST_VARIABLE = /^(\w*_)(?:HOST(?:_?NAME)?|SERVER)$/;
 /** Samples of `.env`, and the application's settings. A Compose file may use a variable that the application does not read. */

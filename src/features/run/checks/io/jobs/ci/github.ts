@@ -1,0 +1,175 @@
+/** Translates the jobs of GitHub Actions that judge a pull request or a branch. Gitea and Forgejo use the same format. */
+import { posix } from 'node:path';
+import { table, type Table } from '../../../../../../shared/workspace/environment/install/files.ts';
+import type { Tree } from '../../detection/tree.ts';
+import { declareService, portOfMapping, withOwnPorts } from '../addresses.ts';
+import { mayHold, resolve, UNKNOWN } from './expressions.ts';
+import { conditionReason, defaultInputs, readVariables, StepList } from './github-steps.ts';
+import { chooseRows, matrixRows, type Variant } from './matrix.ts';
+import { readYaml } from './read-yaml.ts';
+import {
+  asText,
+  asTexts,
+  DEPLOYS,
+  isOtherSystem,
+  leftOutJob,
+  MAY_FAIL,
+  OTHER_SYSTEM,
+  TEMP,
+  type TranslatedJob,
+  WORKSPACE,
+} from './translation.ts';
+
+/** A workflow, with the event and the inputs for which it runs. */
+interface Call {
+  readonly tree: Tree;
+  readonly file: string;
+  readonly workflow: Table;
+  readonly github: Table;
+  readonly inputs: Table;
+  readonly depth: number;
+}
+
+const WORKFLOW_FILE = /^\.(?:github|gitea|forgejo)\/workflows\/[^/]+\.ya?ml$/;
+/** GitHub's own limit. */
+const CALL_DEPTH_MAX = 10;
+
+export async function githubJobs(tree: Tree): Promise<TranslatedJob[]> {
+  const jobs: TranslatedJob[] = [];
+  const workflows: { file: string; workflow: Table; triggers: Table }[] = [];
+  for (const file of tree.treeFiles.filter((path) => WORKFLOW_FILE.test(path))) {
+    const read = await readYaml(tree, file);
+    if (typeof read === 'string') jobs.push(leftOutJob(posix.basename(file), file, read));
+    else workflows.push({ file, workflow: read.content, triggers: readTriggers(read.content.on) });
+  }
+
+  const hasPullRequests = workflows.some(({ triggers }) => judgesPullRequests(triggers));
+  for (const { file, workflow, triggers } of workflows) {
+    const events = eventContexts(triggers, hasPullRequests);
+    for (const id of Object.keys(table(workflow.jobs))) {
+      // A job that skips pull requests still judges the branch.
+      let found: TranslatedJob[] = [];
+      for (const github of events) {
+        if (found.some(({ skip }) => skip === undefined)) break;
+        found = await translateJob({ tree, file, workflow, github, inputs: {}, depth: 0 }, id);
+      }
+      jobs.push(...found);
+    }
+  }
+  return jobs;
+}
+
+function readTriggers(on: unknown): Table {
+  return typeof on === 'string' || Array.isArray(on) ? Object.fromEntries(asTexts(on).map((event) => [event, null])) : table(on);
+}
+
+function judgesPullRequests(triggers: Table): boolean {
+  const types = asTexts(table(triggers.pull_request).types ?? 'opened');
+  return 'pull_request' in triggers && types.some((type) => type === 'opened' || type === 'synchronize');
+}
+
+/** Returns the context `github` of each event by which the workflow judges a change. */
+function eventContexts(triggers: Table, hasPullRequests: boolean): Table[] {
+  const { branches, tags, 'tags-ignore': otherTags, 'branches-ignore': otherBranches } = table(triggers.push);
+  const isForTags = (tags ?? otherTags) !== undefined && (branches ?? otherBranches) === undefined;
+  // Where pull requests have workflows, one for other branches than the main one publishes or maintains something.
+  const patterns = asTexts(branches ?? '*');
+  const pushed = patterns.find((pattern) => /^(?:main|master|\*+)$/.test(pattern)) ?? (hasPullRequests ? undefined : patterns[0]);
+  const branch = pushed === undefined || pushed.includes('*') ? 'main' : pushed;
+
+  const repository = { default_branch: branch, full_name: UNKNOWN, name: UNKNOWN, fork: false, private: UNKNOWN };
+  const common = {
+    workspace: WORKSPACE,
+    sha: 'HEAD',
+    actor: 'skein',
+    ref_type: 'branch',
+    ...Object.fromEntries(['run_id', 'run_number', 'run_attempt'].map((key) => [key, '1'])),
+    ...Object.fromEntries(['repository', 'repository_owner', 'repository_id', 'server_url'].map((key) => [key, UNKNOWN])),
+  };
+  const head = { sha: 'HEAD', ref: 'change', repo: repository };
+  const pull_request = { number: 1, draft: false, labels: [], head, base: { sha: UNKNOWN, ref: branch, repo: repository } };
+  const contexts: Table[] = [];
+  if (judgesPullRequests(triggers)) {
+    const event = { action: 'synchronize', number: 1, pull_request, repository };
+    const refs = { ref: 'refs/pull/1/merge', ref_name: '1/merge', head_ref: 'change', base_ref: branch };
+    contexts.push({ ...common, ...refs, event_name: 'pull_request', event });
+  }
+  const onBranch = { ...common, ref: `refs/heads/${branch}`, ref_name: branch, event: { repository, before: UNKNOWN } };
+  if ('merge_group' in triggers) contexts.push({ ...onBranch, event_name: 'merge_group' });
+  if ('push' in triggers && !isForTags && pushed !== undefined) contexts.push({ ...onBranch, event_name: 'push' });
+  return contexts;
+}
+
+async function translateJob(call: Call, id: string): Promise<TranslatedJob[]> {
+  const { file, workflow, github, inputs } = call;
+  const job = table(table(workflow.jobs)[id]);
+  const needs = Object.fromEntries(asTexts(job.needs).map((name) => [name, { result: 'success', outputs: UNKNOWN }]));
+  const contexts = { github, inputs, needs, secrets: {}, vars: {} };
+  if (job.environment !== undefined) return [leftOutJob(id, file, DEPLOYS)];
+  if (!mayHold(job.if, contexts)) return [leftOutJob(id, file, conditionReason(job.if))];
+
+  const matrix = resolve(table(job.strategy).matrix, contexts);
+  const variants: Variant[] = [];
+  for (const row of matrixRows(table(matrix))) {
+    const strategy = { 'job-index': 0, 'job-total': 1 };
+    const own = { ...contexts, strategy, matrix: matrix === UNKNOWN ? UNKNOWN : row };
+    const jobs = job.uses === undefined ? [await translateRow(call, id, job, own)] : await translateCall(call, id, job, own);
+    variants.push({ row, jobs });
+  }
+  return chooseRows(variants);
+}
+
+async function translateCall(call: Call, id: string, job: Table, contexts: Table): Promise<TranslatedJob[]> {
+  const uses = asText(job.uses) ?? '';
+  if (!uses.startsWith('./')) return [leftOutJob(id, call.file, `calls ${uses.split('@')[0]}, which is in another repository`)];
+  const file = posix.normalize(uses);
+  const read = call.depth < CALL_DEPTH_MAX ? await readYaml(call.tree, file) : `${file} is called in a cycle`;
+  if (typeof read === 'string') return [leftOutJob(id, call.file, read)];
+
+  const workflow = read.content;
+  const declared = table(readTriggers(workflow.on).workflow_call).inputs;
+  const inputs = { ...defaultInputs(declared, contexts), ...table(resolve(job.with, contexts)) };
+  const jobs: TranslatedJob[] = [];
+  for (const inner of Object.keys(table(workflow.jobs))) {
+    for (const called of await translateJob({ ...call, workflow, inputs, depth: call.depth + 1 }, inner)) {
+      jobs.push({ ...called, name: `${id}/${called.name}`, inputs: (called.inputs ?? []).map((name) => `${id}/${name}`) });
+    }
+  }
+  return jobs;
+}
+
+async function translateRow({ tree, file, workflow }: Call, id: string, job: Table, given: Table): Promise<TranslatedJob> {
+  const machine = JSON.stringify(resolve(job['runs-on'] ?? '', given));
+  if (isOtherSystem(machine)) return leftOutJob(id, file, OTHER_SYSTEM);
+  if (resolve(job['continue-on-error'], given) === true) return leftOutJob(id, file, MAY_FAIL);
+
+  const runner = { os: /macos/i.test(machine) ? 'macOS' : 'Linux', arch: process.arch.toUpperCase(), temp: TEMP, workspace: TEMP };
+  const container = resolve(job.container, given);
+  const outer = { ...given, runner, env: readVariables(workflow.env, given) };
+  const variables = { ...outer.env, ...readVariables(table(container).env, outer), ...readVariables(job.env, outer) };
+
+  const declared = Object.entries(table(resolve(job.services, { ...outer, env: variables }))).flatMap(([name, service]) => {
+    const image = asText(table(service).image ?? service) ?? '';
+    // A job in a container reaches a service by its name, on the container's own port.
+    const mappings = container ? [] : asTexts(table(service).ports);
+    return image === '' ? [] : { ...declareService([name], image, readVariables(table(service).env, outer), mappings), mappings };
+  });
+  const services = Object.fromEntries(
+    declared.map(({ aliases, mappings }) => [
+      aliases[0]!,
+      { id: UNKNOWN, ports: Object.fromEntries(mappings.map(portOfMapping)) },
+    ]),
+  );
+  const contexts = { ...outer, env: variables, job: { status: 'success', services } };
+
+  const defaults = table(resolve({ ...table(table(workflow.defaults).run), ...table(table(job.defaults).run) }, contexts));
+  const list = new StepList(tree, { ...defaults, 'timeout-minutes': job['timeout-minutes'] });
+  await list.add(job.steps, contexts);
+  return {
+    name: id,
+    file,
+    ...withOwnPorts([...declared, ...list.servers], variables, list.steps),
+    omitted: list.omitted,
+    inputs: list.downloadsFiles ? asTexts(job.needs) : [],
+  };
+}

@@ -1,0 +1,55 @@
+/** Reads the database server that an action starts, in place of an entry under the job's `services`. */
+import { SERVICE_TYPES, type ServiceKind } from '../../services/service-table.ts';
+import { type DeclaredService, declareService } from '../addresses.ts';
+import type { Variables } from './translation.ts';
+
+/** The image that an action stands for, and the inputs that have its settings. `env` is keyed by the image's variables. */
+interface ServerAction {
+  readonly kind: ServiceKind;
+  readonly version: string;
+  readonly port?: string;
+  readonly env: Readonly<Record<string, string>>;
+  readonly defaults?: Variables;
+}
+
+const SERVER_ACTIONS: Readonly<Record<string, ServerAction>> = {
+  'ikalnytskyi/action-setup-postgres': {
+    kind: 'postgres',
+    version: 'postgres-version',
+    port: 'port',
+    env: { POSTGRES_USER: 'username', POSTGRES_DB: 'database' },
+    defaults: { database: 'postgres' },
+  },
+  'harmon758/postgresql-action': {
+    kind: 'postgres',
+    version: 'postgresql version',
+    env: { POSTGRES_USER: 'postgresql user', POSTGRES_DB: 'postgresql db' },
+  },
+  'mirromutth/mysql-action': {
+    kind: 'mysql',
+    version: 'mysql version',
+    port: 'host port',
+    env: {
+      MYSQL_USER: 'mysql user',
+      MYSQL_PASSWORD: 'mysql password',
+      MYSQL_ROOT_PASSWORD: 'mysql root password',
+      MYSQL_DATABASE: 'mysql database',
+    },
+  },
+  'supercharge/redis-github-action': {
+    kind: 'redis',
+    version: 'redis-version',
+    port: 'redis-port',
+    env: { REDIS_PASSWORD: 'redis-password' },
+  },
+  'shogo82148/actions-setup-redis': { kind: 'redis', version: 'redis-version', port: 'redis-port', env: {} },
+};
+
+export function serverOfAction(action: string, given: Variables): DeclaredService | undefined {
+  if (!Object.hasOwn(SERVER_ACTIONS, action)) return undefined;
+  const { kind, version, port = '', env, defaults } = SERVER_ACTIONS[action]!;
+  const inputs = { ...defaults, ...given };
+  const inner = SERVICE_TYPES[kind].port;
+  const variables = Object.fromEntries(Object.entries(env).map(([variable, input]) => [variable, inputs[input] ?? '']));
+  return declareService([kind], `${kind}:${inputs[version] ?? 'latest'}`, variables, [`${inputs[port] ?? inner}:${inner}`]);
+}
