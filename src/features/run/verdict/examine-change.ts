@@ -290,9 +290,11 @@ class Examination {
     const byName = new Map<string, Verdict>(pairs.map(({ before }) => [before.check, before]));
     if (restored.tree === (await this.#readChange()).oldTree) return byName;
     const sameSettings = restored.settings.length === 0;
+    // Neither the formatting of the previous tests, nor a step that finds a previous generated file outdated, judges the new code.
+    const ignoresTests = ({ command, step, kind }: work.CheckSpec): boolean =>
+      checksStyle(command) || (step !== undefined && kind === 'build');
     return runPreviousTests(this.#runs, restored, pairs, specs, {
-      // Skip style checks, since the formatting of the previous tests says nothing about the new code.
-      wants: ({ name, command }) => /^(?:green|red)$/.test(byName.get(name)!.status) && !(sameSettings && checksStyle(command)),
+      wants: (spec) => /^(?:green|red)$/.test(byName.get(spec.name)!.status) && !(sameSettings && ignoresTests(spec)),
       before: (check) => byName.get(check),
       blames: (previous) => {
         const history = { before: byName.get(previous.check)!, after: null, previous };

@@ -73,7 +73,8 @@ export class StepList {
       // A later step may fail the job for this one's failure.
       const isExamined = JSON.stringify(steps).includes(`steps.${id}.outcome`);
       const settings = { ...inputs, ...step, 'continue-on-error': !isExamined && resolve(step['continue-on-error'], contexts) };
-      const own = script === undefined ? null : scriptStep({ ...this.#script(script, settings, contexts, scripts, callers), env });
+      const own =
+        script === undefined ? null : scriptStep({ ...this.#script(script, settings, contexts, scripts, callers), env });
       const name = own === null ? action : stepName(own);
       const isRun = mayHold(step.if, contexts);
       if (!isRun) this.omitted.push({ name, reason: own === null && SETS_UP.test(action) ? null : conditionReason(step.if) });

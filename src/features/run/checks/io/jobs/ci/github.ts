@@ -143,7 +143,12 @@ async function translateRow({ tree, file, workflow }: Call, id: string, job: Tab
   if (isOtherSystem(machine)) return leftOutJob(id, file, OTHER_SYSTEM);
   if (resolve(job['continue-on-error'], given) === true) return leftOutJob(id, file, MAY_FAIL);
 
-  const runner = { os: /macos/i.test(machine) ? 'macOS' : 'Linux', arch: process.arch.toUpperCase(), temp: TEMP, workspace: TEMP };
+  const runner = {
+    os: /macos/i.test(machine) ? 'macOS' : 'Linux',
+    arch: process.arch.toUpperCase(),
+    temp: TEMP,
+    workspace: TEMP,
+  };
   const container = resolve(job.container, given);
   const outer = { ...given, runner, env: readVariables(workflow.env, given) };
   const variables = { ...outer.env, ...readVariables(table(container).env, outer), ...readVariables(job.env, outer) };

@@ -15,7 +15,9 @@ const ROWS_MAX = 256;
 const CHOSEN_MAX = 16;
 /** Keys whose values divide a job's work, even if they only appear in an option or a variable. */
 const DIVIDES_WORK = /shard|partition|split|chunk|group|suite|task|package$|crate|project|workspace|module|toxenv/i;
-const OTHER_PROCESSOR = new RegExp(`i[56]86|s390|powerpc|ppc|riscv|mips|wasm|musl|\\barm(?!64)|${process.arch === 'arm64' ? 'x86_64' : 'aarch64|arm64'}`);
+const OTHER_PROCESSOR = new RegExp(
+  `i[56]86|s390|powerpc|ppc|riscv|mips|wasm|musl|\\barm(?!64)|${process.arch === 'arm64' ? 'x86_64' : 'aarch64|arm64'}`,
+);
 const PREPARES_MACHINE = /\b(?:sudo|curl|wget|install|add|sed|GITHUB_(?:ENV|PATH|OUTPUT))\b/;
 /** Options with their values, assignments and versions. */
 const SETTINGS = /(?<=^|\s)(?:-[^\s=]*(?:=\S*| +[^\s-]\S*)?|\w+=\S*|\+\S+|\$\S+)|\d+(?:\.\w+)*/g;
@@ -48,7 +50,8 @@ export function matrixRows({ include, exclude, ...axes }: Table): Table[] {
  */
 export function chooseRows(variants: readonly Variant[]): TranslatedJob[] {
   const commands = new Map(variants.map((variant) => [variant, workOf(variant)]));
-  const rank = (variant: Variant): number => (variant.jobs.every(({ skip }) => skip !== undefined) ? -1 : commands.get(variant)!.length);
+  const rank = (variant: Variant): number =>
+    variant.jobs.every(({ skip }) => skip !== undefined) ? -1 : commands.get(variant)!.length;
   const size = ({ row }: Variant): number => rowValues(row).length;
   const chosen: Variant[] = [];
   const covered = new Set<string>();
@@ -82,7 +85,9 @@ function workOf({ row, jobs }: Variant): string[] {
   return jobs.flatMap(({ steps, env, skip }) =>
     (skip === undefined ? steps : []).flatMap((step) => {
       const lines = expandVariables(step.run, { ...env, ...step.env }).split('\n');
-      const words = lines.flatMap((line) => (PREPARES_MACHINE.test(line) ? [] : (line.replaceAll(SETTINGS, '').match(/\S+/g) ?? [])));
+      const words = lines.flatMap((line) =>
+        PREPARES_MACHINE.test(line) ? [] : (line.replaceAll(SETTINGS, '').match(/\S+/g) ?? []),
+      );
       const isWork = step.skip === undefined && words.length > 0 && !PREPARES_MACHINE.test(lines.at(-1)!);
       return isWork ? JSON.stringify([part, step.directory, words]) : [];
     }),

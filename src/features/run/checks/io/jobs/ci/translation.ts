@@ -55,7 +55,9 @@ export function scriptStep(given: work.JobStep): work.JobStep {
   if (directory) step.directory = directory;
   if (shell !== undefined) step.shell = shell;
   if (Object.keys(env).length > 0) step.env = env;
-  return run.length <= SCRIPT_MAX ? step : { ...step, name: stepName(step), run: '', skip: `is longer than ${SCRIPT_MAX} characters` };
+  return run.length <= SCRIPT_MAX
+    ? step
+    : { ...step, name: stepName(step), run: '', skip: `is longer than ${SCRIPT_MAX} characters` };
 }
 
 export function stepName({ name, run }: Pick<work.JobStep, 'name' | 'run'>): string {
