@@ -38,8 +38,8 @@ export async function project(
   let tip = commitOf(repository.tree());
   const specs =
     stored ??
-    (await detectChecks(repository.top, await readTree(io, repository.top, tip), checks === undefined ? {} : { checks })).checks;
-  const plan = { base: tip, checks: specs };
+    (await detectChecks(repository.top, await readTree(io, repository.top, tip), { sandbox, ...(checks && { checks }) })).checks;
+  const plan = { base: tip, checks: specs, sandbox };
   const table = runChecks({
     places: repository.places,
     passEnv: [],

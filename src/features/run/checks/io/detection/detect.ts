@@ -132,7 +132,7 @@ function listedCheck({ run, name, directory = '', kind, source, ...reports }: Co
 /** Returns the test systems that no check runs. */
 async function addManifestChecks(list: CheckList, project: Project, jobs: JobChecks | null): Promise<Unavailable[]> {
   const isTested = list.checks.some(({ kind }) => kind === 'tests');
-  if (isTested && jobs?.omitsTests === false) return [];
+  if (isTested && jobs?.omittedTests.length === 0) return [];
 
   const manifest = await manifestChecks(project);
   if (isTested) {
@@ -147,12 +147,8 @@ async function addManifestChecks(list: CheckList, project: Project, jobs: JobChe
   const notRun = manifest.notRun.filter(({ name }) => !stepNames.has(name));
   list.unavailable.push(...manifest.list.unavailable);
   list.notes.push(...manifest.list.notes, ...notRunNotes(notRun));
-  return untestedSystems(
-    project.tree,
-    list.checks,
-    manifest.untested,
-    notRun.filter(({ runsTests }) => runsTests),
-  );
+  const skipped = [...(jobs?.omittedTests ?? []), ...notRun.filter(({ runsTests }) => runsTests)];
+  return untestedSystems(project.tree, list.checks, manifest.untested, skipped);
 }
 
 /** Gives a check that is not a step the services of `skein.yaml`, and those of the job that runs such tests. */

@@ -29,7 +29,7 @@ const UNSUPPORTED: readonly (readonly [manifest: RegExp, tests: RegExp, command:
   [/^pubspec\.yaml$/, /_test\.dart$/m, 'dart test'],
 ];
 
-/** `found` has the systems whose check cannot run, and `skipped` the test scripts that were left out. */
+/** `found` has the systems whose check cannot run, and `skipped` the test steps and scripts that were left out. */
 export async function untestedSystems(
   tree: Tree,
   checks: readonly work.CheckSpec[],

@@ -4,11 +4,13 @@ import { canonicalJson } from '../../../../../core/kernel/index.ts';
 import { truncate } from '../../../../../core/kernel/truncate.ts';
 import { splitChain } from '../../../../../shared/agents/split-words.ts';
 import type { NewCheck } from '../detection/check-list.ts';
+import type { NotRun } from '../detection/other-scripts.ts';
 import { isWithin } from '../detection/projects.ts';
 import { clientVariables, withConfigured } from '../services/jobs.ts';
 import { verdictKey } from '../verdict-cache.ts';
 import { describeJob, type PlannedJob } from './accounts.ts';
 import { mapVariables, redirect } from './addresses.ts';
+import { expandVariables, isVariable } from './ci/translation.ts';
 import { isInstall, withoutLauncher } from './installs.ts';
 import {
   type JobSite,
@@ -25,8 +27,8 @@ import { asProgram } from './step-programs.ts';
 export interface JobChecks {
   readonly checks: readonly NewCheck[];
   readonly jobs: readonly PlannedJob[];
-  /** Whether a job or step with tests was left out. */
-  readonly omitsTests: boolean;
+  /** The test steps that were left out. */
+  readonly omittedTests: readonly NotRun[];
   /** Whether a step runs tests in the language of this check. */
   runsTestsLike(check: work.CheckSpec): boolean;
   /** Returns the job of a check that is not a step, if CI runs such tests with services. */
@@ -39,8 +41,8 @@ const SHELLS: Readonly<Record<string, string>> = {
   pwsh: 'pwsh -command ". \'{0}\'"',
 };
 const DEFAULT_SHELL = 'bash -e {0}';
-const EXPORTS_CONSTANT =
-  /^\s*(?:echo (["']?)(\w+)=([^$`\n]*)\1 *>> *"?\$\{?GITHUB_ENV\}?"?|export (\w+)=(["']?)([^$`\s"']*)\5) *$/gm;
+const EXPORTS =
+  /^\s*(?:echo (["']?)(\w+)=([^`\n]*)\1 *>> *"?\$\{?GITHUB_ENV\}?"?|export (\w+)=(["']?)((?:(?!\5)[^`\n]|[^`\s"'])*)\5) *$/gm;
 const ECOSYSTEMS = [
   /\b(?:npm|pnpm|yarn|bun|node|tsx|jest|vitest|mocha|ava|borp|package\.json)\b/,
   /\b(?:pytest|unittest|coverage run|manage\.py)\b/,
@@ -78,17 +80,18 @@ export async function planJobChecks(site: JobSite): Promise<JobChecks> {
     steps.filter(({ fate, programs }) => obstacle === undefined && fate === 'runs' && programs.kind === 'tests'),
   );
   const testText = tested.flatMap(({ step, programs }) => [step.run, ...programs.commands.map(asProgram)]).join('\n');
-  const omitsTests = jobs.some(({ steps, obstacle }) =>
-    steps.some(
-      (step) =>
-        (obstacle !== undefined || step.fate === 'left-out') &&
-        (step.programs.kind === 'tests' || step.reason === OWN_ENVIRONMENTS),
-    ),
+  const omittedTests = jobs.flatMap(({ steps, obstacle }) =>
+    steps
+      .filter(
+        ({ fate, programs, reason }) =>
+          (obstacle !== undefined || fate === 'left-out') && (programs.kind === 'tests' || reason === OWN_ENVIRONMENTS),
+      )
+      .map(({ name, reason }) => ({ name, reason: obstacle ?? reason, runsTests: true })),
   );
   return {
     checks,
     jobs: jobs.filter(({ obstacle }) => obstacle !== NOT_LISTED).map(describeJob),
-    omitsTests,
+    omittedTests,
     runsTestsLike: (check) => ecosystemOf(`${check.source} ${check.command}`)?.test(testText) ?? true,
     jobFor(check) {
       const lender = findLender(lenders, check, site.isListed);
@@ -141,9 +144,10 @@ async function checkJob({ job, services, steps }: SortedJob, at: SortedStep, { t
   const { started, missing } = services;
   const earlier = steps.slice(0, steps.indexOf(at));
   const scripts = started.length === 0 ? '' : [...earlier, at].map(({ step }) => step.run).join('\n');
-  const exported = [...scripts.matchAll(EXPORTS_CONSTANT)]
+  const exported = [...scripts.matchAll(EXPORTS)]
     .filter((match) => match[2] !== undefined || at.step.run.includes(match[0]))
-    .map((match) => [match[2] ?? match[4], match[3] ?? match[6]]);
+    .map((match) => [match[2] ?? match[4]!, expandVariables(match[3] ?? match[6]!, job.env)] as const)
+    .filter(([name, value]) => isVariable(name, value) && !value.includes('$'));
   const variables = await withPortVariables({ ...job.env, ...Object.fromEntries(exported), ...at.step.env }, started, tree);
   const redirected = (env: Readonly<Record<string, string>>): Record<string, string> =>
     mapVariables(env, (value, name) => redirect(value, name, started));

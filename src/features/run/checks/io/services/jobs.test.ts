@@ -6,6 +6,7 @@ import { stringify } from 'yaml';
 import { temporaryDirectory } from '../../../../../../test/support/temporary.ts';
 import { configuredService } from '../../../config/index.ts';
 import { detectChecks } from '../detection/detect.ts';
+import { omissionLines } from '../jobs/accounts.ts';
 import { agentJob } from './agent-job.ts';
 import { isRedirected } from './jobs.ts';
 
@@ -44,38 +45,24 @@ describe("a CI job's services", () => {
     expect(named(found, 'npm test').job).toMatchObject({
       services: [{ kind: 'postgres', user: 'shop', database: 'shop_test', port: 5433 }],
       env: { DATABASE_URL: 'postgres://shop:shop@localhost:{port:db}/shop_test' },
-      before: [{ command: 'npm run db:migrate' }],
+      before: [{ command: 'sleep 5' }, { command: 'npm run db:migrate' }],
     });
     expect(named(found, 'npm run db:migrate').job.services).toHaveLength(1);
-    expect(named(found, 'oxlint .').job).toMatchObject({ services: [], env: { DATABASE_URL: expect.stringContaining(':1/') } });
+    expect(named(found, 'oxlint .').job.services).toHaveLength(1);
   });
 
   it('do not reach the tests of a job without services', async () => {
     const found = await detect(
       github(['npm run db:migrate', 'npm run test:integration'], {}, { unit: { steps: [{ run: 'npm test' }] } }),
     );
-    expect(named(found, 'npm test').job).toBeUndefined();
+    expect(named(found, 'npm test').job.services).toEqual([]);
     expect(stepsOf(named(found, 'npm run test:integration'))).toEqual(['npm run db:migrate']);
     expect(found.notes.join()).not.toContain('test:integration');
   });
 
-  it('make a check of a job that only migrates', async () => {
-    const found = await detect(github(['psql -p 5433 -f schema.sql', 'npx prisma migrate deploy']));
-    expect(named(found, 'prisma migrate deploy').job.before).toMatchObject([
-      { command: 'psql -p {port:db} -f schema.sql', isRequired: true },
-    ]);
-  });
-
-  it.each([
-    ['deploys by its title', { name: 'Deploy the preview', run: 'node push.mjs' }],
-    ['calls a script that deploys', 'npm run ship'],
-    ['uses a secret', { run: 'node seed.mjs', env: { TOKEN: '${{ secrets.TOKEN }}' } }],
-    ['downloads', 'curl -O https://example.invalid/dump.sql'],
-    ['starts a server', 'node server.mjs &'],
-  ])('never run a step that %s', async (_, step) => {
-    const found = await detect(github([step, 'npm test']));
-    expect(found.checks.map(({ name }) => name)).toEqual(['npm test']);
-    expect(stepsOf(found.checks[0])).toEqual([]);
+  it('reach the steps of a job that only migrates', async () => {
+    const found = await detect(github(['npm run db:migrate']));
+    expect(named(found, 'npm run db:migrate').job.services).toHaveLength(1);
   });
 
   it('are found by a name, an expression or an exported variable', async () => {
@@ -83,12 +70,13 @@ describe("a CI job's services", () => {
     const steps = ['echo "CACHE=redis://cache/1" >> $GITHUB_ENV', 'export DSN="host=$DB_HOST port=5432"\nnpm test'];
     const services = { db: { image: 'postgres:${{ matrix.pg }}' }, cache: { image: 'redis:99-alpine' } };
     const found = await detect(github(steps, { container: 'node', env, services, strategy: { matrix: { pg: [99, 100] } } }));
-    expect(named(found, 'npm test').job.env).toEqual({
+    expect(found.checks.at(-1).job.env).toEqual({
       PGHOST: '127.0.0.1',
       PGPORT: '{port:db}',
       DB_HOST: '127.0.0.1',
       DB_USER: 'db',
       DB_PORT: '{port:db}',
+      OTHER: 'HEAD',
       CACHE: 'redis://127.0.0.1:{port:cache}/1',
       DSN: 'host=127.0.0.1 port={port:db}',
     });
@@ -110,7 +98,7 @@ describe("a CI job's services", () => {
   });
 
   it('reach the later parts of a script with the migration before them', async () => {
-    const found = await detect(github(['npm test']), {}, { test: 'node migrate.mjs && node --test' });
+    const found = await detect(github(['npm test']), { sandbox: 'none' }, { test: 'node migrate.mjs && node --test' });
     expect(stepsOf(found.checks.at(-1))).toEqual(['node migrate.mjs']);
   });
 
@@ -128,13 +116,11 @@ describe('a job whose service is missing', () => {
     services: { db: POSTGRES, search: { image: 'opensearch:2', ports: [9200] } },
   });
 
-  it('is listed as not run, apart from its linter', async () => {
+  it('is tried without it, and its tests know what they lack', async () => {
     const found = await detect(files);
-    expect(found.checks.map(({ name, job }) => [name, job?.services ?? []])).toEqual([
-      ['npm test', []],
-      ['oxlint .', []],
-    ]);
-    expect(found.jobsNotRun).toEqual([expect.stringMatching(/^ci \(it needs opensearch:2: give the command/)]);
+    expect(named(found, 'npm test').job.services).toMatchObject([{ kind: 'postgres' }]);
+    expect(named(found, 'npm test').job.lacks).toContain('opensearch:2 (give the command that starts search');
+    expect(omissionLines(found.jobs)).toEqual([expect.stringMatching(/^ci: without the service opensearch:2/)]);
   });
 
   it('runs once skein.yaml has a command of that name', async () => {
@@ -163,6 +149,7 @@ describe('a server that a step starts', () => {
       { uses: 'ikalnytskyi/action-setup-postgres@v8', with: { username: 'shop' } },
       { user: 'shop', database: 'postgres', port: 5432 },
     ],
+    ['docker run -d -p 5433:5432 \\\n  -e POSTGRES_USER=shop postgres:17\nsleep 5', { user: 'shop', port: 5433 }],
     [
       { uses: 'Harmon758/postgresql-action@v1', with: { 'postgresql user': 'shop' } },
       { user: 'shop', database: 'shop' },
@@ -187,34 +174,18 @@ describe('a server that a step starts', () => {
     ["matrix.db == 'postgres'", ['postgres']],
     ["${{ matrix.db != 'Redis' }}", ['postgres']],
     ["matrix.db != 'postgres'", []],
-    ["matrix.other == 'x'", ['postgres']],
+    ["needs.a.outputs.other == 'x'", ['postgres']],
     ["runner.os == 'Linux'", ['postgres']],
   ])("is read for the matrix's first row, if its condition is %s", async (condition, kinds) => {
     const other = { uses: 'shogo82148/actions-setup-redis@v1', if: "matrix.db == 'redis'" };
-    const job = { services: undefined, strategy: { matrix: { db: ['postgres', 'redis'] } } };
+    const job = { needs: 'a', services: undefined, strategy: { matrix: { db: ['postgres', 'redis'] } } };
     const found = await detect(github([{ ...action, if: condition }, other, 'npm test'], job));
     expect(named(found, 'npm test').job?.services.map(({ kind }) => kind) ?? []).toEqual(kinds);
   });
 
-  it('is ignored with an empty list of services', async () => {
-    const files = github([action, 'oxlint .', 'npm test'], { services: undefined });
-    const { checks } = await detect(files, { access: { ...NO_GRANTS, privateServices: [] } });
-    expect(checks.map(({ name, job }) => [name, job])).toEqual([
-      ['npm test', undefined],
-      ['oxlint .', undefined],
-    ]);
-  });
-
-  it.each([
-    { uses: 'ankane/setup-postgres@v1' },
-    'sudo systemctl start postgresql.service',
-    'sudo service postgresql start',
-    'docker run -d -p 5432:5432 postgres:17',
-  ])('is named with the remedy, if the step is %j', async (step) => {
-    const note = `CI's job ci starts postgres in a step that Skein does not run: add "services: [postgres]" to skein.yaml`;
-    expect((await detect(withStep(step))).notes).toContain(note);
-    const access = { ...NO_GRANTS, privateServices: [configuredService('postgres')] };
-    expect((await detect(withStep(step), { access })).notes).not.toContain(note);
+  it('is named with the remedy, if its action is unknown', async () => {
+    const found = await detect(withStep({ uses: 'ankane/setup-postgres@v1' }));
+    expect(named(found, 'npm test').job.lacks).toContain('list that under services:');
   });
 });
 
@@ -227,17 +198,20 @@ describe("the user's settings", () => {
   });
 
   it("run none of CI's steps on a granted server", async () => {
-    const { checks } = await detect(files, { access: { ...NO_GRANTS, services: ['localhost:5433'] } });
-    expect(checks.map(({ name, job }) => [name, job?.services ?? []])).toEqual([
-      ['npm test', []],
-      ['oxlint .', []],
-    ]);
+    const { checks, jobs } = await detect(files, { access: { ...NO_GRANTS, services: ['localhost:5433'] } });
+    expect(checks.map(({ name, job }) => [name, job?.before ?? []])).toEqual([['npm test', []]]);
+    expect(jobs[0].leftOut).toBe('its steps would act on your own server on port 5433');
   });
 
   it('skip the whole job with an empty list of services', async () => {
-    const { checks, notes } = await detect(files, { access: { ...NO_GRANTS, privateServices: [] } });
+    const { checks, jobs } = await detect(files, { access: { ...NO_GRANTS, privateServices: [] } });
     expect(checks).toEqual([expect.not.objectContaining({ job: expect.anything() })]);
-    expect(notes).toContain('not run (needs a service): oxlint .');
+    expect(jobs[0].leftOut).toContain('services: []');
+  });
+
+  it("give a listed check none of CI's steps without the full sandbox", async () => {
+    const { checks } = await detect(files, { checks: ['node --test'], sandbox: 'network only' });
+    expect(checks[0].job).toMatchObject({ services: [{ kind: 'postgres' }], before: [] });
   });
 
   it.each([
@@ -271,4 +245,24 @@ it.each([
 ])('a service can move to another port only if the application learns of it: %s', async (_, env, command, wanted) => {
   const { job } = named(await detect(github(['npm test'], { env })), 'npm test');
   expect(isRedirected(job.services[0], job, command)).toBe(wanted);
+});
+
+describe("a variable for the service's port", () => {
+  const envWith = async (host, file, text) =>
+    named(await detect({ ...github(['npm test'], { env: { [host]: 'localhost' } }), [file]: text }), 'npm test').job.env;
+
+  it.each([
+    ['DATABASE__HOSTNAME', 'DATABASE__PORT', '.env.example'],
+    ['DB_HOST', 'DB_PORT', 'site/settings.py'],
+    ['POSTGRES_SERVER', 'POSTGRES_PORT', 'config/database.yml'],
+  ])('is added beside %s as %s, which %s names', async (host, port, file) => {
+    expect((await envWith(host, file, `${port}=5432`))[port]).toBe('{port:db}');
+  });
+
+  it.each([
+    ['only a Compose file names it', 'DB', 'docker-compose.yml'],
+    ["it is another server's", 'SMTP', '.env.example'],
+  ])('is not added if %s', async (_, prefix, file) => {
+    expect(await envWith(`${prefix}_HOST`, file, `${prefix}_PORT=1`)).not.toHaveProperty(`${prefix}_PORT`);
+  });
 });

@@ -7,7 +7,7 @@ import type { Tree } from '../../detection/tree.ts';
 import type { DeclaredService } from '../addresses.ts';
 import { interpolate, mayHold, resolve, UNKNOWN } from './expressions.ts';
 import { readYaml } from './read-yaml.ts';
-import { serverOfAction } from './server-actions.ts';
+import { serverOfAction, serverOfScript } from './server-actions.ts';
 import {
   asList,
   asText,
@@ -35,6 +35,8 @@ const COMMANDS: Readonly<Record<string, (inputs: Variables) => string | undefine
 const SETS_UP = /\/checkout$|setup|install|toolchain|cache|[/-]mise-action|harden-runner|github-actions-poetry/;
 /** Actions that send results elsewhere or only read the pull request, so that no test can depend on them. */
 const REPORTS = /upload|download-artifact|codecov|coveralls|codeql|report|comment|paths-filter|changed-files|lint|^docker\//;
+const STARTS_SERVER = /postgres|mysql|mariadb|redis|valkey|mongo|elasticsearch|opensearch|rabbitmq|kafka|sqlserver/;
+const SERVER_REMEDY = 'starts a server: list that under services: in skein.yaml';
 const NESTING_MAX = 10;
 const STEPS_MAX = 250;
 
@@ -78,7 +80,7 @@ export class StepList {
       const name = own === null ? action : stepName(own);
       const isRun = mayHold(step.if, contexts);
       if (!isRun) this.omitted.push({ name, reason: own === null && SETS_UP.test(action) ? null : conditionReason(step.if) });
-      else if (own !== null) this.steps.push(own);
+      else if (own !== null) this.#addScript(own);
       else if (action.startsWith('./')) await this.#addComposite(action, inputs, contexts, env, callers);
       else this.#addAction(action, inputs);
 
@@ -114,6 +116,13 @@ export class StepList {
     if (minutes > 0) result.minutes = minutes;
     if (skip !== undefined) result.skip = skip;
     return result;
+  }
+
+  #addScript(step: work.JobStep): void {
+    const server = serverOfScript(step.run);
+    if (server === undefined) return void this.steps.push(step);
+    this.servers.push(server);
+    this.omitted.push({ name: stepName(step), reason: null });
   }
 
   async #addComposite(
@@ -154,6 +163,7 @@ export class StepList {
     if (isCheckout && !isOtherCode) this.#checkoutPath = path.replace(WORKSPACE, '.');
 
     if (isOtherCode) this.steps.push({ run: '', name, skip: 'checks out another repository or commit' });
+    else if (server === undefined && STARTS_SERVER.test(action)) this.steps.push({ run: '', name, skip: SERVER_REMEDY });
     else if (server !== undefined || SETS_UP.test(action)) this.omitted.push({ name, reason: null });
     else if (REPORTS.test(action)) this.omitted.push({ name, reason: 'an action' });
     else this.steps.push({ run: '', name, skip: 'an action' });

@@ -160,12 +160,14 @@ async function translateRow({ tree, file, workflow }: Call, id: string, job: Tab
     return image === '' ? [] : { ...declareService([name], image, readVariables(table(service).env, outer), mappings), mappings };
   });
   const services = Object.fromEntries(
-    declared.map(({ aliases, mappings }) => [
-      aliases[0]!,
-      { id: UNKNOWN, ports: Object.fromEntries(mappings.map(portOfMapping)) },
-    ]),
+    declared.map(({ aliases, mappings, ciPort }) => {
+      const ports = { [ciPort]: ciPort, ...Object.fromEntries(mappings.map(portOfMapping)) };
+      return [aliases[0]!, { id: UNKNOWN, ports }];
+    }),
   );
-  const contexts = { ...outer, env: variables, job: { status: 'success', services } };
+  const inJob = { ...outer, job: { status: 'success', services } };
+  const env = { ...variables, ...readVariables(job.env, inJob) };
+  const contexts = { ...inJob, env };
 
   const defaults = table(resolve({ ...table(table(workflow.defaults).run), ...table(table(job.defaults).run) }, contexts));
   const list = new StepList(tree, { ...defaults, 'timeout-minutes': job['timeout-minutes'] });
@@ -173,7 +175,7 @@ async function translateRow({ tree, file, workflow }: Call, id: string, job: Tab
   return {
     name: id,
     file,
-    ...withOwnPorts([...declared, ...list.servers], variables, list.steps),
+    ...withOwnPorts([...declared, ...list.servers], env, list.steps),
     omitted: list.omitted,
     inputs: list.downloadsFiles ? asTexts(job.needs) : [],
   };

@@ -1,4 +1,5 @@
-/** Reads the database server that an action starts, in place of an entry under the job's `services`. */
+/** Reads the database server that an action or `docker run` starts, in place of an entry under the job's `services`. */
+import { splitWords } from '../../../../../../shared/agents/split-words.ts';
 import { SERVICE_TYPES, type ServiceKind } from '../../services/service-table.ts';
 import { type DeclaredService, declareService } from '../addresses.ts';
 import type { Variables } from './translation.ts';
@@ -52,4 +53,18 @@ export function serverOfAction(action: string, given: Variables): DeclaredServic
   const inner = SERVICE_TYPES[kind].port;
   const variables = Object.fromEntries(Object.entries(env).map(([variable, input]) => [variable, inputs[input] ?? '']));
   return declareService([kind], `${kind}:${inputs[version] ?? 'latest'}`, variables, [`${inputs[port] ?? inner}:${inner}`]);
+}
+
+/** Returns the server if the script does nothing but start a known image in the background, and wait. */
+export function serverOfScript(script: string): DeclaredService | undefined {
+  const lines = script.replaceAll('\\\n', ' ').split('\n');
+  const [command = '', ...others] = lines.filter((line) => !/^\s*(?:#|sleep \d+\s*$|$)/.test(line));
+  const words = others.length > 0 || /[;&|$`]/.test(command) ? [] : (splitWords(command.replaceAll(/(--\w+)=/g, '$1 ')) ?? []);
+  if (words[0] !== 'docker' || words[1] !== 'run' || !words.some((word) => /^(?:-d|--detach)$/.test(word))) return undefined;
+
+  const valuesOf = (option: RegExp): string[] => words.filter((_, at) => option.test(words[at - 1] ?? ''));
+  const env = Object.fromEntries(valuesOf(/^(?:-e|--env)$/).map((pair) => pair.split(/=(.*)/s)));
+  const server = declareService(['server'], words.at(-1)!, env, valuesOf(/^(?:-p|--publish)$/));
+  const { kind } = server.service;
+  return kind === 'command' ? undefined : { ...server, aliases: [kind], service: { ...server.service, name: kind } };
 }
