@@ -97,6 +97,7 @@ const HEAD = ['Key', 'Type', 'Description', 'Default'];
 export function skeinYamlPage(): string {
   const file = SkeinFile as unknown as Schema;
   const { checks, services, preview, regenerate, sandbox, watch, prices, limits, policies } = file.properties!;
+  const job = (file.properties!.jobs as { additionalProperties?: typeof file }).additionalProperties!.anyOf![1]!;
   return page('skein.yaml', 'src/features/run/config/skein-file.ts and tools/reference/skein-yaml.ts', [
     'An optional file at the root of the repository. `skein init` writes a commented template, and `skein plan` shows the effective settings. [Flags](cli.md) take precedence over [environment variables](environment.md), which take precedence over this file. An unknown key or an invalid value is an error that names its line.',
     'For validation and completion in an editor, use the [JSON Schema](../../schema/skein-yaml.v1.json).',
@@ -107,6 +108,13 @@ export function skeinYamlPage(): string {
     '## checks',
     'Each entry is a command, or a mapping with these keys. See [Checks](../guides/checks.md).',
     table(HEAD, rows(checks!.items!.anyOf![1]!)),
+    '## jobs',
+    "Each entry is `false`, or a mapping with these keys. See [Jobs](jobs.md).",
+    table(HEAD, rows(job)),
+    'A step is a script, or a mapping with these keys:',
+    table(HEAD, rows(job.properties!.steps!.items!.anyOf![1]!)),
+    "A job's service is a name, or a mapping with these keys:",
+    table(HEAD, rows(job.properties!.services!.items!.anyOf![1]!)),
     '## services',
     'Each entry is the name of a known server, or a mapping with these keys. See [Private services](services.md).',
     table(HEAD, rows(services!.items!.anyOf![1]!)),

@@ -23,9 +23,9 @@ function project(name, jobs, files = {}) {
 
 /** Each task creates the file of its name. */
 async function run(top, files, flags = []) {
-  const tasks = files.flatMap((file) => ['-m', `Add ${file} (id: ${file})`]);
+  const tasks = files.flatMap((file) => ['-m', `${file} (id: ${file})`]);
   const agent = '--agent=sh:echo text > "$SKEIN_TASK"';
-  const { code, document } = await skein(top, ['run', ...tasks, agent, '--max-attempts=1', '--evidence=off', ...flags]);
+  const { code, document } = await skein(top, ['run', ...tasks, agent, '--max-attempts=1', '--evidence=off', ...flags]).ended;
   const ready = (document.tasks ?? []).filter(({ state }) => state === 'landed').map(({ id }) => id);
   return { code, document, ready };
 }
@@ -116,8 +116,8 @@ describe.skipIf(mode !== 'full')('jobs in a sandbox (full)', TIMEOUT, () => {
     };
     const top = project('lock', { ci: job(['npm ci', 'npm test']) }, files);
     const add = `mkdir -p packages/a; echo '{ "name": "a", "version": "1.0.0" }' > packages/a/package.json`;
-    const agent = `--agent=sh:${add}; if grep -q 'Missing: a@' {prompt_file}; then npm install --package-lock-only --offline; fi`;
-    const { document } = await skein(top, ['run', '-m', 'Add a', agent, '--allow=dependency,lock-file,check-config']);
+    const agent = `--agent=sh:${add}; if echo {failure} | grep -q 'Missing: a@'; then npm install --package-lock-only --offline; fi`;
+    const { document } = await skein(top, ['run', '-m', 'Add a', agent, '--allow=dependency,lock-file,check-config']).ended;
     expect(document.tasks[0].attempts.map(({ outcome }) => outcome)).toEqual(['rejected', 'landed']);
   });
 });

@@ -68,10 +68,12 @@ export async function stepScript(
   const failure = quoted(join(scratch, 'failure'));
   const script = (step.shell.startsWith('bash ') ? continueAfterTests(failure) : '') + withPaths(command);
   await writeFile(join(scratch, 'installs.sh'), await skipInstalls(scratch, command));
+  // A shell's errors then start with its own name, and not with that of a temporary file.
+  const isShell = /^(?:ba)?sh .*\{0\}$/.test(step.shell);
   const lines = [
     `. ${quoted(join(scratch, 'installs.sh'))}`,
-    `printf '%s\\n' ${quoted(script)} >${file}`,
-    step.shell.replace(/'?\{0\}'?/, () => file),
+    ...(isShell ? [] : [`printf '%s\\n' ${quoted(script)} >${file}`]),
+    step.shell.replace(/'?\{0\}'?/, () => (isShell ? `-c ${quoted(script)}` : file)),
     `skein_code=$?; [ ! -e ${failure} ] || read -r skein_code <${failure}; exit "$skein_code"`,
   ];
   return { variables: variables.join('\n'), command: lines.join('\n') };
