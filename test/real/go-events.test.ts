@@ -71,8 +71,8 @@ describe.skipIf(!GOCACHE || !existsSync(`${SECOND}/go`))("Go's events (needs two
       expect((await run(command, ORDINARY)).report).toBeUndefined();
     });
 
-    it('says that -failfast left tests out', async () => {
-      expect((await run('go test -failfast ./a', ORDINARY)).report.gaps).toEqual(['the Go tests after the first failure']);
+    it.for(['go test ./a -failfast', 'GOFLAGS=-failfast go test ./a'])('runs all tests in `%s`', async (command) => {
+      expect((await run(command, ORDINARY, false)).tests).toEqual((await run('go test ./a', ORDINARY)).tests);
     });
 
     it('reports failures outside tests', async () => {

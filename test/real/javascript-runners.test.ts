@@ -12,6 +12,7 @@ const VERSIONS = `${TOOLS}-runner-versions`;
 const FAIL = "() => { throw new Error('no'); }";
 const SUITE = `describe('s', () => { it('a', () => {}); it('b', ${FAIL}); it.skip('c', () => {}); it('d', () => {}); });`;
 const FLAKY = "let n = 0; it('retried', () => { if (n++ === 0) throw new Error('once'); });";
+const EARLY = { mayStopEarly: true };
 const UNLOADABLE = 'test/z.test.js: its tests did not compile or load';
 
 describe.skipIf(!existsSync(join(VERSIONS, 'ready')))('runner events (needs the test runners)', { timeout: 300_000 }, () => {
@@ -28,7 +29,8 @@ describe.skipIf(!existsSync(join(VERSIONS, 'ready')))('runner events (needs the 
     it('come from Jest', async () => {
       const at = project({ 'test/b.test.js': `jest.retryTimes(1); ${FLAKY} it.todo('later'); it.failing('expected', ${FAIL});` });
       await expectSameAsText(at, 'jest -i --verbose');
-      expect((await at.check('jest -i --bail')).report.gaps).toHaveLength(1);
+      expect((await at.check('jest -i --bail', EARLY)).report.gaps).toHaveLength(1);
+      await expectSameAsText(at, 'jest -i --verbose --bail');
       const jest = { reporters: ['./own.js'], collectCoverageFrom: ['own.js'], coverageThreshold: { global: { lines: 90 } } };
       at.write({
         'package.json': JSON.stringify({ jest }),
@@ -50,7 +52,8 @@ describe.skipIf(!existsSync(join(VERSIONS, 'ready')))('runner events (needs the 
         'vitest.config.mjs': "export default { test: { globals: true, projects: [{ extends: true, test: { name: 'unit' } }] } };",
       });
       await expectSameAsText(at, 'vitest run --reporter=verbose');
-      expect((await at.check('vitest run --bail=1')).report.unreached).toEqual(['unit  test/a.test.js > s > d']);
+      await expectSameAsText(at, 'vitest run --reporter=verbose --bail=1');
+      expect((await at.check('vitest run --bail=1', EARLY)).report.unreached).toEqual(['unit  test/a.test.js > s > d']);
       at.write({
         'vitest.config.mjs': "export default { test: { globals: true, retry: 1, reporters: ['tap'] } };",
         'test/a.test.js': `${FLAKY} it('late', () => { Promise.reject(new Error('lost')); }); describe('h', () => { beforeAll(${FAIL}); it('e', () => {}); });`,
@@ -65,10 +68,10 @@ describe.skipIf(!existsSync(join(VERSIONS, 'ready')))('runner events (needs the 
 
     it('come from Mocha', async () => {
       const at = project({ 'test/b.test.js': FLAKY });
-      for (const flags of ['--retries 1', '--parallel -j 2', '--no-warnings -g "s a"']) {
+      for (const flags of ['--retries 1', '--bail', '--parallel -j 2 --bail', '--no-warnings -g "s a"']) {
         await expectSameAsText(at, `mocha ${flags}`);
       }
-      expect((await at.check('mocha --retries 1 --bail -R dot')).report.unreached).toEqual(['s > d']);
+      expect((await at.check('mocha --retries 1 --bail -R dot', EARLY)).report.unreached).toEqual(['s > d']);
       at.write({ 'test/z.test.js': `describe.only('h', () => { before(${FAIL}); it('e', () => {}); });` });
       expect((await at.check('mocha')).report.unreached).toEqual(['h > e']);
       at.write({ 'test/z.test.js': "it('exits', () => process.exit(0));" });
@@ -89,6 +92,8 @@ describe.skipIf(!existsSync(join(VERSIONS, 'ready')))('runner events (needs the 
       const verdict = await at.check('ava');
       expect(verdict.tests['b › b']).toBe('fail');
       expect(findRegressions([{ check: 'test', status: 'red', ...at.fromText() }], [verdict], [])).toEqual([]);
+      at.write({ 'test/b.test.js': file("test.serial('b', (t) => t.fail()); test.serial('e', (t) => t.pass());") });
+      expect((await at.check('ava --fail-fast')).tests['b › e']).toBe('pass');
       at.write({ 'test/b.test.js': file(`test.before(${FAIL}); test('e', (t) => t.pass());`), 'test/z.test.js': '(' });
       expect(await at.check('ava')).toMatchObject({
         findings: [expect.stringContaining('in test/b.test.js'), UNLOADABLE],
@@ -144,4 +149,26 @@ describe.skipIf(!existsSync(join(VERSIONS, 'ready')))('runner events (needs the 
       report: COMPLETE,
     });
   });
+
+  it.each(['pnpm -r --workspace-concurrency=1 test', 'turbo run test --concurrency=1'])(
+    'are collected from the packages after a failing one in `%s`',
+    async (test) => {
+      const isPnpm = test.startsWith('pnpm');
+      const root = isPnpm ? {} : { packageManager: 'npm@11.0.0', workspaces: ['packages/*'] };
+      const files = {
+        'package.json': JSON.stringify({ name: 'root', scripts: { test }, ...root }),
+        'package-lock.json': '{"name":"root","lockfileVersion":3,"packages":{"":{"name":"root"}}}',
+        'turbo.json': '{"tasks":{"test":{}}}',
+        ...(isPnpm && { 'pnpm-workspace.yaml': 'packages: [packages/*]' }),
+      };
+      for (const each of ['a', 'b']) {
+        const scripts = { test: `${isPnpm ? 'pnpm' : 'npm'} run unit`, unit: 'mocha' };
+        files[`packages/${each}/package.json`] = JSON.stringify({ name: each, scripts });
+        files[`packages/${each}/test.js`] = `it('x', ${FAIL});`;
+      }
+      const at = hookedProject(files, { modules: join(VERSIONS, 'latest/node_modules') });
+      const verdict = await at.check(`TURBO_TELEMETRY_DISABLED=1 PATH=$PATH:${TOOLS}-managers/bin npm test`);
+      expect(verdict, verdict.tail).toMatchObject({ status: 'red', counts: { failed: 2 } });
+    },
+  );
 });

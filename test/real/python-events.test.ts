@@ -122,8 +122,9 @@ describe.skipIf(!isInstalled)("Python's events (needs the test runners)", { time
       },
     );
 
-    it('names the tests that pytest -x does not reach', async () => {
-      expect((await run('pytest -x -qq', THREE)).report).toEqual({ unreached: ['test_a.py::test_3'], gaps: [] });
+    it.for(['pytest -x -qq', 'pytest -c stop.ini'])('runs the tests after a failure in `%s`', async (command) => {
+      const verdict = await run(command, { ...THREE, 'stop.ini': '[pytest]\naddopts = --maxfail=1\n' }, false);
+      expect(verdict).toMatchObject({ status: 'red', tests: THREE_STATES, report: COMPLETE });
     });
 
     it.for(['test_b.py', 'conftest.py'])('reports that %s does not load', async (file) => {
@@ -161,12 +162,16 @@ describe.skipIf(!isInstalled)("Python's events (needs the test runners)", { time
       expect(verdict.report).toEqual({ unreached: ['test_a.B.test_1'], gaps: [] });
     });
 
-    it('reads parallel and interrupted runs of Django', async () => {
+    it('reads parallel runs of Django, and continues despite --failfast', async () => {
       const parallel = await run('python manage.py test --parallel 2', DJANGO, false);
       expect(parallel).toMatchObject({ tests: { 'tests.A.test_1': 'pass', 'tests.B.test_1': 'skip' }, report: COMPLETE });
-      const stopped = await run('BREAK=1 python manage.py test --failfast', DJANGO);
-      expect(stopped).toMatchObject({ tests: { 'tests.A.test_1': 'fail' }, report: { unreached: ['tests.B.test_1'] } });
+      const failed = await run('BREAK=1 python manage.py test --failfast', DJANGO, false);
+      expect(failed).toMatchObject({ tests: { 'tests.A.test_1': 'fail', 'tests.B.test_1': 'skip' }, report: COMPLETE });
     });
+  });
+
+  it('keeps the workers of xdist running despite -x', async () => {
+    expect(await runnerIn(FIRST)('pytest -x -n 1', THREE, false)).toMatchObject({ tests: THREE_STATES, report: COMPLETE });
   });
 
   it('reads the workers of xdist, also one that dies', async () => {
@@ -229,10 +234,10 @@ describe.skipIf(!isInstalled)("Python's events (needs the test runners)", { time
     };
     const checker = (command) => checkerOf(command, FILES, `PATH=${FIRST}:$PATH`);
 
-    it('says what pytest -x did not reach', async () => {
+    it('rejects a change that breaks a test after the first failure of pytest -x', async () => {
       const report = await checker('pytest -x')(calc('0', '3'));
-      expect(report.verdict).toBe('passed');
-      expect(JSON.stringify(report)).toContain('1 test that it did not reach');
+      expect(report.verdict).toBe('rejected');
+      expect(JSON.stringify(report.violations)).toContain('test_2');
     });
 
     it('verifies a fix that logs with log_cli, and rejects a crash', async () => {

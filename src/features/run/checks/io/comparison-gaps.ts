@@ -50,7 +50,7 @@ async function endsWithOnlyRunner(spec: work.CheckSpec, target: TreeOfRun, io: A
 
   const { command } = await withRunnerCommand({ ...spec, command: steps.at(-1)! }, target, io);
   const line = programArgs(command).join(' ');
-  // Maven and Cargo stop at the first module that fails.
-  if (splitChain(command)?.length !== 1 || /^\S*(?:mvnw?|cargo) /.test(line)) return false;
+  // Maven leaves out the modules that depend on one that fails.
+  if (splitChain(command)?.length !== 1 || /^\S*mvnw? /.test(line)) return false;
   return classifyCommand(command, '') === 'tests' || PYTHON_RUNNER.test(line);
 }

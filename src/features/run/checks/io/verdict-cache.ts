@@ -20,7 +20,7 @@ export interface VerdictCache {
 /** About 40 MB, or hundreds of runs of a repository with ten checks. */
 const VERDICTS_MAX = 20_000;
 /** Increment this when the file format or the output parsers change. It invalidates all entries. */
-const VERSION = 5;
+const VERSION = 6;
 /** A larger verdict costs more to store than to recompute. */
 const VERDICT_BYTES_MAX = 16 * 1024 * 1024;
 

@@ -183,16 +183,20 @@ export class FaultRunner {
       this.#builtFor = edits;
     }
 
-    const spec = { ...stage.check.spec, command: stage.command, timeout: hangLimit(stage) };
+    const mayStopEarly = this.#mayStopEarly(stage.check);
+    const spec = { ...stage.check.spec, command: stage.command, timeout: hangLimit(stage), mayStopEarly };
     return (await this.#checkout.run([spec]))[0]!;
   }
 
+  /** A known failure would stop the run before the test that notices. */
+  #mayStopEarly(check: Verdict): boolean {
+    return check.status === 'green' && this.#suite.unstable.size === 0;
+  }
+
   #stagesFor(paths: readonly string[], likely: readonly string[]): Stage[] {
-    const { unstable } = this.#suite;
     const tests = this.#suite.tests.filter(({ spec }) => paths.some((path) => isWithin(path, spec.directory)));
     const pairs = tests.map((check) => {
-      // A known failure would stop the run before the test that notices.
-      const mayStop = check.status === 'green' && unstable.size === 0;
+      const mayStop = this.#mayStopEarly(check);
       const narrowed = narrowToFiles(check.spec, likely, mayStop);
       return {
         narrowed: narrowed === null ? [] : [this.#stage(check, narrowed, false)],

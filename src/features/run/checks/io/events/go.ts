@@ -5,9 +5,9 @@ import { singleQuoted } from '../../../../../core/kernel/shell-quote.ts';
 import { INSIDE_RUNNER, type InstallHook } from './protocol.ts';
 import { shimPrograms } from './shims.ts';
 
-export const installGoHook: InstallHook = async (directory, events) => {
+export const installGoHook: InstallHook = async (directory, events, runsAll) => {
   const program = join(directory, 'go-test.cjs');
-  await writeFile(program, `const EVENTS = ${JSON.stringify(events)};${ARGUMENTS}${RESULTS}${TEXT}${MAIN}`);
+  await writeFile(program, `const EVENTS = ${JSON.stringify(events)}, RUNS_ALL = ${runsAll};${ARGUMENTS}${RESULTS}${TEXT}${MAIN}`);
   const node = singleQuoted(process.execPath);
   // The check's NODE_OPTIONS are meant for its own programs. gotestsum's reruns would look like further tests.
   const script = `case "\${0##*/} $* " in
@@ -35,6 +35,11 @@ while (words.length > 0 && !flags.args) {
   if (name && value === undefined && !WITHOUT_VALUE.test(name) && !words[0]?.startsWith('-')) words.shift();
 }
 const isTestRun = args[afterDirectory(0)] === 'test' && !['bench', 'fuzz', 'list', 'c', 'n'].some((name) => flags[name]);
+if (isTestRun && RUNS_ALL && flags.failfast) {
+  for (const [at, word] of args.entries()) if (/^--?(?:test\.)?failfast(?:=|$)/.test(word)) args[at] = '-failfast=false';
+  // This overrides GOFLAGS.
+  args.splice(firstFlag, 0, '-failfast=false');
+}
 const addsJson = isTestRun && !('json' in flags);
 // With -v as well, Go would take what a test prints for results.
 const isVerboseFlag = (word, at) => /^--?(?:test\.)?v(?:=|$)/.test(word) && !args.slice(0, at).includes('-args');
@@ -69,8 +74,7 @@ function report(run, { Action, Package: file, Test, Output = '' }) {
   if (Action !== 'fail') return;
   if (run.states.size === 0) return emit('load-error', { file });
   if (run.error || !run.states.has('fail')) emit('error', { file, message: run.error ?? 'the test program failed' });
-  if (flags.failfast) emit('gap', { what: 'the Go tests after the first failure' });
-  else if (!run.isComplete) emit('gap', { what: 'the tests after the crash in ' + file });
+  if (!run.isComplete) emit('gap', { what: 'the tests after the crash in ' + file });
 }
 `;
 

@@ -5,21 +5,27 @@ import type { work } from '../../../../../core/contracts/index.ts';
 import { singleQuoted } from '../../../../../core/kernel/shell-quote.ts';
 import { mayRunTests } from '../detection/script.ts';
 import { readRegularFile } from '../reports/regular-file.ts';
+import { installBuildToolHook } from './build-tools.ts';
 import { installGoHook } from './go.ts';
 import { installNodeHook } from './node.ts';
 import type { InstallHook } from './protocol.ts';
 import { installPythonHook } from './python.ts';
 
-const HOOKS: Readonly<Record<string, InstallHook>> = { node: installNodeHook, python: installPythonHook, go: installGoHook };
+const HOOKS: Readonly<Record<string, InstallHook>> = { node: installNodeHook, python: installPythonHook, go: installGoHook, tools: installBuildToolHook };
 
 /** About 300,000 tests. */
 const EVENT_CHARS_MAX = 64 * 1024 * 1024;
 /** A task that is replayed from a cache starts no runner. */
 const WITHOUT_REPLAYS = 'export TURBO_FORCE=true NX_SKIP_NX_CACHE=true; ';
 
+export interface HookedCheck extends work.CheckSpec {
+  /** True if only the first failure matters. Otherwise a known failure would hide the tests after it, so the runners continue. */
+  readonly mayStopEarly?: boolean;
+}
+
 /** Calls `run` with the check's command, preceded by the hooks. `logs` has the events of each invocation of a runner. */
 export async function withRunnerHooks<Result>(
-  spec: work.CheckSpec,
+  spec: HookedCheck,
   temp: string,
   run: (command: string) => Promise<Result>,
 ): Promise<{ result: Result; logs: string[] }> {
@@ -31,7 +37,7 @@ export async function withRunnerHooks<Result>(
     let prelude = mayRunTests(spec) ? WITHOUT_REPLAYS : '';
     for (const [name, install] of Object.entries(HOOKS)) {
       await mkdir(join(scratch, name));
-      prelude += (await install(join(scratch, name), events)).replace(/;?\s*$/, '; ');
+      prelude += (await install(join(scratch, name), events, spec.mayStopEarly !== true)).replace(/;?\s*$/, '; ');
     }
     const script = join(scratch, 'hooks.sh');
     await writeFile(script, prelude);

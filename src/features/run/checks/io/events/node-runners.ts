@@ -55,7 +55,8 @@ const JEST = String.raw`${EDIT_JEST_CONFIG}
 function addJestReporter(result) {
   if (!result || !result.globalConfig) return result;
   const reporters = [...(result.globalConfig.reporters || [['default', {}]]), [__filename, {}]];
-  return { ...result, globalConfig: Object.freeze({ ...result.globalConfig, reporters }) };
+  const bail = SETTINGS.runsAll ? 0 : result.globalConfig.bail;
+  return { ...result, globalConfig: Object.freeze({ ...result.globalConfig, reporters, bail }) };
 }
 
 module.exports = function JestReporter() {
@@ -110,14 +111,25 @@ async function hookVitest(root) {
   const chunks = path.join(root, 'dist/chunks');
   const api = await importFile(chunks, readdirSync(chunks).find((name) => /^cli-api\..*js$/.test(name)));
   const Vitest = Object.values(api).find((value) => value && value.name === 'Vitest');
-  before(Vitest.prototype, 'report', (_, name, ...args) => reporter[name] && reporter[name](...args));
+  before(Vitest.prototype, 'report', (vitest, name, ...args) => {
+    if (name === 'onTestRunStart' && SETTINGS.runsAll) for (const { config } of [vitest, ...vitest.projects]) config.bail = 0;
+    if (reporter[name]) reporter[name](...args);
+  });
 }
 `;
 
 /** Listens to the documented events of the `Runner`, because Mocha takes only one reporter. */
 const MOCHA = String.raw`
 function hookMocha(root) {
-  const { Runner, Suite } = require(root).default || require(root);
+  const Mocha = require(root).default || require(root), { Runner, Suite } = Mocha;
+  if (SETTINGS.runsAll) {
+    const { bail } = Suite.prototype;
+    Suite.prototype.bail = function (...args) {
+      return bail.apply(this, args.map(() => false));
+    };
+    // Parallel workers get these options.
+    before(Mocha.prototype, 'run', ({ options }) => (options.bail = false));
+  }
   const reported = new Set();
   const keyOf = (test) => test.file + ' ' + test.fullTitle();
   let loading = null;
@@ -155,7 +167,10 @@ async function hookAva(root) {
   const selected = new Map(), loaded = new Set();
   let nameOf = (_, title) => title;
   const report = ({ testFile, title }, state) => emitTest(testFile, [nameOf(testFile, title)], state);
-  before(Object.getPrototypeOf(RunStatus.prototype), 'emit', (api, event, plan) => {
+  const emitter = Object.getPrototypeOf(RunStatus.prototype);
+  // The command subscribes to its API object before it starts the run.
+  before(emitter, 'on', ({ options }) => SETTINGS.runsAll && options && options.failFast && (options.failFast = false));
+  before(emitter, 'emit', (api, event, plan) => {
     if (event !== 'run') return;
     start('ava');
     if (plan.files.length < 2) return;
@@ -185,7 +200,20 @@ async function hookAva(root) {
 }
 `;
 
-export const RUNNER_HOOKS: string = String.raw`${NODE_TEST}${JEST}${VITEST}${MOCHA}${AVA}
+/** pnpm and Turborepo stop at the first package that fails. They are often not called through PATH, so no shim would reach them. */
+const WORKSPACES = String.raw`
+function continueInOtherPackages(tool) {
+  const { argv } = process, end = argv.includes('--') ? argv.indexOf('--') : argv.length, words = argv.slice(2, end);
+  const task = words.findIndex((word) => /^(\w+:)?test\b/.test(word));
+  if (task < 0) return;
+  if (tool === 'turbo' && !words.some((word) => word.startsWith('--continue'))) argv.splice(end, 0, '--continue');
+  // Outside a recursive run, this option makes pnpm exit with 0 after a failure. Words after the task belong to its script.
+  const isRecursive = words.slice(0, task).some((word) => /^(-r|--recursive|-F|--filter(=.*)?)$/.test(word));
+  if (tool === 'pnpm' && isRecursive) argv.splice(2, 0, '--no-bail');
+}
+`;
+
+export const RUNNER_HOOKS: string = String.raw`${NODE_TEST}${JEST}${VITEST}${MOCHA}${AVA}${WORKSPACES}
 const STATES = { passed: 'pass', failed: 'fail' };
 const importFile = (...parts) => import(require('url').pathToFileURL(path.join(...parts)).href);
 
@@ -194,6 +222,7 @@ guarded(() => {
   if (env.PATH && !env.PATH.includes(SETTINGS.bin)) env.PATH = SETTINGS.bin + ':' + env.PATH;
   const entry = existsSync(process.argv[1] || '') ? realpathSync(process.argv[1]) : '';
   const [, root, program] = /^(.*\/node_modules\/([^/]+))\//.exec(entry) || [];
+  if (SETTINGS.runsAll) continueInOtherPackages(path.parse(entry).name);
   // Only text tells the results of these runners, and their tests may start another.
   if (/^(tape?|jasmine|uvu|qunit)$/.test(program)) return leaveEnvironment();
   if (program === 'mocha') return hookMocha(root);

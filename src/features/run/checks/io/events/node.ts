@@ -6,12 +6,12 @@ import { RUNNER_HOOKS } from './node-runners.ts';
 import { INSIDE_RUNNER, type InstallHook } from './protocol.ts';
 import { shimPrograms } from './shims.ts';
 
-export const installNodeHook: InstallHook = async (directory, events) => {
+export const installNodeHook: InstallHook = async (directory, events, runsAll) => {
   // Coverage tools skip `node_modules`. Elsewhere, the hook would count against the project's thresholds.
   await mkdir(join(directory, 'node_modules'));
   const preload = join(directory, 'node_modules/events.cjs');
   const option = `--require ${JSON.stringify(preload)}`;
-  const settings = { events, option, bin: join(directory, 'bin') };
+  const settings = { events, runsAll, option, bin: join(directory, 'bin') };
   await writeFile(preload, `const SETTINGS = ${JSON.stringify(settings)};${REPORTING}${RUNNER_HOOKS}`);
   const word = singleQuoted(option);
   const add = `export NODE_OPTIONS=${word}"\${NODE_OPTIONS:+ $NODE_OPTIONS}"`;

@@ -29,5 +29,8 @@ export type RunnerEvent =
 /** A hook sets this variable in its runner, and reports nothing if it is already set: a test has then started that runner. */
 export const INSIDE_RUNNER = 'SKEIN_INSIDE_RUNNER';
 
-/** Writes a hook into the empty `directory`, and returns shell commands that activate it. It creates its files in `events`. */
-export type InstallHook = (directory: string, events: string) => Promise<string>;
+/**
+ * Writes a hook into the empty `directory`, and returns shell commands that activate it. It creates its files in `events`. With
+ * `runsAll`, it turns off any setting that stops its runners at a failure.
+ */
+export type InstallHook = (directory: string, events: string, runsAll: boolean) => Promise<string>;

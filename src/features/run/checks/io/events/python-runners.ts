@@ -1,4 +1,4 @@
-/** The Python code that listens to pytest and unittest once a process imports them. It expects the directory `EVENTS`. */
+/** The Python code that listens to pytest and unittest once a process imports them. It expects `EVENTS` and `RUNS_ALL`. */
 import { INSIDE_RUNNER } from './protocol.ts';
 
 const REPORTING = String.raw`
@@ -72,10 +72,19 @@ def pytest_prepare(original, *arguments, **options):
 def pytest_session(original, config, *arguments, **options):
     with Run("pytest") as run:
         run.guard(listen_to_pytest, run, config)
+        if RUNS_ALL and config.getoption("maxfail", 0):
+            run.guard(remove_maxfail, config)
         status = original(config, *arguments, **options)
         # 3 and 4 are internal and usage errors.
         run.fits &= status not in (3, 4) and not config.getoption("collectonly", False)
         return status
+
+def remove_maxfail(config):
+    config.option.maxfail = 0
+    # The workers of xdist parse the arguments again.
+    words = list(config.invocation_params.args)
+    words.insert(words.index("--") if "--" in words else len(words), "--maxfail=0")
+    object.__setattr__(config.invocation_params, "args", tuple(words))
 
 def listen_to_pytest(run, config):
     import pytest
@@ -179,6 +188,9 @@ def listen_to_unittest(run, suite, result):
         setattr(result, name, method)
 
     plan(suite)
+    for owner in (result, suite):  # Django's parallel suite passes the setting to its workers
+        if RUNS_ALL and getattr(owner, "failfast", False):
+            owner.failfast = False
     states = dict(Success="pass", Failure="fail", Error="fail", UnexpectedSuccess="fail", Skip="skip", ExpectedFailure="skip")
     for name, state in states.items():
         listen("add" + name, lambda test, *_, state=state: on_result(state, test))
