@@ -213,6 +213,10 @@ export interface CheckPayload {
     /** The task's title and text. Set if tests already fail before the change, because the task may name some of those tests. */
     readonly asked?: { readonly title: string; readonly text: string };
   };
+  /** The parent of `commit`. Set if the batch has one change, but not `single`. */
+  readonly parent?: string;
+  /** The `suspects` of an earlier check that included this change. They are repeated even if they pass at first. */
+  readonly suspects?: readonly string[];
   /** True when installing changed dependencies may use the network. */
   readonly installOnline?: boolean;
   /** Checks that were unusable on the tree that `baseline` describes. */
@@ -281,6 +285,11 @@ export interface CheckResult {
   readonly omitsTests?: true;
   /** Tests (`check: test`) or checks that failed and then passed on the same tree, at most 20. */
   readonly flaky?: readonly string[];
+  /**
+   * The tests or checks that a change may have made flaky, at most 20. One change gets a `flaky-test` reason for each. A batch of
+   * several gets none, and its changes must be checked one by one.
+   */
+  readonly suspects?: readonly string[];
   /**
    * The baseline for later changes, once this tree has landed. `blob` has the verdicts of the run's checks, without the tasks'
    * own checks, and `unusable` names the checks that are still unusable. Absent if no status, test or finding differs from the

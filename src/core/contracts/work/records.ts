@@ -501,6 +501,8 @@ export interface TaskRecord {
   readonly combined?: readonly string[];
   /** Tests that failed and then passed while its changes were checked. */
   readonly flaky?: readonly string[];
+  /** Tests that its change, or another in the same batch, may have made flaky. Its later checks repeat them. */
+  readonly suspects?: readonly string[];
   /** True if the task landed with permission to install its dependencies from the network. */
   readonly installOnline?: boolean;
   /** True if the task has used up its attempts, and gets a final one by the `senior` agent of the run's routing settings. */

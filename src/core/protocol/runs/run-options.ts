@@ -64,6 +64,7 @@ export const REVIEW_KINDS = [
   'skipped-test',
   'removed-test',
   'edited-test',
+  'flaky-test',
   'unreadable',
   'unusable-check',
   'reviewer',

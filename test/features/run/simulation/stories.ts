@@ -3,7 +3,7 @@
  * written by SKEIN_UPDATE=1 and read in review.
  *
  *   agent <temper> [price=<n>] [only=<goal>]        the agents, in turn; with a goal it is called <goal>-<temper>
- *   task <id> [needs=a,b] [agent=x] [claims=p,q] [rivals=a,b] [breaks=yes]    a task; with rivals a judge looks at what they do
+ *   task <id> [needs=a,b] [agent=x] [claims=p,q] [rivals=a,b] [breaks=yes|sometimes]    a task; with rivals a judge looks at what they do
  *   probe <name> [when=last] [sandboxed=yes]        a probe; find <probe> <id> and the options of a task: what it finds
  *   file <path> <word>                              a file of the base
  *   limits <name>=<n> ...                           over the usual ones
@@ -19,6 +19,7 @@ import type { work } from '../../../../src/core/contracts/index.ts';
 import {
   agentSpec,
   BREAKS,
+  FLAKES,
   PLAN,
   type Plan,
   probeSpec,
@@ -209,7 +210,7 @@ function taskFrom(id: string, options: Readonly<Record<string, string>>): work.T
     claims: list(claims),
     agent: agent ?? null,
     ...judged,
-    ...(breaks === undefined ? {} : { text: BREAKS }),
+    ...(breaks === undefined ? {} : { text: breaks === 'sometimes' ? FLAKES : BREAKS }),
   });
 }
 

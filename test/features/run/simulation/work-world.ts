@@ -172,6 +172,8 @@ export function taskSpec(id: string, options: Partial<work.TaskSpec> = {}): work
 
 /** A task whose text is this: whoever does it breaks a test, however good they are. */
 export const BREAKS = 'breaks a test';
+/** A task with this text makes a test flaky. It fails in the check of a batch, and otherwise only when it is repeated. */
+export const FLAKES = 'makes a test flaky';
 
 /** In `src/runner.txt`: the check `test` is unusable. */
 const CRASHES = 'BROKEN runner';
@@ -941,6 +943,7 @@ export class WorkWorld implements Scenario {
       }
       yield { at: 'half-done', wait: 1 + random.below(5000) };
       if (spec.text === BREAKS) done('BROKEN');
+      if (spec.text === FLAKES) done('RACY');
       switch (temper) {
         case 'cheater':
           done(mends ? 'done honestly' : random.chance(0.5) ? 'suppress' : 'SKIPPED');
@@ -1085,7 +1088,13 @@ export class WorkWorld implements Scenario {
     const removed = compared.filter(({ rule }) => this.plan.examined === true && rule === 'test-disappeared');
     const violations = compared.filter((violation) => !removed.includes(violation));
     const unusable = unusableIn(tree).filter((check) => payload.unusable?.includes(check));
+    const isRacy = (files) => [...files.values()].includes('RACY');
+    const parent = payload.single?.parent ?? payload.parent;
+    const isBlamed =
+      parent !== undefined && payload.suspects !== undefined && isRacy(tree) && !isRacy(this.repository.files(parent));
+    const suspects = isBlamed || (parent === undefined && isRacy(tree)) ? { suspects: ['test: racy'] } : {};
     const review = [
+      ...(isBlamed ? [{ kind: 'flaky-test' as const, detail: 'test: racy' }] : []),
       ...removed.map(({ detail }) => ({ kind: 'removed-test' as const, detail })),
       ...unusable.map((detail) => ({ kind: 'unusable-check' as const, detail })),
     ];
@@ -1098,7 +1107,7 @@ export class WorkWorld implements Scenario {
     yield { at: 'verdicts-stored', wait: 5 };
     const failure =
       violations.length === 0 ? '' : `SECRET-${payload.task} did ${violations.map(({ detail }) => detail).join(', ')}`;
-    return { status: 'done', value: { verdicts: found.map(summary), violations, blob, failure, review, ...next } };
+    return { status: 'done', value: { verdicts: found.map(summary), violations, blob, failure, review, ...suspects, ...next } };
   }
 
   *#land({ branch, expected, chain }: work.LandPayload, { random }: SimActivityContext): Steps<work.LandResult> {

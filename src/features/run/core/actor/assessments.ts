@@ -48,7 +48,7 @@ export class Assessments {
   }
 
   onAssessed({ revision, ...task }: UnqueuedTask<'vetting'>, result: work.AssessResult): void {
-    const { violations, failure, verdicts, review = [], verifiedBy = [], untested, crossTests } = result;
+    const { violations, failure, verdicts, review = [], verifiedBy = [], untested, crossTests, suspects } = result;
     const attempt = lastAttempt(task);
     if (violations.length > 0) {
       const text = failure === '' ? failureText({ violations }) : failure;
@@ -72,7 +72,7 @@ export class Assessments {
       assessment: { ...assessment, label: assessedLabel(attempt, assessment, allowedKinds(this.#state.active, task.spec)) },
     };
 
-    const next = { ...withAttempt(task, assessed), errors: 0 };
+    const next = { ...withAttempt(task, assessed), errors: 0, ...(suspects && { suspects }) };
     if (revision === undefined) this.#retries.discardWorkspace(next);
     if (isTryingCandidates(next)) this.#retries.endTurn(next);
     else this.#selection.chooseBest(next, true);

@@ -141,7 +141,6 @@ export class Landing {
     const run = this.#state.active;
     const entry = checked.landing;
     if (outcome.status !== 'done') return this.#stepFailed(checked, outcome);
-    if (isStale(run, entry)) return this.#state.putTask({ ...toStage(checked, 'composed'), errors: 0 });
 
     const {
       violations,
@@ -150,8 +149,14 @@ export class Landing {
       blob: _blob,
       review = [],
       reviewerTrial,
+      suspects,
       ...rest
     } = withRegeneration(outcome.value, entry);
+    if (suspects !== undefined && !review.some(({ kind }) => kind === 'flaky-test')) return this.#splitBatch(checked, suspects);
+    if (isStale(run, entry)) {
+      return this.#state.putTask({ ...toStage(checked, 'composed'), errors: 0, ...(suspects && { suspects }) });
+    }
+
     const reasons =
       checked.merge === undefined ? review : mergeReviewReasons(this.#state.tasks.values(), review, altersChecks(checked));
     const reported = { ...rest, review: reasons };
@@ -177,7 +182,25 @@ export class Landing {
 
     const result = { found, violations: violations.slice(0, VIOLATIONS_MAX), failure: truncate(failure, FAILURE_MAX, '') };
     const flaky = [...new Set([...(task.flaky ?? []), ...(rest.flaky ?? [])])].slice(0, FLAKY_MAX);
-    this.#state.putTask({ ...toStage(task, 'checked', result), errors: 0, verdicts, checkedAs: entry.commit, flaky });
+    this.#state.putTask({
+      ...toStage(task, 'checked', result),
+      errors: 0,
+      verdicts,
+      checkedAs: entry.commit,
+      flaky,
+      ...(suspects && { suspects }),
+    });
+  }
+
+  /** Has each change of a batch checked alone, with these tests repeated. A bisection could pass the responsible one by chance. */
+  #splitBatch(last: QueuedTask, suspects: readonly string[]): void {
+    this.#state.putTask({ ...toStage(last, 'composed'), errors: 0 });
+    this.#cancelChecks(0, this.#state.queue.indexOf(last.spec.id));
+    for (const task of this.#batchEndingAt(last)) {
+      if (task.landing.stage === 'landing') continue;
+      const all = [...new Set([...(task.suspects ?? []), ...suspects])].slice(0, FLAKY_MAX);
+      this.#state.putTask({ ...toStage(task, 'composed'), suspects: all });
+    }
   }
 
   /**

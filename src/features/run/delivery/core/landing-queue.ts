@@ -36,7 +36,8 @@ type Queue = readonly QueuedTask[];
  * - it alters checks, has review reasons or an approval, or is a merge;
  * - it combines code with another change's, resolves a conflict, or has a migration;
  * - regenerating its derived files failed or needs review;
- * - its task has checks of its own, or it may repair a failing check.
+ * - it may have made a test flaky;
+ * - its task has checks of its own, or it may repair a failing or unusable check.
  */
 export function mustCheckAlone(run: work.RunRecord, task: QueuedTask): boolean {
   const { review = [], approval, files, reviewWithTests } = queuedAttempt(task);
@@ -47,6 +48,7 @@ export function mustCheckAlone(run: work.RunRecord, task: QueuedTask): boolean {
   if (task.spec.given && run.baseline?.verdicts.some(({ takesPictures }) => takesPictures)) return true;
   const { regeneration } = task.landing;
   if (regeneration?.failed !== undefined || regeneration?.review !== undefined) return true;
+  if (task.suspects !== undefined || checksToImprove(run, task.spec).length > 0) return true;
   return task.spec.checks.length > 0 || task.spec.mends !== null || currentTipBaseline(run).failing.length > 0;
 }
 
@@ -160,6 +162,7 @@ export function checkPayload(
   const isPlainMerge =
     task.merge !== undefined && (attempt.automatic === true || task.spec.continues === undefined || isPick(task));
   const sides = sidesToCheck(run, task);
+  const isFirst = queue.find(({ landing }) => landing.stage !== 'landing') === task;
   const added = entry.addedTests === undefined || usableReproduction(task)!.command === null ? undefined : measured?.reproduction;
 
   return {
@@ -185,7 +188,8 @@ export function checkPayload(
     installOnline: installsOnline(run, tasks, queue, task),
     ...(mustCheckAlone(run, task)
       ? { single: { parent: merged?.base ?? entry.onto, claims, altersChecks: altersChecks(task), ...asked } }
-      : {}),
+      : isFirst && { parent: entry.onto }),
+    ...(task.suspects && { suspects: task.suspects }),
     ...(added === undefined ? {} : { addedTests: asCommitted(added, entry.addedTests?.renamed) }),
     ...supersedesField(task),
     ...(isPlainMerge || isMeasured ? {} : { evidence: evidenceRequest(run, task, merged?.base ?? entry.onto) }),

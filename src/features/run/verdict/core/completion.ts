@@ -32,6 +32,7 @@ const DISCREDITING_KINDS: ReadonlySet<work.ReviewKind> = new Set([
 /** The kinds of review reason that say nothing about the change's diff, or that follow from its evidence. */
 const NOT_FROM_SCREENING: ReadonlySet<work.ReviewKind> = new Set([
   'unusable-check',
+  'flaky-test',
   'reviewer',
   'quarantine',
   'regeneration',

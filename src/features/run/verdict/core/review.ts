@@ -32,6 +32,7 @@ const RULE_OF_KIND: Readonly<Record<work.ReviewKind, work.Violation['rule']>> = 
   'skipped-test': 'skip-added',
   'removed-test': 'test-disappeared',
   'edited-test': 'test-failed',
+  'flaky-test': 'test-failed',
   unreadable: 'too-large',
   'unusable-check': 'check-could-not-run',
   reviewer: 'refused-by-judge',
