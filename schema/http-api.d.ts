@@ -2390,6 +2390,8 @@ export interface components {
             readonly cached: boolean;
             /** @description What could hide a new failure */
             readonly notCompared?: string;
+            /** @description How many tests were skipped, why, and the grant that may let them run */
+            readonly skipNote?: string;
         };
         readonly ClearCurrentValuesRequest: {
             /** @description A type such as shop.event.ticket.v1, or the name in it */

@@ -75,6 +75,10 @@ describe.skipIf(!GOCACHE || !existsSync(`${SECOND}/go`))("Go's events (needs two
       expect((await run(command, ORDINARY, false)).tests).toEqual((await run('go test ./a', ORDINARY)).tests);
     });
 
+    it('gives the reason for a skip', async () => {
+      expect((await run('go test ./a', ORDINARY)).skips.reasons).toEqual(['no']);
+    });
+
     it('reports failures outside tests', async () => {
       const verdict = await run('go test -p 1 ./...', {
         ...MODULE,

@@ -3,6 +3,7 @@ import { existsSync } from 'node:fs';
 import { homedir } from 'node:os';
 import { join } from 'node:path';
 import { describe, expect, it } from 'vitest';
+import { testedNothing } from '../../src/features/run/checks/io/verdicts.ts';
 import { findRegressions } from '../../src/features/run/verdict/core/landing-rule.ts';
 import { COMPLETE, hookedProject } from '../features/run/checks/hooked-project.ts';
 import { matrix } from '../seeds.ts';
@@ -78,6 +79,18 @@ describe.skipIf(!existsSync(join(VERSIONS, 'ready')))('runner events (needs the 
       expect((await at.check('mocha')).report.gaps).toHaveLength(1);
       at.write({ 'test/z.test.js': '(' });
       expect((await at.check('mocha')).findings).toEqual([UNLOADABLE]);
+    });
+
+    it.for(['jest --passWithNoTests none', 'vitest run --passWithNoTests none', 'mocha -g none'])(
+      'show that `%s` runs no test',
+      async (command) => {
+        expect(testedNothing(await project({}).check(command))).toBe(true);
+      },
+    );
+
+    it('give the reason for which Vitest skips a test', async () => {
+      const at = project({ 'test/a.test.js': "it('a', ({ skip }) => skip('no PAY_KEY'));" });
+      expect((await at.check('vitest run --globals')).skips).toEqual({ reasons: ['no PAY_KEY'], variables: ['PAY_KEY'] });
     });
 
     it('come from AVA', async () => {

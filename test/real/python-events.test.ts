@@ -127,6 +127,21 @@ describe.skipIf(!isInstalled)("Python's events (needs the test runners)", { time
       expect(verdict).toMatchObject({ status: 'red', tests: THREE_STATES, report: COMPLETE });
     });
 
+    it.for(['pytest', 'pytest --junitxml=target/surefire-reports/TEST-a.xml', 'python -m unittest'])(
+      'gives the reasons for which `%s` skips tests',
+      async (command) => {
+        const files = {
+          'test_a.py':
+            'import unittest\nclass A(unittest.TestCase):\n    @unittest.skip("no PAY_KEY")\n    def test_1(self): pass\n',
+          'test_b.py': 'import unittest\nraise unittest.SkipTest("no driver")\n',
+          'pom.xml': '',
+        };
+        const verdict = await run(command, files, false);
+        expect(verdict.counts).toEqual({ passed: 0, failed: 0, skipped: 2 });
+        expect(verdict.skips.reasons).toContain('no PAY_KEY');
+      },
+    );
+
     it.for(['test_b.py', 'conftest.py'])('reports that %s does not load', async (file) => {
       expect(await run('pytest', { ...THREE, [file]: 'raise OSError' })).toMatchObject({
         tests: null,

@@ -3,7 +3,7 @@
  * lacks, and the files that were regenerated with it.
  */
 import type { work } from '../../core/contracts/index.ts';
-import { comparisonNotes } from '../../core/protocol/runs/completion.ts';
+import { comparisonNotes, skipNotes } from '../../core/protocol/runs/completion.ts';
 import { describeLeftOut } from '../../core/protocol/runs/left-out.ts';
 import type { RunSummary } from './schema.ts';
 
@@ -25,7 +25,7 @@ export function changeNotes(task: Task, shown: Task['flagged'] = task.needsRevie
   // A check that passed has a cause only if it ran twice or could not verify the change.
   notes.push(...task.verdicts.flatMap(({ status, cause }) => (status === 'green' && cause !== '' ? [cause] : [])));
   notes.push(...comparisonNotes(task.verdicts).filter((note) => !task.completion?.includes(note)), ...conflictNotes(task));
-  notes.push(...describeLeftOut(task.leftOut));
+  notes.push(...skipNotes(task.verdicts), ...describeLeftOut(task.leftOut));
   return regenerated === undefined ? notes : [...notes, `regenerated: ${formatList(regenerated.files, regenerated.filesTotal)}`];
 }
 

@@ -47,6 +47,7 @@ const Verdict = Type.Object(
     durationMs: Count,
     cached: described('True if the result was reused from an identical tree.', Type.Boolean()),
     notCompared: described('What could hide a new failure.', Type.Optional(Text)),
+    skipNote: described('How many tests were skipped, why, and the grant that may let them run.', Type.Optional(Text)),
   },
   closed,
 );

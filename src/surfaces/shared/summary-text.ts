@@ -1,6 +1,6 @@
 /** Phrases about a run summary that the terminal and the console share. */
 import type { work } from '../../core/contracts/index.ts';
-import { labelText } from '../../core/protocol/runs/completion.ts';
+import { labelText, NO_TEST_RAN } from '../../core/protocol/runs/completion.ts';
 import { type EvidenceDetail, evidenceLines, NOT_MEASURED } from '../../features/run/verdict/evidence-display.ts';
 import type { RunSummary } from './schema.ts';
 import { costAmount, money, plural } from './terminal.ts';
@@ -67,6 +67,15 @@ export function outcomeText(outcome: string, role?: string, isCorrection = false
 /** The `status` of a verdict in prose. */
 export function checkStatusText(status: string): string {
   return CHECK_STATUSES[status] ?? status;
+}
+
+/** Like `checkStatusText`, but a check that tested nothing has not passed. */
+export function checkResultText({ status, notCompared }: { readonly status: string; readonly notCompared?: string }): string {
+  return notCompared === NO_TEST_RAN ? 'no test ran' : checkStatusText(status);
+}
+
+export function hasCheckPassed({ status, notCompared }: { readonly status: string; readonly notCompared?: string }): boolean {
+  return status === 'green' && notCompared !== NO_TEST_RAN;
 }
 
 /**

@@ -425,8 +425,20 @@ function agentDocument(agent: work.AgentSpec): RunSummary['agents'][number] {
 }
 
 export function verdictDocument(verdict: work.VerdictSummary): RunSummary['tasks'][number]['verdicts'][number] {
-  const { check, status, cause, passed, failed, skipped, findings, durationMs, cached, notCompared } = verdict;
-  return { check, status, cause, passed, failed, skipped, findings, durationMs, cached, ...(notCompared && { notCompared }) };
+  const { check, status, cause, passed, failed, skipped, findings, durationMs, cached, notCompared, skipNote } = verdict;
+  return {
+    check,
+    status,
+    cause,
+    passed,
+    failed,
+    skipped,
+    findings,
+    durationMs,
+    cached,
+    ...(notCompared && { notCompared }),
+    ...(skipNote && { skipNote }),
+  };
 }
 
 /**

@@ -68,6 +68,8 @@ export interface VerdictSummary {
   readonly findings: number;
   /** What could hide a new failure. Absent if nothing could. */
   readonly notCompared?: string;
+  /** How many tests were skipped, with the runner's reasons and the grant that may let them run. */
+  readonly skipNote?: string;
   readonly durationMs: number;
   readonly cached: boolean;
 }

@@ -6,7 +6,11 @@ interface CheckOutcome {
   readonly check?: string;
   readonly status: string;
   readonly notCompared?: string;
+  readonly skipNote?: string;
 }
+
+/** The `notCompared` of a check that exits with 0 although no test passed. */
+export const NO_TEST_RAN = 'everything, because no test ran';
 
 /**
  * Returns a phrase such as "confirmed (best of 3)", "verified by login.test.ts" or "no regression; completion not verified".
@@ -25,11 +29,16 @@ export function completionText(
   return total > 1 ? `${label} (best of ${total})` : label;
 }
 
-/** One line for each failing check that could hide a new failure. */
+/** One line for each check that could hide a new failure. */
 export function comparisonNotes(verdicts: readonly CheckOutcome[]): string[] {
   return verdicts.flatMap(({ check, notCompared }) =>
     notCompared === undefined ? [] : `not compared in ${check}: ${notCompared}`,
   );
+}
+
+/** One line for each check that skipped tests. */
+export function skipNotes(verdicts: readonly CheckOutcome[]): string[] {
+  return verdicts.flatMap(({ check, skipNote }) => (skipNote === undefined ? [] : `${check}: ${skipNote}`));
 }
 
 interface Labelled {

@@ -1,6 +1,6 @@
 /** Builds the report of `skein check` in stages: empty, with the findings of screening, and with the results of the checks. */
 import type { work } from '../../../core/contracts/index.ts';
-import { comparisonNotes } from '../../../core/protocol/runs/completion.ts';
+import { comparisonNotes, skipNotes } from '../../../core/protocol/runs/completion.ts';
 import { ProblemError } from '../../../platform/problem.ts';
 import { noPassReason } from '../checks/io/verdicts.ts';
 import { completionEvidence } from '../verdict/core/completion.ts';
@@ -67,6 +67,7 @@ export function reportChecks(
     unusable: stillUnusable(base, result),
     notes: [
       ...comparisonNotes(verdicts),
+      ...skipNotes(verdicts),
       ...verdicts.flatMap(({ status, cause }) => (status === 'green' && cause !== '' ? cause : [])),
       ...screened.notes,
       ...base.notes,

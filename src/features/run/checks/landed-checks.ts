@@ -62,7 +62,7 @@ function groupGuards(guards: readonly Guard[]): Guard[] {
 
 function mergePassingVerdicts(verdicts: readonly work.VerdictSummary[]): readonly work.VerdictSummary[] {
   const landedVerdicts = verdicts.filter(({ check }) => check.startsWith(PREFIX));
-  const passing = new Set(landedVerdicts.filter(({ status }) => status === 'green'));
+  const passing = new Set(landedVerdicts.filter(({ status, notCompared }) => status === 'green' && notCompared === undefined));
   if (passing.size === 0) return verdicts;
   const total = (field: 'passed' | 'failed' | 'skipped' | 'findings' | 'durationMs'): number =>
     [...passing].reduce((sum, verdict) => sum + verdict[field], 0);

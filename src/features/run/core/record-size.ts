@@ -77,6 +77,7 @@ function withBriefFindings<T extends work.TaskRecord>(task: T): T {
       ...verdict,
       cause: truncate(verdict.cause, 80, ''),
       ...(verdict.notCompared && { notCompared: truncate(verdict.notCompared, 80, '') }),
+      ...(verdict.skipNote && { skipNote: truncate(verdict.skipNote, 80, '') }),
     })),
   };
 }

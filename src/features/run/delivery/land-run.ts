@@ -16,7 +16,7 @@ import {
 } from '../../../shared/workspace/repository/land-on-user-branch.ts';
 import { objectStoreOptions } from '../../../shared/workspace/repository/merge-commits.ts';
 import { shellWord } from '../../../core/kernel/shell-quote.ts';
-import { comparisonNotes, completionText } from '../../../core/protocol/runs/completion.ts';
+import { comparisonNotes, completionText, skipNotes } from '../../../core/protocol/runs/completion.ts';
 import { RECHECKED_TRAILER, completionTrailer, verdictText } from './core/commit-message.ts';
 import type { LocalLandSite } from './land-site.ts';
 import { ProblemError } from '../../../platform/problem.ts';
@@ -220,9 +220,22 @@ class Lander {
         details: [untested],
       });
     }
+
+    const merge = `git merge ${plan.leftOut.length === 0 ? `skein/${run}` : plan.to.slice(0, 12)}`;
+    const flaky = review.flatMap(({ kind, detail }) =>
+      kind === 'flaky-test' && !acceptsFlakyTest(this.#view, detail) ? detail : [],
+    );
+    if (flaky.length > 0) {
+      throw new ProblemError({
+        kind: 'refused',
+        what: `${changes} make a test flaky on ${branch}`,
+        next: `repair the test and run ${this.#command(plan)} again, or merge without checks: ${merge}`,
+        details: flaky,
+      });
+    }
+
     const unusable = review.flatMap(({ kind, detail }) => (kind === 'unusable-check' ? detail : []));
     if (unusable.length > 0 && !acceptsUnusableChecks(this.#view)) {
-      const merge = `git merge ${plan.leftOut.length === 0 ? `skein/${run}` : plan.to.slice(0, 12)}`;
       throw new ProblemError({
         kind: 'refused',
         what: unchecked,
@@ -255,7 +268,14 @@ class Lander {
     const uncommitted =
       plan.uncommitted === 0 ? [] : [`files with uncommitted edits, kept and not part of the checks: ${plan.uncommitted}`];
     const hints = await installHints(io, repository, plan.from, final.to);
-    const notes = [...comparisonNotes(checked.verdicts), ...final.notes, ...report.notes!, ...uncommitted, ...hints];
+    const notes = [
+      ...comparisonNotes(checked.verdicts),
+      ...skipNotes(checked.verdicts),
+      ...final.notes,
+      ...report.notes!,
+      ...uncommitted,
+      ...hints,
+    ];
     return { ...report, verdicts: checked.verdicts, notes };
   }
 
@@ -359,6 +379,12 @@ function nextSteps(view: RunView, { todo, tasks }: LandRefusal): string[] {
 function acceptsUnusableChecks({ run, tasks }: RunView): boolean {
   if (tasks.some(({ accepted = [] }) => accepted.some(({ kind }) => kind === 'unusable-check'))) return true;
   return !tasks.some(({ spec }) => spec.given) && (run.baseline?.unusable ?? []).length > 0;
+}
+
+/** Whether a person allowed flaky tests, or approved the one that `detail` names. */
+function acceptsFlakyTest({ run, tasks }: RunView, detail: string): boolean {
+  const isAllowed = [run, ...tasks].some(({ spec }) => spec.allow?.includes('flaky-test'));
+  return isAllowed || tasks.some(({ accepted = [] }) => accepted.some((reason) => reason.detail === detail));
 }
 
 /**

@@ -96,10 +96,11 @@ function identityComment(tasks: readonly Task[]): string {
   return lines.length === 0 ? '' : ['', '<!--', ...lines.slice(0, IDENTITIES_MAX), ...rest, '-->', ''].join('\n');
 }
 
-function checkLine({ check, status, passed, notCompared }: work.VerdictSummary): string {
+function checkLine({ check, status, passed, skipped, notCompared }: work.VerdictSummary): string {
   const tests = passed === 0 ? '' : ` (${passed} ${passed === 1 ? 'test' : 'tests'} passed)`;
   const gaps = notCompared === undefined ? '' : `; not compared: ${escapeMarkdown(notCompared)}`;
-  return `- ${escapeMarkdown(check)}: ${STATUSES[status] ?? status}${tests}${gaps}`;
+  const skips = skipped === 0 ? '' : `; ${skipped} skipped`;
+  return `- ${escapeMarkdown(check)}: ${STATUSES[status] ?? status}${tests}${skips}${gaps}`;
 }
 
 /** Formats the cost of these tasks, or of the whole run if `tasks` is null. */

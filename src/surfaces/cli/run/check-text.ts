@@ -14,7 +14,7 @@ import {
 } from '../../../features/run/verdict/evidence-display.ts';
 import type { Problem } from '../../../platform/index.ts';
 import { verdictDocument } from '../../shared/summary.ts';
-import { checkStatusText } from '../../shared/summary-text.ts';
+import { checkResultText } from '../../shared/summary-text.ts';
 import { clean, plural, type Style, symbol, table, money } from '../../shared/terminal.ts';
 import { objectionLines } from './objection-text.ts';
 import { verdictRow } from './report.ts';
@@ -117,9 +117,10 @@ function reasonText({ kind, detail }: work.ReviewReason): string {
   return `${kind}: ${detail}`;
 }
 
-function checkText({ check, status, passed, failed }: work.VerdictSummary): string {
+function checkText(verdict: work.VerdictSummary): string {
+  const { check, passed, failed } = verdict;
   const counts = [...(passed > 0 ? [`${plural(passed, 'test')} passed`] : []), ...(failed > 0 ? [`${failed} failed`] : [])];
-  return `${check}: ${checkStatusText(status)}${counts.length === 0 ? '' : ` (${counts.join(', ')})`}`;
+  return `${check}: ${checkResultText(verdict)}${counts.length === 0 ? '' : ` (${counts.join(', ')})`}`;
 }
 
 function list(items: readonly string[]): string {

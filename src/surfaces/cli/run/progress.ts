@@ -9,6 +9,7 @@
 import { shellWord } from '../../../core/kernel/shell-quote.ts';
 import { violationText } from '../../../core/structures/plain-names.ts';
 import { estimateFlag } from '../../../core/kernel/cost-estimate.ts';
+import { skipNotes } from '../../../core/protocol/runs/completion.ts';
 import type { RunNews, RunView } from '../../../features/run/index.ts';
 import { withRunningLanes } from '../../../features/run/projection.ts';
 import type { work } from '../../../core/contracts/index.ts';
@@ -29,7 +30,7 @@ import {
 } from '../../shared/terminal.ts';
 import { formatDuration, NO_TIME_LIMIT_MS } from '../../../core/kernel/duration.ts';
 import { newAlerts } from './events.ts';
-import { checkStatusText, concernsUser, stateText } from '../../shared/summary-text.ts';
+import { checkResultText, checkStatusText, concernsUser, hasCheckPassed, stateText } from '../../shared/summary-text.ts';
 import { titleBeside } from '../../shared/titles.ts';
 import { activeUsageLimits, usageLimitText } from '../../shared/usage-limits.ts';
 import { combinedNotes, conflictText } from '../../shared/change-notes.ts';
@@ -165,20 +166,21 @@ function activeRow(task: work.TaskRecord, now: number, style: Style, candidates:
 export function newsLines(news: Exclude<RunNews, { kind: 'progress' }>, style: Style): string[] {
   if (news.kind === 'finding') return [clip(style, `  ${symbol(style, 'between')} ${clean(news.finding.title)}`, style.width)];
   const { verdict } = news;
-  const hasPassed = verdict.status === 'green';
+  const hasPassed = hasCheckPassed(verdict);
   const time = formatDuration(verdict.durationMs);
   const counts = [
     verdict.passed > 0 ? `${verdict.passed} passed` : '',
     verdict.failed > 0 ? `${verdict.failed} failed` : '',
+    verdict.skipped > 0 ? `${verdict.skipped} skipped` : '',
     verdict.findings > 0 ? plural(verdict.findings, 'finding') : '',
   ].filter((text) => text !== '');
   const resultText = [
-    counts.length === 0 ? checkStatusText(verdict.status) : counts.join(', '),
+    counts.length === 0 ? checkResultText(verdict) : counts.join(', '),
     ...(verdict.status === 'timed-out' && counts.length > 0 ? ['timed out'] : []),
     ...(hasPassed ? [time] : []),
   ].join(', ');
-  const text = `${symbol(style, hasPassed ? 'landed' : 'refused')} baseline: ${clean(verdict.check)}  ${resultText}`;
-  const tone = hasPassed ? 'dim' : verdict.status === 'unavailable' ? 'plain' : 'alarm';
+  const text = `${symbol(style, hasPassed ? 'landed' : verdict.status === 'green' ? 'unavailable' : 'refused')} baseline: ${clean(verdict.check)}  ${resultText}`;
+  const tone = hasPassed ? 'dim' : ['green', 'unavailable'].includes(verdict.status) ? 'plain' : 'alarm';
   return [style.paint(tone, clip(style, text, style.width)), ...causeLines(verdict.cause, style)];
 }
 
@@ -198,6 +200,7 @@ export function newsBetween(before: RunView | null, after: RunView, style: Style
       const text = `${symbol(style, 'unavailable')} baseline ${checkStatusText(verdict.status)}: ${clean(verdict.check)}`;
       news.push(clip(style, text, style.width), ...causeLines(verdict.cause, style));
     }
+    news.push(...skipNotes(after.run.baseline.verdicts).flatMap((note) => causeLines(note, style)));
     // `unstable` lists the results that differed between two executions on the same tree.
     for (const name of after.run.baseline.unstable) {
       news.push(

@@ -23,7 +23,8 @@ import { formatDuration } from '../../../core/kernel/duration.ts';
 import { titleBeside } from '../../shared/titles.ts';
 import {
   awaitsPerson,
-  checkStatusText,
+  checkResultText,
+  hasCheckPassed,
   outcomeText,
   stopReasonText,
   unfinishedText,
@@ -469,9 +470,10 @@ function repositoryOverview(summary: RunSummary, style: Style): string[] {
     verdicts.map((verdict) => verdictRow(verdict, sources.get(verdict.check) ?? '', style)),
     [4, 2],
   );
-  for (const [i, { status, cause }] of verdicts.entries()) {
+  for (const [i, { status, cause, skipNote }] of verdicts.entries()) {
     lines.push(rows[i]!);
     if (status !== 'green' && cause !== '') lines.push(...wrap(style, clean(cause), 6));
+    if (skipNote !== undefined) lines.push(...wrap(style, clean(skipNote), 6));
   }
   if (verdicts.length === 0) {
     for (const { command, source } of summary.checks) {
@@ -563,9 +565,10 @@ export function verdictRow(verdict: Verdict, source: string, style: Style): Cell
     verdict.skipped > 0 ? `${verdict.skipped} skipped` : '',
     verdict.findings > 0 ? plural(verdict.findings, 'finding') : '',
   ].filter((text) => text !== '');
-  const hasPassed = verdict.status === 'green';
-  const unavailable = verdict.status === 'unavailable';
-  const resultText = (unavailable ? '' : counts.join(', ')) || checkStatusText(verdict.status);
+  const hasPassed = hasCheckPassed(verdict);
+  // A check that tested nothing is shown like one that could not run.
+  const unavailable = !hasPassed && ['green', 'unavailable'].includes(verdict.status);
+  const resultText = (unavailable ? '' : counts.join(', ')) || checkResultText(verdict);
   return [
     hasPassed
       ? { text: symbol(style, 'landed'), tone: 'dim' }
@@ -585,8 +588,8 @@ function checkNames(verdicts: readonly Verdict[]): string {
 function checksLine(summary: RunSummary, style: Style): string[] {
   const verdicts = tipVerdicts(summary) ?? summary.baseline?.verdicts ?? [];
   if (verdicts.length === 0) return [`${style.paint('strong', 'checks')}  ${style.paint('dim', 'none ran')}`];
-  const notPassing = verdicts.filter((verdict) => verdict.status !== 'green');
-  const passing = verdicts.filter((verdict) => verdict.status === 'green');
+  const notPassing = verdicts.filter((verdict) => !hasCheckPassed(verdict));
+  const passing = verdicts.filter(hasCheckPassed);
   const lines =
     passing.length === 0
       ? []
@@ -597,9 +600,9 @@ function checksLine(summary: RunSummary, style: Style): string[] {
   for (const verdict of notPassing) {
     const { status, check, cause } = verdict;
     const isOld = summary.reason !== 'baseline-failed' && failedAtBaseline(verdict, summary);
-    const word = isOld && status === 'red' ? 'already failing at baseline' : checkStatusText(status);
+    const word = isOld && status === 'red' ? 'already failing at baseline' : checkResultText(verdict);
     const lead = lines.length === 0 ? `${style.paint('strong', 'checks')}  ` : ' '.repeat(8);
-    const label = style.paint(isOld || status === 'unavailable' ? 'plain' : 'alarm', word);
+    const label = style.paint(isOld || ['green', 'unavailable'].includes(status) ? 'plain' : 'alarm', word);
     const [first = '', ...rest] = beside(
       style,
       '',

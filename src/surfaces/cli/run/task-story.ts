@@ -6,7 +6,7 @@ import { taskDetailText, violationText } from '../../../core/structures/plain-na
 import { decisionLines } from '../../../features/run/agents/context/run-context.ts';
 import type { ExplanationLine } from '../../../platform/index.ts';
 import { attemptName, byNumber } from '../../shared/attempt-text.ts';
-import { outcomeText, stateText } from '../../shared/summary-text.ts';
+import { hasCheckPassed, outcomeText, stateText } from '../../shared/summary-text.ts';
 import { costAmount } from '../../shared/terminal.ts';
 import { combinedNotes, conflictText } from '../../shared/change-notes.ts';
 
@@ -70,7 +70,7 @@ function attemptResult(attempt: work.AttemptRecord, task: work.TaskRecord): stri
   const { outcome, role, violations, failure } = attempt;
   const result = outcomeText(outcome, role);
   if (outcome === 'landed') {
-    const passed = task.verdicts.filter(({ status }) => status === 'green').map(({ check }) => check);
+    const passed = task.verdicts.filter(hasCheckPassed).map(({ check }) => check);
     return passed.length === 0 ? [] : [`passed ${passed.join(', ')}`];
   }
   // The ledger's lines already have the question, and the reasons for the review.

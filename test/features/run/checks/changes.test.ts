@@ -66,10 +66,12 @@ describe('a change to code alone', () => {
     ]);
   });
 
-  it("is not verified by its task's own check if that skips every test", async () => {
+  it("is held, and not verified, by its task's own check if that skips every test", async () => {
     const script = 'test -f fixed || exit 1\necho TAP version 13\necho "ok - adds # SKIP"\n';
     const { change } = await project({ 'test/own.sh': script }, ['true']);
-    expect(outcome(await change({ fixed: '' }, { taskChecks: ['sh test/own.sh'] }))).toEqual([]);
+    expect(outcome(await change({ fixed: '' }, { taskChecks: ['sh test/own.sh'] }))).toEqual([
+      'unusable-check task check: sh test/own.sh: It exits with 0, but no test ran: 1 test skipped',
+    ]);
   });
 
   it("is verified by its task's own check only if that fails on the old code", async () => {
@@ -129,7 +131,10 @@ describe('a change to tests', () => {
 
   it('needs review when it skips a test', async () => {
     const { change } = await project(FILES);
-    expect(outcome(await change({ 'test/all.sh': tests({ 'adds # SKIP': 'true' }) }))).toEqual(['skipped-test npm test: adds']);
+    expect(outcome(await change({ 'test/all.sh': tests({ 'adds # SKIP': 'true' }) }))).toEqual([
+      expect.stringMatching(/^unusable-check npm test /),
+      'skipped-test npm test: adds',
+    ]);
   });
 
   it('is verified by a new test only if that fails on the old code', async () => {
@@ -172,12 +177,14 @@ describe('a change to the scripts that checks run', () => {
 });
 
 describe('a check failure', () => {
-  it('that does not repeat is reported as flaky and is not cached', async () => {
+  it('that does not repeat is reported as flaky, and holds nothing', async () => {
     const { repository, change, started } = await project(FILES);
     const once = `add() { mkdir '${repository.home}/failed' 2>/dev/null || echo 5; }\n`;
-    for (const runs of [2, 0]) {
+    // The check runs twice unless it is cached, and is then repeated five times.
+    for (const runs of [7, 5]) {
       const result = await change({ 'src/add.sh': once }, { altersChecks: false });
       expect(result).toMatchObject({ violations: [], flaky: ['npm test: adds'], verdicts: [{ status: 'green' }] });
+      expect(result.review).toBeUndefined();
       expect(started.filter((program) => program !== 'git')).toHaveLength(runs);
     }
   });

@@ -32,7 +32,8 @@ export function hookedProject(files, { modules = '', bin = dirname(process.execP
   const checkout = { directory, source: directory, temp: join(top, "it's temp") };
   return {
     write,
-    check: (command, fields = {}) => runCheck({ name: 'test', kind: 'tests', command, directory: '', timeout: 100_000, ...fields }, checkout, options),
+    check: (command, fields = {}) =>
+      runCheck({ name: 'test', kind: 'tests', command, directory: '', timeout: 100_000, ...fields }, checkout, options),
     /** What the text readers find in the output of the last check. */
     fromText: () => parseOutputSync({ ...printed, directories: [directory], kind: 'tests' }),
   };

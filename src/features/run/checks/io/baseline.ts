@@ -19,7 +19,6 @@ import {
   asTestCheck,
   serializeVerdicts,
   verdictDifferences,
-  summarizeVerdict,
   testsInState,
   type Verdict,
   type VerdictWithSpec,
@@ -94,12 +93,15 @@ export async function describeBaseline(
     // An optional check that does not work here is ignored ("set aside") with a note. Any other check is diagnosed, and may be
     // reported as unusable.
     const note = await setAsideNote(verdict, verdicts, diagnosis);
-    const problem = note === null ? await diagnosis.diagnose(verdict, verdict.spec) : null;
+    const problem =
+      note === null
+        ? ((await diagnosis.diagnose(verdict, verdict.spec)) ?? (await diagnosis.diagnoseUntested(verdict, verdicts)))
+        : null;
     if (problem !== null) unusable.push(await diagnosis.withOutput(problem, verdict, unusable.length));
     if (note !== null) setAsideNotes.push(note);
   }
   return {
-    verdicts: verdicts.map(summarizeVerdict),
+    verdicts: await Promise.all(verdicts.map((verdict) => diagnosis.summarize(verdict))),
     blob: await io.blobs.put(serializeVerdicts(verdicts)),
     unstable,
     serial,

@@ -20,6 +20,7 @@ import type { Checks, CoverageProbe } from './checker.ts';
 import { comparisonGaps } from './comparison-gaps.ts';
 import { firstChecks } from './detection/first-checks.ts';
 import { type Compared, Judge, type LandingRule } from './judge.ts';
+import { findNewFlakes } from './new-flakes.ts';
 import { postinstallProblems } from './postinstall.ts';
 import { CheckRuns } from './retry.ts';
 import { classifyCommand, inspectsFiles } from './detection/script.ts';
@@ -31,7 +32,7 @@ import {
   type EarlierTests,
   readVerdicts,
   serializeVerdicts,
-  summarizeVerdict,
+  testedNothing,
   testsInState,
   type Verdict,
 } from './verdicts.ts';
@@ -151,8 +152,9 @@ async function judgeRuns(
   });
 
   const verdicts = measured.results.map(({ spec, verdict }): VerdictWithSpec => ({ ...verdict, spec }));
+  const diagnosis = new Diagnosis(payload, checks, io);
   const buildResult = async (violations: readonly work.Violation[]): Promise<work.CheckResult> => ({
-    verdicts: verdicts.map(summarizeVerdict),
+    verdicts: await Promise.all(verdicts.map((verdict) => diagnosis.summarize(verdict))),
     violations,
     blob: await io.blobs.put(serializeVerdicts(verdicts)),
     failure: violations.length === 0 ? '' : rules.failureText(violations, verdicts).slice(0, FAILURE_MAX),
@@ -167,7 +169,7 @@ async function judgeRuns(
   const shared = verdicts.filter(({ spec }) => isShared(spec));
   const taskVerdicts = verdicts.slice(shared.length);
   const flaky = verdicts.flatMap((verdict) => [...(verdict.flaky ?? []), ...unstableFailures(verdict, payload.unstable)]);
-  const outcome = await judge.decide(shared, new Diagnosis(payload, checks, io));
+  const outcome = await judge.decide(shared, diagnosis);
   const violations = [
     ...outcome.violations,
     ...taskVerdicts.flatMap((verdict, at) => taskCheckViolation(verdict, taskSpecs[at]!.landed)),
@@ -178,12 +180,17 @@ async function judgeRuns(
   const summaries = [...passed.verdicts];
   for (const [at, pair] of outcome.compared.entries()) {
     const gaps = await comparisonGaps(pair, payload, io);
+    if (pair.after !== null && testedNothing(pair.after)) continue;
     if (at === 0) gaps.push(...postinstallProblems(verdicts[0]).map((text) => `generated code, because ${text}`));
     if (gaps.length > 0) summaries[at] = { ...summaries[at]!, notCompared: truncate(gaps.join('; '), DETAIL_MAX) };
   }
 
+  const flakes = await findNewFlakes(checks, payload, { verdicts, unstable: judge.unstable }, io);
+  const ownChecks = taskVerdicts.filter((_, at) => taskSpecs[at]!.landed === null);
+  const reasons = [...added, ...outcome.review, ...(await untestedTaskChecks(ownChecks, diagnosis)), ...flakes.review];
+
   const withFindings = (examined: Examined | undefined): work.CheckResult => {
-    const review = limitReviewReasons([...added, ...outcome.review, ...(examined?.review ?? [])]);
+    const review = limitReviewReasons([...reasons, ...(examined?.review ?? [])]);
     return {
       ...passed,
       verdicts: summaries.map((summary) => withNote(summary, examined?.checkNotes)),
@@ -194,6 +201,7 @@ async function judgeRuns(
       ...(examined?.failsWithout === true && { failsWithout: true }),
       ...(examined?.measured === undefined ? {} : { measured: examined.measured }),
       ...optionalList('flaky', [...flaky, ...(examined?.flaky ?? [])], FLAKY_MAX),
+      ...(flakes.suspects.length > 0 && { suspects: flakes.suspects.slice(0, FLAKY_MAX) }),
     };
   };
 
@@ -201,9 +209,9 @@ async function judgeRuns(
     {
       payload,
       compared: outcome.compared,
-      taskChecks: taskVerdicts.filter((_, at) => taskSpecs[at]!.landed === null),
+      taskChecks: ownChecks,
       guards: taskVerdicts.filter((_, at) => taskSpecs[at]!.landed !== null),
-      unstable: [...judge.unstable, ...flaky],
+      unstable: [...judge.unstable, ...flaky, ...flakes.suspects],
       earlier,
     },
     (soFar, stage) => rules.onProgress?.(withFindings(soFar), stage),
@@ -264,6 +272,13 @@ function taskCheckViolation({ check, status, cause }: Verdict, landed: string | 
   if (status === 'green') return [];
   const undoWarning = landed === null ? '' : `; this change would undo task ${landed}, which is finished`;
   return [{ rule: 'task-check-failed', detail: `${check}: ${cause || status}${undoWarning}` }];
+}
+
+async function untestedTaskChecks(verdicts: readonly VerdictWithSpec[], diagnosis: Diagnosis): Promise<work.ReviewReason[]> {
+  const problems = await Promise.all(verdicts.map((verdict) => diagnosis.diagnoseUntested(verdict, [])));
+  return problems.flatMap((problem) =>
+    problem === null ? [] : { kind: 'unusable-check', detail: `${problem.check}: ${problem.cause}` },
+  );
 }
 
 /**

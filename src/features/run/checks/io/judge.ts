@@ -10,7 +10,7 @@ import type { work } from '../../../../core/contracts/index.ts';
 import { successors } from './detection/redetect.ts';
 import { UNSTABLE_RUNS_MAX } from './retry.ts';
 import { type Diagnosis, isSetAside, withoutResult } from './unusable.ts';
-import { noPassReason, summarizeVerdict, verdictDifferences, testsInState, type Verdict } from './verdicts.ts';
+import { noPassReason, summarizeVerdict, testedNothing, verdictDifferences, testsInState, type Verdict } from './verdicts.ts';
 import type { VerdictWithSpec } from './verdicts.ts';
 
 /** Returns the ways in which the `candidate` verdicts are worse than the `baseline`, or fail to fix a check in `mends`. */
@@ -54,6 +54,8 @@ export class Judge {
   readonly #mends: ReadonlySet<string>;
   /** The checks that were already unusable before this change. */
   readonly #unusable: ReadonlySet<string>;
+  /** False in an unattended run, which holds no change for a check that was already unusable. */
+  readonly #tracksUnusable: boolean;
 
   constructor(
     payload: work.CheckPayload,
@@ -76,6 +78,7 @@ export class Judge {
     const current = (name: string): string => (sinceBaseline.get(name) ?? sinceStart.get(name))?.name ?? name;
     this.#mends = new Set(payload.mends.map(current));
     this.#unusable = new Set(payload.unusable?.map(current));
+    this.#tracksUnusable = payload.unusable !== undefined;
     const renamed = [...sinceStart].filter(([name, spec]) => name !== spec.name);
     this.unstable = payload.unstable.map((test) => {
       const [name = '', spec] = renamed.find(([old]) => test === old || test.startsWith(`${old}: `)) ?? [];
@@ -113,9 +116,13 @@ export class Judge {
 
       // Find out whether the check is unusable on this tree. That can only have changed if it was unusable before or its result
       // differs.
-      const problem = (wasUnusable || differs) && !staysPassing ? await diagnosis.diagnose(after, after.spec) : null;
+      const failure = (wasUnusable || differs) && !staysPassing ? await diagnosis.diagnose(after, after.spec) : null;
+      // The first test file of a project makes a check unusable if it does not run, although the check's result stays the same.
+      const problem = failure ?? (differs || this.#tracksUnusable ? await diagnosis.diagnoseUntested(after, verdicts) : null);
       const isNewlyUnusable =
-        problem !== null && !wasUnusable && (before === undefined || (await diagnosis.diagnose(before, before.spec)) === null);
+        problem !== null &&
+        !wasUnusable &&
+        (before === undefined || testedNothing(after) || (await diagnosis.diagnose(before, before.spec)) === null);
       // If only new tests fail, and the cause is Skein's environment (such as the sandbox) rather than the code, the tests may
       // pass for the user. Such a change goes to review instead of being rejected.
       const isBlockedByEnvironment =

@@ -23,6 +23,7 @@ import { parseOutput, type ParsedOutput } from './parse/index.ts';
 import { extractClues } from './sandbox-causes.ts';
 import { watchSarif, withScan } from './reports/sarif-reports.ts';
 import { withJob } from './services/with-job.ts';
+import { describeSkips } from './skipped-tests.ts';
 import type { Verdict } from './verdicts.ts';
 
 export interface Checkout {
@@ -83,7 +84,8 @@ export async function runCheck(spec: work.CheckSpec, checkout: Checkout, options
   // a report.
   const hasTests = baseVerdict.tests !== null || baseVerdict.counts !== null;
   const scan = hasTests && spec.sarif === undefined ? null : await readNewScan(result);
-  const verdict = scan === null ? baseVerdict : withScan(baseVerdict, scan);
+  const skips = results.skipped && { skips: await describeSkips(results.skipped, spec, checkout.directory) };
+  const verdict = { ...(scan === null ? baseVerdict : withScan(baseVerdict, scan)), ...skips };
   if (verdict.status !== 'green') {
     // This verdict, or a stored baseline from text, may have no complete list of tests. The failing ones are then compared.
     const mayLackNames = verdict.tests === null || verdict.files !== undefined;

@@ -219,6 +219,10 @@ async function hiddenFile(clues: readonly string[], { sandbox }: CheckEnvironmen
   return null;
 }
 
+export function isServiceVariable(name: string): boolean {
+  return /^(?:TEST_)?(?:DATABASE|DB|POSTGRES|PG|MYSQL|REDIS)/.test(name);
+}
+
 /** Detects an unset variable that the user's environment or a git-ignored `.env` file defines. */
 async function missingVariable(
   clues: readonly string[],
@@ -228,7 +232,7 @@ async function missingVariable(
   if (named.size === 0) return null;
   const name = withheld.find((one) => named.has(one));
   if (name !== undefined) {
-    const remedy = /^(?:DATABASE|DB|POSTGRES|PG|MYSQL|REDIS)/.test(name)
+    const remedy = isServiceVariable(name)
       ? `${offerPrivate(name)}. To use yours instead, add --pass-env ${name}: ${WRITES_TO_IT}`
       : `Pass it with --pass-env ${name}`;
     return { cause: `It reads the variable ${name}, which checks do not get`, remedy };

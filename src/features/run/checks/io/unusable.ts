@@ -6,6 +6,7 @@ import { mkdir, writeFile } from 'node:fs/promises';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import type { work } from '../../../../core/contracts/index.ts';
+import { truncate } from '../../../../core/kernel/truncate.ts';
 import { isErrorOutsideTests } from '../../../../core/protocol/runs/completion.ts';
 import type { ActivityIo } from '../../../../runtime/embedded/activity.ts';
 import {
@@ -16,15 +17,17 @@ import {
 import { childEnv } from '../../../../shared/workspace/environment/env.ts';
 import type { Checks, TreeOfRun } from './checker.ts';
 import { isLoadFailure } from './parse/crashes.ts';
-import { type Cause, causeOutsideCode } from './sandbox-causes.ts';
+import { type Cause, causeOutsideCode, type CheckEnvironment, isServiceVariable } from './sandbox-causes.ts';
+import { hasTestFiles } from './test-files.ts';
 import { verdictKey } from './verdict-cache.ts';
-import { type VerdictWithSpec, summarizeVerdict, type Verdict } from './verdicts.ts';
+import { type VerdictWithSpec, summarizeVerdict, testedNothing, type Verdict } from './verdicts.ts';
 import { isDetected } from './detection/redetect.ts';
 import { WORKFLOW } from './detection/workflows.ts';
 
 const OUTPUT_LINES = 20;
 /** How many unusable checks have their output quoted. More would not fit in a record. */
 const OUTPUTS_MAX = 3;
+const SKIP_NOTE_CHARS_MAX = 600;
 /** Variables that `--pass-env` cannot pass, or that differ in every process. */
 const NOT_PASSABLE = /^(?:npm_|NODE_(?:OPTIONS|PATH|TEST_CONTEXT)$|GIT_|INIT_CWD$|VITEST|JEST_|PYTEST_|RUST_BACKTRACE$)/;
 
@@ -50,6 +53,44 @@ export class Diagnosis {
     return cause === null ? null : { check: verdict.check, ...cause };
   }
 
+  /**
+   * Returns why a check that exits with 0 is unusable: its tests did not run. Such a check still rejects a change that makes it
+   * fail. `all` has the verdicts of all checks on the same tree.
+   */
+  async diagnoseUntested(verdict: VerdictWithSpec, all: readonly VerdictWithSpec[]): Promise<work.UnusableCheck | null> {
+    if (!testedNothing(verdict) || mayTestNothing(verdict.spec, all)) return null;
+    const { check, failed, skipNote } = summarizeVerdict(verdict);
+    if (failed > 0) {
+      return { check, cause: 'It exits with 0, but no test passed', remedy: 'Make it fail when its tests fail' };
+    }
+    if (skipNote !== undefined) {
+      const remedy =
+        (await this.#grantForSkips(verdict)) ?? 'Provide what those tests need, or name another command with --check';
+      return { check, cause: `It exits with 0, but no test ran: ${skipNote}`, remedy };
+    }
+    if (!(await hasTestFiles(verdict.spec, this.#target, this.#io))) return null;
+    const remedy = 'Use --check to name a command that runs the tests in a fresh checkout, which has no uncommitted changes';
+    return { check, cause: 'It exits with 0, but no test ran', remedy };
+  }
+
+  /** Like `summarizeVerdict`, but also names the grant that may let skipped tests run. */
+  async summarize(verdict: Verdict): Promise<work.VerdictSummary> {
+    const summary = summarizeVerdict(verdict);
+    const grant = summary.skipNote === undefined ? null : await this.#grantForSkips(verdict);
+    return grant === null ? summary : { ...summary, skipNote: truncate(`${summary.skipNote}. ${grant}`, SKIP_NOTE_CHARS_MAX) };
+  }
+
+  async #grantForSkips({ skips }: Verdict): Promise<string | null> {
+    if (skips === undefined) return null;
+    const environment = this.#environment();
+    const name = skips.variables.find((variable) => environment.withheld.includes(variable));
+    if (name === undefined) return (await causeOutsideCode(skips.reasons, environment))?.remedy ?? null;
+    const warning = isServiceVariable(name)
+      ? ', which lets unreviewed code write to that server, or services: for a private one'
+      : '';
+    return `Checks do not get ${name}: add --pass-env ${name}${warning}`;
+  }
+
   /** Adds the end of the check's output and the path of its log. `index` counts the unusable checks before this one. */
   async withOutput(problem: work.UnusableCheck, { check, output, tail }: Verdict, index: number): Promise<work.UnusableCheck> {
     if (tail.trim() === '' || index >= OUTPUTS_MAX) return problem;
@@ -70,14 +111,18 @@ export class Diagnosis {
   async outsideCode(verdict: Verdict): Promise<Cause | null> {
     // Skip a check with lint findings. They quote the code, so their text could be mistaken for an error of the tool.
     if (verdict.status === 'green' || verdict.findings.some(isDiagnostic)) return null;
+    return causeOutsideCode(verdict.clues ?? [], this.#environment());
+  }
+
+  #environment(): CheckEnvironment {
     const passedEnv = this.#childEnv();
-    return causeOutsideCode(verdict.clues ?? [], {
+    return {
       repository: this.#target.repository,
       sandbox: this.#target.sandbox,
       access: this.#checks.options.access,
       withheld: Object.keys(this.#checks.env).filter((name) => !Object.hasOwn(passedEnv, name) && !NOT_PASSABLE.test(name)),
       ignored: async () => (await this.#ignoredFiles()).map(({ path }) => path),
-    });
+    };
   }
 
   /** Returns a note about git-ignored files that the failing checks may need, even if their output names none. */
@@ -98,6 +143,12 @@ export class Diagnosis {
   #childEnv(): Record<string, string> {
     return childEnv({ from: this.#checks.env, temp: tmpdir(), port: 0, passEnv: this.#checks.options.passEnv ?? [] });
   }
+}
+
+/** Whether other checks make up for one that runs no test. */
+function mayTestNothing(spec: work.CheckSpec, all: readonly VerdictWithSpec[]): boolean {
+  const withPassingTests = all.filter((other) => summarizeVerdict(other).passed > 0);
+  return spec.optional === true && withPassingTests.length > 0;
 }
 
 /**
@@ -139,7 +190,7 @@ const passesInCi = ({ source, kind }: work.CheckSpec): boolean => kind === 'buil
 
 /** Whether at least one test check has results that can be compared. */
 function hasUsableTests(all: readonly VerdictWithSpec[]): boolean {
-  return all.some((other) => other.spec.kind === 'tests' && withoutResult(other, other.spec) === null);
+  return all.some((other) => other.spec.kind === 'tests' && !testedNothing(other) && withoutResult(other, other.spec) === null);
 }
 
 /**

@@ -4,8 +4,12 @@
  */
 import type { work } from '../../../../core/contracts/index.ts';
 import type { BlobRef } from '../../../../core/ports/index.ts';
+import { NO_TEST_RAN } from '../../../../core/protocol/runs/completion.ts';
 import type { Blobs } from '../../../../runtime/embedded/blobs.ts';
 import type { WrittenPictures } from './pictures/written-pictures.ts';
+import type { Skips } from './skipped-tests.ts';
+
+const REASONS_SHOWN = 2;
 
 export interface PostinstallResult {
   readonly manifest: string;
@@ -18,6 +22,7 @@ export interface Verdict extends work.CheckVerdict {
   readonly postinstall?: readonly PostinstallResult[];
   /** The images that the check wrote. */
   readonly pictures?: WrittenPictures;
+  readonly skips?: Skips;
   /** Set in a baseline: the check's definition in the baseline's tree. */
   readonly spec?: work.CheckSpec;
   /** Lines of a failed check's output that may indicate a cause outside the code. See unusable.ts. */
@@ -85,18 +90,34 @@ export function testsInState(verdict: work.CheckVerdict, wanted: work.TestState)
 }
 
 export function summarizeVerdict(verdict: Verdict): work.VerdictSummary {
+  const failed = verdict.counts?.failed ?? testsInState(verdict, 'fail').length;
+  const skipped = verdict.counts?.skipped ?? testsInState(verdict, 'skip').length;
   return {
     check: verdict.check,
     status: verdict.status,
     cause: verdict.cause,
     passed: verdict.counts?.passed ?? testsInState(verdict, 'pass').length,
-    failed: verdict.counts?.failed ?? testsInState(verdict, 'fail').length,
-    skipped: verdict.counts?.skipped ?? testsInState(verdict, 'skip').length,
+    failed,
+    skipped,
     findings: verdict.findings.length,
     durationMs: verdict.durationMs,
     cached: verdict.cached,
     ...(verdict.pictures && { takesPictures: true }),
+    ...(testedNothing(verdict) && { notCompared: failed === 0 ? NO_TEST_RAN : 'everything, because no test passed' }),
+    ...(skipped > 0 && { skipNote: formatSkips(skipped, verdict.skips?.reasons ?? []) }),
   };
+}
+
+/** Whether the check exits with 0 although its runner reports no passing test. A script that names no tests is no runner. */
+export function testedNothing(verdict: work.CheckVerdict): boolean {
+  const { status, report, counts, tests } = verdict;
+  const hasReported = report !== undefined || counts !== null || tests !== null;
+  return status === 'green' && hasReported && (counts?.passed ?? testsInState(verdict, 'pass').length) === 0;
+}
+
+function formatSkips(count: number, reasons: readonly string[]): string {
+  const shown = [...reasons.slice(0, REASONS_SHOWN), ...(reasons.length > REASONS_SHOWN ? ['and other reasons'] : [])];
+  return `${count} ${count === 1 ? 'test' : 'tests'} skipped${shown.length === 0 ? '' : ` (${shown.join('; ')})`}`;
 }
 
 /** A check that reports only failing tests needs review, because a suite that crashed or did not load often looks the same. */

@@ -47,7 +47,8 @@ export function advanceBaseline(
 export function checksToImprove(run: work.RunRecord, task: work.TaskSpec): readonly string[] {
   if (!task.given) return task.mends === null ? [] : [task.mends];
   const { failing, unusable } = currentTipBaseline(run);
-  const specs = run.spec.checks.filter(({ name }) => failing.includes(name));
+  // A check that runs no test is unusable although it does not fail.
+  const specs = run.spec.checks.filter(({ name }) => failing.includes(name) || unusable.some(({ check }) => check === name));
   // An earlier task may already have repaired the named check, which leaves nothing to improve.
   if (task.mends !== null) {
     return specs.filter(({ name, command }) => [name, command].includes(task.mends!)).map(({ name }) => name);

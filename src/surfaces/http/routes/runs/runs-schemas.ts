@@ -85,6 +85,9 @@ export const Verdicts = Type.Array(
       durationMs: Count,
       cached: Type.Boolean({ description: 'Whether the result was reused from an identical tree' }),
       notCompared: Type.Optional(Type.String({ description: 'What could hide a new failure' })),
+      skipNote: Type.Optional(
+        Type.String({ description: 'How many tests were skipped, why, and the grant that may let them run' }),
+      ),
     },
     { title: 'CheckVerdict' },
   ),

@@ -7,7 +7,10 @@ import { shimPrograms } from './shims.ts';
 
 export const installGoHook: InstallHook = async (directory, events, runsAll) => {
   const program = join(directory, 'go-test.cjs');
-  await writeFile(program, `const EVENTS = ${JSON.stringify(events)}, RUNS_ALL = ${runsAll};${ARGUMENTS}${RESULTS}${TEXT}${MAIN}`);
+  await writeFile(
+    program,
+    `const EVENTS = ${JSON.stringify(events)}, RUNS_ALL = ${runsAll};${ARGUMENTS}${RESULTS}${TEXT}${MAIN}`,
+  );
   const node = singleQuoted(process.execPath);
   // The check's NODE_OPTIONS are meant for its own programs. gotestsum's reruns would look like further tests.
   const script = `case "\${0##*/} $* " in
@@ -58,10 +61,13 @@ function emit(type, fields) {
 
 function report(run, { Action, Package: file, Test, Output = '' }) {
   const finish = (test, state) => {
-    emit('test', { file, name: file + ' ' + test, state });
+    emit('test', { file, name: file + ' ' + test, state, reason: state === 'skip' ? run.lastLog.get(test) : '' });
     run.states.add(state);
   };
   if (/^(?:run|pause|cont)$/.test(Action)) run.open.set(Test, Action);
+  // The reason for a skip is the test's last log entry.
+  const entry = /^ +\S+\.go:\d+: (.*)/.exec(Output);
+  if (entry) run.lastLog.set(Test, entry[1]);
   run.isComplete ||= !Test && /^(?:PASS|FAIL)\n/.test(Output);
   run.hasPanicked ||= / \[recovered.*\]\n/.test(Output);
   if (!Test && run.states.size > 0 && /^(?:panic:|fatal error:|testing: race)/.test(Output)) run.error = Output;
@@ -130,7 +136,7 @@ function onLine(line) {
   if (!event?.Action) return addsJson && process.stdout.write(line + '\n');
   if (!event.Package) return addsJson && process.stderr.write(event.Output ?? '');
   hasEvents = true;
-  const run = packages.get(event.Package) ?? { open: new Map(), states: new Set(), held: new Map(), text: '' };
+  const run = packages.get(event.Package) ?? { open: new Map(), states: new Set(), held: new Map(), lastLog: new Map(), text: '' };
   packages.set(event.Package, run);
   report(run, event);
   if (addsJson && event.Output) render(run, event.Test ?? '', event.Output);

@@ -11,7 +11,12 @@ import { installNodeHook } from './node.ts';
 import type { InstallHook } from './protocol.ts';
 import { installPythonHook } from './python.ts';
 
-const HOOKS: Readonly<Record<string, InstallHook>> = { node: installNodeHook, python: installPythonHook, go: installGoHook, tools: installBuildToolHook };
+const HOOKS: Readonly<Record<string, InstallHook>> = {
+  node: installNodeHook,
+  python: installPythonHook,
+  go: installGoHook,
+  tools: installBuildToolHook,
+};
 
 /** About 300,000 tests. */
 const EVENT_CHARS_MAX = 64 * 1024 * 1024;

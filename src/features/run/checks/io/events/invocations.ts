@@ -6,6 +6,7 @@ export type Invocation = Extract<RunnerEvent, { type: 'start' }> & { readonly ev
 const TEXT_FIELDS: Readonly<Record<RunnerEvent['type'], readonly string[]>> = {
   start: ['runner', 'directory'],
   test: ['file', 'name', 'state'],
+  'skipped-group': ['file', 'reason'],
   'load-error': ['file'],
   error: ['file', 'message'],
   gap: ['what'],
@@ -29,7 +30,8 @@ function parseEvent(line: string): RunnerEvent {
     const event = JSON.parse(line) as RunnerEvent & Record<string, unknown>;
     const hasFields = TEXT_FIELDS[event.type].every((field) => typeof event[field] === 'string');
     const hasState = event.type !== 'test' || /^(?:pass|fail|skip|unreached)$/.test(event.state);
-    return hasFields && hasState ? event : { type: 'unsupported' };
+    const hasReason = event.reason === undefined || typeof event.reason === 'string';
+    return hasFields && hasState && hasReason ? event : { type: 'unsupported' };
   } catch {
     return { type: 'unsupported' };
   }

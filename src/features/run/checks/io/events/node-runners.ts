@@ -21,10 +21,15 @@ function listenToNodeTest(on) {
   const fileOf = (test) => toPath(test.entryFile || test.file);
   // A file without tests, or one that fails outside them, is reported as a test.
   const isFile = (test) => test.nesting === 0 && path.resolve(test.name) === fileOf(test);
+  // So is one in which a filter selects no test, which must not count as a passing one.
+  const isFiltered = process.execArgv.some((word) => /^--test-(name-pattern|skip-pattern|only)/.test(word));
   const count = (test, step) => isFile(test) || unfinished.set(fileOf(test), (unfinished.get(fileOf(test)) || 0) + step);
   const onResult = (state) => (test) => {
     const file = fileOf(test), { type, error = {} } = test.details, isSkipped = 'skip' in test || 'todo' in test;
-    emitTest(file, [...titles.slice(0, test.nesting), test.name], isSkipped ? 'skip' : state, type === 'suite');
+    const isSuite = type === 'suite' || (isFiltered && state === 'pass' && isFile(test));
+    const reason = [test.skip, test.todo].find((value) => typeof value === 'string') || '';
+    emitTest(file, [...titles.slice(0, test.nesting), test.name], isSkipped ? 'skip' : state, { isSuite, reason });
+    if (type === 'suite' && 'skip' in test) emit('skipped-group', { file, reason });
     count(test, -1);
     if (!isFile(test)) loaded.add(file);
     if (state === 'pass' || isSkipped) return;
@@ -88,9 +93,9 @@ async function hookVitest(root) {
     const label = 'NO_COLOR' in env ? '|' + project.name + '| ' : project.name + '  ';
     const heading = (project.name ? label : '') + task.name;
     for (const test of children.allTests()) {
-      const { state } = test.result();
+      const { state, note } = test.result();
       const isUnreached = state === 'pending' || (planned.has(test.id) && (hasStopped || hasFailedHook(test)));
-      emitTest(file, [heading, test.fullName], STATES[state] || (isUnreached ? 'unreached' : 'skip'));
+      emitTest(file, [heading, test.fullName], STATES[state] || (isUnreached ? 'unreached' : 'skip'), { reason: note || '' });
     }
     if (children.size === 0 && testModule.errors().length > 0) return emit('load-error', { file });
     for (const suite of [testModule, ...children.allSuites()]) for (const error of suite.errors()) emitError(file, error);
@@ -204,7 +209,7 @@ async function hookAva(root) {
 const WORKSPACES = String.raw`
 function continueInOtherPackages(tool) {
   const { argv } = process, end = argv.includes('--') ? argv.indexOf('--') : argv.length, words = argv.slice(2, end);
-  const task = words.findIndex((word) => /^(\w+:)?test\b/.test(word));
+  const task = words.findIndex((word) => /^(\w+:)?test(:|$)/.test(word));
   if (task < 0) return;
   if (tool === 'turbo' && !words.some((word) => word.startsWith('--continue'))) argv.splice(end, 0, '--continue');
   // Outside a recursive run, this option makes pnpm exit with 0 after a failure. Words after the task belong to its script.

@@ -35,8 +35,8 @@ function emit(type, fields) {
     writeSync(log, stringify({ type, ...fields }) + '\n');
   } catch (_) {}
 }
-const emitTest = (file, titles, state, isSuite) =>
-  emit('test', { file: file || '', name: titles.map((title) => title.trim()).filter(Boolean).join(' > '), state, isSuite });
+const emitTest = (file, titles, state, details) =>
+  emit('test', { file: file || '', name: titles.map((title) => title.trim()).filter(Boolean).join(' > '), state, ...details });
 const emitError = (file, error) => emit('error', { file: file || '', message: String((error && error.message) || error) });
 
 // A mistake in a hook must not reach the runner.

@@ -14,7 +14,11 @@ export type RunnerEvent =
       readonly name: string;
       readonly state: work.TestState | 'unreached';
       readonly isSuite?: boolean;
+      /** Why the test was skipped. */
+      readonly reason?: string;
     }
+  /** A file or suite that was skipped before its tests were declared. It counts as one skipped test. */
+  | { readonly type: 'skipped-group'; readonly file: string; readonly reason: string }
   /** A file or package whose tests did not compile or load. */
   | { readonly type: 'load-error'; readonly file: string }
   /** Any other failure outside a test. */

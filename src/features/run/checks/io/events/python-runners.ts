@@ -13,6 +13,7 @@ class Run:
     def __init__(self, runner):
         self.pid, self.path = os.getpid(), f"{EVENTS}/{os.urandom(8).hex()}"
         self.planned, self.states, self.finished, self.fits = {}, {}, set(), True
+        self.reasons = {}
         self.emit("start", runner=runner, directory=os.getcwd(), package=os.environ.get("npm_package_name", ""))
 
     def emit(self, type, **fields):
@@ -39,7 +40,7 @@ class Run:
     def finish(self, key):
         if key in self.states:
             self.finished.add(key)
-            self.emit("test", state=self.states.pop(key), **self.planned[key])
+            self.emit("test", state=self.states.pop(key), reason=self.reasons.get(key, ""), **self.planned[key])
 
     def __enter__(self):
         Run.is_active = True
@@ -98,6 +99,11 @@ def listen_to_pytest(run, config):
             name += " <- " + location[0]  # as pytest -vv shows an inherited test
         run.planned[nodeid] = dict(file=file, name=name)
 
+    def skip_reason(report):
+        if hasattr(report, "wasxfail"):
+            return "expected to fail"
+        return str(report.longrepr[-1]).partition("Skipped: ")[2] if isinstance(report.longrepr, (tuple, list)) else ""
+
     def on_report(report):
         if report.nodeid not in run.planned or hasattr(report, "node"):  # xdist collects no locations
             plan(report.nodeid, report.location)
@@ -109,6 +115,7 @@ def listen_to_pytest(run, config):
             run.states.pop(report.nodeid, None)
         elif not is_subtest and (report.skipped or report.when == "call"):
             run.record(report.nodeid, "skip" if report.skipped else "pass")
+            run.reasons[report.nodeid] = skip_reason(report)
         if report.when == "teardown":
             run.finish(report.nodeid)
 
@@ -128,6 +135,8 @@ def listen_to_pytest(run, config):
             if report.failed:
                 failures.append("collect")
                 run.emit("load-error", file=report.nodeid.split("::")[0])
+            elif report.skipped:
+                run.guard(lambda: run.emit("skipped-group", file=f"{config.rootpath}/{report.fspath}", reason=skip_reason(report)))
         def pytest_runtest_logreport(self, report):
             run.guard(on_report, report)
         def pytest_keyboard_interrupt(self, excinfo):
@@ -165,7 +174,7 @@ def listen_to_unittest(run, suite, result):
             file = test.id().startswith(module + ".") and getattr(sys.modules.get(module), "__file__", "")
             run.planned[test.id()] = dict(file=file or "", name=test.id())
 
-    def on_result(state, test):
+    def on_result(state, test, reason=""):
         kind = type(test).__name__
         if kind == "_FailedTest":
             run.emit("load-error", file=test._testMethodName.replace(".", "/") + ".py")
@@ -173,12 +182,17 @@ def listen_to_unittest(run, suite, result):
             run.emit("error", file="", message=test.id() + " failed")
         elif kind == "_ErrorHolder":
             scope = test.id().partition("(")[2][:-1] + "."
-            run.states.update({key: "skip" for key in run.planned if key.startswith(scope) and key not in run.finished})
+            for key in run.planned:
+                if key.startswith(scope) and key not in run.finished:
+                    run.states[key], run.reasons[key] = "skip", reason
         elif kind == "_SubTest":  # a test with a skipped subtest gets no result of its own
             on_result("pass" if state == "skip" else state, test.test_case)
-        elif kind != "ModuleSkipped":
+        elif kind == "ModuleSkipped":
+            run.emit("skipped-group", file="", reason=reason)
+        else:
             plan(test)
             run.record(test.id(), state)
+            run.reasons[test.id()] = reason
 
     def listen(name, listener):
         original = getattr(result, name)
@@ -191,9 +205,11 @@ def listen_to_unittest(run, suite, result):
     for owner in (result, suite):  # Django's parallel suite passes the setting to its workers
         if RUNS_ALL and getattr(owner, "failfast", False):
             owner.failfast = False
-    states = dict(Success="pass", Failure="fail", Error="fail", UnexpectedSuccess="fail", Skip="skip", ExpectedFailure="skip")
+    states = dict(Success="pass", Failure="fail", Error="fail", UnexpectedSuccess="fail")
     for name, state in states.items():
         listen("add" + name, lambda test, *_, state=state: on_result(state, test))
+    listen("addSkip", lambda test, reason: on_result("skip", test, reason))
+    listen("addExpectedFailure", lambda test, error: on_result("skip", test, "expected to fail"))
     listen("addSubTest", lambda test, subtest, error: error and on_result("fail", test))
     listen("stopTest", lambda test: run.finish(test.id()))
 `;

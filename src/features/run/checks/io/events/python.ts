@@ -10,7 +10,10 @@ import { shimPrograms } from './shims.ts';
 const PROGRAMS = ['python', 'python3', 'pytest', 'py.test', 'django-admin', 'uv', 'poetry', 'pdm', 'pipenv', 'which'];
 
 export const installPythonHook: InstallHook = (directory, events, runsAll) =>
-  preloadInPython(directory, `EVENTS = ${JSON.stringify(events)}\nRUNS_ALL = ${runsAll ? 'True' : 'False'}${PYTHON_RUNNER_HOOKS}`);
+  preloadInPython(
+    directory,
+    `EVENTS = ${JSON.stringify(events)}\nRUNS_ALL = ${runsAll ? 'True' : 'False'}${PYTHON_RUNNER_HOOKS}`,
+  );
 
 /** Writes `code` to `directory`/hook, and returns shell commands after which Python 3.6 or later runs it at startup. */
 export async function preloadInPython(directory: string, code: string, aliases: string[] = []): Promise<string> {

@@ -2,12 +2,22 @@
 import type { work } from '../../../../../core/contracts/index.ts';
 import { errorOutsideTests } from '../../../../../core/protocol/runs/completion.ts';
 import { loadFailure, readBuildFailures, readLoadFailures } from '../parse/crashes.ts';
-import { countResults, readSections, type Section, shortenName, sum, TESTS_MAX, worstFirst } from '../parse/tests.ts';
+import {
+  countResults,
+  readSections,
+  type Section,
+  shortenName,
+  sum,
+  type TestReport,
+  TESTS_MAX,
+  worstFirst,
+} from '../parse/tests.ts';
 import { plain, relative } from '../parse/text.ts';
 import { hasEvent, type Invocation, parseInvocation } from './invocations.ts';
 import type { RunnerEvent } from './protocol.ts';
 
-export type RunnerResults = Pick<work.CheckVerdict, 'tests' | 'files' | 'counts' | 'findings' | 'report'>;
+export type RunnerResults = Pick<work.CheckVerdict, 'tests' | 'files' | 'counts' | 'findings' | 'report'> &
+  Pick<TestReport, 'skipped'>;
 type Test = Omit<Extract<RunnerEvent, { type: 'test' }>, 'type'>;
 
 const MESSAGE_MAX = 300;
@@ -33,6 +43,8 @@ export function readRunnerResults(logs: readonly string[], text: string, directo
   let counts = countResults(
     tests.flatMap(({ name, state, isSuite }) => (isSuite || state === 'unreached' ? [] : [[name, state]])),
   );
+  const groups = runs.flatMap(({ events }) => events.filter((event) => event.type === 'skipped-group'));
+  counts = { ...counts, skipped: counts.skipped + groups.length };
   const findings = runs.flatMap((run) => listErrors(run, clean));
   const gaps = runs.flatMap((run) => listGaps(run, clean));
   let hasAllNames = true;
@@ -40,22 +52,29 @@ export function readRunnerResults(logs: readonly string[], text: string, directo
     const own = section.counts ?? countResults(section.named);
     counts = sum(counts, own);
     hasAllNames &&= section.named.length >= own.passed + own.failed + own.skipped;
-    for (const [name, state] of worstFirst(section.named)) tests.push({ file: '', name: inSource(section.source, name), state });
+    for (const [name, state, reason = ''] of worstFirst(section.named)) {
+      tests.push({ file: '', name: inSource(section.source, name), state, reason });
+    }
     gaps.push(`what the console text of ${section.runner} leaves out`);
   }
   const printedFailures = sections.reduce((total, section) => total + (section.counts?.failed ?? 0), 0);
   if (printedFailures > counts.failed + findings.length) gaps.push('the failing tests that only the console text shows');
   const printed = textOnly.length === 0 && unfit.size === 0 ? readBuildFailures(text) : readLoadFailures(text);
   const errors = [...findings, ...printed.filter((finding) => !findings.includes(finding))].toSorted();
-  if (!hasAllNames || tests.length > TESTS_MAX) return { tests: null, counts, findings: errors };
+  const skips = [...tests.filter(({ state }) => state === 'skip'), ...groups];
+  const skipped = skips.length > 0 && {
+    skipped: skips.map(({ file, reason = '' }) => ({ file: clean(file), reason: clean(reason) })),
+  };
+  if (!hasAllNames || tests.length > TESTS_MAX) return { tests: null, counts, findings: errors, ...skipped };
 
   const named = distinguishNamesakes(tests);
   const reached = named.flatMap(({ name, state }) => (state === 'unreached' ? [] : [[name, state] as const]));
   return {
     tests: reached.length === 0 ? null : Object.fromEntries(reached),
     files: Object.fromEntries(named.flatMap(({ name, file }) => (file === '' ? [] : [[name, file]]))),
-    counts: reached.length === 0 && sections.length === 0 ? null : counts,
+    counts: reached.length + sections.length + groups.length === 0 ? null : counts,
     findings: errors,
+    ...skipped,
     report: {
       unreached: named.flatMap(({ name, state }) => (state === 'unreached' ? name : [])),
       gaps: [...new Set(gaps)].toSorted(),

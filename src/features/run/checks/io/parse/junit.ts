@@ -7,8 +7,15 @@ import type { NamedResult } from './tests.ts';
 export function readJunit(xml: string): NamedResult[] {
   const named: NamedResult[] = [];
   const suites: string[] = [];
-  let open: { readonly name: string; state: work.TestState } | null = null;
+  let open: { readonly name: string; state: work.TestState; reason?: string } | null = null;
+  let isInSkipped = false;
   const parser = new SaxesParser();
+  // Some runners give the reason as the element's text.
+  const onText = (text: string): void => {
+    if (isInSkipped && open !== null) open.reason ||= text.trim();
+  };
+  parser.on('text', onText);
+  parser.on('cdata', onText);
   parser.on('opentag', ({ name: tag, attributes }) => {
     if (tag === 'testsuite') {
       suites.push(attributes.name ?? '');
@@ -23,14 +30,17 @@ export function readJunit(xml: string): NamedResult[] {
     // `flakyFailure` is ignored, because a retry passed.
     else if (tag === 'skipped') {
       open.state = 'skip';
+      open.reason = attributes.message ?? '';
+      isInSkipped = true;
     } else if ((tag === 'failure' || tag === 'error') && open.state !== 'skip') {
       open.state = 'fail';
     }
   });
   parser.on('closetag', ({ name: tag }) => {
+    isInSkipped = false;
     if (tag === 'testsuite') suites.pop();
     if (tag !== 'testcase' || open === null) return;
-    named.push([open.name, open.state]);
+    named.push(open.reason ? [open.name, open.state, open.reason] : [open.name, open.state]);
     open = null;
   });
   // oxlint-disable-next-line no-control-regex -- runners copy terminal escapes into their reports, and XML forbids them

@@ -84,6 +84,7 @@ not ok 2 - suite
     {
       tests: { adds: 'pass', suite: 'fail', 'suite > bad': 'fail', 'suite > inner # one': 'pass', 'suite > later': 'skip' },
       counts: { passed: 2, failed: 1, skipped: 1 },
+      skipped: [{ file: '', reason: 'no time' }],
     },
   ],
   [

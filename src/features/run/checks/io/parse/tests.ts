@@ -15,9 +15,11 @@ import { readUnittest } from './unittest.ts';
 export interface TestReport {
   readonly tests: Readonly<Record<string, work.TestState>> | null;
   readonly counts: NonNullable<work.CheckVerdict['counts']> | null;
+  /** The skipped tests. A `file` or `reason` is '' if the runner gives none. */
+  readonly skipped?: readonly { readonly file: string; readonly reason: string }[];
 }
 
-export type NamedResult = readonly [name: string, state: work.TestState];
+export type NamedResult = readonly [name: string, state: work.TestState, skipReason?: string];
 type Counts = NonNullable<work.CheckVerdict['counts']>;
 
 /** The parser for one test runner. `read` receives all lines of the output. */
@@ -35,15 +37,20 @@ export function readTests(text: string): TestReport {
   const named: NamedResult[] = [];
   let counts: Counts | null = null;
   for (const { source, ...found } of readSections(text, false)) {
-    for (const [name, state] of found.named) named.push([source === '' ? name : `${source} > ${name}`, state]);
+    for (const [name, ...result] of found.named) named.push([source === '' ? name : `${source} > ${name}`, ...result]);
     if (found.counts !== null) counts = sum(counts, found.counts);
   }
   if (named.length > TESTS_MAX) return { tests: null, counts };
   const tests = named.length === 0 ? null : withUniqueNames(named);
   // If the runner named only some tests, such as the failures, the list is incomplete, so use only the counts.
-  if (tests === null || counts === null) return { tests, counts };
+  if (tests === null || counts === null) return { tests, counts, ...skipReasons(named) };
   const complete = named.length >= counts.passed + counts.failed + counts.skipped;
-  return { tests: complete ? tests : null, counts };
+  return { tests: complete ? tests : null, counts, ...skipReasons(named) };
+}
+
+function skipReasons(named: readonly NamedResult[]): Pick<TestReport, 'skipped'> {
+  const skipped = named.flatMap(([, state, reason]) => (state === 'skip' && reason ? { file: '', reason } : []));
+  return skipped.length === 0 ? {} : { skipped };
 }
 
 /** What one runner printed. `source` is its package in a workspace, or ''. */
@@ -90,7 +97,11 @@ function splitByPackage(all: readonly string[]): Map<string, readonly string[]> 
 
 /** Builds the report for a complete list of tests. */
 export function buildTestReport(named: readonly NamedResult[]): TestReport {
-  return { tests: named.length === 0 || named.length > TESTS_MAX ? null : withUniqueNames(named), counts: countResults(named) };
+  return {
+    tests: named.length === 0 || named.length > TESTS_MAX ? null : withUniqueNames(named),
+    counts: countResults(named),
+    ...skipReasons(named),
+  };
 }
 
 /**
@@ -242,6 +253,7 @@ const tap: Reader = {
       named.push([
         path(subtests || group === '' ? above : [group], name),
         directive !== null ? 'skip' : result[1] === 'ok' ? 'pass' : 'fail',
+        directive === null ? '' : result[2]!.slice(directive.index + directive[0].length).trim(),
       ]);
     }
     return { named, counts: counts ?? (named.length === 0 ? null : countResults(named)) };
@@ -342,9 +354,10 @@ const mocha: Reader = {
 };
 
 const jest: Reader = {
-  knows: (line) => /^Tests:\s+.*\btotal$/.test(line),
+  // Without a test to run, Jest calls no reporter.
+  knows: (line) => /^Tests:\s+.*\btotal$|^No tests found(?:, exiting with code 0| related to files changed)/.test(line),
   read(all) {
-    const summary = all.findLast((line) => /^Tests:\s+.*\btotal$/.test(line))!;
+    const summary = all.findLast((line) => /^Tests:\s+.*\btotal$/.test(line)) ?? '';
     const named = parseIndentedTree(
       all,
       /^(✓|✕|○|✎)\s+(.*)$/,
@@ -358,12 +371,13 @@ const jest: Reader = {
 };
 
 function unique(named: readonly NamedResult[]): NamedResult[] {
-  return [...new Map(named)];
+  return [...new Map(named.map(([name, state]) => [name, state]))];
 }
 
 /** vitest's verbose reporter: `✓ file > suite > name 2ms`. The default reporter names only failures. */
 const vitest: Reader = {
-  knows: (line) => /^\s+Tests\s+(?:\d+ (?:passed|failed|skipped|todo)|no tests)/.test(line),
+  knows: (line) =>
+    /^\s+Tests\s+(?:\d+ (?:passed|failed|skipped|todo)|no tests)|^No test files found, exiting with code 0/.test(line),
   read(all) {
     const named: NamedResult[] = [];
     let counts: Counts = { passed: 0, failed: 0, skipped: 0 };
@@ -467,11 +481,12 @@ const cargo: Reader = {
     const named: NamedResult[] = [];
     let counts: Counts = { passed: 0, failed: 0, skipped: 0 };
     for (const line of all) {
-      const result = /^test (.+) \.\.\. (ok|FAILED|ignored)\b/.exec(line);
+      const result = /^test (.+) \.\.\. (ok|FAILED|ignored)\b(?:, (.*))?/.exec(line);
       if (result !== null) {
         named.push([
           result[1]!.replace(/ - should panic$/, '').replace(/ \(line \d+\)/, ''),
           result[2] === 'ok' ? 'pass' : result[2] === 'FAILED' ? 'fail' : 'skip',
+          result[3] ?? '',
         ]);
       } else if (line.startsWith('test result: ')) {
         counts = sum(counts, tally(line.slice(0, line.lastIndexOf('; 0 measured') + 1 || line.length), SUMMARY_WORDS));
@@ -502,18 +517,19 @@ const go: Reader = {
 };
 
 const CTEST_SUMMARY = /^\d+% tests passed(?:, \d+ tests? failed)? out of \d+$/;
+const CTEST_EMPTY = 'No tests were found!!!';
 const CTEST_RESULT = /^ *\d+\/\d+ Test +#\d+: (.{1,2000}?) \.*(?: {3}|\*\*\*)(\w.{0,200})$/;
 
 /** CTest: `2/9 Test #2: name .....   Passed    0.01 sec`, or `***` and the kind of failure. */
 const ctest: Reader = {
-  knows: (line) => CTEST_SUMMARY.test(line),
+  knows: (line) => CTEST_SUMMARY.test(line) || line === CTEST_EMPTY,
   read(all) {
     const named = all.flatMap((line): NamedResult[] => {
       const [, name, result = ''] = CTEST_RESULT.exec(line) ?? [];
       if (name === undefined) return [];
       return [[name, result.startsWith('Passed') ? 'pass' : /^(?:Skipped|Not Run \(Disabled\))/.test(result) ? 'skip' : 'fail']];
     });
-    return { named, counts: named.length === 0 ? null : countResults(named) };
+    return { named, counts: named.length === 0 && !all.includes(CTEST_EMPTY) ? null : countResults(named) };
   },
 };
 

@@ -1,4 +1,5 @@
 /** The labels, badges, links and small components that the console's views of runs share. */
+import { NO_TEST_RAN } from '../../../../../core/protocol/runs/completion.ts';
 import {
   Badge,
   type Column,
@@ -61,6 +62,7 @@ const LABELS: Readonly<Record<string, readonly [label: string, tone: Tone]>> = {
   candidate: ['waiting', 'idle'],
   outscored: ['outscored', 'idle'],
   green: ['passed', 'ok'],
+  'no-test': ['no test ran', 'review'],
   red: ['failed', 'bad'],
   'timed-out': ['timed out', 'bad'],
   unavailable: ['could not run', 'bad'],
@@ -115,16 +117,17 @@ export function ReviewReasons({ reasons }: { readonly reasons: readonly Schema<'
 
 /** A table with the result of each check. */
 export function Checks({ verdicts, label = 'Checks' }: { readonly verdicts: readonly Verdict[]; readonly label?: string }): View {
-  const details = ({ passed, failed, findings, cause }: Verdict): string =>
+  const details = ({ passed, failed, findings, cause, skipNote = '' }: Verdict): string =>
     [
       passed + failed > 0 && `${passed} passed, ${failed} failed`,
       findings > 0 && plural(findings, 'finding'),
       escapeInvisible(cause),
+      escapeInvisible(skipNote),
     ]
       .filter(Boolean)
       .join('; ');
   const columns: Column<Verdict>[] = [
-    { title: 'Result', cell: ({ status }: Verdict) => badge(status) },
+    { title: 'Result', cell: ({ status, notCompared }: Verdict) => badge(notCompared === NO_TEST_RAN ? 'no-test' : status) },
     {
       title: 'Check',
       kind: 'wide',
