@@ -14,7 +14,11 @@ export type RunnerEvent =
       readonly name: string;
       readonly state: work.TestState | 'unreached';
       readonly isSuite?: boolean;
+      /** Why the test was skipped. */
+      readonly reason?: string;
     }
+  /** A file or suite that was skipped before its tests were declared. It counts as one skipped test. */
+  | { readonly type: 'skipped-group'; readonly file: string; readonly reason: string }
   /** A file or package whose tests did not compile or load. */
   | { readonly type: 'load-error'; readonly file: string }
   /** Any other failure outside a test. */
@@ -29,5 +33,8 @@ export type RunnerEvent =
 /** A hook sets this variable in its runner, and reports nothing if it is already set: a test has then started that runner. */
 export const INSIDE_RUNNER = 'SKEIN_INSIDE_RUNNER';
 
-/** Writes a hook into the empty `directory`, and returns shell commands that activate it. It creates its files in `events`. */
-export type InstallHook = (directory: string, events: string) => Promise<string>;
+/**
+ * Writes a hook into the empty `directory`, and returns shell commands that activate it. It creates its files in `events`. With
+ * `runsAll`, it turns off any setting that stops its runners at a failure.
+ */
+export type InstallHook = (directory: string, events: string, runsAll: boolean) => Promise<string>;
