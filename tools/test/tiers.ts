@@ -113,7 +113,7 @@ export const LONG: readonly string[] = [
   'test/features/flow/killed.test.ts',
   'test/features/memory/{commands,cutting-world}.test.ts',
   'test/features/mesh/{cascade,halted,interrupted,known}.test.ts',
-  'test/features/run/checks/{languages,linted-builds,verification}.test.ts',
+  'test/features/run/checks/{jobs,languages,linted-builds,verification}.test.ts',
   'test/features/run/kill/{crash,elsewhere,kill}.test.ts',
   'test/features/run/pains/pains.test.ts',
   'test/features/run/perf/responsive.test.ts',

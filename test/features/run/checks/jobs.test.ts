@@ -118,7 +118,7 @@ describe.skipIf(mode !== 'full')('jobs in a sandbox (full)', TIMEOUT, () => {
     const add = `mkdir -p packages/a; echo '{ "name": "a", "version": "1.0.0" }' > packages/a/package.json`;
     const agent = `--agent=sh:${add}; if echo {failure} | grep -q 'Missing: a@'; then npm install --package-lock-only --offline; fi`;
     const { document } = await skein(top, ['run', '-m', 'Add a', agent, '--allow=dependency,lock-file,check-config']).ended;
-    expect(document.tasks[0].attempts.map(({ outcome }) => outcome)).toEqual(['rejected', 'landed']);
+    expect(document.tasks[0].attempts.map(({ outcome }) => outcome)).toEqual(['refused', 'landed']);
   });
 });
 

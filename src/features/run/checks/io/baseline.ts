@@ -14,7 +14,7 @@ import { isLoadFailure } from './parse/crashes.ts';
 import { postinstallProblems } from './postinstall.ts';
 import { redetectChecks, isDetected } from './detection/redetect.ts';
 import { mayBuild } from './detection/script.ts';
-import { Diagnosis, isSetAside, setAsideNote } from './unusable.ts';
+import { Diagnosis, incompleteJob, isSetAside, setAsideNote, withoutResult } from './unusable.ts';
 import {
   asTestCheck,
   serializeVerdicts,
@@ -95,7 +95,9 @@ export async function describeBaseline(
     const note = await setAsideNote(verdict, verdicts, diagnosis);
     const problem =
       note === null
-        ? ((await diagnosis.diagnose(verdict, verdict.spec)) ?? (await diagnosis.diagnoseUntested(verdict, verdicts)))
+        ? (incompleteJob(verdict, verdicts) ??
+          (await diagnosis.diagnose(verdict, verdict.spec)) ??
+          (await diagnosis.diagnoseUntested(verdict, verdicts)))
         : null;
     if (problem !== null) unusable.push(await diagnosis.withOutput(problem, verdict, unusable.length));
     if (note !== null) setAsideNotes.push(note);
@@ -146,11 +148,15 @@ async function measure(
       mayBeCausedByLoad(spec, first.verdicts[index]!) ||
       verdictDifferences([first.verdicts[index]!], [second.verdicts[index]!]).length > 0,
   );
-  if (doubtful.length === 0) return firstPassResult;
+  if (doubtful.length === 0 || [first, second].every((pass) => hasBlockedJob(specs, pass.verdicts))) return firstPassResult;
 
   const last = specs.indexOf(doubtful.at(-1)!);
   // Rerun the doubtful checks, and any earlier check that may build something that they need.
-  const toRerun = specs.filter((spec, index) => doubtful.includes(spec) || (index < last && mayBuild(spec.command)));
+  const mayBeNeeded = ({ step, kind, command }: work.CheckSpec): boolean =>
+    step === undefined
+      ? mayBuild(command)
+      : doubtful.some((other) => other.step?.job === step.job) && (kind === 'build' || mayBuild(command));
+  const toRerun = specs.filter((spec, index) => doubtful.includes(spec) || (index < last && mayBeNeeded(spec)));
   const before = toRerun.map((spec) => first.verdicts[specs.indexOf(spec)]!);
   const durationMs = before.reduce((sum, verdict) => sum + verdict.durationMs, 0);
   const merged = first.verdicts.map((verdict, index) => mergeVerdicts(verdict, second.verdicts[index]!));
@@ -183,6 +189,16 @@ async function measure(
     unstable.length === 0 ? 'one at a time they agree' : `one at a time ${unstable.length} of them still disagree`;
   const verdicts = merged.map((verdict) => serialVerdicts.get(verdict.check) ?? verdict);
   return { verdicts, unstable, serial: true, notes: [...notes, `${found}; ${conclusion}: checks run one at a time`], isOwn };
+}
+
+/** Whether a job cannot reach its tests. The run then stops, and further passes would only delay that. */
+function hasBlockedJob(specs: readonly work.CheckSpec[], found: readonly Verdict[]): boolean {
+  const verdicts = found.map((verdict, index) => ({ ...verdict, spec: specs[index]! }));
+  return verdicts.some((verdict) => {
+    const { spec, status, cause } = verdict;
+    if (spec.step === undefined || spec.optional === true || status === 'timed-out' || cause.includes('killed')) return false;
+    return (incompleteJob(verdict, verdicts) ?? withoutResult(verdict, spec)) !== null;
+  });
 }
 
 /** Whether a failure could have been caused by machine load. Lint findings and missing programs do not depend on load. */

@@ -20,7 +20,8 @@ const PYTHON_RUNNER =
 export async function comparisonGaps({ before, after }: Compared, target: TreeOfRun, io: ActivityIo): Promise<string[]> {
   if (after === null || after.status === 'green') return [];
   if (before === null || isSetAside(before) || withoutResult(before, before.spec) !== null) {
-    return ['everything, because it has no usable result on the base'];
+    const obstacle = before?.spec.step === undefined ? '' : ` (${before.cause})`;
+    return [`everything, because it has no usable result on the base${obstacle}`];
   }
   if (after.sarif !== undefined) return [];
 

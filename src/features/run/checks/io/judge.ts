@@ -9,7 +9,7 @@
 import type { work } from '../../../../core/contracts/index.ts';
 import { successors } from './detection/redetect.ts';
 import { UNSTABLE_RUNS_MAX } from './retry.ts';
-import { type Diagnosis, isSetAside, withoutResult } from './unusable.ts';
+import { type Diagnosis, incompleteJob, isSetAside, withoutResult } from './unusable.ts';
 import { noPassReason, summarizeVerdict, testedNothing, verdictDifferences, testsInState, type Verdict } from './verdicts.ts';
 import type { VerdictWithSpec } from './verdicts.ts';
 
@@ -118,7 +118,9 @@ export class Judge {
       // differs.
       const failure = (wasUnusable || differs) && !staysPassing ? await diagnosis.diagnose(after, after.spec) : null;
       // The first test file of a project makes a check unusable if it does not run, although the check's result stays the same.
-      const problem = failure ?? (differs || this.#tracksUnusable ? await diagnosis.diagnoseUntested(after, verdicts) : null);
+      const incomplete = wasUnusable ? incompleteJob(after, verdicts) : null;
+      const problem =
+        incomplete ?? failure ?? (differs || this.#tracksUnusable ? await diagnosis.diagnoseUntested(after, verdicts) : null);
       const isNewlyUnusable =
         problem !== null &&
         !wasUnusable &&

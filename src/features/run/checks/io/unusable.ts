@@ -27,6 +27,7 @@ import { CI_FILE } from './detection/detect.ts';
 const OUTPUT_LINES = 20;
 /** How many unusable checks have their output quoted. More would not fit in a record. */
 const OUTPUTS_MAX = 3;
+const CAUSE_CHARS_MAX = 1000;
 const SKIP_NOTE_CHARS_MAX = 600;
 /** Variables that `--pass-env` cannot pass, or that differ in every process. */
 const NOT_PASSABLE = /^(?:npm_|NODE_(?:OPTIONS|PATH|TEST_CONTEXT)$|GIT_|INIT_CWD$|VITEST|JEST_|PYTEST_|RUST_BACKTRACE$)/;
@@ -92,7 +93,12 @@ export class Diagnosis {
   }
 
   /** Adds the end of the check's output and the path of its log. `index` counts the unusable checks before this one. */
-  async withOutput(problem: work.UnusableCheck, { check, output, tail }: Verdict, index: number): Promise<work.UnusableCheck> {
+  async withOutput(
+    found: work.UnusableCheck,
+    { check, output, tail, spec }: Verdict,
+    index: number,
+  ): Promise<work.UnusableCheck> {
+    const problem = withJobRemedy(found, spec);
     if (tail.trim() === '' || index >= OUTPUTS_MAX) return problem;
     const { places, logDirectory = join(places.runDirectory(this.#target.run), 'logs') } = this.#checks.options;
     const log = join(logDirectory, `${check.replaceAll(/[^\w-]+/g, '-').slice(0, 60)}-${verdictKey([check]).slice(0, 8)}.log`);
@@ -145,10 +151,33 @@ export class Diagnosis {
   }
 }
 
+/** Returns why failing tests are not known failures: their job lacks a service or a step, whose absence may be the cause. */
+export function incompleteJob(verdict: VerdictWithSpec, all: readonly VerdictWithSpec[]): work.UnusableCheck | null {
+  const { check, status, spec } = verdict;
+  if (status === 'green' || spec.kind !== 'tests' || spec.optional === true) return null;
+
+  const earlier = all.slice(0, all.indexOf(verdict)).filter((other) => other.spec.step && other.spec.step.job === spec.step?.job);
+  const broken = earlier.find((other) => other.spec.kind === 'build' && withoutResult(other, other.spec) !== null);
+  const lacks = spec.job?.lacks ?? (broken && `the step ${broken.check}, which fails here (${broken.cause})`);
+  if (lacks === undefined) return null;
+  const remedy = 'Provide that, or correct the job under jobs: in skein.yaml, which skein init --print shows';
+  return { check, cause: truncate(`It fails without ${lacks}`, CAUSE_CHARS_MAX), remedy };
+}
+
+/** A step's remedy ends with the line that leaves its job out. */
+function withJobRemedy(problem: work.UnusableCheck, spec: work.CheckSpec | undefined): work.UnusableCheck {
+  if (spec?.step === undefined) return problem;
+  const { job } = spec.step;
+  const key = /^[A-Za-z][\w/-]*$/.test(job) ? job : `'${job.replaceAll("'", "''")}'`;
+  return { ...problem, remedy: `${problem.remedy}. To leave the job out, add "jobs: { ${key}: false }" to skein.yaml` };
+}
+
 /** Whether other checks make up for one that runs no test. */
 function mayTestNothing(spec: work.CheckSpec, all: readonly VerdictWithSpec[]): boolean {
   const withPassingTests = all.filter((other) => summarizeVerdict(other).passed > 0);
-  return spec.optional === true && withPassingTests.length > 0;
+  return withPassingTests.some(
+    (other) => spec.optional === true || (spec.step !== undefined && other.spec.step?.job === spec.step.job),
+  );
 }
 
 /**
@@ -225,6 +254,7 @@ export function withoutResult(verdict: Verdict, spec: work.CheckSpec): Cause | n
 }
 
 function remedyForUnavailable(cause: string): string {
+  if (cause.startsWith('the step ')) return 'Correct the job under jobs: in skein.yaml, which skein init --print shows';
   if (/did not start:|could not create its files|no variable tells it/.test(cause)) {
     return 'Correct that, or turn off private services with services: [] in skein.yaml';
   }

@@ -124,7 +124,8 @@ async function runWithCoverage(
     return { ...verdict, isInstrumented: command !== check.command, recording };
   } finally {
     for (const collector of collectors) await collector.close?.();
-    await rm(scratch, { recursive: true, force: true }).catch(() => undefined);
+    // The sandbox of a step is still running, and could redirect the removal.
+    if (check.step === undefined) await rm(scratch, { recursive: true, force: true }).catch(() => undefined);
   }
 }
 

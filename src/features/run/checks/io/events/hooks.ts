@@ -40,6 +40,7 @@ export async function withRunnerHooks<Result>(
     const events = join(scratch, 'events');
     await mkdir(events);
     let prelude = mayRunTests(spec) ? WITHOUT_REPLAYS : '';
+    if (spec.step !== undefined) prelude += `export SKEIN_EVENTS=${singleQuoted(events)}; `;
     for (const [name, install] of Object.entries(HOOKS)) {
       await mkdir(join(scratch, name));
       prelude += (await install(join(scratch, name), events, spec.mayStopEarly !== true)).replace(/;?\s*$/, '; ');
@@ -48,7 +49,8 @@ export async function withRunnerHooks<Result>(
     await writeFile(script, prelude);
     return { result: await run(`. ${singleQuoted(script)}; ${spec.command}`), logs: await readLogs(events) };
   } finally {
-    await rm(scratch, { recursive: true, force: true }).catch(() => undefined);
+    // A program that a step leaves running still loads the hooks. They go with the checkout.
+    if (spec.step === undefined) await rm(scratch, { recursive: true, force: true }).catch(() => undefined);
   }
 }
 
