@@ -5,6 +5,7 @@ import { completionText } from '../../../../src/core/protocol/runs/completion.ts
 import { scratchProject } from '../../../manual/examples.ts';
 import { temporaryDirectory } from '../../../support/temporary.ts';
 import { outcome, project } from './changes.ts';
+import { hookedProject } from './hooked-project.ts';
 
 const suite = (body: string) => `import { describe, test } from 'node:test';\nimport { total } from './total.mjs';\n${body}\n`;
 const TOTAL = { 'total.mjs': 'export const total = (a, b) => a + b;\n' };
@@ -34,6 +35,11 @@ describe('a check that runs no test', { timeout: 120_000 }, () => {
     expect(outcome(await change({ 'a.test.mjs': suite(ADDS) }))).toEqual([expect.stringMatching(/^unusable-check /)]);
   });
 
+  it('does not count a file in which a filter of node:test selects nothing', async () => {
+    const at = hookedProject({ ...TOTAL, 'a.test.mjs': suite(ADDS) });
+    expect((await at.check('node --test --test-name-pattern=none')).counts.passed).toBe(0);
+  });
+
   it('passes by its exit code if it names no tests', async () => {
     const { baseline, change } = await project({ 'a.test.mjs': 'assert(true)' }, [{ run: 'sh -c true', kind: 'tests' }]);
     expect(baseline.unusable).toBeUndefined();
@@ -43,7 +49,7 @@ describe('a check that runs no test', { timeout: 120_000 }, () => {
   it("holds the change if it is the task's own", async () => {
     const { change } = await project({ ...TOTAL, 'a.test.mjs': suite(ADDS) }, ['node --test']);
     const result = await change(NOTES, { ...SOURCE_ONLY, taskChecks: ['node --test --test-name-pattern=none'] });
-    expect(outcome(result)).toEqual([expect.stringMatching(/^unusable-check task check: .* no test ran$/)]);
+    expect(outcome(result)).toEqual([expect.stringMatching(/^unusable-check task check: .* no test ran/)]);
   });
 
   it('stops skein run and skein check if all tests are skipped, until a task repairs it', async () => {
