@@ -98,7 +98,7 @@ export function skeinYamlPage(): string {
   const file = SkeinFile as unknown as Schema;
   const { checks, services, preview, regenerate, sandbox, watch, prices, limits, policies } = file.properties!;
   return page('skein.yaml', 'src/features/run/config/skein-file.ts and tools/reference/skein-yaml.ts', [
-    'An optional file at the root of the repository. `skein init` writes a commented template, and `skein plan` shows the effective settings. [Flags](cli.md) take precedence over [environment variables](environment.md), which take precedence over this file. An unknown key or an invalid value is an error that names its line.',
+    'An optional file at the root of the repository. [`skein init`](cli.md#skein-init) writes one with the jobs of your CI and tries them, and `skein plan` shows the effective settings. [Flags](cli.md) take precedence over [environment variables](environment.md), which take precedence over this file. An unknown key or an invalid value is an error that names its line.',
     'For validation and completion in an editor, use the [JSON Schema](../../schema/skein-yaml.v1.json).',
     '## Example',
     fenced('yaml title="skein.yaml"', EXAMPLE),

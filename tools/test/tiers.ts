@@ -53,6 +53,7 @@ export const MEDIUM: readonly string[] = [
 
 /** Not in a plain `npm test`: mostly whole runs, many processes or real waits. `npm test -- <path>` selects them too. */
 export const SLOW: readonly string[] = [
+  'test/surfaces/cli/init-jobs.test.ts',
   'examples/support-desk/fleet.test.ts',
   'examples/quorum-vote/main.test.ts',
   'test/public-api/{entry-points,full-disk,hostile-values,long-lists}.test.ts',

@@ -5,6 +5,7 @@
  * Each constant below is an `OptionRule` or a table of them. A rule takes a value and its name, and returns an error if the value
  * is invalid, so `a ?? b` yields the first error. `is` has the functions that build rules.
  */
+import type { work } from '../../core/contracts/index.ts';
 import { checkArgument, is, type OptionRule } from '../../core/kernel/options.ts';
 import type { Runs } from './types.ts';
 
@@ -49,9 +50,45 @@ const givenTask = is.shape({
 });
 const branch = is.rule('a branch name', (value) => typeof value === 'string' && /^[^\s\p{Cc}-][^\s\p{Cc}]{0,199}$/u.test(value));
 const base = is.optional(is.shape({ commit: is.required(text), branch: is.required(branch) }));
+const upTo = (max: number): OptionRule =>
+  is.rule(`a string of at most ${max} characters`, (value) => typeof value === 'string' && value.length <= max);
+const label = is.matching(/^[^]{1,200}$/, 'a name of 1 to 200 characters');
+const variables: OptionRule = (value, name) =>
+  is.recordOf(upTo(4096))(value, name) ??
+  is.listOf(is.matching(/^[A-Z_]\w*$/i, 'the name of a variable'))(Object.keys(value as object), `the keys of ${name}`);
+const service = is.shape<work.PrivateService>({
+  name: is.required(is.matching(/^[A-Z0-9][\w.-]{0,63}$/i, 'a name of up to 64 letters, digits, _, . and -')),
+  kind: is.required(is.oneOf('postgres', 'redis', 'mysql', 'command')),
+  port: is.required(is.integer(0, 65_535)),
+  image: upTo(4096),
+  user: upTo(4096),
+  password: upTo(4096),
+  rootPassword: upTo(4096),
+  database: upTo(4096),
+  command: upTo(4096),
+  env: variables,
+});
+const step = is.shape<work.JobStep>({
+  run: is.required(upTo(16_384)),
+  name: label,
+  directory: is.matching(/^(?!\/|(?:.*\/)?\.\.(?:\/|$)).{0,1024}$/, 'a directory inside the repository'),
+  shell: upTo(4096),
+  env: variables,
+  minutes: is.rule('a positive number', (value) => Number.isFinite(value) && (value as number) > 0),
+  skip: upTo(4096),
+});
+const job = is.shape<work.Job>({
+  name: is.required(label),
+  from: upTo(4096),
+  services: is.required(is.listOf(service, 0, 16)),
+  env: is.required(variables),
+  steps: is.required(is.listOf(step, 0, 256)),
+  skip: upTo(4096),
+});
 const runRequest: OptionRule = (value, name) => {
   const given = (value ?? {}) as {
     readonly tasks?: unknown;
+    readonly jobs?: unknown;
     readonly base?: unknown;
     readonly images?: unknown;
     readonly rerun?: unknown;
@@ -61,6 +98,7 @@ const runRequest: OptionRule = (value, name) => {
   return (
     is.object(value, name) ??
     is.optional(is.listOf(givenTask))(given.tasks, `${name}.tasks`) ??
+    is.optional(is.listOf(job, 0, 256))(given.jobs, `${name}.jobs`) ??
     is.optional(is.listOf(is.path))(given.images, `${name}.images`) ??
     base(given.base, `${name}.base`) ??
     is.optional(is.boolean)(given.rerun, `${name}.rerun`) ??
@@ -140,7 +178,7 @@ const RULES: Readonly<Record<Method, Readonly<Record<string, OptionRule>>>> = {
   },
   drill: {},
   prepare: { request: runRequest },
-  draft: { request: is.object, options: draftOptions },
+  draft: { request: runRequest, options: draftOptions },
   check: { options: is.optional(checkOptions) },
   start: { prepared: is.object, options },
   resume: { run, limits: is.object, options: resumeOptions },

@@ -6,3 +6,4 @@ export type { Fleet, OpenFleet, OpenRuns, Runs } from './types.ts';
 export type { TaskKind, TaskOutline } from './run-outline.ts';
 export type { TaskList, WaitingTask } from './task-list.ts';
 export type { examineModels } from './doctor-models.ts';
+export type { planRepair, repairJob, TriedJobs, tryRequestedJobs } from './init-jobs.ts';

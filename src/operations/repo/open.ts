@@ -115,7 +115,7 @@ export async function previewTask(runs: Runs, run: string, task: string, log: Pr
   return (await import('./preview.ts')).previewTask(siteOf(runs), run, task, log);
 }
 
-function siteOf(runs: Runs): Site {
+export function siteOf(runs: Runs): Site {
   const places = repositoryPlaces(runs.repository, process.env, runs.home);
   return sites.get(runs) ?? { io: { exec: direct }, repository: runs.repository, hasGit: true, places, halts: new Halts(places) };
 }

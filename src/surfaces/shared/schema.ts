@@ -821,6 +821,30 @@ export const InitDocument = Type.Object(
     path: Text,
     written: described('False if the file was only printed.', Type.Boolean()),
     text: Text,
+    jobs: described(
+      'The result of each job on the last commit. Absent if the file was only printed, if there is no job, or with `problem`.',
+      Type.Optional(
+        Type.Array(
+          Type.Object(
+            {
+              name: Text,
+              result: described(
+                'A job that has `failed` still judges changes. One that is `unusable` cannot reach its tests, and stops a run.',
+                Type.Enum(['passed', 'failed', 'unusable', 'not-tried']),
+              ),
+              reason: described('Why it was not tried.', Type.Optional(Text)),
+              steps: Type.Array(Verdict),
+              unusable: Type.Array(UnusableCheck),
+            },
+            closed,
+          ),
+        ),
+      ),
+    ),
+    problem: described(
+      'Why the jobs could not be tried after the file was written.',
+      Type.Optional(Type.Object({ what: Text, details: Type.Array(Text) }, closed)),
+    ),
   },
   { ...closed, $id: 'urn:skein:schema:init.v1', title: 'Result of skein init' },
 );

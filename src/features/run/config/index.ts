@@ -16,5 +16,8 @@ export {
 } from './request.ts';
 export { AGENTS, parseSkeinFile, SkeinFile } from './skein-file.ts';
 export { configuredJobs, configuredService } from './services.ts';
+export { type JobEntry, type Jobs, JOBS_MAX } from './jobs.ts';
+export { readRepair, type Repair, REPAIR_FILE, repairFiles, repairText } from './job-repair.ts';
+export { jobEntry, jobFile, jobYaml, prefixLines, withJobEntry } from './write-jobs.ts';
 export { isSwitchedOff, namesAgent } from './evidence.ts';
 export { readReproduceAnswer, saveReproduceAnswer } from './reproduce-answer.ts';

@@ -2,7 +2,9 @@
 import type { Static, TSchema } from 'typebox';
 import { described } from '../../../core/protocol/schemas/described.ts';
 import { Type } from '../../../core/protocol/schemas/schema.ts';
-import { KNOWN_SERVICES, type ServiceName } from './services.ts';
+import { KNOWN_SERVICES, type ServiceName } from './known-services.ts';
+
+export const JOBS_MAX = 256;
 
 const closed = { additionalProperties: false } as const;
 const option = <T extends TSchema>(description: string, schema: T) => Type.Optional(described(description, schema));
@@ -22,10 +24,10 @@ export const JobServiceEntry = Type.Object(
       Name,
     ),
     server: option(
-      'The kind of server. Default: its name.',
-      Type.Unsafe<ServiceName>({ type: 'string', enum: Object.keys(KNOWN_SERVICES) }),
+      "The kind of server, or `other` for one that the file's `services` starts. Default: its name.",
+      Type.Unsafe<ServiceName | 'other'>({ type: 'string', enum: [...Object.keys(KNOWN_SERVICES), 'other'] }),
     ),
-    image: option("CI's image, whose major version is preferred among the installed ones. Default: none.", Text),
+    image: option("CI's image, whose major version is preferred among the installed ones. Default: the kind of server.", Text),
     port: option('Its port, or 0 for a free one. Default: the usual one.', Type.Integer({ minimum: 0, maximum: 65_535 })),
     user: option('The user that is created. Default: `postgres` or `root`.', Text),
     password: option('Its password. Default: none.', Text),
@@ -57,17 +59,18 @@ export const StepEntry = Type.Object(
 export const JobEntry = Type.Object(
   {
     from: option('Written by `skein init`, so that the plan can tell when CI has changed. Default: none.', Text),
-    services: option('Servers that start empty for the job.', Type.Array(Type.Union([Name, JobServiceEntry]), { maxItems: 8 })),
+    services: option('Servers that start empty for the job.', Type.Array(Type.Union([Name, JobServiceEntry]), { maxItems: 16 })),
     env: option('Variables of all its steps. Default: none.', Variables),
-    steps: described('Its steps, in order.', Type.Array(Type.Union([Script, StepEntry]), { maxItems: 256 })),
+    steps: described('Its steps, in order.', Type.Array(Type.Union([Script, StepEntry]), { minItems: 1, maxItems: 256 })),
   },
   closed,
 );
+export type JobEntry = Static<typeof JobEntry>;
 
-export type Jobs = Record<string, false | Static<typeof JobEntry>>;
+export type Jobs = Record<string, false | JobEntry>;
 export const Jobs = Type.Unsafe<Jobs>({
   type: 'object',
   propertyNames: { minLength: 1, maxLength: 200 },
   additionalProperties: Type.Union([Type.Literal(false), JobEntry]),
-  maxProperties: 256,
+  maxProperties: JOBS_MAX,
 });

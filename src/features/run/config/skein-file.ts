@@ -19,9 +19,10 @@ import {
 } from '../../../core/protocol/runs/run-options.ts';
 import { validatorLibrary, Type } from '../../../core/protocol/schemas/schema.ts';
 import { described } from '../../../core/protocol/schemas/described.ts';
+import { findJobProblems, keepJobTexts } from './job-problems.ts';
 import { JobEntry, Jobs, JobServiceEntry, StepEntry } from './jobs.ts';
 import { AgentAmounts, EachAmounts, RunAmounts } from './limits.ts';
-import { KNOWN_SERVICES, type ServiceName } from './services.ts';
+import { KNOWN_SERVICES, type ServiceName } from './known-services.ts';
 import { hint } from '../../../core/kernel/edit-distance.ts';
 
 const closed = { additionalProperties: false } as const;
@@ -440,6 +441,8 @@ export function parseSkeinFile(text: string, name = 'skein.yaml'): Outcome<Skein
   if (document.errors.length > 0) {
     return refuse(document.errors.map((error) => `${at(error.pos[0])}: ${describeSyntaxError(text, error)}`));
   }
+  const tagged = keepJobTexts(document);
+  if (tagged.length > 0) return refuse(tagged.map((offset) => `${at(offset)}: a value that starts with ! must be in quotes`));
   // `maxAliasCount` limits the expansion of YAML aliases, so that a small file cannot become a huge value.
   let value: unknown;
   try {
@@ -595,12 +598,10 @@ function findProblems(value: unknown): Finding[] {
     }
   }
 
+  findJobProblems(value, add);
   for (const [name, job] of Object.entries(isRecord(value.jobs) ? value.jobs : {})) {
     const path = ['jobs', name];
-    if (!isRecord(job)) {
-      if (job !== false) add(path, `job ${name} must be false, or a mapping with steps`);
-      continue;
-    }
+    if (!isRecord(job)) continue;
     const entries = (key: string, schema: TObject) =>
       (Array.isArray(job[key]) ? job[key] : []).map((entry: unknown, at) => [entry, [...path, key, String(at)], schema] as const);
     for (const [entry, place, schema] of [
@@ -610,11 +611,14 @@ function findProblems(value: unknown): Finding[] {
     ]) {
       if (!isRecord(entry)) continue;
       reportUnknownKeys(entry, [...place], Object.keys(schema.properties));
-      if (schema === StepEntry && (entry.run ?? entry.skip) === undefined) add([...place], `a step of job ${name} needs run:`);
-      const hasFinding = (error: SchemaError): boolean =>
-        [...found.keys()].some((key) => key.startsWith(place.join('/') + error.instancePath.split('/').slice(0, 3).join('/')));
-      for (const error of validatorLibrary().Errors(schema, entry)[1])
+      // A union would add that an entry with a problem is not a string either.
+      const hasFinding = ({ instancePath }: SchemaError): boolean => {
+        const start = `${place.join('/')}${instancePath.split('/').slice(0, 3).join('/')}/`;
+        return [...found.keys()].some((key) => `${key}/`.startsWith(start));
+      };
+      for (const error of validatorLibrary().Errors(schema, entry)[1]) {
         if (!hasFinding(error)) addSchemaError(place, schema, error);
+      }
     }
   }
 

@@ -40,7 +40,7 @@ limits: { minutes: 20, cost: 5 }
 
   test('an unknown key is refused with its line and the nearest known one', () => {
     expect(refused('checks: [npm test]\nlimit: { minutes: 3 }\n')).toEqual([
-      'skein.yaml:2: unknown key "limit"; did you mean limits? (known: checks, setup, services, directory, allow, hold, quarantine, evidence, reproduce, reviewer, candidates, require, regenerate, sandbox, preview, commit-message, questions, waitForUsageLimit, forge, watch, routing, agents, prices, limits, scopes, policies)',
+      'skein.yaml:2: unknown key "limit"; did you mean limits? (known: checks, jobs, setup, services, directory, allow, hold, quarantine, evidence, reproduce, reviewer, candidates, require, regenerate, sandbox, preview, commit-message, questions, waitForUsageLimit, forge, watch, routing, agents, prices, limits, scopes, policies)',
     ]);
     expect(refused('agnts:\n  x: { preset: claude }\n')[0]).toMatch(/^skein\.yaml:1: unknown key "agnts"/);
     expect(refused('limits:\n  minuets: 3\n')[0]).toMatch(/^skein\.yaml:2: unknown key "minuets"; did you mean minutes\?/);
@@ -65,7 +65,7 @@ limits: { minutes: 20, cost: 5 }
 
   test('invalid YAML, a top-level list and exponential aliases are rejected with a clear message', () => {
     expect(refused('checks: [npm test')[0]).toMatch(/^skein\.yaml:\d+: /);
-    expect(refused('- npm test\n')[0]).toContain('a mapping with the keys checks, setup, services, directory');
+    expect(refused('- npm test\n')[0]).toContain('a mapping with the keys checks, jobs, setup, services, directory');
     const laughs = `a: &a [x,x,x,x,x,x,x,x,x,x]\n${'bcdefgh'
       .split('')
       .map((name, i) => `${name}: &${name} [${Array(10).fill(`*${'abcdefg'[i]}`).join(',')}]`)

@@ -1,21 +1,27 @@
 /**
- * Generates the `skein.yaml` that `skein init` writes. The file spells out the defaults, so that the user can edit them. It also
- * switches reproductions on. Detected checks, and other settings that depend on the machine or cost money, are commented out. Does no I/O.
+ * Generates the `skein.yaml` that `skein init` writes. The file has CI's jobs, so that the user can edit them, and switches
+ * reproductions on. Detected checks, and other settings that depend on the machine or cost money, are commented out. Does no I/O.
  */
 import { stringify } from 'yaml';
-import type { Prepared } from '../../../features/run/index.ts';
+import { type JobEntry, JOBS_MAX } from '../../../features/run/config/jobs.ts';
+import { parseSkeinFile } from '../../../features/run/config/skein-file.ts';
+import { jobEntry, jobFile, jobYaml, prefixLines } from '../../../features/run/config/write-jobs.ts';
+import type { PlannedJob, Prepared } from '../../../features/run/index.ts';
+import { clean } from '../../shared/terminal.ts';
 
 const CHECK_MINUTES = 10; // the default timeout of a check
+const NEEDS_SANDBOX = 'needs the full sandbox';
 
 /** The path of the file's JSON Schema in a project that has Skein as a dependency. */
 export const SCHEMA_PATH = './node_modules/skein/schema/skein-yaml.v1.json';
 
-export function skeinYaml({ spec, agentsFound }: Prepared): string {
-  const { checks, limits, setup } = spec;
+export function skeinYaml({ spec, agentsFound, jobs = [] }: Prepared): string {
+  const { limits, setup } = spec;
+  const checks = spec.checks.filter(({ step }) => step === undefined);
   const found = agentsFound[0]?.name ?? 'claude';
   const lines = [
     `# yaml-language-server: $schema=${SCHEMA_PATH}`,
-    '# This file is optional, and as written it changes only reproduce: and reviewer:. Flags and SKEIN_* variables take precedence.',
+    `# This file is optional, and as written it ${jobs.some(isUsed) ? "pins CI's jobs and sets" : 'changes only'} reproduce: and reviewer:. Flags and SKEIN_* variables take precedence.`,
     '',
     '# A second agent writes tests from each task, without seeing the change. A change that passes them is confirmed.',
     'reproduce: true # or false, or the agent to use; costs 1 more attempt per task, and 3 at most',
@@ -23,7 +29,10 @@ export function skeinYaml({ spec, agentsFound }: Prepared): string {
     '# Another agent then looks for regressions in the change, and proves each with a test.',
     'reviewer: true # or false; costs 1 more attempt per task, and another if it shows a defect',
     '',
-    '# Skein detects the checks again for each change, so an edited script is tested as edited.',
+    ...jobsSection(jobs),
+    jobs.some(isUsed)
+      ? '# Where the jobs run no tests, Skein detects checks in the project. The jobs in this file also run beside a checks: list.'
+      : '# Skein detects the checks again for each change, so an edited script is tested as edited.',
     '# A checks: list turns detection off, and its commands run as written. Prefer "npm test" to a copy of that script.',
     '# checks:',
     ...(checks.length === 0 ? ['  - npm test'] : checks.flatMap(checkLines)).map((line) => `# ${line}`),
@@ -75,6 +84,47 @@ export function skeinYaml({ spec, agentsFound }: Prepared): string {
     '#   sandbox: full # refuse to start unless the full sandbox is available',
   ];
   return `${lines.join('\n')}\n`;
+}
+
+/** Why a job has no check of its own. */
+export function omissionReason({ leftOut, steps }: PlannedJob): string {
+  const reasons = new Set(steps.flatMap(({ reason }) => reason || []));
+  return leftOut ?? ([...reasons].join('; ') || 'only installs or prints');
+}
+
+function jobsSection(jobs: readonly PlannedJob[]): string[] {
+  if (jobs.length === 0) return [];
+  const entries: string[] = [];
+  const others: string[] = [];
+  for (const job of jobs) {
+    const entry = jobEntry(job.definition);
+    const obstacle = isUsed(job) ? writingObstacle(job.name, entry, entries.length) : omissionReason(job);
+    if (obstacle === null) entries.push(prefixLines(jobYaml(job.name, entry), '  ').trimEnd());
+    else others.push(`#   ${clean(oneLine(`${job.name}: ${obstacle}`))}`);
+  }
+
+  const heading = [
+    "# CI's jobs. Their steps run whole on every change, and only in the full sandbox. A job here replaces CI's job of that name,",
+    '# and NAME: false leaves one out. By from:, skein plan notices that CI has changed; skein init --print shows it as it is now.',
+    'jobs:',
+  ];
+  return [
+    ...(entries.length === 0 ? [] : [...heading, entries.join('\n\n'), '']),
+    ...(others.length === 0 ? [] : ['# These jobs of CI are not written here:', ...others, '']),
+  ];
+}
+
+/** Whether a step runs or repeats another, or would if this machine had the full sandbox. */
+function isUsed({ leftOut, steps }: PlannedJob): boolean {
+  return leftOut === NEEDS_SANDBOX || steps.some(({ fate }) => fate === 'runs' || fate === 'same');
+}
+
+/** The schema has limits that CI has not. A job beyond them needs no entry in order to run. */
+function writingObstacle(name: string, entry: JobEntry, written: number): string | null {
+  const parsed = parseSkeinFile(jobFile(name, entry));
+  if (parsed.ok && written < JOBS_MAX) return null;
+  const cause = parsed.ok ? `this file takes at most ${JOBS_MAX} jobs` : parsed.problem.details[0]!.replace(/^\S+ /, '');
+  return `runs as CI defines it (${cause})`;
 }
 
 function checkLines({ name, command, directory, kind, timeout, source }: Prepared['spec']['checks'][number]): string[] {

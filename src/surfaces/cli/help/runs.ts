@@ -512,14 +512,17 @@ export const SETUP: Commands = {
   init: {
     usage: '',
     argumentsMax: 0,
-    summary: 'Write a commented skein.yaml, or a starter fleet',
+    summary: "Write skein.yaml and try CI's jobs, or write a starter fleet",
     description: [
-      'Writes `skein.yaml` with the default limits, and the detected checks as comments. The file is optional. Outside a git repository, or with `--fleet`, writes a starter `fleet.ts` instead. With `--chat`, writes a chat application with a page, which runs on a scripted model or on any OpenAI-compatible endpoint. An existing file is never overwritten.',
+      "Writes `skein.yaml` with CI's jobs and the default limits. Other detected checks become comments. The file is optional.",
+      'It then tries the jobs on the last commit, in the full sandbox and without recording a run. If a job cannot reach its tests, the file is kept and the exit code is 4.',
+      'At a terminal, it offers to leave such a job out, or to let an agent repair its entry: `SKEIN_AGENT`, or else the first one on PATH. That costs money, within `SKEIN_MAX_COST` and the other limits of a run. The repair is kept only if a test then passes, and steps that it drops stay listed with `skip`.',
+      'Outside a git repository, or with `--fleet`, writes a starter `fleet.ts` instead. With `--chat`, writes a chat application with a page, which runs on a scripted model or on any OpenAI-compatible endpoint. An existing file is never overwritten.',
       'A starter gets a `.gitignore` for `node_modules`, `.env` and `.skein`. If you have one, only what git does not ignore yet is appended.',
       'If the project has no Skein of its own, a starter also gets a copy in `vendor/skein`, and a `package.json` that names it unless there is one. In a new fleet project, `node_modules/skein` links to the running Skein, so your programs can import it at once; `npm install` switches to the copy.',
     ],
     flags: {
-      print: { type: 'boolean', help: 'Print the file instead of writing it' },
+      print: { type: 'boolean', help: 'Print the file, and write and try nothing' },
       fleet: { type: 'boolean', help: 'Write a starter `fleet.ts` instead' },
       chat: {
         type: 'boolean',
@@ -528,7 +531,7 @@ export const SETUP: Commands = {
       },
     },
     examples: [
-      ['skein init', 'Write the file'],
+      ['skein init', 'Write the file and try its jobs'],
       ['skein init --print', 'Preview it'],
       ['skein init --fleet', 'Write a fleet that needs no API key and no git'],
       ['skein init --chat', 'Write a durable chat that needs no API key'],

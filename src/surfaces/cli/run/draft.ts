@@ -69,13 +69,10 @@ export async function draftTasks(flags: Parsed, surface: Surface, json: boolean)
  * `cost.unknown` is nonzero if some of the cost was not reported.
  */
 function draftLines(draft: PlanDraft, cwd: string, agentFlag: string, style: Style): string[] {
-  const { problem, tasks, cost } = draft;
+  const { problem, tasks } = draft;
   const displayPath = (path: string): string => oneLine(shellWord(relative(cwd, path)));
   const labelled = (word: string, text: string): string => `${style.paint('dim', `${word}:`.padEnd(6))} ${oneLine(text)}`;
-  const known = costAmount(cost.spent, cost);
-  const spent = cost.unknown === 0 ? known : cost.spent === 0 ? 'unknown' : `at least ${known}`;
-  const used = [plural(draft.attempts, 'attempt'), ...(draft.tokens > 0 ? [`${draft.tokens.toLocaleString('en')} tokens`] : [])];
-  const common = [...draft.notes.map((note) => labelled('note', note)), labelled('cost', `${spent} (${used.join(', ')})`)];
+  const common = [...draft.notes.map((note) => labelled('note', note)), labelled('cost', formatDraftCost(draft))];
   if (problem !== null) {
     return [
       `${style.paint('alarm', 'skein:')} ${oneLine(problem.what)}`,
@@ -97,6 +94,13 @@ function draftLines(draft: PlanDraft, cwd: string, agentFlag: string, style: Sty
     ...common,
     labelled('next', `read and edit ${file}, then: skein run ${file}${agentFlag}`),
   ];
+}
+
+export function formatDraftCost({ cost, attempts, tokens }: Pick<PlanDraft, 'cost' | 'attempts' | 'tokens'>): string {
+  const known = costAmount(cost.spent, cost);
+  const spent = cost.unknown === 0 ? known : cost.spent === 0 ? 'unknown' : `at least ${known}`;
+  const used = [plural(attempts, 'attempt'), ...(tokens > 0 ? [`${tokens.toLocaleString('en')} tokens`] : [])];
+  return `${spent} (${used.join(', ')})`;
 }
 
 function oneLine(text: string): string {

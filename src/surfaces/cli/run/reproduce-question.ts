@@ -7,6 +7,7 @@ import type { Prepared, RunRequest } from '../../../features/run/index.ts';
 import { ProblemError } from '../../../platform/problem.ts';
 import type { Surface } from '../../shared/surface.ts';
 import { money } from '../../shared/terminal.ts';
+import { isAttended } from '../questions.ts';
 
 const MODEL_BACKED: ReadonlySet<string> = new Set(['preset', 'model', 'acp']);
 const CLOSED = '\u0004';
@@ -18,10 +19,9 @@ export async function wantsReproduction(
   surface: Surface,
   mayAsk: boolean,
 ): Promise<boolean> {
-  const isAttended = surface.stdout.isTTY && surface.stderr.isTTY && /^(?:|0|false)$/i.test(surface.env['CI'] ?? '');
   const agents = spec.agents.filter(({ only }) => only === null);
   const isOpen = request.reproduce === undefined && spec.evidence?.reproduce === undefined;
-  if (!isAttended || !isOpen || !spec.tasks.some(({ given }) => given)) return false;
+  if (!isAttended(surface) || !isOpen || !spec.tasks.some(({ given }) => given)) return false;
   if (agents.length === 0 || !agents.every(({ kind }) => MODEL_BACKED.has(kind))) return false;
 
   const stored = readReproduceAnswer(spec.repository);

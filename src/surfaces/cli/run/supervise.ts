@@ -12,6 +12,7 @@ import { preamble } from './plan-text.ts';
 import { type Details, frame, type ProbeProgress, newsBetween, newsLines, Painter, ROWS_MAX } from './progress.ts';
 import { runReportLines } from './report.ts';
 import { traceSession } from './trace.ts';
+import { isAttended } from '../questions.ts';
 import { keepReport } from '../../report/write.ts';
 import { summarise, estimateSwarm } from '../../shared/summary.ts';
 import { emit, type ExitCode, fail, streamStyle, type Surface, wantsPipedText } from '../../shared/surface.ts';
@@ -211,6 +212,9 @@ export async function superviseRun(
     notes: [...ended.notes, ...(savedReport.note === null ? [] : [savedReport.note])],
   };
   emit(surface, options.json, summary, (style) => runReportLines(summary, style, display.shownNotes));
+  if (summary.exit.code === 4 && view.run.reason === 'baseline-failed' && !options.json && isAttended(surface)) {
+    await (await import('./leave-out-job.ts')).offerToLeaveOutJobs(view, surface);
+  }
   return summary.exit.code as ExitCode;
 }
 

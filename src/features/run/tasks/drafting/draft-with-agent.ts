@@ -1,7 +1,6 @@
 /**
- * Has an agent draft a task file from a specification, in a private clone. The errors of an invalid draft are sent back to the
- * agent for another attempt. Only the draft leaves the clone, and it is kept in the state directory until the task file is
- * written.
+ * Has an agent write one file in a private clone, such as a task file or a repaired job. The errors of an invalid draft are sent
+ * back to the agent for another attempt. Only the draft leaves the clone.
  *
  * Drafting is an "unrecorded run": it calls a run's activities directly, without an actor or stored records. Expected failures
  * are returned as a `Problem`, with a message (`what`), advice to the user (`next`) and one of these kinds:
@@ -10,87 +9,94 @@
  * - `missing`: the environment lacks something.
  * - `refused`: no draft was valid.
  */
-import { mkdir, rm, writeFile } from 'node:fs/promises';
-import { dirname, join } from 'node:path';
+import { rm, writeFile } from 'node:fs/promises';
+import { join } from 'node:path';
 import { setTimeout as sleep } from 'node:timers/promises';
 import type { work } from '../../../../core/contracts/index.ts';
-import { watchRun } from '../../../../platform/halt/halt-watch.ts';
-import type { Problem } from '../../../../platform/types.ts';
+import type { Outcome, Problem } from '../../../../platform/types.ts';
 import { awakeNow } from '../../../../runtime/embedded/awake-clock.ts';
-import {
-  ActivityError,
-  type ActivityIo,
-  InterruptedError,
-  createStateDirectory,
-  repositoryPlaces,
-} from '../../../../runtime/embedded/index.ts';
-import { writeAtomic } from '../../../../runtime/embedded/atomic-file.ts';
+import { repositoryPlaces } from '../../../../runtime/embedded/index.ts';
 import { agentScopes } from '../../agents/core/halted-agents.ts';
 import { describeAgentFailure } from '../../core/outcomes.ts';
 import { describeRefusal, RateLimits } from '../../agents/core/rate-limits.ts';
 import type { Prepared } from '../../types.ts';
-import { removeOrphanedRuns, removeUnrecordedRun } from '../../workspace/unrecorded-run-files.ts';
-import { openUnrecordedRun, type UnrecordedRun } from '../../unrecorded-run.ts';
+import { type SupervisedRun, withSupervisedRun } from '../../workspace/supervised-run.ts';
 import { PassedSecrets } from '../../workspace/passed-secrets.ts';
-import { type Output, readDraft, type Spec, writeOutput } from './files.ts';
-import { draftFileName, draftingText, validateDraft, SPEC_FILE, type Verdict } from './instructions.ts';
+import { readDraft } from './files.ts';
 import { StandaloneSpending } from '../../plan/standalone-spending.ts';
 import type { DraftOptions, PlanDraft } from './types.ts';
 import { priceNotes } from '../../../../shared/agents/cost/price-notes.ts';
 
-/** The prefix of the name that drafting uses in place of a run number. */
-export const DRAFT_PREFIX = 'draft-';
-
-export interface DraftJob extends Pick<DraftOptions, 'signal' | 'onAttempt'> {
+export interface DraftJob<T> extends Pick<DraftOptions, 'signal' | 'onAttempt'> {
   readonly run: string;
-  /** A prepared run with one agent and one task, whose text is replaced by the drafting instructions. */
+  /** A prepared run with one agent and one task, whose text is replaced by that of the assignment. */
   readonly prepared: Prepared['spec'];
-  readonly spec: Spec;
-  readonly output: Output;
+  readonly assignment: Assignment<T>;
 }
 
-/** A draft that passed validation, with its text. In this file, a `Verdict` is the result of validating a draft. */
-type ValidDraft = Verdict & { readonly ok: true; readonly text: string };
+export interface Assignment<T> {
+  /** The words for messages, such as `the draft`, `drafting` and `valid task list`. */
+  readonly subject: string;
+  readonly activity: string;
+  readonly wanted: string;
+  /** The agent's instructions, and the name of the file that they ask for. */
+  readonly text: string;
+  readonly file: string;
+  /** The texts of the files that the clone gets, by name. */
+  readonly inputs: Readonly<Record<string, string>>;
+  /** Gets every draft, also an invalid one or that of an interrupted agent. */
+  readonly save?: (text: string) => Promise<void>;
+  /** Errors lead to another attempt, and a problem ends the work. */
+  readonly validate: (text: string) => Promise<{ readonly value: T } | Invalid | Problem>;
+}
 
-export function draftWithAgent(job: DraftJob): Promise<PlanDraft> {
+export interface Drafted<T> extends Pick<PlanDraft, 'notes' | 'agent' | 'attempts' | 'cost' | 'tokens'> {
+  readonly outcome: Outcome<T>;
+}
+
+interface Invalid {
+  readonly errors: readonly string[];
+}
+
+export function draftWithAgent<T>(job: DraftJob<T>): Promise<Drafted<T>> {
   return new Drafting(job).run();
 }
 
-class Drafting {
-  readonly #job: DraftJob;
+class Drafting<T> {
+  readonly #job: DraftJob<T>;
   readonly #agent: work.AgentSpec;
   readonly #spending: StandaloneSpending;
   readonly #deadline: number;
-  readonly #draftPath: string;
-  readonly #abort = new AbortController();
-  /** Why no further attempt may start. */
-  #stopReason: Problem | null = null;
   #attempts = 0;
-  /** Whether a copy of a draft has been saved at `#draftPath`. */
-  #hasSavedDraft = false;
+  #hasDraft = false;
 
-  constructor(job: DraftJob) {
-    const { run, prepared, output } = job;
+  constructor(job: DraftJob<T>) {
+    const { run, prepared, assignment } = job;
     const places = repositoryPlaces(prepared.repository);
     this.#job = job;
     this.#agent = prepared.agents[0]!;
-    this.#spending = new StandaloneSpending(run, 'the draft', this.#agent, prepared.limits, places);
+    this.#spending = new StandaloneSpending(run, assignment.subject, this.#agent, prepared.limits, places);
     const agentWallTime = prepared.limits.agents?.find(({ name }) => name === this.#agent.name)?.wallTime ?? Infinity;
     this.#deadline = awakeNow() + Math.min(prepared.limits.wallTime, agentWallTime);
-    this.#draftPath = join(places.home, 'drafts', `${run}.${output.format}`);
   }
 
-  async run(): Promise<PlanDraft> {
-    const ended = await this.#runSupervised();
-    const problem = 'kind' in ended ? ended : await this.#writeTaskFile(ended.text);
-    const valid = problem === null ? (ended as ValidDraft) : null;
+  async run(): Promise<Drafted<T>> {
+    const { run, prepared, assignment, signal } = this.#job;
+    const { repository, limits, passEnv, access, agents } = prepared;
+    const scopes = [...(prepared.scopes ?? []), ...agentScopes(this.#agent)];
+    const { onUsage } = this.#spending;
+    const options = { activity: assignment.activity, signal, limits, passEnv, access, agents, scopes, onUsage };
+    let ended: { readonly value: T } | Problem;
+    try {
+      ended = await withSupervisedRun(repository, run, options, (host) => this.#attemptUntilValid(host));
+    } finally {
+      await this.#spending.close();
+    }
+
     const { spent, unknown, tokens, priceNote } = this.#spending;
     return {
-      problem,
-      file: valid === null ? null : this.#job.output.path,
-      kept: valid === null && this.#hasSavedDraft ? this.#draftPath : null,
-      tasks: valid?.tasks.map(({ id, title, needs, claims, checks }) => ({ id, title, needs, claims, checks })) ?? [],
-      notes: [...(valid?.notes ?? []), ...(priceNote === undefined ? priceNotes([this.#agent], process.env) : [priceNote])],
+      outcome: 'kind' in ended ? { ok: false, problem: ended } : { ok: true, value: ended.value },
+      notes: priceNote === undefined ? priceNotes([this.#agent], process.env) : [priceNote],
       agent: this.#agent.name,
       attempts: this.#attempts,
       cost: { spent, unknown, ...(this.#spending.isEstimate ? { isEstimate: true as const } : {}) },
@@ -98,59 +104,12 @@ class Drafting {
     };
   }
 
-  /** Opens the unrecorded run, watches for halts and for the caller's abort signal, makes the attempts, and cleans up. */
-  async #runSupervised(): Promise<ValidDraft | Problem> {
-    const { run, prepared, signal } = this.#job;
-    const { repository, limits, passEnv, access, agents } = prepared;
-    const places = repositoryPlaces(repository);
-    const scopes = [...(prepared.scopes ?? []), ...agentScopes(this.#agent)];
-
-    const stop = async (what: string, isImmediate: boolean, next: string): Promise<void> => {
-      this.#stopReason ??= { kind: 'policy', what, details: [], next };
-      if (isImmediate) this.#abort.abort();
-    };
-    const interrupt = (): void => void stop('drafting was interrupted', true, 'repeat the command to start again');
-
-    createStateDirectory(places.home);
-    await removeOrphanedRuns(repository, DRAFT_PREFIX);
-    const watching = watchRun(places.haltRecord, run, [`run/${run}`, ...scopes], {
-      drain: (why) => stop(`drafting was stopped: ${why}`, false, 'skein halt --list'),
-      kill: (why) => stop(`drafting was stopped: ${why}`, true, 'skein halt --list'),
-      hold: async () => {}, // this callback pauses some of a run's agents, and drafting has just one
-    });
-    signal?.addEventListener('abort', interrupt);
-    if (signal?.aborted === true) interrupt();
-
-    const { onUsage } = this.#spending;
-    let host: UnrecordedRun | null = null;
-    try {
-      host = await openUnrecordedRun(repository, run, { limits, passEnv, access, agents, scopes, onUsage });
-      return await this.#attemptUntilValid(host);
-    } catch (error) {
-      const isExpected = error instanceof ActivityError || error instanceof InterruptedError || 'code' in Object(error);
-      if (this.#stopReason === null && !isExpected) throw error;
-      // The process supervisor may kill the agent for a halt before this process sees that halt and sets `#stopReason`. The result
-      // is an `InterruptedError`, which is therefore reported like a halt.
-      const kind = error instanceof InterruptedError ? 'policy' : 'missing';
-      return (
-        this.#stopReason ?? { kind, what: (error as Error).message, details: [], next: 'fix the cause, then repeat the command' }
-      );
-    } finally {
-      signal?.removeEventListener('abort', interrupt);
-      await watching.close();
-      await host?.close();
-      await this.#spending.close();
-      await removeUnrecordedRun(repository, run);
-    }
-  }
-
   /** Creates the clone, and runs the agent until its draft is valid or a limit is reached. `table` has the activities by name. */
-  async #attemptUntilValid({ table, io: shared }: UnrecordedRun): Promise<ValidDraft | Problem> {
-    const { run, prepared, spec, output, onAttempt } = this.#job;
+  async #attemptUntilValid(host: SupervisedRun): Promise<{ readonly value: T } | Problem> {
+    const { table, io, stopReason } = host;
+    const { run, prepared, assignment, onAttempt } = this.#job;
     const { repository, base, sandbox, limits } = prepared;
-    const io: ActivityIo = { ...shared, signal: this.#abort.signal, idempotencyKey: run };
-    const name = draftFileName(output.format);
-    const text = draftingText(spec.text, output.format, prepared.checks.map(({ command }) => command)); // prettier-ignore
+    const { file: name, text, inputs } = assignment;
     const task: work.TaskSpec = { ...prepared.tasks[0]!, text, claims: [name] };
 
     const { path: workspace } = await table['work.workspace'](
@@ -158,9 +117,9 @@ class Drafting {
       io,
     );
 
-    // Remove the draft and specification paths first, because the repository may have files or links with the same names.
-    await Promise.all([name, SPEC_FILE].map((file) => rm(join(workspace, file), { recursive: true, force: true })));
-    await writeFile(join(workspace, SPEC_FILE), spec.text);
+    // Remove these paths first, because the repository may have files or links with the same names.
+    await Promise.all([name, ...Object.keys(inputs)].map((file) => rm(join(workspace, file), { recursive: true, force: true })));
+    await Promise.all(Object.entries(inputs).map(([file, content]) => writeFile(join(workspace, file), content)));
 
     const rateLimits = new RateLimits();
     const failures: string[] = [];
@@ -170,7 +129,7 @@ class Drafting {
     while (failures.length < limits.attemptsMax) {
       // What the next attempt may spend, or a problem if a limit is used up.
       const budget = this.#spending.allot();
-      const stopped = this.#stopReason ?? this.#timeProblem() ?? (budget.ok ? null : budget.problem);
+      const stopped = stopReason() ?? this.#timeProblem() ?? (budget.ok ? null : budget.problem);
       if (stopped !== null || !budget.ok) return { ...stopped!, details: errors };
 
       const fence = (this.#attempts += 1);
@@ -195,12 +154,12 @@ class Drafting {
       const result = await this.#spending
         .chargeFor(() => table['work.agent'](payload, io))
         .catch(async (error: unknown) => {
-          await this.#validateDraft(join(workspace, name)); // saves what an interrupted agent has written
+          await this.#takeDraft(join(workspace, name)); // saves what an interrupted agent has written
           throw error;
         });
       session = result.session;
-      const verdict = await this.#validateDraft(join(workspace, name));
-      const fatal = this.#fatalProblem(result);
+      const draft = await this.#takeDraft(join(workspace, name));
+      const fatal = this.#fatalProblem(result, host);
       if (fatal !== null) return fatal;
 
       // The model provider rate-limited the agent. Wait and try again, without counting a failed attempt.
@@ -213,35 +172,32 @@ class Drafting {
 
       // Do not accept the draft of an agent that failed, because it may be valid and yet incomplete.
       const failure = describeAgentFailure(result, run).split('\n')[0]!;
-      if (failure === '' && verdict.ok) return verdict;
-      errors = verdict.ok || failure !== '' ? [failure] : verdict.errors;
+      const usable = failure === '' ? draft : { errors: [failure] };
+      const verdict = 'text' in usable ? await assignment.validate(usable.text) : usable;
+      if (!('errors' in verdict)) return verdict;
+      errors = verdict.errors;
       failures.push(errors.join('\n'));
-      if (!this.#hasSavedDraft && failure === '' && result.said !== undefined) {
+      if (!this.#hasDraft && failure === '' && result.said !== undefined) {
         errors = [...errors, `the agent said: ${result.said}`];
       }
     }
 
-    const what = `agent ${this.#agent.name} produced no valid task list in ${failures.length} attempt${failures.length === 1 ? '' : 's'}`;
-    const next = this.#hasSavedDraft
-      ? 'correct the draft and check it with skein plan, or try another agent'
-      : 'try again, or try another agent';
-    return { ...(this.#stopReason ?? this.#timeProblem() ?? { kind: 'refused', what, next }), details: errors };
+    const what = `agent ${this.#agent.name} produced no ${assignment.wanted} in ${failures.length} attempt${failures.length === 1 ? '' : 's'}`;
+    const next = 'try again, or try another agent';
+    return { ...(stopReason() ?? this.#timeProblem() ?? { kind: 'refused', what, next }), details: errors };
   }
 
-  /** Validates the draft, and saves a copy whether or not it is valid. */
-  async #validateDraft(path: string): Promise<ValidDraft | (Verdict & { readonly ok: false })> {
+  /** Reads the draft, and has it saved without its secrets. */
+  async #takeDraft(path: string): Promise<{ readonly text: string } | Invalid> {
     const draft = await readDraft(path);
-    if ('error' in draft) return { ok: false, errors: [draft.error] };
+    if ('error' in draft) return { errors: [draft.error] };
     const { passEnv, agents } = this.#job.prepared;
     const secrets = new PassedSecrets(passEnv, agents);
     await secrets.excuseWordsOf(this.#job.prepared);
     const text = secrets.mask(draft.text);
-    await mkdir(dirname(this.#draftPath), { recursive: true });
-    await writeAtomic(this.#draftPath, text);
-    this.#hasSavedDraft = true;
-    if (text !== draft.text) return { ok: false, errors: ['the draft contains a secret from the environment; remove it'] };
-    const verdict = await validateDraft(text, this.#job.output.format);
-    return verdict.ok ? { ...verdict, text } : verdict;
+    await this.#job.assignment.save?.(text);
+    this.#hasDraft = true;
+    return text === draft.text ? { text } : { errors: ['the draft contains a secret from the environment; remove it'] };
   }
 
   /**
@@ -250,7 +206,7 @@ class Drafting {
    * - `over` is the limit that the agent exceeded.
    * - `provider` is set if the model provider refused the agent's requests.
    */
-  #fatalProblem({ touched, over, provider }: work.AgentResult): Problem | null {
+  #fatalProblem({ touched, over, provider }: work.AgentResult, { io, stopReason }: SupervisedRun): Problem | null {
     const { name } = this.#agent;
     if (touched.length > 0) {
       const what = `the repository was changed while agent ${name} ran without the full sandbox`;
@@ -261,7 +217,7 @@ class Drafting {
         next: 'inspect these changes; skein doctor shows the state of the sandbox',
       };
     }
-    if (this.#abort.signal.aborted) return this.#stopReason;
+    if (io.signal.aborted) return stopReason();
     if (over !== undefined) return { kind: 'policy', what: this.#spending.describeLimit(over), details: [], next: '' };
     return provider === undefined || provider.kind === 'rate-limit' ? null : providerProblem(name, provider);
   }
@@ -270,22 +226,10 @@ class Drafting {
     if (awakeNow() < this.#deadline) return null;
     return {
       kind: 'policy',
-      what: 'drafting reached its time limit',
+      what: `${this.#job.assignment.activity} reached its time limit`,
       details: [],
       next: 'repeat the command with a higher --max-minutes',
     };
-  }
-
-  /** Writes the valid draft to the task file, and removes the saved copy. */
-  async #writeTaskFile(text: string): Promise<Problem | null> {
-    try {
-      await writeOutput(this.#job.output, text);
-    } catch (error) {
-      const what = `the draft is valid, but the task file cannot be written: ${(error as Error).message}`;
-      return { kind: 'missing', what, details: [], next: 'copy the kept draft to where you want it' };
-    }
-    await rm(this.#draftPath, { force: true });
-    return null;
   }
 }
 

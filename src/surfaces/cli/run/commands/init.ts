@@ -1,13 +1,17 @@
-/** `skein init`: writes skein.yaml with what was detected, or a starter fleet outside git. It never overwrites a file. */
+/** `skein init`: writes skein.yaml and tries its jobs, or writes a starter fleet outside git. It never overwrites a file. */
 import { lstat, readFile, writeFile } from 'node:fs/promises';
 import { join } from 'node:path';
 import { buildRunRequest, resolveSettings } from '../../config/config.ts';
+import { jobYaml } from '../../../../features/run/config/write-jobs.ts';
 import { isOutsideGit } from '../../git-directory.ts';
 import { ProblemError, unwrap } from '../../../../platform/problem.ts';
 import type { Parsed } from '../../../shared/flags.ts';
 import type { InitDocument } from '../../../shared/schema.ts';
 import { changedLines, skeinYaml } from '../../config/skein-yaml.ts';
-import { emit, type ExitCode, fail, type Reply, type Surface, wantsJson } from '../../../shared/surface.ts';
+import { clean } from '../../../shared/terminal.ts';
+import { isAttended } from '../../questions.ts';
+import type { InitSite } from '../init-jobs.ts';
+import { emit, EXIT, type ExitCode, fail, type Reply, type Surface, wantsJson } from '../../../shared/surface.ts';
 
 const LINES_MAX = 40; // the most differing lines to show if the file exists
 
@@ -53,9 +57,49 @@ export async function initCommand(flags: Parsed, surface: Surface): Promise<Exit
           : ['the generated file differs in these lines:', ...changes.slice(0, LINES_MAX), ...more],
     });
   }
+  if ((prepared.jobs ?? []).length > 0) return tryJobs({ runs, flags, surface }, path, !json && isAttended(surface));
   return {
     document: initDocument(path, true, text),
     text: () => [`wrote ${path}`, 'It holds the detected defaults. Edit it, then run skein plan to see the effect.'],
+  };
+}
+
+/** With `mayAsk`, the results are printed at once, because questions about them may follow. */
+async function tryJobs(site: InitSite, path: string, mayAsk: boolean): Promise<Reply> {
+  const { jobResults, offerRemedies, print, resultLines, tryWrittenJobs } = await import('../init-jobs.ts');
+  const wrote = `wrote ${clean(path)}`;
+  if (mayAsk) print(site.surface, () => [wrote]);
+  let tried = await tryWrittenJobs(site);
+  if (tried.ok && mayAsk) {
+    const first = jobResults(tried.value);
+    print(site.surface, (style) => resultLines(first, style));
+    tried = await offerRemedies(site, tried.value);
+  }
+
+  const document = initDocument(path, true, await readFile(path, 'utf8'));
+  if (!tried.ok) {
+    const { kind, what, details } = tried.problem;
+    const lines = [
+      `The jobs were not tried: ${what}`,
+      ...details.map((line) => `  ${line}`),
+      'skein run tries them before it starts an agent.',
+    ].map(clean);
+    const problem = { what, details };
+    return { document: { ...document, problem }, text: () => (mayAsk ? lines : [wrote, ...lines]), exit: EXIT[kind] };
+  }
+
+  const jobs = jobResults(tried.value);
+  const unusable = jobs.filter(({ result }) => result === 'unusable').map(({ name }) => name);
+  const advice = unusable.map((name) =>
+    clean(
+      `The job ${name} would stop a run. Correct it under jobs: in skein.yaml, or write there: ${jobYaml(name, false).trim()}`,
+    ),
+  );
+  if (advice.length === 0) advice.push('The jobs are yours to edit in skein.yaml, and skein plan shows the effect.');
+  return {
+    document: { ...document, jobs },
+    text: (style) => (mayAsk ? advice : [wrote, ...resultLines(jobs, style), ...advice]),
+    exit: unusable.length === 0 ? 0 : EXIT.missing,
   };
 }
 
