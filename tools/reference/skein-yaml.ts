@@ -109,7 +109,7 @@ export function skeinYamlPage(): string {
     'Each entry is a command, or a mapping with these keys. See [Checks](../guides/checks.md).',
     table(HEAD, rows(checks!.items!.anyOf![1]!)),
     '## jobs',
-    "Each entry is `false`, or a mapping with these keys. See [Jobs](jobs.md).",
+    'Each entry is `false`, or a mapping with these keys. See [Jobs](jobs.md).',
     table(HEAD, rows(job)),
     'A step is a script, or a mapping with these keys:',
     table(HEAD, rows(job.properties!.steps!.items!.anyOf![1]!)),

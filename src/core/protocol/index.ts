@@ -9,6 +9,8 @@ export {
   requirementsLeftText,
   requirementsTestedText,
   comparisonNotes,
+  NO_TEST_RAN,
+  skipNotes,
 } from './runs/completion.ts';
 export { describeLeftOut, type LeftOut, mergeLeftOut } from './runs/left-out.ts';
 export { CANDIDATES_MAX, EVIDENCE_DEPTHS, REQUIRED_LABELS } from './runs/evidence-options.ts';

@@ -26,7 +26,7 @@ export {
   serveHost,
 } from './control/index.ts';
 export { openAtRest, openCrypto, sealAtRest } from './crypto/index.ts';
-export { type Account, direct, type Exec, type ExecOptions, type ExecResult, type Sandbox } from './exec.ts';
+export { type Account, direct, type Exec, type ExecOptions, type ExecResult, HeadTailBuffer, type Sandbox } from './exec.ts';
 export { LineFramer } from './line-framer.ts';
 export {
   cacheHome,

@@ -154,7 +154,7 @@ export { changeNotes, combinedNotes, conflictNotes, conflictText, PENDING_TESTS_
 export { errorLines } from './error-text.ts';
 export { type Activity, activityText, ActivityWatch, type AgentStep } from './agent-activity.ts';
 export { heldTasks, namedTasks } from './held-tasks.ts';
-export { awaitsPerson, concernsUser, stateText } from './summary-text.ts';
+export { awaitsPerson, checkResultText, concernsUser, hasCheckPassed, stateText } from './summary-text.ts';
 export {
   explanationDocument,
   haltDocument,

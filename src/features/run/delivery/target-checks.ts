@@ -29,10 +29,13 @@ export async function addedChecks(
   if (added.length === 0) return [];
 
   const base = await readTree(io, repository, spec.base);
-  if (configured === null)
+  if (configured === null) {
     added = without(added, (await detectChecks(repository, base, { jobs: spec.jobs, access, sandbox }, path)).checks);
-  // The run may have replaced these checks because they cannot work on this machine.
-  else if ((await base.readFile('skein.yaml')) === text) added = added.map((check) => ({ ...check, optional: true }));
+  } else if ((await base.readFile('skein.yaml')) === text) {
+    // The run may have replaced these checks because they cannot work on this machine.
+    added = added.map((check) => ({ ...check, optional: true }));
+  }
+
   // Verdicts are compared by the check's name.
   const renamed = added.map((check) =>
     check.step ? { ...check, step: { ...check.step, job: `${check.step.job} (current)` } } : check,

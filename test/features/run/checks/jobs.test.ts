@@ -8,7 +8,7 @@ import { repository } from '../repositories.ts';
 const { mode } = await detectSandbox();
 const TIMEOUT = { timeout: 120_000 };
 
-const test = (name, condition) =>
+const testFile = (name, condition) =>
   `import assert from 'node:assert'; import fs from 'node:fs'; import test from 'node:test';\ntest('${name}', async () => assert.ok(${condition}));\n`;
 const job = (steps, more = {}) => ({ ...more, steps: steps.map((step) => (typeof step === 'string' ? { run: step } : step)) });
 
@@ -16,7 +16,7 @@ function project(name, jobs, files = {}) {
   return repository(name, {
     '.github/workflows/ci.yml': stringify({ on: 'pull_request', jobs }),
     'package.json': '{ "scripts": { "test": "node --test a.test.mjs" } }',
-    'a.test.mjs': test('has no bad file', "!fs.existsSync('bad')"),
+    'a.test.mjs': testFile('has no bad file', "!fs.existsSync('bad')"),
     ...files,
   });
 }
@@ -52,7 +52,7 @@ describe.skipIf(mode !== 'full')('jobs in a sandbox (full)', TIMEOUT, () => {
       'until test -e /tmp/up; do sleep 0.1; done',
       'WORD=${{ steps.start.outputs.word }} npm test',
     ];
-    const files = { 'a.test.mjs': test('answers', '(await (await fetch(process.env.URL)).text()) === process.env.WORD') };
+    const files = { 'a.test.mjs': testFile('answers', '(await (await fetch(process.env.URL)).text()) === process.env.WORD') };
     expect((await run(project('shared', { ci: job(steps) }, files), ['bad', 'good'])).ready).toEqual(['good']);
   });
 
@@ -82,12 +82,12 @@ describe.skipIf(mode !== 'full')('jobs in a sandbox (full)', TIMEOUT, () => {
   });
 
   it('compare the suite after one with a known failure', async () => {
-    const files = { 'old.test.mjs': test('fails', 'false') + "test('passes', () => {});" };
+    const files = { 'old.test.mjs': testFile('fails', 'false') + "test('passes', () => {});" };
     const top = project('known', { ci: job(['node --test old.test.mjs\nnpm test']) }, files);
     expect((await run(top, ['bad', 'good'])).ready).toEqual(['good']);
   });
 
-  const failing = { 'a.test.mjs': test('needs something', 'false') + "test('passes', () => {});" };
+  const failing = { 'a.test.mjs': testFile('needs something', 'false') + "test('passes', () => {});" };
   it.each([
     ['its runner is missing', job(['no-such-wrapper; npm test']), {}, 'no-such-wrapper'],
     ['they fail without a service', job(['npm test'], { services: { db: { image: 'mongo:7' } } }), failing, 'mongo:7'],

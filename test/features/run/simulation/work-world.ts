@@ -1088,7 +1088,7 @@ export class WorkWorld implements Scenario {
     const removed = compared.filter(({ rule }) => this.plan.examined === true && rule === 'test-disappeared');
     const violations = compared.filter((violation) => !removed.includes(violation));
     const unusable = unusableIn(tree).filter((check) => payload.unusable?.includes(check));
-    const isRacy = (files) => [...files.values()].includes('RACY');
+    const isRacy = (files: typeof tree) => [...files.values()].includes('RACY');
     const parent = payload.single?.parent ?? payload.parent;
     const isBlamed =
       parent !== undefined && payload.suspects !== undefined && isRacy(tree) && !isRacy(this.repository.files(parent));

@@ -15,7 +15,7 @@ export { isStatic, withPrerequisites } from './selection/static-checks.ts';
 export { grepTree } from './tree-search.ts';
 export { filesOfTests, loadedTestFiles, narrowToFiles, narrowToTests, stopAtFirstFailure } from './selection/narrow-tests.ts';
 export { isWithin } from './detection/projects.ts';
-export { withRunnerCommand } from './selection/runner-command.ts';
+export { plainChecks, withRunnerCommand } from './selection/runner-command.ts';
 export { detectForRun } from './detection/preflight.ts';
 export { runChecks } from './retry.ts';
 export { runPostinstall } from './postinstall.ts';

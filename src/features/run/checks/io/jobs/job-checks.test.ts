@@ -9,8 +9,9 @@ import { detectChecks } from '../detection/detect.ts';
 import { omissionLines } from './accounts.ts';
 
 const bin = temporaryDirectory('jobs');
-for (const name of ['postgres', 'npm', 'pytest'])
+for (const name of ['postgres', 'npm', 'pytest']) {
   writeFileSync(join(bin, name), '#!/bin/sh\necho "server 99.1"\n', { mode: 0o755 });
+}
 
 const PACKAGE = {
   'package.json': JSON.stringify({ scripts: { test: 'node --test', 'test:api': 'node --test api', lint: 'eslint .' } }),

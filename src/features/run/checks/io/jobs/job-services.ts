@@ -4,7 +4,12 @@ import { findServer, imageDifferences, installCommand } from '../services/instal
 import { isGranted } from '../services/jobs.ts';
 import { SERVICE_TYPES } from '../services/service-table.ts';
 import type { DeclaredService } from './addresses.ts';
-import type { JobSite } from './plan-jobs.ts';
+
+export interface ServiceSite {
+  readonly access: work.Access | undefined;
+  readonly path: string;
+  readonly notes: string[];
+}
 
 export interface JobServices {
   readonly started: readonly DeclaredService[];
@@ -16,7 +21,7 @@ export interface JobServices {
   readonly obstacle: string | undefined;
 }
 
-export async function provideServices({ services }: work.Job, { access, path, notes }: JobSite): Promise<JobServices> {
+export async function provideServices({ services }: work.Job, { access, path, notes }: ServiceSite): Promise<JobServices> {
   if (services.length > 0 && access?.privateServices?.length === 0) {
     return { started: [], missing: [], usesGrant: false, obstacle: 'has services, which services: [] in skein.yaml turns off' };
   }

@@ -7,23 +7,20 @@ import { checkLabel, pathInDirectory } from '../detection/projects.ts';
 import type { Tree } from '../detection/tree.ts';
 import { expandVariables, stepName, type TranslatedJob } from './ci/translation.ts';
 import { lockChecks } from './installs.ts';
-import { type JobServices, provideServices } from './job-services.ts';
+import { type JobServices, provideServices, type ServiceSite } from './job-services.ts';
 import { readJobs } from './read-jobs.ts';
 import { asProgram, needsDocker, readStepPrograms, type StepPrograms } from './step-programs.ts';
 import { toxScript } from './tox.ts';
 
-export interface JobSite {
+export interface JobSite extends ServiceSite {
   readonly tree: Tree;
   readonly packages: readonly Package[];
   /** The `jobs` of `skein.yaml`. */
   readonly written: readonly work.Job[];
-  readonly access: work.Access | undefined;
   /** Whether checks get the full sandbox, without which no step runs. */
   readonly isIsolated: boolean;
   /** Whether the user has listed the checks. CI's jobs then only lend their services to those. */
   readonly isListed: boolean;
-  readonly path: string;
-  readonly notes: string[];
 }
 
 /**

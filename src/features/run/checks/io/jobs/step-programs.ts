@@ -44,8 +44,9 @@ export async function readStepPrograms(step: work.JobStep, packages: readonly Pa
       const calls = isInstall(line) ? [] : await findCalls(argv, directory, packages, tree);
       if (calls.length === 0 && !NO_PROGRAM.test(line)) commands.push(line);
       // A task of a runner whose file is not read, such as `just test`.
-      if (calls.length === 0 && !PRINTS.test(line) && argv[0] !== 'test' && !NO_PROGRAM.test(line))
+      if (calls.length === 0 && !PRINTS.test(line) && argv[0] !== 'test' && !NO_PROGRAM.test(line)) {
         names.push(...taskNames(argv));
+      }
       for (const call of calls) {
         const key = `${call.directory}\0${call.script}`;
         if (visited.has(key) || visited.size >= CALLS_MAX) continue;
@@ -89,8 +90,9 @@ function simpleCommands(script: string): { lines: string[]; hasEffects: boolean 
   const lines: string[] = [];
   let hasEffects = parsed.errors !== undefined;
   JSON.stringify(parsed, (_, node: { type?: string; operator?: string; target?: { value: string } } | null) => {
-    if (node?.type === 'Redirect' && !/^(?:\/dev\/null|\d|\$\{?GITHUB_STEP_SUMMARY\}?)$/.test(node.target?.value ?? ''))
+    if (node?.type === 'Redirect' && !/^(?:\/dev\/null|\d|\$\{?GITHUB_STEP_SUMMARY\}?)$/.test(node.target?.value ?? '')) {
       hasEffects = true;
+    }
     if (node?.type !== 'Command') return node;
     const { name, suffix } = node as Command;
     const words = suffix.flatMap((word) => (word.type === 'Word' ? word.value : []));

@@ -44,8 +44,9 @@ export async function readPipeline(tree: Tree): Promise<Pipeline> {
       const local = asText(table(entry).local ?? entry);
       const isLocal = local !== undefined && !/^https?:/.test(local);
       if (!isLocal) unread.push([local ?? asTexts(Object.values(table(entry)))[0] ?? 'include', 'it is included from elsewhere']);
-      for (const path of isLocal ? matchingFiles(tree, local) : [])
+      for (const path of isLocal ? matchingFiles(tree, local) : []) {
         merged = merge(merged, await readFile(path, table(table(entry).inputs)));
+      }
     }
     return merge(merged, content);
   };

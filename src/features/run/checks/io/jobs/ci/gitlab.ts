@@ -113,7 +113,7 @@ function splitScript(given: readonly string[]): work.JobStep[] {
 
 /** Makes `cd web && npm ci` two lines. */
 function splitMoves(line: string): string[] {
-  return /^cd /.test(line) ? (splitChain(line) ?? [line]) : [line];
+  return line.startsWith('cd ') ? (splitChain(line) ?? [line]) : [line];
 }
 
 /** Merges the scopes. A variable may refer to any other, and one that is not defined is a secret, and unset. */

@@ -107,7 +107,7 @@ const describeRow = (row: Table): string =>
   );
 
 function matches(value: unknown, pattern: unknown): boolean {
-  if (!isRecord(pattern))
-    return String(JSON.stringify(value)).replaceAll('"', '') === JSON.stringify(pattern).replaceAll('"', '');
+  const unquoted = (each: unknown): string => JSON.stringify(each ?? null).replaceAll('"', '');
+  if (!isRecord(pattern)) return unquoted(value) === unquoted(pattern);
   return Object.entries(pattern).every(([key, wanted]) => matches(table(value)[key], wanted));
 }
