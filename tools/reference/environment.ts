@@ -12,7 +12,7 @@ interface Section {
  * Not for users. `SKEIN_EXEC` marks the processes of one execution, so that the process supervisor can find them all. The HTTP
  * API sets `SKEIN_ON_BEHALF_OF` for a command that it runs on a person's behalf.
  */
-export const INTERNAL: readonly string[] = ['SKEIN_EXEC', 'SKEIN_INSIDE_RUNNER', 'SKEIN_ON_BEHALF_OF'];
+export const INTERNAL: readonly string[] = ['SKEIN_EVENTS', 'SKEIN_EXEC', 'SKEIN_INSIDE_RUNNER', 'SKEIN_ON_BEHALF_OF'];
 
 export const SECTIONS: readonly Section[] = [
   {
