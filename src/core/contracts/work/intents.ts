@@ -205,4 +205,4 @@ export type Outward = Static<typeof Outward>;
 export const OutwardIntent: Contract<Outward> = builtInContract('work.intent.outward.v1', Outward, { minor: 1 });
 
 /** A task that a probe found. It is validated first, because a probe may be a third-party program. */
-export const TaskFound: Contract<TaskSpec> = builtInContract('work.event.task-found.v1', TaskSpec, { minor: 4 });
+export const TaskFound: Contract<TaskSpec> = builtInContract('work.event.task-found.v1', TaskSpec, { minor: 5 });
