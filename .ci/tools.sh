@@ -13,7 +13,7 @@ tools_for() {
   case "$1" in
     gate) echo postgresql nats-server iproute2 busybox gcc chromium gitea claude ;;
     core) echo postgresql nats-server openssl bubblewrap seaweedfs actionlint ;;
-    runs) echo postgresql redis-server mariadb-server iproute2 bubblewrap busybox gcc fuse oldest_git git-lfs git-crypt gnupg openssh-client openssh-server python3-pytest python3-pip maven gradle cmake cargo go ruff managers python_managers runners other_runners runner_versions agents actionlint ;;
+    runs) echo postgresql redis-server mariadb-server iproute2 nftables iptables curl bubblewrap busybox gcc fuse oldest_git git-lfs git-crypt gnupg openssh-client openssh-server python3-pytest python3-pip maven gradle cmake cargo go ruff managers python_managers runners other_runners runner_versions agents actionlint ;;
     watch) echo postgresql nats-server iproute2 gnupg openssh-client gitea schemas claude ;;
     fleet) echo postgresql nats-server python3-pip maven kafka ;;
     cluster) echo postgresql nats-server iproute2 openssl chromium pgbouncer prometheus deployment kubernetes containerd containernetworking-plugins nftables buildah debootstrap debian maven kafka ;;
@@ -34,6 +34,7 @@ debian_command() {
     bubblewrap) echo bwrap ;;
     containernetworking-plugins) echo /usr/lib/cni/bridge ;;
     nftables) echo /usr/sbin/nft ;;
+    iptables) echo /usr/sbin/iptables ;;
     gnupg) echo gpg ;;
     openssh-client) echo ssh-keygen ;;
     openssh-server) echo /usr/sbin/sshd ;;

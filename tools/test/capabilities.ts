@@ -78,7 +78,7 @@ const PATTERNS = {
     'test/real/{build-caches,editable-installs,edited-tests,hidden-breaks,install-dependencies,maven,scanner}',
     'test/real/{cmake,conflicts,cost-limits,gradle,python-environments,runner-coverage,same-test-file}',
     'test/real/{earlier-version,git,imitated-mac,javascript-runners,land,secrets,services,ssh-worker,applications-guide}',
-    'test/real/{go-events,python-events,build-tools}',
+    'test/real/{go-events,python-events,build-tools,own-loopback}',
     'examples/delegation/**',
   ],
 } as const;

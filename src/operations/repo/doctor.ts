@@ -14,7 +14,7 @@ import { direct } from '../../runtime/embedded/exec.ts';
 import { cacheHome, cloneHome, mayCreate, repositoryPlaces } from '../../runtime/embedded/places.ts';
 import { gitVersion } from '../../shared/workspace/repository/open.ts';
 import { readStoreStatus } from '../../runtime/embedded/store/reading.ts';
-import { detectSandbox } from '../../runtime/embedded/supervisor/sandbox.ts';
+import { detectSandbox, outboundLimit } from '../../runtime/embedded/supervisor/sandbox.ts';
 import { namespaceRemedy } from '../../runtime/embedded/supervisor/remedy.ts';
 import { agentSandboxProblem } from '../../features/run/workspace/agent-sandbox.ts';
 import { Halts } from '../../platform/halt/halts.ts';
@@ -69,7 +69,7 @@ export async function examineMachine(cwd: string): Promise<readonly Finding[]> {
 
 async function checkSandbox(): Promise<Finding> {
   const { mode, why } = await detectSandbox();
-  if (mode === 'full') return passed('sandbox', `full${why === '' ? '' : `; ${why}`}`);
+  if (mode === 'full') return passed('sandbox', ['full', why, await outboundLimit()].filter((text) => text !== '').join('; '));
   const consequence =
     mode === 'none'
       ? 'agents and checks run with your permissions; changes outside their clones are detected, not prevented'

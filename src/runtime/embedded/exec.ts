@@ -53,9 +53,14 @@ export interface Sandbox {
    * and may be shared with later programs.
    */
   readonly seedsCaches?: boolean;
+  /** Whether the program can reach other machines. On Linux it has a loopback interface of its own in either case. */
   readonly network: boolean;
-  /** Loopback TCP ports of the machine that the program can reach without `network`. */
+  /** TCP ports of the machine that the program can reach. */
   readonly ports?: readonly number[];
+  /** Where the machine's loopback interface is shared, ports that the program cannot reach even if their server starts later. */
+  readonly closedPorts?: readonly number[];
+  /** Whether the program needs System V IPC, as PostgreSQL does. On Linux every sandbox has its own. */
+  readonly usesSystemV?: boolean;
   /** Unix sockets of the machine that the program can connect to under `full`. */
   readonly sockets?: readonly string[];
 }

@@ -84,7 +84,8 @@ export {
 } from './policy/files.ts';
 export { connectSupervisor, privateSocketPath, type SupervisorClient } from './supervisor/client.ts';
 export { cleanUp as cleanWardenRecord } from './supervisor/record.ts';
-export { detectSandbox, sandboxed } from './supervisor/sandbox.ts';
+export { localPorts, localPortsOfVariables } from './supervisor/network/local-addresses.ts';
+export { detectSandbox, hasOwnLoopback, outboundLimit, sandboxed } from './supervisor/sandbox.ts';
 export { namespaceRemedy, readRestrictions } from './supervisor/remedy.ts';
 export { retryChangedSetup } from './supervisor/setup-retry.ts';
 export { type CommandStream, commandStream, type TwoWayStream } from './command-stream.ts';
@@ -120,7 +121,7 @@ export {
   watchHalts,
 } from './halt/index.ts';
 export { clearPendingHalt, isHaltPending, markHaltPending, PENDING_HALT } from './halt/pending.ts';
-export { entryAt, move, namesIn, realPath, removeAll, within, isFinderFile } from './paths.ts';
+export { entryAt, move, namesIn, readSettings, realPath, removeAll, within, isFinderFile } from './paths.ts';
 export { KNOWN_TOKEN, type Secret, secretsIn } from './secrets/classify.ts';
 export { masked, maskedExec, maskedValue } from './secrets/masked-io.ts';
 export { MASK, Masker } from './secrets/masker.ts';

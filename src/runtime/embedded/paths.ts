@@ -1,5 +1,15 @@
 /** Small file system helpers for code that handles directories which a sandboxed program may have changed. */
-import { chmodSync, lstatSync, mkdirSync, readdirSync, realpathSync, renameSync, rmSync, type Stats } from 'node:fs';
+import {
+  chmodSync,
+  lstatSync,
+  mkdirSync,
+  readdirSync,
+  readFileSync,
+  realpathSync,
+  renameSync,
+  rmSync,
+  type Stats,
+} from 'node:fs';
 import { join } from 'node:path';
 
 /** True when `path` is `directory` or lies below it. Both must be absolute and normalised. */
@@ -81,5 +91,14 @@ export function removeAbandoned(directory: string, salvage?: (path: string) => v
     } catch {
       // Another process is removing it too, or a later cleanup will.
     }
+  }
+}
+
+/** Returns the text of a settings file, or '' if there is no readable file at the path. */
+export function readSettings(path: string): string {
+  try {
+    return entryAt(realPath(path) ?? path)?.isFile() === true ? readFileSync(path, 'utf8') : '';
+  } catch {
+    return '';
   }
 }

@@ -35,6 +35,7 @@ import type { ModelJob } from './model/main.ts';
 import type { SessionJob } from './model/session.ts';
 import type { StoredSession } from './model/stored-sessions.ts';
 import type { AgentActivityDependencies, Briefing } from './activity-dependencies.ts';
+import { modelServerPorts } from './model-servers.ts';
 import { pictureInstructions } from './picture-prompt.ts';
 import { withRunnableChecks } from './runnable-checks.ts';
 import { reproductionPrompt } from './reproduction-prompt.ts';
@@ -177,6 +178,7 @@ export async function prepareLaunch(
     mode: payload.sandbox,
     writable: [workspace, scratch, temp, ...state.writable],
     network: agent.network,
+    ports: agent.network ? modelServerPorts(agent, preset, baseEnv, payload.repository) : [],
     ...(readable.length === 0 ? {} : { readable }),
     ...(hidden.length === 0 ? {} : { hidden }),
     // Paths inside `writable` whose changes the full sandbox discards.

@@ -346,10 +346,12 @@ export const Access = Type.Object(
     read: Paths,
     /** Git-ignored files (globs relative to the repository) that are copied into every checkout. */
     files: Paths,
-    /** Local services that checks can reach: `PORT`, `localhost:PORT` or the path of a Unix socket. */
+    /** Local services that agents and checks can reach: `PORT`, `localhost:PORT` or the path of a Unix socket. */
     services: Paths,
     /** The services that `skein.yaml` lists. An empty list also turns off those of CI. */
     privateServices: Type.Optional(Type.Array(PrivateService, { maxItems: 16 })),
+    /** The servers of the project's Compose file, if nothing else names any. */
+    composeServices: Type.Optional(Type.Array(PrivateService, { maxItems: 16 })),
   },
   closed,
 );

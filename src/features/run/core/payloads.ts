@@ -180,7 +180,7 @@ export function checksForAgent(
 function servicesField({ checks, access }: Pick<work.RunSpec, 'checks' | 'access'>): Pick<work.AgentPayload, 'services'> {
   const withServices = checks.filter(({ job }) => (job?.services.length ?? 0) > 0);
   const check = withServices.find(({ kind }) => kind === 'tests') ?? withServices.at(-1);
-  if (check === undefined && (access?.privateServices ?? []).length === 0) return {};
+  if (check === undefined && (access?.privateServices ?? access?.composeServices ?? []).length === 0) return {};
   return { services: { checks: check === undefined ? [] : [check], ...(access && { access }) } };
 }
 

@@ -152,7 +152,7 @@ export async function prepare(
       next: fatal.todo,
     });
   }
-  const { refusal } = detected;
+  const { refusal, composeServices } = detected;
   if (refusal !== null && request.allow?.includes('unusable-check') !== true) {
     return refuse({ kind: 'missing', what: refusal.what, details: refusal.details, next: refusal.next });
   }
@@ -265,6 +265,7 @@ export async function prepare(
     ...evidence.value.settings,
     ...(reviewers.value[0] === undefined ? {} : { reviewer: reviewers.value[0] }),
     ...(access === null ? {} : { access: access.value }),
+    ...(composeServices.length > 0 && { access: { read: [], files: [], services: [], ...access?.value, composeServices } }),
     ...(opened.branch === null ? {} : { baseBranch: opened.branch.replace('refs/heads/', '') }),
     ...(directory === '' ? {} : { directory }),
     ...(request.commitMessage === undefined ? {} : { commitMessage: request.commitMessage }),
@@ -276,7 +277,7 @@ export async function prepare(
     ...(request.waitForUsageLimit === false ? { waitForUsageLimit: false as const } : {}),
   };
 
-  const exposed = userAgents.length === 0 ? undefined : await findExposedServer(spec);
+  const exposed = userAgents.length === 0 || spec.sandbox !== 'none' ? undefined : await findExposedServer(spec);
   if (exposed !== undefined) return refuse({ kind: 'missing', what: exposed.what, next: `${exposed.next}; nothing was started` });
 
   const critical = new Set(plan.criticalPath);

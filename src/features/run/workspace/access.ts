@@ -163,5 +163,5 @@ function serviceFault(service: string, repository: string): Fault | null {
   if (entry !== null) return usageFault(`${path} is not a Unix socket`);
   return service.includes('/') && !service.includes('://')
     ? missingFault(`there is no socket at ${path}; start the service first`)
-    : usageFault('expected PORT, localhost:PORT or the path of a Unix socket; checks cannot reach other hosts');
+    : usageFault('expected PORT, localhost:PORT or the path of a Unix socket; a grant is for this machine only');
 }

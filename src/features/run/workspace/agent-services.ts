@@ -1,13 +1,15 @@
 /**
  * Gives an agent's program its own services, and tells the agent of them. A model agent's commands get theirs one by one.
  *
- * An agent shares the machine's network. If its application has a fixed port, the agent runs only while no server of the user's
- * listens there.
+ * Without a sandbox, an agent shares the machine's network. If its application has a fixed port, the agent then runs only while no
+ * server of the user's listens there.
  */
+import { join } from 'node:path';
 import { setTimeout as sleep } from 'node:timers/promises';
+import { parseEnv } from 'node:util';
 import type { work } from '../../../core/contracts/index.ts';
-import type { ActivityFunction, Exec } from '../../../runtime/embedded/index.ts';
-import { agentJob, agentServicesText, findExposedServer, withJob } from '../checks/io/index.ts';
+import { type ActivityFunction, type Exec, hasOwnLoopback } from '../../../runtime/embedded/index.ts';
+import { agentJob, agentServicesText, findExposedServer, readRegularFile, withJob } from '../checks/io/index.ts';
 
 type AgentActivity = ActivityFunction<work.AgentPayload, work.AgentResult>;
 type Project = NonNullable<work.AgentPayload['services']>;
@@ -17,19 +19,24 @@ const PROBE_MS = 200;
 
 export function withAgentServices(runAgent: AgentActivity): AgentActivity {
   return async (payload, io) => {
-    const job = programJob(payload);
+    const job = await programJob(payload);
     if (job === undefined) return runAgent(payload, io);
     const project = payload.services!;
-    const exposed = await findExposedServer(project);
+    const isUnconfined = payload.sandbox === 'none';
+    const exposed = isUnconfined ? await findExposedServer(project) : undefined;
     if (exposed !== undefined) return notStarted(exposed.what);
 
     const ended = new AbortController();
-    const serverFound = watchForServer(project, ended.signal);
+    const serverFound = isUnconfined ? watchForServer(project, ended.signal) : new AbortController().signal;
     const withServices = withJob(io.exec, { ...job, before: [] }, { root: payload.workspace, isOptional: true });
     const exec: Exec = (argv, options) =>
       withServices(argv, { ...options, signal: AbortSignal.any([options.signal ?? io.signal, serverFound]) });
     try {
-      const result = await runAgent({ ...payload, servicesText: agentServicesText(job) }, { ...io, exec });
+      const servicesText = agentServicesText(
+        job,
+        await hasOwnLoopback({ mode: payload.sandbox, network: payload.agent.network }),
+      );
+      const result = await runAgent({ ...payload, servicesText }, { ...io, exec });
       return serverFound.aborted && result.ended === 'signal' ? { ...result, exposedServer: String(serverFound.reason) } : result;
     } finally {
       ended.abort();
@@ -38,8 +45,9 @@ export function withAgentServices(runAgent: AgentActivity): AgentActivity {
 }
 
 /** A goal's own program runs no application. */
-function programJob({ agent, services }: work.AgentPayload): work.CheckJob | undefined {
-  return agent.kind === 'model' || agent.kind === 'recorded' || agent.only !== null ? undefined : services && agentJob(services);
+async function programJob({ agent, services, workspace }: work.AgentPayload): Promise<work.CheckJob | undefined> {
+  if (agent.kind === 'model' || agent.kind === 'recorded' || agent.only !== null || services === undefined) return undefined;
+  return agentJob(services, parseEnv((await readRegularFile(join(workspace, '.env'))) ?? ''));
 }
 
 /** Returns a signal that aborts, with the explanation, once a server of the user's is exposed. */

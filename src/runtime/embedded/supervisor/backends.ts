@@ -18,13 +18,14 @@ import type { Sandbox } from '../exec.ts';
 import { entryAt, within } from '../paths.ts';
 import type { PlannedMount } from './mount-plan.ts';
 import { escapeMountPath, type Mount } from './mount-table.ts';
+import { routeCommand } from './network/routes.ts';
 
 export interface Backend {
   /** `plain` is util-linux as root, `user` is util-linux in a user namespace, and `bwrap` is bubblewrap. */
   readonly kind: 'plain' | 'user' | 'bwrap';
   /** The path of each program that is used, such as `unshare`, by name. */
   readonly tools: Readonly<Record<string, string>>;
-  /** The shell command that brings up loopback in a new network namespace. Empty if no installed tool can. */
+  /** The shell command that brings up loopback in a new network namespace. */
   readonly loopback: string;
   /** Whether overlays can be mounted. */
   readonly layers: boolean;
@@ -41,6 +42,8 @@ export interface Launch {
   readonly fixtures: string;
   /** Shell code that runs inside the sandbox before the program, and exits on failure. */
   readonly prelude: string;
+  /** Whether connections to other machines are led to the relay that the prelude starts. */
+  readonly isRouted: boolean;
 }
 
 export const DEVICES: readonly string[] = ['null', 'zero', 'full', 'random', 'urandom', 'tty'];
@@ -66,23 +69,24 @@ export const INIT: string = 'trap : INT TERM; exec 9>&2 2>/dev/null; echo >&3; e
 /** Returns the arguments to prepend to the program's command line. */
 export function sandboxLauncher(backend: Backend, launch: Launch): string[] {
   if (backend.kind === 'bwrap') return bwrapArguments(backend, launch);
-  const { mode, network, ports = [] } = launch.sandbox;
+  const { mode, ports = [] } = launch.sandbox;
+  const { isRouted } = launch;
   const script = [
     'set -e',
     ...(mode === 'full' ? mountCommands(backend, launch) : []),
-    ...(network ? [] : [backend.loopback]),
-    // Allow listening on ports below 1024 inside the sandbox if one of its `ports` needs that.
-    ...(network || ports.every((port) => port >= 1024) ? [] : ['echo 0 >/proc/sys/net/ipv4/ip_unprivileged_port_start']),
+    backend.loopback,
+    ...(isRouted ? [routeCommand(backend.tools)] : []),
+    // The relay may have to listen on ports below 1024.
+    ...(isRouted || ports.some((port) => port < 1024) ? ['echo 0 >/proc/sys/net/ipv4/ip_unprivileged_port_start'] : []),
     ...(mode === 'full' ? applyMountsCommands(backend, launch) : []),
     `cd ${singleQuoted(launch.cwd)}`, // re-resolves the working directory on the new mounts
     dropPrivileges(backend, launch.prelude + INIT),
   ];
   return [
     backend.tools.setpriv!,
-    ...`--pdeathsig KILL -- ${backend.tools.unshare} --pid --ipc --fork --kill-child`.split(' '),
+    ...`--pdeathsig KILL -- ${backend.tools.unshare} --pid --ipc --net --fork --kill-child`.split(' '),
     ...(backend.kind === 'user' ? ['--user', '--map-root-user'] : []),
     ...(mode === 'full' ? ['--mount', '--propagation', 'private', '--mount-proc'] : []),
-    ...(network ? [] : ['--net']),
     '--',
     '/bin/sh',
     '-c',
@@ -234,7 +238,7 @@ function applyMountsCommands({ tools }: Backend, { plan, mounts }: Launch): stri
   ];
 }
 
-function bwrapArguments({ tools }: Backend, { cwd, sandbox, plan, fixtures, prelude }: Launch): string[] {
+function bwrapArguments({ tools }: Backend, { cwd, plan, fixtures, prelude }: Launch): string[] {
   const mount = (entry: PlannedMount): string[] => {
     const { path } = entry;
     if (entry.kind === 'writable') return ['--bind', entry.source, path];
@@ -251,7 +255,7 @@ function bwrapArguments({ tools }: Backend, { cwd, sandbox, plan, fixtures, prel
   return [
     tools.bwrap!,
     ...'--die-with-parent --unshare-pid --unshare-ipc --ro-bind / / --dev /dev --proc /proc --remount-ro /proc'.split(' '),
-    ...(sandbox.network ? [] : ['--unshare-net']),
+    '--unshare-net',
     ...plan.flatMap(mount),
     ...plan.filter(({ kind, isDirectory }) => kind === 'hidden' && isDirectory).flatMap(({ path }) => ['--remount-ro', path]),
     '--chdir',

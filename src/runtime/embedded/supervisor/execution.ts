@@ -275,10 +275,10 @@ export function startExecution(request: StartRequest, context: ExecutionContext)
     tries += 1;
     const command = resolveExecutable(request);
     if (!command.ok) return notStarted(command.why);
-    // The last argument of `sandboxed` allows overlays. Some file systems cannot be part of an overlay, so the final attempt uses
+    // The fourth argument of `sandboxed` allows overlays. Some file systems cannot be part of an overlay, so the final attempt uses
     // none.
     const argv = [command.path, ...request.argv.slice(1)];
-    const wrapped = await sandboxed(argv, request.cwd, request.sandbox, tries < SETUP_ATTEMPTS_MAX);
+    const wrapped = await sandboxed(argv, request.cwd, request.sandbox, tries < SETUP_ATTEMPTS_MAX, request.env);
     if (!wrapped.ok) return notStarted(wrapped.why);
     ({ release: releaseSandbox } = wrapped);
     if (stopReason !== null) return finish(null, null); // stopped before a process was started

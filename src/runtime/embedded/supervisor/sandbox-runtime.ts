@@ -11,6 +11,7 @@ import type { Sandbox } from '../exec.ts';
 import { realPath, within } from '../paths.ts';
 import { INIT } from './backends.ts';
 import { listeningSockets } from './host-sockets.ts';
+import { listSockets, withSeatbeltRules } from './seatbelt-rules.ts';
 
 export interface RuntimeBackend {
   readonly kind: 'sandbox-runtime';
@@ -48,7 +49,8 @@ export async function loadSandboxRuntime(): Promise<RuntimeBackend> {
     // The package sets TMPDIR to a directory that all programs share. So the program's own TMPDIR is passed as the first
     // argument, and restored inside the sandbox.
     const temp = 'if [ -n "$1" ]; then TMPDIR=$1; else unset TMPDIR; fi; shift; ';
-    const line = await SandboxManager.wrapWithSandbox(temp + git + prelude + INIT, '/bin/sh');
+    const wrapped = await SandboxManager.wrapWithSandbox(temp + git + prelude + INIT, '/bin/sh');
+    const line = process.platform === 'darwin' ? withSeatbeltRules(wrapped, sandbox, await listSockets()) : wrapped;
     // The package's command line ends in `sh -c SCRIPT`, and the script (`INIT`) runs its arguments. So the program's arguments
     // can be appended verbatim, and are never parsed by a shell.
     return ['/bin/sh', '-c', `exec ${line} skein-init "$TMPDIR" "$@"`, 'skein-sandbox'];

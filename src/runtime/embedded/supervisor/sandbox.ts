@@ -26,7 +26,9 @@ import { cacheHome, socketHome } from '../places.ts';
 import { type Backend, DEVICE_LINKS, DEVICES, sandboxLauncher } from './backends.ts';
 import { mountPlan } from './mount-plan.ts';
 import { parseMountInfo } from './mount-table.ts';
-import type { PortRelay } from './port-relay.ts';
+import { localPortsOfVariables } from './network/local-addresses.ts';
+import type { Relay } from './network/relay.ts';
+import { ROUTING_TOOLS, routingLimit } from './network/routes.ts';
 import type { Preservation } from './preserved.ts';
 import type { Probe } from './probe.ts';
 import type { RuntimeBackend } from './sandbox-runtime.ts';
@@ -44,6 +46,8 @@ export type SandboxedCommand =
 
 type ProbeResult = SandboxSupport & { readonly backend?: Backend | RuntimeBackend };
 
+/** A program with the network reaches the local ports in these variables. */
+const PROXY_OR_REGISTRY = /_PROXY$|^GOPROXY$|REGISTRY(?:_SERVER)?$|_INDEX(?:_URL)?$|_FIND_LINKS$/i;
 const RANK = { none: 0, 'network only': 1, full: 2 } as const;
 /** The statfs types of file systems that can be an overlay's upper directory: ext4, XFS, Btrfs, tmpfs and F2FS. */
 const UPPER_FILE_SYSTEMS: ReadonlySet<number> = new Set([0xef53, 0x5846_5342, 0x9123_683e, 0x0102_1994, 0xf2f5_2010]);
@@ -58,6 +62,19 @@ export async function detectSandbox(): Promise<SandboxSupport> {
 export async function usesMountPlan(): Promise<boolean> {
   const { mode, backend } = await cachedProbe();
   return mode === 'full' && backend?.kind !== 'sandbox-runtime';
+}
+
+/** Whether the program has a loopback interface of its own, on which no server of the machine listens. */
+export async function hasOwnLoopback(sandbox: Pick<Sandbox, 'mode' | 'network'> | undefined): Promise<boolean> {
+  if (sandbox === undefined || sandbox.mode === 'none' || process.platform !== 'linux') return false;
+  return !sandbox.network || (await cachedProbe()).backend?.kind !== 'sandbox-runtime';
+}
+
+/** Says which connections of an agent to other machines will fail here, or returns ''. */
+export async function outboundLimit(): Promise<string> {
+  const { backend } = await cachedProbe();
+  if (backend === undefined || backend.kind === 'sandbox-runtime') return '';
+  return routingLimit(backend.kind === 'bwrap' ? {} : backend.tools);
 }
 
 /** Whether this machine supports overlays, which make `Sandbox.layers` and `Sandbox.home` writable. */
@@ -80,8 +97,8 @@ const WRITE_THEN_START = '{ mkdir -p "${1%/*}" && printf %s "$2" >"$1"; } 2>/dev
 
 /**
  * Returns the command line that runs the program inside `sandbox`. Fails if this machine cannot provide the sandbox's mode. Pass
- * false for `layers` to avoid overlays. It also prepares what the program needs:
- * - a relay for the machine's ports that it may reach
+ * false for `layers` to avoid overlays. `env` is the program's environment. It also prepares what the program needs:
+ * - a relay for the ports and machines that it may reach
  * - private copies of the `preserved` paths, which it must not change
  * - directories for its caches
  */
@@ -90,13 +107,14 @@ export async function sandboxed(
   cwd: string,
   sandbox: Sandbox | undefined,
   layers = true,
+  env: Readonly<Record<string, string>> = {},
 ): Promise<SandboxedCommand> {
   if (sandbox === undefined || sandbox.mode === 'none') return { ok: true, argv };
   const { mode, why, backend } = await cachedProbe();
   if (backend === undefined || RANK[mode] < RANK[sandbox.mode]) {
     return { ok: false, why: `sandbox '${sandbox.mode}' is not available here (${mode}): ${why}` };
   }
-  let relay: PortRelay | undefined;
+  let relay: Relay | undefined;
   let preservation: Preservation | undefined;
   let isWrapped = false;
   const release = (): string => {
@@ -105,10 +123,11 @@ export async function sandboxed(
     return preservation?.close() ?? '';
   };
   try {
-    const { ports = [], preserved = [], caches = [] } = sandbox;
-    // Only Linux needs a relay. On macOS a program shares the machine's loopback interface.
-    if (!sandbox.network && ports.length > 0 && process.platform === 'linux') {
-      relay = await (await import('./port-relay.ts')).relayPorts(ports, socketHome());
+    const { network: hasNetwork, preserved = [], caches = [] } = sandbox;
+    const ports = [...new Set([...(sandbox.ports ?? []), ...(hasNetwork ? localPortsOfVariables(env, PROXY_OR_REGISTRY) : [])])];
+    // On macOS a program shares the machine's loopback interface.
+    if (process.platform === 'linux' && (hasNetwork ? backend.kind !== 'sandbox-runtime' : ports.length > 0)) {
+      relay = await (await import('./network/relay.ts')).startRelay({ hasNetwork, ports }, env, socketHome());
     }
     // The `sandbox-runtime` package forbids writes to names such as .git/hooks below this process's working directory, so move to
     // an empty directory.
@@ -125,7 +144,7 @@ export async function sandboxed(
     const program = within(argv[0]!, '/tmp') && dirname(argv[0]!) !== '/tmp' ? dirname(argv[0]!) : argv[0]!;
     const readable = [...(sandbox.readable ?? []), program, ...(relay?.readable ?? [])];
     const chosen = backend.kind === 'sandbox-runtime' ? backend : { ...backend, layers: backend.layers && layers };
-    const launcherArguments = await wrap(chosen, realpathSync(cwd), { ...sandbox, readable }, preservation, relay);
+    const launcherArguments = await wrap(chosen, realpathSync(cwd), { ...sandbox, readable, ports }, preservation, relay);
     isWrapped = true;
     const file = preservation === undefined ? undefined : sandbox.privateFile;
     const writeFileArguments = file === undefined ? [] : ['/bin/sh', '-c', WRITE_THEN_START, 'sh', file.path, file.text];
@@ -141,7 +160,7 @@ async function wrap(
   cwd: string,
   sandbox: Sandbox,
   preservation?: Preservation,
-  relay?: PortRelay,
+  relay?: Relay,
 ): Promise<string[]> {
   const full = sandbox.mode === 'full';
   const fixturesPath = fixtures();
@@ -150,7 +169,15 @@ async function wrap(
   if (backend.kind === 'sandbox-runtime') return backend.launcher({ ...sandbox, hidden }, prelude);
   const mounts = full ? parseMountInfo(readFileSync('/proc/self/mountinfo', 'utf8')) : [];
   const plan = full ? mountPlan({ ...sandbox, hidden }, preservation?.mounts ?? [], mounts, backend.layers) : [];
-  return sandboxLauncher(backend, { cwd, sandbox, plan, mounts, fixtures: fixturesPath, prelude });
+  return sandboxLauncher(backend, {
+    cwd,
+    sandbox,
+    plan,
+    mounts,
+    fixtures: fixturesPath,
+    prelude,
+    isRouted: relay?.isRouted === true,
+  });
 }
 
 /**
@@ -238,7 +265,13 @@ async function probeSandboxRuntime(): Promise<ProbeResult> {
   return failure === '' ? { mode: 'full', why: RUNTIME_LIMITS, backend } : unavailable(failure);
 }
 
-const NO_LOOPBACK = 'no `ip`, `ifconfig` or `busybox` here: without network, local servers cannot be reached either';
+/** Each of these programs can bring up a loopback interface. Perl sets its flag with the ioctl SIOCSIFFLAGS. */
+const LOOPBACK_UP = {
+  ip: 'link set lo up',
+  ifconfig: 'lo up',
+  busybox: 'ip link set lo up',
+  perl: `-e 'socket(S, 2, 2, 0) && ioctl(S, 0x8914, $r = pack("a16sx22", "lo", 1)) or die "lo: $!\\n"'`,
+};
 const NO_LAYERS =
   'no overlay mounts here (they need Linux 5.11, and version 0.11 of bubblewrap): HOME is read-only, dependencies are copied, and your own build caches are not used';
 const RUNTIME_LIMITS =
@@ -259,15 +292,13 @@ async function probeBackends(): Promise<ProbeResult> {
   if (process.platform !== 'linux') return { mode: 'none', why: `no sandbox on ${process.platform}` };
   const needed = ['setpriv', 'unshare', 'mount', 'mkdir', 'grep'];
   const tools = Object.fromEntries(
-    [...needed, 'bwrap'].flatMap((name) => [[name, findTool(name)]].filter((pair): pair is [string, string] => pair[1] !== null)),
+    [...needed, ...ROUTING_TOOLS, 'bwrap'].flatMap((name) =>
+      [[name, findTool(name)]].filter((pair): pair is [string, string] => pair[1] !== null),
+    ),
   );
-  const loopbackTool = [
-    [findTool('ip'), 'link set lo up'],
-    [findTool('ifconfig'), 'lo up'],
-    [findTool('busybox'), 'ip link set lo up'],
-  ].find(([path]) => path !== null);
-  const loopback = loopbackTool === undefined ? '' : loopbackTool.join(' ');
-  const missing = (requestedBackend === 'bwrap' ? ['bwrap'] : needed).filter((name) => tools[name] === undefined);
+  const [loopback = ''] = Object.entries(LOOPBACK_UP).flatMap(([name, words]) => findTool(name)?.concat(' ', words) ?? []);
+  const required = requestedBackend === 'bwrap' ? ['bwrap'] : [...needed, ...(loopback === '' ? ['ip'] : [])];
+  const missing = required.filter((name) => tools[name] === undefined);
   const failures = missing.map((name) => `${name}: not found`);
   const unshareKinds: Backend['kind'][] =
     missing.length > 0 || requestedBackend === 'bwrap' ? [] : process.getuid!() === 0 ? ['plain', 'user'] : ['user'];
@@ -277,11 +308,7 @@ async function probeBackends(): Promise<ProbeResult> {
     : `SKEIN_SANDBOX_BACKEND=${requestedBackend} is ignored: use unshare, bwrap, sandbox-runtime or none`;
   for (const backend of kinds.flatMap((kind) => [true, false].map((layers): Backend => ({ kind, tools, loopback, layers })))) {
     const failure = await tryBackend(backend, 'full');
-    const limitations = [
-      backend.kind === 'bwrap' || loopback !== '' ? '' : NO_LOOPBACK,
-      backend.layers ? '' : NO_LAYERS,
-      ignored,
-    ];
+    const limitations = [backend.layers ? '' : NO_LAYERS, ignored];
     if (failure === '') return { mode: 'full', why: limitations.filter((text) => text !== '').join('; '), backend };
     const name = backend.kind === 'bwrap' ? 'bwrap' : 'unshare';
     if (!backend.layers) failures.push(failure.startsWith(`${name}: `) ? failure : `${name}: ${failure}`);

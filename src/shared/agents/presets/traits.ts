@@ -84,6 +84,11 @@ export interface PresetTraits {
    */
   readonly managedSettings: readonly string[] | undefined;
   /**
+   * The files that may name its model server or proxy. A bare name is a `preserved` file of a state folder, `./` is the user's
+   * checkout, and `$NAME` is a variable with a path.
+   */
+  readonly endpointFiles: readonly string[];
+  /**
    * For a program that reads MCP servers only from its settings. Skein adds its memory server as an extension, and writes the
    * extension's manifest to this path. The path is relative to the first folder in `state`, and lies within one of that folder's
    * `preserved` entries.

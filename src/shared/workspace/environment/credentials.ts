@@ -2,7 +2,8 @@
 import { readFileSync } from 'node:fs';
 import { homedir, userInfo } from 'node:os';
 import { delimiter, dirname, isAbsolute, join, resolve } from 'node:path';
-import { entryAt, namesIn, realPath } from '../../../runtime/embedded/paths.ts';
+import { entryAt, namesIn, readSettings, realPath } from '../../../runtime/embedded/paths.ts';
+import { localPorts } from '../../../runtime/embedded/supervisor/network/local-addresses.ts';
 
 type Env = Readonly<Record<string, string | undefined>>;
 
@@ -112,6 +113,14 @@ export function registryConfiguration(env: Env): string[] {
   return [...new Set([...paths, env.NPM_CONFIG_USERCONFIG ?? env.npm_config_userconfig ?? ''])].filter(
     (path) => entryAt(path) !== null,
   );
+}
+
+/** Returns the ports of this machine at which the user's settings name a package registry or a proxy. */
+export function localRegistryPorts(env: Env, repository: string): number[] {
+  const others = homeDirectories(env).flatMap((home) => ['.cargo/config.toml', '.config/go/env'].map((name) => join(home, name)));
+  const ofProject = ['.npmrc', '.yarnrc', '.yarnrc.yml', 'bunfig.toml', 'uv.toml'].map((name) => join(repository, name));
+  const files = [...registryConfiguration(env), ...others, ...ofProject, env.PIP_CONFIG_FILE ?? '', '/etc/pip.conf'];
+  return files.flatMap((path) => localPorts(readSettings(path)));
 }
 
 /** Removes the lines that contain a secret from a settings file. Registry and proxy addresses, for example, are kept. */

@@ -74,6 +74,7 @@ export const aider: PresetTraits = {
   subscription: undefined,
   readable: ['~/.aider.conf.yml'],
   managedSettings: undefined,
+  endpointFiles: ['~/.aider.conf.yml', '~/.aider.model.settings.yml', './.aider.conf.yml', './.aider.model.settings.yml'],
   mcpExtension: undefined,
   litter: ['.aider'],
   install: 'python3 -m pip install aider-install && aider-install',

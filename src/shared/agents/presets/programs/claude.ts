@@ -105,6 +105,12 @@ export const claude: PresetTraits = {
   subscription: { variable: 'CLAUDE_CODE_OAUTH_TOKEN', marker: '"claudeAiOauth"|"billingType": ?"\\w*subscription' },
   readable: undefined,
   managedSettings: ['/etc/claude-code/managed-mcp.json', '/Library/Application Support/ClaudeCode/managed-mcp.json'],
+  endpointFiles: [
+    'settings.json',
+    './.claude/settings.json',
+    '/etc/claude-code/managed-settings.json',
+    '/Library/Application Support/ClaudeCode/managed-settings.json',
+  ],
   mcpExtension: undefined,
   litter: undefined,
   install: 'npm install -g @anthropic-ai/claude-code',

@@ -76,6 +76,7 @@ export const codex: PresetTraits = {
   subscription: undefined,
   readable: undefined,
   managedSettings: undefined,
+  endpointFiles: ['config.toml', 'managed_config.toml', '.env'],
   mcpExtension: undefined,
   litter: undefined,
   install: 'npm install -g @openai/codex',

@@ -75,6 +75,7 @@ export const copilot: PresetTraits = {
   subscription: undefined,
   readable: undefined,
   managedSettings: undefined,
+  endpointFiles: ['settings.json', 'providers.json'],
   mcpExtension: undefined,
   litter: undefined,
   install: 'npm install -g @github/copilot',

@@ -83,6 +83,7 @@ export const gemini: PresetTraits = {
   subscription: undefined,
   readable: undefined,
   managedSettings: undefined,
+  endpointFiles: ['settings.json', '.env', './.gemini/.env'],
   mcpExtension: 'extensions/skein-memory/gemini-extension.json',
   litter: undefined,
   install: 'npm install -g @google/gemini-cli',

@@ -81,6 +81,7 @@ export const opencode: PresetTraits = {
   subscription: undefined,
   readable: undefined,
   managedSettings: undefined,
+  endpointFiles: ['opencode.json', 'opencode.jsonc', 'config.json', '$OPENCODE_CONFIG', './opencode.json', './opencode.jsonc'],
   mcpExtension: undefined,
   litter: undefined,
   install: 'npm install -g opencode-ai',

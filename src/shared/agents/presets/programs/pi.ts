@@ -80,6 +80,7 @@ export const pi: PresetTraits = {
   subscription: { variable: 'ANTHROPIC_OAUTH_TOKEN', marker: '"type": ?"oauth"' },
   readable: undefined,
   managedSettings: undefined,
+  endpointFiles: ['settings.json', 'models.json'],
   mcpExtension: undefined,
   litter: undefined,
   install: 'npm install -g @earendil-works/pi-coding-agent',

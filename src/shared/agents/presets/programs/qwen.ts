@@ -86,6 +86,7 @@ export const qwen: PresetTraits = {
   subscription: undefined,
   readable: undefined,
   managedSettings: undefined,
+  endpointFiles: ['settings.json', '.env', './.qwen/settings.json', './.qwen/.env'],
   mcpExtension: undefined,
   litter: undefined,
   install: 'npm install -g @qwen-code/qwen-code',

@@ -9,7 +9,7 @@ import type { PlannedJob } from '../jobs/accounts.ts';
 import { withoutLauncher } from '../jobs/installs.ts';
 import type { JobChecks } from '../jobs/job-checks.ts';
 import { isStatic } from '../selection/static-checks.ts';
-import { appliesMigrations, withConfigured } from '../services/jobs.ts';
+import { appliesMigrations, composeJob, projectJob, withConfigured } from '../services/jobs.ts';
 import { CheckList, type NewCheck } from './check-list.ts';
 import { manifestChecks, type Project } from './manifest-checks.ts';
 import { notRunNotes } from './other-scripts.ts';
@@ -51,12 +51,17 @@ export interface Detection {
   /** The test systems that were recognised and that no check runs. They stop a run. */
   readonly untested: readonly Unavailable[];
   readonly jobs: readonly PlannedJob[];
+  /** The servers of the project's Compose file, if nothing else names any. */
+  readonly composeServices: work.PrivateService[];
   readonly notes: readonly string[];
 }
 
 export const NO_CHECKS = 'no checks found, so nothing is verified until one is added; name commands under checks: in skein.yaml';
 
 const BEFORE_MAX = 63;
+/** At the top of the repository, or in a directory for such files. */
+const COMPOSE_FILE =
+  /^(?:(?:\.?docker|\.devcontainer|dev|infra|compose)\/(?:dev\w*\/)?)?(?:docker-)?compose(?:[.-](?:dev\w*|local|test|db|services))?\.ya?ml$/;
 /** Matches the path of a file of CI, and the `source` of a check that comes from one. */
 export const CI_FILE: RegExp = /^(?:\.(?:github|gitea|forgejo)\/workflows\/[^/]+|\.gitlab-ci)\.ya?ml/;
 
@@ -112,8 +117,18 @@ export async function detectChecks(
   if (generated.length > 0) notes.push(`git ignores these version files, so every checkout gets a copy: ${generated.join(', ')}`);
   if (checks.length === 0) notes.push(NO_CHECKS);
 
-  const withJobs = checks.map((check, at) => withServices(check, checks.slice(0, at), isListed, jobs, access));
-  return { checks: withJobs, packageManager, setup: config.setup ?? null, unavailable, untested, jobs: jobs?.jobs ?? [], notes };
+  const withJobs = (compose: readonly work.PrivateService[]): work.CheckSpec[] =>
+    checks.map((check, at) =>
+      withServices(check, checks.slice(0, at), isListed, jobs?.jobFor(check) ?? composeJob(compose), access),
+    );
+  const composeFiles = tree.treeFiles.filter((file) => COMPOSE_FILE.test(file));
+  const usesCompose = composeFiles.length > 0 && access?.privateServices === undefined && projectJob(withJobs([])) === undefined;
+  const composeServices = usesCompose
+    ? await (await import('../jobs/compose-services.ts')).developmentServices(composeFiles, tree, site)
+    : [];
+
+  const found = { packageManager, setup: config.setup ?? null, unavailable, untested, composeServices, notes };
+  return { ...found, checks: withJobs(composeServices), jobs: jobs?.jobs ?? [] };
 }
 
 function listedCheck({ run, name, directory = '', kind, source, ...reports }: ConfiguredCheck): NewCheck {
@@ -151,16 +166,16 @@ async function addManifestChecks(list: CheckList, project: Project, jobs: JobChe
   return untestedSystems(project.tree, list.checks, manifest.untested, skipped);
 }
 
-/** Gives a check that is not a step the services of `skein.yaml`, and those of the job that runs such tests. */
+/** Gives a check that is not a step the services of `skein.yaml`, and those `lent` by CI's job for such tests or by Compose. */
 function withServices(
   check: work.CheckSpec,
   earlier: readonly work.CheckSpec[],
   isListed: boolean,
-  jobs: JobChecks | null,
+  lent: work.CheckJob | undefined,
   access: work.Access | undefined,
 ): work.CheckSpec {
   const usesNone = inspectsFiles(check.command) || (isStatic(check) && !(isListed && appliesMigrations(check.command)));
-  const job = check.step !== undefined || usesNone ? undefined : withConfigured(jobs?.jobFor(check), access);
+  const job = check.step !== undefined || usesNone ? undefined : withConfigured(lent, access);
   if (job === undefined) return check;
 
   // A script's parts are checks of their own, and each has new services.

@@ -21,7 +21,10 @@ export interface JobServices {
   readonly obstacle: string | undefined;
 }
 
-export async function provideServices({ services }: work.Job, { access, path, notes }: ServiceSite): Promise<JobServices> {
+export async function provideServices(
+  { services }: Pick<work.Job, 'services'>,
+  { access, path, notes }: ServiceSite,
+): Promise<JobServices> {
   if (services.length > 0 && access?.privateServices?.length === 0) {
     return { started: [], missing: [], usesGrant: false, obstacle: 'has services, which services: [] in skein.yaml turns off' };
   }

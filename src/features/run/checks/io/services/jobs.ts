@@ -16,13 +16,18 @@ export function appliesMigrations(command: string): boolean {
 export function projectJob(checks: readonly work.CheckSpec[], access?: work.Access): work.CheckJob | undefined {
   const withServices = checks.filter(({ job }) => (job?.services.length ?? 0) > 0);
   const tests = withServices.find(({ kind }) => kind === 'tests');
-  if (withServices.length === 0) return withConfigured(undefined, access);
+  if (withServices.length === 0) return withConfigured(composeJob(access?.composeServices ?? []), access);
   if (tests !== undefined) return { services: tests.job!.services, env: tests.job!.env, before: tests.job!.before };
 
   // The check is itself the last step.
   const { job, command, directory } = withServices.at(-1)!;
   const before = [...job!.before, { command, directory }].map((step) => ({ ...step, isRequired: false }));
   return { services: job!.services, env: job!.env, before };
+}
+
+/** The application's own settings lead to these servers, which have the ports that Compose publishes. */
+export function composeJob(services: readonly work.PrivateService[]): work.CheckJob | undefined {
+  return services.length === 0 ? undefined : { services: [...services], env: clientVariables(services), before: [] };
 }
 
 /** Adds the services of `skein.yaml` that the job lacks, with their variables. */
@@ -54,7 +59,7 @@ function withPort(env: work.PrivateService['env'], service: work.PrivateService)
   );
 }
 
-/** Whether the user lets checks reach their own server on this port. */
+/** Whether the user lets agents and checks reach their own server on this port. */
 export function isGranted(port: number, access: work.Access | undefined): boolean {
   return access?.services.some((service) => service.replace(/^.*:/, '') === String(port)) === true;
 }

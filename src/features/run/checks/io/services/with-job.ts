@@ -8,6 +8,7 @@ import type { Exec, ExecOptions, ExecResult } from '../../../../../runtime/embed
 import type { Lock } from '../../../../../runtime/embedded/file-lock.ts';
 import { entryAt, namesIn } from '../../../../../runtime/embedded/paths.ts';
 import { cacheHome } from '../../../../../runtime/embedded/places.ts';
+import { hasOwnLoopback } from '../../../../../runtime/embedded/supervisor/sandbox.ts';
 import { freePort } from '../../../../../shared/workspace/environment/env.ts';
 import { removeTree } from '../../../../../shared/workspace/repository/remove-tree.ts';
 import { lockService } from '../service-locks.ts';
@@ -62,7 +63,7 @@ export function withJob(exec: Exec, job: work.CheckJob, { root, isOptional = fal
       );
       const result = await exec(
         afterScript(script, argv, instances),
-        withAccess(options, directory, [argv[0]!, ...instances.flatMap(pathsOf)]),
+        withAccess(withoutUsersServers(options, instances), directory, [argv[0]!, ...instances.flatMap(pathsOf)]),
       );
       const failure = result.exitCode === 125 ? await readFile(join(directory, 'failed'), 'utf8').catch(() => '') : '';
       return failure === '' ? result : notStarted(failure);
@@ -85,7 +86,7 @@ interface Site {
 /** A private network has CI's port. Elsewhere a program that `isFixed` to that port gets it only if nothing else has it. */
 async function choosePort(service: work.PrivateService, isFixed: boolean, options: ExecOptions, locks: Lock[]): Promise<number> {
   const { sandbox, signal = new AbortController().signal } = options;
-  const isPrivate = sandbox !== undefined && sandbox.mode !== 'none' && !sandbox.network && process.platform === 'linux';
+  const isPrivate = await hasOwnLoopback(sandbox);
   if (service.port === 0 || (!isPrivate && !isFixed)) return freePort();
   if (isPrivate) return service.port;
 
@@ -180,7 +181,13 @@ function withAccess(options: ExecOptions, directory: string, paths: readonly str
   const { sandbox } = options;
   if (sandbox === undefined) return options;
   const readable = [...(sandbox.readable ?? []), ...paths.filter((path) => path.startsWith('/'))];
-  return { ...options, sandbox: { ...sandbox, writable: [...sandbox.writable, directory], readable } };
+  return { ...options, sandbox: { ...sandbox, writable: [...sandbox.writable, directory], readable, usesSystemV: true } };
+}
+
+/** If a server is not on its usual port, whatever listens there is the user's. */
+function withoutUsersServers(options: ExecOptions, instances: readonly Instance[]): ExecOptions {
+  const closedPorts = instances.flatMap(({ service, port }) => (service.port === port || service.port === 0 ? [] : service.port));
+  return options.sandbox === undefined ? options : { ...options, sandbox: { ...options.sandbox, closedPorts } };
 }
 
 /** A shell line stays one, because the sandbox shows the paths that it names. */
