@@ -65,7 +65,7 @@ describe.skipIf(!hasManagers)(
       git(top, 'commit', '-qm', 'lock');
       const args = ['run', '-m', 'Edit', '--agent', 'sh:pytest -q && echo ok > seen.txt', '--max-attempts', '1'];
       const { document, out } = await skein(top, args, env).ended;
-      expect(document, out).toMatchObject({ landed: 1, baseline: { verdicts: [{ status: 'green', passed: 1 }, {}] } });
+      expect(document, out).toMatchObject({ landed: 1, baseline: { verdicts: [{}, { status: 'green', passed: 1 }] } });
     });
 
     it.each(matrix(MANAGERS))('of $name are used by checks and agents, with the code of their clone', async (manager) => {
@@ -92,8 +92,8 @@ describe.skipIf(!hasManagers)(
       expect(detected.document, detected.out).toMatchObject({
         baseline: {
           verdicts: [
+            { check: `${run} ruff check --select F src`, status: 'green' },
             { check: 'pytest', status: 'green', passed: 1 },
-            { check: 'ruff check --select F src', status: 'green' },
           ],
         },
         tasks: [{ attempts: [{ outcome: 'refused' }, { outcome: 'landed' }] }],
