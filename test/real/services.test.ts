@@ -17,7 +17,7 @@ const TEST = `import { execSync } from 'node:child_process';
 import test from 'node:test';
 test('has notes', () => void execSync(${JSON.stringify(`${SQL} -c 'select title from notes'`)}));\n`;
 
-async function application(name, { hasUrl = true } = {}) {
+async function application(name, { hasUrl = true, steps = undefined } = {}) {
   const developer = {
     visits: 0,
     stop: () => once(server.close(), 'close'),
@@ -39,7 +39,9 @@ async function application(name, { hasUrl = true } = {}) {
   };
   const fixed = (text) => (hasUrl ? text : text.replaceAll('$DATABASE_URL', url));
   const top = repository(name, {
-    '.github/workflows/ci.yml': stringify({ on: 'push', jobs: { test: job } }),
+    '.github/workflows/ci.yml': stringify({ on: 'push', jobs: { test: steps ? { steps } : job } }),
+    'compose.yml': stringify({ services: { db: { image: 'postgres', environment: postgres.env, ports: postgres.ports } } }),
+    'other.test.mjs': "import test from 'node:test'; test('passes', () => {});",
     'package.json': '{ "scripts": { "test": "node --test" } }',
     'migrate.sh': fixed(`cat migrations/*.sql | ${SQL}\n`),
     'migrations/1_notes.sql': 'create table notes (title text);\n',
@@ -72,8 +74,9 @@ describe.skipIf(!has('psql'))('with PostgreSQL', TIMEOUT, () => {
 
   it("an application with a fixed port never reaches the developer's server", async () => {
     const { top, developer } = await application('fixed-port', { hasUrl: false });
-    const run = () => skein(top, ['run', '-m', 'Add a file', '--agent=sh:sh migrate.sh; touch file']).ended;
-    const refused = await run();
+    const run = (...flags) => skein(top, ['run', '-m', 'Add a file', '--agent=sh:sh migrate.sh && touch file', ...flags]).ended;
+    expect((await run()).code).toBe(0);
+    const refused = await run('--no-sandbox');
     expect(refused.code).toBe(4);
     expect(refused.out).toContain('could write to your own server');
 
@@ -81,16 +84,31 @@ describe.skipIf(!has('psql'))('with PostgreSQL', TIMEOUT, () => {
     expect((await skein(top, ['check']).ended).code).toBe(0);
     expect((await skein(top, ['check', '--no-sandbox']).ended).out).toContain('belongs to a server of this machine');
     expect(developer.visits).toBe(0);
-
-    await developer.stop();
-    expect((await run()).code).toBe(0);
   });
 
-  it("a developer's server that starts later stops the agent, and no resume starts it while that server runs", async () => {
+  it.each([
+    ['CI starts it', [{ run: 'docker compose up -d --wait db' }, { run: 'sh migrate.sh' }, { run: 'npm test' }]],
+    ['CI does without it', [{ run: 'node --test other.test.mjs' }]],
+  ])("an agent migrates its own copy of Compose's database if %s", async (name, steps) => {
+    const { top, developer } = await application(name.replaceAll(' ', '-'), { hasUrl: false, steps });
+    const { code, out } = await skein(top, ['run', '-m', 'Add a file', '--agent=sh:sh migrate.sh && touch file']).ended;
+    expect(code, out).toBe(0);
+    expect(developer.visits).toBe(0);
+  });
+
+  it("without a sandbox, a developer's server that starts later stops the agent, and no resume starts it while that server runs", async () => {
     const { top, developer } = await application('late-server', { hasUrl: false });
     await developer.stop();
     const agent = 'test -f first && touch second || { touch first; sleep 611; sh migrate.sh; }';
-    const run = skein(top, ['run', '-m', 'Add files', `--agent=sh:${agent}`, '--max-attempts=1', '--evidence=off']);
+    const run = skein(top, [
+      'run',
+      '-m',
+      'Add files',
+      `--agent=sh:${agent}`,
+      '--max-attempts=1',
+      '--evidence=off',
+      '--no-sandbox',
+    ]);
     await vi.waitFor(() => expect(spawnSync('pgrep', ['-xf', 'sleep 611']).status).toBe(0), { timeout: 120_000, interval: 200 });
     await developer.start();
     expect(await run.ended).toMatchObject({ code: 4, out: expect.stringContaining('could write to your own server') });

@@ -1,7 +1,13 @@
 /** Git, dependency installs and sandbox paths. */
 export { withAgentPython } from './environment/agent-python.ts';
 export { warmCaches, seedingCaches } from './environment/build-caches.ts';
-export { credentialPaths, localRegistryPorts, registryConfiguration, withoutSecrets, tokenFiles } from './environment/credentials.ts';
+export {
+  credentialPaths,
+  localRegistryPorts,
+  registryConfiguration,
+  withoutSecrets,
+  tokenFiles,
+} from './environment/credentials.ts';
 export { childEnv, freePort, isSecretName, userPath, toolchainSettings } from './environment/env.ts';
 export { GRADLE_MANIFESTS, gradleHome } from './environment/gradle-home.ts';
 export { copyGrantedFiles, grantedFiles, grantedFilesStamp, ignoredMatching } from './environment/granted-files.ts';

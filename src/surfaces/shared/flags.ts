@@ -290,7 +290,7 @@ export const RUN: Flags = {
     type: 'string',
     multiple: true,
     value: 'PORT',
-    help: 'Let checks reach a local service: a TCP port or the path of a Unix socket',
+    help: 'Let agents and checks reach a local service: a TCP port or the path of a Unix socket',
   },
   'no-sandbox': { type: 'boolean', help: 'Run agents and checks without the sandbox, with your full permissions' },
   ...FAIL_ON,

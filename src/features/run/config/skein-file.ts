@@ -305,7 +305,7 @@ export const SkeinFile = Type.Object(
           read: option('Hidden paths to make readable, such as `~/.aws`.', Type.Array(Line, { maxItems: 128 })),
           files: option('Globs of git-ignored files to copy into every checkout.', Type.Array(Line, { maxItems: 128 })),
           services: option(
-            'Local services that checks may reach: TCP ports or paths of Unix sockets.',
+            'Local services that agents and checks may reach: TCP ports or paths of Unix sockets.',
             Type.Array(Type.Union([Line, Type.Integer({ minimum: 1, maximum: 65_535 })]), { maxItems: 128 }),
           ),
         },
