@@ -87,6 +87,13 @@ describe.skipIf(mode !== 'full')('jobs in a sandbox (full)', TIMEOUT, () => {
     expect((await run(top, ['bad', 'good'])).ready).toEqual(['good']);
   });
 
+  it('go on if a few tests need the network, also after a step that does', async () => {
+    const online = testFile('downloads', "await fetch('https://downloads.test')");
+    const files = { 'online.test.mjs': `${online}test('passes', () => {});` };
+    const top = project('online', { ci: job(['node -e "process.exit(1)"', 'node --test']) }, files);
+    expect((await run(top, ['bad', 'good'])).ready).toEqual(['good']);
+  });
+
   const failing = { 'a.test.mjs': testFile('needs something', 'false') + "test('passes', () => {});" };
   it.each([
     ['its runner is missing', job(['no-such-wrapper; npm test']), {}, 'no-such-wrapper'],

@@ -57,6 +57,8 @@ export interface RunCheckOptions {
 
 /** How much output is parsed, enough for about 100,000 test names. If a check prints more, only its counts are used. */
 const READ_BYTES_MAX = 8 * 1024 * 1024;
+/** A step that needs a registry, such as `npm publish`, would otherwise keep trying for more than a minute. */
+const NO_RETRIES = { npm_config_fetch_retries: '0', pnpm_config_fetch_retries: '0', PIP_RETRIES: '0', CARGO_NET_RETRY: '0' };
 /** A check that prints more than this is stopped, since it is broken or would fill the disk. */
 const OUTPUT_BYTES_MAX = 64 * 1024 * 1024;
 const TAIL_BYTES = 4096;
@@ -137,13 +139,14 @@ export async function runInCheckout(
     hasOwnPython: checkout.dependencies?.hasOwnPython === true,
     isSetup: options.network === true,
   });
+  const isOffline = options.network !== true && options.sandbox !== 'none';
   const env = childEnv({
     from: options.env,
     temp: checkout.temp,
     port: await freePort(),
     passEnv: options.passEnv,
     bins: language.bins,
-    extra: { ...language.extra, ...checkout.dependencies?.env },
+    extra: { ...(isOffline && NO_RETRIES), ...language.extra, ...checkout.dependencies?.env },
   });
 
   // An editable Python install (`pip install -e`) points to the user's working tree. An import hook redirects it to the clone.

@@ -16,6 +16,7 @@ import {
 } from '../../../../shared/workspace/environment/ignored.ts';
 import { childEnv } from '../../../../shared/workspace/environment/env.ts';
 import type { Checks, TreeOfRun } from './checker.ts';
+import { OFFLINE } from './error-messages.ts';
 import { isLoadFailure } from './parse/crashes.ts';
 import { type Cause, causeOutsideCode, type CheckEnvironment, isServiceVariable } from './sandbox-causes.ts';
 import { hasTestFiles } from './test-files.ts';
@@ -50,6 +51,7 @@ export class Diagnosis {
 
   /** Returns why the check is unusable, or null if its verdict can be compared with another. */
   async diagnose(verdict: Verdict, spec: work.CheckSpec): Promise<work.UnusableCheck | null> {
+    if (hasOnlineTests({ ...verdict, spec })) return null;
     const cause = (await this.outsideCode(verdict)) ?? withoutResult(verdict, spec);
     return cause === null ? null : { check: verdict.check, ...cause };
   }
@@ -158,10 +160,20 @@ export function incompleteJob(verdict: VerdictWithSpec, all: readonly VerdictWit
 
   const earlier = all.slice(0, all.indexOf(verdict)).filter((other) => other.spec.step && other.spec.step.job === spec.step?.job);
   const broken = earlier.find((other) => other.spec.kind === 'build' && withoutResult(other, other.spec) !== null);
-  const lacks = spec.job?.lacks ?? (broken && `the step ${broken.check}, which fails here (${broken.cause})`);
+  const lacks =
+    spec.job?.lacks ??
+    (broken && !hasOnlineTests(verdict) ? `the step ${broken.check}, which fails here (${broken.cause})` : undefined);
   if (lacks === undefined) return null;
   const remedy = 'Provide that, or correct the job under jobs: in skein.yaml, which skein init --print shows';
   return { check, cause: truncate(`It fails without ${lacks}`, CAUSE_CHARS_MAX), remedy };
+}
+
+/** Whether a step reaches its tests, and the smaller part of them fails because it calls other machines. Those are known failures. */
+export function hasOnlineTests(verdict: VerdictWithSpec): boolean {
+  const { passed, failed } = summarizeVerdict(verdict);
+  // The cause has the first error, and Node's fetch reports its own cause on a later line.
+  const lines = verdict.cause.includes('fetch failed') ? (verdict.clues ?? []) : [verdict.cause];
+  return verdict.spec.step !== undefined && failed > 0 && passed > failed && lines.some((line) => OFFLINE.test(line));
 }
 
 /** A step's remedy ends with the line that leaves its job out. */

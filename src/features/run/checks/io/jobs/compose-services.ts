@@ -5,12 +5,12 @@ import type { work } from '../../../../../core/contracts/index.ts';
 import { splitWords } from '../../../../../shared/agents/split-words.ts';
 import type { Tree } from '../detection/tree.ts';
 import { type DeclaredService, withOwnPorts } from './addresses.ts';
-import { stepName, type TranslatedJob, type Variables } from './ci/translation.ts';
+import { expandVariables, stepName, type TranslatedJob, type Variables } from './ci/translation.ts';
 import { type ComposeService, defaultComposeFiles, readComposeServices } from './compose-files.ts';
 import { provideServices, type ServiceSite } from './job-services.ts';
 
 /** A line that has only this command. */
-const COMPOSE_LINE = /^[ \t]*docker[ -]compose ([^\n;&|$`<>\\]+)$/gm;
+const COMPOSE_LINE = /^[ \t]*docker[ -]compose ([^\n;&|`<>\\]+)$/gm;
 /** Once Skein provides the services, these commands have nothing to do. */
 const HOUSEKEEPING = /^(?:down|stop|kill|rm|pull|ps|logs|config|version)$/;
 const OPTIONS = {
@@ -76,7 +76,9 @@ function isServer({ service, isBuilt }: ComposeService): boolean {
 
 /** `line` follows `docker compose`. Returns null if the command needs Docker. */
 async function servicesStartedBy(line: string, directory: string, env: Variables, tree: Tree): Promise<ComposeService[] | null> {
-  const { values, positionals } = parseArgs({ args: splitWords(line) ?? [], options: OPTIONS, strict: false });
+  const expanded = expandVariables(line, env);
+  if (expanded.includes('$')) return null;
+  const { values, positionals } = parseArgs({ args: splitWords(expanded) ?? [], options: OPTIONS, strict: false });
   const [verb = '', ...named] = positionals;
   if (verb !== 'up') return HOUSEKEEPING.test(verb) ? [] : null;
   if (!(values.d ?? values.detach ?? values.wait)) return null;

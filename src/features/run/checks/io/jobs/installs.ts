@@ -25,7 +25,7 @@ const VERBS: readonly (readonly [programs: string, verb: string])[] = [
   ['python python3', 'pipx? (install|uninstall)|venv|virtualenv|ensurepip|playwright install'],
   ['uv', 'sync|venv|add|python (install|pin)|tool install|pip (install|sync|uninstall)'],
   ['poetry pdm pipenv', 'install|sync|config|self|env use|use|add'],
-  ['bundle composer', 'install|update|require|self-update'],
+  ['bundle composer', '(bin [^ ]+ )?(install|update)|require|self-update'],
   ['mix', 'deps.get|local.hex|local.rebar'],
   ['go', 'mod download|get|install( -[^ ]+)* [^ ]+@[^ ]+'],
   ['cargo', 'fetch|install|binstall'],
@@ -85,6 +85,12 @@ case $skein_line in
 esac`;
 const ACTIVATION =
   /(?<=^|[\n;&|] *)(?:(?:source|\.) +"?(?:(?:\$\([^()\n]*\)|\S*)\/bin\/activate|\$VENV)|eval "?\$\(poetry env activate\))"?(?=\s|;|$)/g;
+/** CI installs the version that it names. If this machine lacks that, its own stands in. */
+const VERSIONED = /(?<![\w/.-])(gcc|g\+\+|clang\+\+|clang|php|python|ruby)(-?\d+(?:\.\d+)?(?<!python3))(?![\w.-])/g;
+const COMPILERS = [
+  ['gcc', 'g++'],
+  ['clang', 'clang++'],
+];
 const PROGRAMS = [...new Set(['sudo', 'uvx', 'mvn', ...VERBS.flatMap(([programs]) => programs.split(' '))])];
 
 /** `command` is one simple command, with single spaces between its words. */
@@ -109,12 +115,19 @@ export function withoutActivation(script: string): string {
 }
 
 /** Returns shell commands after which installs do nothing, also in a Makefile or a script that `script` calls. */
-export async function skipInstalls(directory: string, script: string): Promise<string> {
+export async function skipInstalls(directory: string, script: string, env: Readonly<Record<string, string>>): Promise<string> {
   // An installer need not be installed itself. The script fails only if it uses that program for anything else.
   const missing = join(directory, 'missing');
   await mkdir(missing);
   for (const name of PROGRAMS.filter((program) => script.split(/[^\w-]+/).includes(program))) {
     await writeFile(join(missing, name), `#!/bin/sh\necho "sh: ${name}: not found" >&2\nexit 127\n`, { mode: 0o755 });
+  }
+  for (const [, program = '', version] of [script, ...Object.values(env)].join('\n').matchAll(VERSIONED)) {
+    for (const name of COMPILERS.find((pair) => pair.includes(program)) ?? [program]) {
+      await writeFile(join(missing, name + version), `#!/bin/sh\nexec ${name === 'python' ? 'python3' : name} "$@"\n`, {
+        mode: 0o755,
+      });
+    }
   }
   return `PATH=$PATH:${singleQuoted(missing)}; ${await shimPrograms(directory, PROGRAMS, SHIM)}`;
 }

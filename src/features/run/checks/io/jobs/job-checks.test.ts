@@ -377,3 +377,46 @@ describe('the jobs of skein.yaml', () => {
     ]);
   });
 });
+
+describe("a matrix's row", () => {
+  const matrix = (rows, steps) => github(steps, { strategy: { matrix: { include: rows } } });
+
+  it('is one whose tests do not need Docker', async () => {
+    const steps = [{ run: 'docker run --rm store', if: "matrix.kind == 'full'" }, 'npm test -- --${{ matrix.kind }}'];
+    expect((await detect(matrix([{ kind: 'full' }, { kind: 'plain' }], steps))).run).toEqual(['npm test -- --plain']);
+  });
+
+  it('is one that downloads no compiler', async () => {
+    const download = { run: 'wget \\\n  old.deb\nsudo dpkg -i \\\n  old.deb', if: 'matrix.cc == 4' };
+    expect((await detect(matrix([{ cc: 4 }, { cc: 13 }], [download, 'CC=${{ matrix.cc }} npm test']))).run).toEqual([
+      'CC=13 npm test',
+    ]);
+  });
+
+  it('has the Compose service that its variable names', async () => {
+    const compose = { services: { postgres: { image: 'postgres' }, mssql: { image: 'mssql' } } };
+    const up = { run: 'docker compose up -d $SERVICE', env: { SERVICE: '${{ matrix.db }}' } };
+    const { steps } = await detect({
+      ...matrix([{ db: 'mssql' }, { db: 'postgres' }], [up, 'npm test']),
+      'compose.yml': compose,
+    });
+    expect(steps).toMatchObject([{ command: 'npm test', job: { services: [{ kind: 'postgres' }] } }]);
+  });
+});
+
+it.each(['sudo systemctl start postgresql.service', 'sudo service postgresql start'])(
+  '%s starts a private server',
+  async (line) => {
+    const { steps } = await detect(github([line, 'npm test']));
+    expect(steps).toMatchObject([{ command: 'npm test', job: { services: [{ kind: 'postgres', port: 5432 }] } }]);
+  },
+);
+
+it('a workflow for pull_request_target is run only if it checks out the pull request', async () => {
+  const detectWith = (inputs) =>
+    detect(
+      workflow({ ci: job([{ uses: 'actions/checkout@v4', with: inputs }, 'npm run test:api']) }, { on: 'pull_request_target' }),
+    );
+  expect((await detectWith({ ref: '${{ github.event.pull_request.head.sha }}' })).run).toEqual(['npm run test:api']);
+  expect((await detectWith({})).omitted).toContain('starts only on pull_request_target');
+});

@@ -50,6 +50,8 @@ export interface SortedJob {
 export const NEEDS_DOCKER = 'needs Docker';
 export const OWN_ENVIRONMENTS = 'installs environments of its own, which needs the network';
 export const NOT_LISTED = 'the listed checks replace it';
+/** Such a variable may be the program of a later step. */
+const EXPORTED_WORD = /^echo "?(\w+)=([\w-]+)"? *>> *"?\$GITHUB_ENV/gm;
 const NEEDS_SANDBOX = 'needs the full sandbox';
 const NO_PROGRAMS: StepPrograms = { commands: [], kind: 'findings', hasRunner: false, onlyInstalls: false, onlyPrints: false };
 
@@ -75,9 +77,11 @@ const hasTests = ({ steps }: SortedJob): boolean => steps.some(({ programs }) =>
 async function sortSteps(job: TranslatedJob, { tree, packages }: JobSite): Promise<SortedStep[]> {
   const sorted: SortedStep[] = [];
   let isAfterDocker = false;
+  const exported: Record<string, string> = {};
   for (const given of job.steps) {
     const name = checkLabel(given.directory ?? '', stepName(given));
-    const env = { ...job.env, ...given.env };
+    const env = { ...job.env, ...exported, ...given.env };
+    for (const [, variable, value] of given.run.matchAll(EXPORTED_WORD)) exported[variable!] = value!;
     const written = await readStepPrograms({ ...given, run: expandVariables(given.run, env) }, packages, tree);
     sorted.push(...lockFileSteps(given, written, tree));
     const tox = await toxScript(given, env, tree);

@@ -9,7 +9,6 @@ import { githubJobs } from './ci/github.ts';
 import { GITLAB_FILE } from './ci/gitlab-config.ts';
 import { gitlabJobs } from './ci/gitlab.ts';
 import { leftOutJob, type TranslatedJob } from './ci/translation.ts';
-import { withComposeServices } from './compose-services.ts';
 
 const NAME_MAX = 150;
 
@@ -20,7 +19,7 @@ export async function readJobs(tree: Tree, written: readonly work.Job[], notes: 
     ...(await githubJobs(tree).catch(unreadable('.github/workflows'))),
     ...(await gitlabJobs(tree).catch(unreadable(GITLAB_FILE))),
   ];
-  const inCi = withUniqueNames(await Promise.all(found.map((job) => withComposeServices(job, tree)))).map(withOrigin);
+  const inCi = withUniqueNames(found).map(withOrigin);
 
   const jobs = inCi.map((job): TranslatedJob => {
     const own =

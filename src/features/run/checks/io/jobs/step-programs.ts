@@ -71,7 +71,7 @@ export async function readStepPrograms(step: work.JobStep, packages: readonly Pa
 }
 
 export function needsDocker({ commands }: StepPrograms): boolean {
-  return commands.some((line) => /^(?:sudo )?(?:docker(?:-compose)?|podman) (?!--version|version|info|login)/.test(line));
+  return commands.some((line) => /^(?:sudo )?(?:docker(?:-compose)?|podman|cross) (?!--version|version|info|login)/.test(line));
 }
 
 /** The command without launchers, variables and the path of its program. */

@@ -34,6 +34,19 @@ while IFS= read -r skein_line; do PATH=$skein_line:$PATH; done <"$GITHUB_PATH"`;
 /** These lead to the checkout's own tools and code, so CI's value is added to them. */
 const SEARCH_PATHS = new Set(['PATH', 'PYTHONPATH']);
 
+/** CI moves these caches into its checkout to save them. There they would be empty, because no install runs. */
+const CACHES = new Set([
+  'CARGO_HOME',
+  'RUSTUP_HOME',
+  'GOMODCACHE',
+  'GRADLE_USER_HOME',
+  'COREPACK_HOME',
+  'PLAYWRIGHT_BROWSERS_PATH',
+]);
+const MAVEN_CACHE = /-Dmaven\.repo\.local=\S+/g;
+/** Go's modules are below GOPATH, unless this says otherwise. */
+const KEEP_GO_MODULES = 'export GOMODCACHE="$(go env GOMODCACHE 2>/dev/null)"';
+
 /** `passEnv` names the variables whose values the user has given. They take precedence over CI's. */
 export async function stepScript(
   { command, job }: work.CheckSpec,
@@ -44,10 +57,11 @@ export async function stepScript(
   await mkdir(temp, { recursive: true });
   const scratch = await mkdtemp(join(temp, 'step-'));
   const shared = join(temp, `job-${verdictKey([step.job]).slice(0, 8)}`);
-  const withPaths = (text: string): string => text.replaceAll(WORKSPACE, directory).replaceAll(TEMP, join(shared, 'temp'));
+  const withPaths = (text: string): string =>
+    text.replaceAll(MAVEN_CACHE, '').replaceAll(WORKSPACE, directory).replaceAll(TEMP, join(shared, 'temp'));
   const exports = (env: Readonly<Record<string, string>> = {}): string[] =>
     Object.entries(env).flatMap(([name, value]) =>
-      passEnv.includes(name)
+      passEnv.includes(name) || CACHES.has(name)
         ? []
         : `export ${name}=${quoted(withPaths(value))}${SEARCH_PATHS.has(name) ? `"\${${name}:+:$${name}}"` : ''}`,
     );
@@ -55,6 +69,7 @@ export async function stepScript(
   const files = ['ENV', 'PATH', 'OUTPUT', 'STEP_SUMMARY'].map((name) => `GITHUB_${name}`);
   const variables = [
     DEFAULTS,
+    ...((job?.env.GOPATH ?? step.env?.GOPATH) === undefined ? [] : [KEEP_GO_MODULES]),
     ...exports({ GITHUB_WORKSPACE: WORKSPACE, CI_PROJECT_DIR: WORKSPACE, RUNNER_TEMP: TEMP }),
     ...exports(Object.fromEntries(files.map((name) => [name, join(shared, name)]))),
     `mkdir -p "$RUNNER_TEMP" && touch ${files.map((name) => `"$${name}"`).join(' ')}`,
@@ -67,7 +82,7 @@ export async function stepScript(
   const file = quoted(join(scratch, 'script'));
   const failure = quoted(join(scratch, 'failure'));
   const script = (step.shell.startsWith('bash ') ? continueAfterTests(failure) : '') + withPaths(command);
-  await writeFile(join(scratch, 'installs.sh'), await skipInstalls(scratch, command));
+  await writeFile(join(scratch, 'installs.sh'), await skipInstalls(scratch, command, { ...job?.env, ...step.env }));
   // A shell's errors then start with its own name, and not with that of a temporary file.
   const isShell = /^(?:ba)?sh .*\{0\}$/.test(step.shell);
   const lines = [

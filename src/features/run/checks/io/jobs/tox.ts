@@ -14,8 +14,10 @@ const BASE = '';
 
 /** Returns the script that a step of one call of tox amounts to, or null if that cannot be read. */
 export async function toxScript({ run, directory = '' }: work.JobStep, env: Variables, tree: Tree): Promise<string | null> {
-  const [call = '', extra] = withoutLauncher(run).split(/ -- (.*)/);
-  if (splitChain(run)?.length !== 1 || !/^tox(?: |$)/.test(call) || /[$]|--notest| -[cfm] /.test(call)) return null;
+  // The factor of a Python version selects the usual environments, however it is computed.
+  const script = run.replace(/ -f py(?:[\d.]+|\$\([^()]*\))(?= |$)/, '');
+  const [call = '', extra] = withoutLauncher(script).split(/ -- (.*)/);
+  if (splitChain(script)?.length !== 1 || !/^tox(?: |$)/.test(call) || /[$]|--notest| -[cfm] /.test(call)) return null;
 
   const environments = iniEnvironments((await tree.readFile(posix.join(directory, 'tox.ini'))) ?? '');
   const { tox } = table((await readToml(await tree.readFile(posix.join(directory, 'pyproject.toml')))).tool);

@@ -7,7 +7,7 @@ import type { Tree } from '../../detection/tree.ts';
 import type { DeclaredService } from '../addresses.ts';
 import { interpolate, mayHold, resolve, UNKNOWN } from './expressions.ts';
 import { readYaml } from './read-yaml.ts';
-import { serverOfAction, serverOfScript } from './server-actions.ts';
+import { serverOfAction, serverOfScript, systemServers } from './server-actions.ts';
 import {
   asList,
   asText,
@@ -24,6 +24,7 @@ import {
 const COMMANDS: Readonly<Record<string, (inputs: Variables) => string | undefined>> = {
   'golangci/golangci-lint-action': ({ args = '' }) => `golangci-lint run ${args}`,
   'pre-commit/action': ({ extra_args = '--all-files' }) => `pre-commit run ${extra_args}`,
+  'j178/prek-action': (inputs) => `prek run ${inputs['extra-args'] ?? '--all-files'}`,
   'astral-sh/ruff-action': ({ args = 'check', src = '' }) => `ruff ${args} ${src}`,
   'psf/black': ({ options = '--check --diff', src = '.' }) => `black ${options} ${src}`,
   'actions-rs/cargo': ({ command, args = '' }) => `cargo ${command} ${args}`,
@@ -119,10 +120,11 @@ export class StepList {
   }
 
   #addScript(step: work.JobStep): void {
-    const server = serverOfScript(step.run);
-    if (server === undefined) return void this.steps.push(step);
-    this.servers.push(server);
-    this.omitted.push({ name: stepName(step), reason: null });
+    const container = serverOfScript(step.run);
+    const { servers, rest } = container === undefined ? systemServers(step.run) : { servers: [container], rest: ':' };
+    this.servers.push(...servers);
+    if (rest === ':') this.omitted.push({ name: stepName(step), reason: null });
+    else this.steps.push({ ...step, run: rest });
   }
 
   async #addComposite(

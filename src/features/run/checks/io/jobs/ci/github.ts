@@ -40,7 +40,7 @@ export async function githubJobs(tree: Tree): Promise<TranslatedJob[]> {
   for (const file of tree.treeFiles.filter((path) => WORKFLOW_FILE.test(path))) {
     const read = await readYaml(tree, file);
     if (typeof read === 'string') jobs.push(leftOutJob(posix.basename(file), file, read));
-    else workflows.push({ file, workflow: read.content, triggers: readTriggers(read.content.on) });
+    else workflows.push({ file, workflow: read.content, triggers: changeTriggers(read.content) });
   }
 
   const hasPullRequests = workflows.some(({ triggers }) => judgesPullRequests(triggers));
@@ -53,7 +53,8 @@ export async function githubJobs(tree: Tree): Promise<TranslatedJob[]> {
         if (found.some(({ skip }) => skip === undefined)) break;
         found = await translateJob({ tree, file, workflow, github, inputs: {}, depth: 0 }, id);
       }
-      jobs.push(...found);
+      const trigger = events.length === 0 ? otherTrigger(triggers, table(table(workflow.jobs)[id])) : undefined;
+      jobs.push(...(trigger === undefined ? found : [leftOutJob(id, file, `starts only on ${trigger}`)]));
     }
   }
   return jobs;
@@ -61,6 +62,21 @@ export async function githubJobs(tree: Tree): Promise<TranslatedJob[]> {
 
 function readTriggers(on: unknown): Table {
   return typeof on === 'string' || Array.isArray(on) ? Object.fromEntries(asTexts(on).map((event) => [event, null])) : table(on);
+}
+
+/** `pull_request_target` runs the base's code, unless a step checks out the pull request's. */
+function changeTriggers({ on, jobs }: Table): Table {
+  const triggers = readTriggers(on);
+  const readsChange =
+    'pull_request_target' in triggers && /"ref":"[^"]*(?:pull_request\.(?:head|merge)|refs\/pull)/.test(JSON.stringify(jobs));
+  return readsChange ? { pull_request: triggers.pull_request_target, ...triggers } : triggers;
+}
+
+/** Names the event of a pull request, such as a label, on which a job reads the code. */
+function otherTrigger(triggers: Table, job: Table): string | undefined {
+  const event = ['pull_request', 'pull_request_target'].find((name) => name in triggers);
+  if (event === undefined || !/\/checkout@|\/workflows\//.test(JSON.stringify(job))) return undefined;
+  return [event, ...asTexts(table(triggers[event]).types)].join(' ');
 }
 
 function judgesPullRequests(triggers: Table): boolean {
@@ -116,7 +132,7 @@ async function translateJob(call: Call, id: string): Promise<TranslatedJob[]> {
     const jobs = job.uses === undefined ? [await translateRow(call, id, job, own)] : await translateCall(call, id, job, own);
     variants.push({ row, jobs });
   }
-  return chooseRows(variants);
+  return chooseRows(variants, call.tree);
 }
 
 async function translateCall(call: Call, id: string, job: Table, contexts: Table): Promise<TranslatedJob[]> {

@@ -35,16 +35,19 @@ const ONLY_CHANGES_SHELL = /^(?:(?:export|source|\.|set|unset|eval|shopt)\s|\w+=
 export async function gitlabJobs(tree: Tree): Promise<TranslatedJob[]> {
   if (!tree.treeFiles.includes(GITLAB_FILE)) return [];
   const pipeline = await readPipeline(tree);
-  const jobs = pipeline.jobs.flatMap(({ name, job, missing }) => {
+  const jobs = pipeline.jobs.map(async ({ name, job, missing }) => {
     const started = startedJob(job, readVariables(pipeline.variables, job.variables));
     const obstacle =
       started === null ? 'does not start by itself for a merge request or a branch' : findObstacle(started, missing);
     if (started === null || obstacle !== null) return [leftOutJob(name, GITLAB_FILE, obstacle!)];
 
     const rows = asList(table(job.parallel).matrix ?? {}).flatMap((axes) => combinations(table(axes)));
-    return chooseRows(rows.map((row) => ({ row, jobs: [translateRow(pipeline, name, started, row, missing)] })));
+    return chooseRows(
+      rows.map((row) => ({ row, jobs: [translateRow(pipeline, name, started, row, missing)] })),
+      tree,
+    );
   });
-  return [...pipeline.unread.map(([name, reason]) => leftOutJob(name, GITLAB_FILE, reason)), ...jobs];
+  return [...pipeline.unread.map(([name, reason]) => leftOutJob(name, GITLAB_FILE, reason)), ...(await Promise.all(jobs)).flat()];
 }
 
 function findObstacle(job: Table, missing: readonly string[]): string | null {

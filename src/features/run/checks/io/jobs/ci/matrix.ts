@@ -2,6 +2,9 @@
 import { isRecord } from '../../../../../../core/kernel/copy.ts';
 import { truncate } from '../../../../../../core/kernel/truncate.ts';
 import { table, type Table } from '../../../../../../shared/workspace/environment/install/files.ts';
+import type { Tree } from '../../detection/tree.ts';
+import { withComposeServices } from '../compose-services.ts';
+import { needsDocker, readStepPrograms } from '../step-programs.ts';
 import { asList, asText, expandVariables, stepName, type TranslatedJob } from './translation.ts';
 
 /** One row's translation. */
@@ -45,14 +48,27 @@ export function matrixRows({ include, exclude, ...axes }: Table): Table[] {
 }
 
 /**
- * Takes the row with the most steps, and any other that has work of its own, as in a matrix of packages or shards. Rows that differ
- * only in versions, machines, options or variables would repeat that work, and are named as left out.
+ * Takes the row with the most steps that can run, and any other that has work of its own, as in a matrix of packages or shards. Rows
+ * that differ only in versions, machines, options or variables would repeat that work, and are named as left out.
  */
-export function chooseRows(variants: readonly Variant[]): TranslatedJob[] {
-  const commands = new Map(variants.map((variant) => [variant, workOf(variant)]));
+export async function chooseRows(rows: readonly Variant[], tree: Tree): Promise<TranslatedJob[]> {
+  const variants: Variant[] = [];
+  const commands = new Map<Variant, string[]>();
+  const usesDocker = new Map<string, boolean>();
+  for (const { row, jobs } of rows) {
+    const variant = { row, jobs: await Promise.all(jobs.map((job) => withComposeServices(job, tree))) };
+    const runnable: TranslatedJob[] = [];
+    for (const job of rows.length === 1 ? [] : variant.jobs) runnable.push(await beforeDocker(job, tree, usesDocker));
+    variants.push(variant);
+    commands.set(variant, workOf({ row, jobs: runnable }));
+  }
+
   const rank = (variant: Variant): number =>
     variant.jobs.every(({ skip }) => skip !== undefined) ? -1 : commands.get(variant)!.length;
-  const size = ({ row }: Variant): number => rowValues(row).length;
+  // Of two rows with the same work, the one that needs less preparation is more likely to run here.
+  const size = ({ row, jobs }: Variant): number =>
+    rowValues(row).length +
+    jobs.flatMap(({ steps, services }) => [...steps, ...services.filter(({ kind }) => kind === 'command')]).length;
   const chosen: Variant[] = [];
   const covered = new Set<string>();
   for (const variant of variants.toSorted((a, b) => rank(b) - rank(a) || size(a) - size(b))) {
@@ -79,12 +95,25 @@ export function chooseRows(variants: readonly Variant[]): TranslatedJob[] {
   }));
 }
 
+/** `known` has the answer for each script, because most are the same in all rows. */
+async function beforeDocker(job: TranslatedJob, tree: Tree, known: Map<string, boolean>): Promise<TranslatedJob> {
+  for (const [at, step] of job.steps.entries()) {
+    const run = expandVariables(step.run, { ...job.env, ...step.env });
+    const key = `${step.directory} ${run}`;
+    if (!known.has(key)) known.set(key, needsDocker(await readStepPrograms({ ...step, run }, [], tree)));
+    if (known.get(key) === true) return { ...job, steps: job.steps.slice(0, at) };
+  }
+  return job;
+}
+
 function workOf({ row, jobs }: Variant): string[] {
   if (OTHER_PROCESSOR.test(rowValues(row).join(' '))) return [];
   const part = Object.entries(row).flatMap(([key, value]) => (DIVIDES_WORK.test(key) ? rowValues(value) : []));
   return jobs.flatMap(({ steps, env, skip }) =>
     (skip === undefined ? steps : []).flatMap((step) => {
-      const lines = expandVariables(step.run, { ...env, ...step.env }).split('\n');
+      const lines = expandVariables(step.run, { ...env, ...step.env })
+        .replaceAll('\\\n', ' ')
+        .split('\n');
       const words = lines.flatMap((line) =>
         PREPARES_MACHINE.test(line) ? [] : (line.replaceAll(SETTINGS, '').match(/\S+/g) ?? []),
       );

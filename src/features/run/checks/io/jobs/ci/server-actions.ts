@@ -1,4 +1,4 @@
-/** Reads the database server that an action or `docker run` starts, in place of an entry under the job's `services`. */
+/** Reads the database server that an action, `docker run` or `systemctl` starts, in place of an entry under the job's `services`. */
 import { splitWords } from '../../../../../../shared/agents/split-words.ts';
 import { SERVICE_TYPES, type ServiceKind } from '../../services/service-table.ts';
 import { type DeclaredService, declareService } from '../addresses.ts';
@@ -67,4 +67,15 @@ export function serverOfScript(script: string): DeclaredService | undefined {
   const server = declareService(['server'], words.at(-1)!, env, valuesOf(/^(?:-p|--publish)$/));
   const { kind } = server.service;
   return kind === 'command' ? undefined : { ...server, aliases: [kind], service: { ...server.service, name: kind } };
+}
+
+const STARTS_SYSTEM_SERVER =
+  /^[ \t]*sudo (?:systemctl (?:start|restart|enable --now) (mysql|postgres|redis)[\w.-]*|(?:service |\/etc\/init\.d\/)(mysql|postgres|redis)[\w-]* start) *$/gm;
+
+/** Returns the servers of the runner's own system that the script starts, and the script without those lines. */
+export function systemServers(script: string): { servers: DeclaredService[]; rest: string } {
+  const kinds = Array.from(script.matchAll(STARTS_SYSTEM_SERVER), (match) => match[1] ?? match[2]!);
+  // GitHub's runners have this password.
+  const servers = kinds.map((kind) => declareService([kind], kind, { MYSQL_ROOT_PASSWORD: 'root' }, []));
+  return { servers, rest: script.replaceAll(STARTS_SYSTEM_SERVER, ':') };
 }
