@@ -420,3 +420,27 @@ it('a workflow for pull_request_target is run only if it checks out the pull req
   expect((await detectWith({ ref: '${{ github.event.pull_request.head.sha }}' })).run).toEqual(['npm run test:api']);
   expect((await detectWith({})).omitted).toContain('starts only on pull_request_target');
 });
+
+it("tox's commands get the variables of their environment", async () => {
+  const ini = `[testenv]\nsetenv =\n  SETTINGS = tests.settings\n  NAME = {env:NAME:shop}\n  pg: DB = pg\n  my: DB = my\ncommands = pytest`;
+  const { run } = await detect({ 'tox.ini': ini, ...github(['tox -e py-pg']) });
+  expect(run).toEqual(['export SETTINGS="tests.settings"\nexport NAME="$(printenv NAME || echo shop)"\nexport DB="pg"\npytest']);
+});
+
+it('an install in another directory checks the lock file there', async () => {
+  const { run } = await detect({ 'web/package-lock.json': '{}', ...github(['npm --prefix ./web ci', 'npm test']) });
+  expect(run).toEqual(['web npm ci --dry-run --ignore-scripts', 'npm test']);
+});
+
+it("a step runs in the change's checkout, and not in that of the base", async () => {
+  const checkout = (inputs) => ({ uses: 'actions/checkout@v4', with: inputs });
+  const steps = [
+    checkout({ ref: 'main', path: 'old' }),
+    checkout({ path: 'new' }),
+    'cd old\nnpm run test:api',
+    'cd new\nnpm test',
+  ];
+  const { run, omitted } = await detect(github(steps));
+  expect(run).toEqual(['npm test']);
+  expect(omitted).toContain('runs in a checkout of another');
+});

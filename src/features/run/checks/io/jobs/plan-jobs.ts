@@ -3,7 +3,7 @@ import type { work } from '../../../../../core/contracts/index.ts';
 import { canonicalJson } from '../../../../../core/kernel/index.ts';
 import { directoryAndAncestors } from '../../../../../shared/workspace/environment/python-environment.ts';
 import type { Package } from '../detection/packages.ts';
-import { checkLabel, pathInDirectory } from '../detection/projects.ts';
+import { checkLabel, joinInside, pathInDirectory } from '../detection/projects.ts';
 import type { Tree } from '../detection/tree.ts';
 import { expandVariables, stepName, type TranslatedJob } from './ci/translation.ts';
 import { lockChecks } from './installs.ts';
@@ -105,9 +105,13 @@ async function sortSteps(job: TranslatedJob, { tree, packages }: JobSite): Promi
 
 /** Returns a step for each install that CI would refuse with an outdated lock file. */
 function lockFileSteps({ directory: start = '' }: work.JobStep, { commands }: StepPrograms, { treeFiles }: Tree): SortedStep[] {
-  return commands.flatMap((install) => {
+  return commands.flatMap((line) => {
+    const [option = '', place = ''] = / (?:-C|--(?:prefix|dir|cwd|directory|project))[ =](\S+)/.exec(line) ?? [];
+    const install = line.replace(option, '');
     const found = lockChecks(install).flatMap(({ file, command }): SortedStep[] => {
-      const directory = directoryAndAncestors(start).find((place) => treeFiles.includes(pathInDirectory(place, file)));
+      const directory = directoryAndAncestors(joinInside(start, place) ?? start).find((above) =>
+        treeFiles.includes(pathInDirectory(above, file)),
+      );
       if (directory === undefined) return [];
       const name = checkLabel(directory, `lock file of ${install.split(' ')[0]}`);
       return [{ name, step: { run: command, directory }, programs: NO_PROGRAMS, fate: 'runs', reason: '' }];

@@ -36,6 +36,7 @@ const SEARCH_PATHS = new Set(['PATH', 'PYTHONPATH']);
 
 /** CI moves these caches into its checkout to save them. There they would be empty, because no install runs. */
 const CACHES = new Set([
+  'BUNDLE_PATH',
   'CARGO_HOME',
   'RUSTUP_HOME',
   'GOMODCACHE',

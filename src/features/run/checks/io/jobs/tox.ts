@@ -6,9 +6,16 @@ import { splitChain } from '../../../../../shared/agents/split-words.ts';
 import { table } from '../../../../../shared/workspace/environment/install/files.ts';
 import { readToml } from '../detection/projects.ts';
 import type { Tree } from '../detection/tree.ts';
-import { asList, asTexts, type Variables } from './ci/translation.ts';
+import { asList, asText, asTexts, type Variables } from './ci/translation.ts';
 import { withoutLauncher } from './installs.ts';
 
+interface Environment {
+  readonly commands?: readonly string[];
+  /** Lines such as `NAME = value`. */
+  readonly variables?: readonly string[];
+}
+
+const INHERITS = /^\{\[testenv\]set_?env\}$/;
 /** The key of the environment from which all others inherit. */
 const BASE = '';
 
@@ -22,13 +29,29 @@ export async function toxScript({ run, directory = '' }: work.JobStep, env: Vari
   const environments = iniEnvironments((await tree.readFile(posix.join(directory, 'tox.ini'))) ?? '');
   const { tox } = table((await readToml(await tree.readFile(posix.join(directory, 'pyproject.toml')))).tool);
   for (const [name, settings] of [[BASE, table(tox).env_run_base] as const, ...Object.entries(table(table(tox).env))]) {
-    const { commands } = table(settings);
-    if (Array.isArray(commands)) environments.set(name, commands.map(tomlCommand));
+    const { commands, set_env: variables } = table(settings);
+    environments.set(name, {
+      ...environments.get(name),
+      ...(Array.isArray(commands) && { commands: commands.map(tomlCommand) }),
+      ...(variables !== undefined && {
+        variables: Object.entries(table(variables)).map(([key, value]) => `${key}=${asText(value) ?? ''}`),
+      }),
+    });
   }
 
   const names = (/ -e *["']?([\w,.-]+)/.exec(call)?.[1] ?? env.TOXENV ?? 'py').split(',');
-  const lines = [...new Set(names.flatMap((name) => environments.get(name) ?? environments.get(BASE) ?? '{}'))].map((line) =>
+  const scripts = names.map((name) => {
+    const { commands = ['{}'], variables = [] } = { ...environments.get(BASE), ...environments.get(name) };
+    const inherited = variables.flatMap((line) => (INHERITS.test(line) ? (environments.get(BASE)?.variables ?? []) : line));
+    return commands.length === 0 ? [] : [...inherited.flatMap((line) => exportLine(line, name)), ...commands];
+  });
+  const lines = [...new Map(scripts.map((each) => [each.join(), each])).values()].flat().map((line) =>
     line
+      .replaceAll(
+        /\{env:(\w+)(?::([^{}]*))?\}/g,
+        (_, variable: string, fallback = '') => `$(printenv ${variable} || echo ${shellWord(fallback)})`,
+      )
+      .replaceAll('{:}', ':')
       .replaceAll(/\{posargs(?::([^{}]*))?\}/g, (_, fallback?: string) => extra ?? fallback ?? '')
       .replaceAll(/\{(?:toxinidir|tox_root)\}/g, '.')
       .replaceAll(/\{env_?python\}/g, 'python')
@@ -39,18 +62,30 @@ export async function toxScript({ run, directory = '' }: work.JobStep, env: Vari
   return lines.length === 0 || lines.some((line) => /[{}]|^[\w!,.-]+: /.test(line)) ? null : lines.join('\n');
 }
 
-function iniEnvironments(ini: string): Map<string, string[]> {
-  const found = new Map<string, string[]>();
+/** A line may start with the factors for which it holds, such as `postgresql: `. */
+function exportLine(line: string, environment: string): string[] {
+  const [, factors, name, value = ''] = /^(?:([\w,.-]+): +)?(\w+) *= *(.*)$/.exec(line) ?? [];
+  const applies = factors?.split(',').some((all) => all.split('-').every((factor) => environment.split('-').includes(factor)));
+  if (name === undefined || applies === false) return [];
+  // The program's own search path stays behind the project's.
+  const rest = name.endsWith('PATH') ? `:$${name}` : '';
+  return [`export ${name}="${value.replaceAll(/["$`\\]/g, '\\$&').replaceAll(/\{(?:toxinidir|tox_root)\}/g, '$PWD')}${rest}"`];
+}
+
+function iniEnvironments(ini: string): Map<string, Environment> {
+  const found = new Map<string, Environment>();
   for (const section of ini.replaceAll('\r', '').split(/^(?=\[)/m)) {
     const [header, name = BASE] = /^\[testenv(?::([\w.-]+))?\]/.exec(section) ?? [];
-    const commands = /^commands[ \t]*=(.*(?:\n[ \t].*)*)/m.exec(section)?.[1];
-    if (header === undefined || commands === undefined) continue;
+    if (header === undefined) continue;
     // tox ignores the failure of a line that starts with a hyphen.
-    const lines = commands.replaceAll(/\\\n\s*/g, '').split('\n');
-    found.set(
-      name,
-      lines.flatMap((line) => (/^\s*(?:[#-]|$)/.test(line) ? [] : line.trim())),
+    const [commands, variables] = ['commands', 'set_?env'].map((key) =>
+      new RegExp(String.raw`^${key}[ \t]*=(.*(?:\n[ \t].*)*)`, 'm')
+        .exec(section)?.[1]
+        ?.replaceAll(/\\\n\s*/g, '')
+        .split('\n')
+        .flatMap((line) => (/^\s*(?:[#-]|$)/.test(line) ? [] : line.trim())),
     );
+    found.set(name, { ...(commands && { commands }), ...(variables && { variables }) });
   }
   return found;
 }

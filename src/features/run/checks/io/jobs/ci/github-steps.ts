@@ -52,6 +52,7 @@ export class StepList {
   readonly #exported: Record<string, string> = {};
   /** Where CI checks the repository out, below its workspace. */
   #checkoutPath = '';
+  readonly #otherCheckouts: string[] = [];
 
   constructor(tree: Tree, defaults: Table) {
     this.#tree = tree;
@@ -81,7 +82,7 @@ export class StepList {
       const name = own === null ? action : stepName(own);
       const isRun = mayHold(step.if, contexts);
       if (!isRun) this.omitted.push({ name, reason: own === null && SETS_UP.test(action) ? null : conditionReason(step.if) });
-      else if (own !== null) this.#addScript(own);
+      else if (own !== null) this.#addScript(step['working-directory'] === undefined ? this.#afterCd(own) : own);
       else if (action.startsWith('./')) await this.#addComposite(action, inputs, contexts, env, callers);
       else this.#addAction(action, inputs);
 
@@ -119,7 +120,16 @@ export class StepList {
     return result;
   }
 
+  /** A script may start by entering the directory of the checkout. */
+  #afterCd({ directory: entered = '', ...step }: work.JobStep): work.JobStep {
+    const directory = this.#defaults['working-directory'] === undefined && entered !== '' ? this.#inRepository(entered) : entered;
+    return directory === '' ? step : { ...step, directory };
+  }
+
   #addScript(step: work.JobStep): void {
+    if (this.#otherCheckouts.some((path) => `${step.directory}/`.startsWith(`${path}/`))) {
+      return void this.omitted.push({ name: stepName(step), reason: 'runs in a checkout of another repository or commit' });
+    }
     const container = serverOfScript(step.run);
     const { servers, rest } = container === undefined ? systemServers(step.run) : { servers: [container], rest: ':' };
     this.servers.push(...servers);
@@ -163,6 +173,7 @@ export class StepList {
     const { repository = UNKNOWN, ref = 'HEAD', path = '' } = inputs;
     const isOtherCode = isCheckout && (repository !== UNKNOWN || (path !== '' && !/^(?:HEAD|change)$/.test(ref)));
     if (isCheckout && !isOtherCode) this.#checkoutPath = path.replace(WORKSPACE, '.');
+    if (isOtherCode && path !== '') this.#otherCheckouts.push(posix.normalize(path));
 
     if (isOtherCode) this.steps.push({ run: '', name, skip: 'checks out another repository or commit' });
     else if (server === undefined && STARTS_SERVER.test(action)) this.steps.push({ run: '', name, skip: SERVER_REMEDY });
